@@ -2,19 +2,9 @@
 // services and of most messages (the rest are in generated/krg/), and `packageDefinition`, from which clients
 // and servers load the services into grpc-js.
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
-import {
-  BufferReader,
-  BufferWriter,
-  Root,
-  Service,
-  type INamespace,
-  type Method,
-  type Namespace,
-  type Type,
-  type Writer,
-} from 'protobufjs/light';
-import { bytesOf, isValidUtf8, textOf } from './byte-text';
+import { Root, Service, type INamespace, type Method, type Namespace, type Type } from 'protobufjs/light';
 import definitions from './generated/krg.json';
+import { NameReader, NameWriter } from './name-codec';
 
 /**
  * Decoding options, which must match those that scripts/generate-proto.cjs generates the types with: plain
@@ -64,20 +54,6 @@ function codecOf(type: Type | null): {
     serialize: (value) => type.encode(type.fromObject(value), new NameWriter()).finish() as Buffer,
     deserialize: (bytes) => type.toObject(type.decode(new NameReader(bytes)), FORMAT),
   };
-}
-
-// File names in messages can be in any encoding, so strings are written and read with the escapes of
-// byte-text.ts.
-class NameWriter extends BufferWriter {
-  override string(value: string): Writer {
-    return isValidUtf8(value) ? super.string(value) : this.bytes(bytesOf(value));
-  }
-}
-
-class NameReader extends BufferReader {
-  override string(): string {
-    return textOf(this.bytes() as Buffer);
-  }
 }
 
 export type { ProtoGrpcType as LocalPackage } from './generated/local';

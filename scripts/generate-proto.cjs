@@ -9,6 +9,7 @@ const os = require('node:os');
 const path = require('node:path');
 // Load the same copy of protobufjs that proto-loader-gen-types uses, so that krg.json and the types agree.
 const protobuf = require(require.resolve('protobufjs', { paths: [require.resolve('@grpc/proto-loader')] }));
+const generateControl = require('./generate-control.cjs');
 
 const root = path.dirname(__dirname);
 const generatedFolder = path.join(root, 'proto', 'generated');
@@ -86,6 +87,10 @@ const main = () => {
     const names = protoFiles();
     if (names.length > 0) writeTypes(names, fresh);
     writeDefinitions(names, fresh);
+    fs.writeFileSync(
+      path.join(fresh, 'control.ts'),
+      generateControl(path.join(root, 'proto/native/control.proto')),
+    );
     replace(fresh, names);
   } finally {
     fs.rmSync(fresh, { recursive: true, force: true });

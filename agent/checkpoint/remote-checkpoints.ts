@@ -31,7 +31,6 @@ import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migrati
 import { sanitizeDescription } from '../migration/common/sanitize-description';
 import { readStreams, readManifest, writeManifest } from '../migration/common/tree-manifest';
 import type { ChannelKind, Direction } from '../platform/native/channel';
-import { FRAME } from '../platform/native/frames';
 import { pagesId } from '../platform/native/native-link';
 import { readStreamPositions } from '../platform/native/stream-positions';
 import type { RemoteTree } from '../migration/trees/remote-tree';
@@ -268,7 +267,7 @@ export async function sendCheckpoint(
   const id = pagesId({ pid, generation, migrationId: 0 });
   const pages = await connectSender(agent, { id, target, token });
   try {
-    pages.send(FRAME.images, [`directory=${directory}`, 'phase=end']);
+    pages.sendImages(directory, true);
     await pages.until(
       () => pages.completion !== undefined || !pages.isConnected,
       SEND_TIMEOUT_MS,

@@ -4,6 +4,7 @@
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { decodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { collectOutput, Sandbox, runAs } from '../../test/helpers/sandbox';
 import { formatNumber, spreadOf, formatTable } from '../report/format';
@@ -41,8 +42,8 @@ interface RoundTrips {
 }
 
 async function readRoundTrips(sandbox: Sandbox): Promise<RoundTrips> {
-  const counts = await sandbox.remote.request(FRAME.stats);
-  return { count: Number(counts.readBigUInt64LE(0)), ms: Number(counts.readBigUInt64LE(8)) / 1000 };
+  const { waits, waitedUs } = decodeControl('HomefsStats', await sandbox.remote.request(FRAME.stats));
+  return { count: waits, ms: waitedUs / 1000 };
 }
 
 async function timed(run: () => Promise<string>): Promise<number> {

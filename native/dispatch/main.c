@@ -169,7 +169,7 @@ int main(int argc, char **argv) {
     const char *channel = getenv("NODE_CHANNEL_FD");
     if (argc != 4 || channel == NULL)
         die(EXIT_USAGE, "usage: krg-dispatch DIRECTORY ADDRESS PORT (internal to krgd)");
-    if (!parse_node_address(argv[2], argv[3], &address)) die(EXIT_USAGE, "%s", failure());
+    if (!parse_node_address(argv[2], atol(argv[3]), &address)) die(EXIT_USAGE, "%s", failure());
     struct dispatcher dispatcher = {.channel = atoi(channel), .directory = open_endpoint_directory(argv[1])};
     if (dispatcher.directory < 0) die(EXIT_REFUSED, "%s", failure());
     /* Only the router can connect to the sockets, and only root can create sockets. */

@@ -53,12 +53,12 @@ bool has_agent_disconnected(const struct agent *agent) {
     return agent->ever_connected && !is_connected(&agent->connection);
 }
 
-void agent_queue(struct agent *agent, enum frame_type type, const void *payload, size_t size) {
-    queue_frame(&agent->connection, type, payload, size, NULL, 0);
+void agent_queue(struct agent *agent, enum frame_type type, const void *message) {
+    queue_control(&agent->connection, type, message);
 }
 
 void agent_queue_text(struct agent *agent, enum frame_type type, const char *text) {
-    agent_queue(agent, type, text, strlen(text));
+    agent_queue(agent, type, CONTROL(failure, .reason = control_string(text)));
 }
 
 void agent_flush(struct agent *agent) {

@@ -4,7 +4,7 @@
  * after a restart.
  */
 #pragma once
-#include "lib/frames.h"
+#include "lib/control.h"
 
 #include <poll.h>
 #include <stdbool.h>
@@ -35,8 +35,9 @@ bool agent_receive(struct agent *agent, const struct pollfd *pollfds, frame_hand
  */
 bool has_agent_disconnected(const struct agent *agent);
 
-/* Queues a frame for agent_flush(). The frame is dropped if no agent is connected. */
-void agent_queue(struct agent *agent, enum frame_type type, const void *payload, size_t size);
+/* Queues a message (NULL: none) for agent_flush(). The frame is dropped if no agent is connected. */
+void agent_queue(struct agent *agent, enum frame_type type, const void *message);
+/* Queues a Failure message. */
 void agent_queue_text(struct agent *agent, enum frame_type type, const char *text);
 
 /* Sends as much queued output as the socket accepts without blocking. */

@@ -6,11 +6,11 @@
 #include "lib/agent-link.h"
 
 #include "lib/agent-connection.h"
+#include "lib/errors.h"
 #include "lib/supervisor.h"
 
 #include <pthread.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 /*
@@ -22,7 +22,7 @@ static const int CONFIG_TIMEOUT_MS = 10000;
 struct saved_report {
     enum frame_type type; /* 0: nothing reported yet */
     size_t size;
-    char payload[256];
+    unsigned char *payload;
 };
 
 static struct agent agent;
@@ -41,7 +41,7 @@ void init_agent_link(void) {
 }
 
 static void resend_report(const struct saved_report *saved) {
-    if (saved->type != 0) agent_queue(&agent, saved->type, saved->payload, saved->size);
+    if (saved->type != 0) reply_with_payload(saved->type, saved->payload, saved->size);
 }
 
 /* Handles the events that poll(2) returned for the entries filled in by agent_watch(). */
@@ -87,24 +87,34 @@ size_t list_agent_link_descriptors(int *into, size_t count) {
     return count;
 }
 
-void report_status(enum frame_type type, const void *payload, size_t size) {
+void report_status(enum frame_type type, const void *message) {
     struct saved_report *saved =
         type == FRAME_LISTENING || type == FRAME_SANDBOX ? &endpoint_report : &link_report;
     pthread_mutex_lock(&state_lock);
     saved->type = type;
-    saved->size = size < sizeof saved->payload ? size : sizeof saved->payload;
-    if (size > 0) memcpy(saved->payload, payload, saved->size);
+    free(saved->payload);
+    saved->payload = pack_control(message, &saved->size);
     resend_report(saved);
     agent_flush(&agent);
     pthread_mutex_unlock(&state_lock);
 }
 
 void report_status_text(enum frame_type type, const char *text) {
-    report_status(type, text, strlen(text));
+    report_status(type, CONTROL(failure, .reason = control_string(text)));
 }
 
-void reply_to_agent(enum frame_type type, const void *payload, size_t size) {
-    agent_queue(&agent, type, payload, size);
+void reply_to_agent(enum frame_type type, const void *message) {
+    agent_queue(&agent, type, message);
+}
+
+void reply_with_payload(enum frame_type type, const void *payload, size_t size) {
+    queue_frame(&agent.connection, type, payload, size, NULL, 0);
+}
+
+void *unpack_or_exit(const ProtobufCMessageDescriptor *descriptor, const struct frame *frame) {
+    void *message = unpack_control(descriptor, frame);
+    if (message == NULL) report_fatal(failure());
+    return message;
 }
 
 void report_fatal(const char *reason) {

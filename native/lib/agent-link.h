@@ -3,7 +3,7 @@
  * programs outlive the agent, so status reports are resent whenever a restarted agent connects.
  */
 #pragma once
-#include "lib/frames.h"
+#include "lib/control.h"
 
 #include <stdbool.h>
 
@@ -38,15 +38,21 @@ void recover_agent_link(void);
 size_t list_agent_link_descriptors(int *into, size_t count);
 
 /*
- * Sends a status frame to the agent; thread-safe. Every newly connected agent receives the latest
+ * Sends a message (NULL: none) to the agent; thread-safe. Every newly connected agent receives the latest
  * FRAME_LISTENING or FRAME_SANDBOX, and the latest FRAME_CONNECTED or FRAME_DISCONNECTED.
  */
-void report_status(enum frame_type type, const void *payload, size_t size);
-/* Calls report_status() with a string as the payload. */
+void report_status(enum frame_type type, const void *message);
+/* Calls report_status() with a Failure message. */
 void report_status_text(enum frame_type type, const char *text);
 
 /* Queues a reply to the agent. Call only from within a frame_handler. */
-void reply_to_agent(enum frame_type type, const void *payload, size_t size);
+void reply_to_agent(enum frame_type type, const void *message);
+/* Like reply_to_agent(), for a message that is already encoded. */
+void reply_with_payload(enum frame_type type, const void *payload, size_t size);
+
+/* Like UNPACK(), but reports an invalid message as a fatal error. */
+#define UNPACK_OR_EXIT(name, frame) ((CONTROL_TYPE(name) *)unpack_or_exit(&name##__descriptor, frame))
+void *unpack_or_exit(const ProtobufCMessageDescriptor *descriptor, const struct frame *frame);
 
 /* Sends the reason for a fatal error to the agent, and exits. */
 _Noreturn void report_fatal(const char *reason);

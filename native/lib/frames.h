@@ -1,8 +1,9 @@
 /*
- * The frame protocol between the agent (krgd) and krg's C programs: helpers for little-endian fields, the
- * frame types, and a buffered non-blocking connection. See docs/reference/native-protocol.md.
+ * The frame protocol between the agent (krgd) and krg's C programs: helpers for little-endian fields,
+ * and a buffered non-blocking connection. See docs/reference/native-protocol.md.
  */
 #pragma once
+#include "control.pb-c.h"
 #include "lib/byte-queue.h"
 
 #include <stdbool.h>
@@ -94,77 +95,9 @@ static inline unsigned char *write_u64(unsigned char *at, uint64_t value) {
 }
 
 /*
- * A frame is a u32 length (of the rest of the frame), a u8 type and a payload. The types are described in
- * docs/reference/native-protocol.md, and must match agent/platform/native/frames.ts.
+ * A frame is a u32 length (of the rest of the frame), a u8 type and a payload. `enum frame_type` is generated
+ * from proto/native/control.proto.
  */
-
-enum frame_type {
-    FRAME_HELLO = 1,
-    FRAME_DATA = 2,
-    FRAME_ACK = 3,
-    FRAME_EOF = 4,
-    FRAME_HUP = 5,
-    FRAME_SIGNAL = 6,
-    FRAME_SIGNAL_ACK = 7,
-    FRAME_TTY = 8,
-    FRAME_STOPPED = 9,
-    FRAME_CONTINUED = 10,
-    FRAME_EXIT = 11,
-    FRAME_OFFSET = 12,
-    FRAME_STOP = 13,
-    FRAME_DEMAND = 14,
-    FRAME_GROUP_SIGNAL = 15,
-    FRAME_DEPUTIES = 16,
-    FRAME_LEASE = 17,
-    FRAME_LINK = 32,
-    FRAME_UNLINK = 33,
-    FRAME_STATUS = 34,
-    FRAME_KEEP_APPEND = 35,
-    FRAME_WATCH_GROUP = 36,
-    FRAME_DEPUTY_KILLED = 37,
-    FRAME_CHECKPOINT = 38,
-    FRAME_REPLAY_FULL = 39,
-    FRAME_START = 40,
-    FRAME_PAUSED = 41,
-    FRAME_FAILED = 42,
-    FRAME_RELEASE = 43,
-    FRAME_ABORT = 44,
-    FRAME_RUNNING = 45,
-    FRAME_DETACH = 46,
-    FRAME_STATE = 47,
-    FRAME_REATTACH = 48,
-    FRAME_QUIT = 49,
-    FRAME_PLAN = 50,
-    FRAME_PROGRAM = 51,
-    FRAME_PLANNED = 52,
-    FRAME_LISTEN = 64,
-    FRAME_LISTENING = 65,
-    FRAME_CONNECT = 66,
-    FRAME_CONNECTED = 67,
-    FRAME_DISCONNECTED = 68,
-    FRAME_IMAGES = 69,
-    FRAME_IMAGES_RECEIVED = 70,
-    FRAME_MEMORY = 71,
-    FRAME_OPENED = 72,
-    FRAME_EXPECT = 73,
-    FRAME_BEGIN_FILL = 74,
-    FRAME_PROGRESS = 75,
-    FRAME_COMPLETE = 76,
-    FRAME_SHUTDOWN = 77,
-    FRAME_FATAL = 78,
-    FRAME_SANDBOX = 79,
-    FRAME_LOCKS = 85,
-    FRAME_STATS = 86,
-    FRAME_MIGRATION_BEGIN = 87,
-    FRAME_MIGRATION_END = 88,
-    FRAME_SPAWN = 89,
-    FRAME_SPAWNED = 90,
-    FRAME_SAVEPOINT = 91,
-    FRAME_FENCE = 92,
-    FRAME_EXPORT_PATHS = 93,
-    FRAME_ROLLBACK = 94,
-};
-
 enum { FRAME_MAX_BYTES = 1 << 20, FRAME_HEADER_BYTES = 5 };
 
 struct frame {

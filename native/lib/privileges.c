@@ -4,7 +4,7 @@
  */
 #include "lib/privileges.h"
 
-#include "lib/text-files.h"
+#include "lib/errors.h"
 
 #include <errno.h>
 #include <grp.h>
@@ -17,16 +17,12 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-bool parse_user(const char *text, struct user *user) {
-    user->group_count = 0;
-    if (!read_id(&text, &user->uid) || *text++ != ':' || !read_id(&text, &user->gid)) return false;
-    if (*text == '\0') return true;
-    if (*text++ != ':') return false;
-    while (*text != '\0') {
-        if (user->group_count == MAX_USER_GROUPS || !read_id(&text, &user->groups[user->group_count++]))
-            return false;
-        if (*text == ',') text++;
-    }
+bool read_user(const User *message, struct user *user) {
+    /* To setresuid(2), -1 means "unchanged", which would be root. */
+    if (message->uid == (uid_t)-1 || message->gid == (gid_t)-1) return fail("invalid user or group ID -1");
+    if (message->n_groups > MAX_USER_GROUPS) return fail("too many groups (limit %d)", MAX_USER_GROUPS);
+    *user = (struct user){.uid = message->uid, .gid = message->gid, .group_count = message->n_groups};
+    for (size_t i = 0; i < message->n_groups; i++) user->groups[i] = message->groups[i];
     return true;
 }
 

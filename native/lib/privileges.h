@@ -3,6 +3,8 @@
  * and a seccomp filter.
  */
 #pragma once
+#include "control.pb-c.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -24,8 +26,8 @@ struct user {
     size_t group_count;
 };
 
-/* Parses "UID:GID" or "UID:GID:GROUP,GROUP...". Returns false if the text is malformed. */
-bool parse_user(const char *text, struct user *user);
+/* Copies the credentials from the agent. Returns false after fail() if the kernel would not accept them. */
+bool read_user(const User *message, struct user *user);
 
 /*
  * Permanently switches to exactly this user and these groups, keeping only the capabilities in the bit mask.

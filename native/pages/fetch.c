@@ -11,8 +11,6 @@
 
 #include "lib/clock.h"
 #include "lib/errors.h"
-#include "lib/frames.h"
-#include "lib/pairs.h"
 #include "pages/address-space.h"
 
 #include <errno.h>
@@ -43,7 +41,7 @@ static bool handle_message(void *context, const struct message *message, const u
         if (!store_write(&fetch->store, message, payload)) fetch_abort(fetch, failure());
         return true;
     case MESSAGE_END_IMAGES:
-        store_end(&fetch->store, message);
+        store_end(&fetch->store);
         if (fetch->store.quota_bytes != 0) /* with a quota, the images are only stored; no memory follows */
             fetch->fill_allowed = fetch->ranges_known = true;
         fetch_handle_frame(fetch, &(struct frame){.type = FRAME_IMAGES_RECEIVED});
@@ -76,7 +74,7 @@ static void handle_new_link(struct fetch *fetch) {
     fetch->installed_bytes = fetch->acked_bytes = 0;
     link_queue_control(&fetch->link, &welcome, NULL);
     if (fetch->complete) link_queue_control(&fetch->link, &complete, NULL);
-    agent_queue(&fetch->agent, FRAME_CONNECTED, NULL, 0);
+    agent_queue(&fetch->agent, FRAME_CONNECTED, NULL);
 }
 
 static void handle_link_lost(struct fetch *fetch) {
@@ -111,7 +109,7 @@ static void accept_links(struct fetch *fetch) {
     struct secure_socket connection;
     struct greeting greeting;
     while (acceptor_next(&fetch->acceptor, &connection, &greeting, sizeof greeting)) {
-        if (!is_valid_greeting(&greeting, fetch->settings.token)) {
+        if (!is_valid_greeting(&greeting, fetch->settings->token.data)) {
             reject_connection(&connection);
             continue;
         }
@@ -238,22 +236,18 @@ _Noreturn void fetch_abort(struct fetch *fetch, const char *reason) {
 }
 
 static void report_listening(struct fetch *fetch) {
-    agent_queue(&fetch->agent, FRAME_LISTENING, NULL, 0);
+    agent_queue(&fetch->agent, FRAME_LISTENING, NULL);
 }
 
 static void handle_listen(struct fetch *fetch, const struct frame *frame) {
-    char *key, *value, *directory = NULL;
     if (fetch->acceptor.ready_fd >= 0) return report_listening(fetch);
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `settings` points into it */
-    while (next_pair(&pairs, &key, &value)) {
-        if (strcmp(key, "directory") == 0) directory = value;
-        if (strcmp(key, "quota") == 0) fetch->store.quota_bytes = strtoull(value, NULL, 10);
-        parse_transport_setting(&fetch->settings, key, value);
-    }
-    if (directory == NULL) fetch_abort(fetch, "directory= is required");
-    if (!store_open(&fetch->store, directory) ||
+    PagesListen *request = UNPACK(pages_listen, frame); /* never freed: `settings` points into it */
+    if (request == NULL) fetch_abort(fetch, failure());
+    fetch->settings = request->transport;
+    fetch->store.quota_bytes = request->quota_bytes;
+    if (!store_open(&fetch->store, request->directory) ||
         (fetch->store.quota_bytes == 0 && !criu_listen(&fetch->criu, fetch->store.directory)) ||
-        !has_peer_name(&fetch->settings) || !acceptor_open(&fetch->acceptor, &fetch->settings, PAGES_SERVICE))
+        !has_peer_name(fetch->settings) || !acceptor_open(&fetch->acceptor, fetch->settings, PAGES_SERVICE))
         fetch_abort(fetch, failure());
     acceptor_start(&fetch->acceptor);
     fetch->deadline_ms = 0;
@@ -261,48 +255,42 @@ static void handle_listen(struct fetch *fetch, const struct frame *frame) {
 }
 
 static void handle_expect(struct fetch *fetch, const struct frame *frame) {
-    char *key, *value;
-    unsigned image_pid;
-    unsigned long long start, end;
     /*
      * Ignore a repetition from a restarted agent, because some of the ranges may have been installed by now.
      */
     if (fetch->ranges_known) return;
-    struct pairs pairs = make_pairs(frame->payload, frame->size);
-    while (next_pair(&pairs, &key, &value)) {
-        if (strcmp(key, "cgroup") == 0) guard_set_cgroup(fetch->guard, value);
-        if (strcmp(key, "end") == 0) fetch->ranges_known = true;
-        if (strcmp(key, "range") != 0) continue;
-        if (sscanf(value, "%u:%llx-%llx", &image_pid, &start, &end) != 3 ||
-            (start | end) % KRG_PAGE_BYTES != 0 || start >= end)
-            fetch_abort(fetch, "range=: expected PID:START-END");
-        ranges_add(&spaces_find_or_add(&fetch->spaces, image_pid)->missing, start, end);
+    PagesExpect *request = UNPACK(pages_expect, frame);
+    if (request == NULL) fetch_abort(fetch, failure());
+    for (size_t i = 0; i < request->n_ranges; i++) {
+        const MissingRange *range = request->ranges[i];
+        if ((range->start | range->end) % KRG_PAGE_BYTES != 0 || range->start >= range->end)
+            fetch_abort(fetch, "a missing range is empty or not aligned to pages");
+        ranges_add(&spaces_find_or_add(&fetch->spaces, range->pid)->missing, range->start, range->end);
     }
-    free_pairs(&pairs);
+    fetch->ranges_known = request->cgroup != NULL;
+    if (fetch->ranges_known) guard_set_cgroup(fetch->guard, request->cgroup);
+    free_control(request);
 }
 
 void fetch_report_progress(struct fetch *fetch) {
-    unsigned char payload[24];
-    unsigned char *next = write_u64(payload, spaces_missing_bytes(&fetch->spaces));
-    write_u64(write_u64(next, fetch->spaces.faults), fetch->spaces.filled_bytes);
-    agent_queue(&fetch->agent, FRAME_PROGRESS, payload, sizeof payload);
+    agent_queue(&fetch->agent, FRAME_PROGRESS,
+                CONTROL(pages_progress, .missing_bytes = spaces_missing_bytes(&fetch->spaces),
+                        .installed_bytes = fetch->spaces.filled_bytes, .faults = fetch->spaces.faults));
 }
 
 void fetch_report_complete(struct fetch *fetch) {
-    unsigned char payload[17];
-    write_u64(write_u64(write_u8(payload, fetch->outcome), fetch->spaces.faults), fetch->spaces.filled_bytes);
-    agent_queue(&fetch->agent, FRAME_COMPLETE, payload, sizeof payload);
+    agent_queue(
+        &fetch->agent, FRAME_COMPLETE,
+        CONTROL(pages_complete, .is_abandoned = fetch->outcome != 0, .bytes = fetch->spaces.filled_bytes));
 }
 
 static void report_images_received(struct fetch *fetch) {
-    unsigned char payload[12];
-    write_u64(write_u32(payload, fetch->store.files), fetch->store.bytes);
-    agent_queue(&fetch->agent, FRAME_IMAGES_RECEIVED, payload, sizeof payload);
+    agent_queue(&fetch->agent, FRAME_IMAGES_RECEIVED, NULL);
 }
 
 void fetch_report_state(struct fetch *fetch) {
     if (fetch->acceptor.ready_fd >= 0) report_listening(fetch);
-    if (is_linked(&fetch->link)) agent_queue(&fetch->agent, FRAME_CONNECTED, NULL, 0);
+    if (is_linked(&fetch->link)) agent_queue(&fetch->agent, FRAME_CONNECTED, NULL);
     else if (fetch->link.close_reason != NULL)
         agent_queue_text(&fetch->agent, FRAME_DISCONNECTED, fetch->link.close_reason);
     if (fetch->store.complete) report_images_received(fetch);

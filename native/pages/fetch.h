@@ -25,7 +25,7 @@ struct urgent_request {
 struct fetch {
     struct agent agent;
     struct guard *guard;
-    struct transport_settings settings;
+    const Transport *settings;
     struct acceptor acceptor;
     struct link link;
     struct store store;

@@ -197,10 +197,8 @@ bool store_write(struct store *store, const struct message *message, const unsig
     return true;
 }
 
-void store_end(struct store *store, const struct message *message) {
+void store_end(struct store *store) {
     if (store->file >= 0) close(store->file);
     store->file = -1;
     store->complete = true;
-    store->files = message->index;
-    store->bytes = message->length;
 }

@@ -52,8 +52,6 @@ struct store {
     int file;      /* most recently written file; -1: none */
     char name[MAX_NAME_BYTES];
     bool complete; /* all images have arrived */
-    uint32_t files;
-    uint64_t bytes;
     /* limit for images that are only stored, whose sender may be untrusted; 0: unlimited */
     uint64_t quota_bytes;
     uint64_t used_bytes;
@@ -66,4 +64,4 @@ bool store_open(struct store *store, const char *directory);
 bool store_write(struct store *store, const struct message *message, const unsigned char *payload);
 
 /* Handles MESSAGE_END_IMAGES. */
-void store_end(struct store *store, const struct message *message);
+void store_end(struct store *store);

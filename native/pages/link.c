@@ -18,8 +18,8 @@
 enum { LOW_WATER_BYTES = 1 << 16 };
 static const long long PING_INTERVAL_MS = 2000, IDLE_TIMEOUT_MS = 8000;
 
-bool has_peer_name(const struct transport_settings *settings) {
-    return settings->credentials.peer != NULL || fail("peer= is required");
+bool has_peer_name(const Transport *settings) {
+    return settings->certificates != NULL || fail("the certificates are missing");
 }
 
 void set_buffer_size(int fd, int forced_option, int option, int bytes) {

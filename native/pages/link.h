@@ -50,7 +50,7 @@ struct link_handlers {
 #define PAGES_SERVICE "pages"
 
 /* Checks that the settings select TLS with certificates, which this link requires. False after fail(). */
-bool has_peer_name(const struct transport_settings *settings);
+bool has_peer_name(const Transport *settings);
 
 /* Sets a socket's buffer size with `forced_option`, or within the system's limit with `option`. */
 void set_buffer_size(int fd, int forced_option, int option, int bytes);

@@ -7,8 +7,6 @@
 
 #include "lib/clock.h"
 #include "lib/errors.h"
-#include "lib/frames.h"
-#include "lib/pairs.h"
 #include "lib/text-files.h"
 #include "pages/images.h"
 #include "pages/serve-memory.h"
@@ -39,7 +37,7 @@ enum { POLL_LINK = AGENT_POLLS, POLL_DIAL, POLLS };
 
 struct serve {
     struct agent agent;
-    struct transport_settings settings;
+    const Transport *settings;
     struct dialer dialer;
     struct link link;
     struct images images;
@@ -55,70 +53,63 @@ static _Noreturn void exit_with_error(struct serve *serve) {
 }
 
 static void handle_connect(struct serve *serve, const struct frame *frame) {
-    char *key, *value;
-    if (serve->dialer.context != NULL) return read_new_address(frame, &serve->dialer.address);
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `settings` points into it */
-    while (next_pair(&pairs, &key, &value)) parse_transport_setting(&serve->settings, key, value);
-    if (!has_peer_name(&serve->settings) || !dialer_init(&serve->dialer, &serve->settings, PAGES_SERVICE))
+    if (serve->dialer.context != NULL) return;
+    PagesConnect *request = UNPACK(pages_connect, frame); /* never freed: `settings` points into it */
+    if (request == NULL) exit_with_error(serve);
+    serve->settings = request->transport;
+    if (!has_peer_name(serve->settings) || !dialer_init(&serve->dialer, serve->settings, PAGES_SERVICE))
         exit_with_error(serve);
     serve->deadline_ms = 0;
 }
 
 static void handle_images(struct serve *serve, const struct frame *frame) {
-    char *key, *value, *directory = NULL;
-    bool ended = false;
-    struct pairs pairs = make_pairs(frame->payload, frame->size);
-    while (next_pair(&pairs, &key, &value)) {
-        if (strcmp(key, "directory") == 0) directory = value;
-        if (strcmp(key, "phase") == 0) ended = strcmp(value, "end") == 0;
-    }
-    if (directory != NULL &&
-        (serve->images.directory == NULL || strcmp(serve->images.directory, directory) != 0))
-        images_begin(&serve->images, directory);
-    if (ended) images_end(&serve->images);
-    free_pairs(&pairs);
+    PagesImages *request = UNPACK(pages_images, frame);
+    if (request == NULL) exit_with_error(serve);
+    if (serve->images.directory == NULL || strcmp(serve->images.directory, request->directory) != 0)
+        images_begin(&serve->images, request->directory);
+    if (request->is_final) images_end(&serve->images);
+    free_control(request);
 }
 
 static void handle_memory(struct serve *serve, const struct frame *frame) {
-    char *key, *value;
-    struct pairs pairs = make_pairs(frame->payload, frame->size);
-    while (next_pair(&pairs, &key, &value)) {
-        unsigned image_pid;
-        long pid;
-        if (strcmp(key, "process") != 0) continue;
-        if (sscanf(value, "%u:%ld", &image_pid, &pid) != 2)
-            fail("process=%.40s: expected PID:OUTER_PID", value);
-        else if (memory_open(source_memory(&serve->source, image_pid), pid)) continue;
-        exit_with_error(serve);
+    PagesMemory *request = UNPACK(pages_memory, frame);
+    if (request == NULL) exit_with_error(serve);
+    for (size_t i = 0; i < request->n_processes; i++) {
+        const MemorySource *process = request->processes[i];
+        if (!memory_open(source_memory(&serve->source, process->pid), process->outer_pid))
+            exit_with_error(serve);
     }
     serve->opened = true;
-    agent_queue(&serve->agent, FRAME_OPENED, NULL, 0);
-    free_pairs(&pairs);
+    agent_queue(&serve->agent, FRAME_OPENED, NULL);
+    free_control(request);
 }
 
 static void handle_frame(void *context, const struct frame *frame) {
     struct serve *serve = context;
     if (frame->type == FRAME_CONNECT) handle_connect(serve, frame);
+    if (frame->type == FRAME_REDIRECT) read_new_address(frame, &serve->dialer.address);
     if (frame->type == FRAME_IMAGES) handle_images(serve, frame);
     if (frame->type == FRAME_MEMORY) handle_memory(serve, frame);
     if (frame->type == FRAME_SHUTDOWN) exit(0);
 }
 
 static void report_complete(struct serve *serve) {
-    unsigned char payload[64], *end = write_u8(payload, serve->outcome);
     const struct source *source = &serve->source;
-    end = write_u64(write_u64(end, source->served_bytes), serve->link.sent_bytes);
-    end = write_u64(write_u64(write_u64(end, source->absent_pages), source->duplicate_pages),
-                    source->literal_pages);
-    end = write_u64(end, (uint64_t)(source->first_ms == 0 ? 0 : source->last_ms - source->first_ms));
-    agent_queue(&serve->agent, FRAME_COMPLETE, payload, (size_t)(end - payload));
+    ServeStats *stats =
+        CONTROL(serve_stats, .served_bytes = source->served_bytes, .sent_bytes = serve->link.sent_bytes,
+                .absent_pages = source->absent_pages, .duplicate_pages = source->duplicate_pages,
+                .literal_pages = source->literal_pages,
+                .ms = (uint64_t)(source->first_ms == 0 ? 0 : source->last_ms - source->first_ms));
+    uint64_t bytes = KRG_PAGE_BYTES * (source->duplicate_pages + source->literal_pages);
+    agent_queue(&serve->agent, FRAME_COMPLETE,
+                CONTROL(pages_complete, .is_abandoned = serve->outcome != 0, .bytes = bytes, .stats = stats));
 }
 
 static void report_state(struct serve *serve) {
-    if (serve->welcome) agent_queue(&serve->agent, FRAME_CONNECTED, NULL, 0);
+    if (serve->welcome) agent_queue(&serve->agent, FRAME_CONNECTED, NULL);
     else if (serve->link.close_reason != NULL)
         agent_queue_text(&serve->agent, FRAME_DISCONNECTED, serve->link.close_reason);
-    if (serve->opened) agent_queue(&serve->agent, FRAME_OPENED, NULL, 0);
+    if (serve->opened) agent_queue(&serve->agent, FRAME_OPENED, NULL);
     if (serve->complete) report_complete(serve);
 }
 
@@ -129,7 +120,7 @@ static bool handle_message(void *context, const struct message *message, const u
         serve->welcome = true;
         images_rewind(&serve->images, message->index == 1);
         source_reset(&serve->source);
-        agent_queue(&serve->agent, FRAME_CONNECTED, NULL, 0);
+        agent_queue(&serve->agent, FRAME_CONNECTED, NULL);
         return true;
     case MESSAGE_REQUEST:
         source_request(&serve->source, message->image_pid, (const struct wire_range *)(const void *)payload,
@@ -194,7 +185,7 @@ static void dial(struct serve *serve) {
     set_buffer_size(connection.fd, SO_SNDBUFFORCE, SO_SNDBUF, SEND_BUFFER_BYTES);
     link_open(&serve->link, connection.session, connection.fd);
     link_queue_control(&serve->link, &(struct message){.type = MESSAGE_HELLO, .size = TOKEN_BYTES},
-                       serve->settings.token);
+                       serve->settings->token.data);
     if (!link_send(&serve->link)) handle_link_lost(serve);
 }
 

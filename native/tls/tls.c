@@ -43,7 +43,7 @@ static bool fail_context(SSL_CTX *context, const char *operation, const char *fi
     return false;
 }
 
-static bool load_credentials(SSL_CTX *context, const struct credentials *credentials) {
+static bool load_credentials(SSL_CTX *context, const Certificates *credentials) {
     errno = 0;
     if (SSL_CTX_use_certificate_chain_file(context, credentials->cert) != 1)
         return fail_context(context, "cannot load the certificate", credentials->cert);
@@ -70,7 +70,7 @@ static SSL_CTX *make_context(bool server, const char *ciphers) {
     return context;
 }
 
-SSL_CTX *tls_context(const struct credentials *credentials, bool server) {
+SSL_CTX *tls_context(const Certificates *credentials, bool server) {
     SSL_CTX *context = make_context(server, CIPHERS);
     return load_credentials(context, credentials) ? context : NULL;
 }

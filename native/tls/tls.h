@@ -3,21 +3,18 @@
  * certificates and the peer's common name is checked, or both sides know a shared token.
  */
 #pragma once
+#include "control.pb-c.h"
+
 #include <openssl/ssl.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 
-struct credentials {
-    const char *ca, *cert, *key; /* paths of PEM files */
-    const char *peer;            /* expected common name of the other side */
-};
-
 /*
  * Creates a context for mutual certificate authentication. Returns NULL if a file is unusable, with the
  * reason in failure().
  */
-SSL_CTX *tls_context(const struct credentials *credentials, bool server);
+SSL_CTX *tls_context(const Certificates *credentials, bool server);
 
 enum { TLS_TOKEN_BYTES = 32 };
 

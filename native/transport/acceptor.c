@@ -10,14 +10,13 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-bool acceptor_open(struct acceptor *acceptor, const struct transport_settings *settings,
-                   const char *service) {
+bool acceptor_open(struct acceptor *acceptor, const Transport *settings, const char *service) {
     struct preamble preamble;
     char name[ENDPOINT_NAME_BYTES];
-    if (settings->endpoints == NULL) return fail("endpoints= is required");
+    if (settings->endpoints == NULL) return fail("the endpoint directory is missing");
     acceptor->context = prepare_transport(settings, service, true, &preamble);
     if (acceptor->context == NULL) return false;
-    acceptor->peer = settings->credentials.peer;
+    acceptor->peer = settings->certificates == NULL ? NULL : settings->certificates->peer;
     format_endpoint_name(&preamble, name);
     acceptor->endpoint_socket = open_endpoint_socket(settings->endpoints, name);
     return acceptor->endpoint_socket >= 0;

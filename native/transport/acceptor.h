@@ -28,7 +28,7 @@ struct acceptor {
  * Makes this process the endpoint of `service`. Requires root. `settings` must outlive the acceptor. Returns
  * false after fail().
  */
-bool acceptor_open(struct acceptor *acceptor, const struct transport_settings *settings, const char *service);
+bool acceptor_open(struct acceptor *acceptor, const Transport *settings, const char *service);
 
 /* Creates `ready_fd`. Call once in the process that accepts, which needs no privileges. Exits on failure. */
 void acceptor_start(struct acceptor *acceptor);

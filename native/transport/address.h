@@ -10,8 +10,8 @@ union node_address {
     struct sockaddr_in6 ipv6;
 };
 
-/* Parses a numeric IP address and a decimal port. Either may be NULL. Returns false after fail(). */
-bool parse_node_address(const char *host, const char *port, union node_address *address);
+/* Parses a numeric IP address and checks the port. Returns false after fail(). */
+bool parse_node_address(const char *host, long port, union node_address *address);
 
 /* Returns the size to pass to bind(2) and connect(2). */
 static inline socklen_t node_address_size(const union node_address *address) {

@@ -2,8 +2,8 @@
 #include "transport/dialer.h"
 
 #include "lib/clock.h"
+#include "lib/control.h"
 #include "lib/errors.h"
-#include "lib/pairs.h"
 
 #include <errno.h>
 #include <string.h>
@@ -17,12 +17,13 @@ static const int CONNECT_TIMEOUT_MS = 2000;
 /* The upper limit bounds how long a guest keeps waiting after the other node is back. */
 static const int MIN_RETRY_DELAY_MS = 20, MAX_RETRY_DELAY_MS = 200;
 
-bool dialer_init(struct dialer *dialer, const struct transport_settings *settings, const char *service) {
-    *dialer = (struct dialer){.peer = settings->credentials.peer,
+bool dialer_init(struct dialer *dialer, const Transport *settings, const char *service) {
+    *dialer = (struct dialer){.peer = settings->certificates == NULL ? NULL : settings->certificates->peer,
                               .kept_socket = -1,
                               .wanted.fd = -1,
                               .retry_delay_ms = MIN_RETRY_DELAY_MS};
-    if (!parse_node_address(settings->host, settings->port, &dialer->address)) return false;
+    if (settings->address == NULL) return fail("the other node's address is missing");
+    if (!parse_node_address(settings->address->host, settings->address->port, &dialer->address)) return false;
     dialer->context = prepare_transport(settings, service, false, &dialer->preamble);
     return dialer->context != NULL;
 }
@@ -38,14 +39,11 @@ void dialer_keep_socket(struct dialer *dialer) {
 }
 
 void read_new_address(const struct frame *frame, union node_address *address) {
-    char *key, *value;
-    struct transport_settings settings = {0};
     union node_address parsed;
-    struct pairs pairs = make_pairs(frame->payload, frame->size);
-    while (next_pair(&pairs, &key, &value)) parse_transport_setting(&settings, key, value);
-    if (parse_node_address(settings.host, settings.port, &parsed)) *address = parsed;
+    NodeAddress *message = UNPACK(node_address, frame);
+    if (message != NULL && parse_node_address(message->host, message->port, &parsed)) *address = parsed;
     else clear_failure();
-    free_pairs(&pairs);
+    free_control(message);
 }
 
 /* Forgets the attempt, whose socket and session have been released or given to the caller. */

@@ -26,7 +26,7 @@ struct dialer {
 };
 
 /* Prepares to dial the endpoint of `service`. `settings` must outlive the dialer. False after fail(). */
-bool dialer_init(struct dialer *dialer, const struct transport_settings *settings, const char *service);
+bool dialer_init(struct dialer *dialer, const Transport *settings, const char *service);
 
 /*
  * Creates one socket now and reuses the socket for every connection, for a process that is about to leave the
@@ -35,7 +35,7 @@ bool dialer_init(struct dialer *dialer, const struct transport_settings *setting
 void dialer_keep_socket(struct dialer *dialer);
 
 /*
- * Reads host= and port= from a repeated CONNECT frame, with which the agent reports the other node's new
+ * Reads a REDIRECT frame, with which the agent reports the other node's new
  * address. Leaves `address` unchanged if the frame is invalid.
  */
 void read_new_address(const struct frame *frame, union node_address *address);

@@ -12,7 +12,7 @@ const modifiedMs = (file) => statSync(path.join(root, file), { throwIfNoEntry: f
 function generateProto() {
   const generatedMs = modifiedMs('proto/generated/krg.json');
   const isNewer = (name) => name.endsWith('.proto') && modifiedMs(`proto/${name}`) >= generatedMs;
-  if (readdirSync(path.join(root, 'proto')).some(isNewer))
+  if (readdirSync(path.join(root, 'proto'), { recursive: true }).some(isNewer))
     execFileSync(process.execPath, [path.join(root, 'scripts/generate-proto.cjs')]);
 }
 

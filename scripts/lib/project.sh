@@ -116,6 +116,6 @@ update_typescript() {
 }
 
 update_native() {
-  if [ ! -d native/build ] || newer_than dist/.stamp-native native; then build_native
+  if [ ! -d native/build ] || newer_than dist/.stamp-native native proto/native; then build_native
   else ok native 'native/build/ is up to date'; fi
 }

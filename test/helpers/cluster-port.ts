@@ -17,8 +17,8 @@ const RUN_AND_CLEAN_UP = 'unshare --pid --fork "$0" "$@"; rm -r "$1"';
 
 export interface ClusterPort {
   readonly port: number;
-  /** The setting that registers an endpoint with this port. */
-  readonly setting: string;
+  /** The directory in which an endpoint registers with this port. */
+  readonly endpoints: string;
 }
 
 /** Returns a TCP port on 127.0.0.1 that is currently unused. */
@@ -39,7 +39,7 @@ async function start(): Promise<ClusterPort> {
   await once(child, 'message', { signal: AbortSignal.timeout(30_000) });
   child.unref();
   child.channel?.unref();
-  return { port, setting: `endpoints=${directory}` };
+  return { port, endpoints: directory };
 }
 
 let shared: Promise<ClusterPort> | undefined;

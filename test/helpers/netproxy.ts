@@ -8,9 +8,10 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from './cluster-port';
-import { SandboxEndpoint, encodeStrings } from './sandbox';
+import { loopback, SandboxEndpoint } from './sandbox';
 
 export const UID = 1234; // assumed to be unused on this machine
 export const TREE_PID = 4242;
@@ -34,20 +35,29 @@ export class ProxiedNetwork {
   ) {}
 
   static async open(): Promise<ProxiedNetwork> {
-    const token = `token=${randomBytes(32).toString('hex')}`;
+    const token = randomBytes(32);
     const [homeSockets, remoteSockets] = ['home', 'remote'].map((end) =>
       `krg-test-${end}-${randomBytes(8).toString('hex')}`.padEnd(107, '.'),
     ) as [string, string];
     const home = await SandboxEndpoint.start('home', 'krg-netproxy');
-    const { port, setting } = await clusterPort();
-    const listen = encodeStrings(setting, token, `user=${UID}:${UID}:`, `sockets=${homeSockets}`);
+    const { port, endpoints } = await clusterPort();
+    const listen = encodeControl('NetproxyListen', {
+      transport: { endpoints, token },
+      user: { uid: UID, gid: UID },
+      sockets: homeSockets,
+      filterAddresses: false,
+    });
     await home.request(FRAME.listen, listen, FRAME.listening);
     const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
     await once(holder.stdout ?? holder, 'data');
     const remote = await SandboxEndpoint.start('remote', 'krg-netproxy');
     const linked = remote.receive(FRAME.connected);
-    const connect = ['host=127.0.0.1', `port=${port}`, `sandbox=${holder.pid}`, `sockets=${remoteSockets}`];
-    await remote.request(FRAME.connect, encodeStrings(token, ...connect), FRAME.sandbox);
+    const connect = encodeControl('NetproxyConnect', {
+      transport: { address: loopback(port), token },
+      sandboxPid: holder.pid,
+      sockets: remoteSockets,
+    });
+    await remote.request(FRAME.connect, connect, FRAME.sandbox);
     await linked;
     return new ProxiedNetwork(home, remote, holder, homeSockets, remoteSockets);
   }
@@ -57,10 +67,8 @@ export class ProxiedNetwork {
    * if the process tree now runs in this network.
    */
   settle(hasArrived: boolean, treePid = TREE_PID): void {
-    const verdict = Buffer.alloc(5);
-    verdict.writeUInt8(Number(hasArrived));
-    verdict.writeUInt32LE(treePid, 1);
-    this.home.link.send(FRAME.migrationEnd, verdict);
+    const arrival = hasArrived ? 'ARRIVED' : 'NOT_ARRIVED';
+    this.home.link.send(FRAME.migrationEnd, encodeControl('MigrationEnd', { arrival, pids: [treePid] }));
   }
 
   /**

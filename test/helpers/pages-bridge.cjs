@@ -2,8 +2,7 @@
 // migration. pages-transfer.ts runs this script inside a lab node, because the socket's abstract address is
 // not reachable from outside. Usage: node pages-bridge.cjs ADDRESS
 //
-// Each input line "TYPE STRING..." is sent as a frame; the strings cannot contain spaces. Each received frame
-// is printed as "TYPE HEX".
+// Each input line "TYPE HEX" is sent as a frame, and each received frame is printed in the same form.
 'use strict';
 const { connect } = require('node:net');
 const { createInterface } = require('node:readline');
@@ -27,8 +26,8 @@ socket.on('error', () => undefined); // a 'close' event follows
 
 createInterface({ input: process.stdin })
   .on('line', (line) => {
-    const [type, ...strings] = line.split(' ');
-    const payload = Buffer.from(strings.map((text) => `${text}\0`).join(''));
+    const [type, hex] = line.split(' ');
+    const payload = Buffer.from(hex, 'hex');
     const head = Buffer.alloc(5);
     head.writeUInt32LE(1 + payload.length);
     head[4] = Number(type);

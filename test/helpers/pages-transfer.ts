@@ -12,6 +12,13 @@ import {
 } from '../../agent/cluster/rpc/certificates';
 import { defaults } from '../../agent/platform/config/defaults';
 import { clearLazyFlags } from '../../agent/platform/criu/image-pagemaps';
+import {
+  decodeControl,
+  encodeControl,
+  type Certificates,
+  type ServeStats,
+} from '../../agent/platform/native/control';
+import { FRAME } from '../../agent/platform/native/frames';
 import { preambleFor } from './cluster-port';
 import type { Lab } from './lab';
 import { waitForFileLine, eventually } from './migration';
@@ -27,25 +34,6 @@ const CGROUPS = '/sys/fs/cgroup/unified';
 const ENDPOINTS = '/run/endpoints';
 const MIN_MAPPING_BYTES = 1 << 20; // smaller mappings stay in the CRIU images
 const FRAME_TIMEOUT_MS = 30_000;
-
-/** The frame types of the krg-pages control protocol; see docs/reference/native-protocol.md. */
-export const PAGES = {
-  listen: 64,
-  listening: 65,
-  connect: 66,
-  connected: 67,
-  disconnected: 68,
-  images: 69,
-  imagesReceived: 70,
-  memory: 71,
-  opened: 72,
-  expect: 73,
-  beginFill: 74,
-  progress: 75,
-  complete: 76,
-  shutdown: 77,
-  fatal: 78,
-} as const;
 
 /**
  * Writes a CA certificate, and a certificate and key for each of n1 and n2, like those that the agents use.
@@ -93,8 +81,8 @@ export class PagesEndpoint {
     return new PagesEndpoint(node, bridge);
   }
 
-  send(type: number, ...strings: string[]): void {
-    this.bridge.stdin.write(`${[type, ...strings].join(' ')}\n`);
+  send(type: number, payload?: Buffer): void {
+    this.bridge.stdin.write(`${type} ${payload?.toString('hex') ?? ''}\n`);
   }
 
   /**
@@ -106,7 +94,7 @@ export class PagesEndpoint {
     const pattern = new RegExp(`^${type} (.*)\n`, 'm');
     const text = await eventually(
       () => Promise.resolve(this.bridge.stdout.slice(from)),
-      (output) => pattern.test(output) || /^78 |^closed/m.test(output),
+      (output) => pattern.test(output) || new RegExp(`^${FRAME.fatal} |^closed`, 'm').test(output),
       options.timeoutMs ?? FRAME_TIMEOUT_MS,
     );
     const match = pattern.exec(text);
@@ -119,7 +107,8 @@ export class PagesEndpoint {
   }
 
   get failure(): string {
-    return Buffer.from(/^78 (.*)$/m.exec(this.bridge.stdout)?.[1] ?? '', 'hex').toString();
+    const hex = new RegExp(`^${FRAME.fatal} (.*)$`, 'm').exec(this.bridge.stdout)?.[1];
+    return hex === undefined ? '' : decodeControl('Failure', Buffer.from(hex, 'hex')).reason;
   }
 
   async waitForClose(): Promise<void> {
@@ -130,31 +119,6 @@ export class PagesEndpoint {
   disconnect(): void {
     this.bridge.stdin.end();
   }
-}
-
-/** The statistics that `krg-pages serve` reports when the transfer is complete. */
-export interface ServeStats {
-  readonly outcome: number;
-  readonly servedBytes: number;
-  readonly sentBytes: number;
-  readonly absentPages: number;
-  readonly duplicatePages: number;
-  readonly literalPages: number;
-  readonly ms: number;
-}
-
-/** Parses the payload of the `complete` frame from `krg-pages serve`. */
-export function parseServeStats(frame: Buffer): ServeStats {
-  const number = (index: number): number => Number(frame.readBigUInt64LE(1 + 8 * index));
-  return {
-    outcome: frame[0] ?? 0,
-    servedBytes: number(0),
-    sentBytes: number(1),
-    absentPages: number(2),
-    duplicatePages: number(3),
-    literalPages: number(4),
-    ms: number(5),
-  };
 }
 
 let transfers = 0;
@@ -226,28 +190,29 @@ export class Transfer {
    * expects from the source. `before` runs when the target is listening, but before the source connects.
    */
   async connect(peer = 'krg-node-1', before?: (preamble: Buffer) => Promise<unknown>): Promise<void> {
-    const token = randomBytes(32).toString('hex');
-    const files = (node: string): string[] => [
-      `ca=${this.scratch}/ca.pem`,
-      `cert=${this.scratch}/${node}.pem`,
-      `key=${this.scratch}/${node}.key`,
-      `token=${token}`,
-    ];
+    const token = randomBytes(32);
+    const files = (node: string): Omit<Certificates, 'peer'> => ({
+      ca: `${this.scratch}/ca.pem`,
+      cert: `${this.scratch}/${node}.pem`,
+      key: `${this.scratch}/${node}.key`,
+    });
     await Promise.all([
       this.source.run(`${this.environment} ${startPages('serve', this.id)}`),
       this.target.run(startPages('fetch', this.id)),
     ]);
     await this.reconnect();
     this.fetch.send(
-      PAGES.listen,
-      ...files('n2'),
-      `peer=${peer}`,
-      `directory=${this.directory}/target`,
-      `endpoints=${ENDPOINTS}`,
+      FRAME.listen,
+      encodeControl('PagesListen', {
+        transport: { token, endpoints: ENDPOINTS, certificates: { ...files('n2'), peer } },
+        directory: `${this.directory}/target`,
+      }),
     );
-    await this.fetch.waitForFrame(PAGES.listening);
-    await before?.(preambleFor('pages', Buffer.from(token, 'hex')));
-    this.serve.send(PAGES.connect, ...files('n1'), 'peer=krg-node-2', 'host=10.77.0.2', 'port=7700');
+    await this.fetch.waitForFrame(FRAME.listening);
+    await before?.(preambleFor('pages', token));
+    const certificates = { ...files('n1'), peer: 'krg-node-2' };
+    const transport = { token, address: { host: '10.77.0.2', port: 7700 }, certificates };
+    this.serve.send(FRAME.connect, encodeControl('PagesConnect', { transport }));
   }
 
   /**
@@ -267,9 +232,12 @@ export class Transfer {
       )
       .map(([, start = '', end = '']) => `${start}-${end}`);
     writeFileSync(join(this.directory, 'skip'), ranges.map((range) => `${this.pid} ${range}\n`).join(''));
-    this.serve.send(PAGES.memory, `process=${this.pid}:${this.pid}`);
-    await this.serve.waitForFrame(PAGES.opened);
-    this.serve.send(PAGES.images, `directory=${this.images}`, 'phase=begin');
+    this.serve.send(
+      FRAME.memory,
+      encodeControl('PagesMemory', { processes: [{ pid: this.pid, outerPid: this.pid }] }),
+    );
+    await this.serve.waitForFrame(FRAME.opened);
+    this.serve.send(FRAME.images, encodeControl('PagesImages', { directory: this.images, isFinal: false }));
     const status = await this.source.run(
       `${this.environment} LD_PRELOAD=${NATIVE}/krg-skip.so KRG_SKIP=${this.directory}/skip ${CRIU} dump -t ${this.pid} -D ${this.images} -o dump.log -v2 ` +
         `--shell-job --leave-running --freeze-cgroup ${group} --manage-cgroups=ignore; echo $?`,
@@ -277,7 +245,7 @@ export class Transfer {
     if (status !== '0')
       throw new Error(`dump: ${readFileSync(join(this.images, 'dump.log'), 'utf8').slice(-2000)}`);
     clearLazyFlags(this.images);
-    this.serve.send(PAGES.images, `directory=${this.images}`, 'phase=end');
+    this.serve.send(FRAME.images, encodeControl('PagesImages', { directory: this.images, isFinal: true }));
     return ranges;
   }
 
@@ -288,9 +256,12 @@ export class Transfer {
   async restore(ranges: readonly string[], release?: string): Promise<void> {
     const group = this.cgroup('target');
     await this.target.run(`mkdir ${group}`);
-    const missing = ranges.map((range) => `range=${this.pid}:${range}`);
-    this.fetch.send(PAGES.expect, ...missing, `cgroup=${group}`, 'end=1');
-    await this.fetch.waitForFrame(PAGES.imagesReceived);
+    const missing = ranges.map((range) => {
+      const [start = NaN, end = NaN] = range.split('-').map((hex) => Number.parseInt(hex, 16));
+      return { pid: this.pid, start, end };
+    });
+    this.fetch.send(FRAME.expect, encodeControl('PagesExpect', { ranges: missing, cgroup: group }));
+    await this.fetch.waitForFrame(FRAME.imagesReceived);
     const hold = join(this.directory, 'hold');
     writeFileSync(
       hold,
@@ -324,9 +295,13 @@ export class Transfer {
     return (await this.target.run(`test -d /proc/${this.pid} && echo yes`)) === 'yes';
   }
 
-  async waitForCompletion(): Promise<ServeStats> {
-    await this.fetch.waitForFrame(PAGES.complete, { timeoutMs: 60_000 });
-    return parseServeStats(await this.serve.waitForFrame(PAGES.complete));
+  async waitForCompletion(): Promise<ServeStats & { isAbandoned: boolean }> {
+    await this.fetch.waitForFrame(FRAME.complete, { timeoutMs: 60_000 });
+    const { isAbandoned, stats } = decodeControl(
+      'PagesComplete',
+      await this.serve.waitForFrame(FRAME.complete),
+    );
+    return { ...(stats as ServeStats), isAbandoned };
   }
 
   /** Opens new control connections to both krg-pages processes, as restarted agents would. */
@@ -339,7 +314,7 @@ export class Transfer {
 
   /** Shuts down both krg-pages processes, and kills the original and the restored fixture. */
   async finish(): Promise<void> {
-    for (const end of [this.serve, this.fetch]) end.send(PAGES.shutdown);
+    for (const end of [this.serve, this.fetch]) end.send(FRAME.shutdown);
     await Promise.all([this.serve.waitForClose(), this.fetch.waitForClose()]);
     await this.clear();
   }

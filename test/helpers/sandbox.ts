@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { decodeControl, encodeControl, type NodeAddress } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
 import { clusterPort } from './cluster-port';
@@ -22,9 +23,8 @@ const ENVIRONMENT = { PATH: '/usr/bin:/bin' };
 const ADDRESS_BYTES = 107;
 const FRAME_TIMEOUT_MS = 30_000;
 
-/** Encodes `key=value` strings as the NUL-terminated list that control frames carry. */
-export const encodeStrings = (...pairs: string[]): Buffer =>
-  Buffer.from(pairs.map((pair) => `${pair}\0`).join(''));
+/** Returns the address of a port on this machine. */
+export const loopback = (port: number): NodeAddress => ({ host: '127.0.0.1', port });
 
 /**
  * The home end or the remote end of krg-homefs or krg-netproxy, with a control connection like the one that
@@ -61,7 +61,8 @@ export class SandboxEndpoint {
    */
   async receive(type: number): Promise<Buffer> {
     const frame = await this.link.expect([type, FRAME.fatal], FRAME_TIMEOUT_MS);
-    if (frame.type !== type) throw new Error(`krg-homefs ${this.kind}: ${frame.payload.toString()}`);
+    if (frame.type !== type)
+      throw new Error(`krg-homefs ${this.kind}: ${decodeControl('Failure', frame.payload).reason}`);
     return frame.payload;
   }
 
@@ -69,6 +70,10 @@ export class SandboxEndpoint {
     const reply = this.receive(replyType);
     this.link.send(type, payload);
     return reply;
+  }
+
+  async exportPaths(...paths: string[]): Promise<void> {
+    await this.request(FRAME.exportPaths, encodeControl('ExportPaths', { paths }));
   }
 
   /** Returns the PIDs of all processes that belong to this end. */
@@ -210,15 +215,16 @@ export async function startHome({
     for (const pid of home.pids())
       execFileSync('prlimit', ['--pid', pid, `--nofile=${openFiles}:${openFiles}`]);
   const token = randomBytes(32);
-  const { port, setting } = await clusterPort();
-  const settings = [setting, `token=${token.toString('hex')}`, `user=${uid}:${uid}:${uid}`];
+  const { port, endpoints } = await clusterPort();
   await home.request(
     FRAME.listen,
-    encodeStrings(
-      ...settings,
-      ...hide.map((path) => `hide=${path}`),
-      ...(exportHome === undefined ? [] : ['exports_only=1', `home=${exportHome}`]),
-    ),
+    encodeControl('HomefsListen', {
+      transport: { endpoints, token },
+      user: { uid, gid: uid, groups: [uid] },
+      hiddenPaths: hide,
+      exportsOnly: exportHome !== undefined,
+      home: exportHome,
+    }),
     FRAME.listening,
   );
   return { home, port, token };
@@ -240,18 +246,16 @@ export class Sandbox {
   static async open(options: SandboxOptions): Promise<Sandbox> {
     const { home, port, token } = await startHome(options);
     const [remote, proxy] = await Promise.all([SandboxEndpoint.start('remote'), TcpProxy.to(port)]);
-    const settings = [
-      'host=127.0.0.1',
-      `port=${proxy.port}`,
-      `token=${token.toString('hex')}`,
-      'name=elsewhere',
-    ];
     const reply = await remote.request(
       FRAME.connect,
-      encodeStrings(...settings, `user=${options.uid}:${options.uid}`),
+      encodeControl('HomefsConnect', {
+        transport: { address: loopback(proxy.port), token },
+        user: { uid: options.uid, gid: options.uid },
+        name: 'elsewhere',
+      }),
       FRAME.sandbox,
     );
-    return new Sandbox(options.uid, home, remote, proxy, reply.readUInt32LE());
+    return new Sandbox(options.uid, home, remote, proxy, decodeControl('SandboxReady', reply).holderPid);
   }
 
   /**

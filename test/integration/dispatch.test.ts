@@ -13,12 +13,14 @@ import type { Peers } from '../../agent/cluster/rpc/peers';
 import { probe } from '../../agent/cluster/rpc/probe';
 import { isPortTaken } from '../../agent/platform/linux/listening-port';
 import { Dispatcher } from '../../agent/platform/native/dispatcher';
+import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { dialEndpoint, NATIVE_DIRECTORY, preambleFor, freePort } from '../helpers/cluster-port';
 import { eventually, scratchDirectory } from '../helpers/migration';
-import { encodeStrings, SandboxEndpoint } from '../helpers/sandbox';
+import { SandboxEndpoint } from '../helpers/sandbox';
 
 const ROUTER_UID = 65_532;
+const USER = { uid: 1234, gid: 1234 };
 const CLIENT_HELLO = Buffer.from([22, 3, 1]);
 const scratch = scratchDirectory();
 const directory = join(scratch.path, 'endpoints');
@@ -43,8 +45,12 @@ async function startEndpoint(
   name: 'krg-homefs' | 'krg-netproxy' = 'krg-netproxy',
 ): Promise<SandboxEndpoint> {
   const home = await SandboxEndpoint.start('home', name);
-  const settings = [`endpoints=${directory}`, `token=${key.toString('hex')}`, 'user=1234:1234:'];
-  await home.request(FRAME.listen, encodeStrings(...settings), FRAME.listening);
+  const settings = { transport: { endpoints: directory, token: key }, user: USER };
+  const listen =
+    name === 'krg-homefs'
+      ? encodeControl('HomefsListen', { ...settings, exportsOnly: false })
+      : encodeControl('NetproxyListen', { ...settings, filterAddresses: false });
+  await home.request(FRAME.listen, listen, FRAME.listening);
   return home;
 }
 
@@ -175,23 +181,27 @@ test('removes the sockets of dead endpoints', async () => {
 });
 
 test.each([
-  ['krg-homefs', ['user=1234:1234', 'name=elsewhere']],
-  ['krg-netproxy', []],
-] as const)('%s reports why it cannot connect, and follows a node to a new address', async (name, extra) => {
-  const key = randomBytes(32);
-  const [home, remote] = [await startEndpoint(key, name), await SandboxEndpoint.start('remote', name)];
-  const settings = ['host=127.0.0.2', `port=${port}`, `token=${key.toString('hex')}`, ...extra];
-  const reason = await remote.request(FRAME.connect, encodeStrings(...settings), FRAME.disconnected);
-  expect(reason.toString()).toBe('Connection refused');
-  const peers = Object.assign(new EventEmitter(), { nodes: [{ id: 1, address: '127.0.0.2', port }] });
-  new DialingHelpers(peers as unknown as Peers).add(remote.link, 1);
-  const connected = remote.receive(FRAME.connected);
-  peers.nodes = [{ id: 1, address: '127.0.0.1', port }];
-  peers.emit('changed');
-  await connected;
-  await remote.end();
-  await home.end();
-});
+  ['krg-homefs', 'HomefsConnect'],
+  ['krg-netproxy', 'NetproxyConnect'],
+] as const)(
+  '%s reports why it cannot connect, and follows a node to a new address',
+  async (name, message) => {
+    const key = randomBytes(32);
+    const [home, remote] = [await startEndpoint(key, name), await SandboxEndpoint.start('remote', name)];
+    const transport = { address: { host: '127.0.0.2', port }, token: key };
+    const request = encodeControl(message, { transport, user: USER, name: 'elsewhere' });
+    const reason = await remote.request(FRAME.connect, request, FRAME.disconnected);
+    expect(decodeControl('Failure', reason).reason).toBe('Connection refused');
+    const peers = Object.assign(new EventEmitter(), { nodes: [{ id: 1, address: '127.0.0.2', port }] });
+    new DialingHelpers(peers as unknown as Peers).add(remote.link, 1);
+    const connected = remote.receive(FRAME.connected);
+    peers.nodes = [{ id: 1, address: '127.0.0.1', port }];
+    peers.emit('changed');
+    await connected;
+    await remote.end();
+    await home.end();
+  },
+);
 
 test('keeps the port and the data connections while no agent runs, and for the next agent', async () => {
   const inode = listenerInode();

@@ -4,10 +4,9 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { FRAME } from '../../agent/platform/native/frames';
 import { scratchDirectory } from '../helpers/migration';
 import { FUSE, RawFuse } from '../helpers/raw-fuse';
-import { startHome, encodeStrings, type SandboxEndpoint } from '../helpers/sandbox';
+import { startHome, type SandboxEndpoint } from '../helpers/sandbox';
 
 const UID = 1234;
 const [READ, WRITE] = [0, 1];
@@ -39,10 +38,7 @@ beforeAll(async () => {
   home = started.home;
   // The server never exports / or an ancestor of the user's home directory, so only anna/job, the job's
   // working directory, becomes exported.
-  await home.request(
-    FRAME.exportPaths,
-    encodeStrings('path=/', `path=${scratch.path}`, `path=${userHome}/job`),
-  );
+  await home.exportPaths('/', scratch.path, `${userHome}/job`);
   fuse = await RawFuse.connect(started.port, started.token);
 });
 afterAll(async () => {
@@ -85,7 +81,7 @@ test('grants full access to the exported working directory, and read-only access
 });
 
 test('withholds login scripts such as .profile when the home directory is exported', async () => {
-  await home.request(FRAME.exportPaths, encodeStrings(`path=${userHome}`));
+  await home.exportPaths(userHome);
   expect(await open('anna/notes', WRITE)).toBe(0);
   await expect(nodeIdOf('anna/.profile')).rejects.toThrow(`-${EACCES}`);
   expect([await create('anna', '.bashrc'), await rename('anna', 'notes', 'anna', '.profile')]).toEqual([
@@ -93,13 +89,13 @@ test('withholds login scripts such as .profile when the home directory is export
     EROFS,
   ]);
   // The agent exports a single file when a migrating process has the file open.
-  await home.request(FRAME.exportPaths, encodeStrings(`path=${userHome}/.profile`));
+  await home.exportPaths(`${userHome}/.profile`);
   expect(await open('anna/.profile', WRITE)).toBe(0);
 });
 
 test('prevents new files from reusing the inode number, and so the export, of a deleted exported file', async () => {
   createOwned('log', 0o600, 'data\n');
-  await home.request(FRAME.exportPaths, encodeStrings(`path=${scratch.path}/log`));
+  await home.exportPaths(`${scratch.path}/log`);
   const { ino } = statSync(join(scratch.path, 'log'));
   rmSync(join(scratch.path, 'log'));
   const names = Array.from({ length: 20 }, (_, index) => `later-${index}`);

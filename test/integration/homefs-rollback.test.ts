@@ -18,8 +18,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
-import { encodeProgramSavepoint } from '../../agent/migration/sandbox/file-servers';
 import { collectOutput, PYTHON, Sandbox, runOutside, HOMEFS_FIXTURES } from '../helpers/sandbox';
 import { scratchCgroup, scratchDirectory } from '../helpers/scratch';
 
@@ -59,7 +59,7 @@ const text = (path: string): string =>
   readFileSync(path, 'latin1').replace(/(.)\1*/gs, (run, letter: string) => `${letter}${run.length} `);
 
 const setSavepoint = (savepoint: number, { home } = sandbox, pid = JOB): Promise<Buffer> =>
-  home.request(FRAME.savepoint, encodeProgramSavepoint({ savepoint, pid }));
+  home.request(FRAME.savepoint, encodeControl('TreeSavepoint', { savepoint, pid }));
 
 /**
  * Rolls the job's files back to `savepoint`.
@@ -68,13 +68,8 @@ const setSavepoint = (savepoint: number, { home } = sandbox, pid = JOB): Promise
  * @returns the number of changes that could not be rolled back
  */
 async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number): Promise<number> {
-  const until = Buffer.from(BigUint64Array.of(BigInt(leftMs ?? -1)).buffer);
-  return (
-    await home.request(
-      FRAME.rollback,
-      Buffer.concat([until, encodeProgramSavepoint({ savepoint, pid: JOB })]),
-    )
-  ).readUInt32LE();
+  const request = encodeControl('Rollback', { trees: [{ savepoint, pid: JOB }], leftAtMs: leftMs });
+  return decodeControl('RollbackResult', await home.request(FRAME.rollback, request)).changesLeft[0] ?? NaN;
 }
 
 /**

@@ -27,6 +27,7 @@ import { constants } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createServer, type TLSSocket } from 'node:tls';
+import { decodeControl, encodeControl, type HeldLock } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { prefetchFiles } from '../../agent/migration/sandbox/prefetch-files';
@@ -41,7 +42,7 @@ import {
   runAs,
   runOutside,
   startHome,
-  encodeStrings,
+  loopback,
 } from '../helpers/sandbox';
 
 const NATIVE = join(__dirname, '../../native/build');
@@ -152,7 +153,7 @@ test.each([
   await collectOutput(sandbox.start(['/bin/sh', '-c', `: <${file}`]));
   after(file);
   const requestCount = async (): Promise<number> =>
-    Number((await sandbox.remote.request(FRAME.stats)).readBigUInt64LE());
+    decodeControl('HomefsStats', await sandbox.remote.request(FRAME.stats)).waits;
   const requestsBefore = await requestCount();
   expect(await collectOutput(sandbox.start(['/usr/bin/python3', '-c', OPEN_LOOP_SCRIPT, file]))).toBe('');
   expect((await requestCount()) - requestsBefore).toBeLessThan(3000);
@@ -296,15 +297,16 @@ test("shows changes made through another node's mapping to a process that opens 
 test('enforces a remote lock on the home node, and lists the lock with its owner', async () => {
   const file = join(createUserDirectory(), 'locked');
   const isFree = (): boolean => spawnSync('flock', ['--nonblock', file, 'true']).status === 0;
-  const locks = async (): Promise<string> => (await sandbox.home.request(FRAME.locks)).toString();
+  const locks = async (): Promise<readonly HeldLock[]> =>
+    decodeControl('HeldLocks', await sandbox.home.request(FRAME.locks)).locks;
   const holder = sandbox.start(['/usr/bin/flock', file, 'cat']);
-  const isListed = (text: string): boolean =>
-    text.includes(` ${holder.pid} FLOCK WRITE 0 EOF `) && text.endsWith(` ${file}\0`);
-  await eventually(locks, isListed);
+  expect(await eventually(locks, (list) => list.length > 0)).toMatchObject([
+    { pid: holder.pid, kind: 'FLOCK', write: true, start: 0, length: 0, path: file },
+  ]);
   expect(isFree()).toBe(false);
   holder.stdin?.end();
   await once(holder, 'close');
-  await eventually(locks, (text) => text === '');
+  await eventually(locks, (list) => list.length === 0);
   expect(isFree()).toBe(true);
 });
 
@@ -383,8 +385,8 @@ test('reports the current state to a restarted agent', async () => {
     sandbox.home.receive(FRAME.listening),
     sandbox.home.receive(FRAME.connected),
   ]);
-  expect(holder.readUInt32LE()).toBe(sandbox.holderPid);
-  expect((await sandbox.remote.request(FRAME.stats)).readBigUInt64LE()).toBeGreaterThan(0n);
+  expect(decodeControl('SandboxReady', holder).holderPid).toBe(sandbox.holderPid);
+  expect(decodeControl('HomefsStats', await sandbox.remote.request(FRAME.stats)).waits).toBeGreaterThan(0);
 });
 
 test('denies other users, including root, access to a sandbox', async () => {
@@ -456,8 +458,8 @@ test('limits memory use when a malicious server floods the remote node with inva
   await once(listener, 'listening');
   const host = await SandboxEndpoint.start('remote');
   const { port } = listener.address() as AddressInfo;
-  const args = ['host=127.0.0.1', `port=${port}`, `token=${token.toString('hex')}`, 'name=bad', 'user=1:1'];
-  host.link.send(FRAME.connect, encodeStrings(...args));
+  const request = { transport: { address: loopback(port), token }, name: 'bad', user: { uid: 1, gid: 1 } };
+  host.link.send(FRAME.connect, encodeControl('HomefsConnect', request));
   const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
   const [hello] = (await once(socket, 'data')) as [Buffer];
   // 400,000 invalidations, each a fuse_out_header followed by a fuse_notify_inval_inode_out.

@@ -11,6 +11,7 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from '../helpers/cluster-port';
 import {
@@ -33,7 +34,7 @@ import {
   RawNetwork,
   encodeUint64,
 } from '../helpers/raw-network';
-import { SandboxEndpoint, encodeStrings } from '../helpers/sandbox';
+import { SandboxEndpoint } from '../helpers/sandbox';
 import { withTun } from '../helpers/tun';
 
 let nodes: [ProxiedNetwork, ProxiedNetwork];
@@ -257,10 +258,18 @@ describe('the home endpoint, facing a malicious remote node,', () => {
   let remote: RawNetwork;
   beforeEach(async () => {
     home = await SandboxEndpoint.start('home', 'krg-netproxy');
-    const args = [`token=${token.toString('hex')}`, 'user=1234:1234:', `sockets=${sockets}`];
     const shared = await clusterPort();
     port = shared.port;
-    await home.request(FRAME.listen, encodeStrings(shared.setting, ...args), FRAME.listening);
+    await home.request(
+      FRAME.listen,
+      encodeControl('NetproxyListen', {
+        transport: { endpoints: shared.endpoints, token },
+        user: { uid: 1234, gid: 1234 },
+        sockets,
+        filterAddresses: false,
+      }),
+      FRAME.listening,
+    );
     remote = await RawNetwork.connect(port, token);
     const linked = home.receive(FRAME.connected);
     remote.send(MESSAGE.hello, 0, encodeUint64(7));

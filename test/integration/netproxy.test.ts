@@ -7,10 +7,11 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
-import { collectOutput, SandboxEndpoint, encodeStrings, TcpProxy } from '../helpers/sandbox';
+import { collectOutput, SandboxEndpoint, loopback, TcpProxy } from '../helpers/sandbox';
 import { withTun } from '../helpers/tun';
 
 const UID = 1234; // unused on the test machine
@@ -23,19 +24,30 @@ let wire: TcpProxy;
 let holder: ChildProcess;
 
 beforeAll(async () => {
-  const token = `token=${randomBytes(32).toString('hex')}`;
+  const token = randomBytes(32);
   home = await SandboxEndpoint.start('home', 'krg-netproxy');
-  const { port, setting } = await clusterPort();
-  await home.request(FRAME.listen, encodeStrings(setting, token, `user=${UID}:${UID}:`), FRAME.listening);
+  const { port, endpoints } = await clusterPort();
+  await home.request(
+    FRAME.listen,
+    encodeControl('NetproxyListen', {
+      transport: { endpoints, token },
+      user: { uid: UID, gid: UID },
+      filterAddresses: false,
+    }),
+    FRAME.listening,
+  );
   wire = await TcpProxy.to(port);
   holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
   await once(holder.stdout ?? holder, 'data');
   remote = await SandboxEndpoint.start('remote', 'krg-netproxy');
-  const sandboxArgs = [`sandbox=${holder.pid}`, `home-address=${HOME_ADDRESS}`, 'home-address=fd00::7'];
   const linked = remote.receive(FRAME.connected);
   await remote.request(
     FRAME.connect,
-    encodeStrings('host=127.0.0.1', `port=${wire.port}`, token, ...sandboxArgs),
+    encodeControl('NetproxyConnect', {
+      transport: { address: loopback(wire.port), token },
+      sandboxPid: holder.pid,
+      homeAddresses: [HOME_ADDRESS, 'fd00::7'],
+    }),
     FRAME.sandbox,
   );
   await linked;

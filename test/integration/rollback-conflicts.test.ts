@@ -15,11 +15,11 @@ import {
 } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { decodeControl, encodeControl, type TreeSavepoint } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
-import { encodeProgramSavepoint } from '../../agent/migration/sandbox/file-servers';
 import { eventually, scratchDirectory } from '../helpers/migration';
 import { FUSE, INVALIDATION, RawFuse, type Invalidation } from '../helpers/raw-fuse';
-import { startHome, encodeStrings, type SandboxEndpoint } from '../helpers/sandbox';
+import { startHome, type SandboxEndpoint } from '../helpers/sandbox';
 
 const UID = 1234;
 const [READ, READ_WRITE, APPEND] = [0, 2, 0o2000];
@@ -46,7 +46,7 @@ beforeEach(async () => {
   chownSync(exportedDir, UID, UID);
   const started = await startHome({ uid: UID, exportHome: exportedDir });
   home = started.home;
-  await home.request(FRAME.exportPaths, encodeStrings(`path=${exportedDir}`));
+  await home.exportPaths(exportedDir);
   fuse = await RawFuse.connect(started.port, started.token);
   await setSavepoint(SAVEPOINT);
 });
@@ -58,10 +58,9 @@ afterEach(async () => {
 });
 afterAll(() => scratch.remove());
 
-const encodeSavepoint = (savepoint: number, pid: number): Buffer =>
-  encodeProgramSavepoint({ savepoint, pid });
+const savepointOf = (savepoint: number, pid: number): TreeSavepoint => ({ savepoint, pid });
 const setSavepoint = (number: number, pid = JOB): Promise<Buffer> =>
-  home.request(FRAME.savepoint, encodeSavepoint(number, pid));
+  home.request(FRAME.savepoint, encodeControl('TreeSavepoint', { savepoint: number, pid }));
 
 /**
  * Opens `path` and writes `text` on behalf of the process tree `pid`.
@@ -108,14 +107,14 @@ async function create(name: string): Promise<void> {
   );
 }
 
-async function rollBack(...programs: Buffer[]): Promise<number> {
-  return rollBackUntil(2n ** 64n - 1n, ...programs);
+async function rollBack(...trees: TreeSavepoint[]): Promise<number> {
+  return rollBackUntil(undefined, ...trees);
 }
 
 /** Rolls back process trees that migrated away from this remote node at `ms` (since the Unix epoch). */
-async function rollBackUntil(ms: bigint, ...programs: Buffer[]): Promise<number> {
-  const until = Buffer.from(BigUint64Array.of(ms).buffer);
-  return (await home.request(FRAME.rollback, Buffer.concat([until, ...programs]))).readUInt32LE();
+async function rollBackUntil(ms: number | undefined, ...trees: TreeSavepoint[]): Promise<number> {
+  const request = encodeControl('Rollback', { trees, leftAtMs: ms });
+  return decodeControl('RollbackResult', await home.request(FRAME.rollback, request)).changesLeft[0] ?? NaN;
 }
 
 /** Resolves once the server has noticed another process's change to `file` and has sent an invalidation. */
@@ -130,7 +129,7 @@ async function awaitInvalidation(file: string): Promise<void> {
 test('restores data that the job overwrote', async () => {
   const file = createOwnedFile('export/own');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(0);
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
 });
 
@@ -147,7 +146,7 @@ test("does not mistake the job's concurrent writes for changes by other processe
     () => fuse.lookupPath(file),
     () => fuse.invalidations.filter(isReply).length === count,
   );
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(0);
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
 });
 
@@ -158,7 +157,7 @@ test('keeps the writes of another process tree to the same file', async () => {
     expect(await write(pid, log, READ_WRITE | APPEND, 0, `${pid}\n`)).toBe(0);
   }
   expect(await write(JOB, log, READ_WRITE | APPEND, 0, `${JOB}\n`)).toBe(0);
-  await rollBack(encodeSavepoint(SAVEPOINT, JOB));
+  await rollBack(savepointOf(SAVEPOINT, JOB));
   expect(readFileSync(overwritten, 'utf8')).toBe('-22-11-22 before\n');
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}22\n11\n22\n11\n`);
 });
@@ -175,7 +174,7 @@ test('keeps changes that another process made through a mapping', async () => {
   expect(await write(JOB, file, READ_WRITE, 3, 'JOB')).toBe(0);
   changeByMapping(file);
   expect(await write(JOB, file, READ_WRITE, 3, 'BOJ')).toBe(0);
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
   expect(readFileSync(file, 'utf8')).toBe(`newBOJ${ORIGINAL_TEXT.slice(6)}`);
 });
 
@@ -184,7 +183,7 @@ test('rolls nothing back in a file that the remote node may only read', async ()
   expect(await write(JOB, file, READ, 0, 'JOB')).toBe(constants.errno.EBADF);
   changeByMapping(file);
   await fuse.lookupPath(file);
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(0);
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT.replace('as ', 'new'));
 });
 
@@ -195,7 +194,7 @@ test('keeps lines that another process appended before a later savepoint', async
   appendFileSync(log, 'others\n');
   await setSavepoint(SAVEPOINT + 1);
   await append();
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}JOB\nothers\nJOB\n`);
 });
 
@@ -206,7 +205,7 @@ test('keeps lines that another process appended to a file that the job created',
   appendFileSync(log, 'others\n');
   await awaitInvalidation(log);
   await write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n');
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
   expect(readFileSync(log, 'utf8')).toBe('JOB\nothers\nJOB\n');
 });
 
@@ -217,17 +216,17 @@ test("restores another process's data in a file that the job created and then ov
   writeFileSync(file, 'others');
   await awaitInvalidation(file);
   await write(JOB, file, READ_WRITE, 0, 'JOB');
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
   expect(readFileSync(file, 'utf8')).toBe('others');
 });
 
 test('keeps data that another process wrote after the job had migrated away', async () => {
   const file = createOwnedFile('export/config');
   await write(JOB, file, READ_WRITE, 0, 'JOB');
-  const left = BigInt(Date.now());
+  const left = Date.now();
   appendFileSync(file, 'others\n');
   await awaitInvalidation(file);
-  expect(await rollBackUntil(left, encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBackUntil(left, savepointOf(SAVEPOINT, JOB))).toBe(1);
   expect(readFileSync(file, 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'JOB')}others\n`);
 });
 
@@ -235,7 +234,7 @@ test('rolls nothing back if a change cannot be attributed to a process tree', as
   const files = ['one', 'two'].map((name) => createOwnedFile(join('export', name)));
   for (const [index, file] of files.entries())
     await write(index === 0 ? JOB : UNKNOWN, file, READ_WRITE, 0, 'JOB');
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
   for (const file of files) expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT.replace('as ', 'JOB'));
 });
 
@@ -248,21 +247,21 @@ test('rolls back one of two failed process trees even if the other tree has a co
   await awaitInvalidation(touched);
   const left = await home.request(
     FRAME.fence,
-    Buffer.concat([encodeSavepoint(SAVEPOINT + 1, OTHER), encodeSavepoint(SAVEPOINT, JOB)]),
+    encodeControl('Rollback', { trees: [savepointOf(SAVEPOINT + 1, OTHER), savepointOf(SAVEPOINT, JOB)] }),
   );
-  expect([left.readUInt32LE(0), left.readUInt32LE(4)]).toEqual([1, 0]);
+  expect(decodeControl('RollbackResult', left).changesLeft).toEqual([1, 0]);
   expect(readFileSync(jobFile, 'utf8')).toBe(ORIGINAL_TEXT);
   expect(readFileSync(touched, 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'TWO')}others\n`);
 });
 
 test('does not report a complete rollback for a process tree without a savepoint', async () => {
   await write(OTHER, createOwnedFile('export/unmarked'), READ_WRITE, 0, 'TWO');
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, OTHER))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, OTHER))).toBe(1);
 });
 
 test('replies with the newer savepoint when asked to set an older savepoint', async () => {
-  expect((await setSavepoint(SAVEPOINT + 2)).readBigUInt64LE()).toBe(BigInt(SAVEPOINT + 2));
-  expect((await setSavepoint(SAVEPOINT + 1)).readBigUInt64LE()).toBe(BigInt(SAVEPOINT + 2));
+  expect(decodeControl('LatestSavepoint', await setSavepoint(SAVEPOINT + 2)).savepoint).toBe(SAVEPOINT + 2);
+  expect(decodeControl('LatestSavepoint', await setSavepoint(SAVEPOINT + 1)).savepoint).toBe(SAVEPOINT + 2);
 });
 
 test.each([0, APPEND])(
@@ -274,7 +273,7 @@ test.each([0, APPEND])(
     expect(
       await write(JOB, jobFile, READ_WRITE | flag, 0, '-'.repeat(ORIGINAL_TEXT.length), claimedNode),
     ).toBe(0);
-    expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(0);
+    expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(0);
     expect([thesis, jobFile].map((file) => readFileSync(file, 'utf8'))).toEqual([ORIGINAL_TEXT, '']);
   },
 );
@@ -286,7 +285,7 @@ test('keeps a file that another process has moved and then changed', async () =>
   renameSync(file, join(folder, 'moved'));
   appendFileSync(join(folder, 'moved'), 'others\n');
   await fuse.lookupPath(exportedDir);
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBeGreaterThan(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBeGreaterThan(0);
   expect(readFileSync(join(folder, 'moved'), 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'JOB')}others\n`);
 });
 
@@ -294,7 +293,7 @@ test("skips the rollback of all the job's overwrites if another process has repl
   const [config, data] = [createOwnedFile('export/replaced'), createOwnedFile('export/data')];
   for (const file of [config, data]) await write(JOB, file, READ_WRITE, 0, 'JOB');
   renameSync(createOwnedFile('export/edited'), config);
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBeGreaterThan(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBeGreaterThan(0);
   expect([config, data].map((file) => readFileSync(file, 'utf8'))).toEqual([
     ORIGINAL_TEXT,
     ORIGINAL_TEXT.replace('as ', 'JOB'),
@@ -307,7 +306,7 @@ test('reports appended lines as not rolled back if another process copied them i
   const edited = createOwnedFile('export/edited');
   writeFileSync(edited, readFileSync(log));
   renameSync(edited, log);
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}JOB\n`);
 });
 
@@ -323,6 +322,6 @@ test('keeps the changes of other processes when the fanotify queue overflows', a
   appendFileSync(file, 'others\n');
   signalHome('SIGCONT');
   await awaitInvalidation(file);
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBeGreaterThan(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBeGreaterThan(0);
   expect(readFileSync(file, 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'JOB')}others\n`);
 });

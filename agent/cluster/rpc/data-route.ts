@@ -1,6 +1,6 @@
 // The route of a data connection, which a C helper (krg-pages, krg-homefs or krg-netproxy) makes to another
 // node's port without passing through either agent. See docs/design/transport.md.
-import { bytesOf } from '../../../proto/byte-text';
+import { encodeControl, type NodeAddress } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { ClusterNode } from './member-names';
@@ -13,9 +13,9 @@ export interface DataRoute {
   readonly to: Pick<ClusterNode, 'id' | 'name' | 'address' | 'port'>;
 }
 
-/** Returns the settings with which a helper dials the node. Rejects if the address cannot be resolved. */
-export async function dialSettings({ address, port }: DataRoute['to']): Promise<string[]> {
-  return [`host=${await resolveAddress(address)}`, `port=${port}`];
+/** Returns the address at which a helper dials the node. Rejects if the address cannot be resolved. */
+export async function dialAddress({ address, port }: DataRoute['to']): Promise<NodeAddress> {
+  return { host: await resolveAddress(address), port };
 }
 
 /** Keeps running helpers informed of the address of the node that each helper dials. */
@@ -40,10 +40,9 @@ export class DialingHelpers {
   private sendAddress(link: NativeLink, id: number): void {
     const node = this.peers.nodes.find((candidate) => candidate.id === id);
     if (node === undefined) return;
-    dialSettings(node).then(
-      (settings) => link.send(FRAME.connect, bytesOf(settings.map((text) => `${text}\0`).join(''))),
-      () => undefined, // the helper keeps the last address that could be resolved
-    );
+    dialAddress(node)
+      .then((address) => link.send(FRAME.redirect, encodeControl('NodeAddress', address)))
+      .catch(() => undefined); // the helper keeps the last address that could be resolved
   }
 }
 

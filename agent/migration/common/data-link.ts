@@ -2,8 +2,9 @@
 // The helper program krg-pages does the transfer. This module starts krg-pages, connects it to the target,
 // and has it open the memory of the migrating processes.
 import type { AgentContext } from '../../context';
-import { describeDialFailure, dialSettings, type DataRoute } from '../../cluster/rpc/data-route';
+import { describeDialFailure, dialAddress, type DataRoute } from '../../cluster/rpc/data-route';
 import { commonNameOf } from '../../cluster/rpc/member-names';
+import { encodeControl, type Certificates } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import { PagesLink } from '../../platform/native/pages-link';
 
@@ -24,13 +25,13 @@ export interface DataLink {
 }
 
 /**
- * Returns the TLS arguments of krg-pages: the CA, this node's certificate and key, and the common name that
+ * Returns the TLS settings of krg-pages: the CA, this node's certificate and key, and the common name that
  * the certificate of node `peer` must have.
  */
-export function tlsArgumentsFor(agent: Dependencies, peer: number): string[] {
+export function certificatesFor(agent: Dependencies, peer: number): Certificates {
   const { cert, key } = agent.identity.files;
   const peerNode = agent.peers.nodes.find(({ id }) => id === peer) ?? { id: peer };
-  return [`ca=${agent.config.tls.ca}`, `cert=${cert}`, `key=${key}`, `peer=${commonNameOf(peerNode)}`];
+  return { ca: agent.config.tls.ca, cert, key, peer: commonNameOf(peerNode) };
 }
 
 function routeOf({ peers }: Dependencies, { target }: DataLink): DataRoute {
@@ -44,9 +45,15 @@ function routeOf({ peers }: Dependencies, { target }: DataLink): DataRoute {
  * the target.
  */
 export async function openSender(agent: Dependencies, link: DataLink): Promise<PagesLink> {
-  const settings = await dialSettings(routeOf(agent, link).to);
+  const address = await dialAddress(routeOf(agent, link).to);
+  const transport = {
+    address,
+    token: Buffer.from(link.token, 'hex'),
+    certificates: certificatesFor(agent, link.target),
+  };
+  const request = encodeControl('PagesConnect', { transport });
   const pages = await PagesLink.start(agent, 'serve', link.id);
-  pages.send(FRAME.connect, [...settings, `token=${link.token}`, ...tlsArgumentsFor(agent, link.target)]);
+  pages.send(FRAME.connect, request);
   return pages;
 }
 
@@ -81,10 +88,7 @@ export async function openMemory(
   processes: readonly { readonly pid: number; readonly outerPid: number }[],
 ): Promise<void> {
   pages.isOpened = false;
-  pages.send(
-    FRAME.memory,
-    processes.map(({ pid, outerPid }) => `process=${pid}:${outerPid}`),
-  );
+  pages.send(FRAME.memory, encodeControl('PagesMemory', { processes }));
   await pages.until(
     () => pages.isOpened,
     OPEN_MEMORY_TIMEOUT_MS,

@@ -10,7 +10,6 @@ import { roundDirectory, roundsIn } from '../../platform/criu/pre-dump-rounds';
 import { unwrapReply } from '../../cluster/rpc/peer-client';
 import type { CheckpointRecord, StreamPosition } from '../../platform/daemon/record-store';
 import { reportedUserName } from '../../platform/linux/user-names';
-import { FRAME } from '../../platform/native/frames';
 import { pagesId } from '../../platform/native/native-link';
 import type { PagesLink } from '../../platform/native/pages-link';
 import type { ProgramSavepoint } from '../sandbox/file-servers';
@@ -125,7 +124,7 @@ export class CheckpointSource implements MigrationSource {
     }
     const pages = await connectSender(this.agent, { id: pagesId(after), target, ...data });
     try {
-      pages.send(FRAME.images, [`directory=${images}`, 'phase=end']);
+      pages.sendImages(images, true);
       const arrived = this.agent.peers.call(target, 'FinishTransfer', after, IMAGES_TIMEOUT_MS);
       unwrapReply(await Promise.race([arrived, rejectOnTransferFailure(pages)]));
     } finally {

@@ -1,10 +1,10 @@
 // Starts, finds and stops endpoints. An endpoint is one side of krg-homefs or krg-netproxy, the helper
 // programs that give a migrated process the files and the network of its home node. Endpoints keep running
-// when the agent restarts. See docs/reference/native-protocol.md for the frames.
-import { bytesOf } from '../../../proto/byte-text';
+// when the agent restarts. See proto/native/control.proto for the frames.
 import { join } from 'node:path';
 import { describeDialFailure, type DataRoute } from '../../cluster/rpc/data-route';
 import { startDaemon } from '../../platform/linux/child-process';
+import { decodeControl, encodeControl } from '../../platform/native/control';
 import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { NativeSockets } from '../../platform/native/native-sockets';
@@ -39,7 +39,7 @@ export async function startEndpoint(
   { nativeDirectory, nativeSockets }: EndpointContext,
   kind: EndpointKind,
   id: string,
-  { type, strings, answer, followUp, route, enter = [] }: EndpointRequest,
+  { type, payload, answer, followUp, route, enter = [] }: EndpointRequest,
 ): Promise<{ readonly link: NativeLink; readonly payload: Buffer }> {
   const [part = '', role = ''] = kind.split('-');
   const program = `krg-${part}`;
@@ -55,7 +55,7 @@ export async function startEndpoint(
     if (frame.type === FRAME.connected || frame.type === FRAME.fatal) dialError = undefined;
   };
   link.on('frame', trackConnection);
-  link.send(type, bytesOf(strings.map((text) => `${text}\0`).join('')));
+  link.send(type, payload);
   try {
     const frame = await answered;
     if (frame.type === FRAME.fatal) throw new Error(readFailureReason(frame));
@@ -75,7 +75,7 @@ export async function startEndpoint(
 
 interface EndpointRequest {
   readonly type: number;
-  readonly strings: readonly string[];
+  readonly payload: Buffer;
   readonly answer: number;
   /**
    * The type of a second frame to wait for after the reply. A timeout on this frame is an error only if the
@@ -98,25 +98,21 @@ export function findEndpoint(
 
 /** Reports the outcome of a migration to an endpoint that was handed the locks or sockets of `pids`. */
 export function sendArrivalOutcome(link: NativeLink, hasArrived: boolean, pids: readonly number[]): void {
-  link.send(FRAME.migrationEnd, Buffer.concat([Buffer.of(Number(hasArrived)), encodePids(pids)]));
-}
-
-/** Encodes PIDs for a frame payload, as little-endian 32-bit integers. */
-export function encodePids(pids: readonly number[]): Buffer {
-  const list = Buffer.alloc(4 * pids.length);
-  pids.forEach((pid, index) => list.writeUInt32LE(pid, 4 * index));
-  return list;
+  link.send(
+    FRAME.migrationEnd,
+    encodeControl('MigrationEnd', { arrival: hasArrived ? 'ARRIVED' : 'NOT_ARRIVED', pids }),
+  );
 }
 
 /**
  * Asks an endpoint to exit. With `isAbandoned`, the endpoint discards data still queued for the other side.
  */
 export function stopEndpoint(link: NativeLink, isAbandoned = false): void {
-  link.send(FRAME.shutdown, isAbandoned ? Buffer.of(1) : undefined);
+  link.send(FRAME.shutdown, encodeControl('Shutdown', { isAbandoned }));
   link.finish();
 }
 
 /** Returns the error message in a FRAME.fatal or FRAME.disconnected frame. */
 export function readFailureReason({ payload }: Frame): string {
-  return payload.toString('utf8').replace(/\0.*$/s, '');
+  return decodeControl('Failure', payload).reason;
 }

@@ -5,7 +5,6 @@
 //
 // A server stops some time after the last process has left its sandbox. Children that outlive the migrated
 // process count too.
-import { bytesOf } from '../../../proto/byte-text';
 import { createHash, randomBytes } from 'node:crypto';
 import { hostname, networkInterfaces } from 'node:os';
 import { once } from 'node:events';
@@ -20,6 +19,7 @@ import { readMounts } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { homeDirectory, reportedUserName } from '../../platform/linux/user-names';
 import { endpointDirectory } from '../../platform/native/dispatcher';
+import { decodeControl, encodeControl, type Transport, type User } from '../../platform/native/control';
 import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -234,8 +234,9 @@ export class FileServers {
     const added =
       exportedPaths === undefined ? [] : [...new Set(files)].filter((path) => !exportedPaths.includes(path));
     if (exportedPaths === undefined || added.length === 0) return;
+    const request = encodeControl('ExportPaths', { paths: added });
     const acknowledged = link.expect([FRAME.exportPaths], RPC_TIMEOUT_MS);
-    link.send(FRAME.exportPaths, bytesOf(added.map((path) => `path=${path}\0`).join('')));
+    link.send(FRAME.exportPaths, request);
     await acknowledged;
     server.exportedPaths = [...exportedPaths, ...added];
     const record = this.recordStore.readAll().find((item) => item.number === number);
@@ -356,16 +357,20 @@ export class FileServers {
     return startEndpoint(this.home, 'netproxy-home', id, {
       type: FRAME.listen,
       answer: FRAME.listening,
-      strings: [
+      payload: encodeControl('NetproxyListen', {
         ...this.listenSettings({ token, user }),
-        `sockets=${nativeSockets.address('netproxy-sockets', id)}`,
-        ...(this.isUntrusted(target) ? ['filter-addresses=1'] : []),
-      ],
+        sockets: nativeSockets.address('netproxy-sockets', id),
+        filterAddresses: this.isUntrusted(target),
+      }),
     });
   }
 
-  private listenSettings({ token, user }: Pick<FileServerRecord, 'token' | 'user'>): string[] {
-    return [`endpoints=${endpointDirectory(this.home.config.paths.run)}`, `token=${token}`, `user=${user}`];
+  private listenSettings({ token, user }: Pick<FileServerRecord, 'token' | 'user'>): {
+    transport: Transport;
+    user: User;
+  } {
+    const endpoints = endpointDirectory(this.home.config.paths.run);
+    return { transport: { endpoints, token: Buffer.from(token, 'hex') }, user: parseUserArg(user) };
   }
 
   private async start({ target, tenure = 0, user, nodeNetwork }: ServerKey): Promise<RunningServer> {
@@ -391,13 +396,13 @@ export class FileServers {
     const { link } = await startEndpoint(this.home, 'homefs-home', id, {
       type: FRAME.listen,
       answer: FRAME.listening,
-      strings: [
+      payload: encodeControl('HomefsListen', {
         ...this.listenSettings(record),
-        `locks=${locks}`,
-        ...hidden.map((path) => `hide=${path}`),
-        ...(isLimited ? ['exports_only=1'] : []),
-        ...(userHome === undefined ? [] : [`home=${userHome}`]),
-      ],
+        locks,
+        hiddenPaths: hidden,
+        exportsOnly: isLimited,
+        home: userHome,
+      }),
     });
     const hasNetwork = this.home.config.sandbox.network && nodeNetwork !== true;
     const network = hasNetwork ? await this.startNetwork(record) : undefined;
@@ -465,13 +470,11 @@ export class FileServers {
    * @returns the number of changes that were not rolled back, for example because other processes also
    *   changed the files
    */
-  async rollBack(number: number, program: ProgramSavepoint, leftAtMs = Infinity): Promise<number> {
+  async rollBack(number: number, program: ProgramSavepoint, leftAtMs?: number): Promise<number> {
     const server = await this.findServer((item) => item.number === number);
-    const until = Buffer.alloc(8, 0xff);
-    if (leftAtMs < Infinity) until.writeBigUInt64LE(BigInt(leftAtMs));
     // The server died and lost its undo log, so report at least one change as not rolled back.
     if (server === undefined) return 1;
-    return (await requestRollback(server, FRAME.rollback, [program], until)).get(program.pid) ?? 0;
+    return (await requestRollback(server, FRAME.rollback, [program], leftAtMs)).get(program.pid) ?? 0;
   }
 
   /**
@@ -660,11 +663,11 @@ async function sendSavepoint(server: RunningServer, pid: number): Promise<number
   const savepoint = (server.lastSavepoint = Math.max(server.lastSavepoint + 1, Date.now()));
   let acknowledged = 0;
   const isAcknowledged = ({ type, payload: answer }: Frame): boolean => {
-    if (type === FRAME.savepoint) acknowledged = Number(answer.readBigUInt64LE());
+    if (type === FRAME.savepoint) acknowledged = decodeControl('LatestSavepoint', answer).savepoint;
     return acknowledged >= savepoint;
   };
   const acknowledgment = server.link.until(isAcknowledged, RPC_TIMEOUT_MS);
-  server.link.send(FRAME.savepoint, encodeProgramSavepoint({ savepoint, pid }));
+  server.link.send(FRAME.savepoint, encodeControl('TreeSavepoint', { savepoint, pid }));
   await acknowledgment;
   server.lastSavepoint = Math.max(server.lastSavepoint, acknowledged);
   return acknowledged === savepoint ? savepoint : undefined;
@@ -675,20 +678,13 @@ async function requestRollback(
   { link }: RunningServer,
   type: number,
   programs: readonly ProgramSavepoint[],
-  head = Buffer.alloc(0),
+  leftAtMs?: number,
 ): Promise<Map<number, number>> {
+  const request = encodeControl('Rollback', { trees: programs, leftAtMs });
   const result = link.expect([type], ROLLBACK_TIMEOUT_MS);
-  link.send(type, Buffer.concat([head, ...programs.map(encodeProgramSavepoint)]));
-  const { payload } = await result;
-  return new Map(programs.map(({ pid }, index) => [pid, payload.readUInt32LE(4 * index)]));
-}
-
-/** Encodes a savepoint and a PID for the frames FRAME.savepoint, FRAME.fence and FRAME.rollback. */
-export function encodeProgramSavepoint({ savepoint, pid }: ProgramSavepoint): Buffer {
-  const bytes = Buffer.alloc(12);
-  bytes.writeBigUInt64LE(BigInt(savepoint));
-  bytes.writeUInt32LE(pid, 8);
-  return bytes;
+  link.send(type, request);
+  const { changesLeft } = decodeControl('RollbackResult', (await result).payload);
+  return new Map(programs.map(({ pid }, index) => [pid, changesLeft[index] ?? 1]));
 }
 
 // Returns whether the tree uses the server now, or could restart from a checkpoint that has a savepoint on
@@ -757,4 +753,13 @@ function isReusable({ exportedPaths, mounts }: FileServerRecord): boolean {
 
 function formatUserArg(user: FileUser | null): string {
   return user === null ? '0:0:' : `${user.uid}:${user.gid}:${user.groups.join(',')}`;
+}
+
+// The inverse of formatUserArg(). An invalid ID becomes NaN, which encodeControl() rejects.
+function parseUserArg(text: string): User {
+  const [uid = NaN, gid = NaN, ...groups] = text
+    .replace(/:$/, '')
+    .split(/[:,]/)
+    .map((id) => Number.parseInt(id));
+  return { uid, gid, groups };
 }

@@ -5,17 +5,16 @@ import type { FileLock, Refusal } from '../../../proto';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
-import { textOf } from '../../../proto/byte-text';
 import { refusal } from '../../../proto/errors';
+import { decodeControl, encodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { NativeSockets } from '../../platform/native/native-sockets';
 import type { UserFiles } from '../../platform/native/user-files';
 import type { FileServers, RunningServer } from './file-servers';
-import { encodePids, sendArrivalOutcome } from './endpoint';
+import { sendArrivalOutcome } from './endpoint';
 
 const LOCKS_TIMEOUT_MS = 2000;
-const ARRIVED_AT_HOME = 2; // see native/homefs/home/lock-listener.c
 
 /** A process of a migrating tree. */
 type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid'>;
@@ -108,7 +107,7 @@ export class HomeLocks {
     const server = this.servers.pendingServerOf(root);
     if (server === undefined) throw new Error('the home node runs no file server for that node');
     this.pendingHandovers.set(root, { server, processes });
-    server.link.send(FRAME.migrationBegin, encodePids(processes));
+    server.link.send(FRAME.migrationBegin, encodeControl('MigrationBegin', { pids: processes }));
     if (wanted.length === 0) return;
     // The reply proves that the server has processed FRAME.migrationBegin. The server accepts locks only for
     // announced PIDs.
@@ -135,7 +134,10 @@ export class HomeLocks {
   async release(server: number, processes: readonly number[]): Promise<void> {
     const link = (await this.servers.findServer(({ number }) => number === server))?.link;
     if (link === undefined) return;
-    link.send(FRAME.migrationEnd, Buffer.concat([Buffer.of(ARRIVED_AT_HOME), encodePids(processes)]));
+    link.send(
+      FRAME.migrationEnd,
+      encodeControl('MigrationEnd', { arrival: 'RETURNED_HOME', pids: processes }),
+    );
     await listLocks(link); // the reply proves that the locks are released
   }
 
@@ -156,23 +158,5 @@ export class HomeLocks {
 async function listLocks(link: NativeLink): Promise<FileLock[]> {
   const answer = link.expect([FRAME.locks], LOCKS_TIMEOUT_MS);
   link.send(FRAME.locks);
-  return textOf((await answer).payload)
-    .split('\0')
-    .filter(Boolean)
-    .map(parseLock);
-}
-
-// The format is defined in native/homefs/home/locks.h.
-function parseLock(text: string): FileLock {
-  const [number, pid, kind = '', type, start, end = '', inode, ...path] = text.split(' ');
-  return {
-    ownerId: Number(number),
-    pid: Number(pid),
-    kind,
-    write: type === 'WRITE',
-    start: Number(start),
-    length: end === 'EOF' ? 0 : Number(end) + 1 - Number(start),
-    inode: Number(inode),
-    path: path.join(' '),
-  };
+  return [...decodeControl('HeldLocks', (await answer).payload).locks];
 }

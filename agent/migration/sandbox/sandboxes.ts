@@ -3,11 +3,12 @@
 // files (native/homefs), and krg-netproxy provides the network (native/netproxy).
 import { closeSync, openSync } from 'node:fs';
 import type { HomeFiles__Output, UserCredentials__Output } from '../../../proto';
-import { dialSettings, type DataRoute, type DialingHelpers } from '../../cluster/rpc/data-route';
+import { dialAddress, type DataRoute, type DialingHelpers } from '../../cluster/rpc/data-route';
 import type { Journal } from '../../platform/daemon/log';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
 import { updateFileWaits, type FileWaits } from '../../../scheduler/load/file-waits';
+import { decodeControl, encodeControl, type Transport } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -93,20 +94,19 @@ export class Sandboxes {
     const hasNetwork = files.hasNetwork && this.tunError === undefined;
     const { link, payload } = await startEndpoint(this.context, 'homefs-remote', id, {
       type: FRAME.connect,
-      strings: [
-        ...(await dialSettings(route.to)),
-        `token=${files.token}`,
-        `user=${user?.uid ?? 0}:${user?.gid ?? 0}`,
-        `name=${files.hostName}`,
-        ...(hasNetwork ? ['network=own'] : []),
-        ...shared.map((path) => `share=${path}`),
-      ],
+      payload: encodeControl('HomefsConnect', {
+        transport: await transportTo(route, files.token),
+        user: { uid: user?.uid ?? 0, gid: user?.gid ?? 0 },
+        name: files.hostName,
+        hasNetwork,
+        sharedPaths: shared,
+      }),
       answer: FRAME.sandbox,
       route,
       enter: commandPrefix,
     });
     this.context.dialingHelpers.add(link, route.to.id);
-    const holderPid = payload.readUInt32LE(0);
+    const { holderPid } = decodeControl('SandboxReady', payload);
     try {
       if (hasNetwork)
         this.stopNetworkWithSandbox(link, (await this.startNetwork(id, route, files, holderPid)).link);
@@ -133,7 +133,7 @@ export class Sandboxes {
   private async createNetworkOnly(id: string, route: DataRoute, files: HomeFiles__Output): Promise<Sandbox> {
     if (this.tunError !== undefined) throw new Error(`TUN is unavailable (${this.tunError})`);
     const { link, payload } = await this.startNetwork(id, route, files);
-    const holderPid = payload.readUInt32LE(0);
+    const { holderPid } = decodeControl('SandboxReady', payload);
     const record = { id, home: route.to.id, holderPid, hasFiles: false, hasNetwork: true };
     return { record, link, silentSinceMs: undefined };
   }
@@ -149,13 +149,12 @@ export class Sandboxes {
     const { guestNamespace, nativeSockets } = this.context;
     const started = await startEndpoint(this.context, 'netproxy-remote', id, {
       type: FRAME.connect,
-      strings: [
-        ...(await dialSettings(route.to)),
-        `token=${token}`,
-        `sockets=${nativeSockets.address('netproxy-leaving', id)}`,
-        ...(holder === undefined ? [] : [`sandbox=${holder}`]),
-        ...addresses.map((homeAddress) => `home-address=${homeAddress}`),
-      ],
+      payload: encodeControl('NetproxyConnect', {
+        transport: await transportTo(route, token),
+        sockets: nativeSockets.address('netproxy-leaving', id),
+        sandboxPid: holder,
+        homeAddresses: addresses,
+      }),
       answer: FRAME.sandbox,
       followUp: FRAME.connected, // so that the first process already finds the home node's services
       route,
@@ -225,7 +224,7 @@ export class Sandboxes {
       sandbox.link.send(FRAME.stats);
       const counts = await answer.catch(() => undefined);
       if (counts === undefined) continue;
-      const waitedMs = Number(counts.payload.readBigUInt64LE(8)) / 1000;
+      const waitedMs = decodeControl('HomefsStats', counts.payload).waitedUs / 1000;
       this.waits.set(id, updateFileWaits(this.waits.get(id), waitedMs, performance.now()));
     }
   }
@@ -282,4 +281,8 @@ export class Sandboxes {
         () => undefined,
       );
   }
+}
+
+async function transportTo({ to }: DataRoute, token: string): Promise<Transport> {
+  return { address: await dialAddress(to), token: Buffer.from(token, 'hex') };
 }

@@ -5,7 +5,6 @@ import type { MigrationMode, Refusal } from '../../../proto';
 import { refusal, withContext } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { openMemory, openSender } from '../common/data-link';
-import { FRAME } from '../../platform/native/frames';
 import type { FrozenRecord, FrozenTree, FrozenTrees } from './frozen-trees';
 import { readLazyProcesses, type LazyProcess } from '../../platform/criu/lazy-pages';
 import { estimateMemory } from '../common/choose-mode';
@@ -47,7 +46,7 @@ export async function beginSending({ record, pages, directory }: FrozenTree): Pr
   const processes = lazyProcessesOf(record);
   if (pages === undefined) throw new Error('no connection is open for the image transfer');
   if (processes.length > 0) await openMemory(pages, processes);
-  pages.send(FRAME.images, [`directory=${directory}`, 'phase=begin']);
+  pages.sendImages(directory, false);
 }
 
 function lazyProcessesOf({ processes }: FrozenRecord): { pid: number; outerPid: number }[] {
@@ -95,7 +94,7 @@ export async function finishSending(
   { record, pages, directory }: FrozenTree,
 ): Promise<Refusal | undefined> {
   await agent.failpoints.trigger('source-dumped');
-  pages?.send(FRAME.images, [`directory=${directory}`, 'phase=end']);
+  pages?.sendImages(directory, true);
   const refusal = await Promise.race([callFinishTransfer(agent, record), refusalOnTransferFailure(pages)]);
   if (refusal === undefined) await agent.failpoints.trigger('source-sent');
   return refusal === undefined ? undefined : withContext('the images could not be sent', refusal);

@@ -4,11 +4,11 @@ import { randomBytes } from 'node:crypto';
 import { makePrivateDirectory } from '../../platform/daemon/private-directory';
 import type { TreeRef } from '../protocol/types';
 import type { AgentContext } from '../../context';
-import { tlsArgumentsFor } from '../common/data-link';
+import { certificatesFor } from '../common/data-link';
 import { endpointDirectory } from '../../platform/native/dispatcher';
+import { encodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import { createFinalDirectory } from '../../platform/criu/pre-dump-rounds';
-import { expectedRanges } from '../../platform/criu/lazy-pages';
 import { PagesLink } from '../../platform/native/pages-link';
 import { pagesId } from '../../platform/native/native-link';
 import type { ArrivedImages, IncomingTree } from './incoming-tree';
@@ -22,6 +22,7 @@ const IMAGES_TIMEOUT_MS = 300_000;
 const MEMORY_TIMEOUT_MS = 400_000;
 const RECONNECT_TIMEOUT_MS = 10_000; // Longer than a brief network outage or a restart of the sender.
 const TOKEN_BYTES = 32;
+const RANGES_PER_FRAME = 16_384; // an encoded range has at most 30 bytes, and a frame at most 1 MiB
 
 export interface DataListener {
   readonly pages: PagesLink;
@@ -46,13 +47,16 @@ export async function listenForData(
   const token = randomBytes(TOKEN_BYTES).toString('hex');
   const pages = await PagesLink.start(agent, 'fetch', pagesId(tree));
   try {
-    pages.send(FRAME.listen, [
-      `directory=${directory}`,
-      `token=${token}`,
-      `endpoints=${endpointDirectory(agent.config.paths.run)}`,
-      ...(maxBytes === undefined ? [] : [`quota=${Math.max(1, Math.floor(maxBytes))}`]),
-      ...tlsArgumentsFor(agent, source),
-    ]);
+    const transport = {
+      token: Buffer.from(token, 'hex'),
+      endpoints: endpointDirectory(agent.config.paths.run),
+      certificates: certificatesFor(agent, source),
+    };
+    const quotaBytes =
+      maxBytes === undefined
+        ? undefined
+        : Math.max(1, Math.floor(Math.min(maxBytes, Number.MAX_SAFE_INTEGER)));
+    pages.send(FRAME.listen, encodeControl('PagesListen', { transport, directory, quotaBytes }));
     await pages.until(() => pages.isListening, LISTEN_TIMEOUT_MS, 'krg-pages did not start listening');
     return { pages, token };
   } catch (error) {
@@ -83,7 +87,13 @@ export function announceLazyMemory(
   { lazy }: Pick<ArrivedImages, 'lazy'>,
   cgroup: string,
 ): void {
-  if (lazy.length > 0) pages?.sendList(FRAME.expect, expectedRanges(lazy), [`cgroup=${cgroup}`, 'end=1']);
+  if (pages === undefined || lazy.length === 0) return;
+  const ranges = lazy.flatMap((process) =>
+    process.ranges.map(({ start, end }) => ({ pid: process.pid, start, end })),
+  );
+  while (ranges.length > RANGES_PER_FRAME)
+    pages.send(FRAME.expect, encodeControl('PagesExpect', { ranges: ranges.splice(0, RANGES_PER_FRAME) }));
+  pages.send(FRAME.expect, encodeControl('PagesExpect', { ranges, cgroup }));
 }
 
 /**

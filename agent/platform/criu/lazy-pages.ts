@@ -61,14 +61,6 @@ export function renderSkipFile(processes: readonly LazyProcess[]): string {
     .join('');
 }
 
-/**
- * Returns the `range=` entries of the EXPECT frame, which tells krg-pages on the target node which memory is
- * missing.
- */
-export function expectedRanges(processes: readonly LazyProcess[]): string[] {
-  return rangesOf(processes).map(([pid, range]) => `range=${pid}:${range}`);
-}
-
 function rangesOf(processes: readonly LazyProcess[]): [number, string][] {
   return processes.flatMap(({ pid, ranges }) =>
     ranges.map(({ start, end }): [number, string] => [pid, `${start.toString(16)}-${end.toString(16)}`]),

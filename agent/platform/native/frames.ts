@@ -1,82 +1,12 @@
 // Encodes, decodes and routes the frames that the agent exchanges with krg's C helpers and relays between
-// nodes. Does no I/O. docs/reference/native-protocol.md describes each frame type, and native/lib/frames.h
-// must define the same numbers.
+// nodes. Does no I/O. proto/native/control.proto defines the frame types.
 //
 // The relayed frames travel between the deputies, which replace migrated processes on their home node, and
 // the shim, which is the parent of those processes on the remote node. A channel is one relayed pipe, socket
 // or terminal.
+import { FRAME } from '../../../proto/generated/control';
 
-export const FRAME = {
-  hello: 1,
-  data: 2,
-  ack: 3,
-  eof: 4,
-  hup: 5,
-  signal: 6,
-  signalAck: 7,
-  tty: 8,
-  stopped: 9,
-  continued: 10,
-  exit: 11,
-  offset: 12,
-  stop: 13,
-  demand: 14,
-  groupSignal: 15,
-  deputies: 16,
-  lease: 17,
-  link: 32,
-  unlink: 33,
-  status: 34,
-  keepAppend: 35,
-  watchGroup: 36,
-  deputyKilled: 37,
-  checkpoint: 38,
-  replayFull: 39,
-  start: 40,
-  paused: 41,
-  failed: 42,
-  release: 43,
-  abort: 44,
-  running: 45,
-  detach: 46,
-  state: 47,
-  reattach: 48,
-  quit: 49,
-  plan: 50,
-  program: 51,
-  planned: 52,
-  listen: 64,
-  listening: 65,
-  connect: 66,
-  connected: 67,
-  disconnected: 68,
-  images: 69,
-  imagesReceived: 70,
-  memory: 71,
-  opened: 72,
-  expect: 73,
-  beginFill: 74,
-  progress: 75,
-  complete: 76,
-  shutdown: 77,
-  fatal: 78,
-  sandbox: 79,
-  join: 80,
-  joined: 81,
-  refused: 82,
-  ping: 83,
-  pong: 84,
-  locks: 85,
-  stats: 86,
-  migrationBegin: 87,
-  migrationEnd: 88,
-  spawn: 89,
-  spawned: 90,
-  savepoint: 91,
-  fence: 92,
-  exportPaths: 93,
-  rollback: 94,
-} as const;
+export { FRAME };
 
 /**
  * The first field of a STATE frame that is followed by another STATE frame, because the state exceeds the

@@ -1,16 +1,13 @@
 // The agent's client for krg-pages, the helper that transfers the CRIU images and memory of one migration.
 // The helper runs in the role `serve` on the source node and `fetch` on the target node, and outlives the
 // agent. See docs/design/memory-transfer.md and docs/reference/native-protocol.md.
-import { bytesOf } from '../../../proto/byte-text';
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { startDaemon } from '../linux/child-process';
+import { decodeControl, encodeControl } from './control';
 import { FRAME, type Frame } from './frames';
 import type { NativeLink } from './native-link';
 import type { NativeSockets } from './native-sockets';
-
-const PAGE_BYTES = 4096;
-const FRAME_BYTES = 512 << 10; // where a long list is split; half the maximum frame size
 
 /** The result of a memory transfer, from the COMPLETE frame. */
 export interface Completion {
@@ -90,7 +87,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   }
 
   private handleFrame({ type, payload }: Frame): void {
-    if (type === FRAME.disconnected) this.connectionError = payload.toString('utf8');
+    if (type === FRAME.disconnected) this.connectionError = decodeControl('Failure', payload).reason;
     if (type === FRAME.listening) this.isListening = true;
     else if (type === FRAME.connected) this.isConnected = true;
     else if (type === FRAME.disconnected) this.isConnected = false;
@@ -98,34 +95,23 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     else if (type === FRAME.opened) this.isOpened = true;
     else if (type === FRAME.progress) this.readProgress(payload);
     else if (type === FRAME.complete) this.completion = readCompletion(payload);
-    else if (type === FRAME.fatal) this.failure ??= payload.toString('utf8').replace(/\0.*$/s, '');
+    else if (type === FRAME.fatal) this.failure ??= decodeControl('Failure', payload).reason;
     this.emit('changed');
   }
 
   private readProgress(payload: Buffer): void {
-    this.missingBytes = Number(payload.readBigUInt64LE(0));
-    // A krg-pages that was started before an upgrade of krg may send a shorter frame.
-    if (payload.length >= 24) this.installedBytes = Number(payload.readBigUInt64LE(16));
+    const progress = decodeControl('PagesProgress', payload);
+    this.missingBytes = progress.missingBytes;
+    this.installedBytes = progress.installedBytes;
   }
 
-  /** Sends a frame whose payload is a list of NUL-terminated strings. */
-  send(type: number, strings: readonly string[] = []): void {
-    this.link.send(type, bytesOf(strings.map((text) => `${text}\0`).join('')));
+  send(type: number, payload?: Buffer): void {
+    this.link.send(type, payload);
   }
 
-  /** Sends a list of strings in as many frames as needed, and appends `last` to the final frame. */
-  sendList(type: number, strings: readonly string[], last: readonly string[]): void {
-    let frame: string[] = [];
-    let size = 0;
-    for (const text of strings) {
-      if (size > FRAME_BYTES) {
-        this.send(type, frame);
-        [frame, size] = [[], 0];
-      }
-      frame.push(text);
-      size += text.length;
-    }
-    this.send(type, [...frame, ...last]);
+  /** Starts sending the images in `directory`. `isFinal` means that CRIU has finished writing the images. */
+  sendImages(directory: string, isFinal: boolean): void {
+    this.send(FRAME.images, encodeControl('PagesImages', { directory, isFinal }));
   }
 
   /** Resolves when `condition` becomes true. Rejects if krg-pages fails or the timeout expires. */
@@ -192,14 +178,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   }
 }
 
-// The payload is an outcome byte, followed by u64 counters. `serve` sends bytes requested, bytes sent, absent
-// pages, duplicate pages, literal pages and milliseconds. `fetch` sends page faults and bytes installed.
 function readCompletion(payload: Buffer): Completion {
-  const number = (index: number): number => Number(payload.readBigUInt64LE(1 + 8 * index));
-  const isServe = payload.length > 1 + 8 * 2;
-  return {
-    isAbandoned: payload.readUInt8(0) !== 0,
-    bytes: isServe ? PAGE_BYTES * (number(3) + number(4)) : number(1),
-    ms: isServe ? number(5) : 0,
-  };
+  const { isAbandoned, bytes, stats } = decodeControl('PagesComplete', payload);
+  return { isAbandoned, bytes, ms: stats?.ms ?? 0 };
 }

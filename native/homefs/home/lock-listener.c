@@ -7,6 +7,7 @@
 
 #include "homefs/home/incoming-locks.h"
 #include "homefs/home/locks.h"
+#include "lib/agent-link.h"
 #include "lib/errors.h"
 #include "lib/root-socket.h"
 
@@ -38,18 +39,18 @@ static bool accept_lock_copy(const struct lock_copy *lock, int fd) {
 }
 
 void handle_migration_frame(const struct frame *frame) {
-    struct reader reader = make_reader(frame->payload, frame->size);
-    enum {
-        OUTCOME_NOT_ARRIVED,
-        OUTCOME_ARRIVED,
-        OUTCOME_RETURNED_HOME
-    } outcome = frame->type == FRAME_MIGRATION_END ? read_u8(&reader) : OUTCOME_ARRIVED;
-    while (bytes_left(&reader) >= sizeof(uint32_t)) {
-        uint32_t pid = read_u32(&reader);
-        if (frame->type == FRAME_MIGRATION_BEGIN) add_incoming_process(pid);
-        else remove_incoming_process(pid);
-        if (outcome != OUTCOME_ARRIVED) drop_process_locks(pid, outcome == OUTCOME_RETURNED_HOME);
+    if (frame->type == FRAME_MIGRATION_BEGIN) {
+        MigrationBegin *begin = UNPACK_OR_EXIT(migration_begin, frame);
+        for (size_t i = 0; i < begin->n_pids; i++) add_incoming_process(begin->pids[i]);
+        return free_control(begin);
     }
+    MigrationEnd *end = UNPACK_OR_EXIT(migration_end, frame);
+    for (size_t i = 0; i < end->n_pids; i++) {
+        remove_incoming_process(end->pids[i]);
+        if (end->arrival != ARRIVAL__ARRIVED)
+            drop_process_locks(end->pids[i], end->arrival == ARRIVAL__RETURNED_HOME);
+    }
+    free_control(end);
 }
 
 /*

@@ -8,6 +8,7 @@
 #include "homefs/home/entries.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
+#include "lib/control.h"
 #include "lib/supervisor.h"
 #include "lib/text-files.h"
 
@@ -123,33 +124,36 @@ static int stat_owner_file(const struct owner *owner, char *path, ssize_t *size,
     return result;
 }
 
-static size_t describe_owner(const struct owner *owner, char *text, size_t capacity) {
-    char path[PATH_MAX], kind[16], type[16], end[24];
+static size_t describe_owner(const struct owner *owner, unsigned char *into, size_t capacity) {
+    char path[PATH_MAX + 1], kind[16], type[16], end[24];
     long long start, last;
     struct stat file;
     size_t length = 0;
     ssize_t size;
     if (stat_owner_file(owner, path, &size, &file) != 0) return 0;
+    path[size] = '\0';
     const char *locks = read_locks(owner);
     uint64_t inode = exported_inode_number(file.st_dev, file.st_ino, file.st_mode & S_IFMT);
     for (const char *at = locks; (at = strstr(at, "\nlock:")) != NULL; at++) {
         if (sscanf(at, "\nlock: %*d: %15s %*s %15s %*d %*s %lld %23s", kind, type, &start, end) != 4)
             continue;
-        if (start >= SHADOW_OFFSET && sscanf(end, "%lld", &last) == 1)
-            snprintf(end, sizeof end, "%lld", last - SHADOW_OFFSET);
+        uint64_t bytes = sscanf(end, "%lld", &last) == 1 ? (uint64_t)(last - start) + 1 : 0; /* else "EOF" */
         if (start >= SHADOW_OFFSET) start -= SHADOW_OFFSET;
-        int written = snprintf(text + length, capacity - length, "%u %u %s %s %lld %s %lu %.*s",
-                               owner->number, owner->pid, kind, type, start, end, inode, (int)size, path);
-        if (written < 0 || (size_t)written >= capacity - length) return length;
-        length += (size_t)written + 1;
+        HeldLock *lock = CONTROL(held_lock, .owner_id = owner->number, .pid = owner->pid, .kind = kind,
+                                 .write = strcmp(type, "WRITE") == 0, .start = (uint64_t)start,
+                                 .length = bytes, .inode = inode, .path = path);
+        /* The concatenation of encoded messages is one message with all the locks. */
+        const HeldLocks *list = CONTROL(held_locks, .n_locks = 1, .locks = &lock);
+        if (held_locks__get_packed_size(list) > capacity - length) return length;
+        length += held_locks__pack(list, into + length);
     }
     return length;
 }
 
-size_t describe_owners(char *text, size_t capacity) {
+size_t describe_owners(unsigned char *into, size_t capacity) {
     size_t length = 0;
     for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
-        length += describe_owner(at, text + length, capacity - length);
+        length += describe_owner(at, into + length, capacity - length);
     return length;
 }
 

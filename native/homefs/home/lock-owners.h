@@ -74,7 +74,7 @@ void drop_owner(struct owner *owner);
 int delegate_lock_call(const struct owner *owner, int command, struct flock *range);
 
 /* Implements describe_locks() of locks.h. */
-size_t describe_owners(char *text, size_t capacity);
+size_t describe_owners(unsigned char *into, size_t capacity);
 /* Implements copy_lock() of locks.h, and also returns the lock's owner in `*owner`. */
 int copy_owner_descriptor(uint32_t number, struct lock_copy *lock, struct owner **owner);
 

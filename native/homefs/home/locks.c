@@ -394,9 +394,9 @@ bool adopt_process_locks(const struct lock_copy *lock, int fd) {
     return taken;
 }
 
-size_t describe_locks(char *text, size_t capacity) {
+size_t describe_locks(unsigned char *into, size_t capacity) {
     pthread_mutex_lock(&state_lock);
-    size_t length = describe_owners(text, capacity);
+    size_t length = describe_owners(into, capacity);
     pthread_mutex_unlock(&state_lock);
     return length;
 }

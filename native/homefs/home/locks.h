@@ -28,11 +28,8 @@ void drop_handle_locks(uint64_t handle);
  */
 void drop_process_locks(uint32_t pid, bool has_returned_home);
 
-/*
- * Writes "NUMBER PID KIND TYPE START END INODE PATH" and a NUL for each lock, and returns the total length.
- * The fields follow proc_locks(5), except that NUMBER identifies the lock owner.
- */
-size_t describe_locks(char *text, size_t capacity);
+/* Writes an encoded HeldLocks message with as many locks as fit, and returns its length. */
+size_t describe_locks(unsigned char *into, size_t capacity);
 
 /*
  * Call when krg-locks, the helper that holds the locks that a process took before leaving home, offers the

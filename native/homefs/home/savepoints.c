@@ -10,8 +10,9 @@
 #include "lib/supervisor.h"
 
 #include <pthread.h>
+#include <stdlib.h>
 
-enum { MAX_TREES = 4096, ROLLBACK_ENTRY_BYTES = 12 };
+enum { MAX_TREES = 4096 };
 
 struct tree_state {
     uint32_t pid;
@@ -64,11 +65,12 @@ static struct tree_state *allocate_tree(void) {
 }
 
 void handle_savepoint_frame(const struct frame *frame) {
-    struct reader reader = make_reader(frame->payload, frame->size);
-    uint64_t savepoint = read_u64(&reader);
-    uint32_t pid = read_u32(&reader);
+    TreeSavepoint *request = UNPACK_OR_EXIT(tree_savepoint, frame);
+    uint64_t savepoint = request->savepoint;
+    uint32_t pid = request->pid;
+    free_control(request);
     struct tree_state *tree = lock_tree(pid);
-    if (reader.ok && pid != 0 && savepoint > trees->savepoint) {
+    if (pid != 0 && savepoint > trees->savepoint) {
         if (tree->pid != pid) {
             tree = allocate_tree();
             *tree = (struct tree_state){.pid = pid, .unrecoverable_since = savepoint - 1};
@@ -112,14 +114,14 @@ void mark_incomplete(uint32_t pid, uint64_t savepoint) {
     unlock_trees();
 }
 
-void begin_rollback(struct reader entries) {
+void begin_rollback(const Rollback *request) {
     pthread_mutex_lock(&state_lock);
     for (uint32_t i = 0; i < trees->count; i++)
         trees->entries[i].rollback_savepoint = trees->entries[i].skipped_count = 0;
     unlock_trees();
-    while (bytes_left(&entries) >= ROLLBACK_ENTRY_BYTES) {
-        uint64_t savepoint = read_u64(&entries);
-        lock_tree(read_u32(&entries))->rollback_savepoint = savepoint;
+    for (size_t i = 0; i < request->n_trees; i++) {
+        uint64_t savepoint = request->trees[i]->savepoint;
+        lock_tree(request->trees[i]->pid)->rollback_savepoint = savepoint;
         unlock_trees();
     }
 }
@@ -147,18 +149,20 @@ void count_skipped_change(uint32_t pid) {
     unlock_trees();
 }
 
-void finish_rollback(uint8_t type, struct reader entries) {
-    static uint32_t counts[FRAME_MAX_BYTES / ROLLBACK_ENTRY_BYTES];
-    size_t count = 0;
-    while (bytes_left(&entries) >= ROLLBACK_ENTRY_BYTES) {
-        uint64_t savepoint = read_u64(&entries);
-        const struct tree_state *tree = lock_tree(read_u32(&entries));
+void finish_rollback(uint8_t type, const Rollback *request) {
+    uint32_t *counts = calloc(request->n_trees + 1, sizeof *counts);
+    if (counts == NULL) kill_self();
+    for (size_t i = 0; i < request->n_trees; i++) {
+        uint64_t savepoint = request->trees[i]->savepoint;
+        const struct tree_state *tree = lock_tree(request->trees[i]->pid);
         /* Changes that were never logged, or were evicted from the logs, cannot be counted. Report 1 then. */
         bool uncounted = tree->unrecoverable_since >= savepoint || tree->skipped_since >= savepoint;
-        counts[count++] = tree->skipped_count > 0 ? tree->skipped_count : uncounted;
+        counts[i] = tree->skipped_count > 0 ? tree->skipped_count : uncounted;
         unlock_trees();
     }
-    reply_to_agent(type, counts, count * sizeof *counts);
+    reply_to_agent(type,
+                   CONTROL(rollback_result, .n_changes_left = request->n_trees, .changes_left = counts));
+    free(counts);
 }
 
 void set_fenced(void) {

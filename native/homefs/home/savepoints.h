@@ -45,8 +45,8 @@ void mark_all_unrecoverable(void);
  */
 void mark_incomplete(uint32_t tree_pid, uint64_t savepoint);
 
-/* Starts a rollback. `entries` is the list of savepoints and tree PIDs from FRAME_FENCE or FRAME_ROLLBACK. */
-void begin_rollback(struct reader entries);
+/* Starts the rollback that the agent requested with FRAME_FENCE or FRAME_ROLLBACK. */
+void begin_rollback(const Rollback *request);
 
 /* Returns the savepoint to which the tree is being rolled back, or 0 if the tree is not being rolled back. */
 uint64_t rollback_target(uint32_t tree_pid);
@@ -62,9 +62,9 @@ void count_skipped_change(uint32_t tree_pid);
 
 /*
  * Replies to the agent's frame of this `type` with the number of changes left in place for each tree in
- * `entries`.
+ * `request`.
  */
-void finish_rollback(uint8_t type, struct reader entries);
+void finish_rollback(uint8_t type, const Rollback *request);
 
 /* Stops serving requests permanently, even in later worker processes. */
 void set_fenced(void);

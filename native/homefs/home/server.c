@@ -41,7 +41,7 @@ static struct tls_link current = {.fd = -1, .session_lock = PTHREAD_MUTEX_INITIA
 static int threads;
 static _Atomic int idle;
 
-bool open_listener(const struct transport_settings *settings) {
+bool open_listener(const Transport *settings) {
     sessions = allocate_shared(sizeof *sessions, true);
     return acceptor_open(&acceptor, settings, HOMEFS_SERVICE);
 }
@@ -142,7 +142,7 @@ static void adopt_link(struct tls_link *connection, struct hello *hello) {
     current.fd = connection->fd;
     current.session = connection->session;
     pthread_mutex_unlock(&link_lock);
-    if (resume_session(&current, hello)) report_status(FRAME_CONNECTED, NULL, 0);
+    if (resume_session(&current, hello)) report_status(FRAME_CONNECTED, NULL);
     pthread_cond_broadcast(&linked);
     pthread_mutex_unlock(&receive_lock);
 }

@@ -9,7 +9,7 @@
  * Registers the server with krg-dispatch. Requires root, and `settings` must stay valid. Returns false with
  * the reason in failure().
  */
-bool open_listener(const struct transport_settings *settings);
+bool open_listener(const Transport *settings);
 
 /* Starts the threads that accept connections and execute requests. */
 void start_serving(void);

@@ -25,7 +25,7 @@ static pthread_mutex_t address_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct hello hello = {.magic = HELLO_MAGIC};
 static struct tls_link current = {.fd = -1, .session_lock = PTHREAD_MUTEX_INITIALIZER};
 
-bool init_home_link(const struct transport_settings *settings) {
+bool init_home_link(const Transport *settings) {
     if (!dialer_init(&dialer, settings, HOMEFS_SERVICE)) return false;
     home_address = allocate_shared(sizeof *home_address, true);
     *home_address = dialer.address;
@@ -99,7 +99,7 @@ static void *run_link_thread(void *unused) {
             report_status_text(FRAME_DISCONNECTED, "the file server is not responding");
             continue;
         }
-        report_status(FRAME_CONNECTED, NULL, 0);
+        report_status(FRAME_CONNECTED, NULL);
         /*
          * Resend from another thread to avoid a deadlock: the home may need to send replies before it reads
          * more requests.

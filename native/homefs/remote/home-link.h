@@ -9,9 +9,9 @@
 /*
  * Call before supervise_worker(). `settings` must stay valid. Returns false with the reason in failure().
  */
-bool init_home_link(const struct transport_settings *settings);
+bool init_home_link(const Transport *settings);
 
-/* Handles a repeated CONNECT frame: later connections go to the home node's new address. */
+/* Handles a REDIRECT frame: later connections go to the home node's new address. */
 void redirect_home_link(const struct frame *frame);
 
 /*

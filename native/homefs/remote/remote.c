@@ -12,7 +12,6 @@
 #include "homefs/remote/sandbox.h"
 #include "lib/agent-link.h"
 #include "lib/errors.h"
-#include "lib/pairs.h"
 #include "lib/supervisor.h"
 #include "lib/text-files.h"
 
@@ -32,47 +31,36 @@ enum { MAX_SHARED = 256 };
 /* The configuration from the agent's FRAME_CONNECT. */
 static struct config {
     bool is_set;
-    struct transport_settings transport;
-    bool has_user;
+    const Transport *transport;
     struct user user;
-    char *shared[MAX_SHARED];
     struct sandbox_config sandbox;
 } config;
 
 static int holder, lifeline_fd, status_fd;
 static bool *is_sandbox_ready; /* shared memory; outlives a killed worker process */
 
-static bool parse_config_pair(const char *key, char *value) {
-    parse_transport_setting(&config.transport, key, value);
-    if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
-    if (strcmp(key, "name") == 0) config.sandbox.name = value;
-    if (strcmp(key, "network") == 0) config.sandbox.has_network = strcmp(value, "own") == 0;
-    if (strcmp(key, "share") != 0) return true;
-    if (config.sandbox.shared_count == MAX_SHARED)
-        return fail("too many shared file systems (limit %d)", MAX_SHARED);
-    config.shared[config.sandbox.shared_count++] = value;
-    return true;
-}
-
 static void handle_config_frame(void *context, const struct frame *frame) {
-    char *key, *value;
     (void)context;
     if (frame->type == FRAME_SHUTDOWN) exit(0);
     if (frame->type != FRAME_CONNECT || config.is_set) return;
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
-    while (next_pair(&pairs, &key, &value))
-        if (!parse_config_pair(key, value)) report_fatal(failure());
-    if (!config.has_user || config.sandbox.name == NULL) report_fatal("user= and name= are required");
+    HomefsConnect *request = UNPACK_OR_EXIT(homefs_connect, frame); /* never freed: `config` points into it */
+    if (!read_user(request->user, &config.user)) report_fatal(failure());
+    if (request->n_shared_paths > MAX_SHARED) report_fatal("too many shared file systems");
+    config.transport = request->transport;
+    config.sandbox.name = request->name;
+    config.sandbox.has_network = request->has_network;
+    config.sandbox.shared = request->shared_paths;
+    config.sandbox.shared_count = request->n_shared_paths;
     config.is_set = true;
 }
 
 static void handle_agent_frame(void *context, const struct frame *frame) {
     (void)context;
     if (frame->type == FRAME_SHUTDOWN) _exit(0);
-    if (frame->type == FRAME_CONNECT) redirect_home_link(frame);
+    if (frame->type == FRAME_REDIRECT) redirect_home_link(frame);
     if (frame->type != FRAME_STATS) return;
     struct wait_stats stats = get_wait_stats();
-    reply_to_agent(FRAME_STATS, &stats, sizeof stats);
+    reply_to_agent(FRAME_STATS, CONTROL(homefs_stats, .waits = stats.count, .waited_us = stats.total_us));
 }
 
 /*
@@ -99,9 +87,8 @@ static void limit_memory(void) {
  */
 static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
-    if (!init_home_link(&config.transport)) report_fatal(failure());
+    if (!init_home_link(config.transport)) report_fatal(failure());
     config.sandbox.user = &config.user;
-    config.sandbox.shared = config.shared;
     config.sandbox.device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
     if (config.sandbox.device < 0) report_fatal("this node has no /dev/fuse");
     init_fuse_device(config.sandbox.device);
@@ -130,7 +117,7 @@ static void *await_holder(void *unused) {
     const char *message = strstr(text, ": ");
     if (length > 0) report_fatal(message != NULL ? message + 2 : text);
     *is_sandbox_ready = true;
-    report_status(FRAME_SANDBOX, &holder, sizeof holder);
+    report_status(FRAME_SANDBOX, CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder));
     return unused;
 }
 
@@ -149,7 +136,8 @@ void run_remote(void) {
     recover_attr_cache(is_restart);
     start_fuse_threads(is_restart);
     start_home_link(is_restart);
-    if (*is_sandbox_ready) report_status(FRAME_SANDBOX, &holder, sizeof holder);
+    if (*is_sandbox_ready)
+        report_status(FRAME_SANDBOX, CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder));
     else if (pthread_create(&thread, NULL, await_holder, NULL) != 0)
         die(EXIT_REFUSED, "cannot create a thread");
     serve_agent(handle_agent_frame, NULL);

@@ -10,7 +10,6 @@
 #include "lib/agent-link.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
-#include "lib/pairs.h"
 #include "lib/privileges.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/home/address-filter.h"
@@ -31,49 +30,43 @@
 enum { POLL_INTERVAL_MS = 200 };
 
 /* Settings from the agent's LISTEN frame. */
-static struct config {
-    bool is_set, has_user;
-    /* `sockets`: abstract socket on which krg-user-files hands over migrating sockets, or NULL */
-    const char *sockets;
-    struct transport_settings transport;
-    struct user user;
-} config;
+static const NetproxyListen *config;
+static bool is_configured;
+static struct user user;
 
 static struct event_handler listener_handler;
 static struct acceptor acceptor;
 static int epoll_fd;
 static uint64_t session; /* session ID of the remote endpoint; 0: none has connected yet */
 
-static void parse_config_pair(const char *key, char *value) {
-    parse_transport_setting(&config.transport, key, value);
-    if (strcmp(key, "sockets") == 0) config.sockets = value;
-    if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
-    if (strcmp(key, "filter-addresses") == 0) enable_address_filter();
-}
-
 static void handle_config_frame(void *unused, const struct frame *frame) {
-    char *key, *value;
     (void)unused;
     if (frame->type == FRAME_SHUTDOWN) exit(0);
-    if (frame->type != FRAME_LISTEN || config.is_set) return;
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
-    while (next_pair(&pairs, &key, &value)) parse_config_pair(key, value);
-    if (!config.has_user) report_fatal("user= is required");
-    config.is_set = true;
+    if (frame->type != FRAME_LISTEN || is_configured) return;
+    config = UNPACK_OR_EXIT(netproxy_listen, frame);
+    if (!read_user(config->user, &user)) report_fatal(failure());
+    if (config->filter_addresses) enable_address_filter();
+    is_configured = true;
 }
 
-static void handle_agent_frame(void *unused, const struct frame *frame) {
-    struct reader reader = make_reader(frame->payload, frame->size);
-    (void)unused;
-    if (frame->type == FRAME_SHUTDOWN && frame->size > 0) {
-        /* A payload means that the remote endpoint is abandoned, so exit without delivering pending data. */
+static void handle_shutdown(const struct frame *frame) {
+    Shutdown *request = UNPACK_OR_EXIT(shutdown, frame);
+    if (request->is_abandoned) {
         abort_all_flows();
         exit(0);
     }
-    if (frame->type == FRAME_SHUTDOWN) exit_when_drained();
+    free_control(request);
+    exit_when_drained();
+}
+
+static void handle_agent_frame(void *unused, const struct frame *frame) {
+    (void)unused;
+    if (frame->type == FRAME_SHUTDOWN) handle_shutdown(frame);
     if (frame->type != FRAME_MIGRATION_END) return;
-    bool is_on_remote = read_u8(&reader) != 0;
-    while (bytes_left(&reader) >= sizeof(uint32_t)) finish_tree_migration(read_u32(&reader), is_on_remote);
+    MigrationEnd *end = UNPACK_OR_EXIT(migration_end, frame);
+    for (size_t i = 0; i < end->n_pids; i++)
+        finish_tree_migration(end->pids[i], end->arrival == ARRIVAL__ARRIVED);
+    free_control(end);
 }
 
 static void handle_hello(struct reader *reader) {
@@ -85,7 +78,7 @@ static void handle_hello(struct reader *reader) {
     write_u64(bytes, session);
     link_send(&peer, MESSAGE_HELLO, 0, bytes, sizeof bytes, NULL, 0);
     resync_flows();
-    report_status(FRAME_CONNECTED, NULL, 0);
+    report_status(FRAME_CONNECTED, NULL);
 }
 
 /*
@@ -181,12 +174,12 @@ static int tick(void) {
 }
 
 static void init_home(void) {
-    if (!acceptor_open(&acceptor, &config.transport, NETPROXY_SERVICE)) report_fatal(failure());
-    if (config.sockets != NULL && !open_migration_listener(config.sockets))
-        report_fatal("sockets=: address already in use");
+    if (!acceptor_open(&acceptor, config->transport, NETPROXY_SERVICE)) report_fatal(failure());
+    if (config->sockets != NULL && !open_migration_listener(config->sockets))
+        report_fatal("the address of the handover socket is already in use");
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
     /* Keep CAP_NET_BIND_SERVICE for root, whose programs may listen on any port. */
-    if (!switch_credentials(&config.user, config.user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0) ||
+    if (!switch_credentials(&user, user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0) ||
         !restrict_syscalls(true))
         report_fatal("cannot switch to the user's credentials");
     epoll_fd = create_loop(handle_message, handle_agent_frame);
@@ -194,16 +187,16 @@ static void init_home(void) {
     init_flows(epoll_fd, 1);
     init_ports(epoll_fd);
     init_log_forwarding(epoll_fd);
-    if (config.sockets != NULL) watch_migration_listener(epoll_fd);
+    if (config->sockets != NULL) watch_migration_listener(epoll_fd);
     listener_handler.handle = handle_listener_event;
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = &listener_handler};
     epoll_ctl(epoll_fd, EPOLL_CTL_ADD, acceptor.ready_fd, &event);
-    report_status(FRAME_LISTENING, NULL, 0);
+    report_status(FRAME_LISTENING, NULL);
 }
 
 void run_home(void) {
     init_agent_link();
-    serve_agent(handle_config_frame, &config.is_set);
+    serve_agent(handle_config_frame, &is_configured);
     init_home();
     run_loop(tick);
 }

@@ -12,9 +12,7 @@
 #include "lib/agent-link.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
-#include "lib/pairs.h"
 #include "lib/privileges.h"
-#include "lib/text-files.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/listening-ports.h"
 #include "netproxy/remote/namespace.h"
@@ -51,15 +49,9 @@ enum {
 static const int BIND_RETRY_MS = 1000, PORT_SCAN_INTERVAL_MS = 200;
 
 /* Settings from the agent's CONNECT frame. */
-static struct config {
-    bool is_set;
-    /* `sockets`: abstract socket on which krg-user-files announces migrating sockets, or NULL */
-    const char *sockets;
-    long sandbox_pid;
-    struct transport_settings transport;
-    char *addresses[MAX_ADDRESSES];
-    size_t address_count;
-} config;
+static const NetproxyConnect *config;
+static bool is_configured;
+static size_t address_count; /* how many of `config->home_addresses` are used */
 
 static struct dialer dialer;
 static int epoll_fd;
@@ -71,31 +63,20 @@ static size_t listening_count, bound_count;
 static long long ports_sent_ms;
 static bool is_link_unreported; /* the home endpoint sent HELLO, and the agent has not been notified */
 
-static bool parse_config_pair(const char *key, char *value) {
-    parse_transport_setting(&config.transport, key, value);
-    if (strcmp(key, "sockets") == 0) config.sockets = value;
-    if (strcmp(key, "sandbox") == 0 && !parse_number(value, 1, 4194304, &config.sandbox_pid))
-        return fail("sandbox=%.20s: invalid PID", value);
-    if (strcmp(key, "home-address") == 0 && config.address_count < MAX_ADDRESSES)
-        config.addresses[config.address_count++] = value;
-    return true;
-}
-
 static void handle_config_frame(void *unused, const struct frame *frame) {
-    char *key, *value;
     (void)unused;
     if (frame->type == FRAME_SHUTDOWN) exit(0);
-    if (frame->type != FRAME_CONNECT || config.is_set) return;
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
-    while (next_pair(&pairs, &key, &value))
-        if (!parse_config_pair(key, value)) report_fatal(failure());
-    config.is_set = true;
+    if (frame->type != FRAME_CONNECT || is_configured) return;
+    config = UNPACK_OR_EXIT(netproxy_connect, frame);
+    if (config->has_sandbox_pid && config->sandbox_pid == 0) report_fatal("invalid sandbox PID 0");
+    address_count = config->n_home_addresses < MAX_ADDRESSES ? config->n_home_addresses : MAX_ADDRESSES;
+    is_configured = true;
 }
 
 static void handle_agent_frame(void *unused, const struct frame *frame) {
     (void)unused;
     if (frame->type == FRAME_SHUTDOWN) exit_when_drained();
-    if (frame->type == FRAME_CONNECT) read_new_address(frame, &dialer.address);
+    if (frame->type == FRAME_REDIRECT) read_new_address(frame, &dialer.address);
 }
 
 /* ---- packets from guests ---- */
@@ -109,8 +90,8 @@ static bool is_home_address(const struct address *address) {
     char text[INET6_ADDRSTRLEN];
     if (address->family == 4 && address->bytes[0] == 127) return true;
     inet_ntop(family_of(address), address->bytes, text, sizeof text);
-    for (size_t i = 0; i < config.address_count; i++)
-        if (strcmp(config.addresses[i], text) == 0) return true;
+    for (size_t i = 0; i < address_count; i++)
+        if (strcmp(config->home_addresses[i], text) == 0) return true;
     return false;
 }
 
@@ -402,7 +383,7 @@ static int tick(void) {
      * Report the link only after the list of Unix services has arrived, so that a guest that starts now finds
      * all services of the home node.
      */
-    if (poll_services(epoll_fd) && is_link_unreported) report_status(FRAME_CONNECTED, NULL, 0);
+    if (poll_services(epoll_fd) && is_link_unreported) report_status(FRAME_CONNECTED, NULL);
     else if (is_link_unreported) return 1;
     is_link_unreported = false;
     /*
@@ -420,9 +401,9 @@ static int tick(void) {
  */
 static void enter_network(void) {
     char path[64];
-    snprintf(path, sizeof path, "/proc/%ld/ns/net", config.sandbox_pid);
-    int netns_fd = config.sandbox_pid == 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
-    if ((config.sandbox_pid == 0 ? unshare(CLONE_NEWNET) : setns(netns_fd, CLONE_NEWNET)) != 0)
+    snprintf(path, sizeof path, "/proc/%u/ns/net", config->sandbox_pid);
+    int netns_fd = config->sandbox_pid == 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    if ((config->sandbox_pid == 0 ? unshare(CLONE_NEWNET) : setns(netns_fd, CLONE_NEWNET)) != 0)
         report_fatal("cannot enter the sandbox's network namespace");
     if (netns_fd >= 0) close(netns_fd);
 }
@@ -433,18 +414,18 @@ static void enter_network(void) {
  */
 static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
-    if (!dialer_init(&dialer, &config.transport, NETPROXY_SERVICE)) report_fatal(failure());
+    if (!dialer_init(&dialer, config->transport, NETPROXY_SERVICE)) report_fatal(failure());
     dialer_keep_socket(&dialer);
-    if (config.sockets != NULL && !open_departure_listener(config.sockets))
-        report_fatal("sockets=: address already in use");
-    if (config.sandbox_pid != 0) init_services(config.sandbox_pid);
+    if (config->sockets != NULL && !open_departure_listener(config->sockets))
+        report_fatal("the address of the handover socket is already in use");
+    if (config->sandbox_pid != 0) init_services(config->sandbox_pid);
     enter_network();
     if (!open_reconnect_listener())
         report_fatal("the socket name krg-netproxy is already in use in the sandbox");
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
     if (!start_port_holder()) report_fatal("cannot fork");
-    int holder = config.sandbox_pid == 0 ? start_namespace_holder() : (int)config.sandbox_pid;
-    if (holder < 0 || !open_network(&guest_network, config.addresses, config.address_count) ||
+    int holder = config->sandbox_pid == 0 ? start_namespace_holder() : (int)config->sandbox_pid;
+    if (holder < 0 || !open_network(&guest_network, config->home_addresses, address_count) ||
         unshare(CLONE_NEWNET) != 0 || !open_network(&peer_network, NULL, 0))
         report_fatal(failure());
     while (session == 0)
@@ -454,15 +435,15 @@ static void init_remote(void) {
     peer.keeps_descriptor = true;
     epoll_fd = create_loop(handle_message, handle_agent_frame);
     init_flows(epoll_fd, 2);
-    if (config.sockets != NULL) watch_departure_listener(epoll_fd);
+    if (config->sockets != NULL) watch_departure_listener(epoll_fd);
     watch_network(&guest_network);
     watch_network(&peer_network);
-    report_status(FRAME_SANDBOX, &holder, sizeof holder);
+    report_status(FRAME_SANDBOX, CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder));
 }
 
 void run_remote(void) {
     init_agent_link();
-    serve_agent(handle_config_frame, &config.is_set);
+    serve_agent(handle_config_frame, &is_configured);
     init_remote();
     run_loop(tick);
 }

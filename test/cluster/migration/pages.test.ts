@@ -6,12 +6,13 @@
 // The tests cover memory contents, changes that the program makes to its mappings during the transfer, and
 // failures.
 import { join } from 'node:path';
+import { decodeControl, encodeControl } from '../../../agent/platform/native/control';
+import { FRAME } from '../../../agent/platform/native/frames';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, scratchDirectory } from '../../helpers/migration';
 import { NodeShell } from '../../helpers/node-shell';
 import {
   OPEN_PORT,
-  PAGES,
   PagesEndpoint,
   startPages,
   Transfer,
@@ -52,7 +53,7 @@ async function startPostCopy(
   transfer.environment = environment;
   await transfer.startFixture(program, mode, mib, contents);
   await transfer.connect();
-  await transfer.serve.waitForFrame(PAGES.connected);
+  await transfer.serve.waitForFrame(FRAME.connected);
   await transfer.restore(await transfer.dump());
   return transfer;
 }
@@ -86,15 +87,15 @@ test('can transfer all memory before the program resumes', async () => {
   await shells[0].run(`mkfifo ${release}`);
   const restored = transfer.restore(await transfer.dump(), release);
   await transfer.waitUntilPaused();
-  transfer.fetch.send(PAGES.beginFill);
+  transfer.fetch.send(FRAME.beginFill);
   expect(await transfer.waitForCompletion()).toMatchObject({ outcome: 0, literalPages: 16_384 });
-  transfer.fetch.send(PAGES.shutdown); // must not disturb the waiting CRIU
+  transfer.fetch.send(FRAME.shutdown); // must not disturb the waiting CRIU
   await shells[0].run(`echo >${release}`);
   await restored;
   await transfer.fetch.waitForClose();
   await transfer.sendSignal('USR1');
   await transfer.waitForOutput(/^right 0$/m);
-  transfer.serve.send(PAGES.shutdown);
+  transfer.serve.send(FRAME.shutdown);
   await transfer.serve.waitForClose();
   await transfer.clear();
 });
@@ -139,7 +140,7 @@ test.each([1, 2, 3])(
       await modified.sendSignal('USR1');
       await modified.waitForOutput(/^operated$/m);
       // the changes did overlap with the transfer
-      expect(modified.serve.hasReceived(PAGES.complete)).toBe(false);
+      expect(modified.serve.hasReceived(FRAME.complete)).toBe(false);
       return modified;
     });
     await transfer.waitForOutput(/^(right|wrong) \d+$/m);
@@ -165,10 +166,13 @@ test('stops receiving images before the disk is full, both in pre-copy rounds an
   expect(await freeKib()).toBeGreaterThan(900);
   await transfer.target.run(`rm -r ${target}/1`);
   await transfer.connect();
-  transfer.serve.send(PAGES.images, `directory=${source}`, 'phase=end');
-  await expect(transfer.fetch.waitForFrame(PAGES.imagesReceived)).rejects.toThrow(DISK_FULL_MESSAGE);
+  transfer.serve.send(
+    FRAME.images,
+    encodeControl('PagesImages', { directory: String(source), isFinal: true }),
+  );
+  await expect(transfer.fetch.waitForFrame(FRAME.imagesReceived)).rejects.toThrow(DISK_FULL_MESSAGE);
   expect(await freeKib()).toBeGreaterThan(900);
-  transfer.serve.send(PAGES.shutdown);
+  transfer.serve.send(FRAME.shutdown);
   await transfer.serve.waitForClose();
   await transfer.target.run(`umount ${target}`);
 });
@@ -178,7 +182,7 @@ test('ends the transfer when the program exits before its memory has arrived', a
     const transfer = await startPostCopy('end', 64, 'random');
     await transfer.sendSignal('USR1');
     const served = await transfer.waitForCompletion();
-    expect(served.outcome).toBe(1);
+    expect(served.isAbandoned).toBe(true);
     expect(served.sentBytes).toBeLessThan(64 << 20);
     await transfer.finish();
   });
@@ -192,13 +196,13 @@ test('completes the transfer intact after a temporary network partition', async 
   });
   await transfer.sendSignal('USR1');
   await Promise.all([
-    transfer.serve.waitForFrame(PAGES.disconnected),
-    transfer.fetch.waitForFrame(PAGES.disconnected),
+    transfer.serve.waitForFrame(FRAME.disconnected),
+    transfer.fetch.waitForFrame(FRAME.disconnected),
   ]);
-  const missing = transfer.fetch.waitForFrame(PAGES.progress, { fresh: true });
-  transfer.fetch.send(PAGES.progress);
-  expect(Number((await missing).readBigUInt64LE(0))).toBeGreaterThan(0);
-  const linked = transfer.fetch.waitForFrame(PAGES.connected, { fresh: true });
+  const missing = transfer.fetch.waitForFrame(FRAME.progress, { fresh: true });
+  transfer.fetch.send(FRAME.progress);
+  expect(decodeControl('PagesProgress', await missing).missingBytes).toBeGreaterThan(0);
+  const linked = transfer.fetch.waitForFrame(FRAME.connected, { fresh: true });
   await lab.heal();
   await linked;
   await transfer.waitForOutput(/^right 0$/m);
@@ -218,7 +222,7 @@ test('kills the program when the worker is killed, before the program can read a
     await transfer.fetch.waitForClose();
     expect(await transfer.isAlive()).toBe(false);
     expect(transfer.output).not.toContain('zero');
-    transfer.serve.send(PAGES.shutdown);
+    transfer.serve.send(FRAME.shutdown);
     await transfer.serve.waitForClose();
     await transfer.clear();
   });
@@ -228,11 +232,11 @@ test('kills the program before exiting when told to shut down while memory is mi
   await withSlowLink(50, async () => {
     const transfer = await startPostCopy('watch', 64, 'random');
     await transfer.sendSignal('USR1');
-    transfer.fetch.send(PAGES.shutdown);
+    transfer.fetch.send(FRAME.shutdown);
     await transfer.fetch.waitForClose();
     expect(await transfer.isAlive()).toBe(false);
     expect(transfer.output).not.toContain('zero');
-    transfer.serve.send(PAGES.shutdown);
+    transfer.serve.send(FRAME.shutdown);
     await transfer.serve.waitForClose();
     await transfer.clear();
   });
@@ -248,7 +252,7 @@ test('does not let a delayed guard kill processes in a new cgroup of the same na
     );
     expect(guardian).toMatch(/^\d+$/);
     await transfer.target.run(`kill -STOP ${guardian}`);
-    transfer.fetch.send(PAGES.shutdown);
+    transfer.fetch.send(FRAME.shutdown);
     await transfer.target.run(
       `echo 1 >${group}/cgroup.kill; until rmdir ${group}; do sleep 0.01; done; mkdir ${group}; sleep 60 & echo $! >${group}/cgroup.procs`,
     );
@@ -256,7 +260,7 @@ test('does not let a delayed guard kill processes in a new cgroup of the same na
     await transfer.fetch.waitForClose();
     expect(await transfer.target.run(`cat ${group}/cgroup.procs`)).not.toBe('');
     await transfer.target.run(`echo 1 >${group}/cgroup.kill`);
-    transfer.serve.send(PAGES.shutdown);
+    transfer.serve.send(FRAME.shutdown);
     await transfer.serve.waitForClose();
     await transfer.clear();
   });
@@ -269,8 +273,8 @@ test('reports the current state to an agent that reconnects', async () => {
   transfer.fetch.disconnect();
   await transfer.reconnect();
   await Promise.all([
-    transfer.fetch.waitForFrame(PAGES.listening),
-    transfer.fetch.waitForFrame(PAGES.imagesReceived),
+    transfer.fetch.waitForFrame(FRAME.listening),
+    transfer.fetch.waitForFrame(FRAME.imagesReceived),
   ]);
   expect((await transfer.waitForCompletion()).literalPages).toBe(4096);
   await transfer.finish();
@@ -301,8 +305,8 @@ test('exits when its controller disconnects before sending a command', async () 
 test('rejects a connection from a node other than the expected one', async () => {
   const transfer = new Transfer(lab, shells, scratch.path);
   await transfer.connect('krg-node-7');
-  await transfer.serve.waitForFrame(PAGES.disconnected);
-  expect(transfer.fetch.hasReceived(PAGES.connected)).toBe(false);
+  await transfer.serve.waitForFrame(FRAME.disconnected);
+  expect(transfer.fetch.hasReceived(FRAME.connected)).toBe(false);
   await transfer.finish();
 });
 
@@ -316,6 +320,6 @@ test('does not let idle unauthenticated connections delay the real peer', async 
     const unauthenticatedPeers = lab.spawn('n1', ['bash', '-c', connectScript, escaped]);
     await unauthenticatedPeers.waitForOutput(/^in$/m);
   });
-  await transfer.serve.waitForFrame(PAGES.connected, { timeoutMs: 3000 });
+  await transfer.serve.waitForFrame(FRAME.connected, { timeoutMs: 3000 });
   await transfer.clear();
 });

@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stopEndpoint } from '../../../../../agent/migration/sandbox/endpoint';
 import { FileServers } from '../../../../../agent/migration/sandbox/file-servers';
+import { decodeControl, encodeControl } from '../../../../../agent/platform/native/control';
 import { FRAME } from '../../../../../agent/platform/native/frames';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
@@ -13,17 +14,18 @@ const mockLink = {
   rollbackMs: 0,
   on: () => undefined,
   send: (type: number, payload: Buffer) => {
-    const mark = type === FRAME.savepoint ? payload.readBigUInt64LE() : 0n;
+    const mark = type === FRAME.savepoint ? BigInt(decodeControl('TreeSavepoint', payload).savepoint) : 0n;
     if (mark > mockLink.highestSavepoint) mockLink.highestSavepoint = mark;
   },
   until: async (isLast: (frame: object) => boolean) => {
     await Promise.resolve(); // let the caller send the request first
-    const payload = Buffer.alloc(8);
-    payload.writeBigUInt64LE(mockLink.highestSavepoint);
+    const payload = encodeControl('LatestSavepoint', { savepoint: Number(mockLink.highestSavepoint) });
     return isLast({ type: FRAME.savepoint, payload }) ? undefined : Promise.reject(new Error('no answer'));
   },
   expect: async (_: readonly number[], timeoutMs: number) =>
-    timeoutMs > mockLink.rollbackMs ? { payload: Buffer.alloc(4) } : Promise.reject(new Error('no answer')),
+    timeoutMs > mockLink.rollbackMs
+      ? { payload: encodeControl('RollbackResult', { changesLeft: [0] }) }
+      : Promise.reject(new Error('no answer')),
 };
 jest.mock('../../../../../agent/migration/sandbox/endpoint', () => ({
   findEndpoint: async () => mockLink,

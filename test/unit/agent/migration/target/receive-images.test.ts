@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { fetchLazyMemory } from '../../../../../agent/migration/target/receive-images';
+import { encodeControl } from '../../../../../agent/platform/native/control';
 import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
 import { NativeLink } from '../../../../../agent/platform/native/native-link';
 import { PagesLink } from '../../../../../agent/platform/native/pages-link';
@@ -11,7 +12,10 @@ import { PagesLink } from '../../../../../agent/platform/native/pages-link';
 const PATH = `\0${`arrival-${process.pid}`.padEnd(107, '.')}`;
 
 const LAZY_COPY_PLAN = { mode: 'copy', lazy: [{ pid: 65602, ranges: [] }] } as const;
-const COMPLETE_FRAME = encodeFrame(FRAME.complete, Buffer.alloc(17));
+const COMPLETE_FRAME = encodeFrame(
+  FRAME.complete,
+  encodeControl('PagesComplete', { isAbandoned: false, bytes: 0 }),
+);
 let server: Server;
 let worker: Socket;
 let pages: PagesLink;
@@ -36,7 +40,9 @@ afterEach(() => {
 
 async function sendFrame(type: number): Promise<void> {
   const changed = once(pages as never, 'changed');
-  worker.write(encodeFrame(type));
+  worker.write(
+    encodeFrame(type, type === FRAME.disconnected ? encodeControl('Failure', { reason: 'lost' }) : undefined),
+  );
   await changed;
 }
 

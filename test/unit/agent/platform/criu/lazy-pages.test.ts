@@ -1,10 +1,6 @@
 // Tests the selection of lazy ranges, the mappings that krg transfers itself instead of through CRIU's
 // images. The input has the format of /proc/PID/maps and /proc/PID/smaps.
-import {
-  expectedRanges,
-  pickLazyRanges,
-  renderSkipFile,
-} from '../../../../../agent/platform/criu/lazy-pages';
+import { pickLazyRanges, renderSkipFile } from '../../../../../agent/platform/criu/lazy-pages';
 
 const MIB = 1 << 20;
 const mapsLine = (start: number, bytes: number, permissions: string, inode: number, name = ''): string =>
@@ -55,9 +51,4 @@ test('formats the ranges for krg-skip.so and krg-pages', () => {
   expect(renderSkipFile(members)).toBe(
     '65601 7f0000000000-7f0000100000\n65602 1000-201000\n65602 555500000000-555500200000\n',
   );
-  expect(expectedRanges(members)).toEqual([
-    'range=65601:7f0000000000-7f0000100000',
-    'range=65602:1000-201000',
-    'range=65602:555500000000-555500200000',
-  ]);
 });

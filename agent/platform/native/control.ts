@@ -1,0 +1,56 @@
+// Encodes and decodes the control messages between the agent and krg's C programs. proto/native/control.proto
+// defines the messages, and names the frame type that carries each message. Does no I/O.
+import { Enum, Root, Type, type Field, type INamespace } from 'protobufjs/light';
+import { DEFINITIONS, type Inputs, type Outputs } from '../../../proto/generated/control';
+import { NameReader, NameWriter } from '../../../proto/name-codec';
+
+export type * from '../../../proto/generated/control';
+
+const root = Root.fromJSON(DEFINITIONS as INamespace).resolveAll() as Root;
+const FORMAT = { longs: Number, enums: String, arrays: true };
+// The lowest value of each integer type, and the value after the highest.
+const INTEGER_RANGES: Readonly<Record<string, readonly [number, number]>> = {
+  uint32: [0, 2 ** 32],
+  int32: [-(2 ** 31), 2 ** 31],
+  uint64: [0, 2 ** 64],
+  int64: [-(2 ** 63), 2 ** 63],
+};
+
+/**
+ * Encodes a message as the payload of a frame.
+ *
+ * @throws if a required field is missing, a number does not fit its field, or a string contains NUL. Protobuf
+ *   would turn such a number into another, possibly 0, and C would truncate such a string.
+ */
+export function encodeControl<Name extends keyof Inputs>(name: Name, message: Inputs[Name]): Buffer {
+  const type = root.get(name) as Type;
+  checkMessage(type, message);
+  return type.encode(type.fromObject(message), new NameWriter()).finish() as Buffer;
+}
+
+/** Decodes the payload of a frame. Throws if the payload is malformed or lacks a required field. */
+export function decodeControl<Name extends keyof Outputs>(name: Name, payload: Buffer): Outputs[Name] {
+  const type = root.get(name) as Type;
+  return type.toObject(type.decode(new NameReader(payload)), FORMAT) as Outputs[Name];
+}
+
+function checkMessage(type: Type, message: object): void {
+  for (const field of type.fieldsArray) {
+    const value = (message as Record<string, unknown>)[field.name];
+    if (value === undefined && !field.required) continue;
+    for (const item of field.repeated ? (value as unknown[]) : [value]) {
+      if (!isValid(field, item))
+        throw new Error(`cannot encode ${type.name}.${field.name}: the value is missing or invalid`);
+      if (field.resolvedType instanceof Type) checkMessage(field.resolvedType, item as object);
+    }
+  }
+}
+
+function isValid({ type, resolvedType }: Field, value: unknown): boolean {
+  const range = INTEGER_RANGES[type];
+  if (range !== undefined)
+    return Number.isInteger(value) && (value as number) >= range[0] && (value as number) < range[1];
+  if (type === 'string') return typeof value === 'string' && !value.includes('\0');
+  if (resolvedType instanceof Enum) return Object.hasOwn(resolvedType.values, value as string);
+  return value !== undefined && value !== null;
+}

@@ -1,0 +1,33 @@
+/*
+ * Encodes and decodes the control messages of proto/native/control.proto, with the code that protobuf-c
+ * generates. The macros take a message's name in snake case, such as `pages_listen` for PagesListen.
+ */
+#pragma once
+#include "lib/frames.h"
+
+#define CONTROL_TYPE(name) __typeof__(*name##__unpack(NULL, 0, NULL))
+
+/* A pointer to a message with the given designated initializers. Valid until the end of the block. */
+#define CONTROL(name, ...)                                                                                   \
+    (&(CONTROL_TYPE(name)){.base = PROTOBUF_C_MESSAGE_INIT(&name##__descriptor), __VA_ARGS__})
+
+/*
+ * Decodes a frame's payload into a message for free_control(). Returns NULL after fail() if the payload is
+ * malformed or lacks a required field.
+ */
+#define UNPACK(name, frame) ((CONTROL_TYPE(name) *)unpack_control(&name##__descriptor, frame))
+void *unpack_control(const ProtobufCMessageDescriptor *descriptor, const struct frame *frame);
+
+/* Frees a message from UNPACK(). Does nothing for NULL. */
+void free_control(void *message);
+
+/* Returns the encoding of a message, which the caller frees. */
+unsigned char *pack_control(const void *message, size_t *size);
+
+/* Like queue_frame(), with `message` as the payload. NULL stands for an empty payload. */
+void queue_control(struct connection *connection, enum frame_type type, const void *message);
+
+/* Casts away `const` for a string field of CONTROL(). Encoding never changes the string. */
+static inline char *control_string(const char *text) {
+    return (char *)(uintptr_t)text;
+}

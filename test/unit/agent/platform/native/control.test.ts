@@ -1,0 +1,24 @@
+// Tests the encoding of the control messages between the agent and the C programs.
+import { decodeControl, encodeControl } from '../../../../../agent/platform/native/control';
+
+test.each([undefined, null, NaN, -1, 0.5, 2 ** 32, '1000'])('does not encode %p as a user ID', (uid) => {
+  const user = { uid: uid as number, gid: 1 };
+  const listen = { transport: { token: Buffer.alloc(32) }, user, filterAddresses: true };
+  expect(() => encodeControl('NetproxyListen', listen)).toThrow('User.uid');
+});
+
+test('does not decode a missing user ID as 0', () => {
+  const onlyGid = Buffer.of(2 << 3, 1);
+  expect(() => decodeControl('User', onlyGid)).toThrow('uid');
+});
+
+test('rejects a string that C would truncate', () => {
+  expect(() => encodeControl('ExportPaths', { paths: ['/home\0/job'] })).toThrow('ExportPaths.paths');
+});
+
+test('preserves a file name that is not UTF-8', () => {
+  const message = { paths: ['/caf\udce9'] };
+  const payload = encodeControl('ExportPaths', message);
+  expect(payload.at(-1)).toBe(0xe9);
+  expect(decodeControl('ExportPaths', payload)).toEqual(message);
+});
