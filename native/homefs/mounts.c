@@ -12,6 +12,14 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+/* glibc wraps these system calls only from version 2.36, and the package must run with 2.35. */
+#define fsopen(...) (int)syscall(SYS_fsopen, __VA_ARGS__)
+#define fsconfig(...) (int)syscall(SYS_fsconfig, __VA_ARGS__)
+#define fsmount(...) (int)syscall(SYS_fsmount, __VA_ARGS__)
+#define mount_setattr(...) (int)syscall(SYS_mount_setattr, __VA_ARGS__)
+#define move_mount(...) (int)syscall(SYS_move_mount, __VA_ARGS__)
+#define open_tree(...) (int)syscall(SYS_open_tree, __VA_ARGS__)
+
 enum { RECURSIVE = 0x8000 /* AT_RECURSIVE */ };
 
 static int close_failed(int fd) {

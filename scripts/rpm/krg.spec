@@ -15,6 +15,7 @@ License: MIT and GPL-2.0-only and LGPL-2.1-or-later
 ExclusiveArch: x86_64
 AutoReqProv: no
 Requires: %{krg_requires}
+Recommends: nodejs >= 1:20
 Suggests: htop, psmisc, zstd
 
 %description
@@ -30,6 +31,12 @@ cp -al "%{krg_work}/tree/opt" "%{krg_work}/tree/usr" "%{buildroot}/"
 # purge, so the configuration and the keys always stay.
 %post -f %{krg_work}/postinst
 set -- configure
+
+%triggerin -f %{krg_work}/postinst -- nodejs
+set -- triggered
+
+%triggerpostun -f %{krg_work}/postinst -- nodejs
+set -- triggered
 
 %preun -f %{krg_work}/prerm
 if [ "$1" = 0 ]; then set -- remove; else set -- upgrade; fi

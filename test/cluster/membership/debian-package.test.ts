@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
+import { canBundleNode } from '../../helpers/packaging';
 import { migrateTo, pidOf, scratchDirectory, locateProcess } from '../../helpers/migration';
 import { refusalText } from '../../helpers/refusal-matchers';
 
@@ -29,8 +30,7 @@ const run = (node: string, command: string): Promise<string> =>
   lab.output(node, withCleanEnvironment(command), { cwd: '/', timeoutMs: 60_000 });
 
 beforeAll(async () => {
-  const hasSharedNode = execFileSync('ldd', [process.execPath], { encoding: 'utf8' }).includes('libnode');
-  const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none', KRG_NODE: hasSharedNode ? 'system' : '' };
+  const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none', KRG_NODE: canBundleNode ? '' : 'system' };
   execFileSync(join(ROOT, 'scripts/package'), [scratch.path], { stdio: 'pipe', env });
   const built = (suffix: string): string =>
     join(scratch.path, readdirSync(scratch.path).find((name) => name.endsWith(suffix)) ?? `no${suffix}`);
@@ -65,6 +65,23 @@ test('installs with dpkg on two machines, which form a cluster and migrate a pro
   await migrateTo(lab, pid, 'home');
   running.kill();
 }, 120_000);
+
+const testWithBundle = canBundleNode ? test : test.skip;
+testWithBundle(
+  "uses the distribution's Node.js while that is new enough, and else a supported LTS release (krg-skip-ok: needs micromamba)",
+  async () => {
+    const chooseAgain = '/var/lib/dpkg/info/krg.postinst triggered /usr/bin/node; readlink /usr/lib/krg/node';
+    await run('n2', `mv /usr/bin/node /usr/bin/node.saved 2>/dev/null; ln -s false /usr/bin/node`);
+    expect(await run('n2', chooseAgain)).toBe('nodejs/bin/node');
+    expect(await run('n2', '/usr/lib/krg/node -p "process.release.lts !== undefined"')).toBe('true');
+    expect(await run('n2', 'krgadm doctor --help')).toContain('Usage');
+    await run(
+      'n2',
+      `ln -sf ${process.execPath}.saved /usr/bin/node; [ -e /usr/bin/node ] || ln -sf ${process.execPath} /usr/bin/node`,
+    );
+    expect(await run('n2', chooseAgain)).toBe('/usr/bin/node');
+  },
+);
 
 test('installs even if the service cannot start, keeps the configuration on removal, and deletes it on purge', async () => {
   await run('n2', STOP_AGENT);
