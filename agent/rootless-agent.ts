@@ -222,7 +222,7 @@ function peerHandlers({
   const handlers: Partial<PeerHandlers> = {
     Gossip: (stream) => gossip.streams.accept(stream, callerNodeId(stream)),
     Renew: (call, answer) =>
-      unary(({ csr }: RenewRequest__Output) => members.renew(callerNodeId(call), csr))(call, answer),
+      unary((request: RenewRequest__Output) => members.renew(callerNodeId(call), request))(call, answer),
     TakeAuthority: (call, answer) =>
       unary(({ backup }: AuthorityHandover__Output) => members.takeAuthority(callerNodeId(call), backup))(
         call,

@@ -149,13 +149,20 @@ export const CLUSTER_REFUSALS = {
     kind: 'not-permitted',
     message: () => 'the join token is used up',
     summary: 'The join token has already admitted as many machines as it may.',
-    remedy: 'Run `krgadm token create` on the CA node to get a new token.',
+    remedy: 'Run `krgadm token create --uses COUNT` on the CA node to get a new token.',
   },
   'renewal-not-member': {
     kind: 'not-permitted',
     message: ({ node }: { node: number }) => `node ${node} is not a member of the cluster`,
     summary: 'A node outside the roster asked to renew its certificate.',
     remedy: 'Join the cluster again with `krgadm join`.',
+  },
+  'renewal-superseded': {
+    kind: 'not-permitted',
+    message: ({ node }: { node: string }) =>
+      `the CA has issued a newer certificate for ${node}, so the key has leaked or comes from an old backup`,
+    summary: "The request was not signed with the key of the node's latest certificate.",
+    remedy: 'Remove the node with `krgadm nodes del`, and join it again.',
   },
   'invalid-signing-request': {
     kind: 'bad-input',
@@ -950,6 +957,12 @@ export const CLUSTER_REFUSALS = {
     message: ({ hours }: { hours: string }) => `invalid --hours ${hours}`,
     summary: 'The value of `--hours` is not a positive number.',
     remedy: 'Use a number above 0.',
+  },
+  'invalid-token-uses': {
+    kind: 'bad-input',
+    message: ({ uses }: { uses: string }) => `invalid --uses ${uses}`,
+    summary: 'The value of `--uses` is out of range or contradicts `--once`.',
+    remedy: 'Use a whole number from 1 to 9999, without `--once`.',
   },
   'untrusted-and-user': {
     kind: 'bad-input',

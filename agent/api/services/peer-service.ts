@@ -171,7 +171,7 @@ function createPeerHandlers({
     Gossip: (stream) => agent.gossip.streams.accept(stream, callerNodeId(stream)),
     Roster: unary((request) => roster.handleRoster(request)),
     Renew: (call, answer) =>
-      unary(({ csr }: RenewRequest__Output) => membership.renew(callerNodeId(call), csr))(call, answer),
+      unary((request: RenewRequest__Output) => membership.renew(callerNodeId(call), request))(call, answer),
     TakeAuthority: (call, answer) =>
       unary(({ backup }: AuthorityHandover__Output) => membership.takeAuthority(callerNodeId(call), backup))(
         call,

@@ -12,6 +12,7 @@ import {
   type BalanceReply,
   type Refusal,
   type RenewReply,
+  type RenewRequest__Output,
   type TokenReply,
   type TokenRequest__Output,
 } from '../../../proto';
@@ -36,7 +37,7 @@ export class AdminRequests {
     private readonly ownAddress: OwnAddress,
   ) {}
 
-  async createToken({ hours, once, uid, gid, untrusted }: TokenRequest__Output): Promise<TokenReply> {
+  async createToken({ hours, maxUses, uid, gid, untrusted }: TokenRequest__Output): Promise<TokenReply> {
     return this.withAuthority(async ({ authority, joinServer }) => {
       const owner = uid === 0 ? undefined : { uid, gid };
       if ((owner !== undefined || untrusted) && isRootlessAuthority(this.agent.identity.ca.toString()))
@@ -49,7 +50,7 @@ export class AdminRequests {
         return {
           refusal: toRefusalMessage(refusal('invalid-token-owner', { uid, gid })),
         };
-      const token = authority.tokens.create(hours, once, Date.now(), owner, untrusted);
+      const token = authority.tokens.create(hours, maxUses, Date.now(), owner, untrusted);
       if (!token.ok) return { refusal: toRefusalMessage(token.error) };
       const portError = await syncJoinPort(joinServer);
       return portError === undefined
@@ -112,9 +113,9 @@ export class AdminRequests {
   }
 
   /** Issues a new certificate to a member, given a PEM certificate signing request. */
-  async renew(node: number, requestPem: string): Promise<RenewReply> {
+  async renew(node: number, request: RenewRequest__Output): Promise<RenewReply> {
     return this.withAuthority(async ({ authority }) => {
-      const renewed = await authority.renew(node, requestPem, new Date());
+      const renewed = await authority.renew(node, request, new Date());
       return renewed.ok ? { certificate: renewed.value } : { refusal: toRefusalMessage(renewed.error) };
     });
   }

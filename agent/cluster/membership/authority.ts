@@ -4,7 +4,7 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { JoinReply } from '../../../proto';
+import type { JoinReply, RenewRequest__Output } from '../../../proto';
 import { ok, refusal, refuse, type Refusal, type Refused, type Result } from '../../../proto/errors';
 import { maxNodes } from '../../../proto/pid';
 import type { ClusterContext } from './cluster-context';
@@ -15,6 +15,7 @@ import { RecordStore } from '../../platform/daemon/record-store';
 import { signRemoval, type SignedRemoval } from '../rpc/roster-entries';
 import type { Roster } from '../rpc/roster';
 import { chooseNodeId } from './node-ids';
+import { isRenewalSignedBy } from './renewal-signature';
 import type { JoinClaim } from './token-format';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'gossip' | 'journal' | 'peers'>;
@@ -42,7 +43,7 @@ export class Authority {
   readonly tokens: JoinTokens;
   private readonly certPem: string;
   private readonly ids: RecordStore<number>;
-  private admissionQueue: Promise<unknown> = Promise.resolve();
+  private queue: Promise<unknown> = Promise.resolve();
 
   constructor(
     private readonly agent: Dependencies,
@@ -61,9 +62,7 @@ export class Authority {
    * node ID is assigned twice.
    */
   admit(tokenId: string, claim: AdmissionClaim, now: Date): Promise<Result<JoinReply>> {
-    const admitted = this.admissionQueue.then(() => this.admitNow(tokenId, claim, now));
-    this.admissionQueue = admitted.catch(() => undefined);
-    return admitted;
+    return this.serialize(() => this.admitNow(tokenId, claim, now));
   }
 
   /**
@@ -79,14 +78,29 @@ export class Authority {
 
   /**
    * Issues a new certificate to a member, with the name, address and kind that the roster records. The
-   * certificate is for a new key, so that a key leaked from a backup becomes useless.
+   * certificate is for a new key, and only the key of the member's latest certificate can request one. A key
+   * that leaked from a backup therefore expires with its certificate.
    */
-  async renew(node: number, requestPem: string, now: Date): Promise<Result<string>> {
+  renew(node: number, request: RenewRequest__Output, now: Date): Promise<Result<string>> {
+    return this.serialize(() => this.renewNow(node, request, now));
+  }
+
+  private serialize<Value>(operation: () => Promise<Value>): Promise<Value> {
+    const result = this.queue.then(operation);
+    this.queue = result.catch(() => undefined);
+    return result;
+  }
+
+  private async renewNow(node: number, renewal: RenewRequest__Output, now: Date): Promise<Result<string>> {
     const member = this.roster.nodes.find(({ id }) => id === node);
     if (member === undefined) return refuse('renewal-not-member', { node });
     const { certifyNode, parseSigningRequest } = loadCertificateModule();
-    const request = await parseSigningRequest(requestPem);
+    const request = await parseSigningRequest(renewal.csr);
     if (request === undefined) return refuse('invalid-signing-request');
+    // The node is retrying after a lost reply. The certificate is public, so the caller needs no proof.
+    if (certifiesKey(member.certPem, request.spki)) return ok(member.certPem);
+    if (!isRenewalSignedBy(renewal, member.certPem))
+      return refuse('renewal-superseded', { node: member.name });
     const certPem = await certifyNode(
       this.signer(),
       {
@@ -100,8 +114,8 @@ export class Authority {
       request.key,
       now,
     );
-    this.roster.addCertificate(certPem);
-    return ok(certPem);
+    // The roster keeps only the newest certificate. An unrecorded certificate would be a second valid key.
+    return this.roster.addCertificate(certPem) ? ok(certPem) : refuse('renewed-certificate-invalid');
   }
 
   private signer(): { readonly certPem: string; readonly keyPem: string } {
@@ -112,9 +126,7 @@ export class Authority {
     const { certifyNode, parseSigningRequest } = loadCertificateModule();
     const request = await parseSigningRequest(claim.requestPem);
     if (request === undefined) return refuse('invalid-signing-request');
-    const existing = this.roster.nodes.find(({ certPem }) =>
-      new X509Certificate(certPem).publicKey.export({ type: 'spki', format: 'der' }).equals(request.spki),
-    );
+    const existing = this.roster.nodes.find(({ certPem }) => certifiesKey(certPem, request.spki));
     // The key is already in the roster, so the machine is retrying after a lost reply.
     if (existing !== undefined && claim.previousId === undefined)
       return ok(this.joinReply(existing.id, existing.certPem));
@@ -187,6 +199,10 @@ export function validateClaim({ name, address, port }: Omit<JoinClaim, 'requestP
   if (!isMemberAddress(address) || !(port >= 1 && port <= 65_535))
     return refuse('invalid-node-endpoint', { address: JSON.stringify(address.slice(0, 64)), port });
   return undefined;
+}
+
+function certifiesKey(certPem: string, spki: Buffer): boolean {
+  return new X509Certificate(certPem).publicKey.export({ type: 'spki', format: 'der' }).equals(spki);
 }
 
 function describeMember(id: number, { owner, isUntrusted }: MemberKind): string {

@@ -245,7 +245,7 @@ export class JoinRequests {
   private async admit({ call }: Waiting, previousId: number | undefined): Promise<Result<JoinReply>> {
     const { tokens } = this.authority;
     const now = new Date();
-    const token = tokens.create(1, true, now.getTime(), undefined, true);
+    const token = tokens.create(1, 1, now.getTime(), undefined, true);
     if (!token.ok) return token;
     const id = parseToken(token.value)?.id ?? '';
     const { csr: requestPem, name, address, port } = call.request;

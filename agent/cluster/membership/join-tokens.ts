@@ -12,22 +12,22 @@ export interface TokenRecord extends MemberKind {
   readonly id: string;
   readonly key: string;
   readonly expiresMs: number;
-  readonly once: boolean;
+  readonly maxUses: number;
   readonly used: number;
   /** Always stored, even if false: a record without it is invalid. */
   readonly isUntrusted: boolean;
   /**
-   * For a single-use token: the SHA-256 (hex) of the public key that used the token. The machine with that
-   * key may retry if the reply was lost.
+   * The SHA-256 (hex) of the public key that last used the token. The machine with that key may use a
+   * single-use token again, in case the admission was interrupted.
    */
   readonly keyFingerprint?: string;
 }
 
 /**
- * The maximum number of rootless agents that can join with one token. Each agent occupies one of
- * the cluster's few node IDs, so a user needs a new token from root for more agents.
+ * The number of members that a token admits unless its creator chooses a number. Each member occupies one of
+ * the cluster's few node IDs, so a leaked token must not be able to take them all.
  */
-export const MAX_AGENTS_PER_TOKEN = 4;
+const DEFAULT_USES = { machines: 16, rootlessAgents: 4 } as const;
 const MAX_TOKENS = 256; // more unexpired tokens than this serve no purpose
 const HOUR_MS = 3_600_000;
 const MAX_HOURS = 24 * 365;
@@ -50,19 +50,20 @@ export class JoinTokens {
   ) {
     this.recordStore = new RecordStore(directory, 'power');
     this.tokens = this.recordStore.readAll();
-    // Fail closed: older versions stored this flag as `isHost`, and such a token must not admit a trusted node.
-    for (const token of this.tokens) if (typeof token.isUntrusted !== 'boolean') this.remove(token);
+    // Fail closed: a token of an older version must not admit a trusted node, or any number of nodes.
+    for (const token of this.tokens)
+      if (typeof token.isUntrusted !== 'boolean' || typeof token.maxUses !== 'number') this.remove(token);
   }
 
   /**
    * Creates a token, and returns the text to enter on the joining machine. By default the token admits
    * trusted nodes.
    *
-   * @param once whether only one machine may use the token
+   * @param maxUses how many members the token admits, or 0 for the default
    * @param owner if set, the token admits only rootless agents of this user
    * @param isUntrusted whether machines join as untrusted nodes
    */
-  create(hours: number, once: boolean, nowMs: number, owner?: Owner, isUntrusted = false): Result<string> {
+  create(hours: number, maxUses: number, nowMs: number, owner?: Owner, isUntrusted = false): Result<string> {
     if (!(hours > 0 && hours <= MAX_HOURS))
       return refuse('token-lifetime-out-of-range', { hours, max: MAX_HOURS });
     this.expire(nowMs);
@@ -74,7 +75,7 @@ export class JoinTokens {
       id: token.id,
       key: deriveTokenKey(token.secret).toString('hex'),
       expiresMs: nowMs + hours * HOUR_MS,
-      once,
+      maxUses: maxUses || DEFAULT_USES[owner === undefined ? 'machines' : 'rootlessAgents'],
       used: 0,
       ...(owner === undefined ? {} : { owner }),
       isUntrusted,
@@ -85,10 +86,10 @@ export class JoinTokens {
   /** Lists the unexpired tokens, including those that are used up. */
   list(nowMs: number): TokenStatus[] {
     this.expire(nowMs);
-    return this.tokens.map(({ id, expiresMs, once, used: useCount, owner, isUntrusted }) => ({
+    return this.tokens.map(({ id, expiresMs, maxUses, used: useCount, owner, isUntrusted }) => ({
       id,
       expiresMs,
-      once,
+      maxUses,
       useCount,
       uid: owner?.uid ?? 0,
       untrusted: isUntrusted,
@@ -114,19 +115,14 @@ export class JoinTokens {
   /**
    * Durably records that a new member has joined with the token.
    *
-   * @returns false if the token is unknown or expired, is a single-use token that another key has used, or is
-   *   a token for rootless agents that has reached `MAX_AGENTS_PER_TOKEN`
+   * @returns false if the token is unknown, expired or used up
    */
   use(id: string, keyFingerprint: string, nowMs: number): boolean {
     const token = this.find(id, nowMs);
-    if (token === undefined || (token.once && token.used > 0 && token.keyFingerprint !== keyFingerprint))
-      return false;
-    if (token.owner !== undefined && token.used >= MAX_AGENTS_PER_TOKEN) return false;
-    this.store({
-      ...token,
-      used: token.once ? 1 : token.used + 1,
-      ...(token.once ? { keyFingerprint } : {}),
-    });
+    if (token === undefined) return false;
+    if (token.maxUses === 1 && token.keyFingerprint === keyFingerprint) return true;
+    if (token.used >= token.maxUses) return false;
+    this.store({ ...token, used: token.used + 1, keyFingerprint });
     return true;
   }
 

@@ -1,9 +1,11 @@
 // Renews this node's certificate, with a new key, by calling the certificate authority over the
 // ordinary peer connection. Renewal starts when a third of the lifetime remains, which tolerates a CA node
 // that is down for months.
+import type { RenewRequest__Output } from '../../../proto';
 import { refuse, type Result } from '../../../proto/errors';
 import type { ClusterContext } from './cluster-context';
 import type { Authority } from './authority';
+import { signRenewal } from './renewal-signature';
 import { refusalIn } from '../rpc/peer-client';
 
 type Dependencies = Pick<ClusterContext, 'identity' | 'journal' | 'log' | 'peers' | 'roster'>;
@@ -41,7 +43,8 @@ export class CertificateRenewal {
     if (renewed.ok)
       return journal.add('node', `certificate of ${peers.self.name} renewed, valid until ${renewed.value}`);
     log.warn({ error: renewed.error.message, validTo }, 'certificate renewal failed');
-    if (Date.parse(validTo) - nowMs < WARN_BEFORE_EXPIRY_MS)
+    const isKeyMisused = renewed.error.code === 'renewal-superseded';
+    if (isKeyMisused || Date.parse(validTo) - nowMs < WARN_BEFORE_EXPIRY_MS)
       journal.add(
         'error',
         `the certificate of ${peers.self.name} expires on ${validTo} and was not renewed: ${renewed.error.message}`,
@@ -53,24 +56,20 @@ export class CertificateRenewal {
     // oxlint-disable-next-line typescript/no-require-imports
     const certificates = require('../rpc/certificates') as typeof import('../rpc/certificates');
     const { identity, roster } = this.agent;
-    const { requestPem, keyPem } = await certificates.createSigningRequest();
-    const issued = await this.requestRenewal(requestPem, nowMs);
+    const { requestPem, keyPem } = await certificates.createSigningRequest(identity.readNextKey());
+    identity.storeNextKey(keyPem);
+    const issued = await this.requestRenewal(signRenewal(requestPem, identity.key), nowMs);
     if (!issued.ok) return issued;
     if (!identity.install(issued.value, keyPem)) return refuse('renewed-certificate-invalid');
     roster?.addCertificate(issued.value);
     return { ok: true, value: identity.certificate.validTo };
   }
 
-  private async requestRenewal(requestPem: string, nowMs: number): Promise<Result<string>> {
+  private async requestRenewal(request: RenewRequest__Output, nowMs: number): Promise<Result<string>> {
     const { peers, roster } = this.agent;
     const authority = this.localAuthority();
-    if (authority !== undefined) return authority.renew(peers.self.id, requestPem, new Date(nowMs));
-    const reply = await peers.call(
-      roster?.authority.node ?? 1,
-      'Renew',
-      { csr: requestPem },
-      RENEW_TIMEOUT_MS,
-    );
+    if (authority !== undefined) return authority.renew(peers.self.id, request, new Date(nowMs));
+    const reply = await peers.call(roster?.authority.node ?? 1, 'Renew', request, RENEW_TIMEOUT_MS);
     if (!reply.ok) return reply;
     const refusal = refusalIn(reply.value);
     return refusal === undefined

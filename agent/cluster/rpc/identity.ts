@@ -5,7 +5,7 @@ import { EventEmitter } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Config } from '../../platform/config/config';
-import { replaceFile } from '../../platform/daemon/replace-file';
+import { replaceFile, syncDirectory } from '../../platform/daemon/replace-file';
 import { commonNameIn, kindOf, memberOf, tenureOf, type MemberKind, type NamedMember } from './member-names';
 import type { TlsFiles } from './peer-client';
 
@@ -31,6 +31,7 @@ interface CertificatePair extends CertificateFiles {
 
 // Keep the current pair and the previous pair, which a just-started krg-pages helper may still be reading.
 const RETAINED_PAIRS = 2;
+const NEXT_KEY_FILE = 'next-key.pem';
 
 /**
  * Holds the newest valid certificate and key. Each renewed pair is a single file in /var/lib/krg/identity, so
@@ -118,6 +119,26 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
     const isInstalled = this.reload();
     for (const old of this.stores().slice(0, -RETAINED_PAIRS)) rmSync(old, { force: true });
     return isInstalled;
+  }
+
+  /** Returns the private key of an unfinished renewal, or undefined if there is no such key. */
+  readNextKey(): string | undefined {
+    try {
+      const keyPem = readFileSync(join(this.directory, NEXT_KEY_FILE), 'utf8');
+      return this.certificate.checkPrivateKey(createPrivateKey(keyPem)) ? undefined : keyPem;
+    } catch {
+      return undefined;
+    }
+  }
+
+  /**
+   * Stores the private key for a renewal durably. Call before the request: once the CA has certified the key,
+   * the current key can request no other certificate, even if the reply is lost.
+   */
+  storeNextKey(keyPem: string): void {
+    mkdirSync(this.directory, { recursive: true, mode: 0o700 });
+    replaceFile(join(this.directory, NEXT_KEY_FILE), keyPem, { sync: true });
+    for (const directory of [this.directory, this.config.paths.lib]) syncDirectory(directory);
   }
 
   // Returns the paths of the renewed pairs, oldest first.

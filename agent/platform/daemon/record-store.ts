@@ -4,18 +4,9 @@
 // tree started. A tree that runs on a remote node is a "guest" there, and each of its original processes is
 // replaced at home by a "deputy", a small relay with the same PID. A "shim" is the guest's parent on the
 // remote node. See docs/design/migration-protocol.md.
-import {
-  chmodSync,
-  closeSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-} from 'node:fs';
+import { chmodSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { replaceFile } from './replace-file';
+import { replaceFile, syncDirectory } from './replace-file';
 import type { CgroupLimits__Output, ProcessRelations } from '../../../proto';
 
 /**
@@ -76,9 +67,7 @@ export class RecordStore<T> {
   private syncDirectory(): void {
     if (this.durability === 'agent') return;
     try {
-      const descriptor = openSync(this.directory, 'r');
-      fsyncSync(descriptor);
-      closeSync(descriptor);
+      syncDirectory(this.directory);
     } catch {
       // The rename has already taken effect, so the write must not be reported as failed.
     }

@@ -50,3 +50,13 @@ export function tryReadFile(file: string): string | undefined {
     return undefined;
   }
 }
+
+/** Makes the renames in a directory survive a power loss. */
+export function syncDirectory(directory: string): void {
+  const descriptor = openSync(directory, 'r');
+  try {
+    fsyncSync(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
+}

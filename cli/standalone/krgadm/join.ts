@@ -80,7 +80,7 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
   );
   if (!set.ok) return reportRefusal(set.error, terminal);
   terminal.print(`\n${AUTOMATIC_MIGRATION_NOTICE}\n\n`);
-  const token = await withAgent((agent) => agent.createToken({ hours: TOKEN_HOURS, once: false }));
+  const token = await withAgent((agent) => agent.createToken({ hours: TOKEN_HOURS }));
   if (!token.ok) return reportRefusal(token.error, terminal);
   terminal.print(
     `To add a node, run this as root on the other machine within ${TOKEN_HOURS} hours:\n\n  krgadm join ${token.value.address} --token ${token.value.token}\n\nList the nodes with \`krgadm nodes\`. Get a new token with \`krgadm token create\`.\n`,

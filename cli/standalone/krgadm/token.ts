@@ -10,6 +10,7 @@ import { groupOf, parseUsers } from '../arguments/user-names';
 export interface TokenOptions extends JsonOption {
   readonly hours?: string;
   readonly once?: boolean;
+  readonly uses?: string;
   /** Create the token for this user's rootless agents, which then join the cluster of root agents. */
   readonly user?: string;
   readonly untrusted?: boolean;
@@ -26,12 +27,14 @@ export async function createToken(options: TokenOptions, terminal: Terminal): Pr
   const hours = options.hours === undefined ? DEFAULT_HOURS : Number(options.hours);
   if (!(hours > 0))
     return reportRefusal(refusal('invalid-token-hours', { hours: String(options.hours) }), terminal);
+  const maxUses = parseUses(options);
+  if (!maxUses.ok) return reportRefusal(maxUses.error, terminal);
   const untrusted = options.untrusted === true;
   if (untrusted && options.user !== undefined) return reportRefusal(refusal('untrusted-and-user'), terminal);
   const owner = ownerOf(options.user);
   if (!owner.ok) return reportRefusal(owner.error, terminal);
   const reply = await withAgent((agent) =>
-    agent.createToken({ hours, once: options.once === true, untrusted, ...owner.value }),
+    agent.createToken({ hours, maxUses: maxUses.value, untrusted, ...owner.value }),
   );
   if (!reply.ok) return reportRefusal(reply.error, terminal);
   const { address, token } = reply.value;
@@ -39,6 +42,13 @@ export async function createToken(options: TokenOptions, terminal: Terminal): Pr
   if (options.json === true) printJson({ address, token, command }, terminal);
   else terminal.print(`${command}\n`);
   return 0;
+}
+
+// Returns 0 if the agent should choose the number.
+function parseUses({ once, uses }: TokenOptions): Result<number> {
+  if (uses === undefined) return ok(once === true ? 1 : 0);
+  const isValid = /^[1-9]\d{0,3}$/.test(uses) && (once !== true || uses === '1');
+  return isValid ? ok(Number(uses)) : refuse('invalid-token-uses', { uses });
 }
 
 function ownerOf(user: string | undefined): Result<{ uid: number; gid: number }> {
@@ -55,10 +65,10 @@ function ownerOf(user: string | undefined): Result<{ uid: number; gid: number }>
 export async function listTokens({ json }: JsonOption, terminal: Terminal): Promise<number> {
   const reply = await withAgent((agent) => agent.listTokens());
   if (!reply.ok) return reportRefusal(reply.error, terminal);
-  const rows = reply.value.tokens.map(({ id, expiresMs, once, useCount, uid, untrusted }) => [
+  const rows = reply.value.tokens.map(({ id, expiresMs, maxUses, useCount, uid, untrusted }) => [
     id,
     formatTimestamp(expiresMs).slice(0, 19),
-    once ? `${useCount} of 1` : String(useCount),
+    `${useCount} of ${maxUses}`,
     uid === 0 ? (untrusted ? 'untrusted' : 'nodes') : `tasks of user ${uid}`,
   ]);
   if (json === true) printJson(reply.value.tokens, terminal);

@@ -142,7 +142,8 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
     .command('create')
     .description('create a token and print the join command')
     .option('--hours <hours>', 'lifetime of the token (default: 24)')
-    .option('--once', 'admit only one machine')
+    .option('--uses <count>', 'number of machines to admit (default: 16, or 4 with --user)')
+    .option('--once', 'admit only one machine, like --uses 1')
     .option(
       '--user <user>',
       "admit rootless agents of this user (krgd --user), which run only that user's tasks",

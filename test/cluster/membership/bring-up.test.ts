@@ -131,7 +131,7 @@ test('lets machines join, after which every node sees all nodes', async () => {
   // The settings made by krgadm init also apply to nodes that join later.
   expect(await lab.output('n1', ['krgadm', 'scheduler'])).toMatch(/^n1, n2, n3:\n[^]*\nautomatic +sessions /);
   expect(await lab.output('n1', ['krgadm', 'token'])).toMatch(
-    /^ID +EXPIRES +USED +FOR\n\w{8} [-\d]+ [:\d]+ 2 +nodes$/,
+    /^ID +EXPIRES +USED +FOR\n\w{8} [-\d]+ [:\d]+ 2 of 16 +nodes$/,
   );
 });
 

@@ -12,12 +12,13 @@ import {
   createSigningRequest,
 } from '../../../../../agent/cluster/rpc/certificates';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
+import { signRenewal } from '../../../../../agent/cluster/membership/renewal-signature';
 import { parseToken } from '../../../../../agent/cluster/membership/token-format';
 import { refusalText } from '../../../../helpers/refusal-matchers';
 import { formatRefusal } from '../../../../../proto/errors';
 
 const now = new Date();
-let directory: string, lib: string, caPem: string, requests: string[];
+let directory: string, lib: string, caPem: string, requests: string[], firstKey: string;
 let count = 0;
 const offline = new Set<number>();
 const undialable = new Set<number>();
@@ -33,7 +34,9 @@ beforeAll(async () => {
     (await issueNodeCertificate(key, { nodeId: 1, nodeName: 'n1', address: '10.0.0.1', port: 7700 }, now))
       .certPem,
   );
-  requests = await Promise.all([1, 2, 3].map(async () => (await createSigningRequest()).requestPem));
+  const pairs = await Promise.all([1, 2, 3].map(() => createSigningRequest()));
+  requests = pairs.map(({ requestPem }) => requestPem);
+  firstKey = pairs[0]?.keyPem ?? '';
 });
 beforeEach(() => {
   count += 1;
@@ -58,8 +61,8 @@ function startAuthority(rosterDir = lib): { authority: Authority; roster: Roster
   return { authority: new Authority(agent, roster, join(directory, 'key.pem')), roster };
 }
 
-const createToken = (authority: Authority, once = false): string => {
-  const created = authority.tokens.create(1, once, now.getTime());
+const createToken = (authority: Authority, maxUses = 0): string => {
+  const created = authority.tokens.create(1, maxUses, now.getTime());
   return parseToken(created.ok ? created.value : '')?.id ?? '';
 };
 const claim = (machine: number): AdmissionClaim => ({
@@ -108,7 +111,7 @@ test('prefers an ID that was never assigned to the ID of a removed node', async 
 
 test('admits only one machine with a single-use token, even after a restart', async () => {
   const { authority } = startAuthority();
-  const token = createToken(authority, true);
+  const token = createToken(authority, 1);
   expect([await admitMachine(authority, token, 0), await admitMachine(authority, token, 0)]).toEqual([2, 2]);
   expect(await admitMachine(authority, token, 1)).toMatch(refusalText('token-used'));
   expect(await admitMachine(startAuthority().authority, token, 1)).toMatch(refusalText('token-used'));
@@ -125,7 +128,7 @@ test.each([
   [{ requestPem: 'garbage' }, refusalText('invalid-signing-request')],
 ])('refuses %j without consuming an ID or the token', async (overrides, expectedMessage) => {
   const { authority } = startAuthority();
-  const token = createToken(authority, true);
+  const token = createToken(authority, 1);
   expect(await admitMachine(authority, token, 0, overrides)).toMatch(expectedMessage);
   expect(await admitMachine(authority, token, 1)).toBe(2);
 });
@@ -133,7 +136,7 @@ test.each([
 test('admits only rootless agents with a user token, and keeps that role on renewal', async () => {
   const { authority, roster } = startAuthority();
   const owner = { uid: 1000, gid: 100 };
-  const created = authority.tokens.create(1, false, now.getTime(), owner);
+  const created = authority.tokens.create(1, 0, now.getTime(), owner);
   const userToken = parseToken(created.ok ? created.value : '')?.id ?? '';
   expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 1000 }]);
   expect(await admitMachine(authority, userToken, 0)).toMatch(refusalText('token-for-rootless', 1000));
@@ -142,7 +145,11 @@ test('admits only rootless agents with a user token, and keeps that role on rene
   );
   expect(await admitMachine(authority, userToken, 0, { isRootless: true })).toBe(2);
   expect(roster.nodes).toMatchObject([{ id: 2, name: 'm0', owner }]);
-  const renewed = await authority.renew(2, requests[1] ?? '', new Date(now.getTime() + 1000));
+  const renewed = await authority.renew(
+    2,
+    signRenewal(requests[1] ?? '', firstKey),
+    new Date(now.getTime() + 1000),
+  );
   expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe('CN=krg-tasks-2-1000-100');
   expect(roster.nodes).toMatchObject([{ id: 2, owner }]);
   expect(await admitMachine(authority, createToken(authority), 2)).toBe(3);
@@ -151,14 +158,18 @@ test('admits only rootless agents with a user token, and keeps that role on rene
 
 test('admits an untrusted node with an untrusted token, and keeps that role on renewal', async () => {
   const { authority } = startAuthority();
-  const created = authority.tokens.create(1, false, now.getTime(), undefined, true);
+  const created = authority.tokens.create(1, 0, now.getTime(), undefined, true);
   const untrustedToken = parseToken(created.ok ? created.value : '')?.id ?? '';
   expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 0, untrusted: true }]);
   expect(await admitMachine(authority, untrustedToken, 0, { isRootless: true })).toMatch(
     refusalText('token-not-for-rootless'),
   );
   expect(await admitMachine(authority, untrustedToken, 0)).toBe(2);
-  const renewed = await authority.renew(2, requests[1] ?? '', new Date(now.getTime() + 1000));
+  const renewed = await authority.renew(
+    2,
+    signRenewal(requests[1] ?? '', firstKey),
+    new Date(now.getTime() + 1000),
+  );
   expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe('CN=krg-host-2');
   expect(await admitMachine(authority, createToken(authority), 2)).toBe(3);
   expect(startAuthority().roster.nodes.map(({ id, isUntrusted }) => [id, isUntrusted])).toEqual([
@@ -169,7 +180,7 @@ test('admits an untrusted node with an untrusted token, and keeps that role on r
 
 test('admits at most four rootless agents per token, because each uses up an ID', async () => {
   const { authority, roster } = startAuthority();
-  const created = authority.tokens.create(1, false, now.getTime(), { uid: 1000, gid: 100 });
+  const created = authority.tokens.create(1, 0, now.getTime(), { uid: 1000, gid: 100 });
   const token = parseToken(created.ok ? created.value : '')?.id ?? '';
   const join = (machine: number): Promise<number | string> =>
     admitMachine(authority, token, machine, {
@@ -202,9 +213,11 @@ test.each([
 
 test('refuses machines while all IDs are in use, and then reuses the ID that was vacated first', async () => {
   const { authority, roster } = startAuthority();
-  const token = createToken(authority);
+  const token = createToken(authority, 100);
+  const keys: string[] = [];
   const admitAnother = async (machine: number): Promise<number | string> => {
-    const { requestPem } = await createSigningRequest();
+    const { requestPem, keyPem } = await createSigningRequest();
+    keys[machine] = keyPem;
     return admitMachine(authority, token, machine, { requestPem });
   };
   for (let id = 2; id <= 63; id++) expect(await admitAnother(id)).toBe(id);
@@ -215,7 +228,11 @@ test('refuses machines while all IDs are in use, and then reuses the ID that was
   expect(roster.isCurrent({ id: 40 })).toBe(false);
   expect(roster.addCertificate(firstHolder?.certPem ?? '')).toBe(false);
 
-  const renewed = await authority.renew(40, requests[0] ?? '', new Date(now.getTime() + 1000));
+  const renewed = await authority.renew(
+    40,
+    signRenewal(requests[0] ?? '', keys[64] ?? ''),
+    new Date(now.getTime() + 1000),
+  );
   expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe(`CN=krg-node-40.${now.getTime()}`);
   roster.remove(authority.createRemoval(40));
   expect(await admitAnother(66)).toBe(40);

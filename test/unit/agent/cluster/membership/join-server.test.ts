@@ -24,7 +24,7 @@ test('accepts a classroom of 200 machines, and withstands a connection flood wit
     now,
   );
   const tokens = new JoinTokens(directory, fingerprintOf(ca.certPem));
-  tokens.create(1, false, now.getTime());
+  tokens.create(1, 0, now.getTime());
   let warnings = 0;
   const agent = {
     peers: { self: { address: '127.0.0.1', port: port - 1 } },

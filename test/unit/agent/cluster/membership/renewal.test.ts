@@ -16,7 +16,7 @@ import type { PeerListener } from '../../../../../agent/cluster/rpc/peer-listene
 import { Peers } from '../../../../../agent/cluster/rpc/peers';
 import { isRenewalDue, CertificateRenewal } from '../../../../../agent/cluster/membership/renewal';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
-import type { GossipMessage__Output } from '../../../../../proto';
+import type { GossipMessage__Output, RenewRequest__Output } from '../../../../../proto';
 import { freePort, serveStubAgent } from '../../../../helpers/peer-server';
 
 const DAY_MS = 86_400_000;
@@ -134,7 +134,7 @@ describe('two nodes', () => {
     first.roster.addCertificate(second.identity.cert.toString());
     second.roster.addCertificate(first.identity.cert.toString());
     const authority = new Authority(first.agent, first.roster, join(tempDir, 'authority.pem'));
-    const renew = async (id: number, request: string): Promise<object> => {
+    const renew = async (id: number, request: RenewRequest__Output): Promise<object> => {
       const renewed = await authority.renew(id, request, now);
       return renewed.ok ? { certificate: renewed.value } : { refusal: renewed.error };
     };

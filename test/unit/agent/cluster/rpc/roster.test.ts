@@ -215,8 +215,8 @@ describe('join tokens', () => {
   test('expire, can be revoked, and can be single-use, all across restarts', () => {
     const path = join(directory, 'tokens');
     const created = new JoinTokens(path, authority);
-    const texts = [created.create(1, false, 0), created.create(1, true, 0), created.create(2, false, 0)].map(
-      (token) => (token.ok ? token.value : ''),
+    const texts = [created.create(1, 0, 0), created.create(1, 1, 0), created.create(2, 0, 0)].map((token) =>
+      token.ok ? token.value : '',
     );
     const [open = '', once = '', late = ''] = texts.map((text) => parseToken(text)?.id);
     const tokens = new JoinTokens(path, authority);
@@ -233,13 +233,13 @@ describe('join tokens', () => {
     expect(tokens.revoke(late, HOUR_MS)).toMatchObject({ ok: false, error: { kind: 'not-found' } });
     expect([tokens.hasValidToken(HOUR_MS), new JoinTokens(path, authority).list(0)]).toEqual([false, []]);
     for (const hours of [0, -1, NaN, 1e9])
-      expect(tokens.create(hours, false, 0)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
+      expect(tokens.create(hours, 0, 0)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
   });
 
   test.each([{ isHost: true }, {}])('a record with %j in place of isUntrusted is invalid', (oldFields) => {
     const path = mkdtempSync(join(directory, 'old-tokens-'));
     const created = new JoinTokens(path, authority);
-    for (const isUntrusted of [true, true, false]) created.create(1, false, 0, undefined, isUntrusted);
+    for (const isUntrusted of [true, true, false]) created.create(1, 0, 0, undefined, isUntrusted);
     const [old = '', untrusted = '', trusted = ''] = created.list(0).map(({ id }) => id);
     const file = join(path, '1.json');
     const record = JSON.parse(readFileSync(file, 'utf8')) as object;
@@ -255,7 +255,7 @@ describe('join tokens', () => {
 
   test('are stored without their secret', () => {
     const path = join(directory, 'secrets');
-    const created = new JoinTokens(path, authority).create(1, false, 0);
+    const created = new JoinTokens(path, authority).create(1, 0, 0);
     const secret = created.ok ? (created.value.split('.')[2] ?? '') : '';
     expect(secret).toHaveLength(22);
     expect(readFileSync(join(path, '1.json'), 'utf8')).not.toMatch(

@@ -38,8 +38,8 @@ beforeAll(async () => {
     listTokens: () =>
       isAuthorityRemote
         ? { refusal: NO_AUTHORITY }
-        : { tokens: [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, once: true, useCount: 0 }] },
-    createToken: ({ hours, once }) => ({ token: `krg1.${hours}.${once}`, address: 'n1:7701' }),
+        : { tokens: [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, maxUses: 1, useCount: 0 }] },
+    createToken: ({ hours, maxUses }) => ({ token: `krg1.${hours}.${maxUses}`, address: 'n1:7701' }),
     netboot: () => ({}),
     joinRequests: () => ({ allowed: true }),
     revokeToken: ({ id }) =>
@@ -178,7 +178,7 @@ test('nodes add and cluster wait_start report what they waited for', async () =>
 
 test('creates, lists and revokes tokens, and rejects invalid arguments', async () => {
   expect((await runTool(krgadm, ['token', 'create', '--once'])).out).toBe(
-    'krgadm join n1:7701 --token krg1.24.true\n',
+    'krgadm join n1:7701 --token krg1.24.1\n',
   );
   expect((await runTool(krgadm, ['token'])).out).toMatch(
     /^ID +EXPIRES +USED +FOR\nabcdefgh \S+ \S+ 0 of 1 +nodes\n$/,
@@ -191,6 +191,8 @@ test('creates, lists and revokes tokens, and rejects invalid arguments', async (
   for (const invalidArgs of [
     ['token', 'revoke'],
     ['token', 'create', '--hours', 'x'],
+    ['token', 'create', '--uses', '0'],
+    ['token', 'create', '--uses', '2', '--once'],
     ['join', 'n1'],
     ['join', '-1:2', '--token', 'x'],
     ['init', '--port', 'x'],
@@ -203,11 +205,11 @@ test('creates, lists and revokes tokens, and rejects invalid arguments', async (
 test.each([
   [
     ['token'],
-    [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, once: true, useCount: 0, uid: 0, untrusted: false }],
+    [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, maxUses: 1, useCount: 0, uid: 0, untrusted: false }],
   ],
   [
     ['token', 'create'],
-    { address: 'n1:7701', token: 'krg1.24.false', command: 'krgadm join n1:7701 --token krg1.24.false' },
+    { address: 'n1:7701', token: 'krg1.24.0', command: 'krgadm join n1:7701 --token krg1.24.0' },
   ],
   [['netboot'], { on: false, interface: null, problem: null, version: null }],
   [['netboot', 'list'], { allowed: true, machines: [], autoApprovalsLeft: 0, untilMs: 0, remembered: [] }],

@@ -1,0 +1,120 @@
+// Tests what the holder of an old node key or of a leaked join token can obtain from the certificate
+// authority (CA).
+import { X509Certificate } from 'node:crypto';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Authority } from '../../agent/cluster/membership/authority';
+import { CertificateRenewal } from '../../agent/cluster/membership/renewal';
+import { signRenewal } from '../../agent/cluster/membership/renewal-signature';
+import { parseToken } from '../../agent/cluster/membership/token-format';
+import {
+  createAuthority,
+  createSigningRequest,
+  issueNodeCertificate,
+} from '../../agent/cluster/rpc/certificates';
+import { Identity } from '../../agent/cluster/rpc/identity';
+import { Roster } from '../../agent/cluster/rpc/roster';
+import type { Config } from '../../agent/platform/config/config';
+import type { RootAgentContext } from '../../agent/root-context';
+import type { RenewRequest__Output } from '../../proto';
+import { refuse } from '../../proto/errors';
+
+const DAY_MS = 86_400_000;
+const daysAgo = (days: number): Date => new Date(Date.now() - days * DAY_MS);
+let directory: string, authority: Authority, roster: Roster, config: Config, oldKey: string;
+let journal: string[];
+
+// Starts a CA whose node 2 has a certificate that is due for renewal.
+beforeEach(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'krg-certificates-'));
+  const ca = await createAuthority('test', daysAgo(400));
+  const node = { nodeId: 2, nodeName: 'n2', address: '10.0.0.2', port: 7700 };
+  const issued = await issueNodeCertificate(ca, node, daysAgo(300));
+  const store = (name: string, text: string): string => {
+    writeFileSync(join(directory, name), text);
+    return join(directory, name);
+  };
+  const tls = {
+    ca: store('ca', ca.certPem),
+    cert: store('cert', issued.certPem),
+    key: store('key', issued.keyPem),
+  };
+  const lib = join(directory, 'lib');
+  mkdirSync(lib);
+  config = { node: { id: 2 }, paths: { lib }, tls } as Config;
+  [oldKey, journal, roster] = [issued.keyPem, [], new Roster(lib, ca.certPem)];
+  roster.addCertificate(issued.certPem);
+  const agent = { config, peers: { members: [] }, journal: { add: () => undefined } };
+  authority = new Authority(agent as unknown as RootAgentContext, roster, store('ca-key', ca.keyPem));
+});
+afterEach(() => rmSync(directory, { recursive: true }));
+
+/** Starts node 2's renewal as after an agent restart, and returns the node's identity afterwards. */
+async function renewAsNode(network: 'works' | 'loses the reply' = 'works'): Promise<Identity> {
+  const identity = new Identity(config);
+  const call = async (_node: number, _method: string, request: RenewRequest__Output): Promise<object> => {
+    const renewed = await authority.renew(2, request, new Date());
+    if (network === 'loses the reply') return refuse('renewed-certificate-invalid');
+    return { ok: true, value: renewed.ok ? { certificate: renewed.value } : { refusal: renewed.error } };
+  };
+  const agent = {
+    identity,
+    roster,
+    peers: { call, self: { id: 2, name: 'n2' } },
+    journal: { add: (_kind: string, text: string) => journal.push(text) },
+    log: { warn: () => undefined },
+  };
+  await new CertificateRenewal(agent as unknown as RootAgentContext, () => undefined).renewIfDue(Date.now());
+  return identity;
+}
+
+async function renewWithOldKey(at: Date): Promise<string | undefined> {
+  const request = signRenewal((await createSigningRequest()).requestPem, oldKey);
+  const renewed = await authority.renew(2, request, at);
+  return renewed.ok ? 'renewed' : renewed.error.code;
+}
+
+test('an old key cannot renew after the node has renewed', async () => {
+  const { certificate } = await renewAsNode();
+  expect(await renewWithOldKey(daysAgo(-1))).toBe('renewal-superseded');
+  expect(roster.nodes[0]?.certPem).toBe(certificate.toString());
+});
+
+test('concurrent requests with one key yield one certificate', async () => {
+  const outcomes = await Promise.all([3, 2, 1].map((days) => renewWithOldKey(daysAgo(days))));
+  expect(outcomes.filter((outcome) => outcome === 'renewed')).toHaveLength(1);
+});
+
+test('a node whose reply was lost gets its certificate after a restart', async () => {
+  const before = await renewAsNode('loses the reply');
+  expect(before.key.toString()).toBe(oldKey);
+  const { certificate } = await renewAsNode();
+  expect(certificate.fingerprint256).toBe(new X509Certificate(roster.nodes[0]?.certPem ?? '').fingerprint256);
+  expect(certificate.fingerprint256).not.toBe(before.certificate.fingerprint256);
+});
+
+test('a node reports that somebody else has renewed with its key', async () => {
+  expect(await renewWithOldKey(daysAgo(1))).toBe('renewed');
+  await renewAsNode();
+  expect(journal).toEqual([expect.stringContaining('the key has leaked')]);
+});
+
+test('one token cannot take all node IDs', async () => {
+  const created = authority.tokens.create(1, 0, Date.now());
+  const token = parseToken(created.ok ? created.value : '')?.id ?? '';
+  const outcomes = [];
+  for (let machine = 0; machine < 17; machine++) {
+    const { requestPem } = await createSigningRequest();
+    const claim = {
+      requestPem,
+      name: `m${machine}`,
+      address: `10.0.1.${machine}`,
+      port: 7700,
+      isRootless: false,
+    };
+    const admitted = await authority.admit(token, claim, new Date());
+    outcomes.push(admitted.ok ? 'admitted' : admitted.error.code);
+  }
+  expect(outcomes).toEqual([...Array<string>(16).fill('admitted'), 'token-used']);
+});
