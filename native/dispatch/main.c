@@ -13,11 +13,13 @@
  * krg-dispatch --release DIRECTORY ends a router that has no agent, which frees the port.
  */
 #include "dispatch/router.h"
+#include "lib/clock.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/node-ipc.h"
 #include "lib/privileges.h"
 #include "lib/supervisor.h"
+#include "lib/syscall-filter.h"
 #include "lib/text-files.h"
 #include "transport/address.h"
 #include "transport/endpoint-socket.h"
@@ -35,15 +37,17 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Differs from UNPRIVILEGED_UID, so that a compromised krg-homefs or krg-netproxy cannot kill the router. */
-enum { ROUTER_UID = 65532 };
 /* The router's descriptor for the listening socket, where the next parent finds the socket. */
 enum { ROUTER_LISTENER_FD = 0 };
-enum { LISTEN_BACKLOG = 1024, EXIT_TIMEOUT_MS = 5000, RESTART_DELAY_MS = 10 };
+enum { LISTEN_BACKLOG = 1024, EXIT_TIMEOUT_MS = 5000 };
+/* The delay doubles with each crash of a router that ran for less than RECOVERY_MS. */
+enum { MIN_RESTART_DELAY_MS = 10, MAX_RESTART_DELAY_MS = 500, RECOVERY_MS = 10000 };
 
 struct dispatcher {
     int channel, directory, listener, agent_socket;
     int router; /* a pidfd */
+    int restart_delay_ms;
+    long long started_ms; /* when the router started */
 };
 
 /* Returns the PID of the running router, which holds a lock on the directory, or 0. */
@@ -90,18 +94,27 @@ static int create_listener(const union node_address *address) {
 /* Keeps only the listening socket and the lock, and can reach no file other than the endpoint sockets. */
 static _Noreturn void run_router(const struct dispatcher *dispatcher) {
     static const struct user ROUTER_USER = {.uid = ROUTER_UID, .gid = ROUTER_UID};
+    static const struct syscall_rule RULES[] = {
+        ALLOW(accept4),
+        ALLOW(recvfrom),
+        ALLOW_IF_BOTH(setsockopt, 1, SOL_SOCKET, 2, SO_LINGER),
+        ALLOW_IF_BOTH(socket, 0, AF_UNIX, 1, SOCK_DGRAM | SOCK_NONBLOCK),
+        ALLOW(connect),
+        ALLOW(sendmsg)};
     int directory = dispatcher->directory;
     setsid();
     dup2(dispatcher->listener, ROUTER_LISTENER_FD);
     close_all_but(&directory, 1);
     if (fcntl(directory, F_SETLK, &(struct flock){.l_type = F_RDLCK}) != 0 || fchdir(directory) != 0 ||
-        chroot(".") != 0 || !switch_credentials(&ROUTER_USER, 0) || !restrict_syscalls(true))
+        chroot(".") != 0 || !switch_credentials(&ROUTER_USER, 0))
         die(EXIT_REFUSED, "cannot drop root privileges: %m");
+    if (!ALLOW_ONLY_SYSCALLS(RULES)) die(EXIT_REFUSED, "%s", failure());
     close(STDERR_FILENO); /* a pipe to the agent */
     route_connections(ROUTER_LISTENER_FD);
 }
 
 static void start_router(struct dispatcher *dispatcher) {
+    dispatcher->started_ms = now_ms();
     pid_t pid = fork();
     if (pid == 0) run_router(dispatcher);
     dispatcher->router = pid < 0 ? -1 : (int)syscall(SYS_pidfd_open, pid, 0);
@@ -109,10 +122,14 @@ static void start_router(struct dispatcher *dispatcher) {
 }
 
 static void restart_router(struct dispatcher *dispatcher) {
-    int status;
+    int status = 0;
     if (wait(&status) > 0 && WIFEXITED(status)) exit(EXIT_REFUSED); /* the router has printed the reason */
     close(dispatcher->router);
-    poll(NULL, 0, RESTART_DELAY_MS);
+    int delay_ms = now_ms() - dispatcher->started_ms > RECOVERY_MS ? 0 : 2 * dispatcher->restart_delay_ms;
+    if (delay_ms < MIN_RESTART_DELAY_MS) delay_ms = MIN_RESTART_DELAY_MS;
+    dispatcher->restart_delay_ms = delay_ms < MAX_RESTART_DELAY_MS ? delay_ms : MAX_RESTART_DELAY_MS;
+    warn("restarting the router, which was killed by signal %d", WTERMSIG(status));
+    poll(NULL, 0, dispatcher->restart_delay_ms);
     start_router(dispatcher);
 }
 

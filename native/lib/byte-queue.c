@@ -19,7 +19,7 @@ static const size_t RETAINED_CAPACITY_BYTES = 16384;
 
 void kill_self(void) {
     kill(getpid(), SIGKILL);
-    for (;;) pause();
+    __builtin_trap(); /* an allowlist may deny kill(2) to a forked process */
 }
 
 void ring_copy(const struct ring *ring, size_t offset, void *data, size_t size) {

@@ -28,8 +28,8 @@ static const struct syscall_rule BASE_RULES[] = {
     ALLOW(fstat), ALLOW_IF(newfstatat, 3, AT_EMPTY_PATH),
     ALLOW_IF(fcntl, 1, F_GETFD), ALLOW_IF(fcntl, 1, F_SETFD), ALLOW_IF(fcntl, 1, F_GETFL),
     ALLOW_IF(fcntl, 1, F_SETFL),
-    /* Memory. */
-    ALLOW(brk), ALLOW(munmap), ALLOW(mremap), ALLOW(madvise),
+    /* Memory. qsort(3) asks for the size of the RAM. */
+    ALLOW(brk), ALLOW(munmap), ALLOW(mremap), ALLOW(madvise), ALLOW(sysinfo),
     ALLOW_IF_MASKED(mmap, 2, PROT_EXEC, 0), ALLOW_IF_MASKED(mprotect, 2, PROT_EXEC, 0),
     /* Time and waiting. */
     ALLOW(clock_gettime), ALLOW(gettimeofday), ALLOW(time), ALLOW(nanosleep), ALLOW(clock_nanosleep), ALLOW(futex),
@@ -103,13 +103,13 @@ static int deny_clone3_silently(scmp_filter_ctx allowlist) {
 }
 
 bool allow_only_syscalls(const struct syscall_rule *rules, size_t count) {
-    const struct syscall_rule abort_rule = ALLOW_IF(tgkill, 0, getpid());
+    const struct syscall_rule own_signals[] = {ALLOW_IF(tgkill, 0, getpid()), ALLOW_IF(kill, 0, getpid())};
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));
     int result = filter == NULL ? -ENOMEM : set_attributes(filter);
     if (result == 0) result = seccomp_attr_set(filter, SCMP_FLTATR_CTL_LOG, 1);
     if (result == 0 && allows_clone(rules, count)) result = deny_clone3_silently(filter);
     if (result == 0) result = add_rules(filter, BASE_RULES, sizeof BASE_RULES / sizeof *BASE_RULES);
-    if (result == 0) result = add_rules(filter, &abort_rule, 1);
+    if (result == 0) result = add_rules(filter, own_signals, sizeof own_signals / sizeof *own_signals);
     if (result == 0) result = add_rules(filter, rules, count);
     if (result == 0 && IS_SANITIZED)
         result = add_rules(filter, SANITIZER_RULES, sizeof SANITIZER_RULES / sizeof *SANITIZER_RULES);
