@@ -154,7 +154,7 @@ async function openNode(config: Config, nativeDirectory: string) {
   pidCursor.start(); // before starting helpers, so that their PIDs are in this node's range
   // keep the PIDs of checkpointed jobs free
   pidCursor.avoid(openJobStore(config.paths).neededPids(readBootId()));
-  setProgramStarter(new Spawner(nativeDirectory).start);
+  setProgramStarter(new Spawner(nativeDirectory, undefined, member.log).start);
   const guestNamespace = await openGuestNamespace(config.paths.run, nativeDirectory, config.node.id);
   const table = new ProcessTable(nativeDirectory, config.node.id);
   table.setGuestNamespace(guestNamespace.pidNamespace);
@@ -162,14 +162,14 @@ async function openNode(config: Config, nativeDirectory: string) {
   return {
     ...member,
     nativeDirectory,
-    nativeSockets: new NativeSockets(nativeDirectory, config.paths.state),
+    nativeSockets: new NativeSockets(nativeDirectory, config.paths.state, member.log),
     dialingHelpers: new DialingHelpers(member.peers),
     pidCursor,
     guestNamespace,
     table,
     cgroups,
     sleepTimes: new SleepTimes(),
-    files: new UserFiles(nativeDirectory),
+    files: new UserFiles(nativeDirectory, member.log),
   };
 }
 

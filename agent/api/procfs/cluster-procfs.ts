@@ -1,13 +1,16 @@
 // Assembles the parts of the cluster-wide /proc in a root agent: the source that reports this node's
 // processes, the server that merges all nodes' reports for local readers, and the FUSE mount.
 import { join } from 'node:path/posix';
-import type { Logger } from 'pino';
 import type { RootAgentContext } from '../../root-context';
-import { spawn } from '../../platform/linux/child-process';
+import { captureStderr, spawn } from '../../platform/linux/child-process';
+import { describeExit, HelperRestarts } from '../../platform/native/helper-restarts';
 import type { ProcessListing } from '../processes/listing';
 import { ClusterView } from './cluster-view';
 import { ViewServer } from './server';
 import { ViewSource } from './node-view';
+
+// Long, because krg-procfs fails at every start on a machine without /dev/fuse.
+const MAX_RESTART_DELAY_MS = 300_000;
 
 type Dependencies = Pick<
   RootAgentContext,
@@ -40,7 +43,11 @@ export class ClusterProcfs {
   /** Mounts /run/krg/proc. */
   mount(): void {
     const { config, nativeDirectory, log } = this.agent;
-    mountClusterProc(config.paths.run, nativeDirectory, log);
+    mountClusterProc(
+      config.paths.run,
+      nativeDirectory,
+      new HelperRestarts('krg-procfs', log, MAX_RESTART_DELAY_MS),
+    );
   }
 }
 
@@ -49,9 +56,9 @@ export class ClusterProcfs {
  * /run/krg/proc. The server queries this agent only when somebody reads a file.
  *
  * A mount left by an earlier agent is replaced, but processes that have the old mount open keep using that
- * mount. Errors are only logged, because krg works without the mount.
+ * mount. A server that crashes is restarted, and mounts again. krg works without the mount meanwhile.
  */
-export function mountClusterProc(runDirectory: string, nativeDirectory: string, log: Logger): void {
+function mountClusterProc(runDirectory: string, nativeDirectory: string, restarts: HelperRestarts): void {
   const directory = join(runDirectory, 'proc');
   // The server is detached so that readers still see the last view while the agent restarts.
   const child = spawn(join(nativeDirectory, 'krg-procfs'), [directory], {
@@ -59,10 +66,14 @@ export function mountClusterProc(runDirectory: string, nativeDirectory: string, 
     stdio: ['ignore', 'ignore', 'pipe'],
     cwd: '/',
   });
-  child.on('error', (error) => log.warn({ error: error.message }, 'cluster-wide /proc is unavailable'));
-  child.stderr
-    ?.setEncoding('utf8')
-    .on('data', (text: string) => log.warn({ text: text.trim() }, 'cluster-wide /proc is unavailable'));
+  const readStderr = captureStderr(child);
+  let spawnError: string | undefined;
+  child.on('error', (error) => (spawnError = error.message));
+  child.once('close', (code, signal) => {
+    if (code === 0) return; // the file system was unmounted
+    const delayMs = restarts.recordCrash(spawnError ?? (readStderr() || describeExit(code, signal)));
+    setTimeout(() => mountClusterProc(runDirectory, nativeDirectory, restarts), delayMs).unref();
+  });
   (child.stderr as unknown as { unref: () => void } | null)?.unref();
   child.unref();
 }

@@ -7,9 +7,7 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Logger } from '../daemon/log';
 import { captureStderr, spawn } from '../linux/child-process';
-
-const RESTART_DELAY_MS = 10; // short, because the other nodes cannot connect to the agent meanwhile
-const RETRY_DELAY_MS = 1000; // after a failed restart
+import { describeExit, HelperRestarts } from './helper-restarts';
 
 /** Returns the directory in which krg-dispatch finds the sockets of the programs that accept connections. */
 export function endpointDirectory(runDirectory: string): string {
@@ -31,9 +29,12 @@ export interface DispatcherOptions {
 /** A running krg-dispatch, which is restarted if it exits. */
 export class Dispatcher {
   private child: ChildProcess | undefined;
+  private readonly restarts: HelperRestarts;
   private isClosed = false;
 
-  private constructor(private readonly options: DispatcherOptions) {}
+  private constructor(private readonly options: DispatcherOptions) {
+    this.restarts = new HelperRestarts('krg-dispatch', options.log);
+  }
 
   /**
    * Starts krg-dispatch, which takes over the port from the krg-dispatch of an earlier agent.
@@ -55,6 +56,7 @@ export class Dispatcher {
     this.child = child;
     const readStderr = captureStderr(child);
     let isReady = false;
+    child.stderr?.on('data', (text: string) => isReady && log.error(text.trim()));
     return new Promise((resolve, reject) => {
       child.on('message', (message, socket) => {
         // The peer can disconnect at any moment, and an unhandled 'error' event would crash the agent.
@@ -63,24 +65,18 @@ export class Dispatcher {
         isReady = true;
         resolve();
       });
-      child.on('error', reject).once('close', () => {
-        const reason = readStderr() || 'krg-dispatch exited';
-        if (!isReady) return reject(new Error(reason));
-        if (this.isClosed) return;
-        log.error({ error: reason }, 'restarting krg-dispatch');
-        this.restartAfter(RESTART_DELAY_MS);
+      child.on('error', reject).once('close', (code, signal) => {
+        if (isReady) this.restart(describeExit(code, signal));
+        else reject(new Error(readStderr() || 'krg-dispatch exited'));
       });
     });
   }
 
-  private restartAfter(delayMs: number): void {
+  private restart(reason: string): void {
+    if (this.isClosed) return;
     setTimeout(() => {
-      if (this.isClosed) return;
-      this.run().catch((error: unknown) => {
-        this.options.log.error({ error: String(error) }, 'cannot restart krg-dispatch');
-        this.restartAfter(RETRY_DELAY_MS);
-      });
-    }, delayMs).unref();
+      if (!this.isClosed) this.run().catch((error: unknown) => this.restart(String(error)));
+    }, this.restarts.recordCrash(reason)).unref();
   }
 
   /** Stops receiving connections. The port stays open for data connections, and for the next agent. */

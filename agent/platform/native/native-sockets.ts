@@ -10,6 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { tryReadFile, replaceFile } from '../daemon/replace-file';
 import { spawn } from '../linux/child-process';
 import { readProcLink } from '../linux/proc/proc';
+import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 import { NativeLink } from './native-link';
 import type { Caller } from './peer-credentials';
 
@@ -20,6 +21,7 @@ const NAME_BYTES = 107;
 // few retries are normally needed.
 const CONNECT_TRIES = 100;
 const MAX_RETRY_DELAY_MS = 20;
+const MAX_RESTART_DELAY_MS = 100; // short, because a frozen process may be waiting for the connection
 
 /** The kinds of helper sockets. docs/design/overview.md describes the helpers. */
 export type NativeKind =
@@ -61,6 +63,7 @@ interface ConnectResult {
 /** Derives helper addresses from a secret key, and opens authenticated connections to the helpers. */
 export class NativeSockets {
   private readonly key: Buffer;
+  private readonly restarts: HelperRestarts;
   private connector: ChildProcess | undefined;
   private queue: Promise<unknown> = Promise.resolve();
 
@@ -68,7 +71,9 @@ export class NativeSockets {
   constructor(
     private readonly nativeDirectory: string,
     stateDirectory: string,
+    log?: CrashLog,
   ) {
+    this.restarts = new HelperRestarts('krg-listener', log, MAX_RESTART_DELAY_MS);
     const file = join(stateDirectory, 'address-key');
     const storedKey = Buffer.from(tryReadFile(file) ?? '', 'hex');
     this.key = storedKey.length === KEY_BYTES ? storedKey : randomBytes(KEY_BYTES);
@@ -117,7 +122,7 @@ export class NativeSockets {
       for (
         let attemptsLeft = CONNECT_TRIES;
         attemptsLeft > 0;
-        attemptsLeft--, await delay(MAX_RETRY_DELAY_MS)
+        attemptsLeft--, await delay(Math.max(MAX_RETRY_DELAY_MS, this.restarts.remainingMs))
       ) {
         const result = await this.requestConnection(address);
         if (result === undefined) continue;
@@ -159,6 +164,10 @@ export class NativeSockets {
       if (this.connector === connector) this.connector = undefined;
     };
     connector.on('exit', clearConnector).on('error', clearConnector).unref();
+    connector.once(
+      'exit',
+      (code, signal) => code === 0 || this.restarts.recordCrash(describeExit(code, signal)),
+    );
     connector.channel?.unref();
     return connector;
   }

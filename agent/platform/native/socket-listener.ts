@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { ConnectionCounter, type Caller } from './peer-credentials';
 import { captureStderr, spawn } from '../linux/child-process';
 import type { Logger } from '../daemon/log';
+import { describeExit, HelperRestarts } from './helper-restarts';
 
 const READY_TIMEOUT_MS = 10_000;
-const RESTART_DELAY_MS = 1000; // after an unexpected exit of krg-listener
 
 /** The handler for the connections to one socket. */
 export interface SocketService {
@@ -40,13 +40,16 @@ interface ListenerMessage extends Caller {
 export class SocketListener {
   private child: ChildProcess | undefined;
   private readonly connections = new ConnectionCounter();
+  private readonly restarts: HelperRestarts;
   private isClosed = false;
 
   constructor(
     private readonly nativeDirectory: string,
     private readonly endpoints: readonly Endpoint[],
-    private readonly log: Logger,
-  ) {}
+    log: Logger,
+  ) {
+    this.restarts = new HelperRestarts('krg-listener', log);
+  }
 
   /**
    * Starts krg-listener. Resolves when all sockets are listening, and rejects if the helper fails to start.
@@ -68,28 +71,22 @@ export class SocketListener {
         if (received.ready === true) clearTimeout(timer);
       });
       child.once('error', (error) => reject(error));
-      child.once('exit', () => {
+      // Unlike 'exit', 'close' also follows a failed spawn.
+      child.once('close', (code, signal) => {
         clearTimeout(timer);
         reject(
           new Error(`the agent cannot accept local connections: ${readStderr() || 'krg-listener exited'}`),
         );
-        this.scheduleRestart(readStderr());
+        this.scheduleRestart(readStderr() || describeExit(code, signal));
       });
     });
   }
 
   private scheduleRestart(message: string): void {
     if (this.isClosed) return;
-    this.log.error({ error: message }, 'krg-listener exited');
-    setTimeout(
-      () =>
-        this.isClosed
-          ? undefined
-          : void this.open().catch((error: unknown) =>
-              this.log.error({ error: String(error) }, 'cannot restart krg-listener'),
-            ),
-      RESTART_DELAY_MS,
-    ).unref();
+    // A failed start schedules the next restart.
+    const restart = (): void => void (this.isClosed || this.open().catch(() => undefined));
+    setTimeout(restart, this.restarts.recordCrash(message)).unref();
   }
 
   private admit({ socket: number, uid, gid, pid }: ListenerMessage, socket: Socket): void {

@@ -12,6 +12,7 @@ import { bytesOf } from '../../../proto/byte-text';
 import { readStat } from '../linux/proc/proc';
 import { FramedSocket } from './framed-socket';
 import { FRAME, MAX_FRAME_BYTES, readExit, type Frame } from './frames';
+import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 
 const CHANNEL = 3; // krg-spawn's descriptor for the connection to the agent
 const OWN_SESSION = 1 << STREAM_NAMES.length; // SPAWN flag, above the bits for the streams
@@ -38,22 +39,29 @@ interface PendingSpawn {
   pid: number;
 }
 
-/** The client of krg-spawn. If the helper dies, the next request starts a new helper. */
+/**
+ * The client of krg-spawn. If the helper dies, the next request starts a new helper. During the backoff after
+ * repeated crashes, the agent forks.
+ */
 export class Spawner {
   private link: FramedSocket | undefined;
   private server: ChildProcess | undefined;
   private readonly pending = new Map<number, PendingSpawn>();
+  private readonly restarts: HelperRestarts;
   private lastId = 0;
 
   /** `spawnTimeoutMs` limits the time that krg-spawn may take to start one program. */
   constructor(
     private readonly nativeDirectory: string,
     private readonly spawnTimeoutMs = SPAWN_TIMEOUT_MS,
+    log?: CrashLog,
   ) {
+    this.restarts = new HelperRestarts('krg-spawn', log);
     this.link = this.open();
   }
 
   private open(): FramedSocket | undefined {
+    if (this.restarts.remainingMs > 0) return undefined;
     const program = join(this.nativeDirectory, 'krg-spawn');
     const child = spawn(program, [], { stdio: ['ignore', 'ignore', 'ignore', 'pipe'] });
     // undefined if the agent is out of descriptors
@@ -64,6 +72,7 @@ export class Spawner {
     link.on('frame', (frame) => this.handleFrame(frame));
     link.on('close', () => this.handleDisconnect(link));
     child.on('error', () => channel.destroy()).unref();
+    child.once('exit', (code, signal) => code === 0 || this.restarts.recordCrash(describeExit(code, signal)));
     channel.unref();
     return link;
   }

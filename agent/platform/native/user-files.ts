@@ -5,10 +5,12 @@ import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { bytesOf, textOf } from '../../../proto/byte-text';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { getSystemErrorName } from 'node:util';
 import type { FileRange__Output } from '../../../proto';
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import { captureStderr, spawn } from '../linux/child-process';
+import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 import { ProcMemoryReader } from './proc-memory-reader';
 import { readStat, type ProcFd } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/credentials';
@@ -22,6 +24,7 @@ const MAX_QUERY_MS = 10_000; // for a helper that is runnable but starved of CPU
 const RUN_TIMEOUT_MS = 10_000;
 const DONE = /(?:^|\n)0$/; // ends the output of a successful `run` (native/user-files/queries.c)
 const BACKOFF_MS = 10_000; // how long a mount is skipped after a timeout
+const MAX_RESTART_DELAY_MS = 100; // short, because a frozen process may be waiting for the query
 const MAX_HELPERS = 16;
 // Helpers that are blocked on a dead file server can survive SIGKILL. While this many are stuck, new queries
 // fail.
@@ -73,13 +76,19 @@ export class UserFiles {
   private readonly helpers = new Set<Helper>();
   private readonly idle = new Set<Helper>();
   private readonly waiters: ((helper: Helper) => void)[] = [];
+  private readonly restarts: HelperRestarts;
   private stuckCount = 0;
   private readonly backoffUntilMs = new Map<number, number>();
   private kernelId: Promise<string> | undefined;
   /** Reads the /proc files that depend on a process's memory, such as cmdline. */
   readonly procMemory = new ProcMemoryReader((args) => this.query(args));
 
-  constructor(private readonly nativeDirectory: string) {}
+  constructor(
+    private readonly nativeDirectory: string,
+    log?: CrashLog,
+  ) {
+    this.restarts = new HelperRestarts('krg-user-files', log, MAX_RESTART_DELAY_MS);
+  }
 
   /**
    * Lists the open descriptors of each process, in order. The PIDs are in the agent's namespace. On a
@@ -303,6 +312,7 @@ export class UserFiles {
   }
 
   private async acquireHelper(): Promise<Helper> {
+    if (this.idle.size === 0 && this.restarts.remainingMs > 0) await delay(this.restarts.remainingMs);
     if (this.stuckCount >= MAX_STUCK_HELPERS) throw new Error('too many file systems are not responding');
     const [idle] = this.idle;
     if (idle !== undefined) this.idle.delete(idle);
@@ -311,7 +321,8 @@ export class UserFiles {
   }
 
   private startHelper(): Helper {
-    const helper = new Helper(join(this.nativeDirectory, 'krg-user-files'), () => {
+    const helper = new Helper(join(this.nativeDirectory, 'krg-user-files'), (crash) => {
+      if (crash !== undefined) this.restarts.recordCrash(crash);
       this.idle.delete(helper);
       if (!this.helpers.delete(helper)) this.stuckCount--;
     });
@@ -344,11 +355,15 @@ class Helper {
   private chunks: Buffer[] = [];
   private onData: () => void = () => undefined;
 
-  constructor(program: string, ended: () => void) {
+  /** `ended` receives the reason for a crash, or undefined if the agent has ended or killed the helper. */
+  constructor(program: string, ended: (crash: string | undefined) => void) {
     this.child = spawn(program, ['serve'], { stdio: 'pipe' });
     this.readStderr = captureStderr(this.child);
     this.child.stdin.on('error', () => undefined); // the `exit` event reports the failure
-    this.child.once('exit', ended).once('error', ended);
+    this.child.once('error', ({ message }) => ended(message));
+    this.child.once('exit', (code, signal) =>
+      ended(code === 0 || this.child.killed ? undefined : describeExit(code, signal)),
+    );
     this.child.stdout.on('data', (bytes: Buffer) => {
       this.chunks.push(bytes);
       this.onData();

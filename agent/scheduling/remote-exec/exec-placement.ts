@@ -15,12 +15,13 @@ import type { AgentContext } from '../../context';
 import type { Balancer } from '../balancing/balancer';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { ExecMonitor } from '../../platform/native/exec-monitor';
+import { HelperRestarts } from '../../platform/native/helper-restarts';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'journal' | 'log' | 'nativeDirectory' | 'peers' | 'table'>;
 
 const RESERVATION_TTL_MS = 5_000; // matches the target's reservation timeout
 // Applies if the monitor fails to start, because an early retry would fail too. A monitor that was killed
-// restarts at the next `refresh`.
+// restarts with backoff.
 const MONITOR_RETRY_DELAY_MS = 600_000;
 const MAX_SENT_RULES = 4_000; // krg-exec-watch stores at most 4096 names
 const UNKNOWN_BYTES = 0; // memory use is unknown before the program starts
@@ -36,6 +37,7 @@ export class ExecPlacement {
   private readonly sentRules = new Map<string, boolean>();
   private readonly reservations = new Map<number, Reservation>();
   private readonly placedLocally = new Set<number>();
+  private readonly restarts: HelperRestarts;
   private monitor: ExecMonitor | undefined;
   private notBeforeMs = 0;
 
@@ -46,7 +48,9 @@ export class ExecPlacement {
       'schedulerState' | 'place' | 'placeProgram' | 'onProcessExited'
     >,
     private readonly capabilities: Pick<CapabilityStore, 'sets'>,
-  ) {}
+  ) {
+    this.restarts = new HelperRestarts('krg-exec-watch', agent.log, MONITOR_RETRY_DELAY_MS);
+  }
 
   /**
    * Starts or stops krg-exec-watch as needed. Waits, up to a timeout, for a new monitor to intercept execs.
@@ -99,15 +103,16 @@ export class ExecPlacement {
     monitor.on('untracked', (pid) => this.onEnded(pid));
     monitor.on('launched', (_pid, costMs) => this.programStats.recordLaunch(costMs));
     monitor.on('stayed', (pid, message) => this.onRefused(pid, message));
-    monitor.on('close', (message, wasReady) =>
-      this.onMonitorClosed(monitor, message, wasReady ? 0 : MONITOR_RETRY_DELAY_MS),
-    );
+    monitor.on('close', (message, wasReady) => this.onMonitorClosed(monitor, message, wasReady));
   }
 
-  private onMonitorClosed(monitor: ExecMonitor, message: string, waitMs: number): void {
+  private onMonitorClosed(monitor: ExecMonitor, message: string, wasReady: boolean): void {
     if (this.monitor !== monitor) return;
     this.monitor = undefined;
-    this.notBeforeMs = performance.now() + waitMs;
+    const waitMs = wasReady ? this.restarts.recordCrash(message) : MONITOR_RETRY_DELAY_MS;
+    const dueMs = (this.notBeforeMs = performance.now() + waitMs);
+    // The periodic refresh repeats a restart that fails here.
+    setTimeout(() => void this.refresh(dueMs).catch(() => undefined), waitMs).unref();
     this.agent.journal.add('note', `placement at exec is disabled: ${message}`);
   }
 
