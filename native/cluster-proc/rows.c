@@ -2,11 +2,15 @@
  * Parses a "view": the local agent's snapshot of all processes in the cluster, with one row per process or
  * thread. Also looks up rows by PID and formats the /proc/PID files from a row. Used by krg-proc-view and
  * krg-procfs. The wire format is defined in agent/api/procfs/row-format.ts and sections.ts.
+ *
+ * Rows and file names originate on other nodes, which may be hostile. The parser drops an invalid row or file
+ * and keeps the rest, so that one node cannot hide the processes of the others.
  */
 #include "cluster-proc/rows.h"
 
 #include "lib/frames.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,35 +46,46 @@ static bool read_parts(struct view_row *row, struct reader *reader) {
     return reader->ok;
 }
 
-static struct view_row *add_row(struct view *view, size_t *capacity) {
+static bool add_row(struct view *view, const struct view_row *row, size_t *capacity) {
     if (view->row_count == *capacity) {
         *capacity = *capacity == 0 ? 1024 : 2 * *capacity;
         struct view_row *rows = realloc(view->rows, *capacity * sizeof *rows);
-        if (rows == NULL) return NULL;
+        if (rows == NULL) return false;
         view->rows = rows;
     }
-    struct view_row *row = &view->rows[view->row_count++];
-    memset(row, 0, sizeof *row);
-    return row;
+    view->rows[view->row_count++] = *row;
+    return true;
 }
 
+static bool is_valid_row(const struct view_row *row) {
+    for (unsigned part = PART_HEAD; part <= PART_TAIL; part++)
+        if (row->parts[part].length > MAX_STAT_PART_BYTES) return false;
+    return row->pid > 0 && row->pid < VIEW_PID_LIMIT && row->tgid > 0 && row->tgid < VIEW_PID_LIMIT;
+}
+
+/* Returns false if the row is invalid. */
+static bool read_row(struct view_row *row, const struct view_node *node, struct reader *fields) {
+    *row = (struct view_row){.node = node};
+    for (unsigned part = PART_HEAD; part < PART_FILES; part++) row->parts[part].text = "";
+    row->pid = read_u32(fields);
+    row->tgid = read_u32(fields);
+    row->uid = read_u32(fields);
+    row->gid = read_u32(fields);
+    row->start = read_double(fields) + node->start_time_offset;
+    row->processor = read_u32(fields) + node->cpu_base;
+    return read_parts(row, fields) && is_valid_row(row);
+}
+
+/* Returns false if memory is exhausted. */
 static bool read_rows(struct view *view, const struct view_node *node, struct reader *reader,
                       size_t *capacity) {
     while (reader->ok && bytes_left(reader) > 0) {
+        struct view_row row;
         /* A row's length field includes its own four bytes. */
         struct reader fields = read_block(reader, read_u32(reader) - sizeof(uint32_t));
-        struct view_row *row = fields.ok ? add_row(view, capacity) : NULL;
-        if (row == NULL) return false;
-        row->pid = read_u32(&fields);
-        row->tgid = read_u32(&fields);
-        row->uid = read_u32(&fields);
-        row->gid = read_u32(&fields);
-        row->start = read_double(&fields) + node->start_time_offset;
-        row->processor = read_u32(&fields) + node->cpu_base;
-        row->node = node;
-        if (!read_parts(row, &fields)) return false;
+        if (fields.ok && read_row(&row, node, &fields) && !add_row(view, &row, capacity)) return false;
     }
-    return reader->ok;
+    return true;
 }
 
 static bool read_node(struct view *view, struct reader *reader, size_t *capacity) {
@@ -81,13 +96,38 @@ static bool read_node(struct view *view, struct reader *reader, size_t *capacity
     node->start_time_offset = read_double(reader);
     node->cpu_base = read_u32(reader);
     read_field(reader, node->name, read_u8(reader));
-    return read_rows(view, node, reader, capacity);
+    return reader->ok && read_rows(view, node, reader, capacity);
+}
+
+/* Removes `prefix` from the start of `slice`. Returns false if the slice does not start with the prefix. */
+static bool skip_prefix(struct slice *slice, const char *prefix) {
+    uint32_t length = (uint32_t)strlen(prefix);
+    if (slice->length < length || memcmp(slice->text, prefix, length) != 0) return false;
+    *slice = (struct slice){slice->text + length, slice->length - length};
+    return true;
+}
+
+/* Removes "NAME/" from the start of `path`. Node names follow agent/cluster/rpc/member-certificate.ts. */
+static bool skip_node_name(struct slice *path) {
+    if (path->length == 0 || !isalnum((unsigned char)*path->text)) return false;
+    while (path->length > 0 && (isalnum((unsigned char)*path->text) || memchr("_.-", *path->text, 3) != NULL))
+        *path = (struct slice){path->text + 1, path->length - 1};
+    return skip_prefix(path, "/");
+}
+
+/* Accepts FILE, local/FILE and nodes/NAME/FILE for the files in agent/platform/linux/proc/view-files.ts. */
+static bool is_valid_text_path(struct slice path) {
+    static const char *const FILES[] = {"stat", "meminfo", "loadavg", "uptime", "cpuinfo", "vmstat"};
+    if (!skip_prefix(&path, "local/") && skip_prefix(&path, "nodes/") && !skip_node_name(&path)) return false;
+    for (size_t i = 0; i < sizeof FILES / sizeof *FILES; i++)
+        if (path.length == strlen(FILES[i]) && memcmp(path.text, FILES[i], path.length) == 0) return true;
+    return false;
 }
 
 static bool read_text_section(struct view *view, struct reader *reader) {
     struct slice path = read_slice(reader, read_u8(reader));
     struct slice text = read_slice(reader, (uint32_t)bytes_left(reader));
-    if (reader->ok && view->text_count < MAX_TEXTS)
+    if (reader->ok && is_valid_text_path(path) && view->text_count < MAX_TEXTS)
         view->texts[view->text_count++] = (struct view_text){path, text};
     return reader->ok;
 }
@@ -98,6 +138,7 @@ static bool read_sections(struct view *view, size_t size) {
     while (reader.ok && bytes_left(&reader) > 0) {
         uint8_t kind = read_u8(&reader);
         struct reader section = read_block(&reader, read_u32(&reader));
+        if (!section.ok) return false;
         if (kind == SECTION_NODE && !read_node(view, &section, &capacity)) return false;
         if (kind == SECTION_TEXT && !read_text_section(view, &section)) return false;
     }
@@ -183,6 +224,13 @@ static size_t clamp_length(int count, size_t size) {
     return (size_t)count < size ? (size_t)count : size - 1;
 }
 
+size_t copy_slice(struct slice slice, char *text, size_t size) {
+    size_t length = slice.length < size ? slice.length : size - 1;
+    memcpy(text, slice.text, length);
+    text[length] = '\0';
+    return length;
+}
+
 static const char *find_last(const struct slice *slice, char character) {
     return memrchr(slice->text, character, slice->length);
 }
@@ -202,20 +250,22 @@ size_t view_stat(const struct view_row *row, char *text, size_t size) {
                               row->start < 0 ? 0 : row->start, (int)middle->length, middle->text,
                               row->processor, tail->length > 0 ? " " : "", (int)tail->length, tail->text),
                      size);
-    if (row->node->unresponsive) {
-        const char *close = find_last(head, ')');
-        if (close != NULL && close + 2 < head->text + head->length)
-            text[close + 2 - head->text] = UNRESPONSIVE_STATE;
-    }
+    const char *close = row->node->unresponsive ? find_last(head, ')') : NULL;
+    size_t state_at = close == NULL ? SIZE_MAX : (size_t)(close - head->text) + 2;
+    if (state_at < head->length && state_at < count) text[state_at] = UNRESPONSIVE_STATE;
     return count;
 }
 
 /* Returns a kB field of the row's status file, converted to pages, or 0 if the field is missing. */
 static unsigned long status_pages(const struct view_row *row, const char *name) {
     const struct slice *status = &row->parts[PART_STATUS];
-    const char *found =
-        status->text == NULL ? NULL : memmem(status->text, status->length, name, strlen(name));
-    return found == NULL ? 0 : strtoul(found + strlen(name), NULL, 10) / PAGE_KIB;
+    const char *found = memmem(status->text, status->length, name, strlen(name));
+    if (found == NULL) return 0;
+    char number[32];
+    const char *value = found + strlen(name);
+    copy_slice((struct slice){value, (uint32_t)(status->text + status->length - value)}, number,
+               sizeof number);
+    return strtoul(number, NULL, 10) / PAGE_KIB;
 }
 
 size_t view_statm(const struct view_row *row, char *text, size_t size) {
@@ -238,7 +288,7 @@ size_t view_status(const struct view_row *row, char state, char *text, size_t si
     memcpy(text, status->text, length);
     if (state == 0 && row->node->unresponsive) state = UNRESPONSIVE_STATE;
     char *found = memmem(text, length, "\nState:\t", 8);
-    if (state != 0 && found != NULL && found + 8 < text + length) found[8] = state;
+    if (state != 0 && found != NULL && (size_t)(found - text) + 8 < length) found[8] = state;
     return length;
 }
 
@@ -250,4 +300,11 @@ size_t view_cmdline(const struct view_row *row, char *text, size_t size) {
     size_t count = arguments->length < size - prefix_length ? arguments->length : size - prefix_length;
     memcpy(text + prefix_length, arguments->text, count);
     return prefix_length + count;
+}
+
+size_t view_uptime(const struct slice *uptime, double elapsed_s, char *text, size_t size) {
+    char line[128], *idle;
+    copy_slice(*uptime, line, sizeof line);
+    double up_s = strtod(line, &idle);
+    return clamp_length(snprintf(text, size, "%.2f%s", up_s + elapsed_s, idle), size);
 }

@@ -12,6 +12,12 @@
 enum { MAX_NODES = 255, MAX_TEXTS = 2048 };
 
 /*
+ * Every row has a PID below VIEW_PID_LIMIT, and each of the three pieces of its stat line has at most
+ * MAX_STAT_PART_BYTES. The kernel's longest piece has 21 numbers and a name of 64 bytes.
+ */
+enum { VIEW_PID_LIMIT = 1 << 28, MAX_STAT_PART_BYTES = 1024 };
+
+/*
  * The text parts of a row. HEAD, MIDDLE and TAIL are the pieces of the stat line around the start time (field
  * 22) and the processor (field 39), which are sent as numbers.
  */
@@ -37,7 +43,7 @@ struct view_file {
 extern const struct view_file view_files[PART_COUNT - PART_FILES];
 
 struct slice {
-    const char *text; /* NULL if the agent did not send this text */
+    const char *text; /* not NUL-terminated; NULL for an optional file that the agent did not send */
     uint32_t length;
 };
 
@@ -57,6 +63,7 @@ struct view_row {
     struct slice parts[PART_COUNT];
 };
 
+/* A system-wide file. The path is one of a fixed set, and never leads outside /proc. */
 struct view_text {
     struct slice path, text;
 };
@@ -113,3 +120,9 @@ size_t view_cmdline(const struct view_row *row, char *text, size_t size);
 
 /* Returns the command name, which is between the parentheses of the stat line. */
 struct slice view_name(const struct view_row *row);
+
+/* Formats /proc/uptime from the view's file `uptime`, advanced by `elapsed_s`. Returns the length. */
+size_t view_uptime(const struct slice *uptime, double elapsed_s, char *text, size_t size);
+
+/* Copies as much of the slice as fits, with a terminating NUL. Returns the length of the copy. */
+size_t copy_slice(struct slice slice, char *text, size_t size);

@@ -1,6 +1,8 @@
 /*
  * Writes a view (the agent's snapshot of all processes in the cluster) as a directory tree in the layout of
  * /proc. krg-proc-view uses the tree for tools that read /proc only once, such as ps.
+ *
+ * Every path consists of fixed names, numbers, and names that rows.c has validated.
  */
 #include "cluster-proc/tree.h"
 
@@ -43,8 +45,8 @@ const struct view_link view_links[] = {
 
 const char VIEW_PID_MAX[] = "268435456\n";
 
-static int write_file(int directory, const char *path, const char *text, size_t length) {
-    int fd = openat(directory, path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0444);
+static int write_file(int directory, const char *path, unsigned mode, const char *text, size_t length) {
+    int fd = openat(directory, path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, mode);
     if (fd < 0) return -1;
     ssize_t count = length == 0 ? 0 : write(fd, text, length);
     close(fd);
@@ -67,10 +69,10 @@ static size_t join_arguments(char **args, char *text, size_t size) {
 static size_t format_self_stat(const struct view_row *row, const struct view_self *self, char *text,
                                size_t size) {
     struct view_row patched = *row;
-    char head[1024];
+    char head[MAX_STAT_PART_BYTES + 64]; /* with space for the new PID, name and state */
     const struct slice *old = &row->parts[PART_HEAD];
     const char *close = memrchr(old->text, ')', old->length);
-    if (close == NULL || close + 3 > old->text + old->length) return view_stat(row, text, size);
+    if (close == NULL || (size_t)(close - old->text) + 3 > old->length) return view_stat(row, text, size);
     const char *rest = close + 3;
     int length = snprintf(head, sizeof head, "%u (%.15s) R%.*s", row->pid, self->name,
                           (int)(old->text + old->length - rest), rest);
@@ -93,27 +95,19 @@ static int write_entry(struct process_dir *dir, const char *name, unsigned mode,
     strcpy(dir->path + dir->length, name);
     if ((mode & 0111) != 0) {
         char target[4096];
-        snprintf(target, sizeof target, "%.*s", (int)length, text);
+        if (copy_slice((struct slice){text, (uint32_t)length}, target, sizeof target) == 0 || *target == '\0')
+            return 0;
         return symlinkat(target, dir->directory, dir->path);
     }
-    if (write_file(dir->directory, dir->path, text, length) != 0) return -1;
-    return mode == 0444 ? 0 : fchmodat(dir->directory, dir->path, mode, 0);
-}
-
-static int make_process_dir(struct process_dir *dir, const struct view_row *row) {
-    dir->path[dir->length - 1] = '\0';
-    if (mkdirat(dir->directory, dir->path, 0555) != 0) return -1;
-    if ((row->uid != 0 || row->gid != 0) && fchownat(dir->directory, dir->path, row->uid, row->gid, 0) != 0)
-        return -1;
-    dir->path[dir->length - 1] = '/';
-    return 0;
+    return write_file(dir->directory, dir->path, mode, text, length);
 }
 
 static int write_files(struct process_dir *dir, const struct view_row *row, const struct view_self *self,
                        struct tree_options options) {
     static char text[131072];
     bool is_self = row->pid == self->pid;
-    if (make_process_dir(dir, row) != 0) return -1;
+    dir->path[dir->length] = '\0';
+    if (mkdirat(dir->directory, dir->path, 0755) != 0) return -1;
     if (write_entry(dir, "stat", 0444, text,
                     is_self ? format_self_stat(row, self, text, sizeof text)
                             : view_stat(row, text, sizeof text)) != 0)
@@ -148,7 +142,7 @@ static int write_threads(int directory, const struct view *view, size_t first, c
     struct process_dir dir = {.directory = directory};
     uint32_t pid = view->rows[first].pid;
     snprintf(dir.path, sizeof dir.path, "%u/task", pid);
-    if (mkdirat(directory, dir.path, 0555) != 0) return -1;
+    if (mkdirat(directory, dir.path, 0755) != 0) return -1;
     size_t end = first;
     while (end < view->row_count && view->rows[end].tgid == pid) end++;
     while (end-- > first) {
@@ -178,7 +172,7 @@ static void make_parent_dirs(int directory, const char *path) {
     char parent_path[512];
     for (const char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
         snprintf(parent_path, sizeof parent_path, "%.*s", (int)(slash - path), path);
-        mkdirat(directory, parent_path, 0555);
+        mkdirat(directory, parent_path, 0755);
     }
 }
 
@@ -186,23 +180,27 @@ static int write_texts(int directory, const struct view *view, bool local) {
     for (size_t i = 0; i < view->text_count; i++) {
         char path[300];
         const struct view_text *entry = &view->texts[i];
-        snprintf(path, sizeof path, "%.*s", (int)entry->path.length, entry->path.text);
+        copy_slice(entry->path, path, sizeof path);
         bool is_local = strncmp(path, "local/", 6) == 0;
         if (is_local && !local) continue;
         const char *relative_path = is_local ? path + 6 : path;
         make_parent_dirs(directory, relative_path);
-        if (write_file(directory, relative_path, entry->text.text, entry->text.length) != 0) return -1;
+        /* The file is writable, because a local file replaces the cluster's total. */
+        if (write_file(directory, relative_path, 0644, entry->text.text, entry->text.length) != 0) return -1;
     }
     return 0;
+}
+
+int write_fixed_entries(int directory) {
+    for (const struct view_link *link = view_links; link->path != NULL; link++) {
+        make_parent_dirs(directory, link->path);
+        if (symlinkat(link->target, directory, link->path) != 0) return -1;
+    }
+    return write_file(directory, "sys/kernel/pid_max", 0444, VIEW_PID_MAX, strlen(VIEW_PID_MAX));
 }
 
 int write_tree(int directory, const struct view *view, const struct view_self *self,
                struct tree_options options) {
     if (write_texts(directory, view, options.local) != 0) return -1;
-    for (const struct view_link *link = view_links; link->path != NULL; link++) {
-        make_parent_dirs(directory, link->path);
-        if (symlinkat(link->target, directory, link->path) != 0) return -1;
-    }
-    if (write_file(directory, "sys/kernel/pid_max", VIEW_PID_MAX, strlen(VIEW_PID_MAX)) != 0) return -1;
     return write_processes(directory, view, self, options);
 }

@@ -36,9 +36,12 @@ struct tree_options {
     bool threads;
 };
 
+/* Writes the entries that do not depend on a view into the empty `directory`. Returns 0, or -1 with errno. */
+int write_fixed_entries(int directory);
+
 /*
- * Fills the empty `directory`. Threads and optional files are written only if the view contains them. Returns
- * 0, or -1 with errno.
+ * Writes the view's processes and system-wide files into `directory`. Threads and optional files are written
+ * only if the view contains them. All entries belong to the caller. Returns 0, or -1 with errno.
  */
 int write_tree(int directory, const struct view *view, const struct view_self *self,
                struct tree_options options);

@@ -57,7 +57,7 @@ static bool sees_local_metrics(void) {
     return ((owner == (unsigned)getpid() ? effective : inherited) >> SEE_LOCAL_PROC_STAT & 1) != 0;
 }
 
-static void fetch_view(struct view *view, const char *request) {
+static struct encoded_view fetch_view(const char *request) {
     size_t size;
     int agent = view_connect();
     if (agent < 0 && (errno == ENOENT || errno == ECONNREFUSED))
@@ -66,8 +66,7 @@ static void fetch_view(struct view *view, const char *request) {
     char *response = view_request(agent, request, &size);
     if (response == NULL) die(EXIT_REFUSED, "the agent on this node did not respond: %m");
     close(agent);
-    if (!view_parse(view, response, size))
-        die(EXIT_REFUSED, "the agent on this node runs a different version of krg; restart krgd");
+    return (struct encoded_view){response, size};
 }
 
 /*
@@ -85,13 +84,6 @@ static bool uses_rootless_agent(void) {
     return access(path, F_OK) == 0;
 }
 
-static void warn_unresponsive(const struct view *view) {
-    for (size_t i = 0; i < view->node_count; i++)
-        if (view->nodes[i].unresponsive)
-            warn("node %s did not respond; its last known processes are marked as stale",
-                 view->nodes[i].name);
-}
-
 /* Formats the request to the agent, which lists the optional data that the tool needs. */
 static void format_request(char *request, size_t size, const struct needs *needs) {
     size_t length = (size_t)snprintf(request, size, "view kinds=%s%s%s", needs->threads ? "threads," : "",
@@ -103,18 +95,15 @@ static void format_request(char *request, size_t size, const struct needs *needs
 }
 
 _Noreturn static void run_with_snapshot(char **command, struct needs needs) {
-    static struct view view;
     char request[400];
     const struct view_self self = {(uint32_t)getpid(), command[0], command};
     bool local = sees_local_metrics();
     format_request(request, sizeof request, &needs);
-    fetch_view(&view, request);
-    int directory = enter_empty_view();
-    if (write_tree(directory, &view, &self,
-                   (struct tree_options){.local = local, .memory = needs.memory, .threads = needs.threads}) !=
-        0)
-        die(EXIT_REFUSED, "cannot write the /proc snapshot: %m");
-    warn_unresponsive(&view);
+    struct encoded_view view = fetch_view(request);
+    int real_proc;
+    write_snapshot(view, enter_empty_view(&real_proc), &self,
+                   (struct tree_options){.local = local, .memory = needs.memory, .threads = needs.threads});
+    attach_real_proc(real_proc);
     exec_or_die(command);
 }
 
@@ -136,20 +125,9 @@ static void preload_steering(void) {
     setenv("LD_PRELOAD", library, 1);
 }
 
-static size_t longest_node_name(const struct view *view) {
-    size_t longest = 0;
-    for (size_t i = 0; i < view->node_count; i++)
-        if (strlen(view->nodes[i].name) > longest) longest = strlen(view->nodes[i].name);
-    return longest;
-}
-
 _Noreturn static void run_with_live_view(char **command) {
-    static struct view view;
     bool local = sees_local_metrics();
-    fetch_view(&view, "view kinds=");
-    warn_unresponsive(&view);
-    size_t name_length = longest_node_name(&view);
-    view_free(&view);
+    size_t name_length = inspect_nodes(fetch_view("view kinds="));
     preload_steering(); /* needs /proc/self/exe, so run before /proc is replaced */
     enter_live_view(local);
     bool is_htop = strcmp(command[0], "htop") == 0;

@@ -90,17 +90,20 @@ static int clone_real_proc(void) {
     return clone_mount("/proc", is_root() ? 0 : AT_RECURSIVE);
 }
 
-int enter_empty_view(void) {
+int enter_empty_view(int *real_proc) {
     unshare_mounts();
-    int real = clone_real_proc();
+    *real_proc = clone_real_proc();
     if (mount("krg", "/proc", "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME, "mode=555") != 0)
         die(EXIT_REFUSED, "cannot mount over /proc: %m");
     if (mkdir("/proc/.krg", 0555) != 0 || mkdir(REAL_PROC, 0555) != 0)
         die(EXIT_REFUSED, "cannot create %s: %m", REAL_PROC);
-    attach_mount(real, REAL_PROC);
     int directory = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) die(EXIT_REFUSED, "cannot open the view: %m");
     return directory;
+}
+
+void attach_real_proc(int real_proc) {
+    attach_mount(real_proc, REAL_PROC);
 }
 
 void enter_live_view(int local) {

@@ -3,6 +3,7 @@
  * mounted over the node's /proc. See docs/design/pids-and-proc.md.
  */
 #pragma once
+#include "cluster-proc/tree.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -19,10 +20,13 @@
 extern const char LIVE_VIEW[];
 
 /*
- * Mounts an empty tmpfs over /proc and returns a descriptor of its root, for writing a snapshot. On failure,
- * prints an error and exits.
+ * Mounts an empty tmpfs over /proc and returns a descriptor of its root, for writing a snapshot. Stores a
+ * detached mount of the real /proc in `real_proc`. On failure, prints an error and exits.
  */
-int enter_empty_view(void);
+int enter_empty_view(int *real_proc);
+
+/* Mounts the real /proc inside the snapshot. Call after the decoder has exited, which must not reach it. */
+void attach_real_proc(int real_proc);
 
 /*
  * Mounts the live FUSE view over /proc. If `local` is set, files such as stat and meminfo show this node's
@@ -35,6 +39,24 @@ void enter_live_view(int local);
  * Errors are ignored; htop then shows only this node's CPUs.
  */
 void mount_cpu_directories(void);
+
+/*
+ * decoder.c: decodes a view in a confined child process. Both functions warn about unresponsive nodes. On
+ * failure, they print an error and exit.
+ */
+
+/* The agent's response, which contains data from other nodes. */
+struct encoded_view {
+    char *bytes;
+    size_t size;
+};
+
+/* Writes the view as a tree into `directory`, the root of an otherwise empty file system. */
+void write_snapshot(struct encoded_view view, int directory, const struct view_self *self,
+                    struct tree_options options);
+
+/* Returns the length of the longest node name. */
+size_t inspect_nodes(struct encoded_view view);
 
 /* usage.c: recognizes options and reports usage errors. */
 

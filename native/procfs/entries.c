@@ -19,7 +19,7 @@
 static const long LIST_MAX_AGE_MS = 0;
 static const long METRICS_MAX_AGE_MS = 200;
 static const long ROW_MAX_AGE_MS = 2000; /* a tool reads the processes right after listing them */
-static const long MAX_NUMBER = 1L << 28;
+static const long MAX_NUMBER = VIEW_PID_LIMIT;
 
 /*
  * The fixed entries of a process directory, which precede the entries of view_files. A thread directory has
@@ -149,18 +149,6 @@ int describe_node(struct node node, struct fuse_attr *attributes) {
     return 0;
 }
 
-/*
- * Formats /proc/uptime, advanced by the age of the view. Extrapolating avoids refreshes for pstree, which
- * reads the file once per process.
- */
-static size_t write_uptime(const struct slice *found, char *buffer, size_t size) {
-    char *rest;
-    double up = strtod(found->text, &rest);
-    size_t idle = found->length - (size_t)(rest - found->text);
-    int count = snprintf(buffer, size, "%.2f%.*s", up + (double)live_age_ms() / 1000, (int)idle, rest);
-    return count < 0 ? 0 : (size_t)count;
-}
-
 static int read_shared(unsigned number, char *buffer, size_t size, const char **text, size_t *length) {
     const struct path *path = path_at(number);
     if (path == NULL || path->kind == PATH_DIRECTORY || path->kind == PATH_LINK)
@@ -177,7 +165,8 @@ static int read_shared(unsigned number, char *buffer, size_t size, const char **
     const struct slice *found = view_text_at(fresh_view(uptime ? ROW_MAX_AGE_MS : METRICS_MAX_AGE_MS), name);
     if (found != NULL && uptime) {
         *text = buffer;
-        *length = write_uptime(found, buffer, size);
+        /* Extrapolating avoids refreshes for pstree, which reads the file once per process. */
+        *length = view_uptime(found, (double)live_age_ms() / 1000, buffer, size);
         return 0;
     }
     *text = found == NULL ? "" : found->text;

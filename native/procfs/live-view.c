@@ -42,7 +42,7 @@ static void format_request(char *request, size_t size, long now) {
 }
 
 static char *call_agent(const char *request, size_t *size) {
-    int agent = view_connect();
+    int agent = connect_through_broker();
     if (agent < 0) return NULL;
     char *response = view_request(agent, request, size);
     close(agent);

@@ -256,6 +256,8 @@ int main(int argc, char **argv) {
     if (!mounted && (argc != 2 || argv[1][0] != '/'))
         die(EXIT_USAGE, "usage: krg-procfs ABSOLUTE_DIRECTORY, or krg-procfs --serve FUSE_DESCRIPTOR");
     signal(SIGPIPE, SIG_IGN);
-    serve(mounted ? (int)device : mount_view(argv[1]));
+    if (!mounted) device = mount_view(argv[1]);
+    confine_server((int)device);
+    serve((int)device);
     return 0;
 }

@@ -50,6 +50,14 @@ static inline struct node node_of(uint64_t number) {
         .pid = (uint32_t)(number >> 8) & 0xfffffff, .tid = (uint32_t)(number >> 36), .kind = number & 0xff};
 }
 
+/* confinement.c: takes the server's privileges away, and keeps a way to connect to the agent. */
+
+/* Starts the broker, and confines the calling process. On failure, prints an error and exits. */
+void confine_server(int device);
+
+/* Returns a new connection to the agent's view.sock, or -1. Exits if the broker has died. */
+int connect_through_broker(void);
+
 /* entries.c: lookup, attributes, file contents and directory listings. */
 
 /* Looks up `name` in `directory`. Returns 0 or an errno. */

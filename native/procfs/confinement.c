@@ -1,0 +1,56 @@
+/*
+ * Part of krg-procfs: confines the server, which parses data from other nodes. The server keeps /dev/fuse and
+ * a socket to its broker. The broker is a child process with the original credentials, by which the agent
+ * decides what the mount may show. The broker only connects to the agent, and never reads from the agent.
+ */
+#include "procfs/procfs.h"
+
+#include "cluster-proc/agent.h"
+#include "lib/errors.h"
+#include "lib/passed-descriptor.h"
+#include "lib/supervisor.h"
+#include "lib/syscall-filter.h"
+
+#include <errno.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+static int broker = -1;
+
+/* Answers each byte with a new connection, until the server exits. */
+static _Noreturn void run_broker(int server) {
+    prctl(PR_SET_NAME, "krg-view-broker");
+    close_all_but(&server, 1);
+    for (char byte; read(server, &byte, sizeof byte) > 0;) {
+        int agent = view_connect();
+        if (send_with_fd(server, &byte, sizeof byte, agent) != 0) break;
+        if (agent >= 0) close(agent);
+    }
+    _exit(0);
+}
+
+void confine_server(int device) {
+    static const struct syscall_rule RULES[] = {ALLOW(sendto), ALLOW(recvmsg)};
+    int ends[2];
+    pid_t child = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0 ? fork() : -1;
+    if (child < 0) die(EXIT_REFUSED, "cannot start the broker: %m");
+    if (child == 0) run_broker(ends[1]);
+    broker = ends[0];
+    close_all_but((int[]){broker, device}, 2);
+    /* The server of a user's private mount has no capabilities, and the allowlist keeps it from opening
+     * files. */
+    if ((geteuid() == 0 && !enter_empty_root(CLUSTER_PROC_UID)) || !ALLOW_ONLY_SYSCALLS(RULES))
+        die(EXIT_REFUSED, "%s", failure());
+}
+
+int connect_through_broker(void) {
+    char byte = 0;
+    int agent, result = send(broker, &byte, sizeof byte, MSG_NOSIGNAL) == sizeof byte ? 0 : -1;
+    if (result == 0) {
+        do result = receive_with_fd(broker, &byte, sizeof byte, &agent);
+        while (result != 0 && errno == ETIMEDOUT);
+    }
+    if (result != 0) die(EXIT_REFUSED, "the broker has exited: %m");
+    return agent;
+}
