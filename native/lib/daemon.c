@@ -43,3 +43,14 @@ void raise_descriptor_limit(void) {
     limit.rlim_cur = limit.rlim_max;
     setrlimit(RLIMIT_NOFILE, &limit);
 }
+
+void close_all_except(const int *kept, int count) {
+    for (int first = 0;;) {
+        int next = -1;
+        for (int i = 0; i < count; i++)
+            if (kept[i] >= first && (next < 0 || kept[i] < next)) next = kept[i];
+        if (next != first) syscall(SYS_close_range, first, next < 0 ? ~0U : (unsigned)next - 1, 0);
+        if (next < 0) return;
+        first = next + 1;
+    }
+}

@@ -14,3 +14,6 @@ void daemonize_with_pid(int kept_fd, pid_t preferred_pid);
 
 /* Raises the soft limit on open descriptors to the hard limit. */
 void raise_descriptor_limit(void);
+
+/* Closes every descriptor that is not among the `count` entries of `kept`. Negative entries are ignored. */
+void close_all_except(const int *kept, int count);

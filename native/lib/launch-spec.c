@@ -56,11 +56,9 @@ bool parse_launch_spec(struct launch_spec *program, const char *text, size_t siz
     program->text[size] = '\0';
     program->arguments = collect_values(program, "arg");
     program->environment = collect_values(program, "env");
-    program->leadership = next_value(program, "leads", NULL);
     if (program->arguments == NULL || program->environment == NULL)
         return fail("out of memory for the launch specification");
-    return (program->arguments[0] != NULL && program->leadership != NULL) ||
-           fail("PROGRAM: arg= or leads= is missing");
+    return program->arguments[0] != NULL || fail("PROGRAM: arg= is missing");
 }
 
 bool apply_cwd_and_umask(const struct launch_spec *program) {
@@ -72,13 +70,19 @@ bool apply_cwd_and_umask(const struct launch_spec *program) {
     return true;
 }
 
-static bool apply_limits(const struct launch_spec *program) {
+/*
+ * With `raise_only`, only raises the hard limits that are too low. A process without privileges can then set
+ * the exact limits.
+ */
+static bool apply_limits(const struct launch_spec *program, bool raise_only) {
     for (const char *at = NULL; (at = next_value(program, "limit", at)) != NULL;) {
         int number;
         unsigned long long soft, hard;
         if (sscanf(at, "%d:%llu:%llu", &number, &soft, &hard) != 3)
             return fail("limit=%s: expected <resource>:<soft>:<hard>", at);
         struct rlimit limit = {.rlim_cur = soft, .rlim_max = hard};
+        if (raise_only && (getrlimit(number, &limit) != 0 || limit.rlim_max >= hard)) continue;
+        limit.rlim_max = hard;
         if (setrlimit(number, &limit) != 0) return fail("cannot set limit %d: %s", number, strerror(errno));
     }
     return true;
@@ -127,9 +131,21 @@ bool apply_process_state(const struct launch_spec *program) {
     ignore_signals(program);
     join_new_keyring();
     /* Changing the user clears the parent-death signal, so the attributes are applied last. */
-    if (!apply_priority(program) || !apply_limits(program) || !apply_credentials(program)) return false;
+    if (!apply_priority(program) || !apply_limits(program, false) || !apply_credentials(program))
+        return false;
     apply_attributes(program);
     return true;
+}
+
+bool apply_privileged_state(const struct launch_spec *privileged) {
+    return apply_priority(privileged) && apply_limits(privileged, true);
+}
+
+bool apply_unprivileged_state(const struct launch_spec *privileged, const struct launch_spec *program) {
+    ignore_signals(program);
+    join_new_keyring();
+    apply_attributes(program);
+    return apply_limits(privileged, false);
 }
 
 static void start_timers(const struct launch_spec *program) {
@@ -189,40 +205,6 @@ static bool apply_groups(const struct launch_spec *program) {
               sscanf(groups, "%u:%u:%u", &real, &effective, &saved) == 3 &&
               syscall(SYS_setresgid, real, effective, saved) == 0;
     return ok || fail("cannot set the groups: %s", strerror(errno));
-}
-
-static bool read_effective_id(const struct launch_spec *program, const char *key, unsigned *number) {
-    const char *value = next_value(program, key, NULL);
-    return (value != NULL && sscanf(value, "%*u:%u:", number) == 1) || fail("PROGRAM: %s= is missing", key);
-}
-
-/*
- * Sets the real, effective and saved IDs, because the FUSE mount of a sandbox (the namespaces that show the
- * home node's files) admits only a process whose IDs all match its user. The change clears the effective
- * capabilities; PR_SET_KEEPCAPS retains the permitted set.
- */
-bool begin_user_file_access(const struct launch_spec *program) {
-    unsigned user, group;
-    if (!read_effective_id(program, "users", &user) || !read_effective_id(program, "groups", &group) ||
-        !apply_supplementary_groups(program))
-        return false;
-    bool ok = syscall(SYS_setresgid, group, group, group) == 0 && prctl(PR_SET_KEEPCAPS, 1) == 0 &&
-              syscall(SYS_setresuid, user, user, user) == 0;
-    return ok || fail("cannot open files as user %u: %s", user, strerror(errno));
-}
-
-/*
- * Restores only the effective capabilities. The process keeps the user's IDs, because it would otherwise lose
- * access to every file in the sandbox, including /proc.
- */
-bool end_user_file_access(void) {
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct data[_LINUX_CAPABILITY_U32S_3];
-    if (syscall(SYS_capget, &header, data) != 0)
-        return fail("cannot read the capabilities: %s", strerror(errno));
-    for (int half = 0; half < 2; half++) data[half].effective = data[half].permitted;
-    return syscall(SYS_capset, &header, data) == 0 ||
-           fail("cannot regain the capabilities: %s", strerror(errno));
 }
 
 static bool apply_user(const struct launch_spec *program, int securebits) {

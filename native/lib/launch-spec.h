@@ -17,11 +17,6 @@ struct launch_spec {
     char *text;
     size_t size;
     char **arguments, **environment; /* both NULL-terminated */
-    /*
-     * What the process leads: "none", "group", "session", or "terminal" for a session with a controlling
-     * terminal.
-     */
-    const char *leadership;
 };
 
 /* Copies and parses `text`. Returns false after fail(). */
@@ -43,6 +38,15 @@ bool apply_cwd_and_umask(const struct launch_spec *program);
 bool apply_process_state(const struct launch_spec *program);
 
 /*
+ * These two functions and apply_credentials() replace apply_process_state() for a specification from another
+ * node, whose text root must not parse. `privileged` holds only the validated credentials, limits and
+ * priorities, and `program` holds the rest. Call the first function as root, and the second after
+ * apply_credentials(). Both return false after fail().
+ */
+bool apply_privileged_state(const struct launch_spec *privileged);
+bool apply_unprivileged_state(const struct launch_spec *privileged, const struct launch_spec *program);
+
+/*
  * Applies the environment, interval timers and signal mask. Call just before exec, because this state would
  * disturb a process that is still paused, waiting for the launch to be committed.
  */
@@ -52,14 +56,6 @@ void apply_deferred_state(const struct launch_spec *program);
  * Credentials. The command gets the same user, groups and Linux capabilities as on its home node, and never
  * more.
  */
-
-/*
- * Switches to the command's user, without effective capabilities until end_user_file_access(). Open files
- * only in this state, because the user may have chosen the paths. Returns false after fail().
- */
-bool begin_user_file_access(const struct launch_spec *program);
-/* Restores the effective capabilities, but keeps the user's IDs. Returns false after fail(). */
-bool end_user_file_access(void);
 
 /*
  * Installs the seccomp filter if requested, and sets the final user, groups and capabilities. Must be the

@@ -4,15 +4,18 @@
  * read ahead, so the shim requests only that many bytes from the home node (demand.c).
  *
  * The current system call comes from /proc/TID/syscall. For poll, select and epoll, the descriptor set is
- * read from the process's memory or from fdinfo.
+ * read from the process's memory or from fdinfo. This code runs in the shim's monitor (monitor.h).
  */
 #include "shim/blocked-reads.h"
 
 #include "lib/proc.h"
 #include "lib/text-files.h"
 
+#include <dirent.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
@@ -205,4 +208,73 @@ struct read_demand thread_read_demand(const struct thread *thread, const struct 
     }
     if (demand.bytes > 0 && !is_sleeping(thread)) demand.bytes = 0;
     return demand;
+}
+
+struct reader_search {
+    const struct input_object *object;
+    struct thread *reader;
+    struct read_demand demand;
+};
+
+static bool is_waiting_to_read(void *context, const struct thread *thread) {
+    struct reader_search *search = context;
+    search->demand = thread_read_demand(thread, search->object);
+    if (search->demand.bytes > 0) *search->reader = *thread;
+    return search->demand.bytes > 0;
+}
+
+struct read_demand find_blocked_reader(const struct plan *plan, const struct input_object *object,
+                                       struct thread *reader) {
+    struct reader_search search = {.object = object, .reader = reader};
+    visit_threads(plan, is_waiting_to_read, &search);
+    return search.demand;
+}
+
+/* Evidence of a guest that reads without blocking, and of the size of its reads. */
+
+static bool has_nonblocking_fd(void *context, const struct thread *thread) {
+    const struct input_object *object = context;
+    char path[64];
+    bool found = false;
+    if (thread->id != thread->process) return false; /* threads share the descriptor table */
+    snprintf(path, sizeof path, "/proc/%d/fd", thread->process);
+    DIR *directory = opendir(path);
+    if (directory == NULL) return false;
+    for (struct dirent *entry; !found && (entry = readdir(directory)) != NULL;) {
+        int fd = entry->d_name[0] == '.' ? -1 : atoi(entry->d_name);
+        found = fd >= 0 && fd_refers_to(thread, fd, object) &&
+                (descriptor_flags(thread->process, fd) & (O_NONBLOCK | O_ASYNC)) != 0;
+    }
+    closedir(directory);
+    return found;
+}
+
+bool is_opened_nonblocking(const struct plan *plan, const struct input_object *object) {
+    struct input_object target = *object;
+    return visit_threads(plan, has_nonblocking_fd, &target);
+}
+
+static bool add_thread_usage(void *context, const struct thread *thread) {
+    struct cpu_usage *usage = context;
+    char text[128];
+    unsigned long run_ns, time_slices;
+    if (read_proc(thread->id, "schedstat", text, sizeof text) <= 0 ||
+        sscanf(text, "%lu %*u %lu", &run_ns, &time_slices) != 2)
+        return false;
+    usage->run_ns += run_ns;
+    usage->time_slices += time_slices;
+    return false;
+}
+
+struct cpu_usage read_cpu_usage(const struct plan *plan) {
+    struct cpu_usage usage = {0, 0};
+    visit_threads(plan, add_thread_usage, &usage);
+    return usage;
+}
+
+bool read_io_counters(pid_t process, struct io_counters *counters) {
+    char text[512];
+    return read_proc(process, "io", text, sizeof text) > 0 &&
+           sscanf(text, "rchar: %lu wchar: %*u syscr: %lu", &counters->read_bytes, &counters->read_calls) ==
+               2;
 }

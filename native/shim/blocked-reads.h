@@ -52,3 +52,27 @@ struct read_demand {
  * stopped or waits for something else.
  */
 struct read_demand thread_read_demand(const struct thread *thread, const struct input_object *object);
+
+/*
+ * Searches all threads of the guest for one that waits to read from `object`, and stores that thread in
+ * `reader`. The size is 0, and `reader` is unchanged, if no thread waits.
+ */
+struct read_demand find_blocked_reader(const struct plan *plan, const struct input_object *object,
+                                       struct thread *reader);
+
+/* Returns whether any process of the guest has `object` open with O_NONBLOCK or O_ASYNC. */
+bool is_opened_nonblocking(const struct plan *plan, const struct input_object *object);
+
+struct cpu_usage {
+    uint64_t run_ns, time_slices;
+};
+
+/* Returns the sums of /proc/TID/schedstat over the guest's current threads. */
+struct cpu_usage read_cpu_usage(const struct plan *plan);
+
+struct io_counters {
+    uint64_t read_calls, read_bytes;
+};
+
+/* Reads /proc/PID/io. Returns false if the process does not exist. */
+bool read_io_counters(pid_t process, struct io_counters *counters);

@@ -12,6 +12,7 @@
 #include "lib/frames.h"
 #include "lib/root-opened-file.h"
 #include "shim/guest-proc.h"
+#include "shim/monitor-calls.h"
 #include "shim/socket-ends.h"
 
 #include <errno.h>
@@ -23,7 +24,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* A deputy that obeys the window can cause less: the window plus a drained pipe (UNREAD_MAX_BYTES). */
+static const size_t MAX_QUEUED_INPUT_BYTES = 4 << 20;
+
 static int make_pipe(struct channel *channel) {
+    static struct channel_operations operations;
     int pair[2];
     if (pipe2(pair, O_CLOEXEC) != 0) {
         fail("cannot create a pipe: %s", strerror(errno));
@@ -31,6 +36,9 @@ static int make_pipe(struct channel *channel) {
     }
     bool reads = channel->directions == DIRECTION_IN;
     fdio_adopt(&channel->io, reads ? pair[1] : pair[0]);
+    operations = plain_operations;
+    operations.open_reader = monitor_open_guest_end;
+    channel->operations = &operations;
     return reads ? pair[0] : pair[1];
 }
 
@@ -73,6 +81,7 @@ bool make_ends(struct ends *ends, const struct plan *plan, struct streams *strea
             add_channel(streams, planned->id, planned->kind, planned->directions, DIRECTION_OUT);
         if (channel == NULL) return fail("chan=%u: too many channels", planned->id);
         channel->shared = planned->shared;
+        channel->receiver.max_queued_bytes = MAX_QUEUED_INPUT_BYTES;
         *end = (struct guest_end){.fd = -1, .target_fd = -1};
         ends->count++;
         if (planned->fd == CLOSED_BY_GUEST) {
@@ -132,20 +141,12 @@ void chown_ends(const struct ends *ends, const struct streams *streams, uint32_t
     close(slave);
 }
 
-static int open_unread_socket(const struct ends *ends, const struct plan *plan,
-                              const struct channel *channel) {
-    for (int i = 0; i < plan->channel_count; i++)
-        if (plan->channels[i].id == channel->id) return copy_guest_socket(plan, ends->guest_ends[i].inode);
-    return -1;
-}
-
-size_t drain_unread(struct ends *ends, const struct plan *plan, struct channel *channel,
-                    unsigned char *buffer, size_t size) {
+size_t drain_unread(struct ends *ends, struct channel *channel, unsigned char *buffer, size_t size) {
     size_t length = 0;
     if (channel->io.fd < 0) return 0;
     if (channel->kind == KIND_TTY) return pty_drain_unread(&ends->pty, buffer, size);
     bool socket = channel->kind == KIND_SOCK;
-    int fd = socket ? open_unread_socket(ends, plan, channel) : reopen_nonblocking(channel->io.fd, FDIO_READ);
+    int fd = monitor_open_guest_end(channel);
     if (fd < 0) return 0;
     while (length < size) {
         ssize_t count = socket ? recv(fd, buffer + length, size - length, MSG_DONTWAIT)
@@ -161,8 +162,15 @@ void adopt_guest_files(const struct plan *plan, struct streams *streams) {
     for (int i = 0; i < plan->channel_count; i++) {
         const struct planned_channel *planned = &plan->channels[i];
         if (planned->kind == KIND_FILE && planned->fd != CLOSED_BY_GUEST)
-            find_channel(streams, planned->id)->io.fd = copy_descriptor(planned->holder, planned->holder_fd);
+            find_channel(streams, planned->id)->io.fd =
+                copy_descriptor(plan, planned->holder, planned->holder_fd);
     }
+}
+
+void receive_guest_files(struct streams *streams) {
+    for (int i = 0; i < streams->count; i++)
+        if (streams->channels[i].kind == KIND_FILE)
+            streams->channels[i].io.fd = monitor_open_guest_end(&streams->channels[i]);
 }
 
 /*
@@ -181,14 +189,13 @@ static const size_t UNREAD_MAX_BYTES = 1 << 20;
 static const size_t PIECE_MAX_BYTES = 400000;
 static const size_t ENTRY_BYTES = 27;
 
-static void drain_input(struct ends *ends, const struct plan *plan, struct channel *channel,
-                        unsigned char *buffer) {
-    size_t size = drain_unread(ends, plan, channel, buffer, UNREAD_MAX_BYTES);
+static void drain_input(struct ends *ends, struct channel *channel, unsigned char *buffer) {
+    size_t size = drain_unread(ends, channel, buffer, UNREAD_MAX_BYTES);
     channel->receiver.drained = size;
     ring_prepend(&channel->receiver.ring, buffer, size);
 }
 
-void drain_streams(struct ends *ends, const struct plan *plan, struct streams *streams) {
+void drain_streams(struct ends *ends, struct streams *streams) {
     unsigned char *buffer = malloc(UNREAD_MAX_BYTES);
     if (buffer == NULL) kill_self();
     for (int i = 0; i < streams->count; i++) {
@@ -200,8 +207,7 @@ void drain_streams(struct ends *ends, const struct plan *plan, struct streams *s
         channel->read_paused = false;
         if (channel->sender.exists) channel_read(channel, channel->sender.ring.length + UNREAD_MAX_BYTES);
         if (channel->kind == KIND_TTY) pty_flush_pending_cr(&ends->pty);
-        if (channel->receiver.exists && !channel->receiver.reader_closed)
-            drain_input(ends, plan, channel, buffer);
+        if (channel->receiver.exists && !channel->receiver.reader_closed) drain_input(ends, channel, buffer);
     }
     free(buffer);
 }

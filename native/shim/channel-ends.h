@@ -57,14 +57,17 @@ void chown_ends(const struct ends *ends, const struct streams *streams, uint32_t
  * Reads back the input that the shim wrote to `channel` but the frozen guest has not read. Returns the number
  * of bytes.
  */
-size_t drain_unread(struct ends *ends, const struct plan *plan, struct channel *channel,
-                    unsigned char *buffer, size_t size);
+size_t drain_unread(struct ends *ends, struct channel *channel, unsigned char *buffer, size_t size);
 
 /*
  * Copies the guest's descriptors for channels of kind file, which the program shares with processes at home.
- * The shim needs the open file descriptions to report the final offsets. Call while the guest is paused.
+ * The shim needs the open file descriptions to report the final offsets. Call in the monitor, while the
+ * guest is paused.
  */
 void adopt_guest_files(const struct plan *plan, struct streams *streams);
+
+/* Fetches the descriptors that adopt_guest_files() has copied. Call in the relay. */
+void receive_guest_files(struct streams *streams);
 
 /*
  * Transfer of the stream state when the guest migrates onward: this shim drains the guest's pipes, and the
@@ -82,7 +85,7 @@ void adopt_guest_files(const struct plan *plan, struct streams *streams);
  * Drains the frozen guest's pipes in both directions. Unread input goes to the front of the channel's receive
  * queue, and output goes to the end of the send queue.
  */
-void drain_streams(struct ends *ends, const struct plan *plan, struct streams *streams);
+void drain_streams(struct ends *ends, struct streams *streams);
 
 /*
  * Queues the STATE frames that describe the relayed channels and the last signal sequence number of each

@@ -11,19 +11,11 @@
 
 #include "lib/clock.h"
 #include "lib/frames.h"
-#include "lib/proc.h"
-#include "lib/text-files.h"
-#include "shim/blocked-reads.h"
+#include "shim/monitor-calls.h"
 
-#include <dirent.h>
-#include <fcntl.h>
 #include <stdbool.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/ioctl.h>
 #include <termios.h>
-#include <time.h>
 
 /*
  * Activity measurement, for a guest that reads without blocking and is therefore never seen waiting for
@@ -37,27 +29,10 @@ static const long long ACTIVITY_INTERVAL_US = 100000;
 static const uint64_t ACTIVE_SLICES_PER_S = 10;
 static const uint64_t ACTIVE_CPU_DIVISOR = 20;
 
-struct usage {
-    uint64_t run_ns, time_slices;
-};
-
-static bool add_thread_usage(void *context, const struct thread *thread) {
-    struct usage *usage = context;
-    char text[128];
-    unsigned long run_ns, time_slices;
-    if (read_proc(thread->id, "schedstat", text, sizeof text) <= 0 ||
-        sscanf(text, "%lu %*u %lu", &run_ns, &time_slices) != 2)
-        return false;
-    usage->run_ns += run_ns;
-    usage->time_slices += time_slices;
-    return false;
-}
-
-bool is_active(struct activity *activity, const struct plan *plan, long long now) {
-    struct usage usage = {0, 0};
+bool is_active(struct activity *activity, const struct channel *channel, long long now) {
     uint64_t elapsed = (uint64_t)(now - activity->measured_us);
     if (activity->measured_us != 0 && elapsed < (uint64_t)ACTIVITY_INTERVAL_US) return activity->busy;
-    visit_threads(plan, add_thread_usage, &usage);
+    const struct cpu_usage usage = monitor_scan(MONITOR_READ_CPU_USAGE, channel).cpu_usage;
     /*
      * The sums decrease when a thread exits. The unsigned differences then wrap around, which correctly
      * counts as activity.
@@ -69,28 +44,6 @@ bool is_active(struct activity *activity, const struct plan *plan, long long now
     activity->time_slices = usage.time_slices;
     activity->run_ns = usage.run_ns;
     return activity->busy;
-}
-
-static bool has_nonblocking_fd(void *context, const struct thread *thread) {
-    const struct input_object *object = context;
-    char path[64];
-    bool found = false;
-    if (thread->id != thread->process) return false; /* threads share the descriptor table */
-    snprintf(path, sizeof path, "/proc/%d/fd", thread->process);
-    DIR *directory = opendir(path);
-    if (directory == NULL) return false;
-    for (struct dirent *entry; !found && (entry = readdir(directory)) != NULL;) {
-        int fd = entry->d_name[0] == '.' ? -1 : atoi(entry->d_name);
-        found = fd >= 0 && fd_refers_to(thread, fd, object) &&
-                (descriptor_flags(thread->process, fd) & (O_NONBLOCK | O_ASYNC)) != 0;
-    }
-    closedir(directory);
-    return found;
-}
-
-bool is_opened_nonblocking(const struct plan *plan, const struct input_object *object) {
-    struct input_object target = *object;
-    return visit_threads(plan, has_nonblocking_fd, &target);
 }
 
 /*
@@ -105,12 +58,6 @@ enum { MAX_POLL_BYTES = 65536 };
  * a short answer or record thus never causes read-ahead.
  */
 static const uint64_t GROW_AFTER_BYTES = 64;
-
-static bool read_io_counters(pid_t process, uint64_t *read_calls, uint64_t *read_bytes_total) {
-    char text[512];
-    return read_proc(process, "io", text, sizeof text) > 0 &&
-           sscanf(text, "rchar: %lu wchar: %*u syscr: %lu", read_bytes_total, read_calls) == 2;
-}
 
 /*
  * Adjusts the request size after the program has consumed one reply. If a single read call consumed the whole
@@ -129,17 +76,18 @@ static void adapt_poll_size(struct poll_size *size, uint64_t arrived_bytes, uint
     }
 }
 
-size_t next_poll_size(struct poll_size *size, const struct thread *thread, uint64_t received) {
-    uint64_t read_calls, read_bytes_total;
+size_t next_poll_size(struct poll_size *size, const struct channel *channel) {
+    uint64_t received = channel->receiver.received;
     if (size->bytes == 0) size->bytes = 1, size->max_bytes = MAX_POLL_BYTES;
-    if (!read_io_counters(thread->process, &read_calls, &read_bytes_total)) return size->bytes;
-    if (size->process == thread->process && received > size->received)
-        adapt_poll_size(size, received - size->received, read_calls - size->read_calls,
-                        read_bytes_total - size->read_bytes_total);
-    size->process = thread->process;
+    const struct monitor_reply reader = monitor_scan(MONITOR_READ_IO_COUNTERS, channel);
+    if (!reader.ok) return size->bytes;
+    if (size->process == reader.pid && received > size->received)
+        adapt_poll_size(size, received - size->received,
+                        reader.io_counters.read_calls - size->counters.read_calls,
+                        reader.io_counters.read_bytes - size->counters.read_bytes);
+    size->process = reader.pid;
     size->received = received;
-    size->read_calls = read_calls;
-    size->read_bytes_total = read_bytes_total;
+    size->counters = reader.io_counters;
     return size->bytes;
 }
 
@@ -174,10 +122,8 @@ static const long long NONBLOCKING_RECHECK_US = 1000000;
 /* The context of one scan of one channel. */
 struct scan {
     struct demands *demands;
-    const struct plan *plan;
     const struct ends *ends;
     const struct channel *channel;
-    struct input_object object;
     struct read_demand blocked_read;
     bool early;
     long long now;
@@ -198,14 +144,6 @@ static bool has_consumed_input(const struct channel *channel, const struct pty *
     return ioctl(channel->io.fd, channel->io.socket ? TIOCOUTQ : FIONREAD, &unread) == 0 && unread == 0;
 }
 
-static bool is_waiting_to_read(void *context, const struct thread *thread) {
-    struct scan *scan = context;
-    scan->blocked_read = thread_read_demand(thread, &scan->object);
-    if (scan->blocked_read.bytes == 0) return false;
-    scan->demands->last_reader = *thread;
-    return true;
-}
-
 /*
  * Returns whether the guest's reads can return without blocking. A terminal qualifies in non-canonical mode,
  * which shows that the program expects the keys. Any other input needs O_NONBLOCK or O_ASYNC on the
@@ -215,7 +153,7 @@ static bool may_read_without_blocking(struct scan *scan, struct channel_demand *
     if (scan->channel->kind == KIND_TTY) return (scan->ends->pty.settings.local & ICANON) == 0;
     if (demand->nonblocking_checked_us == 0 ||
         scan->now - demand->nonblocking_checked_us >= NONBLOCKING_RECHECK_US) {
-        demand->nonblocking = is_opened_nonblocking(scan->plan, &scan->object);
+        demand->nonblocking = monitor_scan(MONITOR_IS_NONBLOCKING, scan->channel).ok;
         demand->nonblocking_checked_us = scan->now;
     }
     return demand->nonblocking;
@@ -230,19 +168,17 @@ static bool reads_without_blocking(struct scan *scan, struct channel_demand *dem
     if (scan->demands->interval_us < MAX_INTERVAL_US && demand->bytes == 0) return false;
     if (!may_read_without_blocking(scan, demand)) return false;
     bool never_waits = scan->channel->kind == KIND_TTY && settings->characters[VMIN] == 0;
-    return never_waits || is_active(&scan->demands->activity, scan->plan, scan->now);
+    return never_waits || is_active(&scan->demands->activity, scan->channel, scan->now);
 }
 
 static size_t current_demand_bytes(struct scan *scan, struct channel_demand *demand) {
-    bool is_waiting =
-        scan->demands->last_reader.process > 0 && is_waiting_to_read(scan, &scan->demands->last_reader);
-    if (!is_waiting) is_waiting = visit_threads(scan->plan, is_waiting_to_read, scan);
-    if (!is_waiting && reads_without_blocking(scan, demand))
+    scan->blocked_read = monitor_scan(MONITOR_FIND_READER, scan->channel).demand;
+    if (scan->blocked_read.bytes == 0 && reads_without_blocking(scan, demand))
         scan->blocked_read = (struct read_demand){.bytes = 1, .polled = true};
     if (!scan->blocked_read.polled) return scan->blocked_read.bytes;
     if (scan->channel->kind == KIND_TTY) return TERMINAL_POLL_BYTES;
     if (demand->bytes > 0) return demand->bytes;
-    return next_poll_size(&demand->polled, &scan->demands->last_reader, scan->channel->receiver.received);
+    return next_poll_size(&demand->polled, scan->channel);
 }
 
 /*
@@ -250,17 +186,16 @@ static size_t current_demand_bytes(struct scan *scan, struct channel_demand *dem
  * cheap, whereas checking for unread input and visiting all threads costs many times more.
  */
 static bool should_scan(struct scan *scan) {
-    return !scan->early || scan->demands->last_reader.process <= 0 ||
-           is_waiting_to_read(scan, &scan->demands->last_reader);
+    if (!scan->early) return true;
+    const struct monitor_reply last_reader = monitor_scan(MONITOR_CHECK_LAST_READER, scan->channel);
+    return last_reader.pid <= 0 || last_reader.demand.bytes > 0;
 }
 
 /*
  * Updates the demand of one channel. Returns true if the guest is waiting for input, in which case the home
  * node has or will get the demand and the next scan is not urgent.
  */
-static bool scan_channel(struct scan *scan, struct channel_demand *demand, const struct guest_end *end) {
-    scan->object = (struct input_object){
-        .device = end->device, .inode = end->inode, .terminal = scan->channel->kind == KIND_TTY};
+static bool scan_channel(struct scan *scan, struct channel_demand *demand) {
     if (!should_scan(scan) || !has_consumed_input(scan->channel, &scan->ends->pty)) return false;
     size_t bytes = current_demand_bytes(scan, demand);
     /* Many programs treat the result of one read(2) as one command, so request a whole line. */
@@ -303,16 +238,6 @@ static void record_output(struct demands *demands, const struct streams *streams
         demands->early_scan_us = max_time(now + EARLY_MIN_INTERVAL_US, demands->earliest_us);
 }
 
-/*
- * The cost of a scan is measured in CPU time, because on a busy machine a scan takes longer without costing
- * more.
- */
-static long long cpu_time_us(void) {
-    struct timespec used;
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
-    return (long long)used.tv_sec * 1000000 + used.tv_nsec / 1000;
-}
-
 static void schedule_early_scan(struct demands *demands, long long now) {
     demands->early_interval_us *= 2;
     bool over = demands->demand_pending || demands->early_scan_us == 0 ||
@@ -348,21 +273,18 @@ void demands_work(struct demands *demands, const struct plan *plan, const struct
     record_output(demands, streams, now);
     bool regular = now >= demands->next_scan_us;
     if (!may_send(streams) || (!regular && !is_early_scan_due(demands, now))) return;
-    long long used_us = cpu_time_us();
+    /* The cost is measured in CPU time, because on a busy machine a scan takes longer without costing more.
+     */
+    long long used_us = shim_cpu_time_us();
     demands->demand_pending = true;
     for (int i = 0; i < plan->channel_count; i++) {
         const struct channel *channel = &streams->channels[i];
-        struct scan scan = {.demands = demands,
-                            .plan = plan,
-                            .ends = ends,
-                            .channel = channel,
-                            .early = !regular,
-                            .now = now};
+        struct scan scan = {
+            .demands = demands, .ends = ends, .channel = channel, .early = !regular, .now = now};
         if (is_demand_driven(channel))
-            demands->demand_pending =
-                scan_channel(&scan, &demands->channels[i], &ends->guest_ends[i]) && demands->demand_pending;
+            demands->demand_pending = scan_channel(&scan, &demands->channels[i]) && demands->demand_pending;
     }
-    schedule_next_scan(demands, cpu_time_us() - used_us, !regular);
+    schedule_next_scan(demands, shim_cpu_time_us() - used_us, !regular);
 }
 
 long long demands_timeout_us(const struct demands *demands, const struct streams *streams) {

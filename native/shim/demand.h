@@ -10,7 +10,6 @@
 #pragma once
 #include "shim/blocked-reads.h"
 #include "shim/channel-ends.h"
-#include "shim/guest-proc.h"
 #include "streams/relay-loop.h"
 
 #include <stdbool.h>
@@ -32,10 +31,7 @@ struct activity {
  * Returns whether the guest was scheduled often or used significant CPU time since the previous measurement.
  * Measures at most every 100 ms. `now` is in microseconds.
  */
-bool is_active(struct activity *activity, const struct plan *plan, long long now);
-
-/* Returns whether any process of the guest has `object` open with O_NONBLOCK or O_ASYNC. */
-bool is_opened_nonblocking(const struct plan *plan, const struct input_object *object);
+bool is_active(struct activity *activity, const struct channel *channel, long long now);
 
 /*
  * The adaptive request size for a program that waits in poll, select or epoll, where the size of the next
@@ -47,13 +43,11 @@ struct poll_size {
     uint64_t consumed_bytes; /* total input that the program has consumed after polling */
     uint64_t received;       /* the stream offset at the last request */
     pid_t process;           /* the process whose /proc/PID/io counters follow */
-    uint64_t read_calls, read_bytes_total;
+    struct io_counters counters;
 };
 
-/*
- * Returns how many bytes to request for `thread`, which is polling. `received` is the current stream offset.
- */
-size_t next_poll_size(struct poll_size *size, const struct thread *thread, uint64_t received);
+/* Returns how many bytes to request for the thread that was last seen polling `channel`. */
+size_t next_poll_size(struct poll_size *size, const struct channel *channel);
 
 /* The guest's current demand for input on one channel. */
 struct channel_demand {
@@ -69,7 +63,6 @@ struct channel_demand {
 
 struct demands {
     struct channel_demand channels[MAX_CHANNELS]; /* in the same order as `streams->channels` */
-    struct thread last_reader;                    /* the thread that was last seen waiting */
     struct activity activity;
     long long next_scan_us; /* time of the next regular scan; 0: immediately */
     long long interval_us;

@@ -1,6 +1,6 @@
 /*
  * Inspects the guest (a migrated process tree) through /proc and its cgroups, and copies descriptors from its
- * processes. Used by the shim, the guest's parent on the remote node.
+ * processes. Used by the shim's monitor (monitor.h), the guest's parent on the remote node.
  */
 #include "shim/guest-proc.h"
 
@@ -63,19 +63,19 @@ static int find_socket(uint32_t pid, ino_t inode) {
     return found;
 }
 
-int copy_descriptor(uint32_t pid, int number) {
+int copy_descriptor(const struct plan *plan, uint32_t pid, int number) {
     if (number < 0) return -1;
     int pidfd = pidfd_open((pid_t)pid);
     if (pidfd < 0) return -1;
-    int fd = pidfd_getfd(pidfd, number);
+    int fd = is_guest_process(plan, pid) ? pidfd_getfd(pidfd, number) : -1;
     close(pidfd);
     return fd;
 }
 
 int copy_guest_socket(const struct plan *plan, ino_t inode) {
-    int fd = copy_descriptor(plan->root, find_socket(plan->root, inode));
+    int fd = copy_descriptor(plan, plan->root, find_socket(plan->root, inode));
     for (int i = 0; fd < 0 && i < plan->pid_count; i++)
-        fd = copy_descriptor(plan->pids[i], find_socket(plan->pids[i], inode));
+        fd = copy_descriptor(plan, plan->pids[i], find_socket(plan->pids[i], inode));
     return fd;
 }
 
@@ -144,6 +144,27 @@ bool visit_threads(const struct plan *plan, thread_visitor *visit, void *context
     for (struct cgroups cgroups = open_cgroups(plan);
          next_cgroup(&cgroups, "cgroup.procs", path, sizeof path);)
         found = found || visit_cgroup(path, visit, context);
+    return found;
+}
+
+static bool is_listed(const char *path, uint32_t pid) {
+    FILE *list = fopen(path, "re");
+    bool found = false;
+    if (list == NULL) return false;
+    for (uint32_t listed; !found && fscanf(list, "%u", &listed) == 1;) found = listed == pid;
+    fclose(list);
+    return found;
+}
+
+bool is_guest_process(const struct plan *plan, uint32_t pid) {
+    char path[PATH_MAX + 300];
+    /* cgroup.procs shows a process of another PID namespace as 0. */
+    if (pid <= 1 || pid > INT32_MAX || pid == (uint32_t)getpid()) return false;
+    if (is_descendant(pid, (uint32_t)getpid())) return true;
+    bool found = false;
+    for (struct cgroups cgroups = open_cgroups(plan);
+         next_cgroup(&cgroups, "cgroup.procs", path, sizeof path);)
+        found = found || is_listed(path, pid);
     return found;
 }
 

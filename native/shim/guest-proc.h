@@ -1,7 +1,7 @@
 /*
  * Inspects the guest (a migrated process tree) through /proc and its cgroups, and copies descriptors from its
- * processes. Used by the shim, the guest's parent on the remote node. The plan is the agent's description of
- * the guest (plan.h).
+ * processes. Used by the shim's monitor (monitor.h), the guest's parent on the remote node. The plan is the
+ * agent's description of the guest (plan.h).
  */
 #pragma once
 #include "shim/plan.h"
@@ -25,8 +25,17 @@ bool is_descendant(uint32_t pid, uint32_t ancestor);
  */
 int copy_guest_socket(const struct plan *plan, ino_t inode);
 
-/* Duplicates descriptor `number` of process `pid`. Returns -1 on failure or if `number` is negative. */
-int copy_descriptor(uint32_t pid, int number);
+/*
+ * Returns whether the kernel shows `pid` as a descendant of the caller or as a member of the guest's cgroups.
+ * A PID in the plan proves nothing, because the plan repeats the claims of the source node.
+ */
+bool is_guest_process(const struct plan *plan, uint32_t pid);
+
+/*
+ * Duplicates descriptor `number` of process `pid`. Returns -1 on failure, if `number` is negative, or if the
+ * process is not the guest's.
+ */
+int copy_descriptor(const struct plan *plan, uint32_t pid, int number);
 
 /* A thread of the guest, identified by its PID and thread ID. */
 

@@ -9,6 +9,7 @@
 
 #include "lib/linux-calls.h"
 #include "shim/guest-proc.h"
+#include "shim/monitor-calls.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -92,27 +93,34 @@ void deliver_signal(uint32_t pid, const struct delivered_signal *delivered) {
  * processes that were forked remotely.
  */
 
-struct recipients {
+struct group_delivery {
     const struct guest *guest;
+    const struct group_recipients *recipients;
     const struct delivered_signal *delivered;
-    pid_t group;
-    uid_t user;
-    bool from_terminal; /* signals from terminal keys reach processes of all users */
 };
 
-static bool has_deputy(const struct guest *guest, pid_t process) {
-    for (int i = 0; i < guest->count; i++)
-        if (guest->processes[i].pid == (uint32_t)process) return guest->processes[i].has_deputy;
+static bool has_deputy(const struct group_delivery *delivery, pid_t process) {
+    for (int i = 0; i < delivery->guest->count; i++)
+        if (delivery->guest->processes[i].pid == (uint32_t)process)
+            return delivery->recipients->has_deputy[i] != 0;
     return false;
 }
 
 static bool signal_if_recipient(void *context, const struct thread *thread) {
-    const struct recipients *recipients = context;
-    bool is_recipient = thread->id == thread->process && getpgid(thread->process) == recipients->group &&
-                        !has_deputy(recipients->guest, thread->process) &&
-                        (recipients->from_terminal || may_user_signal(recipients->user, thread->process));
-    if (is_recipient) deliver_signal((uint32_t)thread->process, recipients->delivered);
+    const struct group_delivery *delivery = context;
+    const struct group_recipients *recipients = delivery->recipients;
+    bool is_recipient =
+        thread->id == thread->process && getpgid(thread->process) == recipients->group &&
+        !has_deputy(delivery, thread->process) &&
+        (recipients->from_terminal != 0 || may_user_signal(recipients->user, thread->process));
+    if (is_recipient) deliver_signal((uint32_t)thread->process, delivery->delivered);
     return false;
+}
+
+void deliver_to_group(const struct guest *guest, const struct plan *plan,
+                      const struct group_recipients *recipients, const struct delivered_signal *delivered) {
+    struct group_delivery delivery = {.guest = guest, .recipients = recipients, .delivered = delivered};
+    if (recipients->group > 0) visit_threads(plan, signal_if_recipient, &delivery);
 }
 
 /* The kernel sends the signals of terminal keys (such as Ctrl-C) with SI_KERNEL. */
@@ -131,15 +139,14 @@ pid_t target_group(const struct pty *pty, pid_t group, const struct delivered_si
     return foreground_pgid > 0 && foreground_pgid != getpgrp() ? foreground_pgid : group;
 }
 
-void signal_group(const struct guest *guest, const struct plan *plan, const struct pty *pty,
-                  const struct guest_process *process, const struct delivered_signal *delivered) {
+void signal_group(const struct guest *guest, const struct pty *pty, const struct guest_process *process,
+                  const struct delivered_signal *delivered) {
     bool is_root = process == &guest->processes[0];
-    struct recipients recipients = {
-        .guest = guest,
-        .delivered = delivered,
+    struct group_recipients recipients = {
         .group = is_root ? target_group(pty, process->group, delivered) : process->group,
         .user = process->user,
         .from_terminal = is_keyboard_signal(delivered) && foreground_group(pty) > 0,
     };
-    if (recipients.group > 0) visit_threads(plan, signal_if_recipient, &recipients);
+    for (int i = 0; i < guest->count; i++) recipients.has_deputy[i] = guest->processes[i].has_deputy;
+    monitor_signal_group(&recipients, delivered);
 }

@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum { MAX_SIGNAL_NUMBER = 64 };
+
 /* A signal as signalfd(2) reported it on the home node. `user` is the sender's real user ID. */
 struct delivered_signal {
     uint32_t number;
@@ -20,9 +22,21 @@ struct delivered_signal {
 
 /*
  * Sends the signal to process `pid` in this PID namespace. If the original sender cannot be reproduced, the
- * signal comes from the shim through a plain kill(2).
+ * signal comes from the shim through a plain kill(2). Call in the monitor (monitor.h).
  */
 void deliver_signal(uint32_t pid, const struct delivered_signal *delivered);
+
+/* Selects processes of the guest. The relay sends this structure to the monitor, so every value is valid. */
+struct group_recipients {
+    pid_t group;
+    uid_t user;                                 /* only processes that this user may signal */
+    uint8_t from_terminal;                      /* signals from terminal keys reach processes of all users */
+    uint8_t has_deputy[MAX_TREE_PROCESSES + 1]; /* the excluded processes, in the order of struct guest */
+};
+
+/* Calls deliver_signal() for each selected process in the guest's cgroups. Call in the monitor. */
+void deliver_to_group(const struct guest *guest, const struct plan *plan,
+                      const struct group_recipients *recipients, const struct delivered_signal *delivered);
 
 /*
  * Returns the process group that should receive a signal addressed to `group`, the group of the guest's root
@@ -37,5 +51,5 @@ pid_t target_group(const struct pty *pty, pid_t group, const struct delivered_si
  * target_group() decides. Except for signals from terminal keys, recipients are limited to those that the
  * user of `process` may signal, because that user controls the deputy and could forge the request.
  */
-void signal_group(const struct guest *guest, const struct plan *plan, const struct pty *pty,
-                  const struct guest_process *process, const struct delivered_signal *delivered);
+void signal_group(const struct guest *guest, const struct pty *pty, const struct guest_process *process,
+                  const struct delivered_signal *delivered);

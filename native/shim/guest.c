@@ -11,6 +11,7 @@
 #include "lib/linux-calls.h"
 #include "shim/guest-proc.h"
 #include "shim/guest-signals.h"
+#include "shim/monitor-calls.h"
 
 #include <signal.h>
 #include <sys/ioctl.h>
@@ -27,7 +28,6 @@ static const int RESTORED_STOP_GRACE_MS = 200;
  * the shim is not notified when a process other than the root is continued.
  */
 static const int STOP_POLL_INTERVAL_MS = 200;
-static const uid_t NOBODY = (uid_t)-1;
 
 static void add_process(struct guest *guest, uint32_t pid) {
     guest->processes[guest->count++] = (struct guest_process){.pid = pid, .pidfd = -1, .has_deputy = true};
@@ -51,9 +51,8 @@ void guest_watch(struct guest *guest) {
     guest->running_ms = now_ms();
     for (int i = 0; i < guest->count; i++) {
         struct guest_process *process = &guest->processes[i];
-        gid_t unused;
         process->group = getpgid((pid_t)process->pid);
-        if (!read_process_owner(process->pid, &process->user, &unused)) process->user = NOBODY;
+        process->user = monitor_inspect(process->pid).user;
         if (i > 0 && !process->exited) process->pidfd = pidfd_open((pid_t)process->pid);
         if (i > 0 && process->pidfd < 0 && !process->exited) mark_exited(guest, process, 0);
     }
@@ -99,7 +98,7 @@ static int index_of(const struct guest *guest, uint32_t pid) {
 static bool may_signal(const struct guest *guest, uint32_t pid) {
     int index = index_of(guest, pid);
     if (index >= 0) return !guest->processes[index].exited;
-    return !guest->processes[0].exited && is_descendant(pid, guest->processes[0].pid);
+    return !guest->processes[0].exited && monitor_inspect(pid).is_below_root;
 }
 
 /*
@@ -131,7 +130,7 @@ static void deliver_to_process(struct guest *guest, const struct pty *pty, uint3
     const struct guest_process *root = &guest->processes[0];
     if (delivered->number == SIGCONT) mark_home_running(guest, index_of(guest, pid));
     if (pid != root->pid || target_group(pty, root->group, delivered) == root->group)
-        deliver_signal(pid, delivered);
+        monitor_signal(pid, delivered);
 }
 
 void guest_handle_deputies(struct guest *guest, const struct frame *frame) {
@@ -143,8 +142,8 @@ void guest_handle_deputies(struct guest *guest, const struct frame *frame) {
     }
 }
 
-void guest_handle_signal(struct guest *guest, const struct plan *plan, const struct pty *pty,
-                         struct relay *relay, const struct frame *frame) {
+void guest_handle_signal(struct guest *guest, const struct pty *pty, struct relay *relay,
+                         const struct frame *frame) {
     unsigned char ack[8];
     struct reader reader = make_reader(frame->payload, frame->size);
     uint32_t seq = read_u32(&reader), pid = read_u32(&reader);
@@ -156,10 +155,10 @@ void guest_handle_signal(struct guest *guest, const struct plan *plan, const str
     if (!reader.ok || !guest->watched) return;
     uint32_t *last = last_seq_slot(&relay->streams, pid);
     bool is_new = last == NULL || seq > *last;
-    bool is_signal = delivered.number >= 1 && delivered.number <= 64;
+    bool is_signal = delivered.number >= 1 && delivered.number <= MAX_SIGNAL_NUMBER;
     int index = index_of(guest, pid);
     if (is_new && is_signal && frame->type == FRAME_GROUP_SIGNAL && index >= 0)
-        signal_group(guest, plan, pty, &guest->processes[index], &delivered);
+        signal_group(guest, pty, &guest->processes[index], &delivered);
     if (is_new && is_signal && frame->type == FRAME_SIGNAL && may_signal(guest, pid))
         deliver_to_process(guest, pty, pid, &delivered);
     if (is_new && last != NULL) *last = seq;
@@ -171,8 +170,8 @@ void guest_handle_signal(struct guest *guest, const struct plan *plan, const str
  * The home agent repeats STOP whenever it cannot be sure that the frame arrived. Each stop is applied only
  * once, because a process on this node may have continued the guest in the meantime.
  */
-void guest_handle_stop(struct guest *guest, const struct plan *plan, const struct pty *pty,
-                       struct streams *streams, const struct frame *frame) {
+void guest_handle_stop(struct guest *guest, const struct pty *pty, struct streams *streams,
+                       const struct frame *frame) {
     static const struct delivered_signal STOP = {.number = SIGSTOP, .code = SI_KERNEL};
     struct reader reader = make_reader(frame->payload, frame->size);
     uint32_t pid = read_u32(&reader), stop = read_u32(&reader);
@@ -182,9 +181,9 @@ void guest_handle_stop(struct guest *guest, const struct plan *plan, const struc
     int index = index_of(guest, pid);
     bool already_applied = (last != NULL && *last == stop) || (index == 0 && guest->expects_deputy_stop);
     if (last != NULL) *last = stop;
-    if (!already_applied) kill((pid_t)pid, SIGSTOP);
+    if (!already_applied) monitor_signal(pid, &STOP);
     if (index < 0) return;
-    if (!already_applied && for_group) signal_group(guest, plan, pty, &guest->processes[index], &STOP);
+    if (!already_applied && for_group) signal_group(guest, pty, &guest->processes[index], &STOP);
     guest->processes[index].home_stop = already_applied ? HOME_STOPPED : HOME_STOPPING;
     guest->processes[index].stop_number = stop;
 }
@@ -206,7 +205,7 @@ void guest_send_status(struct guest *guest, struct relay *relay) {
 
 static void poll_stop_state(struct guest *guest, struct relay *relay, int index) {
     struct guest_process *process = &guest->processes[index];
-    if (is_stopped((pid_t)process->pid)) {
+    if (monitor_inspect(process->pid).is_stopped) {
         process->home_stop = HOME_STOPPED;
     } else if (process->home_stop == HOME_STOPPED) {
         mark_home_running(guest, index);
@@ -256,7 +255,7 @@ void guest_rewind(struct guest *guest) {
 
 void guest_kill(const struct guest *guest) {
     uint32_t root = guest->processes[0].pid;
-    if (guest->count == 0 || guest->processes[0].exited || !is_descendant(root, (uint32_t)getpid())) return;
+    if (guest->count == 0 || !is_descendant(root, (uint32_t)getpid())) return;
     for (int i = guest->count - 1; i > 0; i--)
         if (is_descendant(guest->processes[i].pid, root)) kill((pid_t)guest->processes[i].pid, SIGKILL);
     kill((pid_t)root, SIGKILL);

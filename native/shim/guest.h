@@ -68,16 +68,16 @@ void guest_handle_deputies(struct guest *guest, const struct frame *frame);
  * Handles a SIGNAL or GROUP_SIGNAL frame: delivers the signal unless it is a duplicate, and queues
  * SIGNAL_ACK.
  */
-void guest_handle_signal(struct guest *guest, const struct plan *plan, const struct pty *pty,
-                         struct relay *relay, const struct frame *frame);
+void guest_handle_signal(struct guest *guest, const struct pty *pty, struct relay *relay,
+                         const struct frame *frame);
 
 /*
  * Handles a STOP frame: a deputy was stopped, possibly with its group, so the corresponding process is
  * stopped too. The later SIGCONT arrives in a SIGNAL frame. If the process is continued on this node instead,
  * the shim sends CONTINUED.
  */
-void guest_handle_stop(struct guest *guest, const struct plan *plan, const struct pty *pty,
-                       struct streams *streams, const struct frame *frame);
+void guest_handle_stop(struct guest *guest, const struct pty *pty, struct streams *streams,
+                       const struct frame *frame);
 
 /*
  * Returns the milliseconds until the shim must check again for a stop or exit to report, or -1 for no
@@ -100,7 +100,7 @@ void guest_send_events(struct guest *guest, struct relay *relay);
 /* Marks all exits for retransmission. Call on a new link. */
 void guest_rewind(struct guest *guest);
 
-/* Kills the root and each listed process that is still a descendant of the root. */
+/* Kills the root and each listed process that is still a descendant of the root. Call in the monitor. */
 void guest_kill(const struct guest *guest);
 
 /* Ordering of exits and output: an exit is reported only after the output that preceded the exit. */

@@ -10,6 +10,7 @@
 
 #include "lib/cgroup-files.h"
 #include "lib/criu-worker.h"
+#include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/exec-command.h"
 #include "lib/launch-spec.h"
@@ -41,12 +42,14 @@ static bool enter_cgroup(const struct plan *plan) {
  * Makes the child a group or session leader if it was one at home. Otherwise the child stays in the group of
  * the exited helper (see clone_with_pid), just as it belonged to another process's group at home.
  */
-static bool apply_leadership(const struct launch_spec *program, const struct ends *ends) {
-    if (strcmp(program->leadership, "none") == 0) return true;
-    if (strcmp(program->leadership, "group") == 0)
+static bool apply_leadership(const struct launch_spec *privileged, const struct ends *ends) {
+    const char *leadership = next_value(privileged, "leads", NULL);
+    if (leadership == NULL) return fail("START: privileged=leads= is missing");
+    if (strcmp(leadership, "none") == 0) return true;
+    if (strcmp(leadership, "group") == 0)
         return setpgid(0, 0) == 0 || fail("cannot create a process group: %s", strerror(errno));
     if (setsid() < 0) return fail("cannot create a session: %s", strerror(errno));
-    if (strcmp(program->leadership, "terminal") != 0 || ends->pty.channel == NULL) return true;
+    if (strcmp(leadership, "terminal") != 0 || ends->pty.channel == NULL) return true;
     for (int i = 0; i < ends->count; i++)
         if (ends->guest_ends[i].fd >= 0 && isatty(ends->guest_ends[i].fd))
             return ioctl(ends->guest_ends[i].fd, TIOCSCTTY, 1) == 0 ||
@@ -66,15 +69,32 @@ static void wait_for_release(int socket) {
     if (count <= 0) _exit(1);
 }
 
+/* Closes the shim's own descriptors, such as the connection to the agent. */
+static void close_shim_descriptors(const struct ends *ends, int socket) {
+    int kept[4 + sizeof ends->guest_ends / sizeof *ends->guest_ends] = {STDIN_FILENO, STDOUT_FILENO,
+                                                                        STDERR_FILENO, socket};
+    int count = 4;
+    for (int i = 0; i < ends->count; i++) kept[count++] = ends->guest_ends[i].fd;
+    close_all_except(kept, count);
+}
+
+/* Performs the steps that need root. Afterwards the child has no privilege that the program will not have. */
+static bool become_user(const struct plan *plan, const struct launch_spec *privileged,
+                        const struct ends *ends, int socket) {
+    close_shim_descriptors(ends, socket);
+    return enter_cgroup(plan) && apply_leadership(privileged, ends) && apply_privileged_state(privileged) &&
+           (plan->criu.sandbox_pid == NULL || enter_sandbox(plan->criu.sandbox_pid)) &&
+           apply_credentials(privileged);
+}
+
 _Noreturn static void run_launched_child(const struct plan *plan, const struct ends *ends, int socket) {
+    const struct launch_spec privileged = {.text = plan->privileged, .size = plan->privileged_size};
     struct launch_spec program;
     prctl(PR_SET_NAME, "krg-launching"); /* lets the agent tell this process from a shim */
-    bool ok = parse_launch_spec(&program, plan->program, plan->program_size) && enter_cgroup(plan) &&
-              apply_leadership(&program, ends) &&
-              (plan->criu.sandbox_pid == NULL || enter_sandbox(plan->criu.sandbox_pid)) &&
-              begin_user_file_access(&program) && apply_cwd_and_umask(&program) &&
-              place_descriptors(&program, plan, ends, &socket) && end_user_file_access() &&
-              apply_process_state(&program);
+    bool ok = become_user(plan, &privileged, ends, socket) &&
+              parse_launch_spec(&program, plan->program, plan->program_size) &&
+              apply_cwd_and_umask(&program) && place_descriptors(&program, plan, ends, &socket) &&
+              apply_unprivileged_state(&privileged, &program);
     const char *message = ok ? "" : failure();
     if (send(socket, ok ? "y" : message, ok ? 1 : strlen(message), MSG_NOSIGNAL) < 0 || !ok) _exit(1);
     wait_for_release(socket);
@@ -100,7 +120,7 @@ _Noreturn static void clone_with_pid(const struct plan *plan, const struct ends 
 }
 
 int start_launch(const struct plan *plan, struct ends *ends) {
-    const struct launch_spec spec = {.text = plan->program, .size = plan->program_size};
+    const struct launch_spec spec = {.text = plan->privileged, .size = plan->privileged_size};
     int shim_end, child_end, status = 0;
     if (!swrk_pair(&shim_end, &child_end)) {
         fail("cannot create a socket: %s", strerror(errno));

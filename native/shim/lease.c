@@ -6,7 +6,7 @@
  */
 #include "shim/lease.h"
 
-#include "shim/guest-proc.h"
+#include "shim/monitor-calls.h"
 
 #include <sys/timerfd.h>
 #include <time.h>
@@ -25,9 +25,9 @@ static long long boot_ms(void) {
  * Freezes or thaws the child cgroups of the job's cgroup. The agent uses the freezer of the parent cgroup for
  * its own purposes, and the job runs only when neither level is frozen.
  */
-static void set_frozen(struct lease *lease, const struct plan *plan, bool frozen) {
+static void set_frozen(struct lease *lease, bool frozen) {
     lease->frozen = frozen;
-    write_to_cgroups(plan, "cgroup.freeze", frozen ? "1" : "0");
+    monitor_do(frozen ? MONITOR_FREEZE : MONITOR_THAW);
 }
 
 static void set_timer(struct lease *lease) {
@@ -37,7 +37,7 @@ static void set_timer(struct lease *lease) {
     timerfd_settime(lease->timer, TFD_TIMER_ABSTIME, &end, NULL);
 }
 
-void lease_handle(struct lease *lease, const struct plan *plan, const struct frame *frame) {
+void lease_handle(struct lease *lease, const struct frame *frame) {
     struct reader reader = make_reader(frame->payload, frame->size);
     long long requested_ms = (long long)read_u64(&reader), now = boot_ms();
     lease->renews = true;
@@ -53,14 +53,14 @@ void lease_handle(struct lease *lease, const struct plan *plan, const struct fra
     lease->granted = true;
     lease->expires_ms = requested_ms + LEASE_DURATION_MS;
     set_timer(lease);
-    if (lease->frozen && now < lease->expires_ms) set_frozen(lease, plan, false);
+    if (lease->frozen && now < lease->expires_ms) set_frozen(lease, false);
 }
 
-void lease_enforce(struct lease *lease, const struct plan *plan) {
+void lease_enforce(struct lease *lease) {
     uint64_t expirations;
     if (!lease->granted || lease->frozen || boot_ms() < lease->expires_ms) return;
     while (read(lease->timer, &expirations, sizeof expirations) > 0) continue;
-    set_frozen(lease, plan, true);
+    set_frozen(lease, true);
 }
 
 void lease_renew(struct lease *lease, struct connection *connection) {

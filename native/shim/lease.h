@@ -5,7 +5,6 @@
  */
 #pragma once
 #include "lib/frames.h"
-#include "shim/plan.h"
 
 #include <stdbool.h>
 
@@ -22,10 +21,10 @@ struct lease {
  * Handles a LEASE frame, which carries a timestamp. A timestamp of 0 tells the shim to start requesting
  * renewals. Any other timestamp echoes a request and extends the lease from the time of that request.
  */
-void lease_handle(struct lease *lease, const struct plan *plan, const struct frame *frame);
+void lease_handle(struct lease *lease, const struct frame *frame);
 
 /* Freezes the job if the lease has expired. */
-void lease_enforce(struct lease *lease, const struct plan *plan);
+void lease_enforce(struct lease *lease);
 
 /* Queues a renewal request if one is due. Call only while the link to the home node is up. */
 void lease_renew(struct lease *lease, struct connection *connection);

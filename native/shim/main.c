@@ -5,6 +5,9 @@
  * shim then relays the guest's streams and signals, through the agents, to the deputies that replace the
  * processes on the home node. Finally the shim reaps the guest and reports the exit.
  *
+ * The shim starts as root. At START, the shim splits into a privileged monitor and an unprivileged relay, and
+ * only the relay continues with the code in this file; see monitor.h.
+ *
  *   krg-shim PID GENERATION [SHIM_PID]
  *
  * The shim survives a restart of the agent, and exits when the agent sends QUIT. See
@@ -19,8 +22,9 @@
 #include "lib/linux-calls.h"
 #include "lib/root-socket.h"
 #include "lib/text-files.h"
-#include "shim/guest-proc.h"
 #include "shim/guest.h"
+#include "shim/monitor-calls.h"
+#include "shim/monitor.h"
 #include "shim/socket-ends.h"
 
 #include <errno.h>
@@ -45,8 +49,9 @@ enum { WATCH_CHILDREN, WATCH_CRIU, WATCH_LEASE, WATCH_PROCESSES };
 static int fill_pollfds(struct relay *relay, struct pollfd *pollfds) {
     struct shim *shim = shim_of(relay);
     bool is_paused = shim->phase == PHASE_PAUSED; /* CRIU is waiting for the shim's reply */
-    pollfds[WATCH_CHILDREN] = (struct pollfd){.fd = shim->child_signalfd, .events = POLLIN};
-    pollfds[WATCH_CRIU] = (struct pollfd){.fd = is_paused ? -1 : shim->restore.socket, .events = POLLIN};
+    pollfds[WATCH_CHILDREN] = (struct pollfd){.fd = shim->child_events, .events = POLLIN};
+    pollfds[WATCH_CRIU] =
+        (struct pollfd){.fd = is_paused || !shim->is_confined ? -1 : shim->restore.socket, .events = POLLIN};
     /* Once the lease has expired and the guest is frozen, the timer needs no further polling. */
     bool leased = shim->phase == PHASE_RUNNING && shim->lease.granted && !shim->lease.frozen;
     pollfds[WATCH_LEASE] = (struct pollfd){.fd = leased ? shim->lease.timer : -1, .events = POLLIN};
@@ -68,9 +73,9 @@ static bool is_restoring(const struct shim *shim) {
  */
 static void check_restoring_root(struct shim *shim) {
     if (!is_restoring(shim) || now_ms() < shim->next_root_check_ms) return;
-    bool dead = is_zombie((pid_t)shim->plan.root);
+    bool dead = monitor_inspect(shim->plan.root).is_zombie;
     /* CRIU's exit is reported as a failed restore. */
-    if (dead && shim->root_dead) kill(shim->restore.criu, SIGKILL);
+    if (dead && shim->root_dead) monitor_do(MONITOR_KILL_CRIU);
     shim->root_dead = dead;
     shim->next_root_check_ms = now_ms() + ROOT_POLL_INTERVAL_MS;
 }
@@ -81,13 +86,13 @@ static void check_deadlines(struct shim *shim) {
     if (shim->phase == PHASE_RELEASED) {
         shim->deadline_ms = 0;
         /* CRIU's exit is reported as a failed restore. */
-        if (shim->restore.criu > 0) kill(shim->restore.criu, SIGKILL);
+        monitor_do(MONITOR_KILL_CRIU);
         return;
     }
     if (shim->phase == PHASE_ABORTED) {
-        guest_kill(&shim->guest);
-        if (shim->restore.criu > 0) kill(shim->restore.criu, SIGKILL);
-        guest_kill(&shim->guest);
+        monitor_do(MONITOR_KILL_GUEST);
+        monitor_do(MONITOR_KILL_CRIU);
+        monitor_do(MONITOR_KILL_GUEST);
     }
     exit(0);
 }
@@ -96,7 +101,7 @@ static void handle_events(struct relay *relay, const struct pollfd *pollfds, int
     struct shim *shim = shim_of(relay);
     struct signalfd_siginfo info;
     if (pollfds[WATCH_CHILDREN].revents != 0) {
-        while (read(shim->child_signalfd, &info, sizeof info) == (ssize_t)sizeof info) continue;
+        while (read(shim->child_events, &info, sizeof info) > 0) continue;
         reap_children(shim);
     }
     if (pollfds[WATCH_CRIU].revents != 0) handle_restore_events(shim);
@@ -107,7 +112,7 @@ static void handle_events(struct relay *relay, const struct pollfd *pollfds, int
         if (shim->phase == PHASE_RUNNING)
             demands_work(&shim->demands, &shim->plan, &shim->ends, &relay->streams);
     }
-    if (shim->phase == PHASE_RUNNING) lease_enforce(&shim->lease, &shim->plan);
+    if (shim->phase == PHASE_RUNNING) lease_enforce(&shim->lease);
     check_deadlines(shim);
 }
 
@@ -190,7 +195,7 @@ static void open_child_signalfd(struct shim *shim) {
     sigprocmask(SIG_SETMASK, &all, NULL);
     sigemptyset(&children);
     sigaddset(&children, SIGCHLD);
-    shim->child_signalfd = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
+    shim->child_events = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
 static int listen_or_die(void) {
@@ -212,9 +217,11 @@ int main(int argc, char **argv) {
     int listener = listen_or_die();
     daemonize_with_pid(listener, (pid_t)shim_pid);
     open_child_signalfd(&shim);
-    shim.restore.socket = -1;
+    monitor_prepare(&shim);
+    shim.restore.socket = shim.restore.log = -1;
     shim.deadline_ms = now_ms() + STARTUP_TIMEOUT_MS;
     relay_prepare(&shim.relay, &ROLE, listener, (uint32_t)pid);
+    shim.relay.paused = true; /* until the shim is confined */
     relay_run(&shim.relay);
 }
 
@@ -240,7 +247,7 @@ static void enter_phase(struct shim *shim, enum phase phase, long long timeout_m
 
 static void fail_restore(struct shim *shim, int status, const char *message) {
     abort_restore(&shim->restore);
-    internal_ptys_close(&shim->own);
+    monitor_do(MONITOR_CANCEL_RESTORE);
     shim->failure_status = status;
     snprintf(shim->failure_text, sizeof shim->failure_text, "%s", message);
     enter_phase(shim, PHASE_FAILED, FAILURE_REPORT_TIMEOUT_MS);
@@ -267,11 +274,11 @@ void send_phase(struct shim *shim) {
 void abort_guest(struct shim *shim) {
     bool idle = shim->phase == PHASE_IDLE;
     if ((idle && shim->restore.criu == 0) || shim->phase == PHASE_FAILED) exit(0);
-    if (shim->plan.is_launch) guest_kill(&shim->guest); /* a launch has no CRIU to kill the process */
+    if (shim->plan.is_launch) monitor_do(MONITOR_KILL_GUEST); /* a launch has no CRIU to kill the process */
     if (!idle && shim->phase != PHASE_RESTORING && shim->phase != PHASE_PAUSED) return;
-    if (idle) kill(shim->restore.criu, SIGKILL); /* CRIU may not be reading its socket yet */
+    if (idle) monitor_do(MONITOR_KILL_CRIU); /* CRIU may not be reading its socket yet */
     abort_restore(&shim->restore);
-    internal_ptys_close(&shim->own);
+    monitor_do(MONITOR_CANCEL_RESTORE);
     enter_phase(shim, PHASE_ABORTED, ABORT_TIMEOUT_MS);
 }
 
@@ -296,8 +303,7 @@ static void handle_plan(struct shim *shim, const struct frame *frame) {
 static void handle_start(struct shim *shim, const struct frame *frame) {
     if (shim->phase != PHASE_IDLE) return;
     enter_phase(shim, PHASE_RESTORING, 0);
-    bool ok = parse_plan(frame, &shim->plan) && validate_start(&shim->plan) &&
-              apply_state(&shim->saved, &shim->relay.streams);
+    bool ok = parse_plan(frame, &shim->plan) && validate_start(&shim->plan);
     if (ok) {
         internal_ptys_resize(&shim->own, &shim->plan);
         guest_prepare(&shim->guest, &shim->plan);
@@ -306,7 +312,11 @@ static void handle_start(struct shim *shim, const struct frame *frame) {
         ok = shim->plan.is_launch ? begin_launch(&shim->restore, &shim->plan, &shim->ends)
                                   : request_restore(&shim->restore, &shim->plan);
     }
-    if (!ok) fail_restore(shim, -1, failure());
+    /* The split runs concurrently with the start of the restore, to keep the split out of the downtime. */
+    shim->is_confined = ok && split_shim(shim);
+    shim->relay.paused = !shim->is_confined;
+    if (!shim->is_confined || !apply_state(&shim->saved, &shim->relay.streams))
+        fail_restore(shim, -1, failure());
 }
 
 static void handle_release(struct shim *shim) {
@@ -333,7 +343,7 @@ static void handle_detach(struct shim *shim) {
         relay->paused = true;
         relay->streams.ready = false;
         unlink_streams(&relay->streams);
-        drain_streams(&shim->ends, &shim->plan, &relay->streams);
+        drain_streams(&shim->ends, &relay->streams);
         shim->phase = PHASE_DETACHED;
     }
     send_state(relay);
@@ -367,21 +377,19 @@ void handle_shim_frame(struct relay *relay, const struct frame *frame) {
     case FRAME_QUIT: exit(0);
     case FRAME_DEPUTIES: guest_handle_deputies(&shim->guest, frame); break;
     case FRAME_GROUP_SIGNAL:
-    case FRAME_SIGNAL: guest_handle_signal(&shim->guest, &shim->plan, &shim->ends.pty, relay, frame); break;
-    case FRAME_STOP:
-        guest_handle_stop(&shim->guest, &shim->plan, &shim->ends.pty, &relay->streams, frame);
-        break;
-    case FRAME_LEASE: lease_handle(&shim->lease, &shim->plan, frame); break;
+    case FRAME_SIGNAL: guest_handle_signal(&shim->guest, &shim->ends.pty, relay, frame); break;
+    case FRAME_STOP: guest_handle_stop(&shim->guest, &shim->ends.pty, &relay->streams, frame); break;
+    case FRAME_LEASE: lease_handle(&shim->lease, frame); break;
     case FRAME_TTY: pty_handle(&shim->ends.pty, frame); break;
     default: break;
     }
 }
 
 static void report_criu_failure(struct shim *shim, int status, const char *summary) {
-    char log_error[512], message[700];
-    read_log_error(&shim->plan, log_error, sizeof log_error);
+    char log_error[512] = "", message[700];
+    if (shim->is_confined) read_log_error(&shim->restore, log_error, sizeof log_error);
     snprintf(message, sizeof message, "%s%s%s", summary, log_error[0] == '\0' ? "" : ": ", log_error);
-    guest_kill(&shim->guest);
+    monitor_do(MONITOR_KILL_GUEST);
     fail_restore(shim, status, message);
 }
 
@@ -393,20 +401,17 @@ static void enter_running(struct shim *shim) {
 }
 
 void handle_restore_events(struct shim *shim) {
-    if (shim->restore.socket < 0) return;
+    if (shim->restore.socket < 0 || !shim->is_confined) return;
     enum restore_event event = read_restore_event(&shim->restore);
     if (event == RESTORE_RESUMED && shim->phase == PHASE_RELEASED) enter_running(shim);
     if (event == RESTORE_FAILED && shim->phase == PHASE_RESTORING)
         fail_restore(shim, -1, shim->restore.launch_error);
     if (event != RESTORE_PAUSED || shim->phase != PHASE_RESTORING) return;
-    for (int i = 0; i < shim->plan.sched_attribute_count; i++)
-        apply_sched_attributes(shim->plan.sched_attributes[i]);
+    monitor_do(MONITOR_FINISH_RESTORE);
+    receive_guest_files(&shim->relay.streams);
     enter_phase(shim, PHASE_PAUSED, 0);
     shim->ends.pty.guest_group = getpgid((pid_t)shim->plan.root);
     pty_update_foreground(&shim->ends.pty);
-    internal_ptys_close(&shim->own);
-    adopt_guest_files(&shim->plan, &shim->relay.streams);
-    chown_ends(&shim->ends, &shim->relay.streams, shim->plan.root);
 }
 
 /* Handles CRIU's exit, after reading any messages that CRIU sent before exiting. */
@@ -416,7 +421,7 @@ static void handle_criu_exit(struct shim *shim, int status) {
     handle_restore_events(shim);
     if (shim->phase == PHASE_IDLE) exit(0); /* this shim was never used; the agent starts another shim */
     if (shim->phase == PHASE_ABORTED) {
-        guest_kill(&shim->guest);
+        monitor_do(MONITOR_KILL_GUEST);
         exit(0);
     }
     if (shim->phase == PHASE_RUNNING || shim->phase == PHASE_DETACHED) {
@@ -460,8 +465,7 @@ void reap_children(struct shim *shim) {
     int status;
     pid_t root = (pid_t)shim->plan.root;
     for (;;) {
-        pid_t pid = waitpid(-1, &status, WNOHANG | WUNTRACED | WCONTINUED | __WALL);
-        if (pid < 0 && errno == EINTR) continue;
+        pid_t pid = monitor_wait(&status);
         if (pid <= 0) return;
         if (pid == root && root != 0) guest_root_changed(&shim->guest, status);
         if (pid == root && root != 0 && shim->guest.processes[0].exited) handle_root_exit(shim);

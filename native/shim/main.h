@@ -34,7 +34,13 @@ struct shim {
     struct demands demands;
     struct lease lease;
     struct saved_state saved;
-    int child_signalfd;           /* signalfd for SIGCHLD */
+    /* Readable after a SIGCHLD: a signalfd, or in the relay an eventfd that the monitor writes. */
+    int child_events;
+    /*
+     * This process is the unprivileged relay (monitor.h). Until then, the shim stores STATE and PROGRAM
+     * without parsing them, drops the frames of the home node, and reads nothing from CRIU.
+     */
+    bool is_confined;
     long long deadline_ms;        /* when the current phase times out; 0: never */
     long long next_root_check_ms; /* when to check again whether the root process died during the restore */
     bool root_dead;               /* the root process was a zombie at the last check */

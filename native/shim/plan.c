@@ -90,6 +90,9 @@ static bool parse_internal_pty(struct plan *plan, char *value) {
     int used = 0;
     if (sscanf(value, "%d:%n", &pty.index, &used) != 1 || used == 0 || pty.index < 0 || value[used] != '/')
         return fail("pty=%s: expected <index>:<path of the master>", value);
+    /* Root opens this path, which the source node has supplied. */
+    if (strcmp(value + used, "/dev/ptmx") != 0 && strcmp(value + used, "/dev/pts/ptmx") != 0)
+        return fail("pty=%s: the master must be /dev/ptmx or /dev/pts/ptmx", value);
     if (plan->internal_pty_count == MAX_INTERNAL_PTYS)
         return fail("pty: more than %d terminals", MAX_INTERNAL_PTYS);
     pty.path = value + used;
@@ -152,6 +155,13 @@ static bool parse_request(struct plan *plan, const char *value) {
            fail("request: expected hexadecimal digits");
 }
 
+static void append_bytes(char **text, size_t *size, const void *bytes, size_t count) {
+    *text = realloc(*text, *size + count + 1);
+    if (*text == NULL) kill_self();
+    memcpy(*text + *size, bytes, count);
+    *size += count;
+}
+
 static bool parse_pair(struct plan *plan, char *name, char *value) {
     if (strcmp(name, "root") == 0) return parse_root(plan, value);
     if (strcmp(name, "pids") == 0) return parse_pids(plan, value);
@@ -172,6 +182,8 @@ static bool parse_pair(struct plan *plan, char *name, char *value) {
         return parse_relation(plan->leaders, &plan->leader_count, MAX_INTERNAL_PTYS, value);
     if (strcmp(name, "pty-holder") == 0)
         return parse_relation(plan->master_holders, &plan->master_holder_count, MAX_MASTER_HOLDERS, value);
+    if (strcmp(name, "privileged") == 0)
+        append_bytes(&plan->privileged, &plan->privileged_size, value, strlen(value) + 1);
     if (strcmp(name, "detached") == 0) plan->detached = value;
     if (strcmp(name, "preload") == 0) plan->preload = value;
     if (strcmp(name, "launch") == 0) plan->is_launch = true;
@@ -194,11 +206,7 @@ bool parse_plan(const struct frame *frame, struct plan *plan) {
 }
 
 void add_program(const struct frame *frame, struct plan *plan) {
-    char *text = realloc(plan->program, plan->program_size + frame->size + 1);
-    if (text == NULL) kill_self();
-    memcpy(text + plan->program_size, frame->payload, frame->size);
-    plan->program = text;
-    plan->program_size += frame->size;
+    append_bytes(&plan->program, &plan->program_size, frame->payload, frame->size);
 }
 
 bool validate_plan(const struct plan *plan) {
@@ -212,6 +220,7 @@ bool validate_plan(const struct plan *plan) {
 
 bool validate_start(const struct plan *plan) {
     if (plan->root == 0) return fail("START: root= is missing");
+    if (plan->is_launch && plan->privileged_size == 0) return fail("START: privileged= is missing");
     if (plan->is_launch) return plan->program_size > 0 || fail("START: no PROGRAM frame was received");
     return plan->request_size > 0 || fail("START: request= is missing");
 }

@@ -94,7 +94,14 @@ struct plan {
     int sched_attribute_count;
     unsigned char *request; /* the serialized RPC request for CRIU */
     size_t request_size;
-    /* The launch specification, concatenated from all PROGRAM frames. */
+    /*
+     * The part of the launch specification that root must apply, such as credentials and limits. The agent
+     * has checked that these values are short numbers or keywords.
+     */
+    char *privileged;
+    size_t privileged_size;
+    /* The rest of the launch specification, concatenated from all PROGRAM frames. Root never parses this
+     * text. */
     char *program;
     size_t program_size;
 };

@@ -15,6 +15,7 @@
 #include "lib/root-opened-file.h"
 #include "lib/text-files.h"
 #include "shim/launch.h"
+#include "shim/monitor-calls.h"
 #include "shim/user-criu.h"
 
 #include <errno.h>
@@ -235,11 +236,11 @@ static int restricted_cwd_fd(const struct plan *plan, const struct ends *ends) {
     return 0;
 }
 
-/*
- * Moves the shim out of the guest's working directory, which the shim entered so that the restored processes
- * would inherit it. Call once CRIU has created all processes.
- */
-static void leave_directory(struct restore *restore) {
+void enter_restricted_directory(const struct restore *restore) {
+    if (restore->directory > 0 && fchdir(restore->directory) != 0) kill_self();
+}
+
+void leave_restricted_directory(struct restore *restore) {
     if (restore->directory <= 0) return;
     close(restore->directory);
     restore->directory = 0;
@@ -256,6 +257,8 @@ bool start_criu(struct restore *restore, const struct plan *plan, struct ends *e
     int child_end;
     if (plan->criu.user != NULL && !prepare_user_criu(plan, ends, ptys)) return false;
     if (!swrk_pair(&restore->socket, &child_end)) return fail("cannot create a socket: %s", strerror(errno));
+    /* Open the log now, because the guest's user can replace files in its directory after START. */
+    if (plan->log != NULL) restore->log = open(plan->log, O_RDONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     restore->directory = restricted_cwd_fd(plan, ends);
     restore->criu = restore->directory > 0 ? fork_sharing_cwd() : fork();
     if (restore->criu < 0) return fail("cannot fork: %s", strerror(errno));
@@ -307,12 +310,10 @@ enum restore_event read_restore_event(struct restore *restore) {
          * CRIU has read the files that it opens by relative path and creates the first process next. Changing
          * the shim's directory also changes CRIU's directory.
          */
-        if (strcmp(response.stage, "pre-restore") == 0 && restore->directory > 0) fchdir(restore->directory);
+        if (strcmp(response.stage, "pre-restore") == 0 && restore->directory > 0)
+            monitor_do(MONITOR_ENTER_DIRECTORY);
         /* post-restore is the last stage at which a rejection makes CRIU undo the restore. */
-        if (strcmp(response.stage, "post-restore") == 0) {
-            leave_directory(restore);
-            return RESTORE_PAUSED;
-        }
+        if (strcmp(response.stage, "post-restore") == 0) return RESTORE_PAUSED;
         swrk_ack_notify(restore->socket, true);
         if (strcmp(response.stage, "post-resume") == 0) return RESTORE_RESUMED;
     }
@@ -331,12 +332,13 @@ void abort_restore(struct restore *restore) {
 }
 
 /* Selects the last line that contains "Error", or else the last line. */
-void read_log_error(const struct plan *plan, char *text, size_t size) {
+void read_log_error(struct restore *restore, char *text, size_t size) {
     char line[512];
     bool is_error = false;
-    FILE *log = plan->log == NULL ? NULL : fopen(plan->log, "re");
+    FILE *log = restore->log < 0 ? NULL : fdopen(restore->log, "r");
     text[0] = '\0';
     if (log == NULL) return;
+    restore->log = -1;
     while (fgets(line, sizeof line, log) != NULL) {
         bool error = strstr(line, "Error") != NULL;
         line[strcspn(line, "\n")] = '\0';

@@ -59,6 +59,7 @@ struct restore {
     int directory;
     /* Socket to the CRIU worker (lib/criu-worker.h) or to the launched child (launch.h); -1: closed. */
     int socket;
+    int log;                /* CRIU's log, open for reading; -1: none */
     bool is_launch;         /* remote exec: `socket` leads to a launched child */
     char launch_error[512]; /* why the launch failed */
 };
@@ -93,11 +94,20 @@ bool begin_launch(struct restore *restore, const struct plan *plan, struct ends 
  */
 enum restore_event read_restore_event(struct restore *restore);
 
+/* Moves the shim, and thus CRIU, into `restore->directory`. Call in the monitor (monitor.h). */
+void enter_restricted_directory(const struct restore *restore);
+
+/*
+ * Moves the shim out of the guest's working directory, which the shim entered so that the restored processes
+ * would inherit it. Call in the monitor, once CRIU has created all processes.
+ */
+void leave_restricted_directory(struct restore *restore);
+
 /* Lets the paused guest run. Returns false if CRIU or the launched child has exited. */
 bool release_guest(struct restore *restore);
 
 /* Makes CRIU kill the restored processes, or exit if it has not received a request yet. */
 void abort_restore(struct restore *restore);
 
-/* Copies the most informative line of CRIU's log into `text`, or "" if there is none. */
-void read_log_error(const struct plan *plan, char *text, size_t size);
+/* Copies the most informative line of CRIU's log into `text`, or "" if there is none. Closes the log. */
+void read_log_error(struct restore *restore, char *text, size_t size);

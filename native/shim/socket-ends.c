@@ -19,31 +19,10 @@
 #include <unistd.h>
 
 /*
- * The credentials that the guest sees for its peer. Only the home node knows the real peer. The shim runs as
- * root, but the peer must not appear to be root.
+ * The credentials that the guest sees for its peer. Only the home node knows the real peer. The shim creates
+ * the sockets as root, but the peer must not appear to be root.
  */
 static const uid_t NOBODY = 65534;
-
-static ssize_t read_socket(struct channel *channel, void *buffer, size_t size) {
-    return fdio_read(&channel->io, buffer, size);
-}
-
-static ssize_t write_as_nobody(struct channel *channel, const void *buffer, size_t size) {
-    struct iovec data = {.iov_base = (void *)buffer, .iov_len = size};
-    struct ucred writer = {.pid = getpid(), .uid = NOBODY, .gid = NOBODY};
-    union {
-        struct cmsghdr header;
-        char space[CMSG_SPACE(sizeof writer)];
-    } control = {.header = {.cmsg_len = CMSG_LEN(sizeof writer),
-                            .cmsg_level = SOL_SOCKET,
-                            .cmsg_type = SCM_CREDENTIALS}};
-    memcpy(CMSG_DATA(&control.header), &writer, sizeof writer);
-    struct msghdr message = {
-        .msg_iov = &data, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control};
-    return sendmsg(channel->io.fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
-}
-
-static const struct channel_operations socket_operations = {.read = read_socket, .write = write_as_nobody};
 
 /*
  * Creates the socket pair in the network namespace of the guest's sandbox, if the guest has a sandbox. CRIU
@@ -75,7 +54,6 @@ int make_socket(struct channel *channel, const char *sandbox_pid) {
         return -1;
     }
     channel->io = (struct fdio){.fd = pair[0], .private_fd = -1, .socket = true};
-    channel->operations = &socket_operations;
     disable_fd_passing(pair[0]);
     return pair[1];
 }

@@ -4,8 +4,8 @@
  */
 #include "shim/user-criu.h"
 
+#include "lib/daemon.h"
 #include "lib/errors.h"
-#include "lib/linux-calls.h"
 #include "lib/user-credentials.h"
 
 #include <errno.h>
@@ -32,20 +32,6 @@ static void release_terminal(const struct plan *plan, const struct ends *ends) {
             ioctl(ends->guest_ends[i].fd, TIOCNOTTY);
 }
 
-static void close_all_but_masters(const struct internal_ptys *ptys) {
-    unsigned from = 0;
-    for (;;) {
-        int next = -1;
-        for (int i = 0; i < ptys->count; i++)
-            if (ptys->masters[i] >= (int)from && (next < 0 || ptys->masters[i] < next))
-                next = ptys->masters[i];
-        if (next < 0) break;
-        if (next > (int)from) close_range(from, (unsigned)next - 1, 0);
-        from = (unsigned)next + 1;
-    }
-    close_from(from);
-}
-
 /*
  * Runs in a helper that keeps open the masters of the internal ptys: the ptys whose masters belong to the
  * guest itself. CRIU may copy descriptors from the helper, because both have the same credentials and
@@ -53,7 +39,7 @@ static void close_all_but_masters(const struct internal_ptys *ptys) {
  */
 _Noreturn static void hold_masters(const struct internal_ptys *ptys,
                                    const struct user_credentials *credentials) {
-    close_all_but_masters(ptys);
+    close_all_except(ptys->masters, ptys->count);
     if (!switch_to_criu_user(credentials, false) || prctl(PR_SET_DUMPABLE, 1) != 0 ||
         prctl(PR_SET_PDEATHSIG, SIGKILL) != 0)
         _exit(EXIT_REFUSED);

@@ -73,6 +73,7 @@ void sender_rewind(struct sender *sender, uint64_t offset) {
 
 void receiver_accept(struct receiver *receiver, uint64_t offset, const unsigned char *data, size_t size) {
     if (receiver->reader_closed || offset > receiver->received) return;
+    if (receiver->max_queued_bytes > 0 && receiver->ring.length > receiver->max_queued_bytes) return;
     receiver->arrivals++;
     if (size == 0 && offset == receiver->received) add_eof_mark(&receiver->marks, offset);
     uint64_t duplicate_bytes = receiver->received - offset;

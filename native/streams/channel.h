@@ -59,6 +59,7 @@ struct receiver {
     bool exists;
     struct ring ring;
     uint64_t received;
+    size_t max_queued_bytes; /* a longer ring means that the peer ignores the window; 0: no limit */
     struct eof_marks marks;
     bool eof;           /* the peer's writer has closed */
     bool reader_closed; /* the local reader is gone */
@@ -77,10 +78,12 @@ struct receiver {
 
 struct channel;
 
-/* Both functions behave like read(2) and write(2) on a non-blocking descriptor. */
+/* `read` and `write` behave like read(2) and write(2) on a non-blocking descriptor. */
 struct channel_operations {
     ssize_t (*read)(struct channel *channel, void *buffer, size_t size);
     ssize_t (*write)(struct channel *channel, const void *buffer, size_t size);
+    /* Optional: opens a non-blocking reading end of the pipe that the channel writes to, or returns -1. */
+    int (*open_reader)(const struct channel *channel);
 };
 
 struct channel {
@@ -187,7 +190,8 @@ void sender_rewind(struct sender *sender, uint64_t offset);
 
 /*
  * Queues the new part of the range [offset, offset + size). Duplicate bytes are dropped, and so is a range
- * that starts after a gap. An empty range is an EOF mark.
+ * that starts after a gap or arrives while the queue exceeds `max_queued_bytes`. An empty range is an EOF
+ * mark.
  */
 void receiver_accept(struct receiver *receiver, uint64_t offset, const unsigned char *data, size_t size);
 

@@ -103,8 +103,8 @@ static void append_ring(struct ring *to, const struct ring *from, size_t offset)
 
 void collect_unread(struct channel *channel) {
     struct receiver *receiver = &channel->receiver;
-    if (!is_shared_input(channel) || !receiver->exists) return;
-    int fd = reopen_nonblocking(channel->io.fd, FDIO_READ);
+    if (!is_shared_input(channel) || !receiver->exists || channel->operations->open_reader == NULL) return;
+    int fd = channel->operations->open_reader(channel);
     if (fd < 0) return;
     read_all(fd, &receiver->unread);
     close(fd);

@@ -61,7 +61,16 @@ function killStrayHelpers(
       (program === 'krg-shim' && Number(first) > 0 && !recordedGuests.has(`${first}.${second}`)) ||
       (program === 'krg-pages' && !links.has(second)) ||
       ((program === 'krg-homefs' || program === 'krg-netproxy') && !sandboxIds.has(second));
-    if (isStray) process.kill(outerPid, 'SIGKILL');
+    if (isStray) killIfAlive(outerPid);
+  }
+}
+
+// A helper can consist of several processes, which exit when the first is killed.
+function killIfAlive(outerPid: number): void {
+  try {
+    process.kill(outerPid, 'SIGKILL');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }
 
@@ -71,7 +80,7 @@ function killStrayHelpers(
  */
 export function killUnreachablePages(agent: Dependencies, id: string): void {
   for (const { outerPid, program, args } of listHelpers(agent))
-    if (program === 'krg-pages' && args[1] === id) process.kill(outerPid, 'SIGKILL');
+    if (program === 'krg-pages' && args[1] === id) killIfAlive(outerPid);
 }
 
 function listHelpers({ table }: Dependencies): { outerPid: number; program: string; args: string[] }[] {

@@ -256,7 +256,8 @@ async function hasUnacceptedConnection(
 }
 
 // Returns whether the CRIU that restored this guest is still running. CRIU and the guest are both children of
-// the shim. A tree that started on this node has no shim.
+// the shim, and so is the shim's relay, which alone stays in the shim's process group. A tree that started on
+// this node has no shim.
 function isRestorerStillRunning({ table, guests }: Dependencies, root: NodeProcess): boolean {
   return (
     guests.get(root.pid) !== undefined &&
@@ -266,6 +267,7 @@ function isRestorerStillRunning({ table, guests }: Dependencies, root: NodeProce
         (process) =>
           process.kind === 'krg' &&
           process.parentOuterPid === root.parentOuterPid &&
+          process.stat.pgrp !== root.parentOuterPid &&
           process.stat.state !== 'Z',
       )
   );

@@ -22,6 +22,7 @@ import {
   userPlanLines,
 } from '../../platform/criu/unprivileged-images';
 import { FRAME } from '../../platform/native/frames';
+import { splitLaunchSpecification } from '../../platform/native/launch-specification';
 import { pagesId, waitForClose, type NativeLink } from '../../platform/native/native-link';
 import type { ClocksUs } from '../../platform/linux/proc/clocks';
 
@@ -183,9 +184,11 @@ function terminalLines({ terminals }: TreeDescription__Output): string[] {
 
 /** Sends the program of a remote exec to the shim, which creates the process and keeps the process paused. */
 export function startLaunch(shim: NativeLink, pid: number, program: Buffer): void {
-  for (let offset = 0; offset < program.length; offset += PROGRAM_CHUNK_BYTES)
-    shim.send(FRAME.program, program.subarray(offset, offset + PROGRAM_CHUNK_BYTES));
-  shim.send(FRAME.start, encodeStrings([`root=${pid}`, `pids=${pid}`]));
+  const { privileged, unprivileged } = splitLaunchSpecification(program);
+  for (let offset = 0; offset < unprivileged.length; offset += PROGRAM_CHUNK_BYTES)
+    shim.send(FRAME.program, unprivileged.subarray(offset, offset + PROGRAM_CHUNK_BYTES));
+  const privilegedLines = privileged.map((entry) => `privileged=${entry}`);
+  shim.send(FRAME.start, encodeStrings([`root=${pid}`, `pids=${pid}`, ...privilegedLines]));
 }
 
 /**
@@ -221,6 +224,9 @@ export function startPayload(
   ]);
 }
 
+// Some values come from the source node. A NUL in such a value would start an entry of that node's choice.
 function encodeStrings(texts: readonly string[]): Buffer {
+  if (texts.some((text) => text.includes('\0')))
+    throw new Error('the description of the process tree is invalid: a value contains a NUL character');
   return bytesOf(texts.map((text) => `${text}\0`).join(''));
 }

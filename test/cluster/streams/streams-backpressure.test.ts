@@ -79,7 +79,8 @@ test('blocks the writer and bounds buffering when the reader behind a migrated p
   expect(await settledBytes(writer)).toBeLessThan(4 * MIB);
   (await agents()).forEach((bytes, index) => expect(bytes - (before[index] ?? 0)).toBeLessThan(64 * MIB));
   expect(await residentBytes('n1', pid)).toBeLessThan(2 * MIB);
-  expect(await residentBytes('n2', `[^ ]*krg-shim ${pid} `)).toBeLessThan(2 * MIB);
+  const shimRelay = await lab.output('n2', ['pgrep', '-nf', `^[^ ]*krg-shim ${pid} `]);
+  expect(await residentBytes('n2', Number(shimRelay))).toBeLessThan(2 * MIB);
   writeFileSync(`${filePrefix}.go`, '');
   const expected = createHash('md5')
     .update('y\n'.repeat(10 * MIB))
@@ -98,9 +99,9 @@ test('uses no CPU on the remote node for a terminal that nobody reads', async ()
   const running = lab.exec('n1', ['/usr/bin/python3', '-c', UNREAD_TERMINAL, filePrefix]);
   const pid = await readPidFile(filePrefix);
   await migrateTo(lab, pid, 'n2');
-  // Takes two samples, one second apart, of the I/O counters of yes and the CPU ticks of its shim (the parent
+  // Takes two samples, one second apart, of the I/O counters of yes and the CPU ticks of its shim's relay (the
   // process that relays the terminal on n2).
-  const sampleScript = `look() { cat /proc/$(pgrep -x yes)/io | md5sum; awk '{print $14 + $15}' /proc/$(pgrep -of 'krg-shim ${pid} ')/stat; }; look; sleep 1; look`;
+  const sampleScript = `look() { cat /proc/$(pgrep -x yes)/io | md5sum; awk '{print $14 + $15}' /proc/$(pgrep -nf '^[^ ]*krg-shim ${pid} ')/stat; }; look; sleep 1; look`;
   const [, from, , to] = await eventually(
     async () => (await lab.output('n2', ['bash', '-c', sampleScript])).split('\n'),
     ([before, , after]) => before === after, // yes is blocked, so all buffers are full

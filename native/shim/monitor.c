@@ -1,0 +1,302 @@
+/*
+ * The privileged half of the shim, and the split into monitor and relay; see monitor.h. The monitor assumes
+ * that an attacker controls the relay. The monitor's `struct shim` is its own copy from the time of the
+ * split, so the plan in that copy comes from the agent alone.
+ */
+#include "shim/monitor.h"
+
+#include "lib/daemon.h"
+#include "lib/errors.h"
+#include "lib/passed-descriptor.h"
+#include "lib/privileges.h"
+#include "lib/syscall-filter.h"
+#include "shim/guest-proc.h"
+#include "shim/monitor-calls.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/ioctl.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/*
+ * The monitor signals the guest (KILL) with the user and PID of the original sender (SETUID,
+ * CHECKPOINT_RESTORE), and inspects the guest through /proc (SYS_PTRACE, DAC_READ_SEARCH).
+ */
+static const uint64_t LASTING_CAPABILITIES = 1ULL << CAP_KILL | 1ULL << CAP_SETUID |
+                                             1ULL << CAP_CHECKPOINT_RESTORE | 1ULL << CAP_SYS_PTRACE |
+                                             1ULL << CAP_DAC_READ_SEARCH;
+/* Only finish_restore() needs these capabilities, to set owners, priorities and OOM scores. */
+static const uint64_t RESTORE_CAPABILITIES = 1ULL << CAP_CHOWN | 1ULL << CAP_FOWNER |
+                                             1ULL << CAP_DAC_OVERRIDE | 1ULL << CAP_SYS_NICE |
+                                             1ULL << CAP_SYS_RESOURCE;
+
+static struct {
+    bool is_criu_reaped;
+    bool is_restore_over;
+    struct thread last_reader; /* the thread that was last seen waiting for input */
+    pid_t relay_pid;
+    int relay_fds[MAX_CHANNELS]; /* the relay's descriptor numbers, in the order of the plan's channels */
+} monitor;
+
+static void wait_for_child(struct shim *shim, struct monitor_reply *reply) {
+    pid_t pid;
+    do pid = waitpid(-1, &reply->wait_status, WNOHANG | WUNTRACED | WCONTINUED | __WALL);
+    while (pid < 0 && errno == EINTR);
+    reply->pid = pid;
+    if (pid <= 0 || WIFSTOPPED(reply->wait_status) || WIFCONTINUED(reply->wait_status)) return;
+    /* Any process can get the PID of a reaped child, so the monitor must not signal that PID again. */
+    if (pid == shim->restore.criu) monitor.is_criu_reaped = true;
+    if (pid == shim->own.holder) shim->own.holder = 0;
+}
+
+/* Closes the monitor's copies of the relayed descriptors, which would keep the guest from seeing EOF. */
+static void end_restore(struct shim *shim) {
+    struct streams *streams = &shim->relay.streams;
+    monitor.is_restore_over = true;
+    internal_ptys_close(&shim->own);
+    for (int i = 0; i < streams->count; i++)
+        if (streams->channels[i].kind != KIND_FILE) fdio_close(&streams->channels[i].io);
+    if (!keep_capabilities(LASTING_CAPABILITIES)) kill_self();
+}
+
+static void finish_restore(struct shim *shim) {
+    const struct plan *plan = &shim->plan;
+    if (monitor.is_restore_over) return;
+    leave_restricted_directory(&shim->restore);
+    for (int i = 0; i < plan->sched_attribute_count; i++)
+        if (is_guest_process(plan, (uint32_t)atoi(plan->sched_attributes[i])))
+            apply_sched_attributes(plan->sched_attributes[i]);
+    adopt_guest_files(plan, &shim->relay.streams);
+    chown_ends(&shim->ends, &shim->relay.streams, plan->root);
+    end_restore(shim);
+}
+
+static bool inspect_process(const struct plan *plan, uint32_t pid, struct process_facts *facts) {
+    gid_t unused;
+    if (!is_guest_process(plan, pid) || !read_process_owner(pid, &facts->user, &unused)) return false;
+    facts->is_below_root = is_descendant(pid, plan->root);
+    facts->is_stopped = is_stopped((pid_t)pid);
+    facts->is_zombie = is_zombie((pid_t)pid);
+    return true;
+}
+
+static bool send_signal(const struct shim *shim, const struct monitor_request *request) {
+    if (request->signal.number < 1 || request->signal.number > MAX_SIGNAL_NUMBER) return false;
+    if (request->operation == MONITOR_SIGNAL_GROUP) {
+        deliver_to_group(&shim->guest, &shim->plan, &request->recipients, &request->signal);
+        return true;
+    }
+    if (!is_guest_process(&shim->plan, request->pid)) return false;
+    deliver_signal(request->pid, &request->signal);
+    return true;
+}
+
+/* Returns the position of a channel in the plan, which is also its position in the ends and streams, or -1.
+ */
+static int planned_index(const struct plan *plan, uint32_t channel_id) {
+    for (int i = 0; i < plan->channel_count; i++)
+        if (plan->channels[i].id == channel_id) return i;
+    return -1;
+}
+
+/*
+ * Reaches the pipe through the relay's descriptor. The monitor keeps no descriptor of its own, because the
+ * agent would take the monitor for a writer after the relay has closed the pipe.
+ */
+static int open_input_pipe(const struct shim *shim, int index) {
+    const struct guest_end *end = &shim->ends.guest_ends[index];
+    char path[48];
+    struct stat status;
+    if (shim->plan.channels[index].directions != DIRECTION_IN) return -1;
+    snprintf(path, sizeof path, "/proc/%d/fd/%d", monitor.relay_pid, monitor.relay_fds[index]);
+    int unopened = open(path, O_PATH | O_CLOEXEC);
+    if (unopened < 0) return -1;
+    bool is_pipe =
+        fstat(unopened, &status) == 0 && status.st_dev == end->device && status.st_ino == end->inode;
+    int fd = is_pipe ? reopen_nonblocking(unopened, FDIO_READ) : -1;
+    close(unopened);
+    return fd;
+}
+
+/* The monitor never closes a file of the guest, because closing would send a FUSE request to the home node.
+ */
+static int open_guest_end(const struct shim *shim, uint32_t channel_id) {
+    int index = planned_index(&shim->plan, channel_id);
+    if (index < 0) return -1;
+    switch (shim->plan.channels[index].kind) {
+    case KIND_FILE: return shim->relay.streams.channels[index].io.fd;
+    case KIND_SOCK: return copy_guest_socket(&shim->plan, shim->ends.guest_ends[index].inode);
+    case KIND_PIPE: return open_input_pipe(shim, index);
+    default: return -1;
+    }
+}
+
+static bool scan_input(const struct shim *shim, const struct monitor_request *request,
+                       struct monitor_reply *reply) {
+    const struct plan *plan = &shim->plan;
+    int index = planned_index(plan, request->channel_id);
+    if (index < 0) return false;
+    const struct input_object object = {.device = shim->ends.guest_ends[index].device,
+                                        .inode = shim->ends.guest_ends[index].inode,
+                                        .terminal = plan->channels[index].kind == KIND_TTY};
+    if (request->operation == MONITOR_IS_NONBLOCKING) return is_opened_nonblocking(plan, &object);
+    if (monitor.last_reader.process > 0) reply->demand = thread_read_demand(&monitor.last_reader, &object);
+    if (request->operation == MONITOR_FIND_READER && reply->demand.bytes == 0)
+        reply->demand = find_blocked_reader(plan, &object, &monitor.last_reader);
+    return true;
+}
+
+static void scan_guest(const struct shim *shim, const struct monitor_request *request,
+                       struct monitor_reply *reply) {
+    long long start_us = own_cpu_time_us();
+    if (request->operation == MONITOR_READ_CPU_USAGE) reply->cpu_usage = read_cpu_usage(&shim->plan);
+    else if (request->operation == MONITOR_READ_IO_COUNTERS)
+        reply->ok = read_io_counters(monitor.last_reader.process, &reply->io_counters);
+    else reply->ok = scan_input(shim, request, reply);
+    reply->pid = monitor.last_reader.process;
+    reply->cpu_time_us = own_cpu_time_us() - start_us;
+}
+
+int perform_request(struct shim *shim, const struct monitor_request *request, struct monitor_reply *reply) {
+    memset(reply, 0, sizeof *reply);
+    reply->ok = true;
+    switch (request->operation) {
+    case MONITOR_WAIT: wait_for_child(shim, reply); break;
+    case MONITOR_KILL_CRIU:
+        if (shim->restore.criu > 0 && !monitor.is_criu_reaped) kill(shim->restore.criu, SIGKILL);
+        break;
+    case MONITOR_KILL_GUEST: guest_kill(&shim->guest); break;
+    case MONITOR_ENTER_DIRECTORY: enter_restricted_directory(&shim->restore); break;
+    case MONITOR_FINISH_RESTORE: finish_restore(shim); break;
+    case MONITOR_CANCEL_RESTORE: end_restore(shim); break;
+    case MONITOR_FREEZE: write_to_cgroups(&shim->plan, "cgroup.freeze", "1"); break;
+    case MONITOR_THAW: write_to_cgroups(&shim->plan, "cgroup.freeze", "0"); break;
+    case MONITOR_INSPECT: reply->ok = inspect_process(&shim->plan, request->pid, &reply->facts); break;
+    case MONITOR_SIGNAL:
+    case MONITOR_SIGNAL_GROUP: reply->ok = send_signal(shim, request); break;
+    case MONITOR_OPEN_GUEST_END: return open_guest_end(shim, request->channel_id);
+    case MONITOR_CHECK_LAST_READER:
+    case MONITOR_FIND_READER:
+    case MONITOR_IS_NONBLOCKING:
+    case MONITOR_READ_CPU_USAGE:
+    case MONITOR_READ_IO_COUNTERS: scan_guest(shim, request, reply); break;
+    default: reply->ok = false; break;
+    }
+    return -1;
+}
+
+static bool is_guest_file(const struct streams *streams, int fd) {
+    for (int i = 0; i < streams->count; i++)
+        if (streams->channels[i].kind == KIND_FILE && streams->channels[i].io.fd == fd) return true;
+    return false;
+}
+
+/* Returns false if the relay has exited or has violated the protocol. */
+static bool serve_request(struct shim *shim, int socket) {
+    struct monitor_request request;
+    struct monitor_reply reply;
+    /* Without a buffer for control messages, the kernel discards any attached descriptor. */
+    if (recv(socket, &request, sizeof request, MSG_TRUNC) != (ssize_t)sizeof request) return false;
+    int fd = perform_request(shim, &request, &reply);
+    bool is_sent = send_with_fd(socket, &reply, sizeof reply, fd) == 0;
+    if (fd >= 0 && !is_guest_file(&shim->relay.streams, fd)) close(fd);
+    return is_sent;
+}
+
+static bool confine_monitor(void) {
+    /* clang-format off */
+    static const struct syscall_rule RULES[] = {
+        ALLOW(recvfrom), ALLOW(sendmsg), ALLOW(wait4), ALLOW(capget), ALLOW(capset),
+        /* /proc and the guest's cgroups. */
+        ALLOW_IF_MASKED(openat, 2, O_CREAT | O_TRUNC, 0), ALLOW(newfstatat), ALLOW(getdents64), ALLOW(getpgid),
+        ALLOW(process_vm_readv), ALLOW(pidfd_open), ALLOW(pidfd_getfd),
+        /* Signals. Only clone3(2) can create a process with the PID of the original sender. */
+        ALLOW(kill), ALLOW(tgkill), ALLOW(rt_sigqueueinfo), ALLOW(setresuid), ALLOW(clone3),
+        /* The end of the restore. */
+        ALLOW(fchdir), ALLOW(chdir), ALLOW_IF(unshare, 0, CLONE_FS), ALLOW(umask), ALLOW(setpriority),
+        ALLOW(sched_setscheduler), ALLOW(fchown), ALLOW(fchmod), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
+    };
+    /* clang-format on */
+    return keep_capabilities(LASTING_CAPABILITIES | RESTORE_CAPABILITIES) && ALLOW_ONLY_SYSCALLS(RULES);
+}
+
+/* Serves the relay, and reports each SIGCHLD to the relay through the eventfd `child_events`. */
+_Noreturn static void run_monitor(struct shim *shim, int socket, int child_events) {
+    static const uint64_t ONE_EVENT = 1;
+    struct pollfd pollfds[] = {{.fd = socket, .events = POLLIN},
+                               {.fd = shim->child_events, .events = POLLIN}};
+    struct signalfd_siginfo info;
+    close(shim->relay.listener);
+    connection_close(&shim->relay.connection);
+    close(shim->restore.socket);
+    close(shim->restore.log);
+    free(shim->saved.data);
+    free(shim->plan.program);
+    for (int i = 0; i < shim->relay.streams.count; i++)
+        monitor.relay_fds[i] = shim->relay.streams.channels[i].io.fd;
+    if (!confine_monitor()) _exit(EXIT_REFUSED);
+    for (;;) {
+        if (poll(pollfds, 2, -1) < 0) continue;
+        if (pollfds[1].revents != 0 && read(shim->child_events, &info, sizeof info) > 0 &&
+            write(child_events, &ONE_EVENT, sizeof ONE_EVENT) < 0)
+            _exit(EXIT_REFUSED);
+        if (pollfds[0].revents != 0 && !serve_request(shim, socket)) _exit(0);
+    }
+}
+
+static void close_monitor_descriptors(const struct shim *shim, int socket) {
+    const struct relay *relay = &shim->relay;
+    const int own[] = {STDIN_FILENO,      STDOUT_FILENO,        STDERR_FILENO,        socket,
+                       relay->listener,   relay->connection.fd, shim->restore.socket, shim->restore.log,
+                       shim->child_events};
+    int kept[sizeof own / sizeof *own + MAX_CHANNELS], count = sizeof own / sizeof *own;
+    memcpy(kept, own, sizeof own);
+    for (int i = 0; i < relay->streams.count; i++) kept[count++] = relay->streams.channels[i].io.fd;
+    close_all_except(kept, count);
+}
+
+/* The relay can use its open descriptors, but cannot open, connect, execute or signal anything. */
+static bool confine_relay(pid_t monitor_pid) {
+    /* clang-format off */
+    const struct syscall_rule rules[] = {
+        ALLOW(accept4), ALLOW_IF_BOTH(getsockopt, 1, SOL_SOCKET, 2, SO_PEERCRED), ALLOW(shutdown),
+        ALLOW(recvfrom), ALLOW(recvmsg), ALLOW(sendto), ALLOW(sendmsg),
+        ALLOW_IF(ioctl, 1, FIONREAD), ALLOW_IF(ioctl, 1, TIOCOUTQ), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
+        ALLOW_IF(ioctl, 1, TCGETS), ALLOW_IF(ioctl, 1, TCSETS), ALLOW_IF(ioctl, 1, TIOCSWINSZ),
+        ALLOW_IF(ioctl, 1, TIOCGPGRP), ALLOW_IF(ioctl, 1, TIOCSPGRP),
+        ALLOW(getpgid), ALLOW(getpgrp), ALLOW(pidfd_open), ALLOW(timerfd_create), ALLOW(timerfd_settime),
+        ALLOW_IF(kill, 0, getpid()),
+    };
+    /* clang-format on */
+    if (!enter_empty_root(SHIM_UID)) return false;
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != monitor_pid) _exit(EXIT_REFUSED);
+    return ALLOW_ONLY_SYSCALLS(rules);
+}
+
+bool split_shim(struct shim *shim) {
+    int pair[2], child_events = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (child_events < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
+        return fail("cannot create a socket: %m");
+    pid_t monitor_pid = getpid(), relay_pid = fork();
+    if (relay_pid < 0) return fail("cannot fork: %m");
+    if (relay_pid > 0) {
+        monitor.relay_pid = relay_pid;
+        close(pair[1]);
+        run_monitor(shim, pair[0], child_events);
+    }
+    prctl(PR_SET_NAME, "krg-shim-relay");
+    shim->child_events = child_events;
+    close_monitor_descriptors(shim, pair[1]);
+    monitor_connect(pair[1]);
+    return confine_relay(monitor_pid);
+}

@@ -1,0 +1,102 @@
+// Runs the real krg-shim without an agent, in a PID namespace of its own, and launches a guest in the shim.
+// The test takes the agent's role. The namespace also holds a bystander, a root process that is not the guest's.
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { splitLaunchSpecification } from '../../agent/platform/native/launch-specification';
+import { FRAME, type Frame } from '../../agent/platform/native/frames';
+import type { NativeLink } from '../../agent/platform/native/native-link';
+import type { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { ATTACKER } from './attacker';
+
+export const NATIVE_DIRECTORY = join(__dirname, '../../native/build');
+/** The PIDs inside the namespace. */
+export const GUEST_PID = 5000;
+export const BYSTANDER_PID = 2;
+export const REPLY_TIMEOUT_MS = 30_000;
+
+function encodeStrings(texts: readonly string[]): Buffer {
+  return Buffer.from(texts.map((text) => `${text}\0`).join(''));
+}
+
+/** Returns the fields of /proc/PID/status, with tabs replaced by spaces. */
+export function parseStatus(text: string): Record<string, string> {
+  const rows = text.split('\n').map((line) => line.split(':'));
+  return Object.fromEntries(rows.map(([key = '', value = '']) => [key, value.trim().replaceAll('\t', ' ')]));
+}
+
+export function statusOf(pid: number): Record<string, string> {
+  return parseStatus(readFileSync(`/proc/${pid}/status`, 'utf8'));
+}
+
+function descendantsOf(pid: number): number[] {
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
+  return children.map(Number).flatMap((child) => [child, ...descendantsOf(child)]);
+}
+
+export class LoneShim {
+  private static started = 0;
+
+  private constructor(
+    private readonly namespace: ChildProcess,
+    readonly link: NativeLink,
+  ) {}
+
+  /** Starts a shim and sends a PLAN with an input pipe (channel 0) and an output pipe (channel 1). */
+  static async start(sockets: NativeSockets): Promise<LoneShim> {
+    const id = String(++LoneShim.started);
+    const script = `sleep 1000 & ${NATIVE_DIRECTORY}/krg-shim ${GUEST_PID} ${id} && echo; while :; do wait; sleep 1; done`;
+    const namespace = spawn('unshare', ['--pid', '--kill-child', '--mount-proc', 'bash', '-c', script], {
+      env: { ...process.env, KRG_ADDRESS: sockets.address('shim', id) },
+      stdio: ['ignore', 'pipe', 'ignore'],
+    });
+    await once(namespace.stdout, 'data');
+    const link = await sockets.open('shim', id);
+    link.send(FRAME.plan, encodeStrings(['launch=1', 'chan=0:pipe:in:200', 'chan=1:pipe:out:201']));
+    return new LoneShim(namespace, link);
+  }
+
+  /**
+   * Launches `command` as the attacker, and returns the shim's PAUSED or FAILED frame.
+   *
+   * @param pids the processes that START claims for the guest
+   */
+  launch(command: readonly string[], pids: readonly number[] = [GUEST_PID]): Promise<Frame> {
+    const ids = `${ATTACKER}:${ATTACKER}:${ATTACKER}`;
+    const { privileged, unprivileged } = splitLaunchSpecification(
+      encodeStrings([
+        ...command.map((argument) => `arg=${argument}`),
+        ...[`users=${ids}`, `groups=${ids}`, 'capabilities=0:0:0:0:0', 'secure=0:0', 'leads=group'],
+        ...['cwd=/', 'as=0:0:0', 'as=1:1:1'],
+      ]),
+    );
+    const answer = this.link.expect([FRAME.paused, FRAME.failed], REPLY_TIMEOUT_MS);
+    const lines = privileged.map((entry) => `privileged=${entry}`);
+    this.link.send(FRAME.program, unprivileged);
+    this.link.send(FRAME.start, encodeStrings([`root=${GUEST_PID}`, `pids=${pids.join(',')}`, ...lines]));
+    return answer;
+  }
+
+  /** Launches and releases `command`, and waits until the guest runs. */
+  async run(command: readonly string[], pids?: readonly number[]): Promise<void> {
+    const { type, payload } = await this.launch(command, pids);
+    if (type !== FRAME.paused) throw new Error(`the launch failed: ${payload.subarray(4).toString()}`);
+    const running = this.link.expect([FRAME.running], REPLY_TIMEOUT_MS);
+    this.link.send(FRAME.release);
+    await running;
+  }
+
+  /** Returns the outer PID of the live process with this name, or 0. */
+  outerPidOf(name: string): number {
+    const isMatch = (pid: number): boolean =>
+      statusOf(pid)['Name'] === name && !statusOf(pid)['State']?.startsWith('Z');
+    return descendantsOf(this.namespace.pid ?? 0).find(isMatch) ?? 0;
+  }
+
+  /** Kills every process of the namespace. */
+  stop(): void {
+    this.link.close();
+    this.namespace.kill('SIGKILL');
+  }
+}

@@ -1,0 +1,249 @@
+// Tests that the programs which parse bytes from another node run without root and under a seccomp allowlist,
+// and that the shim's privileged monitor acts only on its own guest. See docs/design/privilege-separation.md.
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync, readlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { FRAME } from '../../agent/platform/native/frames';
+import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { ATTACKER, setprivFor } from '../helpers/attacker';
+import type { Lab } from '../helpers/lab';
+import {
+  BYSTANDER_PID,
+  GUEST_PID,
+  LoneShim,
+  NATIVE_DIRECTORY,
+  REPLY_TIMEOUT_MS,
+  parseStatus,
+  statusOf,
+} from '../helpers/lone-shim';
+import { eventually, migrateTo, scratchDirectory } from '../helpers/migration';
+import { sharedLab } from '../helpers/shared-lab';
+
+const NO_CAPABILITIES = '0000000000000000';
+const FILTERED = { NoNewPrivs: '1', Seccomp: '2' };
+const RELAY_STATUS = {
+  ...FILTERED,
+  Uid: '65529 65529 65529 65529',
+  Gid: '65529 65529 65529 65529',
+  Groups: '',
+  CapPrm: NO_CAPABILITIES,
+  CapEff: NO_CAPABILITIES,
+  CapAmb: NO_CAPABILITIES,
+};
+// CAP_DAC_READ_SEARCH, CAP_KILL, CAP_SETUID, CAP_SYS_PTRACE and CAP_CHECKPOINT_RESTORE
+const MONITOR_STATUS = { ...FILTERED, CapPrm: '00000100000800a4', CapEff: '00000100000800a4' };
+const [SIGKILL, SIGSTOP] = [9, 19];
+
+const scratch = scratchDirectory();
+const sockets = new NativeSockets(NATIVE_DIRECTORY, scratch.path);
+
+afterAll(() => {
+  sockets.close();
+  scratch.remove();
+});
+
+/** Encodes little-endian fields, each given as its size in bytes and its value. */
+function pack(...fields: readonly (readonly [number, number])[]): Buffer {
+  return Buffer.concat(
+    fields.map(([size, value]) => {
+      const bytes = Buffer.alloc(8);
+      bytes.writeBigUInt64LE(BigInt(value));
+      return bytes.subarray(0, size);
+    }),
+  );
+}
+
+const u32 = (...values: readonly number[]): Buffer => pack(...values.map((value) => [4, value] as const));
+
+describe('a shim without an agent', () => {
+  let shim: LoneShim;
+
+  beforeEach(async () => {
+    shim = await LoneShim.start(sockets);
+  });
+  afterEach(() => shim.stop());
+
+  async function sendSignal(sequence: number, pid: number, signal: number): Promise<void> {
+    const acknowledged = shim.link.expect([FRAME.signalAck], REPLY_TIMEOUT_MS);
+    shim.link.send(FRAME.signal, u32(sequence, pid, signal, 0, 0, ATTACKER, 0, 0));
+    await acknowledged;
+  }
+
+  // A signal that has been sent is either still pending, or has changed the state.
+  function expectUnsignaled(pid: number): void {
+    expect(statusOf(pid)).toMatchObject({ State: 'S (sleeping)', ShdPnd: NO_CAPABILITIES });
+  }
+
+  test('confines the relay, and gives a launched process only its own descriptors and credentials', async () => {
+    expect((await shim.launch(['/bin/cat'])).type).toBe(FRAME.paused);
+    const relay = shim.outerPidOf('krg-shim-relay');
+    expect(statusOf(relay)).toMatchObject(RELAY_STATUS);
+    expect(readdirSync(`/proc/${relay}/root`)).toEqual([]);
+    expect(statusOf(shim.outerPidOf('krg-shim'))).toMatchObject(MONITOR_STATUS);
+    const child = shim.outerPidOf('krg-launching');
+    expect(statusOf(child)).toMatchObject({ Uid: '1000 1000 1000 1000', CapPrm: NO_CAPABILITIES });
+    const socketsOf = (pid: number): string[] =>
+      readdirSync(`/proc/${pid}/fd`)
+        .map((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`))
+        .filter((target) => target.startsWith('socket:'));
+    expect(new Set(socketsOf(child)).size).toBe(1); // the socket on which the child waits for its release
+    expect(socketsOf(shim.outerPidOf('krg-shim'))).toHaveLength(1); // the socket to the relay
+  });
+
+  test.each([
+    ['a truncated entry', pack([2, 0], [2, 1], [2, 0]), 'STATE is truncated'],
+    [
+      'a length beyond the frame',
+      pack([2, 0], [2, 1], [2, 0], [1, 0], [8, 0], [4, 2 ** 32 - 1]),
+      'STATE is truncated',
+    ],
+    [
+      'too many processes',
+      Buffer.concat([pack([2, 5000]), Buffer.alloc(40_002)]),
+      'STATE has too many processes',
+    ],
+    [
+      'too many channels',
+      Buffer.concat([
+        pack([2, 0], [2, 100]),
+        ...Array.from({ length: 100 }, (_, id) => Buffer.concat([pack([2, id]), Buffer.alloc(25)])),
+      ]),
+      'STATE has too many channels',
+    ],
+  ])('rejects a STATE with %s, in the confined relay', async (_flaw, state, message) => {
+    shim.link.send(FRAME.state, state);
+    const { type, payload } = await shim.launch(['/bin/cat']);
+    expect([type, payload.subarray(4).toString()]).toEqual([FRAME.failed, message]);
+    expect(statusOf(shim.outerPidOf('krg-shim-relay'))).toMatchObject(RELAY_STATUS);
+  });
+
+  test("ignores the home node's frames while the shim is still root", async () => {
+    shim.link.send(FRAME.data, Buffer.concat([pack([2, 0], [8, 0]), Buffer.from('early')]));
+    await shim.run(['/bin/cat']);
+    expect(await receivedInputBytes()).toBe(0);
+  });
+
+  // Returns the offset of channel 0 in the shim's HELLO, which follows the signal sequence numbers.
+  async function receivedInputBytes(): Promise<number> {
+    const hello = shim.link.expect([FRAME.hello], REPLY_TIMEOUT_MS);
+    shim.link.send(FRAME.link);
+    const { payload } = await hello;
+    return Number(payload.readBigUInt64LE(3 + 8 * payload.readUInt16LE(1) + 4));
+  }
+
+  test('survives malformed frames of every type that a home node can send', async () => {
+    await shim.run(['/bin/sleep', '999']);
+    for (let type = 1; type < FRAME.link; type++)
+      for (const size of [0, 1, 3, 9, 11, 31, 33, 64, 70_000]) {
+        const noise = createHash('shake128', { outputLength: size }).update(`${type}.${size}`).digest();
+        for (const payload of [Buffer.alloc(size), Buffer.alloc(size, 0xff), noise])
+          shim.link.send(type, payload);
+      }
+    const status = shim.link.expect([FRAME.status], REPLY_TIMEOUT_MS);
+    shim.link.send(FRAME.signal, u32(1, GUEST_PID, SIGKILL, 0, 0, ATTACKER, 0, 0));
+    expect((await status).payload).toEqual(u32(GUEST_PID, SIGKILL));
+  });
+
+  test('bounds the input of a deputy that ignores the flow control window', async () => {
+    const chunk = Buffer.alloc(512 << 10);
+    await shim.run(['/bin/sleep', '999']);
+    for (let offset = 0; offset < 16 << 20; offset += chunk.length)
+      shim.link.send(FRAME.data, Buffer.concat([pack([2, 0], [8, offset]), chunk]));
+    const received = await receivedInputBytes();
+    expect(received).toBeGreaterThan(1 << 20);
+    expect(received).toBeLessThan(6 << 20);
+  });
+
+  test('does not signal a process that the source node falsely lists in the tree', async () => {
+    await shim.run(['/bin/cat'], [GUEST_PID, BYSTANDER_PID]);
+    const bystander = shim.outerPidOf('sleep');
+    shim.link.send(FRAME.stop, u32(BYSTANDER_PID, 1, 0));
+    await sendSignal(1, BYSTANDER_PID, SIGSTOP);
+    expectUnsignaled(bystander);
+  });
+
+  test('limits a compromised relay to its own guest', async () => {
+    const forger = join(scratch.path, 'forger');
+    const source = join(__dirname, '../fixtures/forge-monitor-requests.c');
+    execFileSync('gcc', [
+      '-D_GNU_SOURCE',
+      '-I',
+      join(NATIVE_DIRECTORY, '..'),
+      '-I',
+      NATIVE_DIRECTORY,
+      '-o',
+      forger,
+      source,
+    ]);
+    await shim.run(['/bin/cat']);
+    await sendSignal(1, 1, 0); // afterwards, the relay has no request in progress
+    const [relay, bystander] = [shim.outerPidOf('krg-shim-relay'), shim.outerPidOf('sleep')];
+    process.kill(relay, 'SIGSTOP');
+    await eventually(
+      () => Promise.resolve(statusOf(relay)['State']),
+      (state) => state === 'T (stopped)',
+    );
+    const expected = {
+      [`inspect:${GUEST_PID}`]: 'ok',
+      [`inspect:${BYSTANDER_PID}`]: 'refused',
+      [`signal:${BYSTANDER_PID}:${SIGSTOP}`]: 'refused',
+      [`signal:0:${SIGSTOP}`]: 'refused',
+      [`signal:1:${SIGSTOP}`]: 'refused',
+      [`signal:${2 ** 32 - 1}:${SIGSTOP}`]: 'refused', // kill(-1)
+      [`signal:${GUEST_PID}:65`]: 'refused',
+      [`group:0:${SIGSTOP}`]: 'ok', // without recipients; 0 is the bystander's group in the namespace
+      [`signal:${GUEST_PID}:${SIGSTOP}`]: 'ok',
+      'open:0': 'descriptor',
+      'open:1': 'refused',
+      'open:64': 'refused',
+      'operation:1000': 'refused',
+      short: 'closed',
+    };
+    const answers = execFileSync(forger, [String(relay), ...Object.keys(expected)], { encoding: 'utf8' });
+    expect(answers.trimEnd().split('\n')).toEqual(Object.values(expected));
+    expectUnsignaled(bystander);
+  });
+
+  test.each(['krg-shim', 'krg-shim-relay'])(
+    'leaves no half of the shim behind when %s is killed',
+    async (name) => {
+      await shim.run(['/bin/cat']);
+      const halves = [shim.outerPidOf('krg-shim'), shim.outerPidOf('krg-shim-relay')];
+      expect(halves).not.toContain(0);
+      process.kill(shim.outerPidOf(name), 'SIGKILL');
+      await eventually(
+        () => Promise.resolve(halves.filter((pid) => existsSync(`/proc/${pid}`))),
+        (remaining) => remaining.length === 0,
+      );
+    },
+  );
+});
+
+describe('a migrated process', () => {
+  let lab: Lab;
+
+  beforeAll(async () => {
+    lab = await sharedLab();
+  });
+  afterAll(() => lab.stop());
+
+  const statusIn = async (node: string, pid: number | string): Promise<Record<string, string>> =>
+    parseStatus(await lab.output(node, ['sh', '-c', `cat /proc/${pid}/status`]));
+
+  test.each([
+    ['a user', ATTACKER],
+    ['root', 0],
+  ])('of %s has confined relays on both nodes', async (_owner, uid) => {
+    const run = lab.spawn('n1', [...setprivFor(uid), 'sh', '-c', 'echo $$; exec cat'], { cwd: '/' });
+    const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+    await migrateTo(lab, pid, 'n2');
+    run.stdin.write('relayed\n');
+    await run.waitForOutput(/^relayed$/m);
+    const shimPattern = `'^[^ ]*krg-shim ${pid} '`;
+    expect(await statusIn('n2', `$(pgrep -nf ${shimPattern})`)).toMatchObject(RELAY_STATUS);
+    expect(await statusIn('n2', `$(pgrep -of ${shimPattern})`)).toMatchObject(MONITOR_STATUS);
+    run.stdin.end();
+    expect((await run.result()).code).toBe(0);
+  });
+});
