@@ -1,97 +1,44 @@
 /*
- * The line protocol between krg-exec-watch and the agent (krgd), over standard input and output, and the
+ * The connection between krg-exec-watch and the agent (krgd), and the
  * table of program names for which the agent wants placement queries. Every execve on the node waits for
  * krg-exec-watch, so this module never blocks on the agent. A placement query asks the agent on which node a
  * new program should run.
  */
 #include "exec-watch/exec-watch.h"
 
-#include <errno.h>
 #include <fcntl.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-/* The output buffer has the default capacity of a pipe. */
-enum { OUTPUT_BYTES = 65536, INPUT_BYTES = 8192 };
+enum { MAX_QUEUED_BYTES = 65536 };
 
-static char output[OUTPUT_BYTES], input[INPUT_BYTES];
-static size_t output_length, input_length;
+static struct connection agent = {.fd = -1};
 
 void open_agent_pipe(void) {
-    fcntl(0, F_SETFL, O_NONBLOCK);
-    fcntl(1, F_SETFL, O_NONBLOCK);
+    fcntl(AGENT_FD, F_SETFD, FD_CLOEXEC);
+    connection_open(&agent, AGENT_FD);
 }
 
-static void append_output(const char *format, va_list arguments) {
-    size_t capacity = OUTPUT_BYTES - output_length;
-    int length = vsnprintf(output + output_length, capacity, format, arguments);
-    if (length > 0 && (size_t)length < capacity) output_length += (size_t)length;
+void queue_for_agent(enum frame_type type, const void *message) {
+    if (agent.output.length < MAX_QUEUED_BYTES) queue_control(&agent, type, message);
+    if (agent.output.length > MAX_QUEUED_BYTES / 2) flush_agent_pipe();
 }
 
-void queue_for_agent(const char *format, ...) {
-    va_list arguments;
-    va_start(arguments, format);
-    append_output(format, arguments);
-    va_end(arguments);
-    if (output_length > OUTPUT_BYTES / 2) flush_agent_pipe();
-}
-
-void send_to_agent(const char *format, ...) {
-    va_list arguments;
-    va_start(arguments, format);
-    append_output(format, arguments);
-    va_end(arguments);
+void send_to_agent(enum frame_type type, const void *message) {
+    queue_for_agent(type, message);
     flush_agent_pipe();
 }
 
-bool has_queued_lines(void) {
-    return output_length > 0;
+bool has_queued_frames(void) {
+    return agent.output.length > 0;
 }
 
 void flush_agent_pipe(void) {
-    size_t done = 0;
-    while (done < output_length) {
-        ssize_t count = write(1, output + done, output_length - done);
-        if (count < 0 && errno == EINTR) continue;
-        if (count <= 0) break;
-        done += (size_t)count;
-    }
-    /*
-     * If the agent stops reading and the buffer fills up, drop whole lines. Keep the first line, which may
-     * already be partly written.
-     */
-    output_length -= done;
-    memmove(output, output + done, output_length);
-    if (output_length < OUTPUT_BYTES - AGENT_LINE_BYTES) return;
-    const char *end = memchr(output, '\n', output_length);
-    output_length = end == NULL ? 0 : (size_t)(end - output) + 1;
+    flush_frames(&agent);
 }
 
-static void dispatch_lines(void (*handle_line)(const char *line)) {
-    char *at = input, *end;
-    while ((end = memchr(at, '\n', input_length - (size_t)(at - input))) != NULL) {
-        *end = '\0';
-        handle_line(at);
-        at = end + 1;
-    }
-    input_length -= (size_t)(at - input);
-    memmove(input, at, input_length);
-    if (input_length == INPUT_BYTES) input_length = 0;
-}
-
-bool receive_from_agent(void (*handle_line)(const char *line)) {
-    for (;;) {
-        ssize_t count = read(0, input + input_length, INPUT_BYTES - input_length);
-        if (count < 0 && errno == EINTR) continue;
-        if (count < 0 && errno == EAGAIN) return true;
-        if (count <= 0) return false;
-        input_length += (size_t)count;
-        dispatch_lines(handle_line);
-    }
+bool receive_from_agent(frame_handler *handle) {
+    return receive_frames(&agent, handle, NULL);
 }
 
 /* Query policies: a hash table that records, per program name, whether the agent wants a placement query. */
@@ -130,6 +77,7 @@ void clear_query_policies(void) {
 }
 
 void set_query_policy(const char *name, bool should_query) {
+    if (strlen(name) >= NAME_BYTES) return;
     if (entry_count >= SLOTS / 2) clear_query_policies();
     struct entry *entry = find_entry(name);
     if (entry->name[0] == '\0') {

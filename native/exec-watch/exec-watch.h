@@ -7,6 +7,7 @@
  * "After fail()" means that failure() from lib/errors.h returns the reason.
  */
 #pragma once
+#include "lib/control.h"
 
 #include <pthread.h>
 #include <stdbool.h>
@@ -15,29 +16,28 @@
 #include <sys/types.h>
 #include <sys/user.h>
 
-/* agent-pipe.c: the line protocol with the agent. krg-exec-watch never blocks on the agent. */
+/* agent-pipe.c: the connection to the agent. krg-exec-watch never blocks on the agent. */
 
-enum { AGENT_LINE_BYTES = 256 };
+enum { AGENT_FD = 3 };
 
-/* Makes standard input and output, the pipes to the agent, non-blocking. */
 void open_agent_pipe(void);
 
 /*
- * Sends a line immediately, after any queued lines. Lines are dropped if the agent does not read them before
- * the buffer fills up.
+ * Sends a message immediately, after any queued messages. Messages are dropped if the agent does not read
+ * before the buffer fills up.
  */
-void send_to_agent(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void send_to_agent(enum frame_type type, const void *message);
 
-/* Queues a line until the next send_to_agent() or flush_agent_pipe(), or until the buffer is half full. */
-void queue_for_agent(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Queues a message until the next send_to_agent() or flush_agent_pipe(), or until the buffer is half full. */
+void queue_for_agent(enum frame_type type, const void *message);
 
-bool has_queued_lines(void);
+bool has_queued_frames(void);
 
-/* Writes as much queued output as the pipe accepts without blocking. */
+/* Writes as much queued output as the socket accepts without blocking. */
 void flush_agent_pipe(void);
 
-/* Calls `handle_line` for every complete line received. Returns false if the agent has closed the pipe. */
-bool receive_from_agent(void (*handle_line)(const char *line));
+/* Calls `handle` for every complete frame received. Returns false if the agent has disconnected. */
+bool receive_from_agent(frame_handler *handle);
 
 /* agent-pipe.c: the program names for which the agent wants placement queries. */
 

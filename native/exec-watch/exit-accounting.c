@@ -110,8 +110,8 @@ void report_process_exit(uint32_t index) {
     if (index >= MAX_TRACKED || tracked[index].pid == 0) return;
     struct tracked_process *process = &tracked[index];
     long cpu_ms = process->is_remote ? -1 : read_cpu_time_ms(process->pid);
-    if (cpu_ms >= 0) queue_for_agent("exited %d %s %ld\n", process->pid, process->name, cpu_ms);
-    else queue_for_agent("untracked %d\n", process->pid);
+    queue_for_agent(FRAME_EXEC_EXITED, CONTROL(exec_exited, .pid = process->pid, .name = process->name,
+                                               .has_cpu_ms = cpu_ms >= 0, .cpu_ms = cpu_ms));
     if (process->report_immediately) flush_agent_pipe();
     close(process->pidfd);
     process->pid = 0;

@@ -1,6 +1,6 @@
 /*
  * krg-exec-watch KRGRUN: intercepts execve calls on this node with fanotify, to start programs on other nodes
- * transparently. The agent (krgd) starts this program and answers its placement queries on standard input. A
+ * transparently. The agent (krgd) starts this program and answers its placement queries on descriptor 3. A
  * program chosen for another node is redirected to krgrun, which performs the remote launch.
  *
  * Processes without krg's DISTANT_FORK capability continue immediately. Interception fails open: the kernel
@@ -60,7 +60,8 @@ static bool is_interpreter_of_script(pid_t pid) {
 static void handle_exec_from_krgrun(pid_t pid, const char *name) {
     bool is_remote = strcmp(name, "krg-deputy") == 0;
     long elapsed_ms = is_remote ? mark_process_remote(pid) : -1;
-    if (elapsed_ms >= 0) queue_for_agent("launched %d %ld\n", pid, elapsed_ms);
+    if (elapsed_ms >= 0)
+        queue_for_agent(FRAME_EXEC_LAUNCHED, CONTROL(exec_launched, .pid = pid, .elapsed_ms = elapsed_ms));
     if (!is_remote && !is_tracked(pid)) track_process(epoll_fd, PROCESS_EXIT_TAG, pid, name, false);
 }
 
@@ -105,15 +106,19 @@ static void read_exec_events(void) {
         if (event->fd >= 0 && !handle_exec_event(event->pid, event->fd)) allow_exec(event->fd);
 }
 
-static void handle_agent_line(const char *line) {
-    unsigned long id;
-    char name[NAME_BYTES], policy[8];
-    if (sscanf(line, "go %lu", &id) == 1) resolve_placement(id, true, allow_exec, track_queried_process);
-    else if (sscanf(line, "stay %lu", &id) == 1)
-        resolve_placement(id, false, allow_exec, track_queried_process);
-    else if (sscanf(line, "name %63s %7s", name, policy) == 2)
-        set_query_policy(name, strcmp(policy, "ask") == 0);
-    else if (strcmp(line, "forget") == 0) clear_query_policies();
+static void handle_agent_frame(void *unused, const struct frame *frame) {
+    (void)unused;
+    if (frame->type == FRAME_EXEC_ANSWER) {
+        ExecAnswer *answer = UNPACK_OR_DIE(exec_answer, frame);
+        resolve_placement(answer->id, answer->runs_remotely, allow_exec, track_queried_process);
+        free_control(answer);
+    } else if (frame->type == FRAME_QUERY_POLICY) {
+        QueryPolicy *policy = UNPACK_OR_DIE(query_policy, frame);
+        set_query_policy(policy->name, policy->should_query);
+        free_control(policy);
+    } else if (frame->type == FRAME_CLEAR_POLICIES) {
+        clear_query_policies();
+    }
 }
 
 static void watch_fd(int fd, uint32_t events, uint64_t tag) {
@@ -136,7 +141,7 @@ static void dispatch_event(const struct epoll_event *event, int children, int mo
     switch (event->data.u64 >> 32) {
     case TAG_FANOTIFY: return read_exec_events();
     case TAG_AGENT:
-        if (!receive_from_agent(handle_agent_line)) exit(0);
+        if (!receive_from_agent(handle_agent_frame)) exit(0);
         return;
     case TAG_MOUNTS:
         while (pread(mounts, text, sizeof text, 0) < 0 && errno == EINTR) continue;
@@ -168,15 +173,15 @@ int main(int argc, char **argv) {
     epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     int children = watch_children(), mounts = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
     watch_fd(fanotify, EPOLLIN, TAG_FANOTIFY);
-    watch_fd(0, EPOLLIN, TAG_AGENT);
+    watch_fd(AGENT_FD, EPOLLIN, TAG_AGENT);
     watch_fd(children, EPOLLIN, TAG_CHILDREN);
     watch_fd(mounts, EPOLLPRI, TAG_MOUNTS);
     watch_fd(watchdog_fd, EPOLLIN, TAG_WATCHDOG);
     if (mark_mounts(fanotify) == 0) die(EXIT_REFUSED, "cannot watch any mount with fanotify: %m");
-    send_to_agent("ready\n");
+    send_to_agent(FRAME_WATCHING, NULL);
     for (long long flushed_ms = now_ms();;) {
         int count = epoll_wait(epoll_fd, events, MAX_EVENTS,
-                               has_queued_lines() || has_pending_execs() ? FLUSH_INTERVAL_MS : -1);
+                               has_queued_frames() || has_pending_execs() ? FLUSH_INTERVAL_MS : -1);
         for (int i = 0; i < count; i++) dispatch_event(&events[i], children, mounts);
         if (has_pending_execs()) expire_pending_execs(allow_exec, track_queried_process);
         if (now_ms() < flushed_ms + FLUSH_INTERVAL_MS) continue;

@@ -30,7 +30,9 @@ bool request_placement(const struct pending_exec *exec) {
         if (placement_requests[i].id != 0) continue;
         placement_requests[i] =
             (struct placement_request){.exec = *exec, .id = ++last_id, .since_ms = now_ms()};
-        send_to_agent("query %lu %d %s %ld\n", last_id, exec->pid, exec->name, max_cpu_time_ms(exec->name));
+        send_to_agent(FRAME_EXEC_QUERY,
+                      CONTROL(exec_query, .id = last_id, .pid = exec->pid, .name = control_string(exec->name),
+                              .cpu_ms = max_cpu_time_ms(exec->name)));
         return true;
     }
     return false;

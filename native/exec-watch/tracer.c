@@ -29,7 +29,7 @@ static struct tracer {
     pthread_t thread;
     long long deadline_ms;
     _Atomic bool is_finished;
-    char reason[AGENT_LINE_BYTES / 2]; /* why the program stays on this node; empty after a redirect */
+    char reason[128]; /* why the program stays on this node; empty after a redirect */
 } tracers[MAX_PENDING];
 
 /* Serializes advance_redirect(), which uses static buffers. */
@@ -111,7 +111,8 @@ bool start_tracer(const struct pending_exec *exec, void (*allow_exec)(int event)
         tracer->redirect.pid = 0;
         break;
     }
-    send_to_agent("stayed %d too many remote execs are in progress\n", exec->pid);
+    send_to_agent(FRAME_EXEC_STAYED,
+                  CONTROL(exec_stayed, .pid = exec->pid, .reason = "too many remote execs are in progress"));
     return false;
 }
 
@@ -138,7 +139,9 @@ void poll_tracers(void) {
             continue;
         }
         pthread_join(tracer->thread, NULL);
-        if (*tracer->reason != '\0') send_to_agent("stayed %d %s\n", tracer->redirect.pid, tracer->reason);
+        if (*tracer->reason != '\0')
+            send_to_agent(FRAME_EXEC_STAYED,
+                          CONTROL(exec_stayed, .pid = tracer->redirect.pid, .reason = tracer->reason));
         tracer->redirect.pid = 0;
     }
 }

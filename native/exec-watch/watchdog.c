@@ -30,7 +30,7 @@ static bool wait_for_reply(int socket, short events, int timeout_ms, bool *answe
 static _Noreturn void run_watchdog(pid_t monitor_pid, int socket) {
     bool answered = true;
     prctl(PR_SET_NAME, "krg-exec-guard");
-    for (int fd = 0; fd <= 2; fd++)
+    for (int fd = 0; fd <= AGENT_FD; fd++)
         close(fd); /* the agent detects the exit of krg-exec-watch by EOF on these pipes */
     while (answered) {
         if (!wait_for_reply(socket, 0, PING_INTERVAL_MS, &answered) ||

@@ -11,6 +11,13 @@ void *unpack_control(const ProtobufCMessageDescriptor *descriptor, const struct 
     return message;
 }
 
+void *unpack_or_die(const ProtobufCMessageDescriptor *descriptor, const struct frame *frame) {
+    clear_failure();
+    void *message = unpack_control(descriptor, frame);
+    if (message == NULL) die(EXIT_USAGE, "%s", failure());
+    return message;
+}
+
 void free_control(void *message) {
     protobuf_c_message_free_unpacked(message, NULL);
 }
@@ -28,4 +35,12 @@ void queue_control(struct connection *connection, enum frame_type type, const vo
     unsigned char *bytes = pack_control(message, &size);
     queue_frame(connection, type, bytes, size, NULL, 0);
     free(bytes);
+}
+
+bool send_control(int fd, enum frame_type type, const void *message) {
+    size_t size;
+    unsigned char *bytes = pack_control(message, &size);
+    bool is_sent = send_frame(fd, type, bytes, size);
+    free(bytes);
+    return is_sent;
 }

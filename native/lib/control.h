@@ -18,6 +18,10 @@
 #define UNPACK(name, frame) ((CONTROL_TYPE(name) *)unpack_control(&name##__descriptor, frame))
 void *unpack_control(const ProtobufCMessageDescriptor *descriptor, const struct frame *frame);
 
+/* Like UNPACK(), but exits with an error message instead of returning NULL. */
+#define UNPACK_OR_DIE(name, frame) ((CONTROL_TYPE(name) *)unpack_or_die(&name##__descriptor, frame))
+void *unpack_or_die(const ProtobufCMessageDescriptor *descriptor, const struct frame *frame);
+
 /* Frees a message from UNPACK(). Does nothing for NULL. */
 void free_control(void *message);
 
@@ -26,6 +30,9 @@ unsigned char *pack_control(const void *message, size_t *size);
 
 /* Like queue_frame(), with `message` as the payload. NULL stands for an empty payload. */
 void queue_control(struct connection *connection, enum frame_type type, const void *message);
+
+/* Like send_frame(), with `message` as the payload. NULL stands for an empty payload. */
+bool send_control(int fd, enum frame_type type, const void *message);
 
 /* Casts away `const` for a string field of CONTROL(). Encoding never changes the string. */
 static inline char *control_string(const char *text) {

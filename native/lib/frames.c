@@ -193,3 +193,37 @@ char *receive_message(int fd, size_t max_bytes, size_t *size) {
     *size = length;
     return message;
 }
+
+bool receive_frame(int fd, size_t max_bytes, struct frame *frame) {
+    static char *bytes;
+    size_t size;
+    free(bytes);
+    bytes = receive_message(fd, max_bytes, &size);
+    if (bytes == NULL) return false;
+    if (size == 0) return errno = EBADMSG, false;
+    *frame =
+        (struct frame){.type = (uint8_t)bytes[0], .payload = (unsigned char *)bytes + 1, .size = size - 1};
+    return true;
+}
+
+static bool write_exactly(int fd, const unsigned char *bytes, size_t size) {
+    while (size > 0) {
+        ssize_t count = send(fd, bytes, size, MSG_NOSIGNAL);
+        if (count < 0 && errno == ENOTSOCK) count = write(fd, bytes, size);
+        if (count < 0 && errno == EINTR) continue;
+        if (count < 0) return false;
+        bytes += count;
+        size -= (size_t)count;
+    }
+    return true;
+}
+
+bool send_frame(int fd, enum frame_type type, const void *payload, size_t size) {
+    unsigned char *bytes = malloc(FRAME_HEADER_BYTES + size);
+    if (bytes == NULL) return false;
+    unsigned char *body = write_u8(write_u32(bytes, (uint32_t)(1 + size)), (uint8_t)type);
+    if (size > 0) memcpy(body, payload, size);
+    bool is_sent = write_exactly(fd, bytes, FRAME_HEADER_BYTES + size);
+    free(bytes);
+    return is_sent;
+}

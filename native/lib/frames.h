@@ -152,3 +152,13 @@ bool receive_frames(struct connection *connection, frame_handler *handle, void *
  * `max_bytes`.
  */
 char *receive_message(int fd, size_t max_bytes, size_t *size);
+
+/*
+ * Blocks until a frame has arrived. The payload is followed by a NUL, and is valid until the next call.
+ * Returns false with errno on an error, at end of file, or if the length is 0 or exceeds `max_bytes`.
+ */
+bool receive_frame(int fd, size_t max_bytes, struct frame *frame);
+
+/* Writes a frame to a blocking socket or pipe. A closed socket raises no SIGPIPE. Returns false with errno.
+ */
+bool send_frame(int fd, enum frame_type type, const void *payload, size_t size);

@@ -4,16 +4,17 @@
  * for checkpoints. The program exits at the end of its input, and the processes are not harmed if it stops
  * early. See docs/design/memory-transfer.md.
  *
- *   krg-precopy DIRECTORY SKIPFILE [PREVIOUS_ROUNDS] < COMMANDS
+ *   krg-precopy DIRECTORY SKIPFILE [PREVIOUS_ROUNDS] < REQUESTS
  *   krg-precopy check      exits with 0 if the kernel supports write tracking
  *
  * SKIPFILE receives the address ranges that the preloaded library krg-skip.so hides from CRIU's dump.
  * PREVIOUS_ROUNDS is the number of the subdirectory of DIRECTORY that holds the previous checkpoint, or 0 for
  * none. The rounds go into the subdirectories with the following numbers.
  *
- * Each command line is answered with "ok NUMBER", or with "failed MESSAGE", after which the program exits.
+ * proto/native/control.proto defines the requests on standard input and the replies on standard output.
  */
 #include "lib/byte-queue.h"
+#include "lib/control.h"
 #include "lib/errors.h"
 #include "precopy/images.h"
 #include "precopy/rounds.h"
@@ -47,28 +48,19 @@ static bool drop_if_exited(int index) {
     return true;
 }
 
-/*
- * Command "process PID OUTER_PID TID ASLEEP_MS": adds a process that will be dumped. PID is its PID in the
- * images, and OUTER_PID is its PID in krg-precopy's namespace. TID is the thread that is borrowed to set up
- * write tracking, or 0 if tracking is not worthwhile. ASLEEP_MS is how long that thread has been in its
- * current system call.
- */
-static bool add_process(const char *args) {
-    unsigned pid;
-    int outer_pid, tid;
-    long asleep_ms;
-    if (sscanf(args, "%u %d %d %ld", &pid, &outer_pid, &tid, &asleep_ms) != 4)
-        return fail("invalid process description: %.60s", args);
+static bool add_process(const PrecopyProcess *request) {
+    uint32_t pid = request->pid;
+    pid_t outer_pid = request->outer_pid, tid = request->tid;
     processes = realloc(processes, (size_t)(process_count + 1) * sizeof *processes);
     if (processes == NULL) kill_self();
     struct tracked_process *process = &processes[process_count++];
     *process = (struct tracked_process){.pid = pid, .outer_pid = outer_pid, .tracker = -1};
     hashes_read(&process->previous, dir_fd, round_count, pid);
-    if (tid != 0) process->tracker = tracker_open(outer_pid, tid, asleep_ms);
+    if (tid != 0) process->tracker = tracker_open(outer_pid, tid, request->asleep_ms);
     return tid == 0 || process->tracker >= 0 || drop_if_exited(process_count - 1);
 }
 
-/* Command "round": copies the pages written since the last round. The result is their size in bytes. */
+/* Copies the pages written since the last round. The result is their size in bytes. */
 static bool copy_round(uint64_t *bytes) {
     char name[16];
     snprintf(name, sizeof name, "%d", ++round_count);
@@ -84,7 +76,7 @@ static bool copy_round(uint64_t *bytes) {
     return true;
 }
 
-/* Command "smaps": copies the smaps file of each process, just before the freeze. */
+/* Copies the smaps file of each process, just before the freeze. */
 static bool snapshot_all_smaps(void) {
     for (int i = 0; i < process_count;)
         if (skipped_snapshot_smaps(&processes[i], skip_file)) i++;
@@ -93,18 +85,17 @@ static bool snapshot_all_smaps(void) {
 }
 
 /*
- * Command "frozen [wipe]": writes SKIPFILE, once the processes are frozen. With "wipe", MADV_WIPEONFORK
+ * Writes SKIPFILE, once the processes are frozen. With `wipes`, MADV_WIPEONFORK
  * memory is hidden from CRIU too. The result is the number of pre-copied bytes that CRIU need not dump.
  */
-static bool finish_rounds(const char *args, uint64_t *bytes) {
+static bool finish_rounds(bool wipes, uint64_t *bytes) {
     FILE *to = fopen(skip_file, "we");
     bool ok = to != NULL || fail("cannot write %s: %m", skip_file);
     for (int i = 0; i < process_count;)
         if (!drop_if_exited(i)) i++;
     for (int i = 0; i < process_count && ok; i++) {
         struct tracked_process *process = &processes[i];
-        ok = (process->count == 0 || round_finish(process)) &&
-             skipped_write(process, skip_file, to, strcmp(args, "wipe") == 0);
+        ok = (process->count == 0 || round_finish(process)) && skipped_write(process, skip_file, to, wipes);
         *bytes += process->precopied.bytes;
     }
     if (to != NULL && fclose(to) != 0) ok = fail("cannot write %s: %m", skip_file);
@@ -131,7 +122,7 @@ static void stop_all_tracking(void) {
 }
 
 /*
- * Command "link-parents": after CRIU's dump, makes the images refer to the rounds for the pre-copied pages.
+ * After CRIU's dump, makes the images refer to the rounds for the pre-copied pages.
  * The processes are frozen at this point, and tracking continues until they have migrated or resumed.
  */
 static bool link_parents(void) {
@@ -141,36 +132,39 @@ static bool link_parents(void) {
 }
 
 /*
- * Command "complete [separate-base]": after CRIU's dump, merges the rounds into the images and deletes the
- * rounds. With "separate-base", and if no previous checkpoint exists, a large first round is kept as the
- * parent of the images. The result is the number of bytes that the images leave to their parent.
+ * After CRIU's dump, merges the rounds into the images and deletes the
+ * rounds. With `allow_separate_base`, and if no previous checkpoint exists, a large first round is kept as
+ * the parent of the images. The result is the number of bytes that the images leave to their parent.
  */
-static bool merge_rounds(const char *args, uint64_t *parent_bytes) {
+static bool merge_rounds(bool allow_separate_base, uint64_t *parent_bytes) {
     stop_all_tracking();
     for (int i = 0; i < process_count; i++) {
         struct tracked_process *process = &processes[i];
         if (process->precopied.count == 0) continue;
-        process->keeps_first_round = first_round == 1 && strcmp(args, "separate-base") == 0 &&
-                                     process->rounds[0].bytes >= MIN_SEPARATE_BASE_BYTES;
+        process->keeps_first_round =
+            first_round == 1 && allow_separate_base && process->rounds[0].bytes >= MIN_SEPARATE_BASE_BYTES;
         if (!images_merge(process, dir_fd, parent_bytes)) return false;
     }
     remove_rounds();
     return true;
 }
 
-static bool run_command(char *line, uint64_t *result) {
-    const char *command = strsep(&line, " "), *args = line == NULL ? "" : line;
-    if (strcmp(command, "process") == 0) return add_process(args);
-    if (strcmp(command, "round") == 0) return copy_round(result);
-    if (strcmp(command, "smaps") == 0) return snapshot_all_smaps();
-    if (strcmp(command, "frozen") == 0) return finish_rounds(args, result);
-    if (strcmp(command, "link-parents") == 0) return link_parents();
-    if (strcmp(command, "complete") == 0) return merge_rounds(args, result);
-    return fail("unknown command %.20s", command);
+/* The few requests of this short-lived program are not freed. */
+static bool handle_request(const struct frame *frame, uint64_t *result) {
+    switch (frame->type) {
+    case FRAME_PRECOPY_PROCESS: return add_process(UNPACK_OR_DIE(precopy_process, frame));
+    case FRAME_PRECOPY_ROUND: return copy_round(result);
+    case FRAME_PRECOPY_SMAPS: return snapshot_all_smaps();
+    case FRAME_PRECOPY_FROZEN: return finish_rounds(UNPACK_OR_DIE(precopy_frozen, frame)->wipes, result);
+    case FRAME_PRECOPY_LINK: return link_parents();
+    case FRAME_PRECOPY_COMPLETE:
+        return merge_rounds(UNPACK_OR_DIE(precopy_complete, frame)->allow_separate_base, result);
+    default: return fail("unknown request %d", frame->type);
+    }
 }
 
 int main(int argc, char **argv) {
-    char line[256];
+    struct frame frame;
     program_name = "krg-precopy";
     if (argc == 2 && strcmp(argv[1], "check") == 0) {
         if (!tracker_check()) die(EXIT_REFUSED, "%s", failure());
@@ -183,14 +177,13 @@ int main(int argc, char **argv) {
     skip_file = argv[2];
     if (argc == 4) round_count = atoi(argv[3]);
     first_round = round_count + 1;
-    while (fgets(line, sizeof line, stdin) != NULL) {
+    while (receive_frame(STDIN_FILENO, FRAME_MAX_BYTES, &frame)) {
         uint64_t result = 0;
-        line[strcspn(line, "\n")] = '\0';
-        bool ok = run_command(line, &result);
-        if (ok) printf("ok %llu\n", (unsigned long long)result);
-        else printf("failed %s\n", failure());
-        fflush(stdout);
-        if (!ok) return EXIT_REFUSED; /* exiting also releases any thread that is still traced */
+        if (!handle_request(&frame, &result)) {
+            send_control(STDOUT_FILENO, FRAME_FATAL, CONTROL(failure, .reason = control_string(failure())));
+            return EXIT_REFUSED; /* exiting also releases any thread that is still traced */
+        }
+        send_control(STDOUT_FILENO, FRAME_PRECOPY_DONE, CONTROL(precopy_done, .bytes = result));
     }
     stop_all_tracking();
     return 0;

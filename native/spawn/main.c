@@ -3,11 +3,11 @@
  * which blocks the agent for 3 to 5 ms of CPU time; this small program needs 0.3 ms.
  *
  * krg-spawn has the agent's environment, but not the agent's priority or OOM-killer protection. krg-spawn
- * exits with the agent, while the started programs keep running. The frames on descriptor 3 are described in
- * docs/reference/native-protocol.md.
+ * exits with the agent, while the started programs keep running. The frames on descriptor 3 are defined in
+ * proto/native/control.proto.
  */
+#include "lib/control.h"
 #include "lib/errors.h"
-#include "lib/frames.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,8 +22,6 @@
 #include <unistd.h>
 
 enum { AGENT_FD = 3, STREAMS = 3, NO_DESCRIPTOR = -1 };
-/* Flags of a SPAWN frame. Bits 0 to 2 request a pipe for the standard stream with that number. */
-enum { NEW_SESSION = 1 << STREAMS };
 
 /*
  * A started program. `pid` is 0 once the program has exited. `ends` holds the agent's ends of the pipes until
@@ -64,26 +62,23 @@ static bool plan_stream(posix_spawn_file_actions_t *files, int stream, bool pipe
 }
 
 /*
- * Reads `count` strings into a NULL-terminated array and appends `suffix`. For the environment, the variables
- * from the SPAWN frame thus come first and take precedence in getenv(3).
+ * Copies `count` strings into a NULL-terminated array and appends `suffix`. For the environment, the
+ * variables from the SPAWN frame thus come first and take precedence in getenv(3).
  */
-static char **read_strings(struct reader *reader, size_t count, char **suffix) {
+static char **join_strings(char *const *strings, size_t count, char **suffix) {
     size_t suffix_count = 0;
     while (suffix != NULL && suffix[suffix_count] != NULL) suffix_count++;
     char **args = calloc(count + suffix_count + 1, sizeof *args);
     if (args == NULL) kill_self();
-    for (size_t i = 0; i < count; i++) {
-        size_t size = strnlen((const char *)reader->pos, bytes_left(reader)) + 1;
-        args[i] = (char *)(uintptr_t)read_bytes(reader, size);
-    }
+    if (count > 0) memcpy(args, strings, count * sizeof *args);
     if (suffix_count > 0) memcpy(args + count, suffix, suffix_count * sizeof *args);
     return args;
 }
 
 /* Returns the PID, or 0 with errno. */
-static pid_t start_process(char **args, char **environment, uint8_t flags, int *ends) {
+static pid_t start_process(char **args, char **environment, const SpawnRequest *request, int *ends) {
     int child_end[STREAMS] = {NO_DESCRIPTOR, NO_DESCRIPTOR, NO_DESCRIPTOR};
-    bool new_session = (flags & NEW_SESSION) != 0, planned = true;
+    bool new_session = request->own_session, planned = true;
     pid_t pid = 0;
     sigset_t empty_set, all_signals;
     posix_spawn_file_actions_t files;
@@ -98,7 +93,7 @@ static pid_t start_process(char **args, char **environment, uint8_t flags, int *
     posix_spawnattr_setflags(&attributes, (short)(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF |
                                                   (new_session ? POSIX_SPAWN_SETSID : 0)));
     for (int i = 0; i < STREAMS && planned; i++)
-        planned = plan_stream(&files, i, (flags & 1 << i) != 0, &ends[i], &child_end[i]);
+        planned = plan_stream(&files, i, request->is_piped[i], &ends[i], &child_end[i]);
     int error = planned ? posix_spawnp(&pid, args[0], &files, &attributes, args, environment) : errno;
     close_ends(child_end);
     posix_spawn_file_actions_destroy(&files);
@@ -107,41 +102,50 @@ static pid_t start_process(char **args, char **environment, uint8_t flags, int *
     return error == 0 ? pid : 0;
 }
 
-/*
- * Handles a SPAWN frame: u32 id, u8 flags, u16 argument count, u16 variable count, and then the arguments and
- * variables as NUL-terminated strings.
- */
-static void spawn_program(struct spawner *spawner, struct reader reader) {
+static void spawn_program(struct spawner *spawner, const SpawnRequest *request) {
     extern char **environ;
     struct child *child = calloc(1, sizeof *child);
     if (child == NULL) kill_self();
-    *child = (struct child){.id = read_u32(&reader), .ends = {NO_DESCRIPTOR, NO_DESCRIPTOR, NO_DESCRIPTOR}};
-    uint8_t flags = read_u8(&reader);
-    size_t count = read_u16(&reader), variables = read_u16(&reader);
-    char **args = read_strings(&reader, count, NULL);
-    char **environment = read_strings(&reader, variables, environ);
+    *child = (struct child){.id = request->id, .ends = {NO_DESCRIPTOR, NO_DESCRIPTOR, NO_DESCRIPTOR}};
+    char **args = join_strings(request->args, request->n_args, NULL);
+    char **environment = join_strings(request->environment, request->n_environment, environ);
     errno = EINVAL;
-    if (reader.ok && count > 0) child->pid = start_process(args, environment, flags, child->ends);
+    if (request->n_args > 0 && request->n_is_piped == STREAMS)
+        child->pid = start_process(args, environment, request, child->ends);
+    int error = child->pid == 0 ? errno : 0;
     if (child->pid == 0) close_ends(child->ends);
-    int32_t response[] = {(int32_t)child->id, child->pid,     child->pid == 0 ? errno : 0,
-                          child->ends[0],     child->ends[1], child->ends[2]};
-    queue_frame(&spawner->agent, FRAME_SPAWNED, response, sizeof response, NULL, 0);
+    queue_control(&spawner->agent, FRAME_SPAWNED,
+                  CONTROL(spawned, .id = child->id, .pid = child->pid, .error = error,
+                          .n_stream_fds = STREAMS, .stream_fds = child->ends));
     free(args);
     free(environment);
     child->next = spawner->children;
     spawner->children = child;
 }
 
-static void handle_frame(void *context, const struct frame *frame) {
-    struct spawner *spawner = context;
-    struct reader reader = make_reader(frame->payload, frame->size);
-    if (frame->type == FRAME_SPAWN) return spawn_program(spawner, reader);
-    uint32_t id = read_u32(&reader);
+static struct child *find_child(const struct spawner *spawner, uint32_t id) {
     struct child *child = spawner->children;
     while (child != NULL && child->id != id) child = child->next;
-    if (child == NULL) return;
-    if (frame->type == FRAME_OPENED) close_ends(child->ends);
-    if (frame->type == FRAME_SIGNAL && child->pid > 0) kill(child->pid, (int)read_u32(&reader));
+    return child;
+}
+
+static void handle_frame(void *context, const struct frame *frame) {
+    struct spawner *spawner = context;
+    if (frame->type == FRAME_SPAWN) {
+        SpawnRequest *request = UNPACK_OR_DIE(spawn_request, frame);
+        spawn_program(spawner, request);
+        free_control(request);
+    } else if (frame->type == FRAME_PIPES_OPENED) {
+        PipesOpened *request = UNPACK_OR_DIE(pipes_opened, frame);
+        struct child *child = find_child(spawner, request->id);
+        if (child != NULL) close_ends(child->ends);
+        free_control(request);
+    } else if (frame->type == FRAME_CHILD_SIGNAL) {
+        ChildSignal *request = UNPACK_OR_DIE(child_signal, frame);
+        struct child *child = find_child(spawner, request->id);
+        if (child != NULL && child->pid > 0) kill(child->pid, request->signal);
+        free_control(request);
+    }
 }
 
 static void reap(struct spawner *spawner) {
@@ -150,8 +154,8 @@ static void reap(struct spawner *spawner) {
         struct child *child = spawner->children;
         while (child != NULL && child->pid != pid) child = child->next;
         if (child == NULL) continue;
-        uint32_t payload[] = {child->id, (uint32_t)status};
-        queue_frame(&spawner->agent, FRAME_STATUS, payload, sizeof payload, NULL, 0);
+        queue_control(&spawner->agent, FRAME_CHILD_EXIT,
+                      CONTROL(child_exit, .id = child->id, .wait_status = status));
         child->pid = 0;
     }
 }

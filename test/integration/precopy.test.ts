@@ -6,6 +6,8 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { once } from 'node:events';
+import { encodeControl } from '../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
 import { eventually } from '../helpers/eventually';
 
 const PRECOPY = join(__dirname, '../../native/build/krg-precopy');
@@ -34,13 +36,15 @@ test.each(Object.entries(PROGRAMS))(
       const snapshot = (): string =>
         JSON.stringify({ status: status()?.slice(1), descriptors: readdirSync(`/proc/${pid}/fd`) });
       const before = snapshot();
+      const request = encodeControl('PrecopyProcess', { pid, outerPid: pid, tid: pid, asleepMs: 0 });
+      const done = encodeFrame(FRAME.precopyDone, encodeControl('PrecopyDone', { bytes: 0 }));
       for (let kill = 0; kill <= KILLS; kill++) {
         const precopy = spawn(PRECOPY, [directory, join(directory, 'skip')], {
           stdio: ['pipe', 'pipe', 'ignore'],
         });
         const ended = once(precopy, 'exit');
-        precopy.stdin.write(`process ${pid} ${pid} ${pid} 0\n`);
-        if (kill === KILLS) expect(String(await once(precopy.stdout, 'data'))).toBe('ok 0\n');
+        precopy.stdin.write(encodeFrame(FRAME.precopyProcess, request));
+        if (kill === KILLS) expect(await once(precopy.stdout, 'data')).toEqual([done]);
         else for (const startMs = performance.now(); performance.now() < startMs + kill * STEP_MS;);
         precopy.kill('SIGKILL');
         await ended;

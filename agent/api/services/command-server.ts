@@ -1,9 +1,15 @@
 // Runs simple commands, which only query the agent and print, inside the agent on behalf of the small C
 // client krg-command (native/command). Starting Node.js for such a command would take thirty times as long.
-// The wire protocol is described in docs/reference/native-protocol.md.
+// The wire protocol is defined in proto/native/control.proto.
 import type { Socket } from 'node:net';
 import { formatError, NeedsStandaloneProcess, type Terminal, type Tool } from '../../../cli/in-agent/command';
 import { createAgentClient, type LocalAgent } from '../../../cli/in-agent/agent-client';
+import {
+  decodeControl,
+  encodeControl,
+  type CommandRequest__Output as CommandRequest,
+} from '../../platform/native/control';
+import { encodeFrame, FRAME, FrameReader, HEADER_BYTES } from '../../platform/native/frames';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { RequestBudget } from '../../cluster/rpc/request-budget';
 import { userNames } from '../../platform/linux/user-names';
@@ -12,15 +18,6 @@ import { limitExpensiveCalls } from './expensive-calls';
 import { actorOf, type ServiceFactory } from './local-service';
 import { permitsStatusLine } from '../../../cli/in-agent/progress';
 
-/** The type byte that precedes the text of each message to the client. */
-const MESSAGE_TYPE = {
-  alive: 'a',
-  out: 'o',
-  error: 'e',
-  progress: 'p',
-  status: 's',
-  useOwnProcess: 'x',
-} as const;
 const HEARTBEAT_INTERVAL_MS = 1000; // krg-command gives up after 5 s of silence
 // These limits bound the time that a command takes from the agent. A command that exceeds a limit is told to
 // run in its own Node.js process instead.
@@ -32,15 +29,6 @@ const LIST_METHODS = /^(ListProcesses|Log|Inventories)$/; // calls with large re
 const FORMATTING_COST_FACTOR = 8;
 const BACKOFF_MS = 2000;
 const CLIENT_READ_TIMEOUT_MS = 60_000; // for the client to read the output
-
-/** A request from krg-command: terminal size, the caller's parent PID, and the command line. */
-interface CommandRequest {
-  readonly columns: number | undefined;
-  readonly rows: number | undefined;
-  readonly parentPid: number;
-  readonly name: string;
-  readonly argv: readonly string[];
-}
 
 export class CommandServer {
   private readonly budget = new RequestBudget();
@@ -58,17 +46,17 @@ export class CommandServer {
 
   /** Rejects a connection from a user who has too many connections, by sending `reason` and exit status 1. */
   refuse(socket: Socket, reason: string): void {
-    socket.write(encodeMessage(MESSAGE_TYPE.alive));
-    socket.write(encodeMessage(MESSAGE_TYPE.error, `krg: ${reason}\n`));
-    socket.end(encodeMessage(MESSAGE_TYPE.status, '1'));
+    socket.write(encodeFrame(FRAME.heartbeat));
+    socket.write(encodeText(FRAME.stderr, `krg: ${reason}\n`));
+    socket.end(encodeExit(1));
   }
 
   /** Reads one command from the connection, runs the command and sends its output. */
   serve(socket: Socket, caller: Caller): void {
     // The client sends its request only after the agent has shown that it is responsive.
-    socket.write(encodeMessage(MESSAGE_TYPE.alive));
+    socket.write(encodeFrame(FRAME.heartbeat));
     const heartbeatTimer = setInterval(
-      () => socket.write(encodeMessage(MESSAGE_TYPE.alive)),
+      () => socket.write(encodeFrame(FRAME.heartbeat)),
       HEARTBEAT_INTERVAL_MS,
     );
     const end = (output: Buffer): void => {
@@ -78,9 +66,7 @@ export class CommandServer {
     socket.once('close', () => clearInterval(heartbeatTimer));
     readRequest(socket)
       .then((request) =>
-        request === undefined
-          ? [encodeMessage(MESSAGE_TYPE.useOwnProcess)]
-          : this.run(request, socket, caller),
+        request === undefined ? [encodeFrame(FRAME.runStandalone)] : this.run(request, socket, caller),
       )
       .then((output) => end(Buffer.concat(output)))
       .catch(() => socket.destroy()); // the client has gone
@@ -89,12 +75,12 @@ export class CommandServer {
   // Runs the command and returns its buffered output. Nothing is sent earlier, so that a command that turns
   // out to need its own process can start over there without duplicate output.
   private async run(request: CommandRequest, socket: Socket, caller: Caller): Promise<readonly Buffer[]> {
-    const { name, argv } = request;
+    const { name, args: argv } = request;
     const output: Buffer[] = [];
-    const emit = (kind: string, text: string): void => void output.push(encodeMessage(kind, text));
+    const emit = (type: number, text: string): void => void output.push(encodeText(type, text));
     const command = loadCommands().get(name);
     if (command === undefined || performance.now() < (this.backoffUntilMs.get(caller.uid) ?? 0))
-      return [encodeMessage(MESSAGE_TYPE.useOwnProcess)];
+      return [encodeFrame(FRAME.runStandalone)];
     let abort: (error: Error) => void = () => undefined;
     const aborted = new Promise<never>((_resolve, reject) => (abort = reject));
     const agent = this.connectInProcess(socket, caller, (method, bytes) => {
@@ -109,15 +95,15 @@ export class CommandServer {
       return isAffordable;
     });
     const terminal: Terminal = {
-      print: (text) => emit(MESSAGE_TYPE.out, text),
-      printError: (reason) => emit(MESSAGE_TYPE.error, formatError(name, reason)),
-      warn: (text) => emit(MESSAGE_TYPE.error, text),
+      print: (text) => emit(FRAME.stdout, text),
+      printError: (reason) => emit(FRAME.stderr, formatError(name, reason)),
+      warn: (text) => emit(FRAME.stderr, text),
       // Sent immediately, unlike other output. The client draws the line if its stderr is a terminal.
       showStatus: permitsStatusLine(argv)
-        ? (text) => void (socket.writable && socket.write(encodeMessage(MESSAGE_TYPE.progress, text)))
+        ? (text) => void (socket.writable && socket.write(encodeText(FRAME.statusLine, text)))
         : undefined,
-      columns: request.columns,
-      rows: request.rows,
+      columns: toDimension(request.columns),
+      rows: toDimension(request.rows),
       pid: actorOf(caller).pid,
       parentPid: request.parentPid,
       readUsers: userNames,
@@ -127,14 +113,14 @@ export class CommandServer {
       },
     };
     try {
-      emit(MESSAGE_TYPE.status, String(await Promise.race([command(argv, terminal), aborted])));
+      output.push(encodeExit(await Promise.race([command(argv, terminal), aborted])));
       return output;
     } catch (error) {
-      if (error instanceof NeedsStandaloneProcess) return [encodeMessage(MESSAGE_TYPE.useOwnProcess)];
+      if (error instanceof NeedsStandaloneProcess) return [encodeFrame(FRAME.runStandalone)];
       terminal.printError(
         `internal error in ${name}: ${error instanceof Error ? error.message : String(error)}`,
       );
-      emit(MESSAGE_TYPE.status, '1');
+      output.push(encodeExit(1));
       return output;
     }
   }
@@ -167,41 +153,36 @@ function loadCommands(): ReadonlyMap<string, Tool> {
   return loadedCommands;
 }
 
-/** Encodes a message: length (u32, little-endian), type byte and text. */
-function encodeMessage(kind: string, text = ''): Buffer {
-  const payload = Buffer.from(kind + text);
-  const length = Buffer.alloc(4);
-  length.writeUInt32LE(payload.length, 0);
-  return Buffer.concat([length, payload]);
+function encodeText(type: number, text: string): Buffer {
+  return encodeFrame(type, Buffer.from(text));
 }
 
-/** Reads and parses the request. Resolves with undefined if the request exceeds MAX_REQUEST_BYTES. */
-async function readRequest(socket: Socket): Promise<CommandRequest | undefined> {
-  const requestText = await readMessage(socket);
-  if (requestText === undefined) return undefined;
-  const [columns = '', rows = '', parentPid = '', name = '', ...argv] = requestText.split('\0').slice(0, -1);
-  const parseDimension = (text: string): number | undefined =>
-    /^[1-9]\d{0,4}$/.test(text) ? Number(text) : undefined;
-  return {
-    columns: parseDimension(columns),
-    rows: parseDimension(rows),
-    parentPid: Number(parentPid) || 0,
-    name,
-    argv,
-  };
+function encodeExit(code: number): Buffer {
+  return encodeFrame(FRAME.commandExit, encodeControl('CommandExit', { code }));
 }
 
-function readMessage(socket: Socket): Promise<string | undefined> {
+function toDimension(count: number): number | undefined {
+  return count > 0 && count <= 0xffff ? count : undefined;
+}
+
+/**
+ * Reads the request. Resolves with undefined if the request exceeds MAX_REQUEST_BYTES, and rejects if the
+ * request is malformed.
+ */
+function readRequest(socket: Socket): Promise<CommandRequest | undefined> {
   return new Promise((resolve, reject) => {
-    let received: Buffer = Buffer.alloc(0);
+    const reader = new FrameReader();
+    let receivedBytes = 0;
     socket.once('close', () => reject(new Error('the client closed the connection')));
     socket.on('data', (bytes: Buffer) => {
-      if (received.length > MAX_REQUEST_BYTES) return;
-      received = Buffer.concat([received, bytes]);
-      if (received.length < 4) return;
-      const length = received.readUInt32LE(0);
-      if (length > MAX_REQUEST_BYTES) resolve(undefined);
-      else if (received.length >= 4 + length) resolve(received.toString('utf8', 4, 4 + length));
+      receivedBytes += bytes.length;
+      if (receivedBytes > HEADER_BYTES + MAX_REQUEST_BYTES) return resolve(undefined);
+      try {
+        const request = reader.push(bytes).find(({ type }) => type === FRAME.command);
+        if (request !== undefined) resolve(decodeControl('CommandRequest', request.payload));
+      } catch (error) {
+        reject(new Error('the request is malformed', { cause: error }));
+      }
     });
   });
 }

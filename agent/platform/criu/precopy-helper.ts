@@ -4,6 +4,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { startProgram, type Program } from '../linux/child-process';
+import { decodeControl, encodeControl } from '../native/control';
+import { encodeFrame, FRAME, FrameReader, type Frame } from '../native/frames';
 
 const REPLY_TIMEOUT_MS = 600_000; // generous: the disk may be slow, and the processes keep running
 
@@ -40,9 +42,8 @@ export class PrecopyHelperError extends Error {}
 
 /** One running krg-precopy. The helper handles one command at a time. */
 export class PrecopyHelper {
-  private unparsed = '';
   private isBusy = false;
-  private resolveReply: (line: string) => void = () => undefined;
+  private resolveReply: (frame: Frame) => void = () => undefined;
   private readonly ended: Promise<string>;
 
   private constructor(
@@ -51,8 +52,11 @@ export class PrecopyHelper {
     readonly processes: readonly PrecopyProcess[],
   ) {
     const closed = new Promise((resolve) => program.stdout.once('close', resolve));
-    program.stdout.on('error', () => undefined).on('data', (chunk: Buffer) => this.receive(chunk.toString()));
-    this.ended = closed.then(() => 'failed krg-precopy exited'); // after all output has been read
+    const reader = new FrameReader();
+    program.stdout
+      .on('error', () => undefined)
+      .on('data', (chunk: Buffer) => reader.push(chunk).forEach((frame) => this.resolveReply(frame)));
+    this.ended = closed.then(() => 'krg-precopy exited'); // after all output has been read
   }
 
   /**
@@ -72,7 +76,15 @@ export class PrecopyHelper {
     const helper = new PrecopyHelper(program, skipFile, processes);
     try {
       for (const { pid, outerPid, thread = { tid: 0, asleepMs: 0 } } of processes)
-        await helper.request(`process ${pid} ${outerPid} ${thread.tid} ${Math.round(thread.asleepMs)}`);
+        await helper.request(
+          FRAME.precopyProcess,
+          encodeControl('PrecopyProcess', {
+            pid,
+            outerPid,
+            tid: thread.tid,
+            asleepMs: Math.round(thread.asleepMs),
+          }),
+        );
       return helper;
     } catch (error) {
       helper.stop();
@@ -82,7 +94,7 @@ export class PrecopyHelper {
 
   /** Copies the pages written since the last round. Resolves with the number of bytes copied. */
   copyRound(): Promise<number> {
-    return this.request('round');
+    return this.request(FRAME.precopyRound);
   }
 
   /**
@@ -90,7 +102,7 @@ export class PrecopyHelper {
    * that file during the downtime.
    */
   async prepareFreeze(): Promise<void> {
-    await this.request('smaps');
+    await this.request(FRAME.precopySmaps);
   }
 
   /**
@@ -101,7 +113,7 @@ export class PrecopyHelper {
    * @returns the number of pre-copied bytes that CRIU need not dump
    */
   notifyFrozen({ wipes }: { readonly wipes: boolean }): Promise<number> {
-    return this.request(wipes ? 'frozen wipe' : 'frozen');
+    return this.request(FRAME.precopyFrozen, encodeControl('PrecopyFrozen', { wipes }));
   }
 
   /**
@@ -109,7 +121,7 @@ export class PrecopyHelper {
    * round as their parent.
    */
   async linkToRounds(): Promise<void> {
-    await this.request('link-parents');
+    await this.request(FRAME.precopyLink);
   }
 
   /**
@@ -120,7 +132,7 @@ export class PrecopyHelper {
    *   checkpoint
    */
   complete({ allowSeparateBase }: { readonly allowSeparateBase: boolean }): Promise<number> {
-    return this.request(allowSeparateBase ? 'complete separate-base' : 'complete');
+    return this.request(FRAME.precopyComplete, encodeControl('PrecopyComplete', { allowSeparateBase }));
   }
 
   /**
@@ -135,28 +147,20 @@ export class PrecopyHelper {
       rmSync(file, { force: true });
   }
 
-  private async request(command: string): Promise<number> {
+  private async request(type: number, payload?: Buffer): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     this.isBusy = true;
-    const reply = new Promise<string>((resolve) => {
+    const reply = new Promise<Frame | string>((resolve) => {
       this.resolveReply = resolve;
-      timer = setTimeout(() => resolve('failed krg-precopy timed out'), REPLY_TIMEOUT_MS);
-      this.program.stdin.write(`${command}\n`);
+      timer = setTimeout(() => resolve('krg-precopy timed out'), REPLY_TIMEOUT_MS);
+      this.program.stdin.write(encodeFrame(type, payload));
     });
-    const line = await Promise.race([reply, this.ended]);
+    const frame = await Promise.race([reply, this.ended]);
     clearTimeout(timer);
-    const [, number] = /^ok (\d+)$/.exec(line) ?? [];
-    if (number === undefined) throw new PrecopyHelperError(line.replace(/^failed /, ''));
+    if (typeof frame === 'string') throw new PrecopyHelperError(frame);
+    if (frame.type === FRAME.fatal)
+      throw new PrecopyHelperError(decodeControl('Failure', frame.payload).reason);
     this.isBusy = false;
-    return Number(number);
-  }
-
-  private receive(chunk: string): void {
-    this.unparsed += chunk;
-    const end = this.unparsed.indexOf('\n');
-    if (end < 0) return;
-    const line = this.unparsed.slice(0, end);
-    this.unparsed = this.unparsed.slice(end + 1);
-    this.resolveReply(line);
+    return decodeControl('PrecopyDone', frame.payload).bytes;
   }
 }

@@ -1,13 +1,17 @@
 // The agent's client for krg-exec-watch, the helper that intercepts each execve so that the agent can start
-// the program on another node instead (docs/design/remote-exec.md). The two exchange text lines.
+// the program on another node instead (docs/design/remote-exec.md).
 //
 // The helper exits with the agent, on request, or when a watchdog process finds the helper hung. Every
 // intercepted execve then continues locally.
 import { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { captureStderr, spawn } from '../linux/child-process';
+import { decodeControl, encodeControl } from './control';
+import { FramedSocket } from './framed-socket';
+import { FRAME, type Frame } from './frames';
 
+const CHANNEL = 3; // krg-exec-watch's descriptor for the connection to the agent
 const READY_TIMEOUT_MS = 2_000;
 
 interface ExecMonitorEvents {
@@ -35,23 +39,23 @@ export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
    * timeout.
    */
   readonly ready: Promise<void>;
-  private readonly child;
+  private readonly link: FramedSocket;
   private isReady = false;
 
   constructor(nativeDirectory: string) {
     super();
-    this.child = spawn(join(nativeDirectory, 'krg-exec-watch'), [join(nativeDirectory, 'krgrun')], {
-      stdio: ['pipe', 'pipe', 'pipe'],
+    const child = spawn(join(nativeDirectory, 'krg-exec-watch'), [join(nativeDirectory, 'krgrun')], {
+      stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
     });
-    this.child.stdin.on('error', () => undefined); // the `exit` event reports the failure
-    const readStderr = captureStderr(this.child);
+    this.link = new FramedSocket(child.stdio[CHANNEL] as Socket);
+    const readStderr = captureStderr(child);
     this.ready = new Promise((resolve) => {
       setTimeout(resolve, READY_TIMEOUT_MS).unref();
-      createInterface({ input: this.child.stdout }).on('line', (line) =>
-        line === 'ready' ? this.markReady(resolve) : this.handleLine(line),
+      this.link.on('frame', (frame) =>
+        frame.type === FRAME.watching ? this.markReady(resolve) : this.handleFrame(frame),
       );
-      this.child.once('error', (error) => this.close(resolve, error.message));
-      this.child.once('exit', (code, signal) =>
+      child.once('error', (error) => this.close(resolve, error.message));
+      child.once('exit', (code, signal) =>
         this.close(resolve, readStderr() || `krg-exec-watch exited with ${code ?? signal}`),
       );
     });
@@ -67,25 +71,25 @@ export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
     this.emit('close', message, this.isReady);
   }
 
-  private handleLine(line: string): void {
-    const [verb, first = '', second = '', ...rest] = line.split(' ');
-    switch (verb) {
-      case 'query':
-        return void this.emit('query', Number(first), Number(second), rest[0] ?? '', Number(rest[1]));
-      case 'exited':
-        return void this.emit('exited', Number(first), second, Number(rest[0]));
-      case 'untracked':
-        return void this.emit('untracked', Number(first));
-      case 'launched':
-        return void this.emit('launched', Number(first), Number(second));
-      case 'stayed':
-        return void this.emit('stayed', Number(first), [second, ...rest].join(' '));
-      default:
+  private handleFrame({ type, payload }: Frame): void {
+    if (type === FRAME.execQuery) {
+      const { id, pid, name, cpuMs } = decodeControl('ExecQuery', payload);
+      this.emit('query', id, pid, name, cpuMs);
+    } else if (type === FRAME.execExited) {
+      const { pid, name, cpuMs } = decodeControl('ExecExited', payload);
+      if (cpuMs === undefined) this.emit('untracked', pid);
+      else this.emit('exited', pid, name, cpuMs);
+    } else if (type === FRAME.execLaunched) {
+      const { pid, elapsedMs } = decodeControl('ExecLaunched', payload);
+      this.emit('launched', pid, elapsedMs);
+    } else if (type === FRAME.execStayed) {
+      const { pid, reason } = decodeControl('ExecStayed', payload);
+      this.emit('stayed', pid, reason);
     }
   }
 
   answer(id: number, shouldRunRemotely: boolean): void {
-    this.child.stdin.write(`${shouldRunRemotely ? 'go' : 'stay'} ${id}\n`);
+    this.link.send(FRAME.execAnswer, encodeControl('ExecAnswer', { id, runsRemotely: shouldRunRemotely }));
   }
 
   /**
@@ -93,15 +97,15 @@ export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
    * a query.
    */
   setQueryForName(name: string, shouldQuery: boolean): void {
-    this.child.stdin.write(`name ${name} ${shouldQuery ? 'ask' : 'keep'}\n`);
+    this.link.send(FRAME.queryPolicy, encodeControl('QueryPolicy', { name, shouldQuery }));
   }
 
   /** Makes the helper query the agent about every program name again. */
   resetNames(): void {
-    this.child.stdin.write('forget\n');
+    this.link.send(FRAME.clearPolicies);
   }
 
   end(): void {
-    this.child.stdin.end();
+    this.link.finish();
   }
 }

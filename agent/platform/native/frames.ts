@@ -25,7 +25,7 @@ const DEPUTY_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
 const DEPUTY_PROCESS_FRAMES: ReadonlySet<number> = new Set([FRAME.signal, FRAME.groupSignal]);
 
 const FIRST_AGENT_FRAME = 32;
-const HEADER_BYTES = 5;
+export const HEADER_BYTES = 5;
 const ROUTING_PREFIX_BYTES = 10; // an upper bound on the payload bytes that routing reads
 const HELLO_HEAD_BYTES = 5; // version, PID count (always 0) and channel count
 const HELLO_CHANNEL_BYTES = 11;

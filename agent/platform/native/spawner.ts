@@ -8,29 +8,17 @@ import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { spawn, startByFork, STREAM_NAMES } from '../linux/child-process';
 import type { Program, ProgramExit, ProgramOptions, StartProgram } from '../linux/child-process';
-import { bytesOf } from '../../../proto/byte-text';
 import { readStat } from '../linux/proc/proc';
 import { FramedSocket } from './framed-socket';
-import { FRAME, MAX_FRAME_BYTES, readExit, type Frame } from './frames';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
+import { decodeControl, encodeControl, type Spawned__Output } from './control';
+import { FRAME, MAX_FRAME_BYTES, type Frame } from './frames';
 
 const CHANNEL = 3; // krg-spawn's descriptor for the connection to the agent
-const OWN_SESSION = 1 << STREAM_NAMES.length; // SPAWN flag, above the bits for the streams
-const NUL = Buffer.alloc(1);
-const HEAD_BYTES = 9;
-const MAX_ARGUMENTS = 0xffff;
 const POLL_INTERVAL_MS = 50;
 const SPAWN_TIMEOUT_MS = 20_000; // the executable may be on a busy disk
 
-/**
- * The contents of a SPAWNED frame. `error` is an errno. `streamFds` are krg-spawn's descriptors for the
- * program's stdin, stdout and stderr, or -1 for a stream that was not requested.
- */
-interface Spawned {
-  readonly pid: number;
-  readonly error: number;
-  readonly streamFds: readonly number[];
-}
+type Spawned = Omit<Spawned__Output, 'id'>;
 
 /** A program from its spawn request until its exit. `pid` is 0 until the program has started. */
 interface PendingSpawn {
@@ -99,7 +87,10 @@ export class Spawner {
     if (spawned === undefined) return startByFork(program, args, options);
     if (spawned.pid === 0) throw startError(program, spawned.error);
     const kill = (signal: NodeJS.Signals): void =>
-      void link.send(FRAME.signal, encodeUint32s(id, constants.signals[signal]));
+      void link.send(
+        FRAME.childSignal,
+        encodeControl('ChildSignal', { id, signal: constants.signals[signal] }),
+      );
     const streams: (Socket | undefined)[] = [];
     try {
       for (const [stream, fd] of spawned.streamFds.entries()) streams.push(this.openStream(fd, stream === 0));
@@ -108,7 +99,7 @@ export class Spawner {
       kill('SIGKILL'); // without its streams, the program would appear to produce no output
       throw error;
     } finally {
-      link.send(FRAME.opened, encodeUint32s(id));
+      link.send(FRAME.pipesOpened, encodeControl('PipesOpened', { id }));
     }
     const [stdin, stdout, stderr] = streams;
     return { stdin, stdout, stderr, ended: end, kill } as Program;
@@ -139,16 +130,16 @@ export class Spawner {
   }
 
   private handleFrame({ type, payload }: Frame): void {
-    const id = payload.readUInt32LE(0);
-    const pending = this.pending.get(id);
     if (type === FRAME.spawned) {
-      const [pid = 0, error = 0, ...streamFds] = [4, 8, 12, 16, 20].map((at) => payload.readInt32LE(at));
-      if (pid === 0) this.pending.delete(id);
-      else if (pending !== undefined) pending.pid = pid;
-      pending?.spawned({ pid, error, streamFds });
-    } else if (type === FRAME.status) {
+      const spawned = decodeControl('Spawned', payload);
+      const pending = this.pending.get(spawned.id);
+      if (spawned.pid === 0) this.pending.delete(spawned.id);
+      else if (pending !== undefined) pending.pid = spawned.pid;
+      pending?.spawned(spawned);
+    } else if (type === FRAME.childExit) {
+      const { id, waitStatus } = decodeControl('ChildExit', payload);
+      this.pending.get(id)?.ended(exitOf(waitStatus));
       this.pending.delete(id);
-      pending?.ended(exitOf(readExit({ type, payload }).status));
     }
   }
 
@@ -168,8 +159,7 @@ export class Spawner {
   }
 }
 
-// Returns undefined if the request is too large, or if a string contains a NUL, which would split the string
-// in two.
+// Returns undefined if the request is too large, or if a string contains a NUL, which C cannot represent.
 function encodeSpawn(
   id: number,
   program: string,
@@ -180,25 +170,15 @@ function encodeSpawn(
   const variables = Object.entries(environment).flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}=${value}`],
   );
-  const texts = [...argv, ...variables];
-  if (argv.length > MAX_ARGUMENTS || texts.some((text) => text.includes('\0'))) return undefined;
-  const head = Buffer.alloc(HEAD_BYTES);
-  const streamFlags = STREAM_NAMES.map((name, stream) => (streams.includes(name) ? 1 << stream : 0));
-  head.writeUInt32LE(id, 0);
-  head.writeUInt8(
-    streamFlags.reduce((flags, flag) => flags | flag, ownSession === true ? OWN_SESSION : 0),
-    4,
-  );
-  head.writeUInt16LE(argv.length, 5);
-  head.writeUInt16LE(variables.length, 7);
-  const request = Buffer.concat([head, ...texts.flatMap((text) => [bytesOf(text), NUL])]);
+  if ([...argv, ...variables].some((text) => text.includes('\0'))) return undefined;
+  const request = encodeControl('SpawnRequest', {
+    id,
+    args: argv,
+    environment: variables,
+    isPiped: STREAM_NAMES.map((name) => streams.includes(name)),
+    ownSession: ownSession === true,
+  });
   return request.length < MAX_FRAME_BYTES ? request : undefined;
-}
-
-function encodeUint32s(...values: readonly number[]): Buffer {
-  const bytes = Buffer.alloc(4 * values.length);
-  values.forEach((value, index) => bytes.writeUInt32LE(value, 4 * index));
-  return bytes;
 }
 
 function startError(program: string, errno: number): Error {

@@ -1,6 +1,6 @@
 // Tests the server that runs simple CLI commands inside the agent, over a real Unix socket with stubbed RPC
-// handlers. The first letter of each reply message is its type: `o` stdout, `e` stderr, `s` exit status, `a`
-// keepalive, and `x` for "run this command as a standalone process instead".
+// handlers. A letter stands for the type of each reply: `o` stdout, `e` stderr, `s` exit status, and
+// `x` for "run this command as a standalone process instead".
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -9,6 +9,8 @@ import type { ServiceDefinition } from '@grpc/grpc-js';
 import { unary } from '../../../../../agent/cluster/rpc/handlers';
 import { CommandServer } from '../../../../../agent/api/services/command-server';
 import { guardRootOnly } from '../../../../../agent/api/services/local-authorization';
+import { decodeControl, encodeControl } from '../../../../../agent/platform/native/control';
+import { encodeFrame, FRAME, FrameReader } from '../../../../../agent/platform/native/frames';
 import type { LocalHandlers, ProcessList } from '../../../../../proto';
 import { sampleNode } from '../../../cli/standalone/samples';
 import { methodsOf } from '../../../../helpers/peer-server';
@@ -55,17 +57,23 @@ afterAll(() => {
 });
 
 /** Runs a command in the agent and returns the reply messages, without the keepalives. */
-async function runCommand(...args: readonly string[]): Promise<readonly string[]> {
+async function runCommand(...[name = '', ...args]: readonly string[]): Promise<readonly string[]> {
   const socket = connect(path);
-  const text = ['80', '24', '1', ...args].map((arg) => `${arg}\0`).join('');
-  const length = Buffer.alloc(4);
-  length.writeUInt32LE(Buffer.byteLength(text));
-  socket.write(Buffer.concat([length, Buffer.from(text)]));
-  const messages: string[] = [];
-  let received = Buffer.concat(await socket.toArray());
-  for (; received.length > 0; received = received.subarray(4 + received.readUInt32LE()))
-    messages.push(received.toString('utf8', 4, 4 + received.readUInt32LE()));
-  return messages.filter((message) => message !== 'a');
+  const request = encodeControl('CommandRequest', { name, args, parentPid: 1, columns: 80, rows: 24 });
+  socket.write(encodeFrame(FRAME.command, request));
+  const letters: Record<number, string> = {
+    [FRAME.stdout]: 'o',
+    [FRAME.stderr]: 'e',
+    [FRAME.runStandalone]: 'x',
+  };
+  return new FrameReader()
+    .push(Buffer.concat(await socket.toArray()))
+    .filter(({ type }) => type !== FRAME.heartbeat)
+    .map(({ type, payload }) =>
+      type === FRAME.commandExit
+        ? `s${decodeControl('CommandExit', payload).code}`
+        : `${letters[type]}${payload.toString()}`,
+    );
 }
 
 test('relays the output and exit status of a command', async () => {

@@ -5,6 +5,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ExecPlacement, grantsDistantFork } from '../../../../../agent/scheduling/remote-exec/exec-placement';
 import type { AgentContext } from '../../../../../agent/context';
+import { encodeControl } from '../../../../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
 import { scratchDirectory } from '../../../../helpers/scratch';
 import { encodeSets } from '../../../../../proto/capability-cgroup';
 import { applyChanges, defaultSets, type SetChange } from '../../../../../proto/capabilities';
@@ -35,7 +37,15 @@ async function placementStrategy(workMs: number): Promise<string> {
   const path = join(scratch.path, record);
   mkdirSync(path);
   writeFileSync(join(path, 'cgroup.procs'), `${process.pid}\n`);
-  const monitorScript = `echo ready; echo exited 7 work ${workMs}; echo query 1 ${process.pid} work 0; cat >/dev/null`;
+  const frames = [
+    encodeFrame(FRAME.watching),
+    encodeFrame(FRAME.execExited, encodeControl('ExecExited', { pid: 7, name: 'work', cpuMs: workMs })),
+    encodeFrame(
+      FRAME.execQuery,
+      encodeControl('ExecQuery', { id: 1, pid: process.pid, name: 'work', cpuMs: 0 }),
+    ),
+  ];
+  const monitorScript = `echo ${Buffer.concat(frames).toString('base64')} | base64 -d >&3; cat <&3 >/dev/null`;
   writeFileSync(join(scratch.path, 'krg-exec-watch'), `#!/bin/sh\n${monitorScript}\n`, { mode: 0o755 });
   const agent = {
     nativeDirectory: scratch.path,
