@@ -233,6 +233,7 @@ function peerHandlers({
       processes: await requests.localProcesses(request),
       unreachable: [],
     })),
+    Placements: unary(() => ({ placements: requests.placements() })),
     Log: unary((request) => requests.localLog(request)),
     Watch: (stream) => nodeWatch.serve(stream),
     History: unary((request) => requests.localHistory(request)),
@@ -316,7 +317,7 @@ async function serveTaskPeers(
   const source: ConnectionSource = (accept) =>
     listenAtOwnAddress({ peers, roster, log }, (address) => bindPort(address, port)(accept));
   const listener = await listenForPeers(source, tls, roster, {
-    call: (socket, isRestricted) => calls.accept(socket, isRestricted),
+    call: (socket, sender) => calls.accept(socket, sender),
     relay: (socket) => socket.destroy(),
   });
   return {

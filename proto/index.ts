@@ -13,12 +13,15 @@ import { NameReader, NameWriter } from './name-codec';
  */
 const FORMAT = { longs: Number, enums: String, defaults: true, oneofs: true };
 
+/** The definitions of all of krg's messages and services. */
+export const protoSchema = Root.fromJSON(definitions as unknown as INamespace).get('krg') as Namespace;
+
 /**
  * All of krg's services, for `grpc.loadPackageDefinition`. Built by hand because @grpc/proto-loader would
  * also create descriptors for all messages, which are never used and would add 60 ms to every command.
  */
 export const packageDefinition: Readonly<Record<string, ServiceDefinition>> = Object.fromEntries(
-  (Root.fromJSON(definitions as unknown as INamespace).get('krg') as Namespace).nestedArray
+  protoSchema.nestedArray
     .filter((nested) => nested instanceof Service)
     .map((service) => [service.fullName.slice(1), defineService(service)]),
 );
@@ -150,6 +153,8 @@ export type * from './generated/krg/NodeList';
 export type * from './generated/krg/NodeScheduler';
 export type * from './generated/krg/NodeStatus';
 export type * from './generated/krg/Outcome';
+export type * from './generated/krg/Placement';
+export type * from './generated/krg/PlacementList';
 export type * from './generated/krg/PowerRequest';
 export type * from './generated/krg/PrepareReply';
 export type * from './generated/krg/PrepareRequest';

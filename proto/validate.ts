@@ -1,8 +1,11 @@
-// Generic validation of incoming protobuf messages, applied whoever the sender is. Rejects non-finite
-// numbers, impossible PIDs and node IDs, and oversized strings and lists. The checks are derived from the
-// message definitions, so later messages are covered too. PIDs and node IDs are recognized by field name.
+// Validation of decoded protobuf messages, applied whoever the sender is. Each field has a rule: the one in
+// field-rules.ts, or else a default that is derived from the field's type and name. The defaults reject
+// non-finite numbers, impossible PIDs and node IDs, and oversized strings and lists, so that a new field is
+// covered too.
+import { DISPLAY_TEXTS, FIELD_RULES, LIST_LENGTHS, type Validator } from './field-rules';
 import definitions from './generated/krg.json';
 import { MAX_NODE, DISPLAY_PID_LIMIT } from './pid';
+import { printable } from './printable';
 
 interface Field {
   readonly type: string;
@@ -12,16 +15,15 @@ interface Field {
 }
 
 type Message = Readonly<Record<string, unknown>>;
-/** Returns the reason why a value is invalid, or undefined if the value is valid. */
-type Validator = (value: unknown) => string | undefined;
+type Sanitizer = (value: unknown) => unknown;
 
 // The kernel's limit for one program argument, the longest kind of string expected in a message.
 const MAX_TEXT_LENGTH = 131_072;
 const MAX_ENTRIES = 65_536; // the largest number of PIDs per node
-const PID_FIELDS = /^(pid|ppid|tid|pids|tids|group|session|detached|removedPids)$/;
-const NODE_FIELDS = /^(node|source|target|from|by)$/;
-/** The fields in which infinity is valid and means "no limit". */
-const INFINITY_ALLOWED = new Set(['limitRunnable']);
+const MAX_DISPLAY_LENGTH = 4096;
+const MAX_MAGNITUDE = 2 ** 64; // keeps sums and products of received numbers finite
+const PID_FIELDS = /^(pids?|ppid|tids?|group|session|detached|treeRoot)$|[a-z]Pids?$/;
+const NODE_FIELDS = /^(node|source|target|from|by|home|allow|deny|removedNodes)$/;
 
 const types = definitions.nested.krg.nested as unknown as Readonly<
   Record<
@@ -33,6 +35,7 @@ const types = definitions.nested.krg.nested as unknown as Readonly<
   >
 >;
 const validatorCache = new Map<string, readonly (readonly [string, Validator])[]>();
+const sanitizerCache = new Map<string, readonly (readonly [string, Sanitizer])[]>();
 
 /** Returns the name of the request message type for each method of a service. */
 export function requestTypes(service: string): Readonly<Record<string, string>> {
@@ -55,13 +58,46 @@ export function validateMessage(type: string, message: unknown): string | undefi
   return undefined;
 }
 
+/**
+ * Truncates the display texts (see field-rules.ts) of a decoded message, and replaces their control
+ * characters. Modifies the message.
+ */
+export function sanitizeMessage(type: string, message: unknown): void {
+  const values = message as Record<string, unknown>;
+  for (const [name, sanitize] of sanitizersFor(type)) {
+    const value = values[name] ?? undefined;
+    if (value !== undefined) values[name] = Array.isArray(value) ? value.map(sanitize) : sanitize(value);
+  }
+}
+
+function sanitizersFor(type: string): readonly (readonly [string, Sanitizer])[] {
+  const cached = sanitizerCache.get(type);
+  if (cached !== undefined) return cached;
+  const sanitizers = Object.entries(types[type]?.fields ?? {}).flatMap(
+    ([name, field]): [string, Sanitizer][] => {
+      if (DISPLAY_TEXTS.has(`${type}.${name}`))
+        return [[name, (text) => printable(String(text).slice(0, MAX_DISPLAY_LENGTH))]];
+      const sanitizeNested: Sanitizer = (nested) => {
+        sanitizeMessage(field.type, nested);
+        return nested;
+      };
+      return types[field.type] === undefined || field.keyType !== undefined ? [] : [[name, sanitizeNested]];
+    },
+  );
+  sanitizerCache.set(type, sanitizers);
+  return sanitizers;
+}
+
 function validatorsFor(type: string): readonly (readonly [string, Validator])[] {
   const cached = validatorCache.get(type);
   if (cached !== undefined) return cached;
   const validators = Object.entries(types[type]?.fields ?? {}).flatMap(([name, field]) => {
-    const validate = fieldValidator(name, field);
-    const wrap = field.keyType === undefined ? (field.rule === 'repeated' ? eachElement : single) : eachEntry;
-    return validate === undefined ? [] : [[name, wrap(validate)] as const];
+    const key = `${type}.${name}`;
+    const validate = DISPLAY_TEXTS.has(key) ? undefined : (FIELD_RULES[key] ?? defaultRule(name, field));
+    if (field.keyType !== undefined) return [[name, eachEntry(validate ?? acceptAny)] as const];
+    if (field.rule === 'repeated')
+      return [[name, eachElement(validate ?? acceptAny, LIST_LENGTHS[key])] as const];
+    return validate === undefined ? [] : [[name, validate] as const];
   });
   validatorCache.set(type, validators);
   return validators;
@@ -69,9 +105,9 @@ function validatorsFor(type: string): readonly (readonly [string, Validator])[] 
 
 // Byte fields are limited only by the message size. 64-bit fields are not checked, because inode numbers use
 // all 64 bits.
-function fieldValidator(name: string, { type }: Field): Validator | undefined {
+function defaultRule(name: string, { type }: Field): Validator | undefined {
   if (type === 'string') return validateText;
-  if (type === 'double') return numberValidator(name);
+  if (type === 'double' || type === 'float') return validateNumber;
   if (type === 'uint32' && PID_FIELDS.test(name))
     return (value) => (Number(value) < DISPLAY_PID_LIMIT ? undefined : 'is not a valid PID');
   if (type === 'uint32' && NODE_FIELDS.test(name))
@@ -79,14 +115,9 @@ function fieldValidator(name: string, { type }: Field): Validator | undefined {
   return types[type] === undefined ? undefined : (value) => validateNested(type, value);
 }
 
-function numberValidator(name: string): Validator {
-  if (name === 'migrationId')
-    return (value) =>
-      Number.isSafeInteger(value) && Number(value) >= 0 ? undefined : 'is not a valid migration ID';
-  return (value) =>
-    Number.isFinite(value) || (value === Infinity && INFINITY_ALLOWED.has(name))
-      ? undefined
-      : 'is not a finite number';
+function validateNumber(value: unknown): string | undefined {
+  if (!Number.isFinite(value)) return 'is not a finite number';
+  return Math.abs(Number(value)) <= MAX_MAGNITUDE ? undefined : 'is too large';
 }
 
 function validateNested(type: string, value: unknown): string | undefined {
@@ -102,7 +133,7 @@ function validateText(value: unknown): string | undefined {
   return text.includes('\0') ? 'contains a NUL character' : undefined;
 }
 
-const single = (validate: Validator): Validator => validate;
+const acceptAny: Validator = () => undefined;
 
 function eachEntry(validate: Validator): Validator {
   const validateEntries = eachElement(
@@ -111,10 +142,10 @@ function eachEntry(validate: Validator): Validator {
   return (value) => validateEntries(Object.entries(value as object));
 }
 
-function eachElement(validate: Validator): Validator {
+function eachElement(validate: Validator, maxEntries = MAX_ENTRIES): Validator {
   return (value) => {
     const entries = value as readonly unknown[];
-    if (entries.length > MAX_ENTRIES) return 'has too many entries';
+    if (entries.length > maxEntries) return 'has too many entries';
     for (const entry of entries) {
       const problem = validate(entry);
       if (problem !== undefined) return problem;

@@ -1,14 +1,7 @@
 // Text helpers for command output: sanitizes untrusted text (command lines, names, log entries) for a
 // terminal, truncates text, and formats sizes in bytes.
 
-// Matches control characters, lone surrogates, line and paragraph separators, and bidirectional formatting
-// marks. These characters would let the author of a command line manipulate another user's terminal.
-const UNPRINTABLE = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
-
-/** Replaces every character that a terminal could interpret as a command with `?`. */
-export function printable(text: string): string {
-  return text.replace(UNPRINTABLE, '?');
-}
+export { printable } from '../../proto/printable';
 
 /** Returns the width of a text in terminal columns, counting every code point as one column. */
 export function widthOf(text: string): number {

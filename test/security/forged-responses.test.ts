@@ -1,24 +1,182 @@
-// Security tests in which the agent of an untrusted node lies in its responses, or floods its peers.
+// Security tests in which the agent of an untrusted node lies in its responses, or floods its peers. n1 is
+// the victim, and n2 is the untrusted node.
+import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { eventually } from '../helpers/eventually';
 import { HostileAgent } from '../helpers/hostile-agent';
 import { startLab, type Lab } from '../helpers/lab';
+import { migrateTo } from '../helpers/migration';
+import { callAgent, watchOnce } from '../helpers/node-client';
+import type { TestProcess } from '../helpers/running';
+
+const INVALID_ARGUMENT = 3;
+/** A PID in n2's range that no process has. */
+const UNUSED_PID = (2 << 16) + 30_000;
+
+interface Shell {
+  readonly run: TestProcess;
+  readonly pid: number;
+}
 
 let lab: Lab;
 let hostile: HostileAgent;
+let agentPid: string;
+/** Root's process on n1. */
+let victim: Shell;
+/** A user's process from n1 that runs on n2. */
+let guest: Shell;
+
+async function startShell(uid: number): Promise<Shell> {
+  const script = 'echo $$ there; while read -r line; do echo "heard $line"; done';
+  const run = lab.spawn('n1', [...setprivFor(uid), 'bash', '-c', script], { cwd: '/' });
+  return { run, pid: Number((await run.waitForOutput(/^(\d+) there$/m))[1]) };
+}
+
+async function expectAlive({ run }: Shell): Promise<void> {
+  const word = Math.random().toString(36).slice(2);
+  run.stdin.write(`${word}\n`);
+  await run.waitForOutput(new RegExp(`^heard ${word}$`, 'm'));
+}
+
+const findAgent = (): Promise<string> => lab.output('n1', ['pgrep', '-ox', 'krgd']);
+
+const agentRssKib = async (): Promise<number> =>
+  Number(await lab.output('n1', ['ps', '-o', 'rss=', '-p', agentPid]));
+
+async function listProcesses(): Promise<{ processes: readonly object[]; unreachable: readonly string[] }> {
+  const listed = await callAgent(lab, 'n1', (agent) => agent.listProcesses({}));
+  if (!listed.ok) throw new Error(listed.error.message);
+  return listed.value;
+}
+
+/** Returns the bytes that n1's agent gives to the C programs that show the cluster-wide /proc. */
+async function readView(): Promise<Buffer> {
+  const client = `import socket
+s = socket.socket(socket.AF_UNIX); s.connect('/run/krg/view.sock'); s.sendall(b'view kinds=\\n')
+f = s.makefile('rb'); print(f.read(int.from_bytes(f.read(4), 'little')).hex())`;
+  return Buffer.from(await lab.output('n1', ['python3', '-c', client]), 'hex');
+}
+
+/** Makes n2 report exactly the /proc rows that the source expression `rows` evaluates to. */
+function forgeRows(rows: string): Promise<void> {
+  const forger = `(reply) => {
+    const { encodeRow } = load('agent/api/procfs/row-format');
+    const row = (pid, textPid = pid, name = 'simulate') => encodeRow({
+      pid, tgid: pid, uid: 0, gid: 0, startTicks: 1, processor: 0, cmdline: 'simulate', files: new Map(),
+      head: textPid + ' (' + name + ') S' + ' 1'.repeat(18), middle: '0' + ' 0'.repeat(15), tail: '0 0',
+      status: 'Name:\\tsimulate\\nTgid:\\t' + textPid + '\\nPid:\\t' + textPid + '\\nUid:\\t0\\t0\\t0\\t0\\n',
+    });
+    const rows = ${rows};
+    const present = Buffer.concat(rows.map((bytes) => bytes.subarray(4, 12)));
+    return { ...reply, rows: Buffer.concat(rows), present, series: Math.random() };
+  }`;
+  return hostile.forge('ProcView', forger);
+}
 
 beforeAll(async () => {
   lab = await startLab({ nodes: 2, bare: true });
   await lab.output('n1', ['krgadm', 'init']);
   hostile = await HostileAgent.join(lab, 'n2');
   await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);
+  [victim, guest, agentPid] = await Promise.all([startShell(0), startShell(ATTACKER), findAgent()]);
+  await migrateTo(lab, guest.pid, 'n2');
 }, 120_000);
-afterEach(() => hostile.stopForging());
+afterEach(async () => {
+  await hostile.stopForging();
+  expect(await findAgent()).toBe(agentPid);
+});
 afterAll(() => lab.stop());
+
+test('lists the guests and own processes of an honest untrusted node', async () => {
+  const listing = await eventually(
+    () => lab.output('n1', ['krgps', 'ax', '-o', 'pid,uid,comm']),
+    (text) => text.includes(`${guest.pid}`),
+  );
+  expect(listing).toMatch(new RegExp(`^ *${guest.pid} +${ATTACKER} bash$`, 'm'));
+  expect(listing.match(/ krgd$/gm)).toHaveLength(2);
+});
+
+test('rejects a /proc reply whose file name is a path', async () => {
+  const file = "{ name: '../../../etc/krg-marker', text: Buffer.from('written by n2') }";
+  await hostile.forge('ProcView', `(reply) => ({ ...reply, machine: [...reply.machine, ${file}] })`);
+  const view = await readView();
+  expect([view.includes('nodes/n1/stat'), view.includes('krg-marker')]).toEqual([true, false]);
+  await lab.output('n1', ['krgps', 'aux']);
+  expect((await lab.exec('n1', ['test', '-e', '/etc/krg-marker'])).code).toBe(1);
+});
+
+test("lets no /proc row name another node's process, or change a guest's owner", async () => {
+  const rows = `[row(${victim.pid}), row(${victim.pid + 5000}), row(${UNUSED_PID}, ${victim.pid}), row(${guest.pid})]`;
+  await forgeRows(rows);
+  const matches = await eventually(
+    async () => (await lab.exec('n1', ['krgpgrep', 'simulate'])).stdout,
+    (text) => text.includes(`${guest.pid}`),
+  );
+  expect(matches).toBe(`${guest.pid}\n${UNUSED_PID}\n`);
+  expect(await lab.output('n1', ['krgpgrep', '-u', `${ATTACKER}`, 'simulate'])).toBe(`${guest.pid}`);
+});
+
+test('does not kill a process of the home node that an untrusted node lists or resolves', async () => {
+  const row = (pid: number): string => `{ pid: ${pid}, node: 2, home: 1, comm: 'simulate', state: 'R' }`;
+  await hostile.forge('ListProcesses', `() => ({ processes: [${row(victim.pid)}, ${row(UNUSED_PID)}] })`);
+  await hostile.forge('ResolveThreads', `(_reply, { tids }) => ({ pids: tids.map(() => ${victim.pid}) })`);
+  const { code, stderr } = await lab.exec('n1', ['krgpkill', 'simulate']);
+  expect([code, stderr]).toEqual([1, expect.stringContaining(`killing pid ${UNUSED_PID} failed`)]);
+  await expectAlive(victim);
+});
+
+test("shows watchers only an untrusted node's confirmed guests, with their real owner", async () => {
+  const rows = [victim.pid + 5000, guest.pid].map((pid) => ({ pid, node: 2, uid: 0, comm: 'simulate' }));
+  await hostile.forge('Watch', `(change) => ({ ...change, processes: ${JSON.stringify(rows)} })`);
+  const shown = await eventually(
+    async () => (await watchOnce(lab, 'n1')).processes.filter(({ comm }) => comm === 'simulate'),
+    (processes) => processes.length > 0,
+  );
+  expect(shown).toMatchObject([{ pid: guest.pid, uid: ATTACKER, home: 1 }]);
+});
 
 test("attributes an untrusted node's log entries to that node", async () => {
   await hostile.forge('Log', "() => ({ entries: [{ timeMs: Date.now(), node: 1, text: 'forged' }] })");
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(/ n2 .*forged/);
-  expect(await hostile.call(1, 'Locate', { pid: 70_000 })).toMatchObject({ reply: { node: 0 } });
-  expect(await hostile.call(1, 'Power', { action: 'poweroff', dryRun: true })).toMatchObject({
-    error: { details: expect.stringContaining('untrusted') as string },
+});
+
+test('queues only a bounded amount of relayed data for a stopped deputy, and recovers afterwards', async () => {
+  const before = await agentRssKib();
+  await lab.output('n1', ['kill', '-STOP', `${guest.pid}`]);
+  // Stream data for channel 0, at an offset that the deputy will discard.
+  await hostile.run(`
+    const { encodeFrame, FRAME } = load('agent/platform/native/frames');
+    const [relay, frame] = [hostile.relays.at(-1), encodeFrame(FRAME.data, Buffer.alloc(65000).fill(9, 2))];
+    for (let sent = 0; sent < 256 << 20; sent += frame.length)
+      await new Promise((resolve, reject) => relay.write(frame, (error) => (error ? reject(error) : resolve())));`);
+  expect((await agentRssKib()) - before).toBeLessThan(128 << 10);
+  await lab.output('n1', ['kill', '-CONT', `${guest.pid}`]);
+  await expectAlive(guest);
+});
+
+test('attributes the migration that an untrusted node requests to that node, whichever actor it names', async () => {
+  const request = { pid: guest.pid, target: 'home', actor: { uid: 0 }, reason: 'requested by root' };
+  expect(await hostile.call(1, 'Migrate', request)).toMatchObject({ reply: { refusal: null } });
+  expect(await lab.output('n1', ['krgadm', 'log'])).toContain(
+    'reason given by untrusted node n2: requested by root',
+  );
+});
+
+test('rejects a request with a million empty entries', async () => {
+  expect(await hostile.call(1, 'Gossip', 'Buffer.alloc(2e6, Buffer.of(0x22, 0))')).toEqual({
+    error: { code: INVALID_ARGUMENT, details: 'Gossip: the message has more than 100000 values' },
   });
+});
+
+test.each([
+  ['a name of 3 MB', `[row(${UNUSED_PID}, 1, 'x'.repeat(3e6))]`],
+  ['a length of 0', '[Buffer.alloc(32)]'],
+])('rejects a /proc row with %s', async (_label, rows) => {
+  await forgeRows(rows);
+  const view = await readView();
+  expect([view.includes('nodes/n1/stat'), view.includes('x'.repeat(100))]).toEqual([true, false]);
+});
+
+test('rejects a listing of eight million empty processes', async () => {
+  await hostile.forge('ListProcesses', '() => Buffer.alloc(16e6, Buffer.of(0x0a, 0))');
+  expect((await listProcesses()).unreachable).toEqual(['n2']);
 });

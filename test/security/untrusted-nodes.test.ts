@@ -28,6 +28,7 @@ const ALLOWED_CALLS = [
   ],
   ...[
     'ListProcesses',
+    'Placements',
     'ProcView',
     'Log',
     'Watch',

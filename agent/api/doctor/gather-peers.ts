@@ -6,7 +6,8 @@
 import { X509Certificate } from 'node:crypto';
 import { connect } from 'node:http2';
 import { createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
-import { packageDefinition, type Diagnosis__Output } from '../../../proto';
+import type { Diagnosis__Output } from '../../../proto';
+import { decodeMessage } from '../../cluster/rpc/gate';
 import { isConnectionFailure } from '../../../proto/connection-failure';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import type { TlsFiles } from '../../cluster/rpc/peer-client';
@@ -23,7 +24,7 @@ const MAX_REPLY_BYTES = 512 << 10;
 const GRPC_HEADER_BYTES = 5;
 // UNIMPLEMENTED and PERMISSION_DENIED, with which an older agent answers an unknown method.
 const UNSUPPORTED_STATUSES = ['12', '7'];
-const VERSION = /^[\w.+~-]{1,40}$/;
+const DIAGNOSE_PATH = '/krg.Peer/Diagnose';
 
 type Limiter = <T>(work: () => Promise<T>) => Promise<T>;
 
@@ -94,7 +95,7 @@ function callDiagnose(socket: TLSSocket): Promise<PeerAnswer | CallFailure> {
     const sentMs = Date.now();
     const stream = session.request({
       ':method': 'POST',
-      ':path': '/krg.Peer/Diagnose',
+      ':path': DIAGNOSE_PATH,
       'content-type': 'application/grpc',
       te: 'trailers',
     });
@@ -114,21 +115,19 @@ function callDiagnose(socket: TLSSocket): Promise<PeerAnswer | CallFailure> {
 
 // The clock skew is computed as in NTP (RFC 5905, section 8).
 function decodeAnswer(frame: Buffer, sentMs: number, returnedMs: number): PeerAnswer | CallFailure {
-  try {
-    const { version, receivedMs, repliedMs, returnFailure, users, groups } = packageDefinition['krg.Peer']?.[
-      'Diagnose'
-    ]?.responseDeserialize(frame.subarray(GRPC_HEADER_BYTES)) as Diagnosis__Output;
-    if (!VERSION.test(version) || repliedMs < receivedMs) return 'invalid-answer';
-    const cause = isConnectionFailure(returnFailure) ? returnFailure : 'other';
-    return {
-      version,
-      skewMs: (receivedMs - sentMs + (repliedMs - returnedMs)) / 2,
-      uncertaintyMs: Math.max(0, returnedMs - sentMs - (repliedMs - receivedMs)) / 2,
-      returnFailure: returnFailure === '' ? undefined : cause,
-      users: comparableAccounts(users),
-      groups: comparableAccounts(groups),
-    };
-  } catch {
-    return 'invalid-answer';
-  }
+  const bytes = frame.subarray(GRPC_HEADER_BYTES);
+  const decoded = decodeMessage(DIAGNOSE_PATH, 'response', bytes, { unknownAt: '' });
+  if ('problem' in decoded) return 'invalid-answer';
+  const { version, receivedMs, repliedMs, returnFailure, users, groups } =
+    decoded.message as Diagnosis__Output;
+  if (version === '' || repliedMs < receivedMs) return 'invalid-answer';
+  const cause = isConnectionFailure(returnFailure) ? returnFailure : 'other';
+  return {
+    version,
+    skewMs: (receivedMs - sentMs + (repliedMs - returnedMs)) / 2,
+    uncertaintyMs: Math.max(0, returnedMs - sentMs - (repliedMs - receivedMs)) / 2,
+    returnFailure: returnFailure === '' ? undefined : cause,
+    users: comparableAccounts(users),
+    groups: comparableAccounts(groups),
+  };
 }

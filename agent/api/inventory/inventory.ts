@@ -64,13 +64,10 @@ export class Inventory {
     const nodes = await Promise.all(
       members
         .filter(({ id }) => id === self.id || this.isReachable(id))
-        .map(async ({ id, name, owner }) => {
+        .map(async ({ id, name }) => {
           const reply = await this.peers.call(id, 'Inventory', {}, INVENTORY_RPC_TIMEOUT_MS);
           if (!reply.ok) unreachable.push(name);
-          // A rootless agent (a member with an owner) may run on a laptop, where the same UIDs belong to
-          // different people, so its user list is dropped.
-          const users = owner === undefined && reply.ok ? reply.value.users : [];
-          return reply.ok ? [{ ...reply.value, node: id, users }] : [];
+          return reply.ok ? [{ ...reply.value, node: id }] : [];
         }),
     );
     return { nodes: nodes.flat(), unreachable };

@@ -13,10 +13,9 @@ import type {
 } from '../../../proto';
 import type { Balancer } from '../../scheduling/balancing/balancer';
 import { sliceHistory } from '../../scheduling/balancing/load-history';
-import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { isTrustedKind, type ClusterNode } from '../../cluster/rpc/member-names';
 import type { PeerCallName, PeerReply, PeerRequest } from '../../cluster/rpc/peer-client';
 import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
-import { filterLog, filterHistory, filterProcesses } from '../../cluster/rpc/untrusted-filter';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 
 const LIST_TIMEOUT_MS = 2000; // the command-line client waits for 3 s
@@ -61,10 +60,13 @@ export abstract class ClusterRequests {
         isAlive(node) ? LIST_TIMEOUT_MS : SUSPECT_TIMEOUT_MS,
       ),
     ]);
-    const remoteResults = replies.flatMap(({ node, reply }) =>
-      filterProcesses(node, reply.processes, request.pids),
-    );
-    const processes = dropStalePlaceholders([...local, ...remoteResults]);
+    const rowsOf = (isTrusted: boolean): Process[] =>
+      replies.flatMap(({ node, reply }) => (isTrustedKind(node) === isTrusted ? reply.processes : []));
+    const trustedRows = [...local, ...rowsOf(true)];
+    const processes = dropStalePlaceholders([
+      ...trustedRows,
+      ...dropContradicted(rowsOf(false), trustedRows),
+    ]);
     return {
       processes: processes.sort((left, right) => (left.pid ?? 0) - (right.pid ?? 0)),
       unreachable,
@@ -84,7 +86,7 @@ export abstract class ClusterRequests {
     const { replies } = await this.broadcast(this.reachableNodes(), 'Log', request, () => RPC_TIMEOUT_MS);
     const entries = [
       ...(this.localLog(request).entries ?? []),
-      ...replies.flatMap(({ node, reply }) => filterLog(node, reply.entries)),
+      ...replies.flatMap(({ reply }) => reply.entries),
     ];
     return { entries: entries.sort((left, right) => Number(left.timeMs ?? 0) - Number(right.timeMs ?? 0)) };
   }
@@ -107,7 +109,7 @@ export abstract class ClusterRequests {
         request,
         () => RPC_TIMEOUT_MS,
       );
-      const remoteResults = replies.flatMap(({ node, reply }) => filterHistory(node, reply));
+      const remoteResults = replies.flatMap(({ reply }) => reply.nodes);
       return { nodes: [...(this.localHistory(request).nodes ?? []), ...remoteResults] };
     });
     const maxSpans = Math.floor(MAX_SPANS / nodes.length);
@@ -160,6 +162,13 @@ export abstract class ClusterRequests {
     );
     return { replies: replies.flat(), unreachable };
   }
+}
+
+// Drops a restricted member's row for a PID that a trusted node reports as running. A signal to that PID would
+// reach the trusted node's process.
+function dropContradicted(rows: readonly Process[], trustedRows: readonly Process[]): Process[] {
+  const livePids = new Set(trustedRows.filter(({ state }) => state !== 'F').map(({ pid }) => pid));
+  return rows.filter(({ pid }) => !livePids.has(pid));
 }
 
 // A home node that cannot reach the node running one of its processes lists a placeholder row with state F.

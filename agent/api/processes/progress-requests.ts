@@ -9,7 +9,6 @@ import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import type { RootAgentContext } from '../../root-context';
 
 const RPC_TIMEOUT_MS = 2000;
-const PHASE_PATTERN = /^[a-z0-9 -]{1,40}$/;
 
 /** The components that know about the operations in progress. */
 export interface ProgressSources {
@@ -37,7 +36,7 @@ export class ProgressRequests {
     if (node === undefined) return {};
     const request = { pid, localOnly: node.id !== homeNode(pid) };
     const answer = await peers.call(node.id, 'Progress', request, RPC_TIMEOUT_MS);
-    return answer.ok && PHASE_PATTERN.test(answer.value.phase) ? answer.value : {};
+    return answer.ok ? answer.value : {};
   }
 
   private async measure(pid: number): Promise<ProgressReply | undefined> {

@@ -13,6 +13,7 @@ import {
   type ListRequest__Output,
   type MigrateReply,
   type MigrateRequest__Output,
+  type Placement,
   type Process,
   type ProcessList,
   type WhyReply,
@@ -44,6 +45,11 @@ export class TaskRequests extends ClusterRequests {
     return this.tasks
       .list(pids.map((pid) => this.toClusterPid(pid)))
       .filter((task) => node === 0 || node === task.node);
+  }
+
+  /** Lists where the tasks whose home is this node run. */
+  placements(): Placement[] {
+    return this.tasks.placements();
   }
 
   /**

@@ -2,18 +2,20 @@
 // for at most one second. A node that does not reply is shown with its last rows, marked as stale. A "row" is
 // the encoded data of one process; "kinds" are the optional items, mostly file names, that a reader requests.
 import { setImmediate as breathe, setTimeout as delay } from 'node:timers/promises';
-import type { ProcFileReply, ProcFileRequest__Output } from '../../../proto';
+import type { ProcFileReply, ProcFileRequest__Output, ProcViewReply__Output } from '../../../proto';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { Caller } from '../../platform/native/peer-credentials';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { budgetOf } from '../../cluster/rpc/peer-budget';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { ViewClocks } from './clocks';
-import { RowDeltaDecoder } from './row-deltas';
+import { KEY_BYTES, RowDeltaDecoder } from './row-deltas';
 import { includesPrivateFiles, permittedKinds, mayReadFile, redactRow } from './access';
-import { splitRows } from './row-format';
+import { rowIds, splitRows } from './row-format';
 import { encodeView, type NodePart } from './sections';
 import type { NodeView, ViewSource } from './node-view';
 import { countCpus } from './totals';
+import { dropContradictedRows, filterUntrustedRows } from './untrusted-rows';
 
 const VIEW_TIMEOUT_MS = 1000; // a slower node is shown as stale
 const UNRESPONSIVE_TIMEOUT_MS = 100; // used after a failed call, until the node replies again
@@ -21,6 +23,8 @@ const STALE_VIEW_TTL_MS = 600_000; // how long an unreachable node's last rows a
 // How many different sets of kinds are cached, each with all rows of all nodes. Matches MAX_ACTIVE_SERIES in
 // node-view.ts.
 const MAX_KIND_SETS = 8;
+const MAX_ROWS = 65_536; // processes and threads of one node
+const MAX_UNTRUSTED_ROWS = 16_384;
 const EACCES = 13;
 const EHOSTUNREACH = 113;
 
@@ -78,8 +82,13 @@ export class ClusterView {
     );
     await breathe(); // send the calls first, so that all nodes read in parallel
     const localPart = this.readLocalPart(kinds);
-    const parts = (await Promise.all(nodes.map(({ id }) => pendingParts.get(id) ?? localPart))).filter(
-      (part) => part !== undefined,
+    const reported = await Promise.all(nodes.map(({ id }) => pendingParts.get(id) ?? localPart));
+    const untrustedIds = nodes
+      .filter(({ id, isUntrusted }) => isUntrusted === true && id !== self.id)
+      .map(({ id }) => id);
+    const parts = dropContradictedRows(
+      reported.filter((part) => part !== undefined),
+      new Set(untrustedIds),
     );
     const redacted = includesPrivateFiles(kinds)
       ? parts.map((part) => ({ ...part, rows: part.rows.map((row) => redactRow(reader, row)) }))
@@ -120,14 +129,34 @@ export class ClusterView {
       { kinds: [...kinds], series, generation },
       VIEW_TIMEOUT_MS,
     );
-    if (!answer.ok) return void this.unresponsiveNodes.add(node.id);
+    const receivedMs = readUptimeMs();
+    const rows = answer.ok ? await this.acceptRows(node, receiver, answer.value) : undefined;
+    if (!answer.ok || rows === undefined) return void this.unresponsiveNodes.add(node.id);
     this.unresponsiveNodes.delete(node.id);
-    this.clocks.recordSample(node.id, answer.value.uptimeMs, sentMs, readUptimeMs());
-    receiver.apply({ ...answer.value, rows: splitRows(answer.value.rows) });
-    const machine = new Map(answer.value.machine.map(({ name, text }) => [name, text.toString('latin1')]));
-    const nodeView = { rows: receiver.currentRows(), uptimeMs: answer.value.uptimeMs, machine };
+    this.clocks.recordSample(node.id, answer.value.uptimeMs, sentMs, receivedMs);
+    const machine = new Map(answer.value.machine.map(({ name, text }) => [name, machineText(text)]));
+    const nodeView = { rows, uptimeMs: answer.value.uptimeMs, machine };
     this.lastViews.set(node.id, { nodeView, atMs: performance.now() });
     return nodeView;
+  }
+
+  // Applies a node's delta, and returns the node's rows that count. Returns undefined if the delta is invalid.
+  private async acceptRows(
+    node: ClusterNode,
+    receiver: RowDeltaDecoder,
+    reply: ProcViewReply__Output,
+  ): Promise<readonly Buffer[] | undefined> {
+    const budget = budgetOf(node);
+    const maxRows = node.isUntrusted === true ? MAX_UNTRUSTED_ROWS : MAX_ROWS;
+    const rows = budget.measure(() => {
+      const changed = reply.present.length > maxRows * KEY_BYTES ? undefined : splitRows(reply.rows, maxRows);
+      if (changed !== undefined) receiver.apply({ ...reply, rows: changed });
+      return changed && receiver.currentRows();
+    });
+    if (rows === undefined || node.isUntrusted !== true) return rows;
+    const pids = rows.map((row) => rowIds(row).tgid);
+    const guests = await this.agent.peers.confirmGuests(node, pids, VIEW_TIMEOUT_MS);
+    return budget.measure(() => filterUntrustedRows(node.id, rows, guests));
   }
 
   private receiverFor(node: number, kinds: readonly string[]): RowDeltaDecoder {
@@ -163,6 +192,11 @@ export class ClusterView {
     const answer = await this.agent.peers.call(node, 'ProcFile', request, VIEW_TIMEOUT_MS);
     return answer.ok ? answer.value : unreachableReply;
   }
+}
+
+// The kernel writes only printable ASCII, tabs and newlines into the machine-wide files.
+function machineText(bytes: Buffer): string {
+  return bytes.toString('latin1').replace(/[^\t\n -~]+/g, '?');
 }
 
 function toNodePart(node: ClusterNode, { rows, machine }: NodeView, isStale: boolean): NodePart {

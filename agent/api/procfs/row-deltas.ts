@@ -56,7 +56,10 @@ export class RowDeltaEncoder {
 }
 
 const KEY_OFFSET = 4;
-const KEY_BYTES = 8;
+/** The size of one entry of `RowDelta.present`. */
+export const KEY_BYTES = 8;
+/** The largest message. An honest node's rows fit, because a new receiver gets them all in one message. */
+const MAX_TOTAL_BYTES = 16 << 20;
 
 /** The receiving side, which rebuilds a node's full list of rows from deltas. */
 export class RowDeltaDecoder implements SeriesPosition {
@@ -64,16 +67,21 @@ export class RowDeltaDecoder implements SeriesPosition {
   generation = 0;
   private rows = new Map<bigint, Buffer>();
 
-  /** Applies a delta, unless a later delta of the same series has already been applied. */
+  /**
+   * Applies a delta, unless a later delta of the same series has already been applied. Rows beyond
+   * `MAX_TOTAL_BYTES` are dropped, so that a series of deltas cannot fill the memory.
+   */
   apply({ series, generation, rows, present }: RowDelta): void {
     if (series === this.series && generation <= this.generation) return;
+    let totalBytes = 0;
     const mergedRows = series === this.series ? this.rows : new Map<bigint, Buffer>();
     for (const row of rows) mergedRows.set(rowKey(row), row);
     this.rows = new Map();
     for (let offset = 0; offset + KEY_BYTES <= present.length; offset += KEY_BYTES) {
       const key = present.readBigUInt64LE(offset);
       const row = mergedRows.get(key);
-      if (row !== undefined) this.rows.set(key, row);
+      totalBytes += row?.length ?? 0;
+      if (row !== undefined && totalBytes <= MAX_TOTAL_BYTES) this.rows.set(key, row);
     }
     this.series = series;
     this.generation = generation;

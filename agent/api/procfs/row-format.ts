@@ -30,13 +30,15 @@ export interface ViewRow {
 
 const FIXED_BYTES = 32;
 const PART_HEADER_BYTES = 5;
+const MAX_STAT_PART_BYTES = 640; // a name of 64 bytes and 20 numbers of 20 digits fit
+const FILE_NAMES: readonly string[] = [...VIEW_FILES, ...VIEW_LINKS];
 
 /**
  * Returns the part number of a /proc file or link, or undefined if the cluster-wide /proc does not show that
  * name.
  */
 export function partNumberOf(name: string): number | undefined {
-  const index = ([...VIEW_FILES, ...VIEW_LINKS] as readonly string[]).indexOf(name);
+  const index = FILE_NAMES.indexOf(name);
   return index < 0 ? undefined : PART.files + index;
 }
 
@@ -45,12 +47,72 @@ export function rowKey(row: Buffer): bigint {
   return row.readBigUInt64LE(4);
 }
 
-/** Splits concatenated rows, without copying. */
-export function splitRows(bytes: Buffer): Buffer[] {
+/**
+ * Splits concatenated rows from another node. Each row is a copy, so that keeping one row does not keep the
+ * whole message in memory.
+ *
+ * @returns undefined if any row is malformed, or if there are more than `maxRows` rows
+ */
+export function splitRows(bytes: Buffer, maxRows: number): Buffer[] | undefined {
   const rows: Buffer[] = [];
-  for (let offset = 0; offset + FIXED_BYTES <= bytes.length; offset += bytes.readUInt32LE(offset))
-    rows.push(bytes.subarray(offset, offset + bytes.readUInt32LE(offset)));
+  for (let offset = 0; offset < bytes.length;) {
+    const length = offset + FIXED_BYTES <= bytes.length ? bytes.readUInt32LE(offset) : 0;
+    const row = bytes.subarray(offset, offset + length);
+    if (length < FIXED_BYTES || row.length < length || rows.length === maxRows || !isWellFormed(row))
+      return undefined;
+    const copy = Buffer.allocUnsafeSlow(length); // a pooled buffer would keep its whole pool in memory
+    row.copy(copy);
+    rows.push(copy);
+    offset += length;
+  }
   return rows;
+}
+
+// The parts must fill the row exactly, and each must be known and occur once.
+function isWellFormed(row: Buffer): boolean {
+  let [offset, seenParts] = [FIXED_BYTES, 0];
+  while (offset + PART_HEADER_BYTES <= row.length) {
+    const [part, length] = [row.readUInt8(offset), row.readUInt32LE(offset + 1)];
+    if (part < PART.head || part >= PART.files + FILE_NAMES.length || (seenParts & (1 << part)) !== 0)
+      return false;
+    if (part <= PART.tail && length > MAX_STAT_PART_BYTES) return false;
+    seenParts |= 1 << part;
+    offset += PART_HEADER_BYTES + length;
+  }
+  return offset === row.length && Math.abs(row.readDoubleLE(20)) <= Number.MAX_SAFE_INTEGER;
+}
+
+/** Returns the PID of a row's process or thread, and the PID of the process that contains the thread. */
+export function rowIds(row: Buffer): Pick<ViewRow, 'pid' | 'tgid'> {
+  return { pid: row.readUInt32LE(4), tgid: row.readUInt32LE(8) };
+}
+
+/** Decodes a row that `splitRows` has accepted. A missing text is empty. */
+export function decodeRow(row: Buffer): ViewRow {
+  const texts = new Map<number, string>();
+  for (let offset = FIXED_BYTES; offset < row.length;) {
+    const end = offset + PART_HEADER_BYTES + row.readUInt32LE(offset + 1);
+    texts.set(row.readUInt8(offset), row.toString('latin1', offset + PART_HEADER_BYTES, end));
+    offset = end;
+  }
+  const textOf = (part: number): string => texts.get(part) ?? '';
+  return {
+    ...rowIds(row),
+    uid: row.readUInt32LE(12),
+    gid: row.readUInt32LE(16),
+    startTicks: row.readDoubleLE(20),
+    processor: row.readUInt32LE(28),
+    head: textOf(PART.head),
+    middle: textOf(PART.middle),
+    tail: textOf(PART.tail),
+    status: textOf(PART.status),
+    cmdline: textOf(PART.cmdline),
+    files: new Map(
+      [...texts]
+        .filter(([part]) => part >= PART.files)
+        .map(([part, text]) => [FILE_NAMES[part - PART.files] ?? '', text]),
+    ),
+  };
 }
 
 /** Returns a copy of the row without the given parts. */

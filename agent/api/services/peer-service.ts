@@ -40,6 +40,7 @@ import type { PostcopyServer } from '../../migration/source/postcopy-server';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
+import { treePlacements } from '../../migration/trees/placements';
 import { withTrace } from './migration-trace';
 import { guardMessages } from '../../cluster/rpc/message-validation';
 import { listenForPeers, type ConnectionSource, type PeerListener } from '../../cluster/rpc/peer-listener';
@@ -181,6 +182,9 @@ function createPeerHandlers({
       processes: await requests.localProcesses(request),
       unreachable: [],
     })),
+    Placements: unary(() => ({
+      placements: [...treePlacements(agent), ...agent.tasks.placements()],
+    })),
     ProcView: unary((request) => viewSource.snapshotDelta(request)),
     ProcFile: unary((request) => viewSource.readFile(request)),
     Log: unary((request) => requests.localLog(request)),
@@ -198,7 +202,7 @@ function createPeerHandlers({
       requests.setLocalBalance(on);
       return {};
     }),
-    Migrate: unary((request) => migrations.migrate(request)),
+    Migrate: (call, answer) => unaryFrom((caller) => migrations.migrate(call.request, caller))(call, answer),
     Progress: unary((request) => progress.query(request)),
     Destinations: unary((request) => migrations.destinations(request)),
     Drain: (stream) => drainService.serve(stream),
@@ -323,7 +327,7 @@ export async function servePeers(
     deps.agent.log,
   );
   const listener = await listenForPeers(source, tls, deps.agent.roster, {
-    call: (socket, isBounded) => callServer.accept(socket, isBounded),
+    call: (socket, sender) => callServer.accept(socket, sender),
     relay: (socket, node) =>
       attachRelay(deps.agent, deps.sourceOutcome, deps.incomingMigrations, { socket, node }),
   });

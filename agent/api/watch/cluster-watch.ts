@@ -7,6 +7,8 @@ import type { ClusterChange__Output, Viewer } from '../../../proto';
 import type { Balancer } from '../../scheduling/balancing/balancer';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refuseStream } from '../../cluster/rpc/handlers';
+import { budgetOf } from '../../cluster/rpc/peer-budget';
+import type { ConfirmedGuests } from '../../cluster/rpc/process-claims';
 import { filterChange } from '../../cluster/rpc/untrusted-filter';
 import { every } from '../../platform/daemon/ticker';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
@@ -30,6 +32,8 @@ const MAX_ROWS_PER_POLL = 20_000;
 const ROW_COST_PER_UPDATE = 500;
 const MAX_ROOTLESS_TASKS = 1000; // per rootless agent; low, since one user can run many agents
 const MUTE_DURATION_MS = 60_000; // for a node that exceeds the limit or sends invalid data
+// The gate reports invalid data as DATA_LOSS. UNIMPLEMENTED comes from an older agent without the Watch call.
+const MUTING_ERRORS: ReadonlySet<status> = new Set([status.DATA_LOSS, status.UNIMPLEMENTED]);
 
 export class ClusterWatch {
   /** The merged state of the cluster. Exists only while clients watch, and for LINGER_MS afterwards. */
@@ -156,17 +160,28 @@ class WatchAggregator {
       cancelStream();
     };
     this.streams.set(node.id, cancelStream);
+    // The stream pauses while the home nodes confirm an untrusted node's guests, so updates keep their order.
+    const confirmAndMerge = async (update: ClusterChange__Output): Promise<void> => {
+      stream.pause();
+      const pids = update.processes.map(({ pid }) => pid);
+      const guests = await this.agent.peers.confirmGuests(node, pids);
+      if (this.streams.get(node.id) === cancelStream) merge(update, guests);
+      stream.resume();
+    };
+    const merge = (update: ClusterChange__Output, guests: ConfirmedGuests): void => {
+      budgetOf(node).measure(() => this.mergeUpdate(node, filterChange(node, update, guests)));
+      stream.write({});
+    };
     stream.on('data', (update: ClusterChange__Output) => {
-      if (this.acceptUpdate(node, update)) stream.write({});
-      else mute();
+      if (!this.isWithinRateLimit(node, update)) mute();
+      else if (node.isUntrusted === true) confirmAndMerge(update).catch(mute);
+      else merge(update, new Map());
     });
-    // UNIMPLEMENTED comes from an older agent without the Watch call.
-    stream.on('error', ({ code }: ServiceError) => (code === status.UNIMPLEMENTED ? mute() : cancelStream()));
+    stream.on('error', ({ code }: ServiceError) => (MUTING_ERRORS.has(code) ? mute() : cancelStream()));
     stream.on('end', cancelStream);
   }
 
-  // Validates and merges an update. Returns false if the node exceeded the rate limit or sent invalid data.
-  private acceptUpdate(node: ClusterNode, update: ClusterChange__Output): boolean {
+  private isWithinRateLimit(node: ClusterNode, update: ClusterChange__Output): boolean {
     const { processes, removedPids: removed, entries, migrations, idle } = update;
     const count = [processes, removed, entries, migrations, idle].reduce(
       (sum, { length }) => sum + length,
@@ -174,9 +189,7 @@ class WatchAggregator {
     );
     const rowCount = (this.rowCounts.get(node.id) ?? 0) + count + ROW_COST_PER_UPDATE;
     this.rowCounts.set(node.id, rowCount);
-    const sanitized = rowCount > MAX_ROWS_PER_POLL ? undefined : filterChange(node, update);
-    if (sanitized !== undefined) this.mergeUpdate(node, sanitized);
-    return sanitized !== undefined;
+    return rowCount <= MAX_ROWS_PER_POLL;
   }
 
   private mergeUpdate(node: ClusterNode, update: ClusterUpdate): void {

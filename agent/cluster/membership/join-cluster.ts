@@ -1,10 +1,11 @@
 // Client side of `krgadm join` with a token: obtains a certificate from the cluster's CA node, and writes
 // the files that make this machine a node. The token contains the fingerprint of the cluster's certificate
 // authority (CA), so the client authenticates the server before sending any data.
-import { credentials, loadPackageDefinition } from '@grpc/grpc-js';
+import { credentials } from '@grpc/grpc-js';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import type { DetailedPeerCertificate, PeerCertificate, TLSSocket } from 'node:tls';
-import { packageDefinition, type JoinClient, type JoinPackage, type JoinReply__Output } from '../../../proto';
+import type { JoinClient, JoinReply__Output } from '../../../proto';
+import { createGatedClient } from '../rpc/gate';
 import { ok, refuse, refused, type Result } from '../../../proto/errors';
 import { createSigningRequest } from '../rpc/certificates';
 import type { Config } from '../../platform/config/config';
@@ -141,8 +142,9 @@ export function createJoinClient(
   checkServerIdentity: (host: string, certificate: PeerCertificate) => Error | undefined,
   usesKeepalive = true,
 ): JoinClient {
-  const definition = loadPackageDefinition(packageDefinition) as unknown as JoinPackage;
-  return new definition.krg.Join(
+  return createGatedClient(
+    'Join',
+    { unknownAt: host },
     `${host}:${port}`,
     credentials.createSsl(Buffer.from(caPem), null, null, { checkServerIdentity }),
     {

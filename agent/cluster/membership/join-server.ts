@@ -4,7 +4,7 @@
 // knowledge of a token or is approved.
 import type { Socket } from 'node:net';
 import { createServer, type Server as TlsServer } from 'node:tls';
-import { loadPackageDefinition, Server, ServerCredentials } from '@grpc/grpc-js';
+import { loadPackageDefinition, ServerCredentials, type Server } from '@grpc/grpc-js';
 import {
   packageDefinition,
   type JoinHandlers,
@@ -20,12 +20,12 @@ import type { ClusterContext } from './cluster-context';
 import { Announcement } from './mdns-announcement';
 import { TOKEN_REFUSED, type Authority } from './authority';
 import { fingerprintOf } from '../rpc/member-certificate';
-import { guardMessages } from '../rpc/message-validation';
+import { createGatedServer } from '../rpc/gate';
 import { toRefusalMessage, type TlsFiles } from '../rpc/peer-client';
 import { HANDSHAKE_TIMEOUT_MS } from '../rpc/peer-listener';
 import { HandshakeLimiter } from '../rpc/handshake-limiter';
 import { verifyProof } from './token-format';
-import { addServices, unary, type MethodsOf } from '../rpc/handlers';
+import { unary, type MethodsOf } from '../rpc/handlers';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'log' | 'peers'>;
 
@@ -116,13 +116,6 @@ export class JoinServer {
   }
 
   private async open(): Promise<void> {
-    const server = new Server({
-      interceptors: [guardMessages('Join')],
-      'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
-      'grpc.max_concurrent_streams': MAX_STREAMS,
-      ...KEEPALIVE_OPTIONS,
-    });
-    this.server = server;
     this.certificateFingerprint = fingerprintOf(this.tls.cert.toString());
     const definition = loadPackageDefinition(packageDefinition) as unknown as JoinPackage;
     const handlers: MethodsOf<JoinHandlers> = {
@@ -130,7 +123,16 @@ export class JoinServer {
       RequestApproval: (call) => this.joinRequests.serve(call),
       Attest: unary((request) => this.joinRequests.prove(request)),
     };
-    addServices(server, [{ service: definition.krg.Join.service, handlers }]);
+    const server = createGatedServer(
+      [{ service: definition.krg.Join.service, handlers }],
+      (call) => ({ unknownAt: call.getPeer().replace(/:\d+$/, '') }),
+      {
+        'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
+        'grpc.max_concurrent_streams': MAX_STREAMS,
+        ...KEEPALIVE_OPTIONS,
+      },
+    );
+    this.server = server;
     const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
     // The limiter caps unauthenticated connections. Clients never authenticate by certificate here, so each
     // connection counts toward the cap until the connection closes. A machine sends only one request.

@@ -1,5 +1,6 @@
-// The gRPC interceptor that validates and authorizes every request before the request reaches a handler. All
-// of the agent's servers use the interceptor, so a newly added method is protected automatically.
+// The gRPC interceptor that authorizes every request before the request reaches a handler. All of the agent's
+// servers use the interceptor, so a newly added method is protected automatically. The interceptor also
+// validates the requests of local users. Requests from other machines have passed the gate (gate.ts) already.
 import {
   ResponderBuilder,
   ServerInterceptingCall,
@@ -31,11 +32,12 @@ export type Authorizer = (
  * @param self this node's ID; a call from this node to itself always counts as a call from a trusted node
  */
 export function guardMessages(
-  service: 'Peer' | 'TaskHost' | 'Local' | 'Tasks' | 'Join',
+  service: 'Peer' | 'TaskHost' | 'Local' | 'Tasks',
   authorize: Authorizer = () => undefined,
   self = 0,
 ): ServerInterceptor {
   const types = requestTypes(service);
+  const isLocal = service === 'Local' || service === 'Tasks';
   const openCalls = new Map(Object.keys(types).map((method) => [method, new ConnectionCounter()]));
   return ({ path }, call) => {
     // Other services on the same port have their own interceptors.
@@ -54,7 +56,7 @@ export function guardMessages(
     };
     const listener = new ServerListenerBuilder().withOnReceiveMessage((received: object, pass) => {
       const message = owner === undefined ? received : withOwnerIdentity(owner, received);
-      const validationError = validateMessage(types[method] ?? '', message);
+      const validationError = isLocal ? validateMessage(types[method] ?? '', message) : undefined;
       const refusal =
         validationError === undefined
           ? checkAuthorization(message)

@@ -21,6 +21,7 @@ type CallerRole = 'any' | 'home' | 'source' | 'target' | 'sender';
 /** The required caller role for every method of the Peer service. */
 export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   ListProcesses: 'any',
+  Placements: 'any',
   ProcView: 'any',
   ProcFile: 'any',
   Log: 'any',
@@ -85,6 +86,7 @@ export const ROOTLESS_METHODS: ReadonlySet<string> = new Set<Method>([
   'Roster',
   'Renew',
   'ListProcesses',
+  'Placements',
   'Log',
   'Watch',
   'History',

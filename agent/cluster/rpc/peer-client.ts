@@ -3,7 +3,6 @@
 // to any one method.
 import {
   credentials,
-  loadPackageDefinition,
   status,
   type ChannelCredentials,
   type handleUnaryCall,
@@ -13,22 +12,22 @@ import type { MethodDefinition } from '@grpc/proto-loader';
 import { createSecureContext, type PeerCertificate, type SecureContext } from 'node:tls';
 import {
   ok,
-  packageDefinition,
   RefusalError,
   type Ok,
   type Outcome__Output,
   type PeerClient,
   type PeerDefinition,
   type PeerHandlers,
-  type PeerPackage,
   type Refusal,
   type RefusalMessage,
   type Result,
 } from '../../../proto';
 import { classifyConnectionError, CONNECTION_FAILURES } from '../../../proto/connection-failure';
 import { decodeRefusal, refusal, refused } from '../../../proto/errors';
+import { createGatedClient } from './gate';
 import type { MethodsOf } from './handlers';
 import { memberOf, type NamedMember } from './member-names';
+import type { Sender } from './peer-budget';
 
 export interface TlsFiles {
   readonly ca: Buffer;
@@ -73,7 +72,6 @@ const CLIENT_OPTIONS = {
 export const ANY_MEMBER = 0;
 
 const contexts = new WeakMap<Buffer, SecureContext>();
-let peerPackage: PeerPackage | undefined;
 
 /**
  * Returns a TLS context that all connections with this certificate share. OpenSSL takes milliseconds to parse
@@ -87,18 +85,18 @@ export function clientContext({ ca, cert, key }: TlsFiles): SecureContext {
 
 /**
  * Creates a client for one node's Peer service, with a dedicated connection. The server's certificate must
- * name `nodeId`, or any member if `nodeId` is `ANY_MEMBER`.
+ * name `server`, or any member if only the address of `server` is known.
  */
 export function createPeerClient(
   address: string,
-  nodeId: number,
+  server: Sender,
   tls: TlsFiles,
   options: Readonly<Record<string, number>> = {},
 ): PeerClient {
-  peerPackage ??= loadPackageDefinition(packageDefinition) as unknown as PeerPackage;
+  const nodeId = 'id' in server ? server.id : ANY_MEMBER;
   // The TLS server name (SNI) must not be an IP address (RFC 6066). The name is otherwise unused: the node ID
   // in the certificate authenticates the server.
-  return new peerPackage.krg.Peer(address, peerCredentials(nodeId, tls), {
+  return createGatedClient('Peer', server, address, peerCredentials(nodeId, tls), {
     ...CLIENT_OPTIONS,
     ...options,
     'grpc.ssl_target_name_override': `krg-node-${nodeId}`,

@@ -24,7 +24,7 @@ export interface PeerListener {
 }
 
 interface ConnectionHandlers {
-  readonly call: (socket: TLSSocket, isRestricted: boolean) => void;
+  readonly call: (socket: TLSSocket, sender: NamedMember) => void;
   readonly relay: (socket: TLSSocket, node: number) => void;
 }
 
@@ -59,8 +59,6 @@ export async function listenForPeers(
   const handshakeLimiter = new HandshakeLimiter();
   const [rootlessCounter, untrustedCounter] = [new ConnectionCounter(), new ConnectionCounter()];
   const nodeBySocket = new Map<TLSSocket, NamedMember>();
-  /** Connections from untrusted nodes and rootless agents, which get a smaller message size limit. */
-  const restrictedSockets = new WeakSet<TLSSocket>();
   const self = memberOf(commonNameIn(new X509Certificate(tls.cert).subject))?.id;
   const admitByKind = (socket: TLSSocket, node: number, { owner, isUntrusted }: MemberKind): boolean => {
     const [counter, caller] =
@@ -68,7 +66,6 @@ export async function listenForPeers(
     if (caller === undefined) return true;
     // These members are never the home node of a migrated process, so they need no relay.
     if (socket.alpnProtocol === RELAY_PROTOCOL) return false;
-    restrictedSockets.add(socket);
     socket.once('close', () => counter.release(caller));
     return counter.acquire(caller) === 'accept';
   };
@@ -101,10 +98,10 @@ export async function listenForPeers(
   if ('on' in tls) tls.on('changed', () => server.setSecureContext(contextOf(tls)));
   server.on('secureConnection', (socket) => {
     handshakeLimiter.remove(socket);
-    if (!admitPeer(socket)) socket.destroy();
-    else if (socket.alpnProtocol === RELAY_PROTOCOL)
-      handlers.relay(socket, nodeBySocket.get(socket)?.id ?? 0);
-    else handlers.call(socket, restrictedSockets.has(socket));
+    const member = admitPeer(socket) ? nodeBySocket.get(socket) : undefined;
+    if (member === undefined) socket.destroy();
+    else if (socket.alpnProtocol === RELAY_PROTOCOL) handlers.relay(socket, member.id);
+    else handlers.call(socket, member.id === self ? { id: self } : member); // a node trusts itself
   });
   roster?.on('removed', () => {
     for (const [socket, member] of nodeBySocket) if (tls.isRejected?.(member) === true) socket.destroy();

@@ -3,16 +3,19 @@
 // or from this node uses the same code path as any other migration.
 import { EventEmitter } from 'node:events';
 import { connectivityState } from '@grpc/grpc-js';
-import { parseNode, refuse, type PeerClient, type Result } from '../../../proto';
+import { ok, parseNode, refuse, type PeerClient, type Result } from '../../../proto';
+import { CALL_LIMITS } from '../../../proto/call-limits';
 import { SMALL_CLUSTER_PEERS } from '../swim/small-cluster';
 import type { Config } from '../../platform/config/config';
 import type { JoinTarget } from '../../platform/native/frames';
 import type { Identity } from './identity';
-import { isSameHolder, kindOf, type ClusterNode } from './member-names';
+import { isSameHolder, isTrustedKind, kindOf, type ClusterNode, type NamedMember } from './member-names';
+import { budgetOf } from './peer-budget';
+import { ProcessClaims, type ConfirmedGuests } from './process-claims';
 import { RelaySocket } from './relay-socket';
 import type { Roster } from './roster';
+import { claimedPids, filterReply } from './untrusted-filter';
 import {
-  ANY_MEMBER,
   callWithDeadline,
   createPeerClient,
   type UnaryCallback,
@@ -39,9 +42,13 @@ const LARGE_CLUSTER_KEEPALIVE = {
   'grpc.keepalive_timeout_ms': 5000,
 } as const;
 const LARGE_CLUSTER_PEERS = 12;
+const GOSSIP_SIZE_LIMIT = { 'grpc.max_receive_message_length': CALL_LIMITS.Peer.Gossip.response.maxBytes };
 // Limits responses from rootless agents, because this agent passes the responses on to every client that
 // queries the cluster. The largest legitimate message is a chunk of task state.
 const ROOTLESS_CLIENT_OPTIONS = { 'grpc.max_receive_message_length': 2 << 20 } as const;
+const PLACEMENTS_TIMEOUT_MS = 2000;
+// The home nodes get at least this long to confirm a claim, even if the claim arrived at its call's deadline.
+const MIN_CONFIRM_TIMEOUT_MS = 500;
 const REPLACED_CLIENT_GRACE_MS = 10_000;
 // The kernel can take up to a minute to retransmit a SYN that was lost in a network partition, so
 // reconnecting is faster.
@@ -74,6 +81,13 @@ export class Peers extends EventEmitter<PeersEvents> {
   private readonly connectingSinceMs = new Map<number, number>();
   private readonly relays = new Map<RelaySocket, number>();
   private readonly undialable = new Set<number>();
+  private readonly claims = new ProcessClaims(
+    () => this.members,
+    async (home) => {
+      const reply = await this.call(home, 'Placements', {}, PLACEMENTS_TIMEOUT_MS);
+      return reply.ok ? reply.value.placements : [];
+    },
+  );
 
   constructor(
     private readonly config: Config,
@@ -211,7 +225,8 @@ export class Peers extends EventEmitter<PeersEvents> {
 
   /**
    * Calls a unary method of proto/peer.proto on a node, which may be this node. Example: `call(3, 'Locate', {
-   * pid }, 2000)`.
+   * pid }, 2000)`. The reply of an untrusted node or rootless agent contains only the claims that such a
+   * member may make (untrusted-filter.ts).
    *
    * @returns the reply, or a refusal if the call fails (see `callRefusal` in peer-client.ts)
    * @throws if the ID has never belonged to the cluster
@@ -223,11 +238,35 @@ export class Peers extends EventEmitter<PeersEvents> {
     timeoutMs: number,
   ): Promise<Result<PeerReply<Name>>> {
     const client = this.client(id) as unknown as Record<Name, UnaryCall<Name>>;
-    return callWithDeadline(
+    const sender = this.requireMember(id);
+    const deadlineMs = performance.now() + timeoutMs;
+    const result = await callWithDeadline<PeerReply<Name>>(
       (options, done) => client[name](request, options, done),
       timeoutMs,
       this.route(id),
     );
+    if (!result.ok || id === this.self.id || isTrustedKind(sender)) return result;
+    const remainingMs = Math.max(MIN_CONFIRM_TIMEOUT_MS, deadlineMs - performance.now());
+    const guests = await this.confirmGuests(sender, claimedPids(name, result.value), remainingMs);
+    return ok(budgetOf(sender).measure(() => filterReply(name, result.value, { sender, request, guests })));
+  }
+
+  /**
+   * Asks the home nodes of `pids` which of those processes run on an untrusted node. Returns no guests for
+   * any other kind of member: a trusted node needs no confirmation, and a rootless agent's claims about other
+   * members' tasks never count.
+   */
+  async confirmGuests(
+    { id, isUntrusted }: ClusterNode,
+    pids: readonly number[],
+    timeoutMs = PLACEMENTS_TIMEOUT_MS,
+  ): Promise<ConfirmedGuests> {
+    return isUntrusted === true ? this.claims.confirm(id, pids, timeoutMs) : new Map();
+  }
+
+  /** Returns a member as the sender of messages (see gate.ts). This node trusts itself, whatever its kind. */
+  senderOf(id: number): NamedMember {
+    return id === this.self.id ? { id } : this.requireMember(id);
   }
 
   /** Describes the connection to a node for error messages. Throws if the ID has never belonged to a node. */
@@ -248,7 +287,7 @@ export class Peers extends EventEmitter<PeersEvents> {
   ): Promise<Result<PeerReply<'Roster'>>> {
     const { ca, cert, key } = this.tls;
     const tls = accepted === 'members' ? this.tls : { ca, cert, key };
-    const client = createPeerClient(endpoint, ANY_MEMBER, tls, ROOTLESS_CLIENT_OPTIONS);
+    const client = createPeerClient(endpoint, { unknownAt: endpoint }, tls, ROOTLESS_CLIENT_OPTIONS);
     try {
       return await callWithDeadline((options, done) => client.roster(roster, options, done), timeoutMs, {
         from: this.self.name,
@@ -266,7 +305,7 @@ export class Peers extends EventEmitter<PeersEvents> {
     if (cached !== undefined) return cached;
     const node = this.requireMember(id);
     const options = node.owner === undefined ? {} : ROOTLESS_CLIENT_OPTIONS;
-    const client = createPeerClient(`${node.address}:${node.port}`, id, this.tls, options);
+    const client = createPeerClient(`${node.address}:${node.port}`, this.senderOf(id), this.tls, options);
     this.clients.set(id, client);
     return client;
   }
@@ -277,12 +316,10 @@ export class Peers extends EventEmitter<PeersEvents> {
    */
   gossipClient(id: number): PeerClient {
     const node = this.requireMember(id);
-    return createPeerClient(
-      `${node.address}:${node.port}`,
-      id,
-      this.tls,
-      gossipKeepalive(this.otherMembers.length),
-    );
+    return createPeerClient(`${node.address}:${node.port}`, node, this.tls, {
+      ...gossipKeepalive(this.otherMembers.length),
+      ...GOSSIP_SIZE_LIMIT,
+    });
   }
 
   // Also finds removed nodes, so that code with a stale node ID sees an unreachable node instead of an

@@ -2,8 +2,10 @@
 // connection carries the process's channels (pipes, sockets and terminal) as frames over mutual TLS, and
 // sends pings while idle.
 import { connect, type TLSSocket } from 'node:tls';
-import { encodeJoin, FRAME, type JoinTarget } from '../../platform/native/frames';
+import { encodeFrame, encodeJoin, FRAME, type JoinTarget } from '../../platform/native/frames';
 import { FramedSocket } from '../../platform/native/framed-socket';
+import type { NamedMember } from './member-names';
+import { budgetOf, type PeerBudget } from './peer-budget';
 import { certificateCheck, clientContext, type TlsFiles } from './peer-client';
 
 /** The ALPN protocol name that selects a relay connection instead of gRPC on the agent's port. */
@@ -17,20 +19,26 @@ const CONNECT_TIMEOUT_MS = 3000;
 // keepalive (peer-client.ts).
 const PING_AFTER_IDLE_MS = 5000;
 const PONG_TIMEOUT_MS = 3000;
+const MAX_PAUSE_MS = 1000; // short enough for the peer's pings to be answered in time
 
-export interface RelayPeer {
-  readonly id: number;
+// A peer that keeps sending requests, but reads none of the replies, is disconnected.
+const MAX_UNSENT_REPLIES = 1024;
+// The estimated cost of handling one frame. Measuring would take about as long.
+const FRAME_COST_MS = 0.005;
+
+export interface RelayPeer extends NamedMember {
   readonly address: string;
   readonly port: number;
 }
 
 /**
- * A framed TLS socket with liveness checks. Never pause the socket, or pings would go unread. The
- * flow-control window of each channel bounds the data in flight.
+ * A framed TLS socket with liveness checks. Owners must not pause the socket, or pings would go unread. The
+ * socket pauses itself, briefly, while the peer's frames have used up the peer's budget of time.
  */
 export class RelaySocket extends FramedSocket {
   private hasReceived = false;
   private isPingPending = false;
+  private unsentReplies = 0;
   private timer: NodeJS.Timeout | undefined;
   /**
    * True once the peer's kernel has accepted or refused the TCP connection. The machine is then up, whatever
@@ -38,10 +46,15 @@ export class RelaySocket extends FramedSocket {
    */
   isMachineReachable = false;
 
-  constructor(socket: TLSSocket, isConnected = true) {
+  constructor(
+    socket: TLSSocket,
+    private readonly budget: PeerBudget,
+    isConnected = true,
+  ) {
     super(socket.setNoDelay(true));
     this.on('frame', (frame) => {
-      if (frame.type === FRAME.ping) this.send(FRAME.pong);
+      budget.charge(FRAME_COST_MS);
+      if (frame.type === FRAME.ping) this.reply(FRAME.pong);
     });
     this.on('close', () => clearTimeout(this.timer));
     if (isConnected) this.scheduleCheck(PING_AFTER_IDLE_MS);
@@ -68,7 +81,7 @@ export class RelaySocket extends FramedSocket {
         return error;
       },
     });
-    const relay: RelaySocket = new RelaySocket(socket, false);
+    const relay: RelaySocket = new RelaySocket(socket, budgetOf(peer), false);
     const connectTimer = setTimeout(() => relay.close(), CONNECT_TIMEOUT_MS);
     socket.once('connect', () => {
       clearTimeout(connectTimer);
@@ -90,6 +103,17 @@ export class RelaySocket extends FramedSocket {
   protected override receive(chunk: Buffer): void {
     this.hasReceived = true;
     super.receive(chunk);
+    this.budget.charge(FRAME_COST_MS); // a chunk may complete no frame
+    const delayMs = Math.min(MAX_PAUSE_MS, this.budget.delayMs());
+    if (delayMs === 0) return;
+    this.pause();
+    setTimeout(() => this.resume(), delayMs).unref();
+  }
+
+  /** Sends a frame that the peer has requested. Closes the relay if too many such frames are unsent. */
+  reply(type: number, payload?: Buffer): void {
+    if (++this.unsentReplies > MAX_UNSENT_REPLIES) this.close();
+    else this.sendEncoded(encodeFrame(type, payload), () => this.unsentReplies--);
   }
 
   private scheduleCheck(ms: number): void {

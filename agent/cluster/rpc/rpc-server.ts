@@ -6,17 +6,19 @@
 import type { TLSSocket } from 'node:tls';
 import {
   ResponderBuilder,
-  Server,
   ServerCredentials,
   ServerInterceptingCall,
   ServerListenerBuilder,
+  type Server,
   type ServerInterceptor,
 } from '@grpc/grpc-js';
 import { awakeMs } from '../../platform/daemon/awake-clock';
-import { addServices, type ServiceBinding } from './handlers';
+import { createGatedServer } from './gate';
+import type { ServiceBinding } from './handlers';
 import type { Logger } from '../../platform/daemon/log';
 import { memberOf, type NamedMember } from './member-names';
 import { limitOpenCalls } from './open-calls';
+import { isRestricted, type Sender } from './peer-budget';
 import { every } from '../../platform/daemon/ticker';
 
 const POLL_INTERVAL_MS = 1000;
@@ -45,6 +47,7 @@ function callQuotaKey(call: Pick<ServerInterceptingCall, 'getAuthContext'>): num
 
 interface Connection {
   readonly socket: TLSSocket;
+  readonly sender: Sender;
   openCalls: number;
   /** The socket's byte count at the last poll. */
   bytesRead: number;
@@ -64,16 +67,17 @@ export class RpcServer {
     const trackOpenCall: ServerInterceptor = ({ path }, call) =>
       path === SELF_MONITORED_METHOD ? new ServerInterceptingCall(call) : this.trackOpenCall(call);
     const interceptors = [trackOpenCall, limitOpenCalls(callQuotaKey), ...guards];
-    this.servers = [MAX_MESSAGE_BYTES, MAX_RESTRICTED_MESSAGE_BYTES].map(
-      (maxBytes) =>
-        new Server({
-          interceptors,
-          'grpc.enable_channelz': 0,
-          'grpc.max_receive_message_length': maxBytes,
-          'grpc.max_send_message_length': MAX_MESSAGE_BYTES,
-        }),
+    // A call can outlive its connection's entry.
+    const senderOf = (call: Pick<ServerInterceptingCall, 'getPeer'>): Sender =>
+      this.connections.get(call.getPeer())?.sender ?? { unknownAt: '' };
+    this.servers = [MAX_MESSAGE_BYTES, MAX_RESTRICTED_MESSAGE_BYTES].map((maxBytes) =>
+      createGatedServer(bindings, senderOf, {
+        interceptors,
+        'grpc.enable_channelz': 0,
+        'grpc.max_receive_message_length': maxBytes,
+        'grpc.max_send_message_length': MAX_MESSAGE_BYTES,
+      }),
     );
-    for (const server of this.servers) addServices(server, bindings);
     this.injectors = this.servers.map((server) =>
       server.createConnectionInjector(ServerCredentials.createInsecure()),
     );
@@ -81,17 +85,15 @@ export class RpcServer {
   }
 
   /**
-   * Serves gRPC on an authenticated connection.
-   *
-   * @param isRestricted true for an untrusted node or a rootless agent, which gets a smaller message size
-   *   limit
+   * Serves gRPC on an authenticated connection. An untrusted node or a rootless agent gets a smaller message
+   * size limit.
    */
-  accept(socket: TLSSocket, isRestricted = false): void {
+  accept(socket: TLSSocket, sender: Sender): void {
     const name = `${socket.remoteAddress}:${socket.remotePort}`; // the format of `call.getPeer()`
-    const connection = { socket, openCalls: 0, bytesRead: 0, lastReceivedMs: 0, isSuspect: false };
+    const connection = { socket, sender, openCalls: 0, bytesRead: 0, lastReceivedMs: 0, isSuspect: false };
     this.connections.set(name, connection);
     socket.once('close', () => this.connections.get(name) === connection && this.connections.delete(name));
-    this.injectors[isRestricted ? 1 : 0]?.injectConnection(socket);
+    this.injectors[isRestricted(sender) ? 1 : 0]?.injectConnection(socket);
   }
 
   private trackOpenCall(

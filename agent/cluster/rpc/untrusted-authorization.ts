@@ -40,6 +40,7 @@ export const UNTRUSTED_NODE_RULES: Readonly<Record<string, Rule>> = {
   Renew: always,
   // Read-only queries.
   ListProcesses: always,
+  Placements: always,
   Log: always,
   Watch: always,
   History: always,

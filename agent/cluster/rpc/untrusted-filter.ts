@@ -1,18 +1,19 @@
-// Pure filters for data received from members that an attacker may control. A rootless agent may report only
-// on itself and its owner's tasks. An untrusted node may report only on itself and the processes that run
-// there. The filters drop or overwrite claims about other nodes.
+// Pure filters for valid messages from members that an attacker may control. A rootless agent may report only
+// on itself and its owner's tasks. An untrusted node may report only on itself, its own processes, and the
+// guests that their home nodes have confirmed (process-claims.ts). The filters drop or overwrite all other
+// claims. `Peers.call` applies `filterReply` to every unary call.
 import type {
   ClusterChange__Output,
   GossipMessage__Output,
+  HistorySpan__Output,
   LogEntry__Output,
-  NodeLoadHistory__Output,
-  HistoryReply__Output,
   Process__Output,
 } from '../../../proto';
-import { validateMessage } from '../../../proto/validate';
 import { homeOf } from '../../../proto/pid';
 import type { MembershipMessage, MemberUpdate } from '../swim/messages';
-import type { ClusterNode } from './member-names';
+import { isTrustedKind, type ClusterNode } from './member-names';
+import type { PeerCallName, PeerReply, PeerRequest } from './peer-client';
+import type { ConfirmedGuests } from './process-claims';
 
 /**
  * The maximum JSON length of a process row or log entry sent to watching clients. Thousands of rows are kept
@@ -24,74 +25,164 @@ const MAX_ROW_LENGTH = 4000;
 // the rumor's incarnation, which has only 32 bits on the wire.
 const MAX_INCARNATION = 1 << 20;
 
-/**
- * Filters a member's process listing. Keeps everything from a trusted node, and only the processes that run
- * there from an untrusted node. From a rootless agent, keeps only the tasks whose home is that agent, and
- * attributes those tasks to the agent's owner.
- *
- * @param requestedPids the PIDs in the query, or empty for all; keeps a rootless agent from answering with a
- *   different process
- */
-export function filterProcesses(
-  { id, owner, isUntrusted }: ClusterNode,
-  processes: readonly Process__Output[],
-  requestedPids: readonly number[],
-): readonly Process__Output[] {
-  if (isUntrusted === true) return processes.filter(({ node }) => node === id);
-  if (owner === undefined) return processes;
-  return processes
-    .filter(({ pid }) => homeOf(pid) === id && (requestedPids.length === 0 || requestedPids.includes(pid)))
-    .map((task) => ({ ...task, home: id, uid: owner.uid }));
+interface ReplyContext<Name extends PeerCallName> {
+  readonly sender: ClusterNode;
+  readonly request: PeerRequest<Name>;
+  readonly guests: ConfirmedGuests;
 }
 
-/**
- * Attributes all log entries from an untrusted node or rootless agent to that member, which therefore cannot
- * forge another node's entries.
- */
-export function filterLog(
-  { id, owner, isUntrusted }: ClusterNode,
-  entries: readonly LogEntry__Output[],
-): readonly LogEntry__Output[] {
-  return owner === undefined && isUntrusted !== true
-    ? entries
-    : entries.map((entry) => ({ ...entry, node: id }));
+interface ReplyFilter<Name extends PeerCallName> {
+  /** Returns the PIDs that the reply claims to run on the sender. `guests` holds the confirmed ones. */
+  readonly claimedPids?: (reply: PeerReply<Name>) => readonly number[];
+  readonly apply: (reply: PeerReply<Name>, context: ReplyContext<Name>) => PeerReply<Name>;
 }
 
-/**
- * Filters a member's load history of the last hour down to the member's own data. Returns an empty list for
- * an invalid reply.
- */
-export function filterHistory(
+const pidsOf = (rows: readonly { readonly pid: number }[]): number[] => rows.map(({ pid }) => pid);
+
+// The calls whose replies can speak of other nodes or their processes. The rows in a `ProcView` reply are
+// deltas, which agent/api/procfs/cluster-view.ts filters after merging them.
+const REPLY_FILTERS: { readonly [Name in PeerCallName]?: ReplyFilter<Name> } = {
+  ListProcesses: {
+    claimedPids: ({ processes }) => pidsOf(processes),
+    apply: ({ processes }, { sender, request: { pids = [], withRelatives }, guests }) => {
+      const requested = new Set(pids);
+      const isRequested = ({ pid }: Process__Output): boolean =>
+        requested.size === 0 || withRelatives === true || requested.has(pid);
+      return { processes: filterProcesses(sender, processes.filter(isRequested), guests), unreachable: [] };
+    },
+  },
+  Placements: {
+    apply: ({ placements }, { sender: { id, owner } }) => ({
+      placements: placements.flatMap((task) =>
+        owner !== undefined && homeOf(task.pid) === id ? [{ ...task, ...owner, treeRoot: task.pid }] : [],
+      ),
+    }),
+  },
+  ResolveThreads: {
+    claimedPids: ({ pids }) => pids,
+    apply: ({ pids }, { sender, request: { tids = [] }, guests }) => ({
+      pids: tids.map((_tid, index) => {
+        const pid = pids[index] ?? 0;
+        return homeOf(pid) === sender.id || guests.has(pid) ? pid : 0;
+      }),
+    }),
+  },
+  History: {
+    claimedPids: ({ nodes }) => pidsOf(nodes[0]?.spans ?? []),
+    apply: ({ nodes }, { sender, guests }) => ({
+      nodes: nodes
+        .slice(0, 1)
+        .map((node) => ({ ...node, node: sender.id, spans: filterSpans(sender, node.spans, guests) })),
+    }),
+  },
+  Log: { apply: ({ entries }, { sender }) => ({ entries: filterLog(sender, entries) }) },
+  Jobs: {
+    apply: ({ jobs }, { sender: { id } }) => ({
+      jobs: jobs
+        .filter(({ pid }) => homeOf(pid) === id)
+        .map((job) => ({
+          ...job,
+          node: job.node === 0 ? 0 : id,
+          treePids: job.treePids.filter((pid) => homeOf(pid) === id),
+        })),
+      unreachable: [],
+    }),
+  },
+  Scheduler: {
+    apply: (reply, { sender: { id, name } }) => ({
+      ...reply,
+      nodes: reply.nodes.slice(0, 1).map((node) => ({ ...node, id, name })),
+      unreachable: [],
+    }),
+  },
+  Reserve: {
+    apply: (reply, { sender }) => ({
+      ...reply,
+      updates: reply.updates.filter(({ node }) => node === sender.id),
+    }),
+  },
+  // The users of a machine that an attacker may control say nothing about the cluster's accounts.
+  Inventory: { apply: (reply, { sender }) => ({ ...reply, node: sender.id, users: [] }) },
+};
+
+/** Returns the PIDs that a reply claims to run on its sender, which their home nodes must confirm. */
+export function claimedPids<Name extends PeerCallName>(
+  name: Name,
+  reply: PeerReply<Name>,
+): readonly number[] {
+  return REPLY_FILTERS[name]?.claimedPids?.(reply) ?? [];
+}
+
+/** Filters the reply of an untrusted node or rootless agent to a unary call. */
+export function filterReply<Name extends PeerCallName>(
+  name: Name,
+  reply: PeerReply<Name>,
+  context: ReplyContext<Name>,
+): PeerReply<Name> {
+  return REPLY_FILTERS[name]?.apply(reply, context) ?? reply;
+}
+
+// A rootless agent's tasks belong to its owner, and may run anywhere. An untrusted node's rows count only for
+// that node, and a guest's owner and tree are those that the guest's home node states.
+function filterProcesses(
   { id, owner }: ClusterNode,
-  history: HistoryReply__Output,
-): NodeLoadHistory__Output[] {
-  if (validateMessage('HistoryReply', history) !== undefined) return [];
-  const isAccepted = ({ pid }: { readonly pid: number }): boolean =>
-    owner === undefined || homeOf(pid) === id;
-  return history.nodes.slice(0, 1).map((node) => ({
-    ...node,
+  processes: readonly Process__Output[],
+  guests: ConfirmedGuests,
+): Process__Output[] {
+  return processes.flatMap((row) => {
+    const home = homeOf(row.pid) ?? 0;
+    if (owner !== undefined) return home === id ? [{ ...row, home, uid: owner.uid }] : [];
+    if (row.node !== id) return [];
+    if (home === id) return [{ ...row, home }];
+    const guest = guests.get(row.pid);
+    return guest === undefined
+      ? []
+      : [{ ...row, home, uid: guest.uid, treeRoot: guest.treeRoot, nmigs: guest.nmigs, isKrg: false }];
+  });
+}
+
+// A home node keeps no record of where its processes ran earlier, so the spans of former guests are dropped.
+function filterSpans(
+  { id, owner }: ClusterNode,
+  spans: readonly HistorySpan__Output[],
+  guests: ConfirmedGuests,
+): HistorySpan__Output[] {
+  return spans.flatMap((span) => {
+    const home = homeOf(span.pid) ?? 0;
+    const uid = home === id ? (owner?.uid ?? span.uid) : guests.get(span.pid)?.uid;
+    return uid === undefined ? [] : [{ ...span, home, uid }];
+  });
+}
+
+// Attributes all entries to the sender. Only a process's home node records the process's migrations.
+function filterLog({ id }: ClusterNode, entries: readonly LogEntry__Output[]): LogEntry__Output[] {
+  return entries.map((entry) => ({
+    ...entry,
     node: id,
-    spans: node.spans.filter(isAccepted).map((span) => ({ ...span, uid: owner?.uid ?? span.uid })),
+    migration: homeOf(entry.migration?.pid ?? 0) === id ? entry.migration : null,
   }));
 }
 
 /**
- * Filters an update from a member's `Watch` stream. Applies `filterProcesses` and `filterLog`, and also drops
- * oversized rows, processes that neither run on the member nor have their home there, and the migrations of
- * processes with another home. Returns undefined for an invalid message.
+ * Filters an update from any member's `Watch` stream. Drops oversized rows, processes that neither run on the
+ * member nor have their home there, and the migrations of processes with another home. The processes and log
+ * entries of an untrusted node or rootless agent are also filtered like those in its replies.
  */
 export function filterChange(
   node: ClusterNode,
   change: ClusterChange__Output,
-): ClusterChange__Output | undefined {
-  if (validateMessage('ClusterChange', change) !== undefined) return undefined;
+  guests: ConfirmedGuests,
+): ClusterChange__Output {
   const isHome = ({ pid }: { readonly pid: number }): boolean => homeOf(pid) === node.id;
+  const [processes, entries] = isTrustedKind(node)
+    ? [change.processes, change.entries]
+    : [filterProcesses(node, change.processes, guests), filterLog(node, change.entries)];
   return {
     ...change,
-    processes: filterProcesses(node, change.processes, []).filter(
+    processes: processes.filter(
       (process) => (process.node === node.id || isHome(process)) && isShort(process),
     ),
-    entries: filterLog(node, change.entries).filter(isShort),
+    entries: entries.filter(isShort),
     migrations: change.migrations.filter(isHome),
   };
 }

@@ -1,6 +1,8 @@
 // Builds the home record that results from a migration. The home record states where a process tree runs, and
 // the home node commits the migration by writing the record.
 import type { DumpReply__Output } from '../../../proto';
+import { homeNode } from '../../../proto/pid';
+import { isForkedByGuest } from '../../cluster/rpc/process-claims';
 import type { MigrationPlan } from '../protocol/home-record';
 import type {
   HomeRecord,
@@ -49,6 +51,7 @@ export function buildCommitRecord(
       ? initialFields(agent, tree, after.migrationId)
       : carriedFields(agent, previousRecord)),
     visited: [...(previousRecord?.visited ?? [agent.peers.self.id]), target],
+    ...forkedFields(agent, tree, previousRecord),
     pid: after.pid,
     comm: tree.processes[0]?.comm ?? '',
     generation: after.generation,
@@ -59,6 +62,21 @@ export function buildCommitRecord(
     ...checkpointFields(agent, target, previousRecord?.checkpoint, savepoints, streams),
     ...(streams === undefined ? {} : restartFields(after.generation, streams, previousRecord)),
   };
+}
+
+// An untrusted source can add only the PIDs that the source itself assigned.
+function forkedFields(
+  { peers }: Dependencies,
+  { processes }: Pick<DumpReply__Output, 'processes'>,
+  previousRecord: HomeRecord | undefined,
+): Pick<HomeRecord, 'forkedPids'> {
+  if (previousRecord === undefined) return {};
+  const { node: source, forkedPids: earlier } = previousRecord;
+  const known = new Set(earlier);
+  const isCredible = (pid: number): boolean =>
+    peers.isTrusted(source) || homeNode(pid) === source || known.has(pid);
+  const forkedPids = processes.map(({ pid }) => pid).filter((pid) => isForkedByGuest(pid) && isCredible(pid));
+  return forkedPids.length === 0 ? {} : { forkedPids };
 }
 
 // Carries the tree's checkpoint over to the new record, and adds the savepoint of the target's file server.

@@ -6,6 +6,7 @@ import { homeNode } from '../../../proto/pid';
 import { decideJoin } from '../protocol/target-copy';
 import type { AgentContext } from '../../context';
 import { encodeRefused, FRAME, readJoin, type JoinTarget } from '../../platform/native/frames';
+import { budgetOf } from '../../cluster/rpc/peer-budget';
 import { RelaySocket } from '../../cluster/rpc/relay-socket';
 import type { IncomingMigrations } from './incoming-migrations';
 
@@ -34,7 +35,7 @@ export function attachRelay(
   incomingMigrations: IncomingMigrations,
   { socket, node }: RelayPeer,
 ): void {
-  const relay = new RelaySocket(socket);
+  const relay = new RelaySocket(socket, budgetOf({ id: node }));
   const timer = setTimeout(() => relay.close(), JOIN_TIMEOUT_MS);
   relay.once('close', () => clearTimeout(timer));
   relay.once('frame', (frame) => {

@@ -244,7 +244,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   }
 
   private updateProgress(message: TaskMessage): void {
-    this.progress = message.value ?? 0;
+    this.progress = Math.min(1, Math.max(0, message.value || 0));
     if (!this.isClientBackpressured) this.sendToClient(message); // otherwise a later update replaces this one
   }
 

@@ -1,14 +1,10 @@
 // The connection from a task's home node to the node that runs the task. A task is a JavaScript program that
 // migrates by serializing its state. The connection is a gRPC stream, or plain function calls if the task
 // runs on the home node.
-import { credentials, loadPackageDefinition } from '@grpc/grpc-js';
-import {
-  packageDefinition,
-  type TaskHostClient,
-  type TaskChunk__Output,
-  type TaskPackage,
-} from '../../../proto';
+import { credentials } from '@grpc/grpc-js';
+import { type TaskHostClient, type TaskChunk__Output } from '../../../proto';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { createGatedClient } from '../../cluster/rpc/gate';
 import type { Peers } from '../../cluster/rpc/peers';
 import { describeCallError } from '../../cluster/rpc/peer-client';
 import type { TaskHost } from './task-host';
@@ -120,8 +116,7 @@ function openRemoteLink(peers: Peers, node: number, listener: LinkListener): Tas
  * the channel's TLS credentials apply. Throws if the node is not in the cluster.
  */
 export function taskHostClient(peers: Peers, node: number): TaskHostClient {
-  const definition = loadPackageDefinition(packageDefinition) as unknown as TaskPackage;
-  return new definition.krg.TaskHost('', credentials.createInsecure(), {
+  return createGatedClient('TaskHost', peers.senderOf(node), '', credentials.createInsecure(), {
     channelOverride: peers.client(node).getChannel(),
   });
 }

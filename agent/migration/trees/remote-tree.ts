@@ -8,6 +8,7 @@
 import { EventEmitter } from 'node:events';
 import { getPriority } from 'node:os';
 import type { UserCredentials__Output } from '../../../proto';
+import { printable } from '../../../proto/printable';
 import { awakeMs } from '../../platform/daemon/awake-clock';
 import {
   FRAME,
@@ -38,12 +39,14 @@ import type { ChannelRecord, HomeRecord, StreamPosition } from '../../platform/d
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
 import { isRemoteNodeDead } from '../protocol/in-doubt';
 import { mayRestart, msUntilRestart, type LeaseView } from '../protocol/lease';
+import { isAllowedFromShim, RelayWindow } from './relay-window';
 import { formatMs } from '../../../scheduler/state/format';
 
 const INITIAL_RETRY_DELAY_MS = 100;
 const SILENCE_REPORT_AFTER_MS = 3000; // a quick reconnection is not worth reporting
 // Bounds the time to notice that a node is back. In the meantime, the guest blocks on its pipes.
 const MAX_RETRY_DELAY_MS = 2000;
+const MAX_REASON_LENGTH = 200;
 
 interface RemoteTreeEvents {
   /**
@@ -71,6 +74,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    */
   readonly priorities = new Map<number, number>();
   private readonly deputies = new Map<number, NativeLink>();
+  private readonly windows = new WeakMap<NativeLink, RelayWindow>();
   private readonly exitStatuses = new Map<number, number>();
   /** Deputies that did not accept a connection in time. Later attempts try only once. */
   private readonly lateDeputies = new Set<number>();
@@ -190,6 +194,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   private registerDeputy(pid: number, deputyLink: NativeLink): void {
     this.deputies.set(pid, deputyLink);
+    const channelCount = this.record.channels.filter((channel) => channel.pid === pid).length;
+    this.windows.set(
+      deputyLink,
+      new RelayWindow(deputyLink, channelCount, () => this.resynchronize(deputyLink)),
+    );
     const cgroup = readCgroupPath(this.outerPid(pid));
     const user = readStatus(this.outerPid(pid))?.uid;
     if (cgroup !== undefined && user !== undefined) this.deputyCgroups.set(pid, { cgroup, user });
@@ -201,6 +210,17 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       if (!this.closed && !isDeputy(this.outerPid(pid))) void this.onDeputyExit(pid);
     });
     if (this.joined) this.linkDeputy(deputyLink);
+  }
+
+  // A deputy has missed frames. After a reconnection, the shim retransmits what is missing.
+  private resynchronize(deputyLink: NativeLink): void {
+    if (this.joined) this.relay?.close();
+    else deputyLink.send(FRAME.unlink);
+  }
+
+  // Excludes the deputies whose window has overflowed, so that endless reconnections queue nothing for them.
+  private get readingDeputies(): NativeLink[] {
+    return [...this.deputies.values()].filter((link) => this.windows.get(link)?.hasOverflowed !== true);
   }
 
   // Tells a deputy that the relay is up. After a restart from a checkpoint, the deputy first rewinds its
@@ -337,7 +357,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private dropRelay(): void {
     const relay = this.relay;
     this.relay = undefined;
-    if (this.joined) for (const deputyLink of this.deputies.values()) deputyLink.send(FRAME.unlink);
+    if (this.joined) for (const deputyLink of this.readingDeputies) deputyLink.send(FRAME.unlink);
     this.joined = false;
     this.unpauseDeputies();
     relay?.close();
@@ -429,7 +449,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private renewLease({ payload }: ReceivedFrame): void {
     if (payload.length < 9) return;
     this.leaseRenewedMs = awakeMs();
-    this.relay?.send(FRAME.lease, payload.subarray(0, 8));
+    this.relay?.reply(FRAME.lease, payload.subarray(0, 8));
     if (payload[8] === 1 && !this.isLeased) this.emit('leased');
   }
 
@@ -445,20 +465,22 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   private onRemoteFrame(relay: RelaySocket, frame: ReceivedFrame): void {
     if (this.relay !== relay) return;
-    if (frame.type === FRAME.joined) return this.onJoined();
+    if (frame.type === FRAME.joined && !this.joined) return this.onJoined();
     if (frame.type === FRAME.refused) return this.onRefused(relay, frame);
-    if (!isEndToEnd(frame)) return;
+    if (this.joined && isAllowedFromShim(frame.routingPrefix, this.record.pids)) this.onShimFrame(frame);
+  }
+
+  private onShimFrame(frame: ReceivedFrame): void {
     if (frame.type === FRAME.lease) return this.renewLease(frame);
     if (frame.type === FRAME.continued) return this.recordContinued(frame);
     if (frame.type === FRAME.stopped && this.isDeputyStopped(frame)) return;
     if (frame.type === FRAME.exit) this.recordExit(frame);
-    // No backpressure is needed, because the channels' flow-control windows limit the queue of a slow deputy.
-    for (const deputyLink of this.receivers(frame)) deputyLink.forward(frame);
+    for (const deputyLink of this.receivers(frame)) this.windows.get(deputyLink)?.forward(frame);
   }
 
   private onRefused(relay: RelaySocket, frame: ReceivedFrame): void {
     const { permanent, message } = readRefused(frame);
-    if (permanent) this.emit('gone', message);
+    if (permanent) this.emit('gone', printable(message.slice(0, MAX_REASON_LENGTH)));
     this.onRelayClosed(relay);
   }
 
@@ -470,7 +492,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.disconnectedSinceMs = undefined;
     this.retryMs = INITIAL_RETRY_DELAY_MS;
     this.relay?.send(FRAME.deputies, packNumbers(this.record.pids));
-    for (const deputyLink of this.deputies.values()) this.linkDeputy(deputyLink);
+    for (const deputyLink of this.readingDeputies) this.linkDeputy(deputyLink);
     this.offerLease();
     if (this.isReplayBufferFull) this.emit('full');
   }

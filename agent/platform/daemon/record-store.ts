@@ -146,6 +146,8 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   readonly pids: readonly number[];
   readonly channels: readonly ChannelRecord[];
   readonly visited: readonly number[];
+  /** The processes without a deputy that took part in the last migration. Guests forked these processes. */
+  readonly forkedPids?: readonly number[];
   /**
    * The PIDs of deputies in the agent's PID namespace, where those differ from the cluster PIDs. This applies
    * to processes that were forked inside the guest PID namespace.

@@ -42,11 +42,17 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     return this.sendEncoded(encodeFrame(type, payload));
   }
 
-  /** Sends a received frame unchanged. Returns false if the caller should wait for 'drain'. */
-  forward(frame: ReceivedFrame): boolean {
-    if (frame.pieces.length === 1) return this.sendEncoded(frame.pieces[0] as Buffer);
+  /**
+   * Sends a received frame unchanged. Returns false if the caller should wait for 'drain'.
+   *
+   * @param onSent called when the frame has left this process's memory, unless the socket is already closed
+   */
+  forward({ pieces }: ReceivedFrame, onSent?: () => void): boolean {
+    if (pieces.length === 1) return this.sendEncoded(pieces[0] as Buffer, onSent);
     this.socket.cork(); // one system call for all pieces
-    for (const piece of frame.pieces) this.sendEncoded(piece);
+    pieces.forEach((piece, index) =>
+      this.sendEncoded(piece, index === pieces.length - 1 ? onSent : undefined),
+    );
     this.socket.uncork();
     return this.isBelowHighWater;
   }
@@ -55,9 +61,9 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
    * Sends already encoded frames, such as the result of `Guest.detachStreams`. Returns false if the
    * caller should wait for 'drain'.
    */
-  sendEncoded(frames: Buffer): boolean {
+  sendEncoded(frames: Buffer, onSent?: () => void): boolean {
     if (!this.socket.writable) return true; // a closed socket would never emit 'drain'
-    this.socket.write(frames);
+    this.socket.write(frames, onSent);
     return this.isBelowHighWater;
   }
 

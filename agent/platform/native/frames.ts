@@ -27,6 +27,7 @@ const DEPUTY_PROCESS_FRAMES: ReadonlySet<number> = new Set([FRAME.signal, FRAME.
 const FIRST_AGENT_FRAME = 32;
 export const HEADER_BYTES = 5;
 const ROUTING_PREFIX_BYTES = 10; // an upper bound on the payload bytes that routing reads
+const MAX_PIECES = 256; // per frame; a peer could otherwise make each byte of a frame a separate object
 const HELLO_HEAD_BYTES = 5; // version, PID count (always 0) and channel count
 const HELLO_CHANNEL_BYTES = 11;
 /** The protocol's maximum frame length. A larger length means that the stream is out of sync. */
@@ -110,6 +111,7 @@ export class FrameReader {
     const piece = chunk.subarray(offset, offset + (this.frameLength ?? HEADER_BYTES) - this.bufferedBytes);
     this.pieces.push(piece);
     this.bufferedBytes += piece.length;
+    if (this.pieces.length > MAX_PIECES) this.pieces = [Buffer.concat(this.pieces)];
     if (this.frameLength === undefined && this.bufferedBytes === HEADER_BYTES) {
       this.pieces = [Buffer.concat(this.pieces)];
       this.frameLength = readFrameLength(this.pieces[0] as Buffer, 0);

@@ -12,6 +12,7 @@ export type MemoryFile = 'cmdline' | 'environ' | 'io' | 'maps' | 'shared';
 const BACKOFF_MS = 10_000;
 const MAX_ARGUMENT_BYTES = 4096;
 const MIN_ARGUMENT_BYTES = 128;
+const MIN_BYTES_PER_ARGUMENT = 16; // on average
 const MAX_TOTAL_BYTES = 4 << 20;
 
 interface OwnedProcess {
@@ -82,9 +83,12 @@ export class ProcMemoryReader {
    * command lines are empty.
    */
   async arguments(processes: readonly OwnedProcess[]): Promise<string[][]> {
-    const texts = await this.read('cmdline', processes, argumentBytesLimit(processes.length));
+    const maxBytes = argumentBytesLimit(processes.length);
+    const texts = await this.read('cmdline', processes, maxBytes);
     return texts.map((text) =>
-      text === undefined || text.length === 0 ? [] : text.toString().replace(/\0$/, '').split('\0'),
+      text === undefined || text.length === 0
+        ? []
+        : splitArguments(text.toString().replace(/\0$/, ''), maxBytes),
     );
   }
 }
@@ -102,5 +106,13 @@ export function argumentBytesLimit(count: number): number {
 
 /** Truncates a command line that the caller already has to the maximum length per process. */
 export function truncateArguments(args: readonly string[]): string[] {
-  return args.join('\0').slice(0, MAX_ARGUMENT_BYTES).split('\0');
+  return splitArguments(args.join('\0').slice(0, MAX_ARGUMENT_BYTES), MAX_ARGUMENT_BYTES);
+}
+
+// Other nodes limit the number of values in a listing (proto/call-limits.ts), and a user must not be able to
+// exceed that limit with thousands of empty arguments. Surplus arguments are therefore joined with spaces.
+function splitArguments(commandLine: string, maxBytes: number): string[] {
+  const args = commandLine.split('\0');
+  const last = Math.floor(maxBytes / MIN_BYTES_PER_ARGUMENT) - 1;
+  return args.length <= last ? args : [...args.slice(0, last), args.slice(last).join(' ')];
 }

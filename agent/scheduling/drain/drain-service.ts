@@ -149,9 +149,10 @@ export class DrainService {
     upstream.on('data', (event: DrainEvent__Output) => {
       if (event.done) clearTimer();
       const cause = refusalIn(event);
-      if (cause === undefined) stream.write(event);
-      else fail(cause);
+      if (cause !== undefined) fail(cause);
+      else if (!stream.write(event)) upstream.pause();
     });
+    stream.on('drain', () => upstream.resume());
     upstream.on('error', (error: ServiceError) => {
       if (hasTimedOut) fail(refusal('drain-timeout', { node: name, minutes: timeoutMs / 60_000 }));
       else fail(callRefusal(error, peers.route(id), 0));

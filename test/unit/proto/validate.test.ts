@@ -1,5 +1,7 @@
 // Tests the validation of RPC messages, which runs before any handler. Malformed messages must be rejected,
 // and unusual but legitimate messages must pass.
+import { protoSchema } from '../../../proto';
+import { DISPLAY_TEXTS, FIELD_RULES, LIST_LENGTHS } from '../../../proto/field-rules';
 import { validateMessage, requestTypes } from '../../../proto/validate';
 
 const tree = { pid: 131_172, generation: 1, migrationId: 12 };
@@ -42,6 +44,16 @@ test.each<[string, object, string | undefined]>([
   ['ListRequest', { pids: [1, 63 * 2 ** 22 + 1] }, undefined],
   // A UID can exceed the range of PIDs.
   ['ControlRequest', { action: 'kill', targets: [{ kind: 'user', id: 2 ** 32 - 2 }] }, undefined],
+  ['TransferLocksRequest', { treePids: [2 ** 30] }, 'treePids is not a valid PID'],
+  ['TreeDescription', { shimPid: 2 ** 30 }, 'shimPid is not a valid PID'],
+  ['Process', { treeRoot: 2 ** 30 }, 'treeRoot is not a valid PID'],
+  ['Process', { comm: '../\x1b[2J\n\udcff', args: ['', '\t'], state: 'S<sl+', tty: 'pts/1' }, undefined],
+  ['LogEntry', { kind: '\x1b[2J' }, 'kind is not a valid identifier'],
+  ['LogEntry', { timeMs: 2 ** 60 }, 'timeMs is not between 0 and 8640000000000000'],
+  ['ImageChunk', { file: '..' }, 'file is not a valid identifier'],
+  ['ProcViewReply', { machine: [{ name: '../stat', text: [] }] }, 'machine names an unknown file'],
+  ['Step', { ms: 1e308 }, 'ms is too large'],
+  ['ClusterChange', { processes: [{ demand: NaN }] }, 'processes.demand is not a finite number'],
   ['Empty', {}, undefined],
 ])('validates %s %j with the result %j', (type, message, expectedError) => {
   expect(validateMessage(type, message)).toBe(expectedError);
@@ -50,4 +62,9 @@ test.each<[string, object, string | undefined]>([
 test('knows the request type of every RPC', () => {
   expect(Object.keys(requestTypes('Peer')).length).toBeGreaterThan(30);
   expect(requestTypes('Local')['Migrate']).toBe('MigrateRequest');
+});
+
+test('has rules only for fields that exist, so that a renamed field does not lose its rule', () => {
+  const keys = [...Object.keys(FIELD_RULES), ...Object.keys(LIST_LENGTHS), ...DISPLAY_TEXTS];
+  expect(keys.filter((key) => protoSchema.lookup(key) === null)).toEqual([]);
 });

@@ -49,6 +49,34 @@ test('sends all rows to a receiver that knows another series, and ignores a late
 
 test('splits concatenated rows', () => {
   const rows = encoded(row(1), row(2, 'longer'), row(3));
-  expect(splitRows(Buffer.concat(rows))).toEqual(rows);
-  expect(splitRows(Buffer.alloc(0))).toEqual([]);
+  expect(splitRows(Buffer.concat(rows), 3)).toEqual(rows);
+  expect(splitRows(Buffer.alloc(0), 3)).toEqual([]);
+});
+
+test('rejects malformed rows, and too many rows', () => {
+  const valid = encodeRow(row(1));
+  const withU32 = (offset: number, value: number): Buffer => {
+    const bytes = Buffer.from(valid);
+    bytes.writeUInt32LE(value, offset);
+    return bytes;
+  };
+  const malformed = [
+    withU32(0, 0), // the row's length
+    withU32(0, valid.length + 1),
+    withU32(32, 0xff), // the first part's number
+    withU32(33, 2 ** 32 - 1), // the first part's length
+    encodeRow({ ...row(1), head: 'x'.repeat(1000) }),
+    encodeRow({ ...row(1), startTicks: NaN }),
+    Buffer.concat([valid, Buffer.alloc(1)]),
+    Buffer.concat([valid, valid, valid]),
+  ];
+  expect(malformed.map((bytes) => splitRows(bytes, 2))).toEqual(malformed.map(() => undefined));
+});
+
+test('keeps at most 16 MiB of rows, however many deltas add rows', () => {
+  const [sender, receiver] = [new RowDeltaEncoder(1), new RowDeltaDecoder()];
+  const rows = encoded(...[1, 2, 3, 4].map((pid) => row(pid, 'x'.repeat(6 << 20))));
+  for (let count = 1; count <= rows.length; count++)
+    receiver.apply(sender.encode(rows.slice(0, count), receiver));
+  expect(receiver.currentRows()).toHaveLength(2);
 });

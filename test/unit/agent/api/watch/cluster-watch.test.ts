@@ -2,6 +2,7 @@
 // stream to each other node and merges the updates.
 import { EventEmitter } from 'node:events';
 import { Duplex } from 'node:stream';
+import { status } from '@grpc/grpc-js';
 import { pino } from 'pino';
 import { ClusterWatch } from '../../../../../agent/api/watch/cluster-watch';
 import { NodeWatch } from '../../../../../agent/api/watch/node-watch';
@@ -132,14 +133,14 @@ test('sends an empty update as a keepalive when nothing changes', async () => {
 });
 
 test.each([
-  ['invalid data', [{ ...EMPTY_CHANGE, removedPids: [2 ** 31] }]],
+  ['invalid data', [{ code: status.DATA_LOSS }]], // as the gate reports it
   ['an oversized list', [{ ...EMPTY_CHANGE, removedPids: new Array<number>(30_000).fill(7) }]],
   ['a flood of updates', new Array<typeof EMPTY_CHANGE>(100).fill(EMPTY_CHANGE)],
 ])('temporarily disconnects from a node that sends %s', async (_label, changes) => {
   const { watch, streams, startWatching } = createTwoNodeCluster();
   const stop = watch.start();
   startWatching(0);
-  for (const change of changes) streams[0]?.emit('data', change);
+  for (const change of changes) streams[0]?.emit('code' in change ? 'error' : 'data', change);
   expect(streams[0]?.isCancelled).toBe(true);
   await sleep(1200);
   stop();

@@ -5,6 +5,7 @@ import { connect, type AddressInfo, type Socket } from 'node:net';
 import { createServer as createPlainServer } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { createAuthority, issueNodeCertificate } from '../../../../../agent/cluster/rpc/certificates';
+import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import {
   encodeFrame,
   encodeRefused,
@@ -51,7 +52,7 @@ describe('over TLS', () => {
       call: () => kinds.push('call'),
       relay: (socket) => {
         kinds.push('relay');
-        accepted = new RelaySocket(socket);
+        accepted = new RelaySocket(socket, budgetOf({ id: 1 }));
         accepted.on('frame', (frame) =>
           accepted?.send(
             FRAME.refused,
@@ -112,7 +113,7 @@ describe('an idle relay', () => {
       once(server, 'connection'),
       once(localSocket, 'connect'),
     ])) as unknown as [[Socket], unknown];
-    relay = new RelaySocket(localSocket as TLSSocket);
+    relay = new RelaySocket(localSocket as TLSSocket, budgetOf({ id: 2 }));
   });
 
   afterEach(() => {
@@ -128,6 +129,12 @@ describe('an idle relay', () => {
       new FrameReader().push((await once(peerSocket, 'data'))[0] as Buffer).map(({ type }) => type),
     ).toEqual([FRAME.ping]);
   }
+
+  test('is closed when the peer floods it with pings', async () => {
+    peerSocket.on('error', () => undefined).write(Buffer.alloc(5 * 10_000, encodeFrame(FRAME.ping)));
+    await nextEvent(relay, 'close');
+    expect(relay.closed).toBe(true);
+  });
 
   test('is closed when a ping is not answered', async () => {
     await expectPing();

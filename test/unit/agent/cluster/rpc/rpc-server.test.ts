@@ -28,7 +28,7 @@ beforeEach(async () => {
   } as unknown as Logger);
   listener = createServer((connection) => {
     socket = connection;
-    rpcServer.accept(connection as TLSSocket);
+    rpcServer.accept(connection as TLSSocket, { id: 2 });
   }).listen(0, '127.0.0.1');
   await once(listener, 'listening');
   client = new krg.Peer(

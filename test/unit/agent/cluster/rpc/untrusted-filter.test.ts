@@ -2,15 +2,14 @@
 // ordinary user (its owner) and migrates only JavaScript tasks. A rootless agent is trusted only about itself
 // and its owner's tasks. The ID of a process's home node is `pid >> 16`. Also tests how the common name in
 // a certificate identifies a member.
-import { commonNameOf, memberOf } from '../../../../../agent/cluster/rpc/member-names';
+import { commonNameOf, memberOf, type ClusterNode } from '../../../../../agent/cluster/rpc/member-names';
 import {
   filterChange,
-  filterHistory,
-  filterProcesses,
   filterLoadReports,
   filterMembershipMessage,
-  filterLog,
+  filterReply,
 } from '../../../../../agent/cluster/rpc/untrusted-filter';
+import type { Process__Output } from '../../../../../proto';
 import { alias } from '../../../../../proto/pid';
 import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
 import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
@@ -20,6 +19,44 @@ import { sampleEntry, sampleProcess } from '../../../cli/standalone/samples';
 
 const rootNode = { id: 2, name: 'n2', address: '10.0.0.2', port: 7700 };
 const rootlessNode = { ...rootNode, id: 5, name: 'laptop', owner: { uid: 1000, gid: 1000 } };
+const untrustedNode = { ...rootNode, id: 4, name: 'n4', isUntrusted: true } as const;
+const GUEST = (1 << 16) + 70;
+const NO_GUESTS = new Map<number, never>();
+const GUESTS = new Map([[GUEST, { pid: GUEST, node: 4, uid: 1000, gid: 100, treeRoot: GUEST, nmigs: 1 }]]);
+
+function filterProcesses(
+  sender: ClusterNode,
+  processes: Process__Output[],
+  pids: number[],
+): Process__Output[] {
+  const guests = sender === untrustedNode ? GUESTS : NO_GUESTS;
+  return filterReply('ListProcesses', { processes, unreachable: [] }, { sender, request: { pids }, guests })
+    .processes;
+}
+
+test("keeps only an untrusted node's own processes and confirmed guests, with the owner that the home states", () => {
+  const [own, victim] = [(4 << 16) + 70, (1 << 16) + 71];
+  const reported = [own, GUEST, victim, 1].map((pid) =>
+    sampleProcess({ pid, node: 4, home: 3, uid: 7, nmigs: 99 }),
+  );
+  expect(filterProcesses(untrustedNode, reported, [])).toMatchObject([
+    { pid: own, home: 4, uid: 7 },
+    { pid: GUEST, home: 1, uid: 1000, nmigs: 1 },
+  ]);
+  expect(filterProcesses(untrustedNode, reported, [GUEST])).toMatchObject([{ pid: GUEST }]);
+  const context = { sender: untrustedNode, request: { tids: [1, 2, 3] }, guests: GUESTS };
+  expect(filterReply('ResolveThreads', { pids: [own, GUEST, victim, own] }, context).pids).toEqual([
+    own,
+    GUEST,
+    0,
+  ]);
+});
+
+test("drops the load reports about other nodes from an untrusted node's reply to a reservation", () => {
+  const reply = { updates: [{ node: 1 }, { node: 4 }] } as never;
+  const context = { sender: untrustedNode, request: {}, guests: NO_GUESTS };
+  expect(filterReply('Reserve', reply, context).updates).toEqual([{ node: 4 }]);
+});
 
 test('keeps only the own tasks of a rootless agent and attributes them to its owner', () => {
   const reported = [
@@ -32,7 +69,6 @@ test('keeps only the own tasks of a rootless agent and attributes them to its ow
     [alias(5, 77), 5, 1000],
     [(5 << 16) + 9, 5, 1000],
   ]);
-  expect(filterProcesses(rootNode, reported, [])).toEqual(reported);
   // A caller that looks for another home node's process would trust the first answer, so an answer about a
   // different PID must be dropped.
   expect(filterProcesses(rootlessNode, reported, [(6 << 16) + 9])).toEqual([]);
@@ -55,19 +91,14 @@ test('keeps only watch updates about processes that run on the sender or have th
     { pid: (1 << 16) + 9, source: 1, target: 2 },
   ];
   const change = { ...EMPTY_CHANGE, processes, migrations };
-  expect(filterChange(rootNode, change)).toEqual({
+  expect(filterChange(rootNode, change, NO_GUESTS)).toEqual({
     ...change,
     processes: processes.slice(0, 2),
     migrations: migrations.slice(0, 1),
   });
-  expect(filterChange(rootlessNode, { ...EMPTY_CHANGE, processes, migrations })).toEqual(EMPTY_CHANGE);
-  // An update with impossible values is dropped entirely.
-  expect(
-    filterChange(rootNode, { ...EMPTY_CHANGE, removedPids: new Array<number>(70_000).fill(1) }),
-  ).toBeUndefined();
-  expect(
-    filterChange(rootNode, { ...EMPTY_CHANGE, processes: [sampleProcess({ demand: NaN })] }),
-  ).toBeUndefined();
+  expect(filterChange(rootlessNode, { ...EMPTY_CHANGE, processes, migrations }, NO_GUESTS)).toEqual(
+    EMPTY_CHANGE,
+  );
 });
 
 test('attributes the history of a rootless agent to that agent, and keeps only its own tasks', () => {
@@ -88,15 +119,17 @@ test('attributes the history of a rootless agent to that agent, and keeps only i
   const history = {
     nodes: [1, 2].map((node) => ({ node, startMs: 0, intervalMs: 1, loadCenti: [], spans })),
   };
-  expect(filterHistory(rootlessNode, history)).toMatchObject([
+  const context = { sender: rootlessNode, request: {}, guests: NO_GUESTS };
+  expect(filterReply('History', history, context).nodes).toMatchObject([
     { node: 5, spans: [{ pid: (5 << 16) + 9, uid: 1000 }] },
   ]);
-  expect(filterHistory(rootNode, history)).toMatchObject([{ node: 2, spans }]);
 });
 
 test('attributes the log entries of a rootless agent to that agent', () => {
-  expect(filterLog(rootlessNode, [sampleEntry({ node: 1 })])).toEqual([sampleEntry({ node: 5 })]);
-  expect(filterLog(rootNode, [sampleEntry({ node: 1 })])).toEqual([sampleEntry({ node: 1 })]);
+  const context = { sender: rootlessNode, request: {}, guests: NO_GUESTS };
+  expect(filterReply('Log', { entries: [sampleEntry({ node: 1 })] }, context).entries).toEqual([
+    sampleEntry({ node: 5 }),
+  ]);
 });
 
 test('keeps only SWIM rumors about the sender, and plausible rumors that the receiver can refute', () => {

@@ -1,0 +1,282 @@
+// The gate for all gRPC messages from other machines: requests, responses and stream messages. Clients and
+// servers for such calls are created only here, and receive raw bytes from grpc-js. The gate then
+// 1. charges the message to the sender's budget (peer-budget.ts),
+// 2. checks the call's limits on bytes and values before decoding (proto/call-limits.ts),
+// 3. decodes the message and validates every field (proto/validate.ts), and
+// 4. removes control characters from a restricted sender's display texts.
+//
+// A valid message can still be a lie. untrusted-filter.ts and process-claims.ts decide what a member may claim.
+import {
+  InterceptingCall,
+  makeClientConstructor,
+  Metadata,
+  ResponderBuilder,
+  Server,
+  ServerInterceptingCall,
+  ServerListenerBuilder,
+  status,
+  type ChannelCredentials,
+  type ClientOptions,
+  type InterceptingListener,
+  type Interceptor,
+  type ServerInterceptor,
+  type ServerOptions,
+  type ServiceDefinition,
+  type StatusObject,
+} from '@grpc/grpc-js';
+import type { Service, Type } from 'protobufjs/light';
+import {
+  packageDefinition,
+  protoSchema,
+  type JoinClient,
+  type PeerClient,
+  type TaskHostClient,
+} from '../../../proto';
+import {
+  CALL_LIMITS,
+  MAX_RESTRICTED_VALUES,
+  type CallLimits,
+  type MessageLimits,
+} from '../../../proto/call-limits';
+import { printable } from '../../../proto/printable';
+import { sanitizeMessage, validateMessage } from '../../../proto/validate';
+import { scanMessage } from '../../../proto/wire-scan';
+import { installMessageSplitter } from './grpc-framing';
+import { addServices, type ServiceBinding } from './handlers';
+import { budgetOf, isRestricted, type Sender } from './peer-budget';
+
+installMessageSplitter();
+
+/** Applies to a call whose caller has set no deadline, unless the call is open-ended. */
+const DEFAULT_TIMEOUT_MS = 60_000;
+const MAX_DETAILS_LENGTH = 2000;
+
+interface Clients {
+  readonly Peer: PeerClient;
+  readonly TaskHost: TaskHostClient;
+  readonly Join: JoinClient;
+}
+
+interface MessageSchema extends MessageLimits {
+  readonly type: Type;
+  readonly deserialize: (bytes: Buffer) => unknown;
+}
+
+interface CallSchema extends CallLimits {
+  readonly method: string;
+  readonly request: MessageSchema;
+  readonly response: MessageSchema;
+}
+
+/** A decoded and valid message, or the reason why the bytes were rejected. */
+export type Decoded = { readonly message: unknown } | { readonly problem: string };
+
+const schemas: ReadonlyMap<string, CallSchema> = new Map(
+  Object.entries(CALL_LIMITS).flatMap(([service, methods]) =>
+    Object.entries<CallLimits>(methods).map(([method, limits]) => [
+      `/krg.${service}/${method}`,
+      buildSchema(service, method, limits),
+    ]),
+  ),
+);
+
+function buildSchema(service: string, method: string, limits: CallLimits): CallSchema {
+  const { resolvedRequestType, resolvedResponseType } =
+    (protoSchema.get(service) as Service).methods[method] ?? {};
+  const codec = packageDefinition[`krg.${service}`]?.[method];
+  if (codec === undefined || !resolvedRequestType || !resolvedResponseType)
+    throw new Error(`proto/call-limits.ts lists the unknown call ${service}.${method}`);
+  return {
+    ...limits,
+    method,
+    request: { ...limits.request, type: resolvedRequestType, deserialize: codec.requestDeserialize },
+    response: { ...limits.response, type: resolvedResponseType, deserialize: codec.responseDeserialize },
+  };
+}
+
+function schemaOf(path: string): CallSchema {
+  const schema = schemas.get(path);
+  if (schema === undefined) throw new Error(`proto/call-limits.ts has no limits for ${path}`);
+  return schema;
+}
+
+/**
+ * Bounds, decodes and validates one message. Does not charge the sender's budget.
+ *
+ * @param path the call, such as /krg.Peer/Log
+ */
+export function decodeMessage(
+  path: string,
+  direction: 'request' | 'response',
+  bytes: Buffer,
+  sender: Sender,
+): Decoded {
+  const { type, deserialize, maxBytes, maxValues } = schemaOf(path)[direction];
+  if (bytes.length > maxBytes) return { problem: `the message has more than ${maxBytes} bytes` };
+  const valueLimit = isRestricted(sender) ? Math.min(maxValues, MAX_RESTRICTED_VALUES) : maxValues;
+  const wireProblem = scanMessage(type, bytes, valueLimit);
+  if (wireProblem !== undefined) return { problem: wireProblem };
+  try {
+    const message = deserialize(bytes);
+    const problem = validateMessage(type.name, message);
+    if (problem !== undefined) return { problem };
+    if (isRestricted(sender)) sanitizeMessage(type.name, message);
+    return { message };
+  } catch (error) {
+    return { problem: `the message is malformed: ${(error as Error).message}` };
+  }
+}
+
+const keepRaw = (bytes: Buffer): Buffer => bytes;
+
+function withoutDecoders(service: ServiceDefinition): ServiceDefinition {
+  return Object.fromEntries(
+    Object.entries(service).map(([name, method]) => [
+      name,
+      { ...method, requestDeserialize: keepRaw, responseDeserialize: keepRaw },
+    ]),
+  );
+}
+
+const OVER_BUDGET = {
+  code: status.RESOURCE_EXHAUSTED,
+  details: 'the peer has sent more messages than its budget allows',
+} as const;
+
+type ServerCall = Parameters<ServerInterceptor>[1];
+
+/**
+ * Creates a server for calls from other machines. `options.interceptors` see only messages that have passed
+ * the gate. Handlers never see the caller's metadata.
+ */
+export function createGatedServer(
+  bindings: readonly ServiceBinding[],
+  senderOf: (call: ServerCall) => Sender,
+  options: ServerOptions,
+): Server {
+  const gate: ServerInterceptor = ({ path }, call) => gateRequests(path, call, senderOf(call));
+  const server = new Server({ ...options, interceptors: [gate, ...(options.interceptors ?? [])] });
+  addServices(
+    server,
+    bindings.map(({ service, handlers }) => ({ service: withoutDecoders(service), handlers })),
+  );
+  return server;
+}
+
+function gateRequests(path: string, call: ServerCall, sender: Sender): ServerInterceptingCall {
+  const { method } = schemaOf(path);
+  let isEnded = false;
+  const listener = new ServerListenerBuilder()
+    .withOnReceiveMetadata((_metadata, pass) => pass(new Metadata()))
+    .withOnReceiveMessage((bytes: Buffer, pass) => {
+      const isAdmitted = budgetOf(sender).admit(bytes.length, () => {
+        if (isEnded) return;
+        const decoded = decodeMessage(path, 'request', bytes, sender);
+        if ('message' in decoded) pass(decoded.message);
+        else call.sendStatus({ code: status.INVALID_ARGUMENT, details: `${method}: ${decoded.problem}` });
+      });
+      if (!isAdmitted) call.sendStatus(OVER_BUDGET);
+    })
+    .withOnCancel(() => void (isEnded = true))
+    .build();
+  return new ServerInterceptingCall(call, new ResponderBuilder().withStart((next) => next(listener)).build());
+}
+
+const clientClasses = new Map<keyof Clients, ReturnType<typeof makeClientConstructor>>();
+
+/**
+ * Creates a client for calls to another machine, whose responses are charged to `sender`. An invalid response
+ * fails its call with the status `DATA_LOSS`.
+ */
+export function createGatedClient<Name extends keyof Clients>(
+  service: Name,
+  sender: Sender,
+  address: string,
+  credentials: ChannelCredentials,
+  options: ClientOptions,
+): Clients[Name] {
+  const Client =
+    clientClasses.get(service) ??
+    makeClientConstructor(withoutDecoders(packageDefinition[`krg.${service}`] ?? {}), service);
+  clientClasses.set(service, Client);
+  const client = new Client(address, credentials, { ...options, interceptors: [gateResponses(sender)] });
+  return client as unknown as Clients[Name];
+}
+
+function gateResponses(sender: Sender): Interceptor {
+  return (options, nextCall) => {
+    const { path } = options.method_definition;
+    const defaultDeadline = schemaOf(path).isOpenEnded === true ? Infinity : Date.now() + DEFAULT_TIMEOUT_MS;
+    const deadline = Number(options.deadline ?? defaultDeadline);
+    const call = nextCall({ ...options, deadline });
+    return new InterceptingCall(call, {
+      start: (metadata, caller, next) =>
+        next(metadata, new ResponseListener({ path, sender, deadline }, call, caller)),
+    });
+  };
+}
+
+// Sits between grpc-js and the caller for the duration of one call. grpc-js delivers the next message only
+// after the caller has received the previous one, so at most one message waits for the budget.
+class ResponseListener implements InterceptingListener {
+  private isWaiting = false;
+  private isEnded = false;
+  /** The call's status, if the status arrived while a message was waiting. */
+  private heldStatus: StatusObject | undefined;
+  private deadlineTimer: NodeJS.Timeout | undefined;
+
+  constructor(
+    private readonly info: { readonly path: string; readonly sender: Sender; readonly deadline: number },
+    private readonly call: Pick<InterceptingCall, 'cancelWithStatus'>,
+    private readonly caller: InterceptingListener,
+  ) {}
+
+  // grpc-js recognizes an `InterceptingListener` by the number of this method's parameters.
+  onReceiveMetadata(_metadata: Metadata): void {
+    this.caller.onReceiveMetadata(new Metadata());
+  }
+
+  /** @param bytes null if a unary call has ended without a response */
+  onReceiveMessage(bytes: Buffer | null): void {
+    if (this.isEnded || bytes === null) return;
+    const { sender, deadline } = this.info;
+    this.isWaiting = true;
+    if (!budgetOf(sender).admit(bytes.length, () => this.deliver(bytes))) this.fail(OVER_BUDGET);
+    // grpc-js stops its own deadline timer when the status arrives.
+    else if (this.isWaiting && deadline !== Infinity)
+      this.deadlineTimer = setTimeout(() => this.fail(OVER_BUDGET), deadline - Date.now());
+  }
+
+  onReceiveStatus(received: StatusObject): void {
+    if (this.isWaiting && received.code === status.OK) this.heldStatus = received;
+    else this.end(received);
+  }
+
+  private deliver(bytes: Buffer): void {
+    this.isWaiting = false;
+    clearTimeout(this.deadlineTimer);
+    if (this.isEnded) return;
+    const decoded = decodeMessage(this.info.path, 'response', bytes, this.info.sender);
+    if ('problem' in decoded)
+      return this.fail({ code: status.DATA_LOSS, details: `invalid response: ${decoded.problem}` });
+    try {
+      this.caller.onReceiveMessage(decoded.message);
+    } catch (error) {
+      return this.fail({ code: status.INTERNAL, details: `cannot handle the response: ${String(error)}` });
+    }
+    if (this.heldStatus !== undefined) this.end(this.heldStatus);
+  }
+
+  private fail({ code, details }: Pick<StatusObject, 'code' | 'details'>): void {
+    this.end({ code, details });
+    this.call.cancelWithStatus(code, details);
+  }
+
+  private end({ code, details }: Pick<StatusObject, 'code' | 'details'>): void {
+    if (this.isEnded) return;
+    this.isEnded = true;
+    clearTimeout(this.deadlineTimer);
+    const text = printable(details.slice(0, MAX_DETAILS_LENGTH).replaceAll('\n', ' '));
+    this.caller.onReceiveStatus({ code, details: text, metadata: new Metadata() });
+  }
+}

@@ -1,0 +1,120 @@
+// Limits the share of the agent's main thread and memory that one peer's messages can take. The time is a
+// token bucket of CPU time. While the bucket is empty, the peer's messages wait undecoded, which slows an
+// honest sender through flow control and loses nothing. The waiting bytes count against the memory limit.
+import { isTrustedKind, type NamedMember } from './member-names';
+
+export interface BudgetLimits {
+  /** The fraction of one CPU that the peer may use in the long run. */
+  readonly cpuShare: number;
+  /** The CPU time that an idle peer may use without waiting. */
+  readonly burstMs: number;
+  readonly maxWaitingBytes: number;
+}
+
+const TRUSTED: BudgetLimits = { cpuShare: 0.8, burstMs: 10_000, maxWaitingBytes: 256 << 20 };
+const RESTRICTED: BudgetLimits = { cpuShare: 0.25, burstMs: 1000, maxWaitingBytes: 48 << 20 };
+// The cost of receiving any message, most of which is spent in grpc-js before the gate can measure.
+const MESSAGE_OVERHEAD = { ms: 0.05, bytes: 1024 };
+const MAX_IDLE_BUDGETS = 1024;
+
+export class PeerBudget {
+  private balanceMs: number;
+  private refilledAtMs = performance.now();
+  private readonly waiting: { readonly bytes: number; readonly work: () => void }[] = [];
+  private waitingBytes = 0;
+
+  constructor(private readonly limits: BudgetLimits) {
+    this.balanceMs = limits.burstMs;
+  }
+
+  /**
+   * Runs `work`, which handles a message of `messageBytes`, as soon as the peer has time left. Messages keep
+   * their order. `work` must not throw.
+   *
+   * @returns false if the message was dropped, because too many bytes are waiting already
+   */
+  admit(messageBytes: number, work: () => void): boolean {
+    if (this.waiting.length === 0 && this.delayMs() === 0) {
+      this.measure(work);
+      return true;
+    }
+    const bytes = messageBytes + MESSAGE_OVERHEAD.bytes;
+    if (this.waitingBytes + bytes > this.limits.maxWaitingBytes) return false;
+    this.waitingBytes += bytes;
+    if (this.waiting.push({ bytes, work }) === 1) this.scheduleNext();
+    return true;
+  }
+
+  /** Runs `work` now, and charges its CPU time. Elapsed time would also count other programs on a busy node. */
+  measure<Value>(work: () => Value): Value {
+    const before = process.cpuUsage();
+    try {
+      return work();
+    } finally {
+      const { user, system } = process.cpuUsage(before);
+      this.charge((user + system) / 1000 + MESSAGE_OVERHEAD.ms);
+    }
+  }
+
+  /** Charges CPU time that was spent on the peer's behalf. */
+  charge(ms: number): void {
+    this.balanceMs -= ms;
+  }
+
+  /** Returns how long the peer must wait until its time is no longer overdrawn. */
+  delayMs(): number {
+    const { cpuShare, burstMs } = this.limits;
+    const nowMs = performance.now();
+    this.balanceMs = Math.min(burstMs, this.balanceMs + (nowMs - this.refilledAtMs) * cpuShare);
+    this.refilledAtMs = nowMs;
+    return Math.max(0, -this.balanceMs / cpuShare);
+  }
+
+  /** True if forgetting the budget would give the peer no advantage. */
+  get isIdle(): boolean {
+    return this.waiting.length === 0 && this.delayMs() === 0 && this.balanceMs === this.limits.burstMs;
+  }
+
+  // Handles one message per turn of the event loop, so that other peers and timers get their turns.
+  private scheduleNext(): void {
+    const runNext = (): void => {
+      const [next] = this.waiting;
+      if (next === undefined) return;
+      this.measure(next.work);
+      this.waiting.shift();
+      this.waitingBytes -= next.bytes;
+      if (this.waiting.length > 0) this.scheduleNext();
+    };
+    const delayMs = this.delayMs();
+    if (delayMs === 0) setImmediate(runNext);
+    else setTimeout(runNext, Math.ceil(delayMs));
+  }
+}
+
+/** The origin of a message: a member, or the address of a machine whose identity is unknown. */
+export type Sender = NamedMember | { readonly unknownAt: string };
+
+/** Returns whether an attacker may control the sender, which is so for all but trusted nodes. */
+export function isRestricted(sender: Sender): boolean {
+  return 'unknownAt' in sender || !isTrustedKind(sender);
+}
+
+const budgets = new Map<string, PeerBudget>();
+
+/** Returns the budget that all of a sender's connections share. A user's rootless agents share one budget. */
+export function budgetOf(sender: Sender): PeerBudget {
+  const key = budgetKey(sender);
+  const existing = budgets.get(key);
+  if (existing !== undefined) return existing;
+  if (budgets.size >= MAX_IDLE_BUDGETS)
+    for (const [other, budget] of budgets) if (budget.isIdle) budgets.delete(other);
+  const budget = new PeerBudget(isRestricted(sender) ? RESTRICTED : TRUSTED);
+  budgets.set(key, budget);
+  return budget;
+}
+
+function budgetKey(sender: Sender): string {
+  if ('unknownAt' in sender) return `address ${sender.unknownAt}`;
+  if (sender.owner !== undefined) return `user ${sender.owner.uid}`;
+  return `${sender.isUntrusted === true ? 'untrusted' : 'trusted'} ${sender.id}`;
+}

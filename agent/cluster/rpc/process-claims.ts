@@ -1,0 +1,49 @@
+// Verifies what an untrusted node claims about other nodes' processes. Such a claim counts only if the
+// process's home node states that the process runs there. Otherwise a forged listing could make `krgpkill`
+// signal any process of the cluster.
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Placement__Output } from '../../../proto';
+import { homeNode, homeOf, isGuestRangePid } from '../../../proto/pid';
+import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
+import type { ClusterNode } from './member-names';
+
+/** The processes of other nodes that are confirmed to run on one untrusted node, by PID. */
+export type ConfirmedGuests = ReadonlyMap<number, Placement__Output>;
+
+/** Returns whether a guest forked the process. The process's tree may then have any node as its home. */
+export function isForkedByGuest(pid: number): boolean {
+  const node = homeNode(pid);
+  return node !== undefined && isGuestRangePid(pid, node);
+}
+
+export class ProcessClaims {
+  private readonly queries = new RequestCoalescer<readonly Placement__Output[]>();
+
+  /** @param fetchPlacements makes the `Placements` call; returns an empty list if the call fails */
+  constructor(
+    private readonly members: () => readonly ClusterNode[],
+    private readonly fetchPlacements: (home: number) => Promise<readonly Placement__Output[]>,
+  ) {}
+
+  /**
+   * Asks the home nodes of `pids` which of their processes run on `claimant`. A home node that does not reply
+   * within `timeoutMs` confirms nothing. Makes no call if all PIDs are the claimant's own.
+   */
+  async confirm(claimant: number, pids: readonly number[], timeoutMs: number): Promise<ConfirmedGuests> {
+    const foreignPids = pids.filter((pid) => homeOf(pid) !== claimant);
+    const homeIds = new Set(foreignPids.map(homeOf));
+    const asksAllNodes = foreignPids.some(isForkedByGuest);
+    const homes = this.members().filter(
+      ({ id, owner, isUntrusted }) =>
+        isUntrusted !== true && (homeIds.has(id) || (asksAllNodes && owner === undefined)),
+    );
+    if (homes.length === 0) return new Map();
+    const timeout = delay(timeoutMs, [], { ref: false });
+    const lists = await Promise.all(
+      homes.map(({ id }) =>
+        Promise.race([this.queries.run(String(id), () => this.fetchPlacements(id)), timeout]),
+      ),
+    );
+    return new Map(lists.flat().flatMap((guest) => (guest.node === claimant ? [[guest.pid, guest]] : [])));
+  }
+}

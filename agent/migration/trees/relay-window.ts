@@ -1,0 +1,70 @@
+// The home node's limits on the frames that a remote node relays to a deputy. An honest shim respects the
+// flow-control window of each channel, but an untrusted node can send anything, and can make the deputy stop.
+import type { FramedSocket } from '../../platform/native/framed-socket';
+import { FRAME, routeOf, type Frame, type ReceivedFrame } from '../../platform/native/frames';
+
+// Twice WINDOW_BYTES of native/streams/channel.h, because a queued frame also keeps its neighbors in memory.
+const BYTES_PER_CHANNEL = 1 << 20;
+const BASE_BYTES = 4 << 20;
+const PIECE_OVERHEAD_BYTES = 256; // the objects that represent a queued write
+
+/** The frames that a shim sends, with the number of payload bytes that the agent reads. */
+const SHIM_FRAMES: ReadonlyMap<number, number> = new Map([
+  [FRAME.hello, 0],
+  [FRAME.lease, 9],
+  ...[FRAME.data, FRAME.ack, FRAME.eof, FRAME.hup, FRAME.tty, FRAME.offset, FRAME.demand].map(
+    (type) => [type, 2] as const,
+  ),
+  ...[FRAME.signalAck, FRAME.stopped, FRAME.continued, FRAME.exit].map((type) => [type, 8] as const),
+]);
+
+/** Returns whether the shim of a tree may send this frame. A shim may refer only to the tree's `pids`. */
+export function isAllowedFromShim(frame: Frame, pids: readonly number[]): boolean {
+  if (frame.payload.length < (SHIM_FRAMES.get(frame.type) ?? Infinity)) return false;
+  const route = routeOf(frame);
+  return route === 'all' || !('pid' in route) || pids.includes(route.pid);
+}
+
+/**
+ * Bounds the memory of the frames that wait for one deputy. After an overflow, all frames are dropped until
+ * the deputy has read its queue. The relay is never paused instead, because the tree's other deputies and the
+ * lease depend on the relay.
+ */
+export class RelayWindow {
+  private queuedBytes = 0;
+  private lastAllocation: ArrayBufferLike | undefined;
+  private readonly maxBytes: number;
+  hasOverflowed = false;
+
+  /** @param onRecovered called when the deputy has caught up after an overflow, and so needs a retransmission */
+  constructor(
+    private readonly link: Pick<FramedSocket, 'forward' | 'closed'>,
+    channelCount: number,
+    private readonly onRecovered: () => void,
+  ) {
+    this.maxBytes = BASE_BYTES + channelCount * BYTES_PER_CHANNEL;
+  }
+
+  /** Sends a frame to the deputy, or drops the frame if the window is full. */
+  forward(frame: ReceivedFrame): void {
+    this.hasOverflowed ||= this.queuedBytes > this.maxBytes;
+    if (this.hasOverflowed) return;
+    const bytes = frame.pieces.reduce((sum, piece) => sum + this.memoryOf(piece), 0);
+    this.queuedBytes += bytes;
+    this.link.forward(frame, () => this.release(bytes));
+  }
+
+  // A piece is a view that keeps the socket's whole chunk in memory. Consecutive pieces can share a chunk.
+  private memoryOf({ buffer }: Buffer): number {
+    const isShared = buffer === this.lastAllocation;
+    this.lastAllocation = buffer;
+    return PIECE_OVERHEAD_BYTES + (isShared ? 0 : buffer.byteLength);
+  }
+
+  private release(bytes: number): void {
+    this.queuedBytes -= bytes;
+    if (!this.hasOverflowed || this.queuedBytes > 0) return;
+    this.hasOverflowed = false;
+    if (!this.link.closed) this.onRecovered();
+  }
+}

@@ -1,0 +1,152 @@
+// The rules for message fields that need more, or less, than the defaults of validate.ts. A key is
+// MESSAGE.FIELD, and a rule for a list applies to each element. A rule must accept everything that an honest
+// node can send, because one invalid field invalidates the whole message. Pure functions.
+import { MAX_NODE } from './pid';
+
+/** Returns the reason why a value is invalid, or undefined if the value is valid. */
+export type Validator = (value: unknown) => string | undefined;
+
+const KIB = 1 << 10;
+const MAX_DATE_MS = 8.64e15; // the range of `Date`
+const MAX_UPTIME_MS = 100 * 365 * 86_400_000;
+const MAX_ERRNO = 4095;
+
+const matches =
+  (pattern: RegExp, expected: string): Validator =>
+  (value) =>
+    pattern.test(String(value)) ? undefined : `is not ${expected}`;
+const between =
+  (min: number, max: number): Validator =>
+  (value) =>
+    Number(value) >= min && Number(value) <= max ? undefined : `is not between ${min} and ${max}`;
+const maxLength =
+  (max: number): Validator =>
+  (value) =>
+    (value as Uint8Array | string).length <= max ? undefined : 'is too long';
+
+/** An identifier that krg itself chooses. Empty, or safe in a path, a command line and a terminal. */
+const identifier = matches(/^(?!\.)[\w.+~-]{0,128}$/, 'a valid identifier');
+const shortAscii = matches(/^[ -~]{0,128}$/, 'short printable ASCII');
+const date = between(0, MAX_DATE_MS);
+const cpuCount = between(0, 65_536);
+const speed = between(0, 1e6);
+const migrationId: Validator = (value) =>
+  Number.isSafeInteger(value) && Number(value) >= 0 ? undefined : 'is not a valid migration ID';
+/** Infinity means "no limit" or "never". */
+const numberOrInfinity: Validator = (value) =>
+  Number.isFinite(value) || value === Infinity ? undefined : 'is not a finite number';
+
+/**
+ * The machine-wide /proc files that a node may report, with their largest sizes. The names become file names
+ * on the reader's node. The sizes allow for thousands of CPUs.
+ */
+const MACHINE_FILE_BYTES: ReadonlyMap<string, number> = new Map([
+  ['stat', 512 * KIB],
+  ['cpuinfo', 4096 * KIB],
+  ['meminfo', 32 * KIB],
+  ['vmstat', 32 * KIB],
+  ['loadavg', KIB],
+  ['uptime', KIB],
+]);
+
+const machineFile: Validator = (value) => {
+  const { name, text } = value as { readonly name: string; readonly text: Uint8Array };
+  const maxBytes = MACHINE_FILE_BYTES.get(name);
+  return maxBytes === undefined ? 'names an unknown file' : maxLength(maxBytes)(text);
+};
+
+/** The rules that replace a field's default rule. */
+export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
+  'Refusal.kind': identifier,
+  'Refusal.code': identifier,
+  'TreeRef.migrationId': migrationId,
+  'Process.state': shortAscii,
+  'Process.tty': shortAscii,
+  'LogEntry.timeMs': date,
+  'LogEntry.kind': identifier,
+  'LogEntry.id': identifier,
+  'ProgressReply.phase': matches(/^[a-z0-9 -]{0,40}$/, 'a valid phase'),
+  'MigrateReply.mode': identifier,
+  'DumpReply.mode': identifier,
+  'Step.name': shortAscii,
+  'Channel.kind': identifier,
+  'Channel.direction': identifier,
+  'FileLock.kind': identifier,
+  'SandboxRef.id': identifier,
+  'DataEndpoint.token': identifier,
+  'HomeFiles.token': identifier,
+  'ImageChunk.file': identifier,
+  'ProcViewReply.uptimeMs': between(0, MAX_UPTIME_MS),
+  'ProcViewReply.machine': machineFile,
+  'ProcFileReply.error': between(0, MAX_ERRNO),
+  'ControlResult.errno': between(0, MAX_ERRNO),
+  'AwaitExitReply.status': between(0, 0xffff),
+  'NodeFacts.cpus': cpuCount,
+  'NodeFacts.speed': speed,
+  'NodeFacts.bootId': maxLength(16),
+  'NodeFacts.mac': maxLength(6),
+  'NodeFacts.agentVersion': identifier,
+  'NodeFacts.cpuFeatures': identifier,
+  'MemberRumor.bootId': maxLength(16),
+  'StealRequest.speed': speed,
+  'ReserveReply.refusalKind': identifier,
+  'NodeScheduler.id': between(0, MAX_NODE),
+  'NodeScheduler.policy': identifier,
+  'Diagnosis.version': identifier,
+  'Diagnosis.receivedMs': date,
+  'Diagnosis.repliedMs': date,
+  'Checkpoint.timeMs': date,
+  'Job.state': identifier,
+  'Job.nextCheckpointMs': numberOrInfinity,
+  'NodeLoadHistory.startMs': date,
+  'HistorySpan.startMs': date,
+  'HistorySpan.endMs': date,
+  'TaskChunk.text': () => undefined, // a task's own error message, which may contain anything
+  'ApprovalReply.timeMs': date,
+  'ApprovalReply.approvalCode': identifier,
+  'MigrateRequest.limitRunnable': numberOrInfinity,
+  'PrepareRequest.limitRunnable': numberOrInfinity,
+  'ReserveRequest.limitRunnable': numberOrInfinity,
+  'TaskStart.limitRunnable': numberOrInfinity,
+};
+
+const FEW_PER_NODE = 4 * MAX_NODE;
+
+/** The lists that must be shorter than the default, with their largest lengths. */
+export const LIST_LENGTHS: Readonly<Record<string, number | undefined>> = {
+  'ProcViewReply.machine': MACHINE_FILE_BYTES.size,
+  'GossipMessage.facts': FEW_PER_NODE,
+  'GossipMessage.swim': FEW_PER_NODE,
+  'SwimPacket.rumors': FEW_PER_NODE,
+  'LoadWindow.reports': FEW_PER_NODE,
+  'NodeFacts.cpuFeatures': 1024,
+  'ReserveReply.updates': FEW_PER_NODE,
+  'Roster.certificates': FEW_PER_NODE,
+  'Roster.removals': FEW_PER_NODE,
+  'Roster.addresses': FEW_PER_NODE,
+  'Process.allow': FEW_PER_NODE,
+  'Process.deny': FEW_PER_NODE,
+};
+
+/**
+ * The texts that are only shown to people. Honest nodes put the names of users' files and processes into
+ * these texts, so no character is invalid. Instead, `sanitizeMessage` replaces the control characters.
+ */
+export const DISPLAY_TEXTS: ReadonlySet<string> = new Set([
+  ...['Refusal.message', 'Refusal.detail', 'ControlResult.message', 'CapabilityReply.note'],
+  ...['Process.comm', 'Process.args', 'Process.cantmove', 'Process.noAutoReason', 'HistorySpan.comm'],
+  ...['LogEntry.text', 'LoggedMigration.comm', 'LoggedMigration.reason'],
+  ...[
+    'MigrateReply.note',
+    'MigrateReply.modeReason',
+    'DumpReply.modeReason',
+    'DataEndpoint.noPostcopyReason',
+  ],
+  ...['TreeDescription.lockObstacle', 'DestinationsReply.cantmove', 'Destination.message'],
+  ...['CheckpointReply.noPrecopyReason', 'Checkpoint.command', 'Job.command', 'Job.reason'],
+  ...['ReserveReply.reason', 'StealReply.reason', 'WhyReply.reasons', 'NodeScheduler.speedReason'],
+  ...['SchedulerKnob.name', 'SchedulerKnob.value', 'SchedulerKnob.defaultValue', 'SchedulerKnob.reason'],
+  ...['DrainEvent.nodeName', 'DrainEvent.comm', 'DrainEvent.target', 'DrainEvent.reason'],
+  ...['Inventory.machine', 'Inventory.processor', 'Inventory.kernel', 'Inventory.distribution'],
+  ...['Inventory.gpus', 'Disk.name', 'Disk.kind', 'NetworkCard.name'],
+]);
