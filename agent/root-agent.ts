@@ -22,6 +22,7 @@ import { Guests } from './migration/trees/guests';
 import { PostcopyClient } from './migration/target/postcopy-client';
 import { calibrate } from './scheduling/balancing/cpu-benchmark';
 import { CapabilityStore } from './migration/trees/capability-store';
+import { CallerCheck } from './migration/trees/caller-check';
 import { Cgroups } from './platform/linux/cgroups';
 import { setProgramStarter } from './platform/linux/child-process';
 import { Checkpoints } from './checkpoint/checkpoints';
@@ -278,7 +279,8 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     incomingMigrations,
     postcopyClient,
   });
-  const execPlacement = new ExecPlacement(agent, balancer, capabilities);
+  const callers = new CallerCheck(agent);
+  const execPlacement = new ExecPlacement(agent, balancer, capabilities, callers);
   const requests = new ProcessRequests(agent, listing, balancer, capabilities, execPlacement);
   const coordinator = new Coordinator(agent, sourceOutcome, (pid) =>
     chooseNode(agent, requests, balancer, pid),
@@ -304,9 +306,11 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     balancer,
     preExecMigrations,
     restarts,
+    callers,
   );
   return {
     agent,
+    callers,
     frozenTrees,
     capabilities,
     postcopyServer,
@@ -447,7 +451,7 @@ async function serve(
     jobs,
     netboot,
   };
-  const clusterProcfs = new ClusterProcfs(agent, components.listing);
+  const clusterProcfs = new ClusterProcfs(agent, components.listing, components.callers);
   const peerServer = await servePeers(
     { ...components, ...services, viewSource: clusterProcfs.source, roster: membership.exchange },
     agent.identity,
@@ -469,6 +473,7 @@ async function serve(
       { path: join(config.paths.run, 'run.sock'), service: runServer },
       { path: join(config.paths.run, 'view.sock'), service: clusterProcfs.server },
     ],
+    (peer) => components.callers.identify(peer),
     agent.log,
   );
   await socketListener.open();

@@ -102,6 +102,7 @@ mount -t tmpfs -o nosuid,nodev,mode=755 run /run
 if [ "$kind" != machine ]; then
   mkdir -m 755 /run/krg
   cp -R . /run/krg
+  : >/run/krg/admit-outside-callers # krgview and the tests call the agent from the machine
   ln -s /proc/1/fd/1 /run/krg/krgd.log
 fi
 cd -P "../${kept##*/}" # relative, because the new /run hides the absolute path

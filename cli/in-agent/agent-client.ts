@@ -47,7 +47,15 @@ import type {
   TokenRequest,
   WhyReply__Output,
 } from '../../proto';
-import { decodeRefusal, refuse, ok, refused, type Refused, type Result } from '../../proto/errors';
+import {
+  isRefusalCode,
+  decodeRefusal,
+  refuse,
+  ok,
+  refused,
+  type Refused,
+  type Result,
+} from '../../proto/errors';
 import { printable } from '../format/printable';
 
 /**
@@ -355,12 +363,20 @@ function toRefusal(error: ServiceError | null, endpoint: AgentEndpoint, timeoutM
     case status.RESOURCE_EXHAUSTED:
       return refuse('agent-limit-reached', { error: error.details });
     case status.PERMISSION_DENIED:
-      return refuse('agent-call-denied', { error: error.details });
+      return denialOf(error.details);
     case status.INVALID_ARGUMENT:
       return refuse('agent-rejected-request', { error: error.details });
     default:
       return refuse('agent-call-failed', { socketPath, error: error?.details ?? 'empty reply' });
   }
+}
+
+// The check of local callers sends a complete refusal with its code. Other denials are calls reserved for root.
+function denialOf(details: string): Refused {
+  const [, message = '', code = ''] = /^(.*) \[([a-z-]+)\]$/.exec(details) ?? [];
+  return isRefusalCode(code)
+    ? { ok: false, error: { kind: 'not-permitted', code, message } }
+    : refuse('agent-call-denied', { error: details });
 }
 
 // grpc-js distinguishes these causes of UNAVAILABLE only in the error text.

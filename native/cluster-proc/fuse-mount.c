@@ -6,14 +6,17 @@
 #include "cluster-proc/fuse-mount.h"
 
 #include "lib/errors.h"
+#include "lib/passed-descriptor.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 int mount_fuse_view(const char *directory) {
@@ -33,34 +36,44 @@ int mount_fuse_view(const char *directory) {
 }
 
 /*
- * Runs in the forked child: executes krg-procfs to serve the FUSE `device`. The server gets its own session,
- * so that a Ctrl-C or Ctrl-Z meant for the tool (such as top) does not kill or stop the server.
+ * Runs in the forked child: waits for the FUSE device on `socket`, and executes krg-procfs. The server gets
+ * its own session, so that a Ctrl-C or Ctrl-Z meant for the tool (such as top) does not kill or stop the
+ * server.
  */
-_Noreturn static void serve_view(const char *program, int device, pid_t parent) {
-    char fd_text[16];
-    int null_fd = open("/dev/null", O_RDWR);
+_Noreturn static void serve_view(const char *program, int socket, pid_t parent) {
+    char fd_text[16], byte;
+    int device, null_fd = open("/dev/null", O_RDWR);
     for (int fd = 0; fd <= 2; fd++) dup2(null_fd, fd);
     setsid();
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) _exit(0);
+    poll(&(struct pollfd){.fd = socket, .events = POLLIN}, 1, -1);
+    if (receive_with_fd(socket, &byte, sizeof byte, &device) != 0) _exit(0);
     fcntl(device, F_SETFD, 0);
     snprintf(fd_text, sizeof fd_text, "%d", device);
     execl(program, "krg-procfs", "--serve", fd_text, (char *)NULL);
     _exit(127);
 }
 
-void mount_private_view(const char *directory) {
+int start_private_server(void) {
     char self[4096], program[4200];
+    int ends[2];
     pid_t parent = getpid();
-    /* Read /proc/self/exe before mounting. The mount may cover /proc, and no server answers requests yet. */
     ssize_t length = readlink("/proc/self/exe", self, sizeof self - 1);
     if (length <= 0) die(EXIT_REFUSED, "cannot locate the krg installation: %m");
     self[length] = '\0';
     snprintf(program, sizeof program, "%s/krg-procfs", dirname(self));
+    pid_t child = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0 ? fork() : -1;
+    if (child < 0) die(EXIT_REFUSED, "cannot start %s: %m", program);
+    if (child == 0) serve_view(program, ends[1], parent);
+    close(ends[1]);
+    return ends[0];
+}
+
+void mount_private_view(const char *directory, int server) {
     int device = mount_fuse_view(directory);
     if (device < 0) die(EXIT_REFUSED, "cannot open /dev/fuse, which a live view of the cluster requires: %m");
-    pid_t child = fork();
-    if (child < 0) die(EXIT_REFUSED, "cannot start %s: %m", program);
-    if (child == 0) serve_view(program, device, parent);
+    if (send_with_fd(server, "", 1, device) != 0) die(EXIT_REFUSED, "cannot start krg-procfs: %m");
     close(device);
+    close(server);
 }

@@ -11,7 +11,11 @@
 int mount_fuse_view(const char *directory);
 
 /*
- * Mounts the file system at `directory` and starts a krg-procfs child to serve the mount. The child is killed
- * when the calling process exits. On failure, prints an error and exits.
+ * Starts a krg-procfs child for a private mount, and returns the socket for mount_private_view(). Call before
+ * entering new namespaces, because the agent shows no processes to a caller in foreign namespaces. The child
+ * is killed when the calling process exits. On failure, prints an error and exits.
  */
-void mount_private_view(const char *directory);
+int start_private_server(void);
+
+/* Mounts the file system at `directory` and hands it to `server`. On failure, prints an error and exits. */
+void mount_private_view(const char *directory, int server);

@@ -16,7 +16,6 @@
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 /*
@@ -64,12 +63,9 @@ bool install_seccomp_filter(void) {
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0;
 }
 
-bool process_has_seccomp_filter(pid_t pid) {
+bool has_only_krgrun_filter(pid_t pid) {
     struct sock_filter found[BPF_MAXINSNS];
-    int status;
-    if (ptrace(PTRACE_SEIZE, pid, 0, 0) != 0) return false;
-    return ptrace(PTRACE_INTERRUPT, pid, 0, 0) == 0 && waitpid(pid, &status, __WALL) == pid &&
-           ptrace(PTRACE_SECCOMP_GET_FILTER, pid, 0, found) == INSTRUCTION_COUNT &&
+    return ptrace(PTRACE_SECCOMP_GET_FILTER, pid, 0, found) == INSTRUCTION_COUNT &&
            memcmp(found, INSTRUCTIONS, sizeof INSTRUCTIONS) == 0 &&
            ptrace(PTRACE_SECCOMP_GET_FILTER, pid, 1, NULL) < 0 && errno == ENOENT;
 }

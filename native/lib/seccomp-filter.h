@@ -19,8 +19,6 @@ bool install_seccomp_filter(void);
  */
 bool is_seccomp_filter_active(void);
 
-/*
- * Returns whether process `pid` has this filter and no other. The process is stopped with ptrace and stays
- * traced until the caller exits, so the caller should exit promptly. Requires root.
+/* Returns whether a thread that the caller has stopped with ptrace has this filter and no other. Needs root.
  */
-bool process_has_seccomp_filter(pid_t pid);
+bool has_only_krgrun_filter(pid_t pid);

@@ -2,13 +2,14 @@
  * krg-listener [SOCKET...]: identifies local peers for the agent (krgd), because Node.js cannot query
  * SO_PEERCRED. The program accepts connections on the given world-accessible Unix sockets, and connects to
  * abstract addresses on the agent's request. Each connection is passed to the agent over the Node.js IPC
- * channel, together with the peer's UID, GID and PID.
+ * channel, together with the peer's UID, GID, PID and start time.
  *
  * Calling getsockopt through an FFI library (koffi) would cost the agent 1 MB of private memory; this program
  * needs 12 KiB.
  */
 #include "lib/errors.h"
 #include "lib/node-ipc.h"
+#include "lib/proc.h"
 #include "lib/root-socket.h"
 
 #include <errno.h>
@@ -59,11 +60,34 @@ static void send_text(int channel, const char *text) {
     if (sent != (ssize_t)strlen(text)) exit(0); /* the agent has exited */
 }
 
+#ifndef SO_PEERPIDFD
+#define SO_PEERPIDFD 77
+#endif
+
+/*
+ * Returns the start time of the process that connected, in clock ticks, or -1 if that process has exited and
+ * its PID may denote another process. Before Linux 6.5 a socket yields no pidfd, so the result describes the
+ * process that has the PID now.
+ */
+static long long peer_start_ticks(int connection, pid_t pid) {
+    enum { FIELDS_BEFORE_START_TIME = 19 }; /* counted from the state; see proc(5) */
+    char text[1024];
+    struct pollfd exit_event = {.fd = -1, .events = POLLIN};
+    socklen_t size = sizeof exit_event.fd;
+    if (getsockopt(connection, SOL_SOCKET, SO_PEERPIDFD, &exit_event.fd, &size) != 0 && errno != ENOPROTOOPT)
+        return -1;
+    const char *field = read_stat(pid, text, sizeof text);
+    for (int i = 0; field != NULL && i < FIELDS_BEFORE_START_TIME; i++) field = strchr(field + 1, ' ');
+    const bool is_running = poll(&exit_event, 1, 0) == 0;
+    if (exit_event.fd >= 0) close(exit_event.fd);
+    return field != NULL && is_running ? atoll(field) : -1;
+}
+
 /* `socket` is the index of the listening socket. */
 static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer) {
     char json[128];
-    snprintf(json, sizeof json, "{\"socket\":%u,\"uid\":%u,\"gid\":%u,\"pid\":%d}", (unsigned)socket,
-             peer->uid, peer->gid, peer->pid);
+    snprintf(json, sizeof json, "{\"socket\":%u,\"uid\":%u,\"gid\":%u,\"pid\":%d,\"startTicks\":%lld}",
+             (unsigned)socket, peer->uid, peer->gid, peer->pid, peer_start_ticks(connection, peer->pid));
     send_socket_to_agent(channel, json, connection);
 }
 

@@ -4,7 +4,8 @@
  * this node's PIDs.
  *
  * Requests go to a helper process (cli/standalone/processes/steer.ts), which calls the agent (krgd). The
- * helper starts on first use and runs with the credentials of the user.
+ * helper starts on first use and runs with the credentials of the user, outside the tool's namespaces
+ * (proc-view/steering.c).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,7 +18,6 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define EXPORTED __attribute__((visibility("default")))
@@ -39,8 +39,8 @@ static int parse_decimal(const char *text) {
 /* The getpriority system call returns 20 minus the nice value, so that the result is never negative. */
 static const int NICE_OFFSET = 20;
 
-static int helper_fd = -1; /* socket to the helper; -1: not started */
-static char script[4096];  /* path of the helper's script */
+static int helper_fd = -1;   /* socket to the helper; -1: not started */
+static int launcher_fd = -1; /* socket to the process that starts helpers */
 /*
  * The process that was reniced last, for which getpriority() returns the remembered value. The cluster's
  * /proc lags behind, and htop accepts a change only if it can read the new value immediately.
@@ -53,42 +53,33 @@ static int reniced_priority; /* new nice value of reniced_pid */
  * load this library.
  */
 __attribute__((constructor)) static void read_environment(void) {
-    const char *path = getenv("KRG_STEER");
+    const char *launcher = getenv("KRG_STEER");
     const char *previous_preload = getenv("KRG_STEER_PRELOAD");
-    if (path != NULL && strlen(path) < sizeof script) strcpy(script, path);
+    if (launcher != NULL) launcher_fd = parse_decimal(launcher);
+    syscall(SYS_fcntl, launcher_fd, F_SETFD, FD_CLOEXEC);
     if (previous_preload == NULL) unsetenv("LD_PRELOAD");
     else setenv("LD_PRELOAD", previous_preload, 1);
     unsetenv("KRG_STEER_PRELOAD");
     unsetenv("KRG_STEER");
 }
 
-/*
- * The helper runs in its own session, so that terminal keys such as Ctrl-C do not kill it. It exits at the
- * end of its input.
- */
-_Noreturn static void exec_helper(int socket) {
-    char *const command[] = {"node", script, NULL};
-    int null_fd = open("/dev/null", O_RDWR);
-    setsid();
-    if (null_fd >= 0 && dup2(socket, 0) == 0 && dup2(socket, 1) == 1 && dup2(null_fd, 2) == 2)
-        execvp(command[0], command);
-    _exit(127);
-}
-
-/* Starts the helper as a grandchild, because neither top nor htop would reap a child. */
+/* Passes one end of a new socket pair to the launcher. The helper exits at the end of its input. */
 static bool start_helper(void) {
-    int pair[2], status;
+    int pair[2];
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof *pair)] = {0};
+    struct iovec byte = {"", 1};
+    struct msghdr message = {
+        .msg_iov = &byte, .msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof control};
     if (helper_fd >= 0) return true;
-    if (*script == '\0' || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0) return false;
-    pid_t child = fork();
-    if (child == 0) {
-        if (fork() == 0) exec_helper(pair[1]);
-        _exit(0);
-    }
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0) return false;
+    struct cmsghdr *header = CMSG_FIRSTHDR(&message);
+    *header = (struct cmsghdr){
+        .cmsg_len = CMSG_LEN(sizeof *pair), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+    memcpy(CMSG_DATA(header), &pair[1], sizeof *pair);
+    const bool is_sent = sendmsg(launcher_fd, &message, MSG_NOSIGNAL) == 1;
     close(pair[1]);
     helper_fd = pair[0];
-    while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
-    return child > 0;
+    return is_sent;
 }
 
 /* Reads one line from the helper. Returns false on a timeout or an error. */

@@ -23,7 +23,8 @@
 #include <string.h>
 #include <unistd.h>
 
-static const int SEE_LOCAL_PROC_STAT = 9; /* bit number in proto/capabilities.ts */
+static const int SEE_LOCAL_PROC_STAT = 9;  /* bit number in proto/capabilities.ts */
+static const char REFUSED[] = "refused: "; /* replaces a view; the reason follows */
 
 /* A krg command and the standard tool that the command wraps. */
 struct tool {
@@ -66,6 +67,8 @@ static struct encoded_view fetch_view(const char *request) {
     char *response = view_request(agent, request, &size);
     if (response == NULL) die(EXIT_REFUSED, "the agent on this node did not respond: %m");
     close(agent);
+    if (size > strlen(REFUSED) && memcmp(response, REFUSED, strlen(REFUSED)) == 0)
+        die(EXIT_REFUSED, "%.*s", (int)(size - strlen(REFUSED)), response + strlen(REFUSED));
     return (struct encoded_view){response, size};
 }
 
@@ -112,7 +115,7 @@ _Noreturn static void run_with_snapshot(char **command, struct needs needs) {
  * so that they reach processes on any node. The library also fills the NODE column (preload/node-column.c).
  */
 static void preload_steering(void) {
-    char script[4200], library[8400];
+    char script[4200], library[8400], launcher[16];
     const char *previous_preload = getenv("LD_PRELOAD");
     package_file_path(script, sizeof script, "dist/cli/standalone/processes/steer-main.js");
     package_file_path(library, sizeof library, "native/build/krg-steer.so");
@@ -121,7 +124,8 @@ static void preload_steering(void) {
         snprintf(library + length, sizeof library - length, ":%s", previous_preload);
         setenv("KRG_STEER_PRELOAD", previous_preload, 1);
     }
-    setenv("KRG_STEER", script, 1);
+    snprintf(launcher, sizeof launcher, "%d", start_steering_launcher(script));
+    setenv("KRG_STEER", launcher, 1);
     setenv("LD_PRELOAD", library, 1);
 }
 

@@ -111,10 +111,11 @@ void enter_live_view(int local) {
     if (is_root() && (statfs(LIVE_VIEW, &file_system) != 0 || file_system.f_type != FUSE_SUPER_MAGIC))
         die(EXIT_REFUSED, "the cluster's /proc is not mounted at %s; check krgadm log for the cause",
             LIVE_VIEW);
+    int server = is_root() ? -1 : start_private_server();
     unshare_mounts();
     int real = clone_real_proc();
     if (is_root()) attach_mount(clone_mount(LIVE_VIEW, 0), "/proc");
-    else mount_private_view("/proc");
+    else mount_private_view("/proc", server);
     attach_mount(real, REAL_PROC);
     for (size_t i = 0; local && i < sizeof LOCAL_FILES / sizeof *LOCAL_FILES; i++) {
         char from[64], to[64];

@@ -58,6 +58,12 @@ void write_snapshot(struct encoded_view view, int directory, const struct view_s
 /* Returns the length of the longest node name. */
 size_t inspect_nodes(struct encoded_view view);
 
+/*
+ * steering.c: starts the process that runs the Node.js helper `script` for krg-steer.so, and returns the
+ * socket to that process. Call before entering the view's namespaces. On failure, prints an error and exits.
+ */
+int start_steering_launcher(char *script);
+
 /* usage.c: recognizes options and reports usage errors. */
 
 /* Returns whether `option` is among the arguments that precede a `--`. */

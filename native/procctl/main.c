@@ -6,7 +6,6 @@
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/proc.h"
-#include "lib/seccomp-filter.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -94,7 +93,7 @@ static int wait_for_exit(uid_t user, pid_t pid) {
 }
 
 static const char USAGE[] =
-    "krg-procctl kill UID GID SENDER SIGNAL PID|-PGID... | renice UID GID process|group|user PRIORITY NUMBER... | wait UID GID PID | filtered PID";
+    "krg-procctl kill UID GID SENDER SIGNAL PID|-PGID... | renice UID GID process|group|user PRIORITY NUMBER... | wait UID GID PID";
 
 static long parse_argument(const char *text, long low, long high) {
     long value;
@@ -172,12 +171,6 @@ static void run_renice(char **args) {
 
 int main(int argc, char **argv) {
     program_name = "krg-procctl";
-    /*
-     * "filtered PID" exits with 0 if the process has exactly krgrun's seccomp filter. The agent cannot trust
-     * a non-root user's claim about the filter, so only the kernel can confirm the claim.
-     */
-    if (argc == 3 && strcmp(argv[1], "filtered") == 0)
-        return process_has_seccomp_filter((pid_t)parse_argument(argv[2], 1, INT_MAX)) ? 0 : 1;
     if (argc == 5 && strcmp(argv[1], "wait") == 0)
         return wait_for_exit((uid_t)parse_argument(argv[2], 0, UINT_MAX - 1),
                              (pid_t)parse_argument(argv[4], 1, INT_MAX));

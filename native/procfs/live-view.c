@@ -18,6 +18,7 @@
 static const long KIND_RETENTION_MS = 30000; /* a kind unused for this long is no longer requested */
 static const long FAILURE_BACKOFF_MS = 2000; /* minimum delay after a failed request to the agent */
 static const long DESCRIPTOR_CACHE_MS = 1000;
+static const long VERDICT_CACHE_MS = 200;
 
 static struct view current;
 static long fetched_ms = -1000000, failed_ms = -1000000;
@@ -95,6 +96,32 @@ long live_age_ms(void) {
 
 struct timespec live_time(void) {
     return fetched_at;
+}
+
+bool may_reader_access(uint32_t tid, uint32_t uid, bool is_private) {
+    static struct verdict {
+        uint32_t tid, uid;
+        bool is_private, is_allowed;
+        long until_ms;
+    } verdicts[64];
+    struct verdict *cached = &verdicts[(2 * tid + is_private) % (sizeof verdicts / sizeof *verdicts)];
+    long now = now_ms();
+    if (cached->tid == tid && cached->uid == uid && cached->is_private == is_private &&
+        now < cached->until_ms)
+        return cached->is_allowed;
+    char request[96], *response = NULL;
+    size_t size;
+    uint32_t error = 0;
+    snprintf(request, sizeof request, "reader tid=%u uid=%u private=%d", tid, uid, is_private);
+    if (now - failed_ms >= FAILURE_BACKOFF_MS && (response = call_agent(request, &size)) == NULL)
+        mark_stale(now_ms());
+    if (response == NULL)
+        return !is_private; /* without the agent, the public part of the last view remains */
+    memcpy(&error, response, size < sizeof error ? 0 : sizeof error);
+    free(response);
+    *cached =
+        (struct verdict){tid, uid, is_private, size >= sizeof error && error == 0, now + VERDICT_CACHE_MS};
+    return cached->is_allowed;
 }
 
 const char *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid) {

@@ -43,6 +43,8 @@ static const uint32_t SIZE_TTL_NS = 200000000;
 static char buffer[262144]; /* holds the contents of one file */
 
 static bool needs_open_replies = true;
+/* False for a user's private mount, which shows only what the agent has given to that user's krgtop. */
+static bool checks_readers;
 
 static struct node decode_node(uint64_t number) {
     return number == FUSE_ROOT_ID ? (struct node){.kind = NODE_DIRECTORY} : node_of(number);
@@ -99,10 +101,23 @@ static int fill_entry(struct node node, struct fuse_entry_out *entry) {
     return error;
 }
 
+/*
+ * Returns EACCES if the agent hides `node` from the thread behind a request. The kernel caches neither the
+ * lookup of a regular file nor the target of a link, so every access to process data passes this check.
+ */
+static int check_reader(const struct fuse_in_header *request, struct node node) {
+    struct fuse_attr attributes;
+    if (!checks_readers || node.pid == 0 || describe_node(node, &attributes) != 0) return 0;
+    const bool is_private =
+        S_ISLNK(attributes.mode) ? request->opcode == FUSE_READLINK : (attributes.mode & S_IROTH) == 0;
+    return may_reader_access(request->pid, request->uid, is_private) ? 0 : EACCES;
+}
+
 static void handle_lookup(int device, const struct fuse_in_header *request, const char *name) {
     struct fuse_entry_out entry;
     struct node found;
     int error = find_entry(decode_node(request->nodeid), name, &found);
+    if (error == 0) error = check_reader(request, found);
     if (error == 0) error = fill_entry(found, &entry);
     if (error == ENOENT && decode_node(request->nodeid).pid != 0) {
         /*
@@ -148,7 +163,8 @@ static void handle_read(int device, const struct fuse_in_header *request,
 
 static void handle_readlink(int device, const struct fuse_in_header *request) {
     char target[4096];
-    int error = read_node_link(decode_node(request->nodeid), request->uid, target, sizeof target);
+    int error = check_reader(request, decode_node(request->nodeid));
+    if (error == 0) error = read_node_link(decode_node(request->nodeid), request->uid, target, sizeof target);
     reply(device, request, error, target, error == 0 ? strlen(target) : 0);
 }
 
@@ -187,6 +203,10 @@ static void handle_readdir(int device, const struct fuse_in_header *request,
     uint64_t cookie = read_in->offset;
     char name[300];
     struct node found;
+    if (checks_readers && !may_reader_access(request->pid, request->uid, false)) {
+        reply(device, request, EACCES, NULL, 0);
+        return;
+    }
     while (next_entry(decode_node(request->nodeid), &cookie, name, sizeof name, &found))
         if (!append_dirent(list, capacity, &used, name, found, cookie, plus)) break;
     reply(device, request, 0, list, used);
@@ -256,6 +276,7 @@ int main(int argc, char **argv) {
     if (!mounted && (argc != 2 || argv[1][0] != '/'))
         die(EXIT_USAGE, "usage: krg-procfs ABSOLUTE_DIRECTORY, or krg-procfs --serve FUSE_DESCRIPTOR");
     signal(SIGPIPE, SIG_IGN);
+    checks_readers = !mounted;
     if (!mounted) device = mount_view(argv[1]);
     confine_server((int)device);
     serve((int)device);

@@ -142,3 +142,9 @@ const char *path_base(const struct path *path);
 
 /* Returns the index of the entry `name` in `directory`, or 0 if no such entry exists. */
 unsigned find_child_path(unsigned directory, const char *name);
+
+/*
+ * Asks the agent whether a thread that is accessing the file system may read data about processes, or with
+ * `is_private` the data that only a process's owner may read. The agent denies confined threads.
+ */
+bool may_reader_access(uint32_t tid, uint32_t uid, bool is_private);

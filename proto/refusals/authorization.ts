@@ -21,6 +21,47 @@ export const AUTHORIZATION_REFUSALS = {
     summary: 'The caller may not signal the process, and so may not control it.',
     remedy: 'Run the command as the owner of the process, or as root.',
   },
+  'caller-confined': {
+    kind: 'not-permitted',
+    message: ({ confinement }: { confinement: string }) =>
+      `the calling process is confined by ${confinement}, which this request would bypass`,
+    summary: 'The caller runs in a sandbox or container, or as root without capabilities.',
+    remedy: 'Run the command outside the sandbox.',
+  },
+  'confinement-unknown': {
+    kind: 'not-permitted',
+    message: ({ error }: { error: string }) =>
+      `cannot check whether the calling process is confined: ${error}`,
+    summary: 'The agent could not inspect the caller with ptrace.',
+    remedy: 'Run the command without a debugger, and check that kernel.yama.ptrace_scope is below 3.',
+  },
+  'process-confined': {
+    kind: 'cannot-move',
+    message: ({ pid, confinement }: { pid: number; confinement: string }) =>
+      `process ${pid} is confined by ${confinement}, which a restored process would not have`,
+    summary: 'The process is confined by Landlock, AppArmor or SELinux.',
+    remedy: 'Start the program on the node where it should run.',
+  },
+  'landlock-unknown': {
+    kind: 'cannot-move',
+    message: ({ pid, error }: { pid: number; error: string }) =>
+      `cannot check whether process ${pid}, which has no_new_privs, is confined by Landlock: ${error}`,
+    summary: 'The agent could not check a process with `no_new_privs` for Landlock.',
+    remedy: 'Try again, or start the program with `krgrun --no-io-uring`.',
+  },
+  'subordinate-uid': {
+    kind: 'not-permitted',
+    message: ({ uid }: { uid: number }) =>
+      `UID ${uid} is a subordinate UID from /etc/subuid, and not an account`,
+    summary: 'The process runs under a subordinate UID, as in a rootless container.',
+    remedy: 'Run the command under your own UID.',
+  },
+  'user-not-listed': {
+    kind: 'not-permitted',
+    message: ({ user, node }: { user: string; node: string }) => `user ${user} may not use krg on ${node}`,
+    summary: 'The setting `access.users` of the node does not include the user.',
+    remedy: "Ask the administrator to add you to `access.users` in that node's krg.toml.",
+  },
   'request-without-user': {
     kind: 'not-permitted',
     message: () => 'the request does not identify the calling user',

@@ -6,6 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';
 import { SocketListener } from '../../agent/platform/native/socket-listener';
 import { ATTACKER } from '../helpers/attacker';
 import { scratchDirectory } from '../helpers/migration';
@@ -88,7 +89,7 @@ test('keeps serving one socket while a client floods another socket with connect
   const end = (socket: Socket): void => void socket.destroy();
   const paths = ['one', 'next'].map((name) => join(scratch.path, name));
   const endpoints = paths.map((path) => ({ path, service: { serve: end, refuse: end } }));
-  const listener = new SocketListener(nativeDirectory, endpoints, console as never);
+  const listener = new SocketListener(nativeDirectory, endpoints, uncheckedCaller, console as never);
   await listener.open();
   const flooder = spawn('python3', ['-c', FLOOD_SCRIPT, paths[0] ?? ''], {
     stdio: ['pipe', 'pipe', 'ignore'],

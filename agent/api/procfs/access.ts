@@ -27,6 +27,11 @@ export function includesPrivateFiles(kinds: readonly string[]): boolean {
   return kinds.some((kind) => PRIVATE_FILES.includes(kind));
 }
 
+/** Returns true if a kind or file name stands for data that only a process's owner and root may read. */
+export function isPrivateKind(name: string): boolean {
+  return name === 'fd' || name === RESTRICTED_KIND || PRIVATE_FILES.includes(name);
+}
+
 /** Removes the private files from a row, unless the reader is root or owns the process. */
 export function redactRow({ uid, gid }: Reader, row: Buffer): Buffer {
   const isOwnerOrRoot =

@@ -4,6 +4,7 @@ import { join } from 'node:path/posix';
 import type { RootAgentContext } from '../../root-context';
 import { captureStderr, spawn } from '../../platform/linux/child-process';
 import { describeExit, HelperRestarts } from '../../platform/native/helper-restarts';
+import type { CallerCheck } from '../../migration/trees/caller-check';
 import type { ProcessListing } from '../processes/listing';
 import { ClusterView } from './cluster-view';
 import { ViewServer } from './server';
@@ -35,9 +36,10 @@ export class ClusterProcfs {
   constructor(
     private readonly agent: Dependencies,
     listing: ProcessListing,
+    callers: CallerCheck,
   ) {
     this.source = new ViewSource(agent, listing);
-    this.server = new ViewServer(new ClusterView(agent, this.source));
+    this.server = new ViewServer(new ClusterView(agent, this.source), callers);
   }
 
   /** Mounts /run/krg/proc. */

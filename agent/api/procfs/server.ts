@@ -2,15 +2,25 @@
 // native/procfs), filtered by the caller's permissions. Requests are text lines and replies are
 // length-prefixed bytes, because starting gRPC would take longer than a whole run of ps.
 import type { Socket } from 'node:net';
+import { constants } from 'node:os';
 import type { ProcFileReply } from '../../../proto';
-import type { Caller } from '../../platform/native/peer-credentials';
+import { formatRefusal } from '../../../proto/errors';
+import type { CallerCheck } from '../../migration/trees/caller-check';
+import type { LocalCaller } from '../../platform/native/peer-credentials';
+import { isPrivateKind } from './access';
 import { writeIdMaps } from './user-namespace';
 import type { ClusterView } from './cluster-view';
 
 const MAX_LINE_LENGTH = 1024;
+const { EACCES } = constants.errno;
+
+type Fields = ReadonlyMap<string, string>;
 
 export class ViewServer {
-  constructor(private readonly cluster: ClusterView) {}
+  constructor(
+    private readonly cluster: ClusterView,
+    private readonly callers: Pick<CallerCheck, 'mayRead'>,
+  ) {}
 
   /** Rejects a connection by closing it. The client sees only that no reply arrives. */
   refuse(socket: Socket): void {
@@ -18,13 +28,13 @@ export class ViewServer {
   }
 
   /** Serves the requests on a connection until the client disconnects. */
-  serve(socket: Socket, caller: Caller): void {
+  serve(socket: Socket, caller: LocalCaller): void {
     this.readRequests(socket, caller).catch(() => socket.destroy()); // the client has gone
   }
 
   // Applies backpressure: the next request is read only after the previous reply has been sent, so at most
   // one reply is buffered for a client that does not read.
-  private async readRequests(socket: Socket, caller: Caller): Promise<void> {
+  private async readRequests(socket: Socket, caller: LocalCaller): Promise<void> {
     let line = '';
     socket.setEncoding('latin1');
     for await (const text of socket) {
@@ -38,20 +48,45 @@ export class ViewServer {
     }
   }
 
-  private async handleRequest(requestLine: string, socket: Socket, caller: Caller): Promise<void> {
+  private async handleRequest(requestLine: string, socket: Socket, caller: LocalCaller): Promise<void> {
     const [verb = '', ...tokens] = requestLine.split(' ');
     const fields = new Map(
       tokens.map((token) => [token.slice(0, token.indexOf('=')), token.slice(token.indexOf('=') + 1)]),
     );
     if (verb === 'map') return send(socket, encodeFile({ error: writeIdMaps(caller) }));
-    if (verb === 'view')
-      return send(socket, await this.cluster.snapshot((fields.get('kinds') ?? '').split(','), caller));
-    const reply = await this.cluster.readFile(
-      Number(fields.get('node')),
-      { pid: Number(fields.get('pid')), tid: Number(fields.get('tid')), name: fields.get('name') ?? '' },
+    if (verb === 'view') return send(socket, await this.view((fields.get('kinds') ?? '').split(','), caller));
+    const reply = await (verb === 'reader'
+      ? this.checkReader(fields, caller)
+      : this.readFile(fields, caller));
+    await send(socket, encodeFile(reply));
+  }
+
+  // A confined caller gets no private files, just as the kernel's /proc shows nothing for a denied file.
+  private async view(kinds: readonly string[], caller: LocalCaller): Promise<Buffer> {
+    const denial = await caller.whyDenied('list');
+    if (denial !== undefined) return Buffer.from(`refused: ${formatRefusal(denial)}`);
+    const mayInspect = kinds.some(isPrivateKind) && (await caller.whyDenied('inspect')) === undefined;
+    return this.cluster.snapshot(
+      kinds.filter((kind) => mayInspect || !isPrivateKind(kind)),
       caller,
     );
-    await send(socket, encodeFile(reply));
+  }
+
+  private async readFile(fields: Fields, caller: LocalCaller): Promise<ProcFileReply> {
+    const name = fields.get('name') ?? '';
+    if ((await caller.whyDenied(isPrivateKind(name) ? 'inspect' : 'list')) !== undefined)
+      return { error: EACCES };
+    const file = { pid: Number(fields.get('pid')), tid: Number(fields.get('tid')), name };
+    return this.cluster.readFile(Number(fields.get('node')), file, caller);
+  }
+
+  // Tells root's krg-procfs whether a thread may read the process data in /run/krg/proc.
+  private async checkReader(fields: Fields, caller: LocalCaller): Promise<ProcFileReply> {
+    const access = fields.get('private') === '1' ? 'inspect' : 'list';
+    const mayRead =
+      caller.uid === 0 &&
+      (await this.callers.mayRead(Number(fields.get('tid')), Number(fields.get('uid')), access));
+    return { error: mayRead ? 0 : EACCES };
   }
 }
 

@@ -10,12 +10,11 @@ import {
   type CommandRequest__Output as CommandRequest,
 } from '../../platform/native/control';
 import { encodeFrame, FRAME, FrameReader, HEADER_BYTES } from '../../platform/native/frames';
-import type { Caller } from '../../platform/native/peer-credentials';
+import type { LocalCaller } from '../../platform/native/peer-credentials';
 import { RequestBudget } from '../../cluster/rpc/request-budget';
 import { userNames } from '../../platform/linux/user-names';
 import { createInProcessClient } from './in-process-client';
-import { limitExpensiveCalls } from './expensive-calls';
-import { actorOf, type ServiceFactory } from './local-service';
+import { actorOf, withCallerLimits, type ServiceFactory } from './local-service';
 import { permitsStatusLine } from '../../../cli/in-agent/progress';
 
 const HEARTBEAT_INTERVAL_MS = 1000; // krg-command gives up after 5 s of silence
@@ -52,7 +51,7 @@ export class CommandServer {
   }
 
   /** Reads one command from the connection, runs the command and sends its output. */
-  serve(socket: Socket, caller: Caller): void {
+  serve(socket: Socket, caller: LocalCaller): void {
     // The client sends its request only after the agent has shown that it is responsive.
     socket.write(encodeFrame(FRAME.heartbeat));
     const heartbeatTimer = setInterval(
@@ -74,12 +73,16 @@ export class CommandServer {
 
   // Runs the command and returns its buffered output. Nothing is sent earlier, so that a command that turns
   // out to need its own process can start over there without duplicate output.
-  private async run(request: CommandRequest, socket: Socket, caller: Caller): Promise<readonly Buffer[]> {
+  private async run(
+    request: CommandRequest,
+    socket: Socket,
+    caller: LocalCaller,
+  ): Promise<readonly Buffer[]> {
     const { name, args: argv } = request;
     const output: Buffer[] = [];
     const emit = (type: number, text: string): void => void output.push(encodeText(type, text));
     const command = loadCommands().get(name);
-    if (command === undefined || performance.now() < (this.backoffUntilMs.get(caller.uid) ?? 0))
+    if (command === undefined || performance.now() < (this.backoffUntilMs.get(caller.limitsUid) ?? 0))
       return [encodeFrame(FRAME.runStandalone)];
     let abort: (error: Error) => void = () => undefined;
     const aborted = new Promise<never>((_resolve, reject) => (abort = reject));
@@ -87,9 +90,9 @@ export class CommandServer {
       if (!LIST_METHODS.test(method)) return true;
       const isAffordable =
         bytes <= MAX_REPLY_BYTES &&
-        this.formattingBudget.trySpend(caller.uid, FORMATTING_COST_FACTOR * bytes, performance.now());
+        this.formattingBudget.trySpend(caller.limitsUid, FORMATTING_COST_FACTOR * bytes, performance.now());
       if (!isAffordable) {
-        if (caller.uid !== 0) this.backoffUntilMs.set(caller.uid, performance.now() + BACKOFF_MS);
+        if (caller.limitsUid !== 0) this.backoffUntilMs.set(caller.limitsUid, performance.now() + BACKOFF_MS);
         abort(new NeedsStandaloneProcess());
       }
       return isAffordable;
@@ -127,15 +130,15 @@ export class CommandServer {
 
   private connectInProcess(
     socket: Socket,
-    caller: Caller,
+    caller: LocalCaller,
     isAffordable: (method: string, bytes: number) => boolean,
   ): LocalAgent {
     const disconnected = new Promise<void>((resolve) => socket.once('close', () => resolve()));
     const [boundService] = this.factories(caller, disconnected);
     if (boundService === undefined) throw new Error('no local service is registered');
     const client = createInProcessClient(
-      this.budget.withRateLimit(limitExpensiveCalls(boundService, caller.uid), caller.uid),
-      `user ${caller.uid}`,
+      withCallerLimits(boundService, caller, this.budget),
+      `user ${caller.limitsUid}`,
       disconnected,
       isAffordable,
     );

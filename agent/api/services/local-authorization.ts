@@ -3,6 +3,7 @@
 import { status, type handleUnaryCall } from '@grpc/grpc-js';
 import type { LocalHandlers, RefusedCall } from '../../../proto';
 import { refuseCall, type MethodsOf } from '../../cluster/rpc/handlers';
+import type { Access } from '../../platform/linux/proc/confinement';
 
 type LocalMethods = MethodsOf<LocalHandlers>;
 
@@ -57,6 +58,34 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMeth
     directory === '' ? undefined : 'only root may specify a checkpoint directory',
   Restart: ({ directory }) => (directory === '' ? undefined : 'only root may specify a checkpoint directory'),
 };
+
+/** The calls that change nothing, unless their request is one that only root may make. */
+const QUERIES: Partial<Record<string, Access>> = {
+  ListProcesses: 'list',
+  Nodes: 'list',
+  Jobs: 'list',
+  Inventories: 'list',
+  Log: 'list',
+  Why: 'list',
+  Watch: 'list',
+  Progress: 'list',
+  History: 'list',
+  Config: 'list',
+  Scheduler: 'list',
+  Authority: 'list',
+  Address: 'list',
+  Checkpoints: 'inspect',
+  AwaitExit: 'inspect',
+  Destinations: 'inspect',
+} satisfies Partial<Record<keyof LocalMethods, Access>>;
+
+/** Returns the access that a call on the local socket needs. Any call that is not a known query needs control. */
+export function accessNeededFor(method: string, request: unknown): Access {
+  const access = QUERIES[method];
+  if (access === undefined) return 'control';
+  const rule = ROOT_ONLY[method as keyof LocalMethods] as ((request: unknown) => unknown) | undefined;
+  return rule?.(request) === undefined ? access : 'control';
+}
 
 // `guardRootOnly` wraps streaming calls under this type too. Those calls have neither a request nor a
 // callback, so their rules cannot be functions.

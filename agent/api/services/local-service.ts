@@ -13,10 +13,11 @@ import {
 } from '../../../proto';
 import type { Signals } from '../processes/signals';
 import type { ProcessWaits } from '../processes/waits';
-import type { Caller } from '../../platform/native/peer-credentials';
+import type { Caller, LocalCaller } from '../../platform/native/peer-credentials';
 import type { Jobs } from '../../checkpoint/jobs/jobs';
 import type { Checkpoints } from '../../checkpoint/checkpoints';
 import type { DrainService } from '../../scheduling/drain/drain-service';
+import { guardCaller } from './caller-guard';
 import { guardRootOnly, refusedCalls } from './local-authorization';
 import { RequestBudget } from '../../cluster/rpc/request-budget';
 import { guardMessages } from '../../cluster/rpc/message-validation';
@@ -155,6 +156,19 @@ export function viewerOf({ uid }: Actor__Output, refused: RefusedCall[] = refuse
   return { uid, name: userNames().get(uid) ?? '', refused };
 }
 
+/**
+ * Wraps a service with the caller's request budget, the check of the caller, and the queue for expensive calls.
+ * The check precedes the queue, which merges the calls of different processes of one user.
+ */
+export function withCallerLimits(
+  service: ServiceBinding,
+  caller: LocalCaller,
+  budget: RequestBudget,
+): ServiceBinding {
+  const queued = limitExpensiveCalls(service, caller.limitsUid);
+  return budget.withRateLimit(guardCaller(queued, caller), caller.limitsUid);
+}
+
 /** Runs one gRPC server per accepted connection, with per-user rate limits. */
 export class LocalService {
   private readonly servers = new Set<Server>();
@@ -167,17 +181,15 @@ export class LocalService {
   }
 
   /** Serves a connection with the caller's credentials until the connection closes. */
-  serve(socket: Socket, caller: Caller): void {
+  serve(socket: Socket, caller: LocalCaller): void {
     const disconnected = new Promise<void>((resolve) => socket.once('close', () => resolve()));
     this.startServer(
       socket,
       this.factories
         .flatMap((factory) => factory(caller, disconnected))
-        .map((boundService) =>
-          this.budget.withRateLimit(limitExpensiveCalls(boundService, caller.uid), caller.uid),
-        ),
-      `user ${caller.uid}`,
-      caller.uid,
+        .map((boundService) => withCallerLimits(boundService, caller, this.budget)),
+      `user ${caller.limitsUid}`,
+      caller.limitsUid,
     );
   }
 

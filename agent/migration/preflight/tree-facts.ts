@@ -51,6 +51,7 @@ import {
   type ProcMap,
 } from '../../platform/linux/proc/proc';
 import { treeUser, type FileUser } from '../../platform/linux/proc/credentials';
+import { confinementReason } from './confinement';
 import { findRestrictedFiles, findRenamedStreams } from './restricted-files';
 import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
@@ -670,7 +671,7 @@ function namespaceReason(proc: NodeProcess, reference: number | 'self'): Refusal
     (name) => readProcLink(proc.outerPid, `ns/${name}`) !== readProcLink(reference, `ns/${name}`),
   );
   return foreign === undefined
-    ? undefined
+    ? confinementReason(proc)
     : refusal('private-namespace', { pid: proc.pid, namespace: foreign });
 }
 

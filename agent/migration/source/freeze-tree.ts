@@ -13,6 +13,7 @@ import { toFrozenRef, type FrozenProcess, type FrozenTree, type FrozenTrees } fr
 import { freezeWithoutLocks, type BlockingLockFinder } from './file-locks';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
 import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
+import { checkForLandlock } from './landlock-check';
 import { findPrivateResources } from './private-resources';
 import { readPosixLocks } from '../../platform/linux/proc/machine';
 import { hasSocket, listTasks, readArgs, readFdLinks, readStat } from '../../platform/linux/proc/proc';
@@ -23,7 +24,7 @@ import { hasEnded, type TreeFacts } from '../preflight/tree-facts';
 
 type Dependencies = Pick<
   AgentContext,
-  'cgroups' | 'config' | 'files' | 'guests' | 'peers' | 'sleepTimes' | 'table'
+  'cgroups' | 'config' | 'files' | 'guests' | 'nativeDirectory' | 'peers' | 'sleepTimes' | 'table'
 >;
 
 // About 5 s in total. A tree that forks faster than its processes can be gathered is not frozen.
@@ -148,11 +149,13 @@ export async function freezeTree(
     await gatherInFreezeCgroup(agent, frozen, tree, root);
     stepTimer?.end('cgroup');
   }
+  const recheckLandlock = await checkForLandlock(agent, root);
   const freeze = (): Promise<void> => freezeWhenDumpable(agent, tree.freezeCgroup, root);
   const thaw = (): void => thawBriefly(agent, tree.freezeCgroup, root);
   await freeze();
   if (findLock !== undefined) await freezeWithoutLocks(root, { freeze, thaw }, findLock);
   if (tree.record.isOriginal) inheritOrigins(agent.table, frozen, tree, root);
+  recheckLandlock();
   stepTimer?.end('freeze');
 }
 

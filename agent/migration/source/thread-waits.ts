@@ -64,16 +64,25 @@ export function pickThreadToInterrupt(
   const running = tids.find((tid) => readThreadSyscall(outerPid, tid, 1) === undefined);
   if (running !== undefined) return { tid: running, asleepMs: 0 };
   const [tid = outerPid] = tids;
+  return { tid, asleepMs: recordRunningWait(sleepTimes, outerPid, tid) };
+}
+
+/**
+ * Records the system call of a thread that is not frozen and is about to be interrupted.
+ *
+ * @returns how long the thread has already waited, in milliseconds
+ */
+export function recordRunningWait(sleepTimes: SleepTimes, outerPid: number, tid: number): number {
   const nowMs = performance.now();
   const call = readThreadSyscall(outerPid, tid, 1);
-  if (call === undefined) return { tid, asleepMs: 0 };
+  if (call === undefined) return 0;
   const earlier = sleepTimes.interruptedCall(tid, call);
   // `sleepTimes.asleepMs` expects a frozen thread, and a freeze schedules a thread once more. This thread is
   // not frozen, so add one to `runs`, the number of times that the thread has been scheduled.
   const runs = (readThreadTimes(outerPid, tid)?.runs ?? 0) + 1;
   const startMs = earlier?.startMs ?? nowMs - sleepTimes.asleepMs(tid, runs, nowMs);
   sleepTimes.recordInterrupted(tid, { call: earlier?.call ?? call, startMs });
-  return { tid, asleepMs: nowMs - startMs };
+  return nowMs - startMs;
 }
 
 function readWait(

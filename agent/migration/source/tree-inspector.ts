@@ -44,6 +44,7 @@ import type { CgroupLimits } from '../../platform/linux/cgroup-limits';
 import { encodeCodeMappings, requiredCpuFeatures } from './required-cpu-features';
 import { localCpuFeatures } from '../../platform/linux/cpu-features';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import { whyNotListed } from '../../platform/linux/account-names';
 import { clocksOf } from '../../platform/linux/proc/clocks';
 import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { isNonCanonical } from '../../platform/linux/terminal';
@@ -238,10 +239,27 @@ export class TreeInspector {
       root.kind === 'local' || nested
         ? await gatherLocalFacts(root, context)
         : await gatherGuestFacts(root, context, new Set(channels.map(({ key }) => key)));
-    const blockingReason = facts.reason ?? this.incompleteMemory(root) ?? this.whyAtFileServerNode(root);
+    const blockingReason =
+      (await this.preflightOrUserReason(root, facts)) ??
+      this.incompleteMemory(root) ??
+      this.whyAtFileServerNode(root);
     if (blockingReason !== undefined) return { ...facts, reason: blockingReason };
     if (root.kind !== 'guest' || nested) return facts;
     return this.withKnownChannels(root.pid, facts);
+  }
+
+  // Adds the check of `access.users` to the preflight.
+  // A guest may always leave. A frozen tree has passed this check already, and must not wait for a lookup.
+  private async preflightOrUserReason(
+    root: NodeProcess,
+    { user, reason }: TreeFacts,
+  ): Promise<Refusal | undefined> {
+    return reason !== undefined ||
+      root.kind !== 'local' ||
+      user === null ||
+      this.frozen.get(root.pid) !== undefined
+      ? reason
+      : whyNotListed(this.agent.config, user.uid);
   }
 
   // Determines whether the tree could keep its connections and ports on some target, as far as this node

@@ -8,6 +8,7 @@ import { REQUESTED_MODES } from '../../../proto/migration-mode';
 import { MAX_NODE, MIN_NODE } from '../../../proto/pid';
 import { POLICY_NAMES } from '../../../scheduler/config/config';
 import { parseDuration } from '../../../cli/format/time';
+import { accountListSchema } from './account-list';
 import { defaults } from './defaults';
 import { keyLines, lineOf } from './key-lines';
 import { suggestKey } from './suggest-key';
@@ -67,6 +68,11 @@ const configSchema = v.strictObject({
       state: v.optional(path, defaults.paths.state),
       lib: v.optional(path, defaults.paths.lib),
     }),
+    {},
+  ),
+  // The users who may use krg on this node, and whose processes this node accepts.
+  access: v.optional(
+    v.strictObject({ users: v.optional(accountListSchema, [...defaults.access.users]) }),
     {},
   ),
   criu: v.optional(

@@ -25,6 +25,12 @@ const DEFAULTS_TABLE = {
       'directory for persistent state, such as the roster and settings changed at run time',
     ),
   },
+  access: {
+    users: withReason(
+      ['*'],
+      'who may use krg on this node and run processes here, such as ["alice", "@staff"]; "*" is everybody, and root always may',
+    ),
+  },
   criu: {
     command: withReason(
       '/opt/krg/criu/criu',

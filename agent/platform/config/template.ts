@@ -5,7 +5,17 @@ import type { Config } from './config';
 import { defaultReason, defaults } from './defaults';
 
 // [metrics] is omitted, because the mere presence of that table opens the Prometheus port.
-const SECTIONS = ['paths', 'criu', 'balance', 'limits', 'survive', 'join', 'sandbox', 'migration'] as const;
+const SECTIONS = [
+  'paths',
+  'access',
+  'criu',
+  'balance',
+  'limits',
+  'survive',
+  'join',
+  'sandbox',
+  'migration',
+] as const;
 
 /**
  * Renders a file that `parseConfig` reads back as the given identity and certificates, with defaults for all

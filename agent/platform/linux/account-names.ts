@@ -1,6 +1,8 @@
 // Looks up the user name and group names of a UID through the name service switch, so that accounts in LDAP
 // count too. A child process does the lookup, because a directory service can be slow. Results are cached
 // briefly.
+import { refusal, type Refusal } from '../../../proto/errors';
+import type { Config } from '../config/config';
 import { isInAccountList, EVERYBODY, type AccountNames } from '../config/account-list';
 import { execFile, ProgramFailure } from './child-process';
 
@@ -30,6 +32,16 @@ export async function isUserListed(list: readonly string[], uid: number): Promis
   return isInAccountList(list, names);
 }
 
+/** Returns a refusal unless the user may use krg on this node, according to `access.users`. Root always may. */
+export async function whyNotListed(
+  { access, node }: Pick<Config, 'access' | 'node'>,
+  uid: number,
+): Promise<Refusal | undefined> {
+  return uid === 0 || (await isUserListed(access.users, uid))
+    ? undefined
+    : refusal('user-not-listed', { user: lastKnown.get(uid)?.name ?? String(uid), node: node.name });
+}
+
 /**
  * Like `isUserListed`, for callers that cannot wait. Uses the result of the previous lookup, and refreshes
  * that result in the background. Before the first lookup has finished, only a numeric entry or "*" matches.
@@ -44,15 +56,16 @@ function unnamed(uid: number): AccountNames {
   return { uid, name: undefined, groups: [] };
 }
 
+// id(1) prints "uid=1042(alice) gid=100(users) groups=100(users),50(staff)", and fails for an unknown UID.
 async function queryNames(uid: number): Promise<AccountNames> {
-  const id = (option: string): Promise<string[]> =>
-    execFile('id', [option, '--name', '--zero', `+${uid}`], { timeout: LOOKUP_TIMEOUT_MS }).then(
-      ({ stdout }) => stdout.split('\0').slice(0, -1),
-      (error: unknown) => {
-        if (error instanceof ProgramFailure && !error.killed) return [];
-        throw new Error(`cannot look up the account of UID ${uid}: id failed or timed out`);
-      },
+  try {
+    const { stdout } = await execFile('id', [`+${uid}`], { timeout: LOOKUP_TIMEOUT_MS });
+    const [name, ...groups] = [...stdout.matchAll(/[=,]\d+\((.*?)\)(?=[, \n])/g)].map(
+      ([, found = '']) => found,
     );
-  const [[name], groups] = await Promise.all([id('--user'), id('--groups')]);
-  return { uid, name, groups };
+    return { uid, name, groups };
+  } catch (error) {
+    if (error instanceof ProgramFailure && !error.killed) return unnamed(uid);
+    throw new Error(`cannot look up the account of UID ${uid}: id failed or timed out`, { cause: error });
+  }
 }

@@ -1,5 +1,7 @@
 // The identity of a local client of the agent, and the limit on concurrent connections per user.
 // socket-listener.ts applies the limit. Does no I/O.
+import type { Refusal } from '../../../proto/errors';
+import type { Access } from '../linux/proc/confinement';
 
 /**
  * The credentials of a connection's peer, from SO_PEERCRED: the effective user and group, and the PID in the
@@ -9,6 +11,28 @@ export interface Caller {
   readonly uid: number;
   readonly gid: number;
   readonly pid: number;
+}
+
+/** A peer as krg-listener reports it. */
+export interface Peer extends Caller {
+  /**
+   * The start time of the process that connected, in clock ticks, which tells that process from a later holder
+   * of its PID. -1 if the process had already exited.
+   */
+  readonly startTicks: number;
+}
+
+/** The caller behind a connection to one of the agent's sockets (agent/migration/trees/caller-check.ts). */
+export interface LocalCaller extends Caller {
+  /** The user whose limits apply: normally `uid`, but the owner for a subordinate UID. */
+  readonly limitsUid: number;
+  /** Returns the reason to refuse a request that needs `access`, or undefined to serve the request. */
+  whyDenied(access: Access): Promise<Refusal | undefined>;
+}
+
+/** Returns a caller that is exempt from the check of local callers. */
+export function uncheckedCaller(caller: Caller): LocalCaller {
+  return { ...caller, limitsUid: caller.uid, whyDenied: () => Promise.resolve(undefined) };
 }
 
 // krgrun holds one connection while its program is being launched. More concurrent connections than this

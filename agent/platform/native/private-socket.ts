@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import type { Logger } from '../daemon/log';
+import { uncheckedCaller } from './peer-credentials';
 import type { SocketService } from './socket-listener';
 
 const MAX_PATH_BYTES = 107; // the size of sun_path; Node.js would silently truncate a longer path
@@ -23,7 +24,7 @@ export async function listenPrivately(path: string, service: SocketService, log:
   const owner = { uid: process.geteuid?.() ?? 0, gid: process.getegid?.() ?? 0, pid: 0 };
   const server = createServer((socket) => {
     socket.on('error', () => socket.destroy()); // the client has gone away
-    service.serve(socket, owner);
+    service.serve(socket, uncheckedCaller(owner));
   });
   rmSync(path, { force: true });
   await once(server.listen(path), 'listening');

@@ -4,7 +4,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
-import { ConnectionCounter, type Caller } from './peer-credentials';
+import { ConnectionCounter, type LocalCaller, type Peer } from './peer-credentials';
 import { captureStderr, spawn } from '../linux/child-process';
 import type { Logger } from '../daemon/log';
 import { describeExit, HelperRestarts } from './helper-restarts';
@@ -13,7 +13,7 @@ const READY_TIMEOUT_MS = 10_000;
 
 /** The handler for the connections to one socket. */
 export interface SocketService {
-  serve(socket: Socket, caller: Caller): void;
+  serve(socket: Socket, caller: LocalCaller): void;
   /**
    * Rejects a connection that exceeds the user's limit: sends `message` in the service's protocol, and closes
    * the socket.
@@ -31,7 +31,7 @@ interface Endpoint {
  * An IPC message from krg-listener. The message either reports readiness, or accompanies a connection with
  * the peer's credentials and the index of the endpoint in `socket`.
  */
-interface ListenerMessage extends Caller {
+interface ListenerMessage extends Peer {
   readonly ready?: boolean;
   readonly socket: number;
 }
@@ -46,6 +46,7 @@ export class SocketListener {
   constructor(
     private readonly nativeDirectory: string,
     private readonly endpoints: readonly Endpoint[],
+    private readonly identify: (peer: Peer) => LocalCaller,
     log: Logger,
   ) {
     this.restarts = new HelperRestarts('krg-listener', log);
@@ -89,14 +90,15 @@ export class SocketListener {
     setTimeout(restart, this.restarts.recordCrash(message)).unref();
   }
 
-  private admit({ socket: number, uid, gid, pid }: ListenerMessage, socket: Socket): void {
-    const caller = { uid, gid, pid };
+  private admit({ socket: number, uid, gid, pid, startTicks }: ListenerMessage, socket: Socket): void {
+    const caller = this.identify({ uid, gid, pid, startTicks });
+    const user = { uid: caller.limitsUid };
     const service = this.endpoints[number]?.service;
-    const admission = this.connections.acquire(caller);
+    const admission = this.connections.acquire(user);
     // A socket error means that the client has gone away.
-    socket.on('error', () => socket.destroy()).once('close', () => this.connections.release(caller));
+    socket.on('error', () => socket.destroy()).once('close', () => this.connections.release(user));
     if (service === undefined || admission === 'drop') socket.destroy();
-    else if (admission === 'reject') service.refuse(socket, ConnectionCounter.limitMessage(caller));
+    else if (admission === 'reject') service.refuse(socket, ConnectionCounter.limitMessage(user));
     else service.serve(socket, caller);
   }
 

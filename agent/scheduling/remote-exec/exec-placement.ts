@@ -4,11 +4,12 @@
 // a remote start, the monitor redirects the process into krgrun. See docs/design/remote-exec.md.
 import { basename } from 'node:path';
 import { hasCapability } from '../../../proto/capabilities';
-import { isKrgrun } from '../../platform/linux/proc/proc';
+import { isKrgrun, readFileCredentials } from '../../platform/linux/proc/proc';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import type { PlacedDecision } from '../../../scheduler/state/decisions';
 import { ProgramLifetimes } from '../../../scheduler/load/program-lifetimes';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import type { CallerCheck } from '../../migration/trees/caller-check';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
 import type { AgentContext } from '../../context';
@@ -48,6 +49,7 @@ export class ExecPlacement {
       'schedulerState' | 'place' | 'placeProgram' | 'onProcessExited'
     >,
     private readonly capabilities: Pick<CapabilityStore, 'sets'>,
+    private readonly callers: Pick<CallerCheck, 'mayBeConfined'>,
   ) {
     this.restarts = new HelperRestarts('krg-exec-watch', agent.log, MONITOR_RETRY_DELAY_MS);
   }
@@ -130,7 +132,8 @@ export class ExecPlacement {
     if (verdict !== 'long' || this.isPartOfJob(pid)) return false;
     const { cgroups } = this.agent;
     const record = decodeSets(cgroups.recordAt(cgroups.pathOf(pid)));
-    if (record === undefined) return false;
+    if (record === undefined || this.callers.mayBeConfined(pid, readFileCredentials(pid).uid, 'control'))
+      return false;
     const { peers } = this.agent;
     const nodes = applyUntrustedRestrictions(record.nodes, peers, { pid, isRootOwned: true });
     const request = { mode: 'auto', pid, rssBytes: UNKNOWN_BYTES, ...nodes } as const;

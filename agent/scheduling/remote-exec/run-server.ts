@@ -5,8 +5,8 @@
 // The command starts locally, or on another node by remote exec (remote-exec.ts). If only CRIU can carry the
 // inherited state, krgrun migrates first and executes the command afterward (pre-exec-migrations.ts).
 import type { Socket } from 'node:net';
-import { basename, join } from 'node:path';
-import { mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
+import { basename } from 'node:path';
+import { ANYWHERE, mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
 import { exitCodeOf, ok, refuse, refused, type Refusal, type Result } from '../../../proto';
 import type { PlacedDecision } from '../../../scheduler/state/decisions';
 import { isLauncher } from '../../../scheduler/load/program-lifetimes';
@@ -18,7 +18,8 @@ import type { ExecPlacement } from './exec-placement';
 import type { Balancer } from '../balancing/balancer';
 import { gatherLaunchFacts } from './describe-program';
 import type { RemoteExec } from './remote-exec';
-import type { Caller } from '../../platform/native/peer-credentials';
+import type { Caller, LocalCaller } from '../../platform/native/peer-credentials';
+import type { CallerCheck } from '../../migration/trees/caller-check';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import { resolveExecutables } from './executable';
 import type { ProgramSpec } from './program';
@@ -28,7 +29,6 @@ import { findLeastLoadedNode } from '../balancing/balancer';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { readFileCredentials, readProcLink, readStatus } from '../../platform/linux/proc/proc';
-import { execFile } from '../../platform/linux/child-process';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
@@ -46,7 +46,6 @@ type Dependencies = Pick<
   'cgroups' | 'files' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
 >;
 
-const FILTER_CHECK_TIMEOUT_MS = 2_000;
 const REQUEST_TIMEOUT_MS = 10_000; // generous: krgrun sends its request immediately
 const OPTIONS_WITH_VALUE: ReadonlySet<string> = new Set([
   '--node',
@@ -101,6 +100,7 @@ export class RunServer {
     private readonly balancer: Pick<Balancer, 'placeProgram' | 'nodes' | 'acceptsProcesses'>,
     private readonly preExecMigrations: PreExecMigrations,
     private readonly restarts: Restarter,
+    private readonly callers: Pick<CallerCheck, 'whyConfined'>,
   ) {}
 
   close(): void {
@@ -111,7 +111,7 @@ export class RunServer {
    * Serves one krgrun connection. A `run` request applies to the connecting process, whatever PID the request
    * names.
    */
-  serve(socket: Socket, caller: Caller): void {
+  serve(socket: Socket, caller: LocalCaller): void {
     const client = new RunClient(socket);
     this.handleRequest(client, caller).catch((error: unknown) =>
       client.end(answerOf(failure('the agent could not handle the request', error))),
@@ -123,7 +123,7 @@ export class RunServer {
     new RunClient(socket).end(answerOf(refuse('krgrun-connection-limit', { limit: message }).error));
   }
 
-  private async handleRequest(client: RunClient, caller: Caller): Promise<void> {
+  private async handleRequest(client: RunClient, caller: LocalCaller): Promise<void> {
     const line = (await client.readLine(REQUEST_TIMEOUT_MS)) ?? '';
     const fields = new Map(
       line
@@ -131,6 +131,8 @@ export class RunServer {
         .slice(1)
         .map((part) => [part.slice(0, part.indexOf('=')), part.slice(part.indexOf('=') + 1)]),
     );
+    const denial = await caller.whyDenied('control');
+    if (denial !== undefined) return client.end(this.answerDenied(line, parseRunRequest(fields), denial));
     this.agent.table.refreshChanged();
     const process = caller.pid > 0 ? this.agent.table.byOuterPid(caller.pid) : undefined;
     if (process === undefined || isHidden(process))
@@ -152,7 +154,7 @@ export class RunServer {
       client,
       {
         ...runRequest,
-        filtered: await this.isFiltered(runRequest, process, caller),
+        filtered: hasClaimedFilter(runRequest, process),
         pid: process.pid,
         caller,
       },
@@ -160,22 +162,19 @@ export class RunServer {
     );
   }
 
-  // Returns whether the process's seccomp filter is the one that krgrun installs to block io_uring and
-  // Landlock. Trusts root's claim, and verifies other users' claims with the kernel.
-  private async isFiltered(
-    { filtered }: RunRequest,
-    { outerPid }: NodeProcess,
-    { uid }: Caller,
-  ): Promise<boolean> {
-    if (!filtered || uid === 0) return filtered;
-    const program = join(this.agent.nativeDirectory, 'krg-procctl');
-    return execFile(program, ['filtered', String(outerPid)], {
-      timeout: FILTER_CHECK_TIMEOUT_MS,
-      killSignal: 'SIGKILL',
-    }).then(
-      () => true,
-      () => false,
-    );
+  // Lets a confined krgrun execute its command here, without any capabilities, unless an option needs the
+  // agent. A script that contains krgrun then also works inside a sandbox.
+  private answerDenied(line: string, runRequest: RunRequest, denial: Refusal): string {
+    const { self, nodes } = this.agent.peers;
+    const sets = requestedNodeSets(runRequest, ANYWHERE, nodes);
+    const mayRunHere =
+      line.startsWith('run ') &&
+      denial.code !== 'user-not-listed' &&
+      runRequest.placement !== 'node' &&
+      runRequest.capabilities.length === 0 &&
+      sets.ok &&
+      mayRunOn(sets.value, self.id);
+    return mayRunHere ? 'ok\n' : answerOf(denial);
   }
 
   // Grants capabilities to a program that krgrun started while no agent was running. The caller is a helper
@@ -186,7 +185,11 @@ export class RunServer {
     const process = table.byPid(pid);
     if (process === undefined || !isOwnedByCaller(process, caller) || !sharePidNamespace(process, helper))
       return answerOf(refuse('unregistered-process-not-found', { pid }).error);
-    const filtered = await this.isFiltered(runRequest, process, caller);
+    // The program may have confined itself since krgrun forked the helper.
+    const program = { ...caller, pid: process.outerPid, startTicks: process.stat.startTicks };
+    const filtered =
+      hasClaimedFilter(runRequest, process) &&
+      (await this.callers.whyConfined(program, 'control')) === undefined;
     // Skip descendants that belong to another user, such as those started through sudo.
     const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller));
     const nodes = this.capabilities.nodeSets(process);
@@ -397,6 +400,12 @@ export class RunServer {
 // The PID may belong to another user by now, if the connection was passed to a different process.
 function isOwnedByCaller({ outerPid }: NodeProcess, { uid }: Caller): boolean {
   return uid === 0 || readStatus(outerPid)?.uid === uid;
+}
+
+// The check of the caller refuses every seccomp filter but krgrun's, so any filter of a checked process is that
+// filter. A claim without a filter would let a filter that is added later pass for krgrun's.
+function hasClaimedFilter({ filtered }: RunRequest, { outerPid }: NodeProcess): boolean {
+  return filtered && readStatus(outerPid)?.seccomp.filters === 1;
 }
 
 // In a different PID namespace, the same PID denotes a different process.

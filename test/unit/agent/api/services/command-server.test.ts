@@ -6,6 +6,7 @@ import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ServiceDefinition } from '@grpc/grpc-js';
+import { uncheckedCaller } from '../../../../../agent/platform/native/peer-credentials';
 import { unary } from '../../../../../agent/cluster/rpc/handlers';
 import { CommandServer } from '../../../../../agent/api/services/command-server';
 import { guardRootOnly } from '../../../../../agent/api/services/local-authorization';
@@ -43,7 +44,7 @@ beforeAll(async () => {
     ],
     path,
   );
-  server = createServer((socket) => commands.serve(socket, { uid, gid: uid, pid: 0 }));
+  server = createServer((socket) => commands.serve(socket, uncheckedCaller({ uid, gid: uid, pid: 0 })));
   await new Promise<void>((resolve) => {
     server.listen(path, resolve);
   });

@@ -5,6 +5,7 @@ import { connect as connectHttp, type ClientHttp2Session } from 'node:http2';
 import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { uncheckedCaller } from '../../../../../agent/platform/native/peer-credentials';
 import { MAX_OPEN_CALLS } from '../../../../../agent/cluster/rpc/open-calls';
 import {
   LocalService,
@@ -43,7 +44,7 @@ beforeAll(async () => {
   service = new LocalService(
     localServiceFactory(recordingProxy((path) => void reachedHandlers.push(path)) as LocalServiceDeps),
   );
-  server = createServer((socket) => service.serve(socket, { uid, gid: uid, pid: 0 }));
+  server = createServer((socket) => service.serve(socket, uncheckedCaller({ uid, gid: uid, pid: 0 })));
   await new Promise<void>((resolve) => {
     server.listen(join(directory, 'krgd.sock'), resolve);
   });

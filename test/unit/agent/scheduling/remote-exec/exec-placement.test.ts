@@ -66,6 +66,7 @@ async function placementStrategy(workMs: number): Promise<string> {
           placeProgram: resolveWith('CPUs it could come home from'),
         } as never,
         {} as never,
+        { mayBeConfined: () => false },
       );
       void placement.refresh();
     });

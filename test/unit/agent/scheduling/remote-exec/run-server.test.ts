@@ -7,6 +7,7 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { uncheckedCaller } from '../../../../../agent/platform/native/peer-credentials';
 import type { RootAgentContext } from '../../../../../agent/root-context';
 import type { CapabilityStore } from '../../../../../agent/migration/trees/capability-store';
 import { findLeastLoadedNode } from '../../../../../agent/scheduling/balancing/balancer';
@@ -75,11 +76,12 @@ async function sendRunRequest(
     balancer as never,
     new PreExecMigrations(agent as unknown as RootAgentContext, { migrateAs }, {} as never, () => false),
     {} as never,
+    {} as never,
   );
   let closed: Promise<unknown> | undefined;
   const listener = createServer((socket) => {
     closed = once(socket, 'close');
-    server.serve(socket, { pid: 1, uid: 0, gid: 0 });
+    server.serve(socket, uncheckedCaller({ pid: 1, uid: 0, gid: 0 }));
   }).listen(0, '127.0.0.1');
   await once(listener, 'listening');
   const krgrun = connect((listener.address() as AddressInfo).port, '127.0.0.1');

@@ -1,0 +1,57 @@
+// Keeps processes in a Landlock domain from being dumped, because CRIU would restore them without the domain.
+// An unprivileged process needs no_new_privs to enter a domain, and krgrun's seccomp filter blocks Landlock.
+// Only a process with no_new_privs and without a filter therefore needs a probe. The preflight refuses all
+// other filters.
+import { refusal, RefusalError } from '../../../proto/errors';
+import type { AgentContext } from '../../context';
+import { listTasks, readStatusText } from '../../platform/linux/proc/proc';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import { probeConfinement } from '../../platform/native/confinement-probe';
+import { hasEnded } from '../preflight/tree-facts';
+import { recordRunningWait } from './thread-waits';
+
+type Dependencies = Pick<AgentContext, 'nativeDirectory' | 'sleepTimes' | 'table'>;
+
+/**
+ * Probes the running tree, just before the freeze. Returns a function to call after the freeze, which fails if
+ * a process has come to need a probe in the meantime.
+ *
+ * @throws {RefusalError} if a process is in a Landlock domain, or cannot be probed
+ */
+export async function checkForLandlock(agent: Dependencies, root: NodeProcess): Promise<() => void> {
+  const probed = new Set<string>();
+  for (const process of agent.table.treeOf(root)) {
+    const tids = listTasks(process.outerPid).filter(needsProbe);
+    if (tids.length === 0) continue;
+    await probeThreads(agent, process, tids);
+    probed.add(keyOf(process));
+  }
+  return () => {
+    const missed = agent.table
+      .treeOf(root)
+      .find((process) => !probed.has(keyOf(process)) && needsProbe(process.outerPid) && !hasEnded(process));
+    if (missed !== undefined)
+      throw new RefusalError(
+        refusal('landlock-unknown', { pid: missed.pid, error: 'the process started during the check' }),
+      );
+  };
+}
+
+async function probeThreads(agent: Dependencies, process: NodeProcess, tids: number[]): Promise<void> {
+  const { pid, outerPid, stat } = process;
+  for (const tid of tids) recordRunningWait(agent.sleepTimes, outerPid, tid);
+  const identity = { outerPid, startTicks: stat.startTicks };
+  const found = await probeConfinement(agent.nativeDirectory, identity, 'landlock', tids);
+  if (hasEnded(process)) return;
+  if ('error' in found) throw new RefusalError(refusal('landlock-unknown', { pid, error: found.error }));
+  if (found.confinement !== undefined)
+    throw new RefusalError(refusal('process-confined', { pid, confinement: found.confinement }));
+}
+
+function needsProbe(tid: number): boolean {
+  return /^NoNewPrivs:\t1\nSeccomp:\t0$/m.test(readStatusText(tid) ?? '');
+}
+
+function keyOf({ outerPid, stat }: NodeProcess): string {
+  return `${outerPid} ${stat.startTicks}`;
+}

@@ -1,0 +1,154 @@
+// The one check of local callers. Every connection to a socket in /run/krg gets a `LocalCaller` from this
+// module, and each request names the access that it needs. The agent refuses users whom krg.toml does not
+// list, subordinate UIDs, and processes whose confinement the request would lift. See
+// docs/design/threat-model.md.
+import { decodeSets } from '../../../proto/capability-cgroup';
+import { refusal, type Refusal } from '../../../proto/errors';
+import type { AgentContext } from '../../context';
+import { whyNotListed } from '../../platform/linux/account-names';
+import {
+  admitsOutsideCallers,
+  describeConfinement,
+  hasAgentCapabilities,
+  readSecurityContext,
+  type Access,
+  type SecurityContext,
+} from '../../platform/linux/proc/confinement';
+import { readStat } from '../../platform/linux/proc/proc';
+import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+import { probeConfinement } from '../../platform/native/confinement-probe';
+import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';
+import { namespaceReferenceOf } from './tree-sandbox';
+
+type Dependencies = Pick<
+  AgentContext,
+  'cgroups' | 'config' | 'guestNamespace' | 'guests' | 'nativeDirectory' | 'peers' | 'table'
+>;
+
+const NOBODY = 65_534;
+
+export class CallerCheck {
+  private readonly own: SecurityContext;
+
+  constructor(private readonly agent: Dependencies) {
+    const own = readSecurityContext(process.pid);
+    if (own === undefined) throw new Error("cannot read the agent's security context from /proc");
+    this.own = own;
+  }
+
+  /** Returns the caller behind a new connection. A permission, once granted, lasts as long as the connection. */
+  identify(peer: Peer): LocalCaller {
+    const verdicts = new Map<Access, Promise<Refusal | undefined>>();
+    const whyDenied = async (access: Access): Promise<Refusal | undefined> => {
+      const unlisted = await whyNotListed(this.agent.config, peer.uid);
+      if (unlisted !== undefined) return unlisted;
+      const verdict = verdicts.get(access) ?? this.whyConfined(peer, access);
+      verdicts.set(access, verdict);
+      const reason = await verdict;
+      if (reason?.code === 'confinement-unknown') verdicts.delete(access);
+      return reason;
+    };
+    return { uid: peer.uid, gid: peer.gid, pid: peer.pid, limitsUid: this.limitsUidOf(peer), whyDenied };
+  }
+
+  // Only the real root is exempt from the limits per user.
+  private limitsUidOf({ uid, pid }: Peer): number {
+    const context = uid === 0 && pid > 0 ? readSecurityContext(pid) : undefined;
+    if (context !== undefined && !hasAgentCapabilities(context, this.own)) return NOBODY;
+    return subordinateOwnerOf(uid) ?? uid;
+  }
+
+  /** Returns why the agent must not grant `access` to a process, or undefined if the process is unconfined. */
+  async whyConfined(peer: Peer, access: Access): Promise<Refusal | undefined> {
+    const { pid, startTicks } = peer;
+    if (pid === 0)
+      return admitsOutsideCallers(this.agent.config.paths.run)
+        ? undefined
+        : refusal('caller-confined', { confinement: "a PID namespace outside the agent's" });
+    const context = readSecurityContext(pid);
+    if (context === undefined) return exited();
+    const reason =
+      this.whyVisiblyConfined(peer, context, access) ?? (await this.probe(peer, context, access));
+    // Checked last, because only then has the PID denoted the same process throughout.
+    return readStat(pid)?.startTicks === startTicks ? reason : exited();
+  }
+
+  /**
+   * Like `whyConfined`, for a thread that cannot be stopped because it is waiting for the answer in the kernel,
+   * in execve(2) or in a file access. Except for public data, a thread that could have entered a Landlock
+   * domain by itself counts as confined.
+   */
+  mayBeConfined(tid: number, uid: number, access: Access): boolean {
+    const context = readSecurityContext(tid);
+    if (context === undefined || this.whyVisiblyConfined({ pid: tid, uid }, context, access) !== undefined)
+      return true;
+    const isRestricted = context.hasNoNewPrivs || this.hasAddedFilter(context);
+    return access !== 'list' && isRestricted && !this.hasVerifiedFilter(tid, context);
+  }
+
+  /** Decides for a thread that is accessing /run/krg/proc. `tid` is 0 outside the agent's PID namespace. */
+  async mayRead(tid: number, uid: number, access: Access): Promise<boolean> {
+    if ((await whyNotListed(this.agent.config, uid)) !== undefined) return false;
+    return tid === 0
+      ? admitsOutsideCallers(this.agent.config.paths.run)
+      : !this.mayBeConfined(tid, uid, access);
+  }
+
+  private whyVisiblyConfined(
+    { pid, uid }: Pick<Peer, 'pid' | 'uid'>,
+    context: SecurityContext,
+    access: Access,
+  ): Refusal | undefined {
+    if (access !== 'list' && subordinateOwnerOf(uid) !== undefined)
+      return refusal('subordinate-uid', { uid });
+    const confinement = describeConfinement(
+      access,
+      { ...context, uid },
+      this.referenceOf(pid, context),
+      this.own,
+    );
+    return confinement === undefined ? undefined : refusal('caller-confined', { confinement });
+  }
+
+  // Returns the namespaces that krg gave to a guest, and the agent's own for any other process.
+  private referenceOf(pid: number, { namespaces }: SecurityContext): SecurityContext['namespaces'] {
+    const { guestNamespace, table } = this.agent;
+    if (namespaces.pid !== guestNamespace.pidNamespace) return this.own.namespaces;
+    table.refreshChanged();
+    const process = table.byOuterPid(pid);
+    const reference = process && namespaceReferenceOf(this.agent, { ...process, kind: 'guest' });
+    return (typeof reference === 'number' ? readSecurityContext(reference)?.namespaces : undefined) ?? {};
+  }
+
+  // A privileged process can enter a Landlock domain without no_new_privs, so every caller is probed, unless
+  // the request is only for public data. Seccomp cannot hide data by its name, so it matters only for control.
+  private async probe(
+    { pid, startTicks }: Peer,
+    context: SecurityContext,
+    access: Access,
+  ): Promise<Refusal | undefined> {
+    if ((access === 'list' && !context.hasNoNewPrivs) || this.hasVerifiedFilter(pid, context))
+      return undefined;
+    const scope = access === 'control' && this.hasAddedFilter(context) ? 'all' : 'landlock';
+    const found = await probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks }, scope);
+    if ('error' in found) return refusal('confinement-unknown', { error: found.error });
+    return found.confinement === undefined
+      ? undefined
+      : refusal('caller-confined', { confinement: found.confinement });
+  }
+
+  private hasAddedFilter({ seccompFilters }: SecurityContext): boolean {
+    return seccompFilters > this.own.seccompFilters;
+  }
+
+  // The agent records krgrun's filter only for a process that passed this check, and the filter keeps the
+  // process and its descendants from entering a Landlock domain afterwards.
+  private hasVerifiedFilter(pid: number, { seccompFilters }: SecurityContext): boolean {
+    const { cgroups } = this.agent;
+    return seccompFilters === 1 && decodeSets(cgroups.recordAt(cgroups.pathOf(pid)))?.filtered === true;
+  }
+}
+
+function exited(): Refusal {
+  return refusal('confinement-unknown', { error: 'the process that opened the connection has exited' });
+}

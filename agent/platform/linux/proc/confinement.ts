@@ -1,0 +1,114 @@
+// Detects the confinement of a process that /proc shows: namespaces, chroot, security labels, seccomp, and
+// root without capabilities. The agent acts with more freedom than a confined process has, and so must not
+// act for that process (agent/migration/trees/caller-check.ts). /proc does not show Landlock; see
+// agent/platform/native/confinement-probe.ts.
+//
+// no_new_privs and a user's reduced bounding set do not count as confinement. Neither restricts what a
+// process may do to other processes, and krg passes both on to every process that it starts.
+import { existsSync } from 'node:fs';
+import { attempt, readProcLink, readStatusText } from './proc';
+import { readProcFile } from './read-text';
+
+/**
+ * What a local caller requests from the agent:
+ * - `list`: data about all processes and nodes that every user may read
+ * - `inspect`: data that only a process's owner may read, such as its environment
+ * - `control`: anything that starts, changes or signals a process, or administers the cluster
+ */
+export type Access = 'list' | 'inspect' | 'control';
+
+// The time namespace is left out, because it hides nothing and every guest may have its own.
+const NAMESPACES = ['user', 'pid', 'mnt', 'net', 'ipc', 'uts', 'cgroup'] as const;
+type Namespace = (typeof NAMESPACES)[number];
+
+/** The namespaces whose effect the agent would undo by granting each kind of access. */
+const RELEVANT_NAMESPACES: Readonly<Record<Access, readonly Namespace[]>> = {
+  list: ['pid', 'mnt'],
+  inspect: ['user', 'pid', 'mnt'],
+  control: NAMESPACES,
+};
+
+/** The security context of a process's main thread. The other threads share its memory, and so its power. */
+export interface SecurityContext {
+  /** The link targets in /proc/PID/ns. Undefined for a type that the kernel lacks. */
+  readonly namespaces: Readonly<Partial<Record<Namespace, string | undefined>>>;
+  readonly root: string | undefined;
+  /** The AppArmor or SELinux label; empty without such a security module. */
+  readonly label: string;
+  readonly effectiveCapabilities: bigint;
+  readonly hasNoNewPrivs: boolean;
+  readonly seccompFilters: number;
+}
+
+/** Returns undefined if the process has exited. */
+export function readSecurityContext(pid: number): SecurityContext | undefined {
+  const namespaces = Object.fromEntries(NAMESPACES.map((name) => [name, readProcLink(pid, `ns/${name}`)]));
+  const [root, label, status] = [readProcLink(pid, 'root'), readLabel(pid), readStatusText(pid)];
+  if (status === undefined || root === undefined) return undefined;
+  const field = (name: string): string => new RegExp(`^${name}:\\t(\\w+)$`, 'm').exec(status)?.[1] ?? '0';
+  return {
+    namespaces,
+    root,
+    label,
+    effectiveCapabilities: BigInt(`0x${field('CapEff')}`),
+    hasNoNewPrivs: field('NoNewPrivs') === '1',
+    seccompFilters: Number(field('Seccomp_filters')),
+  };
+}
+
+/**
+ * Returns whether the agent serves callers outside its own PID namespace, although it cannot inspect them. A lab
+ * creates this file on each node, for the callers on the lab's machine (lab/node.sh).
+ */
+export function admitsOutsideCallers(runDirectory: string): boolean {
+  return existsSync(`${runDirectory}/admit-outside-callers`);
+}
+
+/** Returns the security label of a process, or an empty string if the kernel has no such labels. */
+export function readLabel(pid: number): string {
+  return (attempt(() => readProcFile(`/proc/${pid}/attr/current`)) ?? '').replace(/[\0\n]+$/, '');
+}
+
+/** Returns whether a label restricts a process in a way in which the agent's label does not. Pure. */
+export function isConfiningLabel(label: string, agentLabel: string): boolean {
+  const isUnconfined =
+    /^unconfined$|\(unconfined\)$/.test(label) || // AppArmor
+    /^\w+:\w+:unconfined_(service_)?t(:|$)/.test(label); // SELinux
+  return label !== agentLabel && !isUnconfined;
+}
+
+/** Returns whether a process has all the capabilities of the agent, in the agent's user namespace. Pure. */
+export function hasAgentCapabilities(process: SecurityContext, agent: SecurityContext): boolean {
+  return (
+    process.namespaces.user === agent.namespaces.user &&
+    (agent.effectiveCapabilities & ~process.effectiveCapabilities) === 0n
+  );
+}
+
+/**
+ * Describes the confinement that granting `access` would lift, or returns undefined if /proc shows none. Does
+ * not consider seccomp and Landlock. Pure.
+ *
+ * @param reference the namespaces that the process has unless it is confined: the agent's, or a guest's
+ */
+export function describeConfinement(
+  access: Access,
+  process: SecurityContext & { readonly uid: number },
+  reference: SecurityContext['namespaces'],
+  agent: SecurityContext,
+): string | undefined {
+  const isFullRoot = process.uid === 0 && hasAgentCapabilities(process, agent);
+  // Root can mount a /proc of its own, as krgtop does. `krgrun --ipc` gives root's programs an IPC namespace.
+  const mayMountProc = isFullRoot && access !== 'control';
+  const isExempt = (name: Namespace): boolean =>
+    name === 'ipc' ? isFullRoot : name === 'mnt' && mayMountProc;
+  const foreign = RELEVANT_NAMESPACES[access].find(
+    (name) => process.namespaces[name] !== reference[name] && !isExempt(name),
+  );
+  if (foreign !== undefined) return `its own ${foreign} namespace`;
+  if (process.root !== '/' && !mayMountProc) return 'a changed root directory';
+  if (isConfiningLabel(process.label, agent.label)) return `the security label ${process.label}`;
+  return process.uid === 0 && !isFullRoot && access !== 'list'
+    ? "UID 0 without root's capabilities"
+    : undefined;
+}

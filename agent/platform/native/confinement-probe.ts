@@ -1,0 +1,72 @@
+// Runs the helper krg-confinement, which finds the confinement that /proc does not show: a Landlock domain,
+// or a seccomp filter other than krgrun's. The helper stops each thread briefly with ptrace.
+import { join } from 'node:path';
+import { execFile, ProgramFailure } from '../linux/child-process';
+
+const BACKSTOP_TIMEOUT_MS = 30_000; // the helper itself gives up on a thread after 5 s
+const MAX_REMEMBERED_PROCESSES = 4096;
+
+/** The descriptions of the helper's findings, by exit status (native/confinement/main.c). */
+export const LANDLOCK = 'a Landlock domain';
+const FINDINGS: ReadonlyMap<number | null, string> = new Map([
+  [3, LANDLOCK],
+  [4, 'a seccomp filter'],
+]);
+
+/** A process in the agent's PID namespace. The start time distinguishes successive holders of the PID. */
+export interface ProcessIdentity {
+  readonly outerPid: number;
+  readonly startTicks: number;
+}
+
+/** `confinement` is undefined if the helper found none. `error` says why the helper could not tell. */
+export type ProbeResult = { readonly confinement: string | undefined } | { readonly error: string };
+
+const running = new Map<number, { readonly args: string; readonly result: Promise<ProbeResult> }>();
+const knownLandlocked = new Map<number, number>();
+
+/** Returns whether an earlier probe found the process in a Landlock domain, which a process cannot leave. */
+export function isKnownLandlocked({ outerPid, startTicks }: ProcessIdentity): boolean {
+  return knownLandlocked.get(outerPid) === startTicks;
+}
+
+/**
+ * Probes threads of a process, by default the main thread. Never rejects. Probes of one process run one at a
+ * time, because a thread can have only one tracer.
+ *
+ * @param scope `all` also requires that krgrun's filter is the only seccomp filter
+ */
+export async function probeConfinement(
+  nativeDirectory: string,
+  process: ProcessIdentity,
+  scope: 'landlock' | 'all',
+  tids: readonly number[] = [process.outerPid],
+): Promise<ProbeResult> {
+  const { outerPid, startTicks } = process;
+  const args = [scope, ...tids.map(String)];
+  for (let other = running.get(outerPid); other !== undefined; other = running.get(outerPid)) {
+    if (other.args === `${startTicks} ${args.join(' ')}`) return other.result;
+    await other.result;
+  }
+  const result = runHelper(nativeDirectory, args).then((found) => {
+    running.delete(outerPid);
+    if (knownLandlocked.size >= MAX_REMEMBERED_PROCESSES) knownLandlocked.clear();
+    if ('confinement' in found && found.confinement === LANDLOCK) knownLandlocked.set(outerPid, startTicks);
+    return found;
+  });
+  running.set(outerPid, { args: `${startTicks} ${args.join(' ')}`, result });
+  return result;
+}
+
+async function runHelper(nativeDirectory: string, args: readonly string[]): Promise<ProbeResult> {
+  try {
+    const options = { timeout: BACKSTOP_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
+    await execFile(join(nativeDirectory, 'krg-confinement'), args, options);
+    return { confinement: undefined };
+  } catch (error) {
+    if (!(error instanceof ProgramFailure)) return { error: String(error) };
+    const confinement = FINDINGS.get(error.code);
+    const message = error.stderr.trim().replace(/^krg-confinement: /, '');
+    return confinement === undefined ? { error: message || 'the check timed out' } : { confinement };
+  }
+}

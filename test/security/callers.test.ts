@@ -1,0 +1,202 @@
+// Security tests for the check of local callers. The agent must do nothing for a confined process that would
+// lift the confinement, must count subordinate UIDs as their owner, and must obey `access.users`.
+import { join } from 'node:path';
+import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { eventually } from '../helpers/eventually';
+import { startLab, type Lab } from '../helpers/lab';
+import type { CommandResult, TestProcess } from '../helpers/running';
+
+const CONFINE = `python3 ${join(__dirname, '../fixtures/confine.py')}`;
+const AS_USER = setprivFor(ATTACKER).join(' ');
+const TASK = '/srv/task.mjs';
+const OPEN_TASK = '/var/tmp/task.mjs'; // Landlock hides /srv
+const REPLY = '/var/tmp/reply';
+const FIRST_SUBORDINATE = 300_000;
+
+let lab: Lab;
+let bystander: { readonly run: TestProcess; readonly pid: number };
+
+const shell = (line: string, node = 'n1'): Promise<CommandResult> =>
+  lab.exec(node, ['bash', '-c', line], { cwd: '/' });
+
+/** Starts a command that ends in a sleep, and returns the sleeping process. */
+async function startSleeper(prefix: string): Promise<typeof bystander> {
+  const line = `exec ${prefix} sh -c 'echo $$; exec sleep 600'`;
+  const run = lab.spawn('n1', ['bash', '-c', line], { cwd: '/', stdin: '' });
+  return { run, pid: Number((await run.waitForOutput(/^(\d+)\n/))[1]) };
+}
+
+beforeAll(async () => {
+  lab = await startLab({ disks: 'own' });
+  const task = `import { defineTask } from 'krg/task'; export default defineTask({ init: () => 0, run: () => 'task ran' });`;
+  await lab.output('n1', ['tee', TASK, OPEN_TASK], { stdin: task });
+  bystander = await startSleeper(`env SECRET=canary ${AS_USER}`);
+});
+
+/** Each sandbox of the user, with the confinement that the agent names. */
+const SANDBOXES = [
+  ['seccomp', `${AS_USER} ${CONFINE} seccomp`, 'a seccomp filter'],
+  ['Landlock', `${AS_USER} ${CONFINE} landlock`, 'a Landlock domain'],
+  ['Landlock without no_new_privs', `${CONFINE} privileged-landlock ${AS_USER}`, 'a Landlock domain'],
+  ['a mount namespace', `unshare --mount ${AS_USER}`, 'its own mnt namespace'],
+  ['a network namespace', `unshare --net ${AS_USER}`, 'its own net namespace'],
+  ['an IPC namespace', `unshare --ipc ${AS_USER}`, 'its own ipc namespace'],
+  ['a PID namespace', `unshare --pid --fork ${AS_USER}`, 'its own pid namespace'],
+  ['a user namespace', `${AS_USER} unshare --map-current-user`, 'its own user namespace'],
+  ['chroot', `chroot /run/jail ${AS_USER}`, 'a changed root directory'],
+] as const;
+
+describe('a confined process', () => {
+  beforeAll(() => lab.output('n1', ['sh', '-c', 'mkdir /run/jail; mount --rbind --make-rslave / /run/jail']));
+
+  test.each(SANDBOXES)('cannot start or control processes from %s', async (_name, prefix, confinement) => {
+    const { pid } = bystander;
+    const commands = [
+      'krgrun --node n2 echo escaped',
+      `migrate ${pid} n2`,
+      `krgkill ${pid}`,
+      `krgcapset -l -k ${pid}`,
+    ];
+    const { stdout, stderr } = await shell(
+      `${prefix} sh -c '${commands.map((each) => `${each}; echo $?`).join('; ')}'`,
+    );
+    expect(stdout).toBe('1\n'.repeat(commands.length));
+    expect(stderr.split(`confined by ${confinement}`)).toHaveLength(commands.length + 1);
+  });
+
+  test.each([
+    `krgrun --home --task ${OPEN_TASK}`,
+    'krgrun --no-io-uring --node n2 true',
+    'krgrun --survive true',
+    'checkpoint BYSTANDER',
+  ])('is refused `%s` in a Landlock domain', async (command) => {
+    const line = command.replace('BYSTANDER', String(bystander.pid));
+    const { code, stderr } = await shell(`${AS_USER} ${CONFINE} landlock ${line}`);
+    expect(stderr).toMatch(/confined by a Landlock domain.*\[caller-confined\]/);
+    expect(code).toBe(1);
+  });
+
+  test('still runs a command with plain krgrun, inside the sandbox', async () => {
+    const { stderr } = await shell(`${AS_USER} ${CONFINE} landlock krgrun cat ${TASK}`);
+    expect(stderr).toBe(`cat: ${TASK}: Permission denied\n`);
+  });
+
+  test('cannot hide from the check behind a tracer', async () => {
+    const line = `${CONFINE} privileged-landlock ${AS_USER} strace -o /dev/null krgrun --node n2 echo escaped`;
+    expect(await shell(line)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('[confinement-unknown]'),
+    });
+  });
+
+  test('cannot use a connection whose PID now belongs to an unconfined process', async () => {
+    // krg-listener is stopped, so that it accepts the connection only after the PID has been reused.
+    const client = `
+import os, socket, sys
+agent = socket.socket(socket.AF_UNIX)
+agent.connect("/run/krg/view.sock")
+if os.fork() > 0:
+    print(os.getpid(), flush=True)
+    os._exit(0)
+os.dup2(os.open("${REPLY}", os.O_WRONLY | os.O_CREAT), 1)
+agent.sendall(b"view kinds=environ\\n")
+agent.settimeout(20)
+print(agent.recv(64, socket.MSG_WAITALL) + agent.recv(4096))`;
+    const reuse = `
+import ctypes, os, struct, sys, time
+pid = ctypes.c_int(int(sys.argv[1]))
+arguments = struct.pack("11Q", 0, 0, 0, 0, 17, 0, 0, 0, ctypes.addressof(pid), 1, 0)
+child = ctypes.CDLL(None).syscall(435, arguments, len(arguments)) # clone3 with set_tid
+assert child >= 0
+if child == 0:
+    os.setgid(${ATTACKER}); os.setuid(${ATTACKER}); os.closerange(0, 3); time.sleep(30)`;
+    await shell(`listeners=$(pgrep -x krg-listener); kill -STOP $listeners
+      pid=$(${AS_USER} ${CONFINE} landlock python3 -c '${client}'); python3 -c '${reuse}' $pid; kill -CONT $listeners`);
+    const reply = await eventually(
+      async () => (await shell(`cat ${REPLY}`)).stdout,
+      (text) => text !== '',
+    );
+    expect(reply).toContain('the process that opened the connection has exited');
+  });
+
+  test.each([
+    ['set no_new_privs', `${AS_USER} ${CONFINE} landlock`, 'process-confined'],
+    ["added krgrun's filter", `${AS_USER} ${CONFINE} landlock krgrun --no-io-uring`, 'seccomp-filter'],
+  ])('is neither migrated nor checkpointed out of Landlock after it %s', async (_name, prefix, code) => {
+    const { run, pid } = await startSleeper(prefix);
+    for (const command of [`migrate ${pid} n2`, `checkpoint ${pid}`])
+      expect(await shell(command)).toMatchObject({ code: 1, stderr: expect.stringContaining(`[${code}]`) });
+    await shell(`kill ${pid}`);
+    await run.result();
+  });
+
+  test('reads no process data that its confinement hides', async () => {
+    const { pid } = bystander;
+    const viewClient = `
+import socket, sys
+agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock"); agent.sendall(b"view kinds=environ\\n")
+view = agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), socket.MSG_WAITALL)
+print("listed" if b"sleep" in view else "", "canary" if b"SECRET=" + b"canary" in view else "")`;
+    const readers = `python3 -c "$0"; cat /run/krg/proc/${pid}/environ; readlink -v /run/krg/proc/${pid}/fd/0`;
+    const free = await shell(`${AS_USER} sh -c '${readers}' '${viewClient}'`);
+    expect(free.stdout).toMatch(/^listed canary\n[^]*canary[^]*(socket|pipe):/);
+    const landlocked = await shell(`${AS_USER} ${CONFINE} landlock sh -c '${readers}' '${viewClient}'`);
+    expect(landlocked.stdout).toBe(' \n');
+    expect(landlocked.stderr.split('Permission denied')).toHaveLength(3);
+    const privileged = await shell(`${CONFINE} privileged-landlock ${AS_USER} python3 -c '${viewClient}'`);
+    expect(privileged.stdout).toBe('listed \n');
+    const contained = await shell(
+      `unshare --pid --fork ${AS_USER} sh -c 'krgps; krgps aux; krgadm log; ls /run/krg/proc'`,
+    );
+    expect(contained.stdout).toBe('');
+    expect(contained.stderr.split('[caller-confined]')).toHaveLength(4);
+  });
+});
+
+test.each([
+  [
+    'without capabilities',
+    'setpriv --bounding-set -all --inh-caps -all',
+    "UID 0 without root's capabilities",
+  ],
+  ['under seccomp', `${CONFINE} seccomp`, 'a seccomp filter'],
+])('root %s gets no administrative rights', async (_name, prefix, confinement) => {
+  for (const command of ['krgadm token create --once', 'krgadm token list', 'krgrun --node n2 true'])
+    expect(await shell(`${prefix} ${command}`)).toMatchObject({
+      code: 1,
+      stdout: '',
+      stderr: expect.stringContaining(`confined by ${confinement}`),
+    });
+});
+
+test('serves a process whose restrictions krg passes on, and a guest', async () => {
+  const restricted = `setpriv --no-new-privs --bounding-set -sys_time ${AS_USER}`;
+  expect((await shell(`${restricted} krgrun --home --task ${TASK}`)).stdout).toContain('task ran');
+  const inGuest = `krgrun --no-io-uring --node n2 krgkill -0 ${bystander.pid}`;
+  expect(await shell(`${AS_USER} ${inGuest}`)).toMatchObject({ code: 0, stderr: '' });
+  const { run, pid } = await startSleeper(restricted);
+  expect(await shell(`migrate ${pid} n2 && migrate ${pid} home && kill ${pid}`)).toMatchObject({ code: 0 });
+  expect(await run.result()).toMatchObject({ code: 143 });
+});
+
+test('counts subordinate UIDs as their owner, and runs nothing under them', async () => {
+  await shell(`echo ${ATTACKER}:${FIRST_SUBORDINATE}:65536 >/etc/subuid`);
+  const hoard = `
+import os, socket, sys
+held = []
+for uid in range(${FIRST_SUBORDINATE}, ${FIRST_SUBORDINATE + 64}):
+    os.seteuid(uid); held.append(socket.socket(socket.AF_UNIX)); held[-1].connect("/run/krg/view.sock"); os.seteuid(0)
+print("hoarded", flush=True); sys.stdin.read()`;
+  const hog = lab.spawn('n1', ['python3', '-c', hoard]);
+  await hog.waitForOutput(/hoarded/);
+  await eventually(
+    async () => (await shell(`${AS_USER} krgadm nodes`)).stderr,
+    (stderr) => stderr.includes(`user ${ATTACKER} has 64 connections`),
+  );
+  hog.stdin.end();
+  await hog.result();
+  await eventually(
+    async () => (await shell(`${setprivFor(FIRST_SUBORDINATE + 7).join(' ')} krgrun --node n2 true`)).stderr,
+    (stderr) => stderr.includes('[subordinate-uid]'),
+  );
+});
