@@ -38,3 +38,8 @@ bool send_control(int fd, enum frame_type type, const void *message);
 static inline char *control_string(const char *text) {
     return (char *)(uintptr_t)text;
 }
+
+/* Like control_string(), for a bytes field. */
+static inline ProtobufCBinaryData control_bytes(const void *data, size_t size) {
+    return (ProtobufCBinaryData){.len = size, .data = (uint8_t *)(uintptr_t)data};
+}

@@ -24,7 +24,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { MAX_MOUNTS = 64, INFO_BYTES = 4096, LOCK_BYTES = 64 };
+enum { MAX_MOUNTS = 64, INFO_BYTES = 4096, MAX_LOCKS = INFO_BYTES / 32 };
 
 struct mount_set {
     long ids[MAX_MOUNTS];
@@ -47,13 +47,27 @@ static long read_fdinfo_number(const char *info, const char *name, int base) {
     return line == NULL ? -1 : strtol(line + strlen(name), NULL, base);
 }
 
-/* Prints the kinds of the locks in fdinfo, separated by commas, or "-" if there are no locks. */
-static void print_lock_kinds(const char *info) {
-    char kind[16];
-    int count = 0;
-    for (const char *at = info; (at = strstr(at, "lock:")) != NULL; at += strlen("lock:"))
-        if (sscanf(at, "lock: %*d: %15s", kind) == 1) printf(count++ == 0 ? "%s" : ",%s", kind);
-    if (count == 0) putchar('-');
+/* Returns the kinds of the locks in fdinfo, which are valid until the next call. */
+static char **read_lock_kinds(const char *info, size_t *count) {
+    static char texts[MAX_LOCKS][16], *kinds[MAX_LOCKS];
+    *count = 0;
+    for (const char *at = info; *count < MAX_LOCKS && (at = strstr(at, "lock:")) != NULL; at++) {
+        kinds[*count] = texts[*count];
+        if (sscanf(at, "lock: %*d: %15s", kinds[*count]) == 1) ++*count;
+    }
+    return kinds;
+}
+
+/* Prints a descriptor, after adding the fields that come from stat(2). */
+static void print_open(OpenDescriptor *open, const char *name, const struct stat *file) {
+    open->fd = atoi(name);
+    open->inode = file->st_ino;
+    open->rdev = file->st_rdev;
+    open->dev = file->st_dev;
+    open->mode = file->st_mode;
+    open->allocated_bytes = file->st_blocks * 512;
+    open->link_count = file->st_nlink;
+    print_result(CONTROL(descriptors_result, .open = open));
 }
 
 /*
@@ -64,8 +78,7 @@ static bool announce_mount(const struct mount_set *unresponsive, struct mount_se
     if (contains_mount(unresponsive, mount)) return false;
     if (contains_mount(announced, mount)) return true;
     add_mount(announced, mount);
-    printf("checking %ld", mount);
-    putchar('\0');
+    print_result(CONTROL(descriptors_result, .has_checking_mount = true, .checking_mount = mount));
     return fflush(stdout) == 0;
 }
 
@@ -117,7 +130,7 @@ static int stat_as_owner(long pid, const char *path, struct stat *file_stat) {
  * Fast path for sockets, which have no path to resolve and no file system that could block. Inspecting a copy
  * of the descriptor halves the time for a thousand connections. Returns false if no socket could be copied.
  */
-static bool print_socket(int process, const char *name, const char *link) {
+static bool print_socket(int process, const char *name, char *link) {
     struct socket_summary socket;
     struct stat file_stat;
     int fd = pidfd_getfd(process, (int)strtol(name, NULL, 10));
@@ -126,9 +139,12 @@ static bool print_socket(int process, const char *name, const char *link) {
         return false;
     }
     inspect_socket(fd, &socket);
-    printf("%s 0 %ld %d -1 -1 %lu 0 %lu %u %d 0 1 - %s%s", name, socket.traffic, fcntl(fd, F_GETFL),
-           file_stat.st_ino, file_stat.st_dev, file_stat.st_mode, socket.is_idle, link, socket.text);
-    putchar('\0');
+    BoundSocket *bound =
+        CONTROL(bound_socket, .tcp_state = socket.tcp_state, .local = socket.local, .remote = socket.remote);
+    print_open(CONTROL(open_descriptor, .link = link, .pos = socket.traffic, .flags = fcntl(fd, F_GETFL),
+                       .mount_id = -1, .tty_index = -1, .size = socket.is_idle,
+                       .internet = socket.local[0] == '\0' ? NULL : bound),
+               name, &file_stat);
     close(fd);
     return true;
 }
@@ -158,14 +174,12 @@ static void print_descriptor(long pid, int process, const char *name, const stru
      * middle of the file.
      */
     if (S_ISREG(file_stat.st_mode) && read_proc((pid_t)pid, file, info, sizeof info) < 0) return;
-    long offset = read_fdinfo_number(info, "pos:", 10);
-    printf("%s %d %ld %ld %ld %ld ", name, error, offset, read_fdinfo_number(info, "flags:", 8), mount,
-           read_fdinfo_number(info, "tty-index:", 10));
-    printf("%lu %lu %lu %u %ld %ld %lu ", file_stat.st_ino, file_stat.st_rdev, file_stat.st_dev,
-           file_stat.st_mode, file_stat.st_size, file_stat.st_blocks, file_stat.st_nlink);
-    print_lock_kinds(info);
-    printf(" %s", link);
-    putchar('\0');
+    OpenDescriptor *open =
+        CONTROL(open_descriptor, .error = error, .link = link, .pos = read_fdinfo_number(info, "pos:", 10),
+                .flags = read_fdinfo_number(info, "flags:", 8), .mount_id = mount,
+                .tty_index = read_fdinfo_number(info, "tty-index:", 10), .size = file_stat.st_size);
+    open->locks = read_lock_kinds(info, &open->n_locks);
+    print_open(open, name, &file_stat);
 }
 
 static DIR *open_descriptors(long pid) {
@@ -203,7 +217,7 @@ static bool is_in_private_sandbox(long pid, struct stat *process) {
 static void print_process(long pid, const struct mount_set *unresponsive, struct mount_set *announced) {
     DIR *descriptors = open_descriptors(pid);
     int process = pidfd_open((pid_t)pid);
-    printf("of %ld%c", pid, '\0');
+    print_result(CONTROL(descriptors_result, .has_outer_pid = true, .outer_pid = (pid_t)pid));
     for (struct dirent *entry; descriptors != NULL && (entry = readdir(descriptors)) != NULL;)
         if (entry->d_name[0] != '.') print_descriptor(pid, process, entry->d_name, unresponsive, announced);
     if (descriptors != NULL) closedir(descriptors);
@@ -219,26 +233,18 @@ static void print_process_as_owner(long pid, const struct mount_set *unresponsiv
         if (become_owner(&process)) print_process(pid, unresponsive, announced);
         exit(0);
     }
+    if (status != 0) die(EXIT_REFUSED, "the listing of the open files of process %ld was interrupted", pid);
 }
 
-/*
- * The arguments are "MAX PID PID...", followed by the IDs of the mounts that are known to be unresponsive.
- * The reply is "of PID" and one string per descriptor for each process, or only "many" if the processes have
- * more than MAX descriptors. announce_mount() inserts "checking ID" strings.
- */
-void query_descriptors(void) {
-    static char *processes; /* a copy, because next_arg() reuses its buffer */
+void query_descriptors(const DescriptorsQuery *query) {
     struct mount_set unresponsive = {0}, announced = {0};
-    const char *arg = next_arg();
-    free(processes);
-    if (arg == NULL || (processes = strdup(arg)) == NULL)
-        die(EXIT_USAGE, "expected a descriptor limit and PIDs");
-    while ((arg = next_arg()) != NULL) add_mount(&unresponsive, strtol(arg, NULL, 10));
-    char *first, *at;
-    long pid, left = strtol(processes, &first, 10) + 1;
-    for (at = first; left > 0 && (pid = strtol(at, &at, 10)) > 0;) left -= count_descriptors(pid, left);
-    if (left <= 0) printf("many%c", '\0');
-    else
-        for (at = first; (pid = strtol(at, &at, 10)) > 0;)
-            print_process_as_owner(pid, &unresponsive, &announced);
+    long left = (long)query->max_descriptors + 1;
+    for (size_t i = 0; i < query->n_unresponsive_mounts; i++)
+        add_mount(&unresponsive, query->unresponsive_mounts[i]);
+    for (size_t i = 0; i < query->n_outer_pids && left > 0; i++)
+        left -= count_descriptors(query->outer_pids[i], left);
+    if (left <= 0)
+        return print_result(CONTROL(descriptors_result, .has_is_too_many = true, .is_too_many = true));
+    for (size_t i = 0; i < query->n_outer_pids; i++)
+        print_process_as_owner(query->outer_pids[i], &unresponsive, &announced);
 }

@@ -45,19 +45,18 @@ static void format_address(const struct sockaddr_storage *socket_address, char *
     snprintf(text, size, is_ipv6 ? "[%s]:%u" : "%s:%u", address, ntohs(ipv4->sin_port));
 }
 
-/* Fills in `summary->text`, but only if the socket is bound to a port. */
-static void describe_socket(int fd, const char *protocol, int state, struct socket_summary *summary) {
+/* Fills in the state and the addresses, but only if the socket is bound to a port. */
+static void describe_socket(int fd, int state, struct socket_summary *summary) {
     struct sockaddr_storage local_address = {0}, remote_address = {0};
     socklen_t size = sizeof local_address;
-    char local[64], remote[64] = "";
     if (getsockname(fd, (void *)&local_address, &size) != 0 ||
         ((struct sockaddr_in *)(void *)&local_address)->sin_port == 0)
         return;
-    format_address(&local_address, local, sizeof local);
+    format_address(&local_address, summary->local, sizeof summary->local);
     if (state != 0 && state != TCP_LISTEN &&
         getsockopt(fd, SOL_SOCKET, PEER_NAME, &remote_address, &size) == 0)
-        format_address(&remote_address, remote, sizeof remote);
-    snprintf(summary->text, sizeof summary->text, " %s %d %s %s", protocol, state, local, remote);
+        format_address(&remote_address, summary->remote, sizeof summary->remote);
+    summary->tcp_state = state;
 }
 
 void inspect_socket(int fd, struct socket_summary *summary) {
@@ -65,12 +64,12 @@ void inspect_socket(int fd, struct socket_summary *summary) {
     socklen_t size = sizeof protocol;
     struct tcp_info info = {0};
     socklen_t info_size = sizeof info;
-    *summary = (struct socket_summary){.text = ""};
+    *summary = (struct socket_summary){0};
     if (getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &size) != 0) return;
     summary->is_idle = protocol == IPPROTO_UDP || protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
-    if (protocol == IPPROTO_UDP) describe_socket(fd, "udp", 0, summary);
+    if (protocol == IPPROTO_UDP) describe_socket(fd, 0, summary);
     if (protocol != IPPROTO_TCP || getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_size) != 0) return;
     summary->traffic = weighted_traffic_bytes(&info);
-    if (info.tcpi_state != TCP_CLOSE) describe_socket(fd, "tcp", info.tcpi_state, summary);
+    if (info.tcpi_state != TCP_CLOSE) describe_socket(fd, info.tcpi_state, summary);
     else summary->is_idle = ioctl(fd, SIOCINQ, &unread) == 0 && unread == 0;
 }

@@ -15,18 +15,13 @@
 #include <string.h>
 #include <unistd.h>
 
-/*
- * For each argument "PID FD", replies with the number that the home's file server has assigned to the locks
- * of that open file, or with an empty string if there are no locks.
- */
-void query_lock_numbers(void) {
-    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
+void query_lock_numbers(const DescriptorRefs *query) {
+    for (size_t i = 0; i < query->n_descriptors; i++) {
         struct flock range = {
             .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = LOCK_ID_PROBE_OFFSET, .l_len = 1};
-        long pid, number;
-        int fd = sscanf(arg, "%ld %ld", &pid, &number) == 2 ? copy_descriptor(pid, number) : -1;
-        if (fd >= 0 && fcntl(fd, F_OFD_GETLK, &range) == 0 && range.l_type != F_UNLCK)
-            printf("%lld", (long long)range.l_start);
+        int fd = copy_descriptor(query->descriptors[i]->outer_pid, query->descriptors[i]->fd);
+        bool is_locked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &range) == 0 && range.l_type != F_UNLCK;
+        print_result(CONTROL(lock_number, .has_number = is_locked, .number = range.l_start));
         if (fd >= 0) close(fd);
     }
 }

@@ -5,8 +5,6 @@
  */
 #include "user-files/user-files.h"
 
-#include "lib/errors.h"
-
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -14,28 +12,41 @@
 #include <string.h>
 #include <unistd.h>
 
-static void print_hex(const char *bytes, size_t size) {
-    static const char DIGITS[] = "0123456789abcdef";
+/* The output for one process, which is printed in parts. */
+struct output {
+    uint32_t index;
+    size_t length;
+    char bytes[65536];
+};
+
+static void flush_output(struct output *output) {
+    if (output->length == 0) return;
+    print_result(CONTROL(proc_file_part, .index = output->index,
+                         .data = control_bytes(output->bytes, output->length)));
+    output->length = 0;
+}
+
+static void append_output(struct output *output, const char *bytes, size_t size) {
     for (size_t i = 0; i < size; i++) {
-        putchar(DIGITS[(unsigned char)bytes[i] >> 4]);
-        putchar(DIGITS[bytes[i] & 15]);
+        if (output->length == sizeof output->bytes) flush_output(output);
+        output->bytes[output->length++] = bytes[i];
     }
 }
 
-static void print_file(const char *path, size_t max_bytes) {
+static void print_file(struct output *output, const char *path, size_t max_bytes) {
     char bytes[16384];
     ssize_t count = 0;
     int file = open(path, O_RDONLY | O_CLOEXEC);
     while (file >= 0 && max_bytes > 0 &&
            (count = read(file, bytes, max_bytes < sizeof bytes ? max_bytes : sizeof bytes)) > 0) {
-        print_hex(bytes, (size_t)count);
+        append_output(output, bytes, (size_t)count);
         max_bytes -= (size_t)count;
     }
     if (file >= 0) close(file);
 }
 
 /* Prints the lines of maps that have an inode or a path. If `shared` is set, prints only shared mappings. */
-static void print_mappings(const char *path, size_t max_bytes, bool shared) {
+static void print_mappings(struct output *output, const char *path, size_t max_bytes, bool shared) {
     static char *line;
     static size_t size;
     ssize_t length;
@@ -47,27 +58,22 @@ static void print_mappings(const char *path, size_t max_bytes, bool shared) {
         if (sscanf(line, "%*s %4s %*s %*s %lu %n", mode, &inode, &name) != 2) continue;
         if (inode == 0 && line[name] != '/') continue; /* a System V segment may have only a path */
         if (shared && mode[3] != 's') continue;
-        print_hex(line, (size_t)length);
+        append_output(output, line, (size_t)length);
         max_bytes -= (size_t)length;
     }
     if (file != NULL) fclose(file);
 }
 
-/*
- * The arguments are "NAME MAX_BYTES" and then PIDs. For each PID, the reply is "=" and at most MAX_BYTES of
- * /proc/PID/NAME in hexadecimal. The name "shared" selects the shared mappings from maps.
- */
-void query_proc_files(void) {
-    char name[16] = "", path[64];
-    size_t max_bytes = 0;
-    const char *arg = next_arg();
-    if (arg == NULL || sscanf(arg, "%15s %zu", name, &max_bytes) != 2)
-        die(EXIT_USAGE, "expected a file name and a size limit");
-    bool shared = strcmp(name, "shared") == 0;
-    for (; (arg = next_arg()) != NULL; putchar('\0')) {
-        snprintf(path, sizeof path, "/proc/%ld/%s", strtol(arg, NULL, 10), shared ? "maps" : name);
-        putchar('=');
-        if (shared || strcmp(name, "maps") == 0) print_mappings(path, max_bytes, shared);
-        else print_file(path, max_bytes);
+void query_proc_files(const ProcFilesQuery *query) {
+    static struct output output;
+    char path[64];
+    bool shared = strcmp(query->name, "shared") == 0;
+    for (output.index = 0; output.index < query->n_outer_pids; output.index++) {
+        snprintf(path, sizeof path, "/proc/%d/%s", query->outer_pids[output.index],
+                 shared ? "maps" : query->name);
+        if (shared || strcmp(query->name, "maps") == 0)
+            print_mappings(&output, path, query->max_bytes, shared);
+        else print_file(&output, path, query->max_bytes);
+        flush_output(&output);
     }
 }

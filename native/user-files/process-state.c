@@ -32,40 +32,29 @@ int copy_descriptor(long pid, long number) {
     return pidfd < 0 ? -1 : pidfd_getfd(pidfd, (int)number);
 }
 
-/*
- * For each argument "PID FD", replies with "ROWS:COLS:XPIXEL:YPIXEL:SETTINGS", the format of `tty=` in the
- * START frame (native/streams). The reply is empty if the descriptor is not a terminal.
- */
-void query_terminals(void) {
-    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
-        struct kernel_termios settings;
-        struct winsize size;
-        long pid, number;
-        int fd = sscanf(arg, "%ld %ld", &pid, &number) == 2 ? copy_descriptor(pid, number) : -1;
-        if (fd >= 0 && get_termios(fd, &settings) && ioctl(fd, TIOCGWINSZ, &size) == 0) {
-            settings.local &= ~EXTPROC_FLAG;
-            printf("%u:%u:%u:%u:", size.ws_row, size.ws_col, size.ws_xpixel, size.ws_ypixel);
-            for (size_t i = 0; i < sizeof settings; i++) printf("%02x", ((unsigned char *)&settings)[i]);
-        }
-        if (fd >= 0) close(fd);
+void query_terminal(const DescriptorRef *query) {
+    struct kernel_termios settings;
+    struct winsize size;
+    int fd = copy_descriptor(query->outer_pid, query->fd);
+    if (fd >= 0 && get_termios(fd, &settings) && ioctl(fd, TIOCGWINSZ, &size) == 0) {
+        settings.local &= ~EXTPROC_FLAG;
+        print_result(CONTROL(terminal_settings, .rows = size.ws_row, .columns = size.ws_col,
+                             .x_pixels = size.ws_xpixel, .y_pixels = size.ws_ypixel,
+                             .termios = control_bytes(&settings, sizeof settings)));
     }
+    if (fd >= 0) close(fd);
 }
 
-/*
- * For each argument "PID ADDRESS", replies with the struct timespec at that address in milliseconds. The
- * reply is empty if the address is unreadable.
- */
-void query_timespecs(void) {
-    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
-        struct timespec time;
+void query_timespecs(const MemoryAddresses *query) {
+    for (size_t i = 0; i < query->n_addresses; i++) {
+        struct timespec time = {0};
         char path[64];
-        long pid;
-        unsigned long address;
-        if (sscanf(arg, "%ld %lu", &pid, &address) != 2) continue;
-        snprintf(path, sizeof path, "/proc/%ld/mem", pid);
+        snprintf(path, sizeof path, "/proc/%d/mem", query->addresses[i]->outer_pid);
         int memory = open(path, O_RDONLY | O_CLOEXEC);
-        if (memory >= 0 && pread(memory, &time, sizeof time, (off_t)address) == (ssize_t)sizeof time)
-            printf("%.6f", (double)time.tv_sec * 1e3 + (double)time.tv_nsec / 1e6);
+        bool is_read = memory >= 0 && pread(memory, &time, sizeof time,
+                                            (off_t)query->addresses[i]->address) == (ssize_t)sizeof time;
+        print_result(CONTROL(timespec, .has_ms = is_read,
+                             .ms = (double)time.tv_sec * 1e3 + (double)time.tv_nsec / 1e6));
         if (memory >= 0) close(memory);
     }
 }

@@ -1,73 +1,68 @@
 /*
  * The query loop of `krg-user-files serve`, a long-lived helper that makes potentially blocking file system
- * calls for the agent. Reads queries from standard input and dispatches them by name. Each query and each
- * reply is a list of NUL-terminated strings, ended by an empty string.
+ * calls for the agent. Reads queries from standard input and dispatches them by frame type.
  */
 #include "lib/errors.h"
 #include "user-files/user-files.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
-static command_runner *run_command; /* set by serve_queries() */
+enum { MAX_QUERY_BYTES = 1 << 26, MAX_OUTPUT_BYTES = 65536 };
 
-static void query_run_command(void);
-
-static const struct {
-    const char *name;
-    void (*handle_query)(void);
-} QUERIES[] = {
-    {"same-files", query_same_files},
-    {"descriptors", query_descriptors},
-    {"files", query_files},
-    {"root-opened", query_root_opened_files},
-    {"boot-id", query_boot_id},
-    {"proc-files", query_proc_files},
-    {"terminals", query_terminals},
-    {"timespecs", query_timespecs},
-    {"locks", query_lock_numbers},
-    {"sockets", query_socket_files},
-    {"resident", query_resident_ranges},
-    {"unix", query_unix_sockets},
-    {"options", query_socket_options},
-    {"run", query_run_command},
-};
-
-/*
- * The `run` query: executes a command line of krg-user-files in a child. Each argument has a "=" prefix,
- * because an empty string would end the query. The reply is the command's output, followed by "0" on success.
- */
-static void query_run_command(void) {
-    size_t count;
-    int status;
-    char **args = read_args(&count);
+/* Executes a command line in a child, whose output is collected in a file. */
+static void query_run(const CommandLine *query, command_runner *run_command) {
+    static char output[MAX_OUTPUT_BYTES];
+    int status, file = memfd_create("output", MFD_CLOEXEC);
+    if (file < 0) die(EXIT_REFUSED, "cannot create a file for the output: %m");
     if (fork_and_wait(&status)) {
-        dup2(STDOUT_FILENO, STDERR_FILENO);
-        for (size_t i = 0; i < count; i++) args[i]++;
-        run_command((int)count, args);
+        char **args = calloc(query->n_args + 1, sizeof *args);
+        dup2(file, STDOUT_FILENO);
+        dup2(file, STDERR_FILENO);
+        if (args == NULL) die(EXIT_REFUSED, "out of memory");
+        for (size_t i = 0; i < query->n_args; i++) args[i] = query->args[i];
+        run_command((int)query->n_args, args);
         exit(0);
     }
-    if (status == 0) putchar('0');
-    putchar('\0');
-    while (count > 0) free(args[--count]);
-    free(args);
+    ssize_t length = pread(file, output, sizeof output - 1, 0);
+    output[length > 0 ? length : 0] = '\0';
+    close(file);
+    print_result(CONTROL(command_result, .has_succeeded = status == 0, .output = output));
 }
 
-static void handle_query(const char *name) {
-    for (size_t i = 0; i < sizeof QUERIES / sizeof *QUERIES; i++)
-        if (strcmp(name, QUERIES[i].name) == 0) return QUERIES[i].handle_query();
-    die(EXIT_USAGE, "unknown query %s", name);
+static void handle_query(const struct frame *frame, command_runner *runner) {
+    void *query = NULL;
+    switch (frame->type) {
+    case FRAME_QUERY_SAME_FILES: query_same_files(query = UNPACK_OR_DIE(descriptor_groups, frame)); break;
+    case FRAME_QUERY_DESCRIPTORS: query_descriptors(query = UNPACK_OR_DIE(descriptors_query, frame)); break;
+    case FRAME_QUERY_PATHS: query_paths(query = UNPACK_OR_DIE(paths_query, frame)); break;
+    case FRAME_QUERY_BOOT_ID: query_boot_id(); break;
+    case FRAME_QUERY_PROC_FILES: query_proc_files(query = UNPACK_OR_DIE(proc_files_query, frame)); break;
+    case FRAME_QUERY_TERMINAL: query_terminal(query = UNPACK_OR_DIE(descriptor_ref, frame)); break;
+    case FRAME_QUERY_TIMESPECS: query_timespecs(query = UNPACK_OR_DIE(memory_addresses, frame)); break;
+    case FRAME_QUERY_LOCK_NUMBERS: query_lock_numbers(query = UNPACK_OR_DIE(descriptor_refs, frame)); break;
+    case FRAME_QUERY_SOCKET_FILES:
+        query_socket_files(query = UNPACK_OR_DIE(socket_files_query, frame));
+        break;
+    case FRAME_QUERY_RESIDENT: query_resident_ranges(query = UNPACK_OR_DIE(process_ids, frame)); break;
+    case FRAME_QUERY_UNIX_SOCKETS: query_unix_sockets(query = UNPACK_OR_DIE(process_id, frame)); break;
+    case FRAME_QUERY_OPTIONS: query_socket_options(query = UNPACK_OR_DIE(descriptor_refs, frame)); break;
+    case FRAME_QUERY_RUN: query_run(query = UNPACK_OR_DIE(command_line, frame), runner); break;
+    default: die(EXIT_USAGE, "unknown query %d", frame->type);
+    }
+    free_control(query);
 }
 
 void serve_queries(command_runner *runner) {
-    run_command = runner;
+    static const unsigned char END[FRAME_HEADER_BYTES] = {1, 0, 0, 0, FRAME_QUERY_END};
+    struct frame frame;
     setpriority(PRIO_PROCESS, 0, -20); /* the agent is waiting, and treats a late reply as a hang */
-    for (const char *name; (name = next_arg()) != NULL;) {
-        handle_query(name);
-        putchar('\0');
+    while (receive_frame(STDIN_FILENO, MAX_QUERY_BYTES, &frame)) {
+        handle_query(&frame, runner);
+        fwrite(END, 1, sizeof END, stdout);
         if (fflush(stdout) != 0) return;
     }
 }

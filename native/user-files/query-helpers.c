@@ -1,35 +1,23 @@
 /*
- * Helpers for the query handlers of krg-user-files: read a query's arguments from standard input, and run a
- * handler in a child process. See queries.c for the query format.
+ * Helpers for the query handlers of krg-user-files: print a result, and run a handler in a child process.
  */
-#include "lib/errors.h"
 #include "user-files/user-files.h"
 
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-const char *next_arg(void) {
-    static char *arg;
-    static size_t size;
-    ssize_t length = getdelim(&arg, &size, '\0', stdin);
-    return length <= 1 ? NULL : arg;
-}
-
-char **read_args(size_t *count) {
-    char **args = calloc(1, sizeof *args);
-    const char *arg;
-    for (*count = 0; args != NULL && (arg = next_arg()) != NULL; args[*count] = NULL) {
-        args[(*count)++] = strdup(arg);
-        args = reallocarray(args, *count + 1, sizeof *args);
-    }
-    if (args == NULL) die(EXIT_REFUSED, "out of memory");
-    return args;
+void print_result(const void *message) {
+    size_t size;
+    unsigned char header[FRAME_HEADER_BYTES], *payload = pack_control(message, &size);
+    write_u8(write_u32(header, (uint32_t)(1 + size)), FRAME_QUERY_RESULT);
+    fwrite(header, 1, sizeof header, stdout);
+    fwrite(payload, 1, size, stdout);
+    free(payload);
 }
 
 bool fork_and_wait(int *status) {

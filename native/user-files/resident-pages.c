@@ -97,14 +97,10 @@ static int compare_ranges(const void *left, const void *right) {
     return path_order != 0 ? path_order : first->begin < second->begin ? -1 : first->begin > second->begin;
 }
 
-/*
- * The arguments are PIDs. The reply has one "OFFSET LENGTH PATH" per file range that any of the processes has
- * in memory, with overlapping ranges merged.
- */
-void query_resident_ranges(void) {
+void query_resident_ranges(const ProcessIds *query) {
     range_count = 0;
     pages_left = MAX_PAGES;
-    for (const char *arg; (arg = next_arg()) != NULL;) scan_process(strtol(arg, NULL, 10));
+    for (size_t i = 0; i < query->n_outer_pids; i++) scan_process(query->outer_pids[i]);
     size_t count = range_count;
     qsort(ranges, count, sizeof *ranges, compare_ranges);
     size_t output_bytes = 0;
@@ -115,7 +111,8 @@ void query_resident_ranges(void) {
                ranges[next].begin <= end + GAP_BYTES;
              next++)
             if (ranges[next].end > end) end = ranges[next].end;
-        printf("%lu %lu %s%c", ranges[i].begin, end - ranges[i].begin, ranges[i].path, '\0');
+        print_result(CONTROL(resident_range, .path = ranges[i].path, .offset = ranges[i].begin,
+                             .bytes = end - ranges[i].begin));
         output_bytes += strlen(ranges[i].path);
         i = next;
     }

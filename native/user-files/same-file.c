@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <linux/kcmp.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -52,28 +51,20 @@ static void print_first_matches(struct descriptor *descriptors, int count) {
                     compare_open_files(&descriptors[i - 1], &descriptors[i]) == SAME;
         first[descriptors[i].index] = same ? first[descriptors[i - 1].index] : descriptors[i].index;
     }
-    for (int i = 0; i < count; i++) printf(i == 0 ? "%d" : " %d", first[i]);
+    print_result(CONTROL(first_matches, .n_indexes = (size_t)count, .indexes = first));
     free(first);
 }
 
-/*
- * Each argument is a group "PID FD PID FD ...". For every descriptor in a group, the reply gives the index of
- * the first descriptor with the same open file description.
- */
-void query_same_files(void) {
-    static struct descriptor *descriptors;
-    static int capacity;
-    for (const char *at; (at = next_arg()) != NULL; putchar('\0')) {
-        int count = 0;
-        for (int used;; at += used, count++) {
-            if (count == capacity)
-                descriptors =
-                    realloc(descriptors, (size_t)(capacity = 2 * capacity + 64) * sizeof *descriptors);
-            if (descriptors == NULL) die(EXIT_REFUSED, "out of memory for %d descriptors", capacity);
-            descriptors[count] = (struct descriptor){.index = count};
-            if (sscanf(at, "%ld %lu%n", &descriptors[count].pid, &descriptors[count].number, &used) != 2)
-                break;
-        }
+void query_same_files(const DescriptorGroups *query) {
+    for (size_t group = 0; group < query->n_groups; group++) {
+        DescriptorRef **refs = query->groups[group]->descriptors;
+        int count = (int)query->groups[group]->n_descriptors;
+        struct descriptor *descriptors = calloc((size_t)count + 1, sizeof *descriptors);
+        if (descriptors == NULL) die(EXIT_REFUSED, "out of memory for %d descriptors", count);
+        for (int i = 0; i < count; i++)
+            descriptors[i] = (struct descriptor){
+                .pid = refs[i]->outer_pid, .number = (unsigned long)refs[i]->fd, .index = i};
         print_first_matches(descriptors, count);
+        free(descriptors);
     }
 }

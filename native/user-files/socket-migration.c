@@ -187,7 +187,7 @@ void disconnect_sockets(char *const *sockets) {
 
 /* ---- Reconnecting restored sockets ---- */
 
-struct connection {
+struct restored_connection {
     int fd, flags;
     bool is_write_closed; /* the process had shut the socket down for writing */
     bool is_connecting;   /* the connection was not yet established at the dump */
@@ -258,12 +258,12 @@ static void restore_ping(char *const *args) {
     close(fd);
 }
 
-static struct connection start_connection(char *const *args) {
+static struct restored_connection start_connection(char *const *args) {
     static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
     struct sockaddr_storage local, remote;
-    struct connection connection = {.fd = copy_socket(args[0]),
-                                    .is_write_closed = strstr(args[0], ":w") != NULL,
-                                    .is_connecting = strstr(args[0], ":c") != NULL};
+    struct restored_connection connection = {.fd = copy_socket(args[0]),
+                                             .is_write_closed = strstr(args[0], ":w") != NULL,
+                                             .is_connecting = strstr(args[0], ":c") != NULL};
     connection.flags = fcntl(connection.fd, F_GETFL);
     fcntl(connection.fd, F_SETFL, connection.flags | O_NONBLOCK);
     connect(connection.fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS); /* undoes CRIU's shutdown */
@@ -282,7 +282,7 @@ static struct connection start_connection(char *const *args) {
  * have been frozen inside connect(2), which restarts on resume. The result is therefore not checked with
  * connect(2): only the first caller gets success, and later callers get EISCONN.
  */
-static void finish_connection(const struct connection *connection, long long deadline_ms) {
+static void finish_connection(const struct restored_connection *connection, long long deadline_ms) {
     struct pollfd state = {.fd = connection->fd, .events = POLLOUT};
     int error = 0;
     socklen_t size = sizeof error;
@@ -300,7 +300,7 @@ static void finish_connection(const struct connection *connection, long long dea
 }
 
 void reconnect_sockets(char *const *args, size_t count) {
-    struct connection *connections = calloc(count / 3 + 1, sizeof *connections);
+    struct restored_connection *connections = calloc(count / 3 + 1, sizeof *connections);
     long long deadline_ms = now_ms() + HANDOVER_TIMEOUT_MS;
     size_t connecting = 0;
     if (connections == NULL) die(EXIT_REFUSED, "out of memory");

@@ -87,22 +87,25 @@ static const int *default_values(int fd) {
     return values;
 }
 
-/*
- * For each argument "PID FD", replies with the non-default options as LEVEL.NAME=VALUE, for example
- * "0.11=1,0.12=1", or with "-" if there are none.
- */
-void query_socket_options(void) {
-    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
-        char *rest;
-        long pid = strtol(arg, &rest, 10);
-        int count = 0, fd = copy_descriptor(pid, strtol(rest, NULL, 10));
-        const int *defaults = default_values(fd);
-        for (int i = 0; fd >= 0 && i < OPTION_COUNT; i++) {
-            int value = is_applicable(&OPTIONS[i]) ? read_option(fd, &OPTIONS[i]) : defaults[i];
-            if (value != defaults[i])
-                printf("%s%d.%d=%d", count++ > 0 ? "," : "", OPTIONS[i].level, OPTIONS[i].name, value);
-        }
-        if (count == 0) putchar('-');
+static void print_options(int fd) {
+    SocketOption changed[OPTION_COUNT], *list[OPTION_COUNT];
+    size_t count = 0;
+    const int *defaults = default_values(fd);
+    for (int i = 0; fd >= 0 && i < OPTION_COUNT; i++) {
+        int value = is_applicable(&OPTIONS[i]) ? read_option(fd, &OPTIONS[i]) : defaults[i];
+        if (value == defaults[i]) continue;
+        changed[count] =
+            *CONTROL(socket_option, .level = OPTIONS[i].level, .name = OPTIONS[i].name, .value = value);
+        list[count] = &changed[count];
+        count++;
+    }
+    print_result(CONTROL(socket_options, .n_options = count, .options = list));
+}
+
+void query_socket_options(const DescriptorRefs *query) {
+    for (size_t i = 0; i < query->n_descriptors; i++) {
+        int fd = copy_descriptor(query->descriptors[i]->outer_pid, query->descriptors[i]->fd);
+        print_options(fd);
         if (fd >= 0) close(fd);
     }
 }

@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -61,69 +62,57 @@ static bool is_socket(int directory, const char *name) {
     return fstatat(directory, name, &file_stat, AT_SYMLINK_NOFOLLOW) == 0 && S_ISSOCK(file_stat.st_mode);
 }
 
-/*
- * Parks a socket file by renaming the file to NAME.krg-moving (`action` 'p'), renames the file back ('r'), or
- * removes the parked file ('u'). Returns 0 or an errno. The last two actions succeed if no parked file
- * exists.
- */
-static int change_socket_file(char action, int directory, const char *name) {
+/* Parks, restores or removes a socket file. Returns 0 or an errno. */
+static int change_socket_file(SocketFileAction action, int directory, const char *name) {
     char parked_name[NAME_MAX + 1];
+    bool parks = action == SOCKET_FILE_ACTION__PARK;
     if (snprintf(parked_name, sizeof parked_name, "%s.krg-moving", name) >= (int)sizeof parked_name)
         return ENAMETOOLONG;
-    if (!is_socket(directory, action == 'p' ? name : parked_name)) return action == 'p' ? ENOENT : 0;
-    int result = action == 'p'   ? renameat(directory, name, directory, parked_name)
-                 : action == 'r' ? renameat(directory, parked_name, directory, name)
-                                 : unlinkat(directory, parked_name, 0);
+    if (!is_socket(directory, parks ? name : parked_name)) return parks ? ENOENT : 0;
+    int result = parks                                   ? renameat(directory, name, directory, parked_name)
+                 : action == SOCKET_FILE_ACTION__RESTORE ? renameat(directory, parked_name, directory, name)
+                                                         : unlinkat(directory, parked_name, 0);
     return result == 0 ? 0 : errno;
 }
 
-static long long run_socket_action(long pid, char action, char *path) {
+static long long run_socket_action(long pid, SocketFileAction action, char *path) {
     char proc_path[64], *name = strrchr(path, '/');
     struct stat process;
     snprintf(proc_path, sizeof proc_path, "/proc/%ld", pid);
     if (name == NULL || stat(proc_path, &process) != 0 || !become_owner(&process))
-        return action == 'i' ? 0 : ESRCH;
+        return action == SOCKET_FILE_ACTION__INSPECT ? 0 : ESRCH;
     *name++ = '\0';
     int directory = open_directory(pid, *path == '\0' ? "/" : path);
-    if (action == 'i')
+    if (action == SOCKET_FILE_ACTION__INSPECT)
         return directory >= 0 && is_socket(directory, name)
                    ? private_directory_btime_ms(directory, process.st_uid)
                    : 0;
     return directory < 0 ? errno : change_socket_file(action, directory, name);
 }
 
-/*
- * Each argument is "PID ACTION PATH" and gets a number as its reply. For the action `inspect`, the reply is
- * the result of private_directory_btime_ms() for the socket's directory. For `park`, `restore` and `unlink`,
- * the reply is the result of change_socket_file().
- */
-void query_socket_files(void) {
-    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
-        static char path[PATH_MAX];
-        char action;
-        int status, at = 0;
-        long pid;
-        if (sscanf(arg, "%ld %c%*s %n", &pid, &action, &at) != 2 || at == 0)
-            die(EXIT_USAGE, "invalid socket file request %s", arg);
-        snprintf(path, sizeof path, "%s", arg + at); /* not sscanf: the path may contain newlines */
+/* Each action runs in a child, which the user can kill, and returns its result through shared memory. */
+void query_socket_files(const SocketFilesQuery *query) {
+    long long *value = mmap(NULL, sizeof *value, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (value == MAP_FAILED) die(EXIT_REFUSED, "out of memory");
+    for (size_t i = 0; i < query->n_paths; i++) {
+        int status;
+        *value = query->action == SOCKET_FILE_ACTION__INSPECT ? 0 : ESRCH;
         if (fork_and_wait(&status)) {
-            printf("%lld", run_socket_action(pid, action, path));
+            *value = run_socket_action(query->outer_pid, query->action, query->paths[i]);
             exit(0);
         }
+        print_result(CONTROL(socket_file_result, .value = *value));
     }
+    munmap(value, sizeof *value);
 }
 
 /* Must be fast: any user can create a million sockets, and every migration lists all of them. */
 static void print_socket(void *unused, const struct unix_socket *found) {
-    static const char DIGITS[] = "0123456789abcdef";
     (void)unused;
-    printf("%u %u %d %d %u ", found->inode, found->peer, found->type, found->is_listening,
-           found->pending_connections);
-    for (size_t i = 0; i < found->name_size; i++) {
-        putchar_unlocked(DIGITS[(unsigned char)found->name[i] >> 4]);
-        putchar_unlocked(DIGITS[found->name[i] & 15]);
-    }
-    putchar('\0');
+    print_result(CONTROL(unix_socket_info, .inode = found->inode, .peer = found->peer, .type = found->type,
+                         .is_listening = found->is_listening,
+                         .pending_connections = found->pending_connections,
+                         .name = control_bytes(found->name, found->name_size)));
 }
 
 static bool is_current_netns(const char *path) {
@@ -132,16 +121,10 @@ static bool is_current_netns(const char *path) {
            current.st_ino == target.st_ino && current.st_dev == target.st_dev;
 }
 
-/*
- * The argument is a PID. The reply has "INODE PEER TYPE LISTENING PENDING NAME" for each Unix socket in that
- * process's network namespace, with the name in hexadecimal.
- */
-void query_unix_sockets(void) {
+void query_unix_sockets(const ProcessId *query) {
     char path[64];
     int status = 0;
-    const char *arg = next_arg();
-    snprintf(path, sizeof path, "/proc/%.20s/ns/net", arg == NULL ? "" : arg);
-    while (arg != NULL) arg = next_arg();
+    snprintf(path, sizeof path, "/proc/%d/ns/net", query->outer_pid);
     if (is_current_netns(path)) {
         status = !list_unix_sockets(print_socket, NULL);
     } else if (fork_and_wait(&status)) {

@@ -3,6 +3,8 @@
  * the agent (krgd). See main.c for the command line. Commands report a failure by exiting with a message.
  */
 #pragma once
+#include "lib/control.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -12,29 +14,25 @@
 typedef void command_runner(int argc, char **argv);
 
 /*
- * Answers queries from standard input until the input ends (see docs/reference/native-protocol.md). If a file
+ * Answers queries from standard input until the input ends (see proto/native/control.proto). If a file
  * system hangs, only this process blocks, and the agent kills the process. `runner` executes the command
- * line of a `run` query.
+ * line of QUERY_RUN.
  */
 void serve_queries(command_runner *runner);
 
-/*
- * Query handlers. Each handler reads one query's arguments up to the terminating empty string, and prints the
- * reply without its terminator. The definitions describe the formats.
- */
-void query_same_files(void);
-void query_descriptors(void);
-void query_files(void);
-void query_root_opened_files(void);
+/* Query handlers, which reply with print_result(). The schema describes the requests and the results. */
+void query_same_files(const DescriptorGroups *query);
+void query_descriptors(const DescriptorsQuery *query);
+void query_paths(const PathsQuery *query);
 void query_boot_id(void);
-void query_proc_files(void);
-void query_terminals(void);
-void query_timespecs(void);
-void query_lock_numbers(void);
-void query_resident_ranges(void);
-void query_socket_files(void);
-void query_unix_sockets(void);
-void query_socket_options(void);
+void query_proc_files(const ProcFilesQuery *query);
+void query_terminal(const DescriptorRef *query);
+void query_timespecs(const MemoryAddresses *query);
+void query_lock_numbers(const DescriptorRefs *query);
+void query_resident_ranges(const ProcessIds *query);
+void query_socket_files(const SocketFilesQuery *query);
+void query_unix_sockets(const ProcessId *query);
+void query_socket_options(const DescriptorRefs *query);
 
 /*
  * Passes lock descriptors to the krg-homefs file server at address `to`, for processes that migrate to that
@@ -86,7 +84,7 @@ void reconnect_sockets(char *const *args, size_t count);
 
 /*
  * Sets the options that CRIU does not restore on recreated sockets. Each socket takes two arguments:
- * PID:DESCRIPTOR, and the reply of query_socket_options().
+ * PID:DESCRIPTOR, and options from query_socket_options() in the form "LEVEL.NAME=VALUE,...".
  */
 void set_socket_options(char *const *args, size_t count);
 
@@ -141,15 +139,15 @@ int copy_descriptor(long pid, long number);
  * Description of a socket.
  * - `traffic`: the bytes transferred over a TCP connection, plus a penalty for small segments, which are
  *   costly to relay through the home node.
- * - `is_idle`: a UDP or ping socket, or a closed TCP socket with no unread data. If `text` is empty too, a
+ * - `is_idle`: a UDP or ping socket, or a closed TCP socket with no unread data. If `local` is empty too, a
  *   new socket can replace this socket.
- * - `text`: " tcp STATE LOCAL REMOTE" or " udp 0 LOCAL " if the socket has a port. STATE is the kernel's TCP
- *   state number.
+ * - `tcp_state`, `local` and `remote`: as in BoundSocket. `local` is empty unless the socket has a port.
  */
 struct socket_summary {
     long traffic;
     bool is_idle;
-    char text[160];
+    int tcp_state;
+    char local[64], remote[64];
 };
 void inspect_socket(int fd, struct socket_summary *summary);
 
@@ -159,20 +157,12 @@ void inspect_socket(int fd, struct socket_summary *summary);
  */
 bool become_owner(const struct stat *process);
 
-/*
- * Returns the next string of the current query, or NULL at the query's end. The string is valid until the
- * next call.
- */
-const char *next_arg(void);
+/* Appends a result of the current query to the buffer of standard output. */
+void print_result(const void *message);
 
 /*
- * Returns the remaining strings of the current query as a NULL-terminated array. The caller frees each string
- * and the array.
- */
-char **read_args(size_t *count);
-
-/*
- * Forks, for handlers that change credentials or may exit. Returns true in the child, which must print the
- * reply and exit. Returns false in the parent once the child has exited, with the wait(2) status in `status`.
+ * Forks, for handlers that change credentials or may exit. Returns true in the child, which must exit.
+ * Returns false in the parent once the child has exited, with the wait(2) status in `status`. If the child
+ * prints results, the parent must exit on a nonzero status, because the last frame may be incomplete.
  */
 bool fork_and_wait(int *status);

@@ -58,8 +58,11 @@ test('finds the descriptors that share an open file description, among thousands
   const opened = Array.from({ length: 2000 }, () => openSync(path, 'r'));
   // the same file, but a new open file description
   const reopened = openSync(`/proc/self/fd/${opened[7] ?? 0}`, 'r');
-  const descriptors = [...opened, reopened, opened[7], opened[1999]].map((fd) => `${process.pid} ${fd ?? 0}`);
-  const [first = []] = await files.compare([descriptors.join(' ')]);
+  const descriptors = [...opened, reopened, opened[7], opened[1999]].map((fd) => ({
+    outerPid: process.pid,
+    fd: fd ?? 0,
+  }));
+  const [first = []] = await files.compare([descriptors]);
   expect(first.slice(-3)).toEqual([2000, 7, 1999]);
   expect(first.slice(0, 2000)).toEqual(opened.map((_, index) => index));
   for (const fd of [...opened, reopened]) closeSync(fd);

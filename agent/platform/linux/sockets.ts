@@ -1,5 +1,6 @@
 // Parses and classifies the sockets of a network namespace for the checks before a migration. Determines the
 // peers of Unix sockets, identifies sockets that cannot migrate, and describes sockets for error messages.
+import type { BoundSocket, UnixSocketInfo } from '../../../proto/generated/control';
 import { readSocketTable, type InternetSocket, type NetworkSocket, type SocketFamily } from './proc/proc';
 
 const INODE_COLUMN: Readonly<Record<SocketFamily, number>> = {
@@ -18,8 +19,8 @@ export const SERVICE_DESCRIPTION = 'a connection to a service on the home node';
 const PING_DESCRIPTION = 'a ping socket';
 export const NETLINK_DESCRIPTION = 'a netlink socket';
 const PACKET_TYPES = new Map([
-  ['2', 'datagram'],
-  ['5', 'seqpacket'],
+  [2, 'datagram'],
+  [5, 'seqpacket'],
 ]); // SOCK_DGRAM, SOCK_SEQPACKET
 
 /**
@@ -46,28 +47,23 @@ export function describeSocket({ local, remote, state }: Record<keyof NetworkSoc
   return remote === '' ? `a socket on ${local}` : `a connection from ${local} to ${remote}`;
 }
 
-const LISTENING = '10';
+const LISTENING = 10;
 // The keys are the kernel's TCP states: 2 is SYN_SENT; 4, 5, 9 and 11 are FIN_WAIT1, FIN_WAIT2, LAST_ACK and
 // CLOSING.
-const STATES = new Map<string, NetworkSocket['state']>([
-  ['2', 'connecting'],
-  ...['4', '5', '9', '11'].map((state) => [state, 'closed'] as const),
+const STATES = new Map<number, NetworkSocket['state']>([
+  [2, 'connecting'],
+  ...[4, 5, 9, 11].map((state) => [state, 'closed'] as const),
 ]);
 
-/** Parses the fields with which the helper krg-user-files reports a TCP or UDP socket. */
-export function parseInternetSocket([
-  protocol,
-  state = '',
-  local = '',
-  remote = '',
-]: readonly string[]): InternetSocket {
+/** Describes a TCP or UDP socket that the helper krg-user-files has reported. */
+export function parseInternetSocket({ tcpState: state, local, remote }: BoundSocket): InternetSocket {
   const connection =
     state === LISTENING ? `socket listening on ${local}` : `connection from ${local} to ${remote}`;
   return {
     local,
     remote,
     state: STATES.get(state) ?? '',
-    description: protocol === 'tcp' ? `a TCP ${connection}` : `a UDP socket on ${local}`,
+    description: state !== 0 ? `a TCP ${connection}` : `a UDP socket on ${local}`,
   };
 }
 
@@ -119,25 +115,16 @@ export interface UnixSocket {
 /** Unix sockets by inode. */
 export type UnixSockets = ReadonlyMap<number, UnixSocket>;
 
-/**
- * Parses the reply to the `unix` query of krg-user-files. Addresses are hex encoded, because they can contain
- * newlines.
- */
-export function parseUnixSockets(records: readonly string[]): UnixSockets {
+/** Indexes the Unix sockets that the helper krg-user-files has reported. */
+export function parseUnixSockets(sockets: readonly UnixSocketInfo[]): UnixSockets {
   return new Map(
-    records.map((record) => {
-      const [inode, peer, type = '', listening, pendingConnections, name = ''] = record.split(' ');
-      const isAbstract = name.startsWith('00');
-      const path = Buffer.from(isAbstract ? name.slice(2) : name.replace(/00$/, ''), 'hex').toString();
-      const socket = {
-        inode: Number(inode),
-        peer: Number(peer),
-        isListening: listening === '1',
-        pendingConnections: Number(pendingConnections),
-        packetType: PACKET_TYPES.get(type),
-        path: isAbstract ? `@${path}` : path,
-      };
-      return [socket.inode, socket];
+    sockets.map(({ inode, peer, type, isListening, pendingConnections, name }) => {
+      const text = name.toString();
+      const path = name[0] === 0 ? `@${text.slice(1)}` : text.replace(/\0$/, '');
+      return [
+        inode,
+        { inode, peer, isListening, pendingConnections, packetType: PACKET_TYPES.get(type), path },
+      ];
     }),
   );
 }

@@ -39,6 +39,8 @@ function checkMessage(type: Type, message: object): void {
     const value = (message as Record<string, unknown>)[field.name];
     if (value === undefined && !field.required) continue;
     for (const item of field.repeated ? (value as unknown[]) : [value]) {
+      if (typeof item === 'string' && item.includes('\0'))
+        throw new Error(`${type.name}.${field.name} contains a NUL byte`);
       if (!isValid(field, item))
         throw new Error(`cannot encode ${type.name}.${field.name}: the value is missing or invalid`);
       if (field.resolvedType instanceof Type) checkMessage(field.resolvedType, item as object);
@@ -50,7 +52,7 @@ function isValid({ type, resolvedType }: Field, value: unknown): boolean {
   const range = INTEGER_RANGES[type];
   if (range !== undefined)
     return Number.isInteger(value) && (value as number) >= range[0] && (value as number) < range[1];
-  if (type === 'string') return typeof value === 'string' && !value.includes('\0');
+  if (type === 'string') return typeof value === 'string';
   if (resolvedType instanceof Enum) return Object.hasOwn(resolvedType.values, value as string);
   return value !== undefined && value !== null;
 }

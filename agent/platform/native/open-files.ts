@@ -20,9 +20,7 @@ export function compareOpenFiles(
   files: UserFiles,
   groups: readonly (readonly DescriptorRef[])[],
 ): Promise<number[][]> {
-  return files.compare(
-    groups.map((group) => group.map((descriptor) => `${descriptor.outerPid} ${descriptor.fd}`).join(' ')),
-  );
+  return files.compare(groups);
 }
 
 /**

@@ -20,8 +20,12 @@ interface OwnedProcess {
   readonly uid: number;
 }
 
-/** Sends a query to krg-user-files. Rejects on a timeout. */
-type HelperQuery = (args: readonly string[]) => Promise<readonly string[]>;
+/** Reads a file of each process through krg-user-files. Rejects on a timeout. */
+type HelperQuery = (
+  file: MemoryFile,
+  outerPids: readonly number[],
+  maxBytes: number,
+) => Promise<readonly Buffer[]>;
 
 /**
  * Reads such files in batches. If a batch times out, each user's processes are retried separately, so that
@@ -73,9 +77,9 @@ export class ProcMemoryReader {
     maxBytes: number,
   ): Promise<[number, Buffer][]> {
     if (processes.length === 0) return [];
-    const pids = processes.map(({ outerPid }) => String(outerPid));
-    const texts = await this.query(['proc-files', `${file} ${maxBytes}`, ...pids]);
-    return processes.map(({ outerPid }, at) => [outerPid, Buffer.from((texts[at] ?? '').slice(1), 'hex')]);
+    const pids = processes.map(({ outerPid }) => outerPid);
+    const texts = await this.query(file, pids, maxBytes);
+    return processes.map(({ outerPid }, at) => [outerPid, texts[at] ?? Buffer.alloc(0)]);
   }
 
   /**

@@ -2,7 +2,6 @@
 // The agent never opens or stats a user's file itself, because a file system can block a caller forever. A
 // blocked helper is killed after a timeout.
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
-import { bytesOf, textOf } from '../../../proto/byte-text';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -10,8 +9,19 @@ import { getSystemErrorName } from 'node:util';
 import type { FileRange__Output } from '../../../proto';
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import { captureStderr, spawn } from '../linux/child-process';
+import {
+  decodeControl,
+  encodeControl,
+  type DescriptorRef,
+  type DescriptorsResult__Output,
+  type FoundFile,
+  type Outputs,
+  type PathsQuery,
+  type SocketFilesQuery,
+} from './control';
+import { encodeFrame, FRAME, FrameReader, type Frame } from './frames';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
-import { ProcMemoryReader } from './proc-memory-reader';
+import { ProcMemoryReader, type MemoryFile } from './proc-memory-reader';
 import { readStat, type ProcFd } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
@@ -22,7 +32,6 @@ const QUERY_TIMEOUT_MS = 1_000;
 const POLL_INTERVAL_MS = 100;
 const MAX_QUERY_MS = 10_000; // for a helper that is runnable but starved of CPU
 const RUN_TIMEOUT_MS = 10_000;
-const DONE = /(?:^|\n)0$/; // ends the output of a successful `run` (native/user-files/queries.c)
 const BACKOFF_MS = 10_000; // how long a mount is skipped after a timeout
 const MAX_RESTART_DELAY_MS = 100; // short, because a frozen process may be waiting for the query
 const MAX_HELPERS = 16;
@@ -30,6 +39,8 @@ const MAX_HELPERS = 16;
 // fail.
 const MAX_STUCK_HELPERS = 16;
 const MAX_DESCRIPTORS = 8192; // per process tree; a tree with more is refused
+
+const SOCKET_ACTIONS = { park: 'PARK', restore: 'RESTORE', unlink: 'REMOVE' } as const;
 
 /** Root's credentials, for unrestricted lookups. */
 const ROOT: FileUser = { uid: 0, gid: 0, groups: [] };
@@ -39,31 +50,11 @@ const ROOT: FileUser = { uid: 0, gid: 0, groups: [] };
  */
 export type OpenFiles = { readonly open: readonly (readonly ProcFd[])[] } | { readonly reason: Refusal };
 
-/** The result of a path lookup. */
-export interface FoundFile {
-  readonly mountId: number;
-  readonly dev: number;
-  readonly inode: number;
-  readonly mode: number;
-  readonly uid: number;
-  readonly gid: number;
-  readonly sizeBytes: number;
-  /** The time of the file's last change, in seconds. */
-  readonly changed: string;
-  /** The file is a regular file that the user may execute. */
-  readonly isExecutable: boolean;
-  /** Whether the user may open the file for reading, and for writing. */
-  readonly mayRead: boolean;
-  readonly mayWrite: boolean;
-  /** The path with all symbolic links resolved. */
-  readonly path: string;
-  /** The first 64 KiB of a regular file, if requested and readable. Otherwise empty. */
-  readonly head: Buffer;
-}
+export type { FoundFile };
 
-/** A query timed out. `partialRecords` is the part of the reply that had arrived. */
+/** A query timed out. `partialResults` are the encoded results that had arrived. */
 class HelperTimeout extends RefusalError {
-  constructor(readonly partialRecords: readonly string[]) {
+  constructor(readonly partialResults: readonly Buffer[]) {
     super(refusal('file-query-timeout'));
   }
 }
@@ -81,7 +72,7 @@ export class UserFiles {
   private readonly backoffUntilMs = new Map<number, number>();
   private kernelId: Promise<string> | undefined;
   /** Reads the /proc files that depend on a process's memory, such as cmdline. */
-  readonly procMemory = new ProcMemoryReader((args) => this.query(args));
+  readonly procMemory = new ProcMemoryReader((...args) => this.readProcFiles(...args));
 
   constructor(
     private readonly nativeDirectory: string,
@@ -95,35 +86,42 @@ export class UserFiles {
    * timeout, returns a refusal and skips the responsible mount for a while.
    */
   async descriptors(outerPids: readonly number[]): Promise<OpenFiles> {
-    const wanted = [MAX_DESCRIPTORS, ...outerPids].join(' ');
+    const request = encodeControl('DescriptorsQuery', {
+      outerPids,
+      maxDescriptors: MAX_DESCRIPTORS,
+      unresponsiveMounts: this.unresponsiveMounts(),
+    });
     try {
-      return readDescriptors(await this.query(['descriptors', wanted, ...this.unresponsiveMounts()]));
+      return readDescriptors(await this.query(FRAME.queryDescriptors, request, 'DescriptorsResult'));
     } catch (error) {
       if (!(error instanceof HelperTimeout)) throw error;
-      const mount = Number(
-        error.partialRecords
-          .filter((record) => record.startsWith('checking '))
-          .at(-1)
-          ?.split(' ')[1] ?? -1,
-      );
+      const mount =
+        error.partialResults
+          .flatMap((result) => decodeControl('DescriptorsResult', result).checkingMount ?? [])
+          .at(-1) ?? -1;
       this.backoffUntilMs.set(mount, performance.now() + BACKOFF_MS);
       return { reason: refusal('file-system-timeout', { path: 'an open file' }) };
     }
   }
 
-  private unresponsiveMounts(): string[] {
+  private unresponsiveMounts(): number[] {
     for (const [mount, untilMs] of this.backoffUntilMs)
       if (untilMs < performance.now()) this.backoffUntilMs.delete(mount);
-    return [...this.backoffUntilMs.keys()].map(String);
+    return [...this.backoffUntilMs.keys()];
   }
 
   /**
-   * Each group has the form "PID FD PID FD ...". For each descriptor, returns the index of the first
-   * descriptor in its group with the same open file description.
+   * For each descriptor, returns the index of the first descriptor in its group with the same open file
+   * description.
    */
-  async compare(groups: readonly string[]): Promise<number[][]> {
+  async compare(groups: readonly (readonly DescriptorRef[])[]): Promise<number[][]> {
     if (groups.length === 0) return [];
-    return (await this.query(['same-files', ...groups])).map((line) => line.split(' ').map(Number));
+    const request = encodeControl('DescriptorGroups', {
+      groups: groups.map((descriptors) => ({ descriptors })),
+    });
+    return (await this.query(FRAME.querySameFiles, request, 'FirstMatches')).map(({ indexes }) => [
+      ...indexes,
+    ]);
   }
 
   /**
@@ -134,10 +132,10 @@ export class UserFiles {
   find(
     user: FileUser | null,
     root: string,
-    names: readonly string[],
+    paths: readonly string[],
     withHead = false,
   ): Promise<(FoundFile | undefined)[]> {
-    return this.statFiles(user ?? ROOT, root === '' ? '/' : root, names, withHead);
+    return this.lookUp({ user: user ?? ROOT, root: root || '/', paths, withHead });
   }
 
   /**
@@ -145,17 +143,16 @@ export class UserFiles {
    * user other than root could have replaced a directory in the path, the file is reported as neither
    * readable nor writable.
    */
-  async findForRoot(root: string, names: readonly string[]): Promise<(FoundFile | undefined)[]> {
-    if (names.length === 0) return [];
-    return readFound(await this.query(['root-opened', '0 0', root === '' ? '/' : root, ...names]));
+  findForRoot(root: string, paths: readonly string[]): Promise<(FoundFile | undefined)[]> {
+    return this.lookUp({ user: ROOT, root: root || '/', paths, isRootOpened: true });
   }
 
   /**
    * Looks up /proc links that lead directly to an open file, such as `ProcFd.procPath`, with root's
    * credentials.
    */
-  follow(names: readonly string[], withHead = false): Promise<(FoundFile | undefined)[]> {
-    return this.statFiles(ROOT, '-', names, withHead);
+  follow(paths: readonly string[], withHead = false): Promise<(FoundFile | undefined)[]> {
+    return this.lookUp({ user: ROOT, paths, withHead });
   }
 
   /**
@@ -163,9 +160,11 @@ export class UserFiles {
    * START frame (docs/reference/native-protocol.md). Rejects if the descriptor is not a terminal.
    */
   async terminal(outerPid: number, fd: number): Promise<string> {
-    const [settings = ''] = await this.query(['terminals', `${outerPid} ${fd}`]);
-    if (settings === '') throw new Error(`descriptor ${fd} is no longer a terminal`);
-    return settings;
+    const request = encodeControl('DescriptorRef', { outerPid, fd });
+    const [settings] = await this.query(FRAME.queryTerminal, request, 'TerminalSettings');
+    if (settings === undefined) throw new Error(`descriptor ${fd} is no longer a terminal`);
+    const { rows, columns, xPixels, yPixels, termios } = settings;
+    return [rows, columns, xPixels, yPixels, termios.toString('hex')].join(':');
   }
 
   /**
@@ -173,12 +172,12 @@ export class UserFiles {
    * that the file server has assigned to the locks of each open file. An entry is empty if there are no
    * locks.
    */
-  async lockNumbers(
-    open: readonly { readonly outerPid: number; readonly fd: number }[],
-  ): Promise<readonly string[]> {
-    return open.length === 0
-      ? []
-      : this.query(['locks', ...open.map(({ outerPid, fd }) => `${outerPid} ${fd}`)]);
+  async lockNumbers(descriptors: readonly DescriptorRef[]): Promise<readonly string[]> {
+    if (descriptors.length === 0) return [];
+    const request = encodeControl('DescriptorRefs', { descriptors });
+    return (await this.query(FRAME.queryLockNumbers, request, 'LockNumber')).map(({ number }) =>
+      String(number ?? ''),
+    );
   }
 
   /**
@@ -186,9 +185,8 @@ export class UserFiles {
    * The entry is 0 unless only the process's user can access the directory. The paths are resolved as process
    * `outerPid` sees them.
    */
-  async privateSince(outerPid: number, sockets: readonly string[]): Promise<number[]> {
-    const replies = await this.query(['sockets', ...sockets.map((path) => `${outerPid} inspect ${path}`)]);
-    return replies.map(Number);
+  privateSince(outerPid: number, sockets: readonly string[]): Promise<number[]> {
+    return this.actOnSocketFiles({ outerPid, action: 'INSPECT', paths: sockets });
   }
 
   /**
@@ -200,37 +198,34 @@ export class UserFiles {
     outerPid: number,
     paths: readonly string[],
   ): Promise<void> {
-    const replies = await this.query(['sockets', ...paths.map((path) => `${outerPid} ${action} ${path}`)]);
-    const failed = replies.findIndex((error) => error !== '0');
+    const replies = await this.actOnSocketFiles({ outerPid, action: SOCKET_ACTIONS[action], paths });
+    const failed = replies.findIndex((error) => error !== 0);
     if (failed < 0) return;
-    const errorName = getSystemErrorName(-Number(replies[failed] || constants.errno.ESRCH));
+    const errorName = getSystemErrorName(-(replies[failed] ?? 0));
     throw new Error(`cannot rename the socket file ${paths[failed] ?? ''} (${errorName})`);
   }
 
   /** Lists the Unix sockets in the network namespace of a process. */
   async unixSockets(outerPid: number): Promise<UnixSockets> {
-    return parseUnixSockets(await this.query(['unix', String(outerPid)]));
+    const request = encodeControl('ProcessId', { outerPid });
+    return parseUnixSockets(await this.query(FRAME.queryUnixSockets, request, 'UnixSocketInfo'));
   }
 
   /**
    * Returns the socket options that CRIU does not preserve, in the format that the `options` command of
    * krg-user-files accepts. An entry is empty if the socket has no such options.
    */
-  async socketOptions(
-    open: readonly { readonly outerPid: number; readonly fd: number }[],
-  ): Promise<readonly string[]> {
-    if (open.length === 0) return [];
-    const replies = await this.query(['options', ...open.map(({ outerPid, fd }) => `${outerPid} ${fd}`)]);
-    return replies.map((options) => (options === '-' ? '' : options));
+  async socketOptions(descriptors: readonly DescriptorRef[]): Promise<readonly string[]> {
+    if (descriptors.length === 0) return [];
+    const request = encodeControl('DescriptorRefs', { descriptors });
+    return (await this.query(FRAME.queryOptions, request, 'SocketOptions')).map(({ options }) =>
+      options.map(({ level, name, value }) => `${level}.${name}=${value}`).join(','),
+    );
   }
 
   /** Returns the ranges of memory-mapped files that are resident in the given processes. */
   async residentRanges(outerPids: readonly number[]): Promise<FileRange__Output[]> {
-    const replies = await this.query(['resident', ...outerPids.map(String)]);
-    return replies.map((range) => {
-      const [offset, bytes, ...path] = range.split(' ');
-      return { path: path.join(' '), offset: Number(offset), bytes: Number(bytes) };
-    });
+    return this.query(FRAME.queryResident, encodeControl('ProcessIds', { outerPids }), 'ResidentRange');
   }
 
   /**
@@ -238,19 +233,19 @@ export class UserFiles {
    * rejects with its error message.
    */
   async run(args: readonly string[], timeoutMs = RUN_TIMEOUT_MS): Promise<string> {
-    const line = ['krg-user-files', ...args].map((arg) => `=${arg}`);
-    const replies = await this.query(['run', ...line], timeoutMs).catch((error: unknown) => {
-      throw error instanceof HelperTimeout
-        ? new Error(`krg-user-files timed out after ${timeoutMs} ms`)
-        : error;
-    });
-    const [output = ''] = replies;
-    const messages = output
-      .replace(DONE, '')
+    const request = encodeControl('CommandLine', { args: ['krg-user-files', ...args] });
+    const [result] = await this.query(FRAME.queryRun, request, 'CommandResult', timeoutMs).catch(
+      (error: unknown) => {
+        throw error instanceof HelperTimeout
+          ? new Error(`krg-user-files timed out after ${timeoutMs} ms`)
+          : error;
+      },
+    );
+    const messages = (result?.output ?? '')
       .trim()
       .replaceAll(/^krg-user-files: /gm, '')
       .replaceAll('\n', '; ');
-    if (!DONE.test(output)) throw new Error(messages || 'krg-user-files was killed');
+    if (result?.hasSucceeded !== true) throw new Error(messages || 'krg-user-files was killed');
     return messages;
   }
 
@@ -272,37 +267,55 @@ export class UserFiles {
     addresses: readonly { readonly outerPid: number; readonly address: bigint }[],
   ): Promise<(number | undefined)[]> {
     if (addresses.length === 0) return [];
-    const replies = await this.query([
-      'timespecs',
-      ...addresses.map(({ outerPid, address }) => `${outerPid} ${address}`),
-    ]);
-    return replies.map((ms) => (ms === '' ? undefined : Number(ms)));
+    // An address that a number cannot hold exactly is not a user address.
+    const toNumber = (address: bigint): number => (address <= Number.MAX_SAFE_INTEGER ? Number(address) : 0);
+    const request = encodeControl('MemoryAddresses', {
+      addresses: addresses.map(({ outerPid, address }) => ({ outerPid, address: toNumber(address) })),
+    });
+    return (await this.query(FRAME.queryTimespecs, request, 'Timespec')).map(({ ms }) => ms);
   }
 
   /** Returns an ID of the running kernel. Virtual nodes on one machine have the same ID. */
   kernel(): Promise<string> {
-    return (this.kernelId ??= this.query(['boot-id']).then(([id = '']) => id));
+    return (this.kernelId ??= this.query(FRAME.queryBootId, undefined, 'BootId').then(
+      ([result]) => result?.id ?? '',
+    ));
   }
 
-  private async statFiles(
-    { uid, gid, groups }: FileUser,
-    root: string,
-    names: readonly string[],
-    withHead: boolean,
-  ): Promise<(FoundFile | undefined)[]> {
-    if (names.length === 0) return [];
-    const args = withHead ? names.map((name) => `+${name}`) : names;
-    return readFound(await this.query(['files', [uid, gid, ...groups].join(' '), root, ...args]));
+  private async lookUp(query: PathsQuery): Promise<(FoundFile | undefined)[]> {
+    if (query.paths?.length === 0) return [];
+    return (await this.query(FRAME.queryPaths, encodeControl('PathsQuery', query), 'PathResult')).map(
+      ({ file }) => file,
+    );
   }
 
-  // Rejects arguments that contain a NUL, the protocol's separator. Some arguments come from other nodes,
-  // which could otherwise inject a query that runs as root.
-  private async query(args: readonly string[], timeoutMs = QUERY_TIMEOUT_MS): Promise<string[]> {
-    if (args.some((arg) => arg.includes('\0')))
-      throw new Error('an argument for krg-user-files contains a NUL byte');
+  private async actOnSocketFiles(query: SocketFilesQuery): Promise<number[]> {
+    const request = encodeControl('SocketFilesQuery', query);
+    return (await this.query(FRAME.querySocketFiles, request, 'SocketFileResult')).map(({ value }) => value);
+  }
+
+  private async readProcFiles(
+    name: MemoryFile,
+    outerPids: readonly number[],
+    maxBytes: number,
+  ): Promise<Buffer[]> {
+    const request = encodeControl('ProcFilesQuery', { name, outerPids, maxBytes });
+    const parts = outerPids.map((): Buffer[] => []);
+    for (const { index, data } of await this.query(FRAME.queryProcFiles, request, 'ProcFilePart'))
+      parts[index]?.push(data);
+    return parts.map((list) => Buffer.concat(list));
+  }
+
+  private async query<Name extends keyof Outputs>(
+    type: number,
+    request: Buffer | undefined,
+    resultName: Name,
+    timeoutMs = QUERY_TIMEOUT_MS,
+  ): Promise<Outputs[Name][]> {
     const helper = await this.acquireHelper();
     try {
-      return await helper.query(args, timeoutMs);
+      const results = await helper.query(encodeFrame(type, request), timeoutMs);
+      return results.map((result) => decodeControl(resultName, result));
     } catch (error) {
       this.abandonHelper(helper);
       throw error;
@@ -352,8 +365,7 @@ export class UserFiles {
 class Helper {
   private readonly child: ChildProcessWithoutNullStreams;
   private readonly readStderr: () => string;
-  private chunks: Buffer[] = [];
-  private onData: () => void = () => undefined;
+  private onFrame: (frame: Frame) => void = () => undefined;
 
   /** `ended` receives the reason for a crash, or undefined if the agent has ended or killed the helper. */
   constructor(program: string, ended: (crash: string | undefined) => void) {
@@ -364,15 +376,20 @@ class Helper {
     this.child.once('exit', (code, signal) =>
       ended(code === 0 || this.child.killed ? undefined : describeExit(code, signal)),
     );
+    const reader = new FrameReader();
     this.child.stdout.on('data', (bytes: Buffer) => {
-      this.chunks.push(bytes);
-      this.onData();
+      try {
+        for (const frame of reader.push(bytes)) this.onFrame(frame);
+      } catch {
+        this.child.kill('SIGKILL'); // the framing is lost; the `exit` event fails the query
+      }
     });
     this.child.unref();
   }
 
-  query(args: readonly string[], timeoutMs: number): Promise<string[]> {
-    this.chunks = [];
+  /** Sends an encoded frame, and resolves with the payloads of the results. */
+  query(request: Buffer, timeoutMs: number): Promise<Buffer[]> {
+    const results: Buffer[] = [];
     return new Promise((resolve, reject) => {
       const fail = (): void => {
         clearTimeout(timer);
@@ -391,25 +408,18 @@ class Helper {
           return;
         }
         this.child.off('exit', fail).off('error', fail).kill('SIGKILL');
-        reject(new HelperTimeout(this.records()));
+        reject(new HelperTimeout(results));
       };
       let timer = setTimeout(checkProgress, timeoutMs);
       this.child.once('exit', fail).once('error', fail);
-      this.onData = () => {
-        // An empty record ends the reply: two NULs, or a single NUL if the reply has no records.
-        const end = Buffer.concat(this.chunks.slice(-2)).subarray(-2);
-        if (end.some((byte) => byte !== 0)) return;
+      this.onFrame = ({ type, payload }) => {
+        if (type === FRAME.queryResult) return void results.push(payload);
         clearTimeout(timer);
         this.child.off('exit', fail).off('error', fail);
-        resolve(this.records().slice(0, -2));
+        resolve(results);
       };
-      this.child.stdin.write(bytesOf([...args, '', ''].join('\0')));
+      this.child.stdin.write(request);
     });
-  }
-
-  // File names in the records need not be UTF-8, so other bytes are escaped (byte-text.ts).
-  private records(): string[] {
-    return textOf(Buffer.concat(this.chunks)).split('\0');
   }
 
   end(): void {
@@ -417,102 +427,31 @@ class Helper {
   }
 }
 
-const DESCRIPTOR_FIELDS = 14; // fields of a descriptor record before the link target
-const NO_LOCKS = '-';
-
 function statFailureReason(link: string, errno: number): Refusal {
   return errno === constants.errno.ETIMEDOUT
     ? refusal('file-system-timeout', { path: link })
     : refusal('file-stat-failed', { path: link, error: getSystemErrorName(-errno) });
 }
 
-function readDescriptors(records: readonly string[]): OpenFiles {
-  if (records.at(-1) === 'many')
-    return { reason: refusal('too-many-descriptors', { limit: MAX_DESCRIPTORS }) };
-  const open: ProcFd[][] = [];
-  let pid = '';
-  for (const record of records) {
-    if (record.startsWith('of ')) {
-      pid = record.slice('of '.length);
-      open.push([]);
+function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFiles {
+  const processes: ProcFd[][] = [];
+  let pid = 0;
+  for (const { isTooMany, outerPid, open } of results) {
+    if (isTooMany === true) return { reason: refusal('too-many-descriptors', { limit: MAX_DESCRIPTORS }) };
+    if (outerPid !== undefined) {
+      pid = outerPid;
+      processes.push([]);
     }
-    if (!/^\d/.test(record)) continue;
-    const args = record.split(' ');
-    const link = args.slice(DESCRIPTOR_FIELDS).join(' ');
-    if (args[1] !== '0') return { reason: statFailureReason(link, Number(args[1])) };
-    open.at(-1)?.push({ ...readDescriptor(args, link), procPath: `/proc/${pid}/fd/${args[0]}` });
+    if (open === undefined) continue;
+    const { error, internet, ...fields } = open;
+    if (error !== 0) return { reason: statFailureReason(open.link, error) };
+    processes
+      .at(-1)
+      ?.push({
+        ...fields,
+        internet: internet && parseInternetSocket(internet),
+        procPath: `/proc/${pid}/fd/${open.fd}`,
+      });
   }
-  return { open };
-}
-
-// The field order is defined in native/user-files/descriptors.c.
-function readDescriptor(args: readonly string[], link: string): Omit<ProcFd, 'procPath'> {
-  const number = (index: number): number => Number(args[index]);
-  const locks = args[DESCRIPTOR_FIELDS - 1] ?? NO_LOCKS;
-  const isSocket = link.startsWith('socket:[');
-  const [name, ...details] = isSocket ? args.slice(DESCRIPTOR_FIELDS) : [link];
-  return {
-    fd: number(0),
-    link: name ?? link,
-    internet: details.length > 0 ? parseInternetSocket(details) : undefined,
-    pos: number(2),
-    flags: number(3),
-    mountId: number(4),
-    ttyIndex: number(5),
-    inode: number(6),
-    rdev: number(7),
-    dev: number(8),
-    mode: number(9),
-    size: number(10),
-    allocatedBytes: number(11) * 512,
-    linkCount: number(12),
-    locks: locks === NO_LOCKS ? [] : locks.split(','),
-  };
-}
-
-function readFound(records: readonly string[]): (FoundFile | undefined)[] {
-  const files: (FoundFile | undefined)[] = [];
-  let head = Buffer.alloc(0);
-  for (const record of records) {
-    if (record.startsWith('=')) {
-      head = Buffer.from(record.slice(1), 'hex');
-      continue;
-    }
-    const [
-      errno,
-      mountId = '',
-      dev,
-      inode,
-      mode,
-      uid,
-      gid,
-      size,
-      changed = '',
-      executable,
-      reads,
-      writes,
-      ...path
-    ] = record.split(' ');
-    files.push(
-      errno !== '0'
-        ? undefined
-        : {
-            mountId: Number(mountId),
-            dev: Number(dev),
-            inode: Number(inode),
-            mode: Number(mode),
-            uid: Number(uid),
-            gid: Number(gid),
-            sizeBytes: Number(size),
-            changed,
-            isExecutable: executable === '1',
-            mayRead: reads === '1',
-            mayWrite: writes === '1',
-            path: path.join(' '),
-            head,
-          },
-    );
-    head = Buffer.alloc(0);
-  }
-  return files;
+  return { open: processes };
 }

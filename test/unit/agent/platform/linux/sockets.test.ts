@@ -14,29 +14,29 @@ test('converts the addresses in /proc/net to conventional byte order and notatio
 });
 
 test('describes a socket by protocol, state and addresses', () => {
-  const fields = ['tcp', '2', '10.77.0.1:80', '[::1]:5000'];
+  const fields = { tcpState: 2, local: '10.77.0.1:80', remote: '[::1]:5000' };
   expect(parseInternetSocket(fields)).toEqual({
     local: '10.77.0.1:80',
     remote: '[::1]:5000',
     state: 'connecting',
     description: 'a TCP connection from 10.77.0.1:80 to [::1]:5000',
   });
-  expect(parseInternetSocket(['tcp', '11', 'a:1', 'b:2']).state).toBe('closed');
-  expect(parseInternetSocket(['tcp', '10', '0.0.0.0:80', '']).description).toBe(
+  expect(parseInternetSocket({ tcpState: 11, local: 'a:1', remote: 'b:2' }).state).toBe('closed');
+  expect(parseInternetSocket({ tcpState: 10, local: '0.0.0.0:80', remote: '' }).description).toBe(
     'a TCP socket listening on 0.0.0.0:80',
   );
-  expect(parseInternetSocket(['udp', '0', '10.77.0.1:80', '']).description).toBe(
+  expect(parseInternetSocket({ tcpState: 0, local: '10.77.0.1:80', remote: '' }).description).toBe(
     'a UDP socket on 10.77.0.1:80',
   );
 });
 
 test('decodes the names and states of Unix sockets', () => {
-  const hex = (name: string): string => Buffer.from(name).toString('hex');
+  const idle = { isListening: false, pendingConnections: 0, name: Buffer.alloc(0) };
   const records = [
-    '7 8 1 0 0 ',
-    `8 7 1 0 0 ${hex('/run/é\n\0')}`,
-    `9 0 2 0 0 ${hex('\0/tmp/x')}`,
-    '5 0 5 1 3 ',
+    { ...idle, inode: 7, peer: 8, type: 1 },
+    { ...idle, inode: 8, peer: 7, type: 1, name: Buffer.from('/run/é\n\0') },
+    { ...idle, inode: 9, peer: 0, type: 2, name: Buffer.from('\0/tmp/x') },
+    { ...idle, inode: 5, peer: 0, type: 5, isListening: true, pendingConnections: 3 },
   ];
   expect([...parseUnixSockets(records).values()]).toMatchObject([
     { inode: 7, peer: 8, packetType: undefined, path: '' },

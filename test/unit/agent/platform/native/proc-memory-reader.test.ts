@@ -5,14 +5,12 @@ import {
   argumentBytesLimit,
 } from '../../../../../agent/platform/native/proc-memory-reader';
 
-const hex = (text: string): string => `=${Buffer.from(text).toString('hex')}`;
-
 test('stops reading the processes of a user who blocks the read, and still reads those of other users', async () => {
   const calls: string[][] = [];
-  const reader = new ProcMemoryReader((args) => {
-    calls.push([...args].slice(2));
-    if (args.includes('2')) return Promise.reject(new Error('silent'));
-    return Promise.resolve(args.slice(2).map((pid) => hex(`sleep\0${pid}\0`)));
+  const reader = new ProcMemoryReader((_file, pids) => {
+    calls.push(pids.map(String));
+    if (pids.includes(2)) return Promise.reject(new Error('silent'));
+    return Promise.resolve(pids.map((pid) => Buffer.from(`sleep\0${pid}\0`)));
   });
   const processes = [
     { outerPid: 1, uid: 0 },
