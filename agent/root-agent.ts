@@ -99,6 +99,8 @@ import { AutoMigration } from './scheduling/balancing/auto-migration';
 import { SchedulerRequests } from './scheduling/balancing/scheduler-requests';
 import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
 import { acquireInstanceLock } from './platform/daemon/instance-lock';
+import { isUserListedNow } from './platform/linux/account-names';
+import { treeProcessesAtHome } from './migration/trees/processes-at-home';
 import { SleepTimes } from './platform/linux/sleep-times';
 import { TreeInspector } from './migration/source/tree-inspector';
 import { IncomingMigrations } from './migration/target/incoming-migrations';
@@ -243,6 +245,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     () => peers.nodes.map(({ id }) => id),
     isMigrating,
     automaticMigrations,
+    (uid) => isUserListedNow(config.untrusted.users, uid),
   );
   const postcopyServer = new PostcopyServer(agent, frozenTrees);
   const postcopyClient = new PostcopyClient(agent);
@@ -283,7 +286,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   const execPlacement = new ExecPlacement(agent, balancer, capabilities, callers);
   const requests = new ProcessRequests(agent, listing, balancer, capabilities, execPlacement);
   const coordinator = new Coordinator(agent, sourceOutcome, (pid) =>
-    chooseNode(agent, requests, balancer, pid),
+    chooseNode(agent, { requests, balancer, capabilities }, pid),
   );
   const failedNodes = new Failover(agent, coordinator, (isFit) => findLeastLoadedNode(balancer, isFit));
   const migrations: MigrationRequests = new MigrationRequests(agent, coordinator, requests);
@@ -633,18 +636,22 @@ function userMismatchRefusal({ uid, userName }: TaskStart__Output): Refusal | un
 // CPU count and speed. The result may be the process's current node.
 async function chooseNode(
   agent: RootAgentContext,
-  requests: ProcessRequests,
-  balancer: Balancer,
+  {
+    requests,
+    balancer,
+    capabilities,
+  }: { requests: ProcessRequests; balancer: Balancer; capabilities: CapabilityStore },
   pid: number,
 ): Promise<ClusterNode | undefined> {
-  const {
-    allow = [],
-    deny = [],
-    uid,
-  } = (await requests.clusterProcesses({ pids: [pid], withReasons: false, withRelatives: false, node: 0 }))
-    .processes?.[0] ?? {};
+  const { allow = [], deny = [] } =
+    (await requests.clusterProcesses({ pids: [pid], withReasons: false, withRelatives: false, node: 0 }))
+      .processes?.[0] ?? {};
   const userSets = { deny, ...(allow.length === 0 ? {} : { allow }) };
-  const sets = applyUntrustedRestrictions(userSets, agent.peers, { pid, isRootOwned: uid === 0 });
+  const sets = applyUntrustedRestrictions(userSets, agent.peers, pid, () =>
+    capabilities.hasUntrustedOptIn(
+      treeProcessesAtHome(agent, pid).flatMap(({ outerPid }) => agent.table.byOuterPid(outerPid) ?? []),
+    ),
+  );
   const best = findLeastLoadedNode(balancer, (id) => mayRunOn(sets, id));
   return agent.peers.nodes.find(({ id }) => id === best);
 }

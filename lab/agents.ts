@@ -135,6 +135,7 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     access: { users: [...defaults.access.users] },
     join: defaults.join,
     survive: defaults.survive,
+    untrusted: { users: [] },
     sandbox: { ...defaults.sandbox, hidden: [...defaults.sandbox.hidden] },
     // All nodes share one machine, so their speeds are equal. The terminals of the user who tries out the lab
     // must not make the scheduler treat a node as interactive.

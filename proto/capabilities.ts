@@ -23,6 +23,7 @@ export const CAPABILITY_BITS = {
   SYSCALL_EXIT_HOOK: 11,
   SURVIVE: 12,
   HOLD_OUTPUT: 13,
+  ALLOW_UNTRUSTED: 14,
 } as const;
 
 export type CapabilityName = keyof typeof CAPABILITY_BITS;
@@ -54,9 +55,10 @@ const NAMES = Object.keys(CAPABILITY_BITS) as readonly CapabilityName[];
 const ALL: CapabilityMask = 2 ** NAMES.length - 1;
 
 /**
- * The capabilities that Kerrighed 3.x supported, plus SURVIVE. Only these are checked against the permitted
- * set. HOLD_OUTPUT needs no check, because it affects no other user. The remaining names are obsolete: they
- * have no effect, but are stored, inherited and shown so that old scripts keep working.
+ * The capabilities that Kerrighed 3.x supported, plus SURVIVE and ALLOW_UNTRUSTED. Only these are checked
+ * against the permitted set. HOLD_OUTPUT needs no check, because it affects no other user. The remaining
+ * names are obsolete: they have no effect, but are stored, inherited and shown so that old scripts keep
+ * working.
  */
 export const SUPPORTED: CapabilityMask = maskOf([
   'CHANGE_KERRIGHED_CAP',
@@ -66,6 +68,7 @@ export const SUPPORTED: CapabilityMask = maskOf([
   'USE_REMOTE_MEMORY',
   'SEE_LOCAL_PROC_STAT',
   'SURVIVE',
+  'ALLOW_UNTRUSTED',
 ]);
 
 /** Returns the mask that contains the named capabilities. */
@@ -75,6 +78,22 @@ export function maskOf(names: readonly CapabilityName[]): CapabilityMask {
 
 export function hasCapability(mask: CapabilityMask, name: CapabilityName): boolean {
   return (mask & (1 << CAPABILITY_BITS[name])) !== 0;
+}
+
+/**
+ * A user's decision on running a process on untrusted nodes.
+ * - `opted-in`: ALLOW_UNTRUSTED is effective.
+ * - `undecided`: the administrator's setting `untrusted.users` decides.
+ * - `opted-out`: ALLOW_UNTRUSTED is not permitted, which overrides the administrator's setting.
+ */
+export type UntrustedChoice = 'opted-in' | 'undecided' | 'opted-out';
+
+/** Returns the choice that applies to processes that migrate together: the most restrictive one. */
+export function untrustedChoiceOf(processes: readonly CapabilitySets[]): UntrustedChoice {
+  const allHave = (setName: SetName): boolean =>
+    processes.length > 0 && processes.every((sets) => hasCapability(sets[setName], 'ALLOW_UNTRUSTED'));
+  if (!allHave('permitted')) return 'opted-out';
+  return allHave('effective') ? 'opted-in' : 'undecided';
 }
 
 /** The names in a set, lowest bit first. */

@@ -106,6 +106,11 @@ export function withFilter(name: string, ownerPid: number): string {
   return withChanges(decodeSets(name), ownerPid, { filtered: true });
 }
 
+/** Returns the cgroup name with the given fields replaced. `name` is empty for a process without a record. */
+export function withRecordChanges(name: string, pid: number, changes: Partial<CapabilityRecord>): string {
+  return withChanges(decodeSets(name), pid, changes);
+}
+
 function withChanges(
   record: CapabilityRecord | undefined,
   pid: number,

@@ -157,10 +157,13 @@ export class Checkpoints {
     const { config, peers } = this.agent;
     const nodeRequest = { ...request, token: '', previousToken: '' };
     // The default directory, and any other below `paths.lib`, is on the home node's own disk, so the images
-    // must be sent there. Other directories are written by the node where the tree runs.
+    // must be sent there. Other directories are written by the node where the tree runs, except for a tainted
+    // tree, whose checkpoint only the home node can mark as tainted.
     const isManagedDirectory =
       request.directory === '' || request.directory.startsWith(`${config.paths.lib}/`);
-    if (node !== undefined && isManagedDirectory) return this.checkpointRemote(nodeRequest, node, capacity);
+    const isTainted = this.agent.remoteTrees.get(request.pid)?.record.taint !== undefined;
+    if (node !== undefined && (isManagedDirectory || isTainted))
+      return this.checkpointRemote(nodeRequest, node, capacity);
     if (node === undefined || node === peers.self.id) return this.checkpointLocal(nodeRequest, capacity);
     return this.toReply(await peers.call(node, 'WriteCheckpoint', nodeRequest, CHECKPOINT_TIMEOUT_MS));
   }

@@ -159,13 +159,30 @@ interface HomeFacts extends Pick<TreeDescription__Output, 'limits' | 'ppid'> {
   /** The credentials of the tree's deputies (its stand-ins on the home node), or null for root. */
   readonly user: UserCredentials__Output | null;
   readonly fileServer: number | undefined;
+  /** The name of the untrusted node on which the tree has run, if any. */
+  readonly taintedBy?: string;
 }
 
 function readHomeFacts(remoteTree: RemoteTree | undefined): HomeFacts | undefined {
   const user = remoteTree?.user;
   if (remoteTree === undefined || user === undefined) return undefined;
-  const { fileServer, ppid } = remoteTree.record;
-  return { user, fileServer, ppid, limits: (remoteTree.record.limits ?? null) as HomeFacts['limits'] };
+  const { fileServer, ppid, taint } = remoteTree.record;
+  return {
+    user,
+    fileServer,
+    ppid,
+    taintedBy: taint?.node,
+    limits: (remoteTree.record.limits ?? null) as HomeFacts['limits'],
+  };
+}
+
+// A tainted tree has a file server even at home.
+function usesHomeFilesDirectly(
+  { peers }: Dependencies,
+  node: number,
+  fileServer: number | undefined,
+): boolean {
+  return node === peers.self.id && fileServer === undefined;
 }
 
 // A job on another node uses this node's files only if homefs serves them. The remote node could name
@@ -179,7 +196,7 @@ async function copyReadWriteFiles(
 ): Promise<void> {
   const { user = null, fileServer } = homeFacts ?? {};
   const hasNoNames = names.rewritten.length + names.variables.length === 0;
-  if (hasNoNames || node === agent.peers.self.id) return copies.takeSnapshot(user, names);
+  if (hasNoNames || usesHomeFilesDirectly(agent, node, fileServer)) return copies.takeSnapshot(user, names);
   if (fileServer !== undefined)
     await copies.takeSnapshot(user, names, await createWriteCheck(agent, user, fileServer));
 }
@@ -199,18 +216,22 @@ export async function acceptCheckpoint(
 ): Promise<Result<{ readonly description: TreeDescription__Output; readonly manifest: Manifest }>> {
   if (homeFacts === undefined) return refuse('process-exited', { pid });
   const { description: reported, precopyRounds } = readManifest(paths.images);
-  const isTrusted = agent.peers.isTrusted(node);
+  const isTrusted = homeFacts.taintedBy === undefined && agent.peers.isTrusted(node);
   const rejectionReason =
     findIdentityMismatch(pid, homeFacts.user, reported) ??
     (isTrusted ? undefined : await findPrivilegeEscalation(agent, paths.images, reported));
   if (rejectionReason !== undefined) return refused({ ...rejectionReason, kind: 'not-permitted' });
   const description = isTrusted ? reported : sanitizeImages(paths.images, homeFacts);
-  const manifest = { ...buildManifest(description, paths.version, agent.peers.name(node)), transferToken };
+  const manifest = {
+    ...buildManifest(description, paths.version, agent.peers.name(node)),
+    transferToken,
+    taintedBy: homeFacts.taintedBy,
+  };
   await assertOnlyCriuImages(paths.images);
   await completeImages(paths, manifest);
   setBaseRound(paths.complete, precopyRounds > 0 ? round : 0);
   await copies?.addToCheckpoint();
-  const missingFileReason = await (node === agent.peers.self.id
+  const missingFileReason = await (usesHomeFilesDirectly(agent, node, homeFacts.fileServer)
     ? backUpOpenFiles(agent, paths.complete, description.user)
     : backUpServedFiles(agent, paths.complete, description.user, homeFacts.fileServer));
   // With `kill`, keep the checkpoint anyway, because no other copy of the tree's state remains.

@@ -207,6 +207,8 @@ export class Restarts {
     { manifest, directory }: StoredCheckpoint,
     callerPid?: number,
   ): Promise<Result<PreparedRestart>> {
+    const { pid, comm, taintedBy } = manifest;
+    if (taintedBy !== undefined) return refuse('restart-tainted', { pid, comm, node: taintedBy });
     const obstacle = (await this.checkNodeCanRestart(manifest)) ?? (await this.checkPidConflicts(manifest));
     if (obstacle !== undefined) return { ok: false, error: obstacle };
     const damaged = await findDamaged(directory);

@@ -53,6 +53,8 @@ export interface Manifest {
    * names this token, so that the remote node can tell whether this checkpoint can be an incremental base.
    */
   readonly transferToken?: string;
+  /** The name of the untrusted node on which the tree had run, if any. Such a checkpoint is tainted too. */
+  readonly taintedBy?: string;
   /** The TCP connections, which the program finds reset after a restart. */
   readonly lost?: readonly { readonly pid: number; readonly fd: number }[];
   /** The pipes, sockets, terminals and files that connected the tree to the outside. */

@@ -46,12 +46,13 @@ struct options {
     const char *network;      /* "home" or "node"; NULL to follow `files` */
     const char *allow, *deny; /* allowed and forbidden nodes; "" to inherit */
     bool lock;
-    bool survive;       /* checkpoint periodically, and restart after a node failure */
-    bool buffer_output; /* withhold output until a checkpoint covers the output */
-    bool io_uring;      /* allow io_uring: install no seccomp filter */
-    bool no_io_uring;   /* block io_uring, even if that requires no_new_privs */
-    bool ipc;           /* use a private System V IPC namespace */
-    const char *file;   /* the command's executable; NULL to search PATH */
+    bool allow_untrusted; /* opt in to running on untrusted nodes */
+    bool survive;         /* checkpoint periodically, and restart after a node failure */
+    bool buffer_output;   /* withhold output until a checkpoint covers the output */
+    bool io_uring;        /* allow io_uring: install no seccomp filter */
+    bool no_io_uring;     /* block io_uring, even if that requires no_new_privs */
+    bool ipc;             /* use a private System V IPC namespace */
+    const char *file;     /* the command's executable; NULL to search PATH */
     char **command;
 };
 
@@ -99,6 +100,7 @@ static bool parse_option_with_value(char **next, struct options *options) {
 /* Returns the number of arguments consumed, or 0 for an unknown option. */
 static int parse_option(char **next, struct options *options) {
     if (strcmp(*next, "--lock") == 0) options->lock = true;
+    else if (strcmp(*next, "--allow-untrusted") == 0) options->allow_untrusted = true;
     else if (strcmp(*next, "--survive") == 0) options->survive = true;
     else if (strcmp(*next, "--output=held") == 0) options->survive = options->buffer_output = true;
     else if (strcmp(*next, "--io-uring") == 0) options->io_uring = true;
@@ -249,9 +251,10 @@ static enum launch_outcome request_placement(bool filtered, struct launch_origin
     if (!open_agent_client(&client)) return start_without_agent();
     snprintf(
         text, sizeof text,
-        "run pid=%d fd=%d lock=%d survive=%d held=%d filter=%d placement=%s node=%s files=%s network=%s allow=%s deny=%s\n",
-        getpid(), client.fd, options.lock, options.survive, options.buffer_output, filtered,
-        options.placement, options.node, options.files, options.network, options.allow, options.deny);
+        "run pid=%d fd=%d lock=%d survive=%d held=%d untrusted=%d filter=%d placement=%s node=%s files=%s network=%s allow=%s deny=%s\n",
+        getpid(), client.fd, options.lock, options.survive, options.buffer_output, options.allow_untrusted,
+        filtered, options.placement, options.node, options.files, options.network, options.allow,
+        options.deny);
     if (!call_agent(&client, text)) return start_without_agent();
     if (strcmp(text, "tell") == 0) {
         if (launch_remotely(&client, options.command, origin, deputy_config, text)) return LAUNCH_REMOTE;
@@ -269,8 +272,9 @@ static enum launch_outcome request_placement(bool filtered, struct launch_origin
 /* Arranges for the next agent that starts to learn about the command and its options. */
 static void register_later(char **argv, int argc, bool filtered) {
     char request[96];
-    snprintf(request, sizeof request, "late pid=%d lock=%d survive=%d held=%d filter=%d\n", getpid(),
-             options.lock, options.survive, options.buffer_output, filtered);
+    snprintf(request, sizeof request, "late pid=%d lock=%d survive=%d held=%d untrusted=%d filter=%d\n",
+             getpid(), options.lock, options.survive, options.buffer_output, options.allow_untrusted,
+             filtered);
     register_in_background(request, argv[1], (size_t)(strchr(argv[argc - 1], '\0') - argv[1]));
 }
 

@@ -32,3 +32,10 @@ bool enter_sandbox(const char *pid) {
         ok = setns(namespace_fds[i], 0) == 0 && close(namespace_fds[i]) == 0;
     return ok || fail("cannot enter the sandbox: %s", strerror(errno));
 }
+
+bool enter_sandbox_ipc(const char *pid) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%.12s/ns/ipc", pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    return fd >= 0 && setns(fd, CLONE_NEWIPC) == 0 && close(fd) == 0;
+}

@@ -19,3 +19,9 @@ bool open_sandbox_namespaces(const char *pid, int namespace_fds[SANDBOX_NS_COUNT
  * recording the reason with fail().
  */
 bool enter_sandbox(const char *pid);
+
+/*
+ * Enters only the sandbox's System V IPC namespace, which is the node's unless the sandbox confines a tainted
+ * tree. Returns false with errno.
+ */
+bool enter_sandbox_ipc(const char *pid);

@@ -8,6 +8,7 @@
 #include "lib/seccomp-filter.h"
 
 #include <errno.h>
+#include <linux/audit.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <stddef.h>
@@ -60,6 +61,32 @@ bool install_seccomp_filter(void) {
      * Without SPEC_ALLOW, kernels before 5.16 enable slow speculative-execution mitigations for a filtered
      * process.
      */
+    return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0;
+}
+
+/* add_key, request_key and keyctl have consecutive numbers, which differ on i386. */
+enum { KEYS_FIRST = SYS_add_key, KEYS_LAST = SYS_keyctl, I386_KEYS_FIRST = 286, I386_KEYS_LAST = 288 };
+
+/* Other calls fall through to the instruction after the last one. */
+static const struct sock_filter KEYRING_INSTRUCTIONS[] = {
+    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch)),
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, AUDIT_ARCH_I386, 4, 0),
+    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+    BPF_STMT(BPF_ALU | BPF_AND | BPF_K, ~(uint32_t)X32_BIT),
+    BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, KEYS_FIRST, 0, 5),
+    BPF_JUMP(BPF_JMP | BPF_JGT | BPF_K, KEYS_LAST, 4, 3),
+    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+    BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, I386_KEYS_FIRST, 0, 2),
+    BPF_JUMP(BPF_JMP | BPF_JGT | BPF_K, I386_KEYS_LAST, 1, 0),
+    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSYS),
+};
+enum { KEYRING_INSTRUCTION_COUNT = sizeof KEYRING_INSTRUCTIONS / sizeof *KEYRING_INSTRUCTIONS };
+
+bool install_confinement_filter(void) {
+    struct sock_filter instructions[KEYRING_INSTRUCTION_COUNT + INSTRUCTION_COUNT];
+    const struct sock_fprog filter = {KEYRING_INSTRUCTION_COUNT + INSTRUCTION_COUNT, instructions};
+    memcpy(instructions, KEYRING_INSTRUCTIONS, sizeof KEYRING_INSTRUCTIONS);
+    memcpy(instructions + KEYRING_INSTRUCTION_COUNT, INSTRUCTIONS, sizeof INSTRUCTIONS);
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0;
 }
 

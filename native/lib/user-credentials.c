@@ -4,6 +4,7 @@
  */
 #include "lib/user-credentials.h"
 
+#include "lib/confine-guest.h"
 #include "lib/sandbox.h"
 #include "lib/seccomp-filter.h"
 #include "lib/text-files.h"
@@ -173,7 +174,8 @@ static void set_criu_environment(void) {
 static bool export_sandbox_fds(const char *pid) {
     char fd_list[64];
     int namespace_fds[SANDBOX_NS_COUNT], images_fd = open(".", O_PATH | O_DIRECTORY);
-    if (images_fd < 0 || !open_sandbox_namespaces(pid, namespace_fds)) return false;
+    if (images_fd < 0 || !enter_sandbox_ipc(pid) || !open_sandbox_namespaces(pid, namespace_fds))
+        return false;
     for (int i = 0; i < SANDBOX_NS_COUNT; i++) fcntl(namespace_fds[i], F_SETFD, 0);
     snprintf(fd_list, sizeof fd_list, "%d:%d:%d:%d", namespace_fds[SANDBOX_NS_NET],
              namespace_fds[SANDBOX_NS_UTS], namespace_fds[SANDBOX_NS_MOUNT], images_fd);
@@ -192,6 +194,7 @@ static const char *prepare_user(const struct criu_context *criu) {
     write_text("/proc/self/loginuid", "4294967295");
     raise_hard_limits();
     setpriority(PRIO_PROCESS, 0, 0); /* an unprivileged CRIU cannot lower the nice value */
+    if (criu->is_confined) return confine_guest(criu->sandbox_pid);
     if (criu->seccomp_filter) install_seccomp_filter();
     return NULL;
 }
@@ -202,6 +205,9 @@ const char *enter_criu_context(const struct criu_context *criu) {
         return "invalid user credentials";
     if (criu->images_dir == NULL || chdir(criu->images_dir) != 0)
         return "cannot change to the image directory";
+    if (criu->is_confined && (criu->user == NULL || criu->sandbox_pid == NULL))
+        return "a confined process needs a user and a sandbox";
+    if (criu->is_confined && !detach_working_directory()) return "cannot isolate the image directory";
     if (criu->sandbox_pid != NULL && !export_sandbox_fds(criu->sandbox_pid)) return "cannot find the sandbox";
     if (criu->user == NULL) return NULL;
     const char *problem = prepare_user(criu);

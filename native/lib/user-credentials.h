@@ -57,6 +57,7 @@ struct criu_context {
     /* Install krgrun's filter (lib/seccomp-filter.h), which an unprivileged CRIU cannot restore. */
     bool seccomp_filter;
     const char *sandbox_pid; /* PID of a process in the program's sandbox, or NULL */
+    bool is_confined; /* the program is tainted (lib/confine-guest.h); requires `user` and `sandbox_pid` */
 };
 
 /*

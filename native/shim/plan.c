@@ -193,6 +193,7 @@ static bool parse_pair(struct plan *plan, char *name, char *value) {
     if (strcmp(name, "images") == 0) plan->criu.images_dir = value;
     if (strcmp(name, "clocks") == 0) plan->criu.clock_offsets = value;
     if (strcmp(name, "filter") == 0) plan->criu.seccomp_filter = true;
+    if (strcmp(name, "confined") == 0) plan->criu.is_confined = true;
     if (strcmp(name, "sandbox") == 0) plan->criu.sandbox_pid = value;
     return true;
 }

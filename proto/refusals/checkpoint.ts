@@ -135,6 +135,13 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The process had a group or capability that the caller lacks.',
     remedy: 'Ask root to restart the checkpoint.',
   },
+  'restart-tainted': {
+    kind: 'not-permitted',
+    message: ({ pid, comm, node }: { pid: number; comm: string; node: string }) =>
+      `${pid} (${comm}) had run on the untrusted node ${node} before the checkpoint, and a restart would release the program from its sandbox`,
+    summary: 'A checkpoint of a tainted tree restarts only by failover, which keeps the sandbox.',
+    remedy: 'Restart an earlier version, or start the program again.',
+  },
   'restart-caller-confined': {
     kind: 'not-permitted',
     message: ({ pid, comm }: { pid: number; comm: string }) =>

@@ -155,6 +155,50 @@ export const MIGRATION_REFUSALS = {
     summary: 'Untrusted nodes do not send their own processes.',
     remedy: 'Start the program on a trusted node.',
   },
+  'untrusted-needs-opt-in': {
+    kind: 'not-permitted',
+    message: ({ node, pid }: { node: string; pid: number }) =>
+      `${node} is an untrusted node, whose operator can read and change every process there, and the user of ${pid} has not opted in`,
+    advice: ({ pid }: { pid: number }) =>
+      `Start the program with \`krgrun --allow-untrusted\`, or run \`krgcapset --pid PID -e +ALLOW_UNTRUSTED -d +ALLOW_UNTRUSTED\` for ${pid} and each of its descendants. An administrator can list users in \`untrusted.users\` in krg.toml.`,
+    summary: 'Processes run on untrusted nodes only after an opt-in.',
+    remedy: 'Use `krgrun --allow-untrusted`, the capability `ALLOW_UNTRUSTED`, or `untrusted.users`.',
+  },
+  'task-on-untrusted-node': {
+    kind: 'not-permitted',
+    message: ({ node }: { node: string }) =>
+      `${node} is an untrusted node, and a task has no sandbox that could confine the task afterward`,
+    summary: 'Tasks do not run on untrusted nodes.',
+    remedy: 'Choose a trusted node, or run an ordinary program with `krgrun --allow-untrusted`.',
+  },
+  'tainted-node-files': {
+    kind: 'cannot-move',
+    message: ({ node }: { node: string }) =>
+      `the process uses the files of an untrusted node, and would run without a sandbox on ${node}`,
+    summary: 'A program started on an untrusted node with `--files node` stays there.',
+    remedy: 'Start the program without `--files node`.',
+  },
+  'tainted-own-terminal': {
+    kind: 'cannot-move',
+    message: () =>
+      'the process tree has created a pseudoterminal, which cannot be restored in the sandbox for processes that have run on an untrusted node',
+    summary: 'A tree with its own pseudoterminal cannot migrate to or after an untrusted node.',
+    remedy: 'Retry after the program closes the pseudoterminal.',
+  },
+  'tainted-needs-landlock': {
+    kind: 'cannot-move',
+    message: ({ kernel, needed }: { kernel: string; needed: string }) =>
+      `the process has run on an untrusted node, and Linux ${kernel} cannot confine the process: ${needed} or later is required`,
+    summary: "The target's kernel is too old to confine a tainted tree.",
+    remedy: 'Choose another node, or upgrade the kernel.',
+  },
+  'tainted-descendant': {
+    kind: 'cannot-move',
+    message: ({ pid, root }: { pid: number; root: number }) =>
+      `${pid} descends from ${root}, which has run on an untrusted node, and cannot leave the sandbox of that tree`,
+    summary: 'A descendant of a tainted tree cannot migrate or be checkpointed separately.',
+    remedy: 'Migrate or checkpoint the whole tree.',
+  },
   'root-on-untrusted-node': {
     kind: 'cannot-move',
     message: ({ node }: { node: string }) =>

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { eventually } from './eventually';
 import type { Lab } from './lab';
+import { setUntrustedUsers } from './untrusted-opt-in';
 
 const SCRIPT = join(__dirname, 'hostile-krgd.cjs');
 const SOCKET = '/run/hostile-agent.sock';
@@ -23,10 +24,11 @@ export class HostileAgent {
 
   /**
    * Joins `node` of a bare lab to the cluster of n1 as an untrusted node, and makes the node's agent hostile.
-   * Run `krgadm init` on n1 first.
+   * Opts all users of n1 in to untrusted nodes. Run `krgadm init` on n1 first.
    */
   static async join(lab: Lab, node: string): Promise<HostileAgent> {
     await lab.output(node, (await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted'])).split(' '));
+    await setUntrustedUsers(lab, 'n1', ['*']);
     return HostileAgent.replace(lab, node);
   }
 

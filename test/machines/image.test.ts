@@ -134,7 +134,12 @@ describeWith('the netboot image', BUILD_TOOLS, () => {
       expect(await joinCluster()).toBe('new');
 
       await run('n1', ['useradd', '-m', 'alice']);
-      const program = login(lab, 'n1', 'alice', `echo $$; exec krgrun --home sh -c '${COUNT_SCRIPT}'`);
+      const program = login(
+        lab,
+        'n1',
+        'alice',
+        `echo $$; exec krgrun --allow-untrusted --home sh -c '${COUNT_SCRIPT}'`,
+      );
       const pid = (await program.waitForOutput(/^(\d+)\n/))[1] ?? '';
       await program.waitForOutput(/^5 /m);
       await run('n1', ['migrate', pid, '2']);
@@ -144,9 +149,15 @@ describeWith('the netboot image', BUILD_TOOLS, () => {
       const { code, stdout } = await program.result();
       const expected = await run('n2', ['sh', '-c', COUNT_SCRIPT]);
       expect({ code, stdout }).toEqual({ code: 0, stdout: `${pid}\n${expected}\n` });
-      const launched = login(lab, 'n1', 'alice', 'krgrun --node 2 cat /proc/1/comm /etc/hostname', {
-        stdin: '',
-      });
+      const launched = login(
+        lab,
+        'n1',
+        'alice',
+        'krgrun --allow-untrusted --node 2 cat /proc/1/comm /etc/hostname',
+        {
+          stdin: '',
+        },
+      );
       expect(await launched.result()).toMatchObject({ code: 0 });
 
       await run('n2', ['sh', '-c', WIPE_STATE_SCRIPT]);

@@ -7,6 +7,7 @@ import { eventually, migrateTo, tryMigrate, locateProcess } from '../helpers/mig
 import { methodsOf } from '../helpers/peer-server';
 import type { TestProcess } from '../helpers/running';
 import { refusalText } from '../helpers/refusal-matchers';
+import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
 import { formatRefusal } from '../../proto/errors';
 
 const EVERY_CALL = join(__dirname, '../helpers/every-call.cjs');
@@ -51,6 +52,7 @@ beforeAll(async () => {
     () => lab.output('n1', ['krgadm', 'nodes', '--long']),
     (output) => /2 +n2 +\S+ +untrusted +\d/.test(output),
   );
+  await setUntrustedUsers(lab, 'n1', [String(ATTACKER)]);
   // Turn automatic balancing off, so that each process stays where the test puts it.
   await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);
 }, 120_000);
@@ -122,21 +124,20 @@ test('limits a guest to its working directory, world-readable files and non-loop
   await runLine(connectCommand('127.0.0.1'), /127\.0\.0\.1\/8099: Connection refused/);
   await runLine(connectCommand('10.77.0.1'), /^reached 10/m);
   await migrateTo(lab, pid, 'n1');
-  await runLine('cat result ../private', /^one\nhers$/m);
+  await runLine('cat result ../private; echo $?', /^one\n.*private: Permission denied\n1$/m);
   run.kill();
   server.kill();
 });
 
-test('restarts on the home node from incremental checkpoints taken on the untrusted node', async () => {
+test('accepts incremental checkpoints from the untrusted node, but does not restart them unconfined', async () => {
   const { run, pid } = await start('n1', ATTACKER);
   await migrateTo(lab, pid, 'n2');
   await lab.output('n1', ['checkpoint', String(pid)]);
   await lab.output('n1', ['checkpoint', '--kill', String(pid)]);
   await run.result();
-  const restarted = lab.spawn('n1', ['restart', String(pid)]);
-  restarted.stdin.write('home\n');
-  await restarted.waitForOutput(/^heard home$/m);
-  restarted.kill();
+  expect((await lab.exec('n1', ['restart', String(pid)])).stderr).toMatch(
+    refusalText('restart-tainted', pid, 'n2'),
+  );
 });
 
 test('revokes file access when a process exits, even if the untrusted node reports a surviving child', async () => {

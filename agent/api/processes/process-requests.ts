@@ -10,8 +10,9 @@ import {
   type ListRequest__Output,
   type Process,
 } from '../../../proto';
-import { hasCapability, type CapabilitySets } from '../../../proto/capabilities';
+import { hasCapability, untrustedChoiceOf, type CapabilitySets } from '../../../proto/capabilities';
 import { isNestedRoot } from '../../migration/trees/nested-trees';
+import { treeProcessesAtHome } from '../../migration/trees/processes-at-home';
 import { intersectNodeSets, mayRunOn } from '../../../proto/node-sets';
 import type { Balancer } from '../../scheduling/balancing/balancer';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
@@ -24,7 +25,7 @@ import type { ProcessListing } from './listing';
 
 type Dependencies = Pick<
   AgentContext,
-  'gossip' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'table'
+  'gossip' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
 >;
 
 const RPC_TIMEOUT_MS = 2000;
@@ -58,15 +59,75 @@ export class ProcessRequests extends ClusterRequests {
     void this.execPlacement.refresh();
   }
 
-  /** Reads or changes the capability sets and node sets of a process, on the node where the process runs. */
+  /**
+   * Reads or changes the capability sets and node sets of a process, on the node where the process runs. For
+   * a tainted tree, the home node's record is changed first, and the remote node's reply does not matter.
+   */
   async changeCapabilities(
-    clientRequest: Omit<CapabilityRequest__Output, 'deputy'>,
+    clientRequest: Omit<CapabilityRequest__Output, 'deputy' | 'tainted'>,
   ): Promise<CapabilityReply> {
-    const request = { ...clientRequest, deputy: false };
+    const request = { ...clientRequest, deputy: false, tainted: false };
+    const homeReply = request.changes.length === 0 ? {} : await this.changeAtHomeIfTainted(request);
+    if (homeReply.refusal) return homeReply;
+    const reply = await this.changeWhereRunning(request);
+    return homeReply.sets ? homeReply : this.updateDeputyCapabilities(request, reply);
+  }
+
+  // Returns an empty reply if the process is not tainted. An untrusted node has no say, and so does not ask.
+  private async changeAtHomeIfTainted(request: CapabilityRequest__Output): Promise<CapabilityReply> {
+    const { peers, table } = this.agent;
+    const home = homeNode(request.pid);
+    if (home === peers.self.id) return this.changeTaintedTree(request);
+    const mayBeTainted =
+      peers.self.isUntrusted !== true &&
+      peers.nodes.some(({ id }) => id === home) &&
+      table.byPid(request.pid)?.kind !== 'local';
+    if (home === undefined || !mayBeTainted) return {};
+    const answer = await peers.call(home, 'Capabilities', { ...request, tainted: true }, RPC_TIMEOUT_MS);
+    if (answer.ok) return answer.value;
+    // Without the home node, a change to a tainted tree would seem to succeed and have no effect.
+    const hasUntrustedNodes = peers.nodes.some(({ isUntrusted }) => isUntrusted === true);
+    return hasUntrustedNodes ? { refusal: toRefusalMessage(answer.error) } : {};
+  }
+
+  // Changes the home record and the deputy of a tainted process. The lock, the node sets and the opt-in apply
+  // to the whole tree. Returns an empty reply for any other process.
+  private async changeTaintedTree({
+    pid,
+    changes,
+    actor,
+  }: CapabilityRequest__Output): Promise<CapabilityReply> {
+    const { remoteTrees, table } = this.agent;
+    const tree = remoteTrees.findByProcess(pid);
+    if (tree?.record.taint === undefined) return {};
+    const denial = await checkSignalPermission(
+      this.agent,
+      actor,
+      treeProcessesAtHome(this.agent, tree.record.pid),
+    );
+    if (denial !== undefined) return { refusal: toRefusalMessage(denial) };
+    table.refreshChanged();
+    const deputy = table.byOuterPid(tree.outerPid(pid));
+    const { record } = tree;
+    if (deputy === undefined || record.taint === undefined || remoteTrees.get(record.pid) !== tree)
+      return { refusal: toRefusalMessage(refuse('process-exited', { pid }).error) };
+    const parsed = this.capabilities.parseChanges(changes, record.taint);
+    if (!parsed.ok) return { refusal: toRefusalMessage(parsed.error) };
+    const choiceBefore = untrustedChoiceOf([this.capabilities.sets(deputy)]);
+    const sets = this.capabilities.change(deputy, changes);
+    if (!sets.ok) return { refusal: toRefusalMessage(sets.error) };
+    const choiceAfter = untrustedChoiceOf([sets.value]);
+    const choice = choiceAfter === choiceBefore ? record.taint.choice : choiceAfter;
+    const { locked, nodes } = parsed.value;
+    remoteTrees.commit({ ...record, taint: { ...record.taint, locked, nodes, choice } });
+    return { sets: sets.value };
+  }
+
+  private async changeWhereRunning(request: CapabilityRequest__Output): Promise<CapabilityReply> {
     const localReply = await this.localCapabilities(request);
     // Start the monitor before replying, so that the process's next execve is intercepted.
     if (localReply !== undefined && request.changes.length > 0) await this.execPlacement.ensureMonitoring();
-    if (localReply !== undefined) return this.updateDeputyCapabilities(request, localReply);
+    if (localReply !== undefined) return localReply;
     const { processes } = await this.clusterProcesses({
       pids: [request.pid],
       withReasons: false,
@@ -79,9 +140,7 @@ export class ProcessRequests extends ClusterRequests {
         refusal: toRefusalMessage(refuse('pid-not-found', { pid: request.pid }).error),
       };
     const answer = await this.agent.peers.call(node, 'Capabilities', request, RPC_TIMEOUT_MS);
-    return answer.ok
-      ? this.updateDeputyCapabilities(request, answer.value)
-      : { refusal: toRefusalMessage(answer.error) };
+    return answer.ok ? answer.value : { refusal: toRefusalMessage(answer.error) };
   }
 
   // Repeats a successful change on the process's deputy (its stand-in on the home node). The home node
@@ -105,7 +164,11 @@ export class ProcessRequests extends ClusterRequests {
    *
    * @returns undefined if no such process runs here
    */
-  async localCapabilities(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
+  localCapabilities(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
+    return request.tainted ? this.changeTaintedTree(request) : this.changeLocalProcess(request);
+  }
+
+  private async changeLocalProcess(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
     const { table, peers } = this.agent;
     table.refreshChanged();
     const alias = parseAlias(request.pid);

@@ -304,7 +304,7 @@ export async function servePeers(
   const migrationEndpoints = {
     sourceOf: (pid: number) => deps.incomingMigrations.expected(pid)?.source,
     targetOf: (pid: number) => deps.postcopyServer.targetOf(pid),
-    remoteNodeOf: (pid: number) => agent.remoteTrees.liveNodeOf(pid) ?? agent.tasks.nodeOf(pid),
+    remoteNodeOf: (pid: number) => agent.remoteTrees.liveNodeOf(pid),
   };
   const guards = [
     guardMessages(

@@ -132,7 +132,8 @@ function locateJob(
   return {
     tree: process === undefined ? [] : table.treeOf(process),
     comm: remoteRecord?.comm ?? process?.stat.comm ?? comm,
-    isRemote: remoteRecord !== undefined && remoteRecord.node !== peers.self.id,
+    isRemote:
+      remoteRecord !== undefined && (remoteRecord.node !== peers.self.id || remoteRecord.taint !== undefined),
   };
 }
 

@@ -31,5 +31,7 @@ export interface Migrator {
 
 /** Changes the Kerrighed capabilities, the lock or the node sets of a process. */
 export interface CapabilityChanger {
-  changeCapabilities(request: Omit<CapabilityRequest__Output, 'deputy'>): Promise<CapabilityReply>;
+  changeCapabilities(
+    request: Omit<CapabilityRequest__Output, 'deputy' | 'tainted'>,
+  ): Promise<CapabilityReply>;
 }

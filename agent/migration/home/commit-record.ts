@@ -59,7 +59,12 @@ export function buildCommitRecord(
     nmigs: (previousRecord?.nmigs ?? 0) + 1,
     ppid: tree.ppid,
     limits: tree.limits ?? undefined,
-    ...checkpointFields(agent, target, previousRecord?.checkpoint, savepoints, streams),
+    ...checkpointFields(
+      usesOwnFiles(agent, target, fileServer),
+      previousRecord?.checkpoint,
+      savepoints,
+      streams,
+    ),
     ...(streams === undefined ? {} : restartFields(after.generation, streams, previousRecord)),
   };
 }
@@ -79,12 +84,16 @@ function forkedFields(
   return forkedPids.length === 0 ? {} : { forkedPids };
 }
 
+// A tainted tree has a file server even at home.
+function usesOwnFiles({ peers }: Dependencies, target: number, fileServer: number | undefined): boolean {
+  return target === peers.self.id && fileServer === undefined;
+}
+
 // Carries the tree's checkpoint over to the new record, and adds the savepoint of the target's file server.
-// No server logs the file changes of a tree that runs on its home node, so that case is recorded as the
-// placeholder server 0.
+// No server logs the file changes of a tree that uses its home node's files directly (`isAtHome`), so that
+// case is recorded as the placeholder server 0.
 function checkpointFields(
-  { peers }: Dependencies,
-  target: number,
+  isAtHome: boolean,
   checkpoint: CheckpointRecord | undefined,
   savepoints: readonly FileServerSavepoint[],
   streams: readonly StreamPosition[] | undefined,
@@ -92,7 +101,6 @@ function checkpointFields(
   if (checkpoint === undefined) return {};
   // A restart has already rolled back all changes since the earlier savepoints.
   const earlier = streams === undefined ? checkpoint.savepoints : [];
-  const isAtHome = target === peers.self.id;
   return {
     checkpoint: {
       ...checkpoint,

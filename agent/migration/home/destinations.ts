@@ -3,7 +3,7 @@
 import type { Destination, DestinationsReply, TreeDescription__Output } from '../../../proto';
 import { failure, formatRefusal, RefusalError } from '../../../proto/errors';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import { checkAffinity } from '../preflight/node-affinity';
+import { checkUserRestrictions } from '../preflight/node-affinity';
 import type { AgentContext } from '../../context';
 import { assertTargetServices, considerTarget } from './prepare-target';
 import { readDescription } from './migration-source';
@@ -27,7 +27,9 @@ export async function listDestinations(agent: Dependencies, pid: number): Promis
     const description = readDescription(agent, source, described);
     const otherNodes = peers.nodes.filter(({ id }) => id !== source);
     return {
-      nodes: await Promise.all(otherNodes.map((node) => checkDestination(agent, node, source, description))),
+      nodes: await Promise.all(
+        otherNodes.map((node) => checkDestination(agent, pid, node, source, description)),
+      ),
     };
   } catch (error) {
     return { cantmove: formatRefusal(failure(`${pid} cannot migrate`, error)) };
@@ -36,17 +38,18 @@ export async function listDestinations(agent: Dependencies, pid: number): Promis
 
 async function checkDestination(
   agent: Dependencies,
+  pid: number,
   target: ClusterNode,
   source: number,
   description: TreeDescription__Output,
 ): Promise<Destination> {
-  const { tree, user } = description;
-  const pid = tree?.pid ?? 0;
-  const { generation = 0, nodeFiles = false, nodeNetwork = false } = agent.remoteTrees.get(pid)?.record ?? {};
+  const { user } = description;
+  const record = agent.remoteTrees.get(pid)?.record;
+  const { generation = 0, nodeFiles = false, nodeNetwork = false, taint } = record ?? {};
   try {
-    const refusal = checkAffinity(description, target, (id) => agent.peers.name(id));
+    const refusal = checkUserRestrictions(record, description, target, (id) => agent.peers.name(id));
     if (refusal !== undefined) throw new RefusalError(refusal);
-    const subject = { pid, user, nodeFiles, nodeNetwork };
+    const subject = { pid, user, nodeFiles, nodeNetwork, taint };
     const request = { description, generation: generation + 1, source };
     assertTargetServices(target, description, await considerTarget(agent, target, subject, request));
     return { node: target.id, message: '' };

@@ -14,13 +14,15 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import { unwrapReply } from '../../cluster/rpc/peer-client';
 import { diskFullReason } from '../../platform/daemon/private-directory';
-import type { NodeLocalResources } from '../../platform/daemon/record-store';
+import type { NodeLocalResources, Taint } from '../../platform/daemon/record-store';
+import { isUserListed } from '../../platform/linux/account-names';
 import { describeSocket } from '../../platform/linux/sockets';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { UserFiles } from '../../platform/native/user-files';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
+import { userSettingsOf } from '../trees/taint';
 import type { AgentContext } from '../../context';
 
 const CONSIDER_TIMEOUT_MS = 5_000; // shorter than a client's timeout for the Destinations RPC
@@ -46,6 +48,8 @@ export interface MigrationSubject extends NodeLocalResources {
   readonly pid: number;
   /** null means root. */
   readonly user: FileUser | null;
+  /** From the home record. Undefined if the tree has never run on an untrusted node. */
+  readonly taint: Taint | undefined;
 }
 
 type HomeContext = Pick<AgentContext, 'config' | 'files' | 'fileServers' | 'peers'>;
@@ -68,9 +72,10 @@ export async function prepareTarget(
       refusal('node-out-of-disk', { node: `home node ${peers.self.name}`, shortage: capacityError }),
     );
   const sandbox = request.description?.sandbox ?? null;
-  assertTargetTrustedEnough(peers, target, subject, sandbox);
-  const { nodeFiles, nodeNetwork } = subject;
-  if (!nodeFiles && sandbox === null) return prepareWithFileServer(agent, target, subject, request);
+  await assertTrustRules(agent, target, subject, request);
+  const { nodeFiles, nodeNetwork, taint } = subject;
+  if (taint !== undefined || (!nodeFiles && sandbox === null))
+    return prepareWithFileServer(agent, target, subject, request);
   const fullRequest =
     nodeFiles || sandbox === null
       ? request
@@ -81,20 +86,54 @@ export async function prepareTarget(
   };
 }
 
-// Rejects migrations that an untrusted target must not receive. If `sandbox` is set, the tree uses the files
-// of another home node, and that node would also have to approve the target.
-function assertTargetTrustedEnough(
-  peers: AgentContext['peers'],
+// Rejects a placement that the rules for untrusted nodes and tainted trees forbid. Every migration, remote
+// exec and failover passes this check before the target learns anything about the tree.
+async function assertTrustRules(
+  { config, peers }: HomeContext,
   target: ClusterNode,
-  { user }: MigrationSubject,
-  sandbox: SandboxRef | null,
-): void {
+  subject: MigrationSubject,
+  { description, source = 0 }: PrepareRequest,
+): Promise<void> {
+  const { pid, user } = subject;
+  // A record from an earlier krg version has no taint, and hence no export list with which to confine the tree.
+  if (subject.taint === undefined && !peers.isTrusted(source))
+    throw new RefusalError(refusal('source-untrusted', { source: peers.name(source), node: target.name }));
+  const hasOptIn =
+    target.isUntrusted === true && (await isOptedIn(config.untrusted.users, subject, description));
   const rejection =
-    untrustedTargetRefusal(peers, target, user === null) ??
-    (target.isUntrusted === true && sandbox !== null
-      ? refusal('foreign-files-on-untrusted-node', { node: target.name })
+    untrustedTargetRefusal(
+      peers,
+      target,
+      user === null ? { kind: 'root' } : { kind: 'user', pid, hasOptIn },
+    ) ??
+    (subject.taint !== undefined || (target.isUntrusted === true && target.id !== peers.self.id)
+      ? whyNotConfinable(target, subject, description)
       : undefined);
   if (rejection !== undefined) throw new RefusalError(rejection);
+}
+
+async function isOptedIn(
+  listedUsers: readonly string[],
+  { user, taint }: MigrationSubject,
+  description: PrepareRequest['description'],
+): Promise<boolean> {
+  const { choice } = taint ?? userSettingsOf(description?.processes ?? []);
+  return choice === 'undecided'
+    ? user !== null && isUserListed(listedUsers, user.uid)
+    : choice === 'opted-in';
+}
+
+// Returns why a tree that is tainted, or is about to be, cannot have a restricted sandbox. A tree with
+// `sandbox` uses the files of another home node, which has not agreed to export its files.
+function whyNotConfinable(
+  { name: node }: ClusterNode,
+  { nodeFiles, taint }: MigrationSubject,
+  description: PrepareRequest['description'],
+): Refusal | undefined {
+  const { sandbox = null, terminals } = description ?? {};
+  if (sandbox !== null) return refusal('foreign-files-on-untrusted-node', { node });
+  if (nodeFiles && taint !== undefined) return refusal('tainted-node-files', { node });
+  return (terminals?.internal?.length ?? 0) > 0 ? refusal('tainted-own-terminal') : undefined;
 }
 
 async function prepareWithFileServer(
@@ -104,18 +143,24 @@ async function prepareWithFileServer(
   request: PrepareRequest,
 ): Promise<PreparedTarget> {
   const { fileServers, peers } = agent;
-  const { user } = subject;
-  const openFiles = peers.isTrusted(request.source ?? 0) ? (request.description?.files ?? []) : [];
+  const { user, taint } = subject;
+  const openFiles = request.description?.files ?? [];
   const borrower = { ...subject, target: target.id, files: openFiles.flatMap(({ path }) => path ?? []) };
   const described = await fileServers.describe();
   const callPrepare = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {
     const { token = '', hasNetwork = false } = server ?? {};
-    const offered = { ...request, files: { ...described, token, hasNetwork } };
+    const offered = { ...request, files: { ...described, token, hasNetwork, confined: taint !== undefined } };
     return unwrapReply(await peers.call(target.id, 'Prepare', offered, PREPARE_TIMEOUT_MS));
   };
   const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);
   const isServed = target.id !== peers.self.id && unservedRefusal === undefined;
-  let files = isServed ? await fileServers.find(borrower) : undefined;
+  // The export list comes from the server, so a tree that is or becomes tainted always gets a server.
+  const isRestricted = taint !== undefined || (isServed && target.isUntrusted === true);
+  let files = isRestricted
+    ? await fileServers.open(borrower)
+    : isServed
+      ? await fileServers.find(borrower)
+      : undefined;
   if (files === undefined) {
     const reply = await callPrepare();
     if (!reply.needsHomeFiles) return { reply, files };
@@ -145,11 +190,15 @@ export async function considerTarget(
   request: PrepareRequest,
 ): Promise<TargetServices> {
   const { config, fileServers, peers } = agent;
-  const { user, nodeFiles, nodeNetwork } = subject;
-  assertTargetTrustedEnough(peers, target, subject, request.description?.sandbox ?? null);
+  const { user, nodeFiles, nodeNetwork, taint } = subject;
+  await assertTrustRules(agent, target, subject, request);
   const files = nodeFiles
     ? null
-    : { ...(await fileServers.describe()), home: request.description?.sandbox?.home };
+    : {
+        ...(await fileServers.describe()),
+        home: request.description?.sandbox?.home,
+        confined: taint !== undefined,
+      };
   const reply = unwrapReply(
     await peers.call(target.id, 'CheckTarget', { ...request, files }, CONSIDER_TIMEOUT_MS),
   );
@@ -158,7 +207,10 @@ export async function considerTarget(
   if (unservedRefusal !== undefined) throw new RefusalError(unservedRefusal);
   if (request.description?.sandbox === null)
     await assertFilesOpenable(agent.files, user, request, await fileServers.hidden(user));
-  return { files: { shared: [] }, homeNetwork: config.sandbox.network && !nodeNetwork };
+  return {
+    files: { shared: [] },
+    homeNetwork: config.sandbox.network && (!nodeNetwork || taint !== undefined),
+  };
 }
 
 /** Whether a tree will have the home node's files (homefs) and network (the network proxy) on a target. */

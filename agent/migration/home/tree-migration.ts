@@ -15,8 +15,9 @@ import type { HomeRecord, NodeLocalResources, FileServerSavepoint } from '../../
 import { msBefore, StepTimer } from '../../platform/daemon/step-timer';
 import { yieldToSend } from '../../platform/daemon/ticker';
 import { findDatabaseSharer, sharedDatabaseError } from '../preflight/databases';
-import { checkAffinity } from '../preflight/node-affinity';
+import { checkUserRestrictions } from '../preflight/node-affinity';
 import type { RemoteTree } from '../trees/remote-tree';
+import { taintAfterPlacement, withHomeSettings } from '../trees/taint';
 import type { AgentContext } from '../../context';
 import type { MigrationResult } from '../trees/migration-metrics';
 import type { BorrowedServer } from '../sandbox/file-servers';
@@ -110,6 +111,7 @@ export class TreeMigration {
         this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
       if (performance.now() - pausedAtMs >= PAUSED_RECHECK_AFTER_MS) await this.assertStillPaused();
       this.assertStillAliveAtHome();
+      this.assertUserRestrictions(dumped); // The user may have changed the home record since the dump.
       remoteTree = this.commit(dumped);
       this.agent.homeLocks.settle(this.pid, true);
     } catch (error) {
@@ -140,11 +142,16 @@ export class TreeMigration {
   }
 
   private async describe(): Promise<TreeDescription__Output> {
+    // The home record alone decides for a tainted tree, so the source need not be asked.
+    this.assertUserRestrictions({ processes: [] });
     const description = await this.source.describe();
     this.stepTimer.end('describe', this.source.node);
     await this.agent.failpoints.trigger('home-described');
-    this.assertAffinity(description);
-    return description;
+    this.assertUserRestrictions(description);
+    const taint = this.record?.taint;
+    return taint === undefined
+      ? description
+      : withHomeSettings({ ...description, tree: this.plan.before, sandbox: null }, taint);
   }
 
   // Prepares the target, while the source prepares for the dump. The reply contains the endpoint at which the
@@ -157,7 +164,7 @@ export class TreeMigration {
       limitRunnable: this.request.limitRunnable,
       source: this.source.node,
     };
-    const subject = { pid: this.pid, user: description.user, ...this.nodeOptions };
+    const subject = { pid: this.pid, user: description.user, ...this.nodeOptions, taint: this.record?.taint };
     const preparing = prepareTarget(this.agent, this.target, subject, request);
     this.source.expectDump();
     const { reply, files: fileServer } = await preparing;
@@ -177,10 +184,11 @@ export class TreeMigration {
   }
 
   // If the tree has returned home, releases the file locks that the homefs server held for the tree while the
-  // tree was remote.
+  // tree was remote. A tainted tree has a server even at home, and its locks have passed to that server.
   private async releaseHomeLocks({ processes }: DumpReply__Output): Promise<void> {
     const { homeLocks, peers } = this.agent;
-    if (this.previousRecord?.fileServer === undefined || this.target.id !== peers.self.id) return;
+    const usesOwnFiles = this.target.id === peers.self.id && this.fileServer === undefined;
+    if (this.previousRecord?.fileServer === undefined || !usesOwnFiles) return;
     const pids = processes.map(({ pid }) => pid);
     await homeLocks
       .release(this.previousRecord.fileServer, pids)
@@ -195,7 +203,7 @@ export class TreeMigration {
     const dumped = await this.source.dump(this.target.id, prepared, this.request.mode);
     this.stepTimer.addRemoteSteps(dumped.steps);
     await failpoints.trigger('home-dumped');
-    this.assertAffinity(dumped); // The tree's node sets (its allowed nodes) may have changed since Describe.
+    this.assertUserRestrictions(dumped); // The tree's allowed nodes may have changed since Describe.
     return dumped;
   }
 
@@ -255,7 +263,12 @@ export class TreeMigration {
       fileServer,
       streams,
     );
-    const remoteTree = this.agent.remoteTrees.commitMigration(this.plan, record);
+    const exportedPaths = this.fileServer?.exportedPaths ?? [];
+    const taint = taintAfterPlacement(this.record?.taint, this.target, dumped.processes, exportedPaths);
+    const remoteTree = this.agent.remoteTrees.commitMigration(
+      this.plan,
+      taint === undefined ? record : { ...record, taint },
+    );
     this.stepTimer.end('commit');
     return remoteTree;
   }
@@ -309,8 +322,15 @@ export class TreeMigration {
     remoteTrees.get(this.pid)?.resume();
   }
 
-  private assertAffinity(tree: Pick<TreeDescription__Output, 'processes'>): void {
-    const refusal = checkAffinity(tree, this.target, (node) => this.agent.peers.name(node));
+  // The current home record. Unlike `previousRecord`, it has the changes made during this migration.
+  private get record(): HomeRecord | undefined {
+    return this.agent.remoteTrees.get(this.pid)?.record ?? this.previousRecord;
+  }
+
+  private assertUserRestrictions(tree: Pick<TreeDescription__Output, 'processes'>): void {
+    const refusal = checkUserRestrictions(this.record, tree, this.target, (node) =>
+      this.agent.peers.name(node),
+    );
     if (refusal !== undefined) throw new RefusalError(refusal);
   }
 

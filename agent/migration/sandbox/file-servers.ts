@@ -14,7 +14,12 @@ import { refuse } from '../../../proto/errors';
 import { isSameHolder, tenureOf } from '../../cluster/rpc/member-names';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Config } from '../../platform/config/config';
-import { RecordStore, type HomeRecord, type FileServerSavepoint } from '../../platform/daemon/record-store';
+import {
+  RecordStore,
+  type HomeRecord,
+  type FileServerSavepoint,
+  type Taint,
+} from '../../platform/daemon/record-store';
 import { readMounts } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { homeDirectory, reportedUserName } from '../../platform/linux/user-names';
@@ -56,14 +61,16 @@ interface FileServerRecord {
    */
   readonly mounts: string;
   /**
-   * Set only for an untrusted node, where other people may have root. The server then serves only these paths
-   * and world-readable files.
+   * Set only for a restricted server: one for an untrusted node, where other people may have root, or for a
+   * tainted tree. The server then serves only these paths and world-readable files.
    */
   readonly exportedPaths?: readonly string[];
+  /** The PID of the tainted tree that has this server to itself. */
+  readonly confinedTree?: number;
 }
 
 /** Guests with equal keys share a server, and therefore a sandbox. */
-type ServerKey = Pick<FileServerRecord, 'target' | 'tenure' | 'user' | 'nodeNetwork'>;
+type ServerKey = Pick<FileServerRecord, 'target' | 'tenure' | 'user' | 'nodeNetwork' | 'confinedTree'>;
 
 /** A server's record together with its runtime state. */
 export interface RunningServer extends FileServerRecord {
@@ -96,10 +103,11 @@ export interface Borrower {
   /** True if the tree uses the target node's own network. */
   readonly nodeNetwork: boolean;
   /**
-   * The tree's working directories and open files, to the extent that the home node trusts the list. These
-   * paths are exported if the target is an untrusted node.
+   * The tree's working directories and open files. These paths are exported if the target is an untrusted
+   * node. Ignored for a tainted tree.
    */
   readonly files: readonly string[];
+  readonly taint: Taint | undefined;
 }
 
 /**
@@ -111,6 +119,8 @@ export interface BorrowedServer {
   readonly hasNetwork: boolean;
   readonly token: string;
   readonly hidden: readonly string[];
+  /** The tree's own part of a restricted server's export list. */
+  readonly exportedPaths: Taint['exportedPaths'];
   release(): void;
 }
 
@@ -126,7 +136,6 @@ export interface ProgramSavepoint {
 interface FencedServer {
   /** The number of changes that could not be rolled back, by PID. An entry is removed once reported. */
   readonly notRolledBack: Map<number, number>;
-  readonly exportedPaths: readonly string[];
 }
 
 interface HomeContext extends EndpointContext {
@@ -205,28 +214,20 @@ export class FileServers {
     return this.borrow(await this.serverFor(serverKeyOf(borrower)), borrower);
   }
 
-  private async borrow(server: RunningServer, { pid, files }: Borrower): Promise<BorrowedServer> {
+  private async borrow(server: RunningServer, { pid, files, taint }: Borrower): Promise<BorrowedServer> {
     const unpin = pin(server);
-    await this.exportPaths(server, [...files, ...(await this.exportedPathsOf(pid))]).catch(
-      (error: unknown) => {
-        unpin();
-        throw error;
-      },
-    );
+    const exportedPaths = taint?.exportedPaths ?? files;
+    await this.exportPaths(server, exportedPaths).catch((error: unknown) => {
+      unpin();
+      throw error;
+    });
     this.pendingByPid.set(pid, server);
     const release = (): void => {
       this.pendingByPid.delete(pid);
       unpin();
     };
     const { number, hasNetwork, token, hidden } = server;
-    return { number, hasNetwork, token, hidden, release };
-  }
-
-  // A tree keeps its exported paths when migrating from one untrusted node to the next, even if the previous
-  // node was declared dead.
-  private async exportedPathsOf(pid: number): Promise<readonly string[]> {
-    const server = (await this.serverOf(pid)) ?? (await this.fenced.get(this.numberOf(pid) ?? 0));
-    return server?.exportedPaths ?? [];
+    return { number, hasNetwork, token, hidden, exportedPaths, release };
   }
 
   private async exportPaths(server: RunningServer, files: readonly string[]): Promise<void> {
@@ -248,6 +249,10 @@ export class FileServers {
     return this.home.peers.nodes.find(({ id }) => id === node)?.isUntrusted === true;
   }
 
+  private isRestricted({ target, confinedTree }: Pick<ServerKey, 'target' | 'confinedTree'>): boolean {
+    return confinedTree !== undefined || this.isUntrusted(target);
+  }
+
   /**
    * Gives `target` access to the same files as an existing sandbox, for a child that was forked in the
    * sandbox and migrates separately. Returns the connection details for the target.
@@ -264,7 +269,8 @@ export class FileServers {
     if (sourceServer === undefined) return refuse('file-server-gone');
     if (sourceServer.user === formatUserArg(null) && !this.home.config.sandbox.allow_root)
       return refuse('root-files-withdrawn');
-    if (this.isUntrusted(target)) return refuse('files-not-exported-to-untrusted');
+    if (this.isUntrusted(target) || sourceServer.exportedPaths !== undefined)
+      return refuse('files-not-exported-to-untrusted');
     const home = this.home.peers.self.id;
     const files = { ...(await this.describe()), home };
     const userName = reportedUserName(Number.parseInt(sourceServer.user));
@@ -348,10 +354,10 @@ export class FileServers {
   }
 
   private startNetwork({
-    target,
     token,
     user,
-  }: Pick<FileServerRecord, 'target' | 'token' | 'user'>): ReturnType<typeof startEndpoint> {
+    ...key
+  }: Pick<FileServerRecord, 'target' | 'token' | 'user' | 'confinedTree'>): ReturnType<typeof startEndpoint> {
     const id = sandboxIdFromToken(token);
     const { nativeSockets } = this.home;
     return startEndpoint(this.home, 'netproxy-home', id, {
@@ -360,7 +366,7 @@ export class FileServers {
       payload: encodeControl('NetproxyListen', {
         ...this.listenSettings({ token, user }),
         sockets: nativeSockets.address('netproxy-sockets', id),
-        filterAddresses: this.isUntrusted(target),
+        filterAddresses: this.isRestricted(key),
       }),
     });
   }
@@ -373,10 +379,11 @@ export class FileServers {
     return { transport: { endpoints, token: Buffer.from(token, 'hex') }, user: parseUserArg(user) };
   }
 
-  private async start({ target, tenure = 0, user, nodeNetwork }: ServerKey): Promise<RunningServer> {
+  private async start(key: ServerKey): Promise<RunningServer> {
+    const { target, tenure = 0, user, nodeNetwork, confinedTree } = key;
     const token = randomBytes(TOKEN_BYTES).toString('hex');
     const hidden = await this.hiddenPathsFor(user);
-    const isLimited = this.isUntrusted(target);
+    const isLimited = this.isRestricted(key);
     const userHome = isLimited ? await homeDirectory(Number.parseInt(user)) : undefined;
     const record = {
       ...{
@@ -385,6 +392,7 @@ export class FileServers {
         tenure,
         user,
         nodeNetwork,
+        confinedTree,
         mounts: mountTableDigest(),
         token,
         hidden,
@@ -460,7 +468,7 @@ export class FileServers {
     stopEndpoint(server.link);
     if (!server.link.closed)
       await once(server.link, 'close', { signal: AbortSignal.timeout(RPC_TIMEOUT_MS) });
-    return { notRolledBack, exportedPaths: server.exportedPaths ?? [] };
+    return { notRolledBack };
   }
 
   /**
@@ -731,12 +739,19 @@ function markNeeded(server: RunningServer): void {
   Object.assign(server, { lastNeededMs: performance.now(), isUnused: false });
 }
 
-function serverKeyOf({ target, user, nodeNetwork }: Borrower): ServerKey {
-  return { target, user: formatUserArg(user), nodeNetwork };
+// A tainted tree shares its server with no other tree, whose exports the tainted tree would gain. It never
+// uses the target's own network, where no filter applies.
+function serverKeyOf({ pid, target, user, nodeNetwork, taint }: Borrower): ServerKey {
+  return {
+    target,
+    user: formatUserArg(user),
+    ...(taint === undefined ? { nodeNetwork } : { confinedTree: pid }),
+  };
 }
 
-function formatServerKey({ target, tenure = 0, user, nodeNetwork }: ServerKey): string {
-  return `${target}.${tenure} ${user} ${nodeNetwork === true ? 'node' : 'home'}`;
+function formatServerKey({ target, tenure = 0, user, nodeNetwork, confinedTree }: ServerKey): string {
+  const network = nodeNetwork === true ? 'node' : 'home';
+  return `${target}.${tenure} ${user} ${confinedTree === undefined ? network : `confined-${confinedTree}`}`;
 }
 
 function mountTableDigest(): string {

@@ -88,7 +88,9 @@ export class HomeLocks {
     const from = await this.servers.serverOf(pid);
     if (from === undefined) return refusal('file-server-gone');
     const wanted = locks.map((lock) => `${lock.pid}:${lock.ownerId}`);
-    if (target === this.home.peers.self.id) await this.runLockTransfer('', this.addressOf(from.id), wanted);
+    // A tainted tree has a server even at home, and must never get the real open files.
+    if (target === this.home.peers.self.id && this.servers.pendingServerOf(pid) === undefined)
+      await this.runLockTransfer('', this.addressOf(from.id), wanted);
     // List the tree's own PID first, because the first PID selects the server. The remote node supplies
     // `processes`, and could name another tree that is migrating at the same time.
     else

@@ -100,6 +100,7 @@ export class Sandboxes {
         name: files.hostName,
         hasNetwork,
         sharedPaths: shared,
+        isConfined: files.confined,
       }),
       answer: FRAME.sandbox,
       route,
@@ -114,7 +115,14 @@ export class Sandboxes {
       stopEndpoint(link);
       throw error;
     }
-    const record = { id, home: route.to.id, holderPid, hasFiles: true, hasNetwork };
+    const record = {
+      id,
+      home: route.to.id,
+      holderPid,
+      hasFiles: true,
+      hasNetwork,
+      isConfined: files.confined,
+    };
     return { record, link, silentSinceMs: undefined };
   }
 

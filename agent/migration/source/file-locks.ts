@@ -195,6 +195,7 @@ export interface LockHandover {
 /**
  * Hands the locks of a frozen tree to the homefs server that serves the target.
  *
+ * @param destination `isServed` is true if the tree will use homefs on the target
  * @returns the locks that the restore must acquire or inherit
  * @throws {RefusalError} if a lock cannot migrate
  */
@@ -203,7 +204,7 @@ export async function handOverLocks(
   root: NodeProcess,
   facts: TreeFacts,
   tree: TreeRef,
-  target: number,
+  { target, isServed }: { readonly target: number; readonly isServed: boolean },
   lmdbLocks: readonly LmdbLockHolder[],
   homeLockQuery: HomeLockQuery,
 ): Promise<LockHandover> {
@@ -216,7 +217,8 @@ export async function handOverLocks(
   if (sharer !== undefined)
     throw sharedDatabaseError(root, sharer.pid, isSqliteShm(sharer) ? undefined : sharer.path);
   assertNoForeignLocks(agent, root, [...treeLocks, ...sandboxLocks]);
-  const isReturningHome = target === homeNode(root.pid);
+  // A tainted tree uses homefs even at home, so its locks pass from one file server to the next.
+  const isReturningHome = target === homeNode(root.pid) && !isServed;
   // The file server also holds database locks for the sandbox as a whole. Of those, only the lock on SQLite's
   // shared-memory file conflicts with a tree that returns home.
   const locks = isReturningHome

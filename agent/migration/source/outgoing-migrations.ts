@@ -286,7 +286,15 @@ export class OutgoingMigrations {
     });
     if (facts.reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, facts.reason));
     await disconnectSyslog(this.agent, facts);
-    const locks = await handOverLocks(this.agent, root, facts, ref, target, lmdbLocks, homeLockQuery);
+    const locks = await handOverLocks(
+      this.agent,
+      root,
+      facts,
+      ref,
+      { target, isServed: files !== null },
+      lmdbLocks,
+      homeLockQuery,
+    );
     const socketHandover = handOverSockets(this.agent, root, facts, ref);
     socketHandover.catch(() => undefined); // awaited after the dump
     tree.socketHandover = socketHandover;

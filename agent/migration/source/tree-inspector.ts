@@ -240,6 +240,7 @@ export class TreeInspector {
         ? await gatherLocalFacts(root, context)
         : await gatherGuestFacts(root, context, new Set(channels.map(({ key }) => key)));
     const blockingReason =
+      this.whyConfinedToTree(root) ??
       (await this.preflightOrUserReason(root, facts)) ??
       this.incompleteMemory(root) ??
       this.whyAtFileServerNode(root);
@@ -295,6 +296,15 @@ export class TreeInspector {
       foreignSandboxOf(this.agent, root) === null
       ? undefined
       : refusal('migrates-with-parent', { parent: enclosingGuest.pid, comm: enclosingGuest.comm });
+  }
+
+  // Keeps the descendants of a tainted tree in the tree's sandbox, including those that the tree has left
+  // behind. A descendant that migrated or was checkpointed on its own would get a record without the taint.
+  private whyConfinedToTree(root: NodeProcess): Refusal | undefined {
+    const guest = root.kind === 'guest' ? enclosingGuestOf(this.agent, root)?.record : undefined;
+    return guest?.sandbox?.isConfined === true && (guest.pid !== root.pid || guest.generation < 0)
+      ? refusal('tainted-descendant', { pid: root.pid, root: guest.pid })
+      : undefined;
   }
 
   // Refuses to separate a process from its job, a tree that restarts from a checkpoint after a failure. If

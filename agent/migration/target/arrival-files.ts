@@ -2,12 +2,20 @@
 // systems as the tree's home node, the tree uses them directly. Otherwise the tree runs in a sandbox: a set
 // of namespaces with the home node's files (homefs) and network. A tree that needs only the home node's
 // network gets a sandbox without homefs.
-import { ok, type HomeFiles__Output, type Result, type TreeDescription__Output } from '../../../proto';
+import { release } from 'node:os';
+import {
+  ok,
+  type Refusal,
+  type HomeFiles__Output,
+  type Result,
+  type TreeDescription__Output,
+} from '../../../proto';
 import { homeNode } from '../../../proto/pid';
 import { refuse } from '../../../proto/errors';
 import { DIAL_ADVICE, type DataRoute } from '../../cluster/rpc/data-route';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
+import { isKernelAtLeast, MIN_CONFINEMENT_KERNEL } from '../../platform/linux/kernel-features';
 import { readMounts } from '../../platform/linux/proc/proc';
 import { prefetchFiles } from '../sandbox/prefetch-files';
 import { findSharedMounts, visibleMounts } from '../sandbox/shared-mounts';
@@ -50,21 +58,37 @@ export async function resolveArrivalFiles(
   tree: TreeDescription__Output,
   offered: HomeFiles__Output | null,
 ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
-  const refusal = await checkArrival(agent, tree);
+  const refusal = (await checkArrival(agent, tree)) ?? whyCannotConfine(offered);
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = offered === null ? 'everything' : await findMountsSharedWith(agent, offered);
   if (shared !== 'everything' && offered !== null)
     return offered.token === '' ? ok('needs-home-files') : openFileSandbox(agent, tree, offered, shared);
   const localCheck = await checkLocalFiles(agent, tree);
   if (!localCheck.ok) return localCheck;
-  if (tree.sockets.length === 0 || offered === null)
-    return ok({ sandbox: undefined, shared: [], rootOpened: localCheck.value });
+  return tree.sockets.length === 0 || offered === null
+    ? ok({ sandbox: undefined, shared: [], rootOpened: localCheck.value })
+    : openNetworkSandbox(agent, tree, offered, localCheck.value);
+}
+
+async function openNetworkSandbox(
+  agent: Dependencies,
+  tree: TreeDescription__Output,
+  offered: HomeFiles__Output,
+  rootOpened: readonly RootOpenedFile[],
+): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
   if (offered.token === '') return ok('needs-home-files');
   if (!offered.hasNetwork) return refuse('network-proxy-disabled');
   const sandbox = await openSandboxWith(agent, tree, offered, (route) =>
     agent.sandboxes.openNetworkOnly(route, offered),
   );
-  return sandbox.ok ? ok({ sandbox: sandbox.value, shared: [], rootOpened: localCheck.value }) : sandbox;
+  return sandbox.ok ? ok({ sandbox: sandbox.value, shared: [], rootOpened }) : sandbox;
+}
+
+// The kernel may also have Landlock disabled. The shim then fails to start CRIU, and reports the cause.
+function whyCannotConfine(offered: HomeFiles__Output | null): Refusal | undefined {
+  return offered?.confined !== true || isKernelAtLeast(release(), MIN_CONFINEMENT_KERNEL)
+    ? undefined
+    : refuse('tainted-needs-landlock', { kernel: release(), needed: MIN_CONFINEMENT_KERNEL }).error;
 }
 
 async function openFileSandbox(
@@ -106,6 +130,7 @@ async function findMountsSharedWith(
   { files }: Pick<AgentContext, 'files'>,
   home: HomeFiles__Output,
 ): Promise<'everything' | readonly string[]> {
+  if (home.confined) return []; // a shared mount would bypass the export list
   return findSharedMounts(home, {
     kernelId: await files.kernel(),
     mounts: visibleMounts(readMounts('self')),

@@ -32,6 +32,7 @@ import { FRAME } from '../../platform/native/frames';
 import { pagesId, type NativeLink } from '../../platform/native/native-link';
 import { PagesLink } from '../../platform/native/pages-link';
 import { restrictedFileRefusal } from '../preflight/file-identity';
+import { confineDescription } from '../trees/taint';
 import type { AgentContext } from '../../context';
 import type { PostcopyClient } from './postcopy-client';
 import { checkFrozenTree } from './arrival-checks';
@@ -229,7 +230,7 @@ export class IncomingMigrations {
     const fileServerNode = files === null || files.home === 0 ? undefined : files.home;
     const plan = {
       ...{ pid, generation, migrationId, directory, description, program: undefined },
-      ...{ clockOffsets, sandbox, fileServerNode, isFromUntrusted: !this.agent.peers.isTrusted(source) },
+      ...{ clockOffsets, sandbox, fileServerNode, isFromUntrusted: sandbox?.isConfined === true },
     };
     if (program.length > 0) {
       const expected = {
@@ -315,7 +316,7 @@ export class IncomingMigrations {
         ...plan,
         ...images,
         description: isFromUntrusted
-          ? sanitizeDescription(images.description, plan.description)
+          ? confineDescription(sanitizeDescription(images.description, plan.description), plan.description)
           : images.description,
         clockOffsets,
       },
@@ -344,9 +345,10 @@ export class IncomingMigrations {
         plan.isFromUntrusted === true ? opened.find(({ use }) => use !== 'cwd') : undefined;
       if (forbiddenFile !== undefined)
         return withContext(`${tree.pid} cannot migrate`, restrictedFileRefusal(forbiddenFile));
+      const inheritedLocks = plan.sandbox?.isConfined === true ? [] : frozen.locks; // real open files
       const handedFiles = [
         ...prepareInheritedFiles(tree.directory, opened),
-        ...inheritLockedFiles(tree.directory, frozen.locks, this.agent.homeLocks.addressFor(tree.pid)),
+        ...inheritLockedFiles(tree.directory, inheritedLocks, this.agent.homeLocks.addressFor(tree.pid)),
       ];
       const refusal = await restorePaused(this.agent, tree, restoring, handedFiles);
       if (tree.phase.name === 'paused') this.watchShim(tree, tree.phase);

@@ -55,7 +55,7 @@ export interface ShimPlan {
   /** The node that serves the tree's files. Undefined means the tree's home node. */
   readonly fileServerNode?: number | undefined;
   /**
-   * The images come from an untrusted node, so root must not grant any privileges based on their contents.
+   * The tree has run on an untrusted node, so root must not grant any privileges based on their contents.
    */
   readonly isFromUntrusted?: boolean;
   /** The files that root opens on the tree's behalf. Known once the images have arrived. */
@@ -154,6 +154,7 @@ function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffe
     ...terminalLines(description),
     ...rootOpenArguments(handedFiles),
     ...(sandbox === undefined ? [] : [`sandbox=${sandbox.holderPid}`]),
+    ...(sandbox?.isConfined === true ? ['confined=1'] : []),
   ]);
 }
 

@@ -196,7 +196,6 @@ export class HomeTasks {
     node,
     placement,
     pid,
-    uid,
   }: TaskStart__Output): Promise<Result<TaskPlacement>> {
     const { peers } = this.hostContext;
     if (node !== '') {
@@ -212,7 +211,7 @@ export class HomeTasks {
             mode: placement === 'best' ? 'best' : 'auto',
             pid,
             rssBytes: UNKNOWN_BYTES,
-            ...applyUntrustedRestrictions({}, peers, { pid, isRootOwned: uid === 0 }),
+            ...applyUntrustedRestrictions({}, peers, pid),
           });
     return ok({
       node: peers.nodes.find(({ id }) => id === decision?.nodeId) ?? peers.self,

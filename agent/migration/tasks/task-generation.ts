@@ -53,7 +53,7 @@ export class TaskGeneration {
     const ownerReason = foreignUserReason(start.uid, target?.owner);
     this.obstacle =
       ownerReason === undefined
-        ? target && untrustedTargetRefusal(hostContext.peers, target, start.uid === 0)
+        ? target && untrustedTargetRefusal(hostContext.peers, target, { kind: 'task' })
         : refuse('task-user-not-accepted', { restriction: ownerReason }).error;
     this.link = openTaskLink(hostContext.peers, hostContext.localHost, node, {
       receive: (message) => this.receive(message),

@@ -13,6 +13,7 @@ import {
   applyChanges,
   defaultSets,
   hasCapability,
+  untrustedChoiceOf,
   type CapabilityName,
   type CapabilitySets,
   type SetChange,
@@ -41,7 +42,7 @@ type RecordFlags = Pick<CapabilityRecord, 'locked' | 'filtered' | 'nodes'>;
 const DEFAULT_FLAGS: RecordFlags = { locked: false, filtered: false, nodes: ANYWHERE };
 
 /** The parsed changes of one command line. */
-interface ParsedChanges extends Pick<RecordFlags, 'locked' | 'nodes'> {
+export interface ParsedChanges extends Pick<RecordFlags, 'locked' | 'nodes'> {
   readonly sets: readonly SetChange[];
 }
 
@@ -78,12 +79,14 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   /**
    * @param nodes returns the IDs of all nodes
    * @param isMigrating returns whether a process is frozen or about to be, so that its cgroup must not change
+   * @param isOptedInByAdmin returns whether `untrusted.users` lists a UID
    */
   constructor(
     private readonly cgroups: Cgroups,
     private readonly nodes: () => readonly number[],
     private readonly isMigrating: (process: NodeProcess) => boolean,
     private readonly autoMigration: AutoMigrationPolicy,
+    private readonly isOptedInByAdmin: (uid: number) => boolean,
   ) {
     super();
   }
@@ -124,6 +127,18 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return this.permissions(process).mayMigrate;
   }
 
+  /**
+   * Returns whether these processes may run on an untrusted node. The result guides this node's scheduler;
+   * the home node makes the binding decision (prepare-target.ts).
+   */
+  hasUntrustedOptIn(processes: readonly NodeProcess[]): boolean {
+    if (processes.some(({ uid }) => uid === 0)) return false;
+    const choice = untrustedChoiceOf(processes.map((process) => this.sets(process)));
+    return choice === 'undecided'
+      ? processes.every(({ uid }) => this.isOptedInByAdmin(uid))
+      : choice === 'opted-in';
+  }
+
   /** Returns the same decision as mayMigrate(), with an explanation for the user. */
   migrationRule(process: NodeProcess): MigrationRule {
     const { effective, permitted } = this.sets(process);
@@ -145,9 +160,10 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return sets;
   }
 
-  private parseChanges(
+  /** Parses the changes of one command line, and applies them to a lock and to node sets. */
+  parseChanges(
     changes: CapabilityRequest__Output['changes'],
-    { locked, nodes }: RecordFlags,
+    { locked, nodes }: Pick<RecordFlags, 'locked' | 'nodes'>,
   ): Result<ParsedChanges> {
     const sets: SetChange[] = [];
     const parsed = { locked, nodes, sets };

@@ -157,6 +157,11 @@ const configSchema = v.strictObject({
     }),
     {},
   ),
+  // The users for whom the administrator opts in to running processes on untrusted nodes.
+  untrusted: v.optional(
+    v.strictObject({ users: v.optional(accountListSchema, [...defaults.untrusted.users]) }),
+    {},
+  ),
   // The Prometheus endpoint. The endpoint is disabled if this table is absent.
   metrics: v.optional(
     v.strictObject({

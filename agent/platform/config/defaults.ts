@@ -120,6 +120,12 @@ const DEFAULTS_TABLE = {
       "how long a remote node caches this node's files after the last guest exits, so that the next guest starts faster",
     ),
   },
+  untrusted: {
+    users: withReason(
+      [],
+      'users and @groups whose processes may run on untrusted nodes without krgrun --allow-untrusted; nobody by default, because such a node can read and change its guests',
+    ),
+  },
   metrics: {
     address: withReason(
       '127.0.0.1',

@@ -10,7 +10,7 @@ export type FlatConfig = ReadonlyMap<string, unknown>;
  * live-config.ts applies them. The agent reads all other keys only at startup.
  */
 const RELOADABLE_KEYS =
-  /^(balance\.(enabled|policy|speed|interactive_factor|max_guests)|access\..*|limits\..*|migration\..*|join\..*|survive\..*|sandbox\..*)$/;
+  /^(balance\.(enabled|policy|speed|interactive_factor|max_guests)|access\..*|limits\..*|migration\..*|join\..*|survive\..*|sandbox\..*|untrusted\..*)$/;
 
 export interface ConfigChange {
   readonly key: string;
@@ -20,10 +20,11 @@ export interface ConfigChange {
   readonly isReloadable: boolean;
 }
 
-/** Flattens a nested configuration into dotted keys. A non-empty list of strings counts as a single value. */
+/** Flattens a nested configuration into dotted keys. A list of strings counts as a single value. */
 export function flatten(value: unknown, key = ''): FlatConfig {
+  // An empty list must stay a value, or a reload would delete its key. `peers` is a list of tables.
   const isStringList =
-    Array.isArray(value) && value.every((item) => typeof item === 'string') && value.length > 0;
+    Array.isArray(value) && key !== 'peers' && value.every((item) => typeof item === 'string');
   if (typeof value !== 'object' || value === null || isStringList) return new Map([[key, value]]);
   const nested = Object.entries(value).map(([name, inner]) =>
     flatten(inner, Array.isArray(value) ? `${key}[${name}]` : key === '' ? name : `${key}.${name}`),

@@ -14,6 +14,7 @@ const SECTIONS = [
   'survive',
   'join',
   'sandbox',
+  'untrusted',
   'migration',
 ] as const;
 

@@ -8,6 +8,8 @@ import { chmodSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs
 import { join } from 'node:path';
 import { replaceFile, syncDirectory } from './replace-file';
 import type { CgroupLimits__Output, ProcessRelations } from '../../../proto';
+import type { UntrustedChoice } from '../../../proto/capabilities';
+import type { NodeSets } from '../../../proto/node-sets';
 
 /**
  * A directory of records with numeric keys. Each write goes to a temporary file that is then renamed, so a
@@ -131,6 +133,21 @@ export interface FileServerSavepoint {
 }
 
 /**
+ * The home node's record of a tree that has run on an untrusted node. Nothing that the tree or its remote
+ * node reports changes these values. See agent/migration/trees/taint.ts.
+ */
+export interface Taint {
+  /** The name of the first untrusted node on which the tree ran. */
+  readonly node: string;
+  /** The tree's working directories and open files before the tree reached that node. Never changes. */
+  readonly exportedPaths: readonly string[];
+  /** The user's lock, node sets and opt-in, for the tree as a whole. */
+  readonly locked: boolean;
+  readonly nodes: NodeSets;
+  readonly choice: UntrustedChoice;
+}
+
+/**
  * The home node's record of a tree that runs or ran remotely. Writing this record is the commit of a
  * migration.
  */
@@ -167,6 +184,8 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
    */
   readonly fileServer?: number;
   readonly checkpoint?: CheckpointRecord;
+  /** Set by the commit that first places the tree on an untrusted node, and never removed. */
+  readonly taint?: Taint;
   /**
    * The generation (the count of the tree's migrations) that may run only while the home node renews its
    * lease. See agent/migration/protocol/lease.ts.
@@ -196,6 +215,8 @@ export interface SandboxRecord {
   /** False if the guest uses this node's own files. */
   readonly hasFiles: boolean;
   readonly hasNetwork: boolean;
+  /** True if the sandbox isolates one tainted tree from this node (native/lib/confine-guest.h). */
+  readonly isConfined?: boolean;
 }
 
 /** A node's record of a guest that it runs. */

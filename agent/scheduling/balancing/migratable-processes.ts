@@ -173,10 +173,12 @@ export class MigratableProcesses {
       cpuMs:
         (guest?.cpuMsBefore ?? 0) +
         tree.reduce((sum, treeProcess) => sum + treeProcess.stat.cpuTicks * TICK_MS, 0),
-      ...applyUntrustedRestrictions(this.denyIncompatibleCpus(nodes, root, tree), this.agent.peers, {
-        pid: root.pid,
-        isRootOwned: tree.some(({ uid }) => uid === 0),
-      }),
+      ...applyUntrustedRestrictions(
+        this.denyIncompatibleCpus(nodes, root, tree),
+        this.agent.peers,
+        root.pid,
+        () => this.capabilities.hasUntrustedOptIn(tree),
+      ),
       migrationCount: guest?.nmigs ?? 0,
       migrationCostMs: estimateMigrationCostMs(
         rssBytes,
@@ -195,10 +197,11 @@ export class MigratableProcesses {
   // total, so the total is split evenly among the sandbox's guests.
   private fileWaitShare(pid: number): number | undefined {
     const { guests, sandboxes } = this.agent;
-    const { sandbox: { id: sandboxId } = {}, filesNode } = guests.get(pid)?.record ?? {};
+    const { sandbox: { id: sandboxId } = {}, filesNode, home } = guests.get(pid)?.record ?? {};
     // Not applicable without a sandbox, or if a node other than the home serves the files: the home would not
-    // take such a guest back.
-    if (sandboxId === undefined || filesNode !== undefined) return undefined;
+    // take such a guest back. A tainted tree has a sandbox even at home.
+    if (sandboxId === undefined || filesNode !== undefined || home === this.agent.peers.self.id)
+      return undefined;
     return (
       sandboxes.fileWaitFraction(sandboxId) /
       guests.all().filter(({ record }) => record.sandbox?.id === sandboxId).length

@@ -94,10 +94,7 @@ export class RootWorkload implements Workload {
         this.agent.bandwidth.average,
         nowMs,
       )
-      .map((sample, index) => {
-        const { pid, uid } = tasks[index]?.start ?? { pid: 0, uid: 0 };
-        return { ...sample, ...applyUntrustedRestrictions({}, peers, { pid, isRootOwned: uid === 0 }) };
-      });
+      .map((sample) => ({ ...sample, ...applyUntrustedRestrictions({}, peers, sample.pid) }));
     return {
       load: { ...load, guestRunnable: load.guestRunnable + guestTasks },
       processes: [...this.migratable.samples(load, nowMs), ...samples],

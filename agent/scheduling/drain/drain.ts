@@ -162,6 +162,8 @@ export class Drain {
     const { peers } = this.deps.agent;
     const sets = this.allowedNodeSets(process);
     if (peers.otherNodes.some(({ id }) => mayRunOn(sets, id))) return undefined;
+    if (peers.self.isUntrusted !== true && peers.otherNodes.every(({ isUntrusted }) => isUntrusted === true))
+      return 'all other nodes are untrusted, and may not run the process; see `krgadm why`';
     return `no other node is allowed: its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}`;
   }
 
@@ -179,10 +181,8 @@ export class Drain {
     return applyUntrustedRestrictions(
       intersectNodeSets(tree.map((treeProcess) => this.deps.capabilities.nodeSets(treeProcess))),
       peers,
-      {
-        pid: process.pid,
-        isRootOwned: tree.some(({ uid }) => uid === 0),
-      },
+      process.pid,
+      () => this.deps.capabilities.hasUntrustedOptIn(tree),
     );
   }
 
@@ -198,7 +198,7 @@ export class Drain {
     return [...processes, ...taskHost.runningTasks().map((task) => this.taskToResident(task))];
   }
 
-  private taskToResident({ start: { pid, file, uid }, usage }: RunningTask): DrainCandidate {
+  private taskToResident({ start: { pid, file }, usage }: RunningTask): DrainCandidate {
     const { peers } = this.deps.agent;
     const { self } = peers;
     const home = homeOf(pid) ?? self.id;
@@ -211,7 +211,7 @@ export class Drain {
       parent: undefined,
       isTreeRoot: true,
       mustLeave: isGuest || this.scope !== 'guests',
-      nodes: applyUntrustedRestrictions({}, peers, { pid, isRootOwned: uid === 0 }),
+      nodes: applyUntrustedRestrictions({}, peers, pid),
       load: usage.cpus,
       rssBytes: usage.rssBytes,
     };

@@ -48,7 +48,7 @@ export class ExecPlacement {
       Balancer,
       'schedulerState' | 'place' | 'placeProgram' | 'onProcessExited'
     >,
-    private readonly capabilities: Pick<CapabilityStore, 'sets'>,
+    private readonly capabilities: Pick<CapabilityStore, 'sets' | 'hasUntrustedOptIn'>,
     private readonly callers: Pick<CallerCheck, 'mayBeConfined'>,
   ) {
     this.restarts = new HelperRestarts('krg-exec-watch', agent.log, MONITOR_RETRY_DELAY_MS);
@@ -134,8 +134,10 @@ export class ExecPlacement {
     const record = decodeSets(cgroups.recordAt(cgroups.pathOf(pid)));
     if (record === undefined || this.callers.mayBeConfined(pid, readFileCredentials(pid).uid, 'control'))
       return false;
-    const { peers } = this.agent;
-    const nodes = applyUntrustedRestrictions(record.nodes, peers, { pid, isRootOwned: true });
+    const { peers, table } = this.agent;
+    const nodes = applyUntrustedRestrictions(record.nodes, peers, pid, () =>
+      this.capabilities.hasUntrustedOptIn([table.byOuterPid(pid) ?? []].flat()),
+    );
     const request = { mode: 'auto', pid, rssBytes: UNKNOWN_BYTES, ...nodes } as const;
     const placement = await (this.programStats.isShortLived(name)
       ? this.balancer.place(request)

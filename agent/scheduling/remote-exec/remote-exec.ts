@@ -14,6 +14,7 @@ import { formatChannelsVariable } from '../../migration/source/inject-deputies';
 import { prepareTarget } from '../../migration/home/prepare-target';
 import { sendResume } from '../../migration/home/send-resume';
 import type { BorrowedServer } from '../../migration/sandbox/file-servers';
+import { taintAfterPlacement } from '../../migration/trees/taint';
 import { deputyId } from '../../platform/native/native-sockets';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { isKrgrun, readStat } from '../../platform/linux/proc/proc';
@@ -142,7 +143,7 @@ export class RemoteExec {
     if (!launch.client.isConnected) return clientGoneRefusal(launch);
     const files = await this.prepare(launch);
     try {
-      return await this.awaitPausedAndCommit(launch, appendReleases, files?.number);
+      return await this.awaitPausedAndCommit(launch, appendReleases, files);
     } finally {
       files?.release();
     }
@@ -151,7 +152,7 @@ export class RemoteExec {
   private async awaitPausedAndCommit(
     launch: Launch,
     appendReleases: (() => void)[],
-    fileServer: number | undefined,
+    fileServer: BorrowedServer | undefined,
   ): Promise<Refusal | undefined> {
     const { process, channels } = launch.facts;
     await this.agent.failpoints.trigger('launch-prepared');
@@ -197,7 +198,7 @@ export class RemoteExec {
       source: this.agent.peers.self.id,
       program: withDescriptors(program, facts.descriptors, nodeFiles),
     };
-    const subject = { pid: tree.pid, user: facts.user, nodeFiles, nodeNetwork };
+    const subject = { pid: tree.pid, user: facts.user, nodeFiles, nodeNetwork, taint: undefined };
     return (await prepareTarget(this.agent, target, subject, request)).files;
   }
 
@@ -220,11 +221,18 @@ export class RemoteExec {
 
   private buildHomeRecord(
     { tree, program, description, target, nodeFiles, nodeNetwork, facts: { process, channels } }: Launch,
-    fileServer: number | undefined,
+    fileServer: BorrowedServer | undefined,
   ): HomeRecord {
     const { pid, generation, migrationId } = tree;
+    const taint = taintAfterPlacement(
+      undefined,
+      target,
+      description.processes ?? [],
+      fileServer?.exportedPaths ?? [],
+    );
     return {
-      ...(fileServer === undefined ? {} : { fileServer }),
+      ...(fileServer === undefined ? {} : { fileServer: fileServer.number }),
+      ...(taint === undefined ? {} : { taint }),
       nodeFiles,
       nodeNetwork,
       pid,

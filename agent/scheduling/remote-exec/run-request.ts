@@ -21,6 +21,7 @@ export interface RunRequest extends NodeLocalResources {
   /**
    * Capabilities beyond those that krgrun always grants. `SURVIVE` requests periodic checkpoints and a
    * restart after a failure. `HOLD_OUTPUT` delays output until a checkpoint covers the output.
+   * `ALLOW_UNTRUSTED` opts in to untrusted nodes.
    */
   readonly capabilities: readonly CapabilityName[];
   /** Whether krgrun has installed its seccomp filter, which blocks io_uring and Landlock. */
@@ -43,6 +44,7 @@ export function parseRunRequest(fields: ReadonlyMap<string, string>): RunRequest
     capabilities: [
       ...(fields.get('survive') === '1' ? (['SURVIVE'] as const) : []),
       ...(fields.get('held') === '1' ? (['HOLD_OUTPUT'] as const) : []),
+      ...(fields.get('untrusted') === '1' ? (['ALLOW_UNTRUSTED'] as const) : []),
     ],
     filtered: fields.get('filter') === '1',
     placement: PLACEMENTS.find((candidate) => candidate === fields.get('placement')) ?? 'home',

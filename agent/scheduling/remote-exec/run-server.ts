@@ -26,7 +26,7 @@ import type { ProgramSpec } from './program';
 import { LaunchQuota } from './launch-quota';
 import { receiveProgram } from './receive-program';
 import { findLeastLoadedNode } from '../balancing/balancer';
-import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import { applyUntrustedRestrictions, untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { readFileCredentials, readProcLink, readStatus } from '../../platform/linux/proc/proc';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
@@ -94,7 +94,10 @@ export class RunServer {
 
   constructor(
     private readonly agent: Dependencies,
-    private readonly capabilities: Pick<CapabilityStore, 'sets' | 'nodeSets' | 'makeMigratable' | 'adopt'>,
+    private readonly capabilities: Pick<
+      CapabilityStore,
+      'sets' | 'nodeSets' | 'makeMigratable' | 'adopt' | 'hasUntrustedOptIn'
+    >,
     private readonly remoteExec: RemoteExec,
     private readonly execPlacement: ExecPlacement,
     private readonly balancer: Pick<Balancer, 'placeProgram' | 'nodes' | 'acceptsProcesses'>,
@@ -285,17 +288,22 @@ export class RunServer {
         return ok(this.toPlacement(this.execPlacement.reservedPlacement(runRequest.pid)));
       case 'best':
       case 'auto':
-        return this.scheduledPlacement(runRequest, sets, source);
+        return this.scheduledPlacement(runRequest, sets, source, process);
     }
   }
 
   private async scheduledPlacement(
-    { pid, caller }: CallerRunRequest,
+    { pid, caller, capabilities }: CallerRunRequest,
     userSets: NodeSets,
     mode: 'best' | 'auto',
+    process: NodeProcess,
   ): Promise<Result<Placement>> {
     const { peers } = this.agent;
-    const sets = applyUntrustedRestrictions(userSets, peers, { pid, isRootOwned: caller.uid === 0 });
+    const sets = applyUntrustedRestrictions(userSets, peers, pid, () =>
+      capabilities.includes('ALLOW_UNTRUSTED')
+        ? caller.uid !== 0
+        : this.capabilities.hasUntrustedOptIn([process]),
+    );
     const placement = this.toPlacement(
       await this.balancer.placeProgram({ mode, pid, rssBytes: UNKNOWN_BYTES, ...sets }),
     );
@@ -304,9 +312,14 @@ export class RunServer {
     // back to older reports, and lets the chosen node accept or refuse.
     const best = findLeastLoadedNode(this.balancer, (id) => mayRunOn(sets, id));
     const node = peers.nodes.find(({ id }) => id === best);
-    return node === undefined
+    if (node !== undefined) return ok({ node, reason: 'node sets exclude the home node', limitRunnable: 0 });
+    const excluded = peers.nodes.find(({ id }) => mayRunOn(userSets, id) && !mayRunOn(sets, id));
+    const subject =
+      caller.uid === 0 ? ({ kind: 'root' } as const) : ({ kind: 'user', pid, hasOptIn: false } as const);
+    const cause = excluded && untrustedTargetRefusal(peers, excluded, subject);
+    return cause === undefined
       ? refuse('no-allowed-node-available', { nodeSets: formatNodeSets(sets, (id) => peers.name(id)) ?? '' })
-      : ok({ node, reason: 'node sets exclude the home node', limitRunnable: 0 });
+      : refused(cause);
   }
 
   // Converts a scheduler decision to a placement. Without a decision, the program starts on this node.

@@ -24,6 +24,7 @@ export function krgrunCommand(terminal: Terminal): Command {
     .option('--network <home|node>', "use this node's network, or that of --node (default: as --files)")
     .option('--allow <nodes>', 'run only on these nodes, such as 1,3-5,node7, or on all')
     .option('--deny <nodes>', 'never run on these nodes; none clears the inherited list')
+    .option('--allow-untrusted', 'also run on untrusted nodes, which can read and change the command')
     .option('--lock', 'stay on the starting node')
     .option('--survive', 'checkpoint periodically, and restart after a node failure')
     .option('--output=held', 'like --survive, and hold output until a checkpoint covers it')

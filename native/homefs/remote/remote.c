@@ -49,6 +49,7 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     config.transport = request->transport;
     config.sandbox.name = request->name;
     config.sandbox.has_network = request->has_network;
+    config.sandbox.is_confined = request->is_confined;
     config.sandbox.shared = request->shared_paths;
     config.sandbox.shared_count = request->n_shared_paths;
     config.is_set = true;

@@ -62,7 +62,7 @@ static void add_bind_layer(const char *path, const char *source, unsigned attrib
     add_layer(path, mount);
 }
 
-static void add_devices(void) {
+static void add_devices(const struct sandbox_config *sandbox) {
     static const struct {
         const char *name;
         unsigned major, minor;
@@ -83,7 +83,11 @@ static void add_devices(void) {
         ok = symlinkat(LINKS[i][0], mount, LINKS[i][1]) == 0;
     ok = ok && mkdirat(mount, "pts", 0755) == 0 && mkdirat(mount, "shm", 0755) == 0;
     add_layer("/dev", ok ? mount : -1);
-    add_bind_layer("/dev/pts", "/dev/pts", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC);
+    /* The node's /dev/pts would let a tainted tree read and write the user's other terminals. */
+    if (sandbox->is_confined)
+        add_layer("/dev/pts", make_mount("devpts", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC,
+                                         (const char *const[]){"max", "64", NULL}));
+    else add_bind_layer("/dev/pts", "/dev/pts", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC);
 }
 
 static void add_run(const struct sandbox_config *sandbox) {
@@ -102,7 +106,7 @@ static void add_run(const struct sandbox_config *sandbox) {
     if (file >= 0) close(file);
     add_layer("/run", ok ? mount : -1);
     /* The sockets through which krg's tools reach this node's agent. */
-    if (access("/run/krg", F_OK) == 0)
+    if (!sandbox->is_confined && access("/run/krg", F_OK) == 0)
         add_bind_layer("/run/krg", "/run/krg", NOSUID_NODEV | MOUNT_ATTR_RDONLY);
     /*
      * krg's own executables. If a process that was started in the sandbox migrates away, the deputy that
@@ -121,7 +125,7 @@ static void collect_layers(const struct sandbox_config *sandbox) {
     int system = clone_mount(AT_FDCWD, "/sys", true);
     if (system >= 0 && !restrict_mount(system, MOUNT_ATTR_RDONLY | NOSUID_NODEV, true)) system = -1;
     add_layer("/sys", system);
-    add_devices();
+    add_devices(sandbox);
     add_run(sandbox);
     for (size_t i = 0; i < sandbox->shared_count && layer_count < MAX_LAYERS; i++) {
         add_bind_layer(sandbox->shared[i], sandbox->shared[i], NOSUID_NODEV);
@@ -240,6 +244,7 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
         1ULL << CAP_SYS_ADMIN | 1ULL << CAP_SYS_CHROOT | 1ULL << CAP_SETUID | 1ULL << CAP_SETGID;
     umask(0);
     int namespace_flags = CLONE_NEWNS | CLONE_NEWUTS | (sandbox->has_network ? CLONE_NEWNET : 0);
+    if (sandbox->is_confined) namespace_flags |= CLONE_NEWNET | CLONE_NEWIPC;
     if (unshare(namespace_flags) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         sethostname(sandbox->name, strlen(sandbox->name)) != 0)
         die(EXIT_REFUSED, "cannot create namespaces: %m");

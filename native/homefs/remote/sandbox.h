@@ -15,7 +15,12 @@ struct sandbox_config {
     char *const *shared; /* file systems that both nodes mount from the same server */
     size_t shared_count;
     bool has_network; /* create a network namespace, for krg-netproxy */
-    int device;       /* open /dev/fuse, which the holder's parent serves */
+    /*
+     * For a tainted tree: share no network, System V IPC or ptys with this node, and omit the agent's
+     * sockets. See lib/confine-guest.h for the rest of the confinement.
+     */
+    bool is_confined;
+    int device; /* open /dev/fuse, which the holder's parent serves */
 };
 
 /*

@@ -23,7 +23,7 @@ import { refusalLike } from '../../helpers/refusal-matchers';
  * set.
  */
 const legalSets = fc
-  .tuple(fc.integer({ min: 0, max: 0o37777 }), fc.nat(0o37777), fc.nat(0o37777), fc.nat(0o37777))
+  .tuple(fc.integer({ min: 0, max: 0o77777 }), fc.nat(0o77777), fc.nat(0o77777), fc.nat(0o77777))
   .map(([p, e, i, d]): CapabilitySets => {
     const permitted = p & SUPPORTED;
     const inheritablePermitted = i & permitted;
@@ -56,20 +56,21 @@ test("uses the bit numbers of Kerrighed 3.x, followed by krg's own", () => {
     '11 SYSCALL_EXIT_HOOK',
     '12 SURVIVE',
     '13 HOLD_OUTPUT',
+    '14 ALLOW_UNTRUSTED',
   ]);
-  expect(SUPPORTED).toBe(0o11067);
+  expect(SUPPORTED).toBe(0o51067);
 });
 
 test('converts a mask to names and back', () => {
-  fc.assert(fc.property(fc.nat(0o37777), (mask) => maskOf(namesIn(mask)) === mask));
+  fc.assert(fc.property(fc.nat(0o77777), (mask) => maskOf(namesIn(mask)) === mask));
 });
 
 test('makes only CHANGE_KERRIGHED_CAP effective by default', () => {
   expect(defaultSets()).toEqual({
     effective: 0o1,
-    permitted: 0o11067,
+    permitted: 0o51067,
     inheritableEffective: 0o1,
-    inheritablePermitted: 0o11067,
+    inheritablePermitted: 0o51067,
   });
 });
 
@@ -84,10 +85,10 @@ test('inherits idempotently, so that grandchildren have the same sets as childre
   fc.assert(
     fc.property(
       fc.record({
-        effective: fc.nat(0o37777),
-        permitted: fc.nat(0o37777),
-        inheritableEffective: fc.nat(0o37777),
-        inheritablePermitted: fc.nat(0o37777),
+        effective: fc.nat(0o77777),
+        permitted: fc.nat(0o77777),
+        inheritableEffective: fc.nat(0o77777),
+        inheritablePermitted: fc.nat(0o77777),
       }),
       (sets) => expect(inheritAtFork(inheritAtFork(sets))).toEqual(inheritAtFork(sets)),
     ),
@@ -131,11 +132,11 @@ test.each([
     refusalLike(
       'unrecognized-capability',
       'BOGUS',
-      'CHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE, USE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
+      'CHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE, USE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED',
     ),
   ],
   ['effective', '089', refusalLike('invalid-capability-mask', '"089"')],
-  ['effective', '040000', refusalLike('capability-mask-too-large', '040000', '037777')],
+  ['effective', '0100000', refusalLike('capability-mask-too-large', '0100000', '077777')],
   [
     'permitted',
     '-CAN_MIGRATE',
@@ -190,7 +191,7 @@ test('validates all changes of one command together', () => {
     { setName: 'permitted', spec: '-CAN_MIGRATE' },
     { setName: 'inheritablePermitted', spec: '-CAN_MIGRATE' },
   ]);
-  expect(dropped).toMatchObject({ ok: true, value: { permitted: 0o11065, inheritablePermitted: 0o11065 } });
+  expect(dropped).toMatchObject({ ok: true, value: { permitted: 0o51065, inheritablePermitted: 0o51065 } });
 });
 
 test('refuses to restore or use a capability that was dropped from the permitted set', () => {
@@ -226,7 +227,7 @@ test('keeps legal sets legal and never enlarges the permitted set, for any chang
   const names = fc.subarray(Object.keys(CAPABILITY_BITS), { minLength: 1 }).map((list) => list.join(','));
   const spec = fc.oneof(
     fc.tuple(fc.constantFrom('+', '-', ''), names).map(([sign, list]) => sign + list),
-    fc.nat(0o37777).map(String),
+    fc.nat(0o77777).map(String),
   );
   const which = fc.constantFrom<SetName>(
     'effective',

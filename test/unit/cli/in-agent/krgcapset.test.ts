@@ -34,20 +34,22 @@ test.each([[['--show']], [[]]])(
       status: 0,
       err: '',
       out: [
-        'Permitted Capabilities: 011067',
+        'Permitted Capabilities: 051067',
         '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
-        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
+        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED',
         'Effective Capabilities: 01',
         '\tCHANGE_KERRIGHED_CAP',
-        'Inheritable Permitted Capabilities: 011067',
+        'Inheritable Permitted Capabilities: 051067',
         '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
-        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
+        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED',
         'Inheritable Effective Capabilities: 01',
         '\tCHANGE_KERRIGHED_CAP',
         '',
       ].join('\n'),
     });
-    expect(requests).toEqual([{ pid: process.ppid, changes: [], deputy: false, actor: null }]);
+    expect(requests).toEqual([
+      { pid: process.ppid, changes: [], deputy: false, tainted: false, actor: null },
+    ]);
   },
 );
 
@@ -57,6 +59,7 @@ test('changes several sets in one request and prints nothing', async () => {
   expect(requests.at(-1)).toEqual({
     pid: 65601,
     deputy: false,
+    tainted: false,
     actor: null,
     changes: [
       { set: 'inheritable_effective', spec: '+CAN_MIGRATE' },
@@ -76,7 +79,7 @@ test('reports unknown capabilities, applies the known capabilities and exits 1',
           `Unrecognized capability: ${name}`,
           'Authorized capability names are:',
           '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
-          '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
+          '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED',
           '',
         ].join('\n'),
       )

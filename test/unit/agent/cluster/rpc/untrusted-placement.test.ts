@@ -3,6 +3,7 @@
 import {
   untrustedTargetRefusal,
   applyUntrustedRestrictions,
+  type PlacementSubject,
 } from '../../../../../agent/cluster/rpc/untrusted-placement';
 import type { Refusal } from '../../../../../proto/errors';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
@@ -21,64 +22,44 @@ const nodes = [node(1), node(2), node(3, true), node(4, true)];
 const pidWithHome = (home: number): number => (home << 16) + 100;
 const [trustedNode, untrustedNode] = [nodes[0]!, nodes[2]!];
 
-test('excludes untrusted nodes from automatic migration only for processes owned by root', () => {
+test('excludes untrusted nodes from automatic migration unless the process has an opt-in', () => {
   const sets = { allow: [2, 3], deny: [5] };
-  expect(
-    applyUntrustedRestrictions(
-      sets,
-      { nodes, self: trustedNode },
-      { pid: pidWithHome(1), isRootOwned: true },
-    ),
-  ).toEqual({
+  const cluster = { nodes, self: trustedNode };
+  expect(applyUntrustedRestrictions(sets, cluster, pidWithHome(1))).toEqual({
     allow: [2, 3],
     deny: [5, 3, 4],
   });
-  expect(
-    applyUntrustedRestrictions(
-      sets,
-      { nodes, self: trustedNode },
-      { pid: pidWithHome(1), isRootOwned: false },
-    ),
-  ).toEqual(sets);
-  expect(
-    applyUntrustedRestrictions(
-      {},
-      { nodes: [trustedNode], self: trustedNode },
-      { pid: pidWithHome(1), isRootOwned: true },
-    ),
-  ).toEqual({});
+  expect(applyUntrustedRestrictions(sets, cluster, pidWithHome(1), () => true)).toEqual(sets);
+  expect(applyUntrustedRestrictions({}, { ...cluster, nodes: [trustedNode] }, pidWithHome(1))).toEqual({});
 });
 
 test('lets a guest leave an untrusted node only for its home, and keeps local processes in place', () => {
-  expect(
-    applyUntrustedRestrictions(
-      {},
-      { nodes, self: untrustedNode },
-      { pid: pidWithHome(1), isRootOwned: false },
-    ),
-  ).toEqual({
-    allow: [3, 1],
-  });
-  expect(
-    applyUntrustedRestrictions(
-      {},
-      { nodes, self: untrustedNode },
-      { pid: pidWithHome(3), isRootOwned: false },
-    ),
-  ).toEqual({ allow: [3] });
+  const cluster = { nodes, self: untrustedNode };
+  expect(applyUntrustedRestrictions({}, cluster, pidWithHome(1), () => true)).toEqual({ allow: [3, 1] });
+  expect(applyUntrustedRestrictions({}, cluster, pidWithHome(3))).toEqual({ allow: [3] });
 });
 
 test('refuses a forbidden target with the matching refusal code', () => {
   const refusalFor = (
     self: typeof trustedNode,
     target: typeof trustedNode,
-    isRootOwned: boolean,
-  ): Refusal | undefined => untrustedTargetRefusal({ self }, target, isRootOwned);
-  expect(refusalFor(trustedNode, untrustedNode, true)).toEqual(refusalLike('root-on-untrusted-node', 'n3'));
-  expect(refusalFor(untrustedNode, trustedNode, false)).toEqual(refusalLike('source-untrusted', 'n3', 'n1'));
+    subject: PlacementSubject,
+  ): Refusal | undefined => untrustedTargetRefusal({ self }, target, subject);
+  const user = (hasOptIn: boolean): PlacementSubject => ({ kind: 'user', pid: 7, hasOptIn });
   expect([
-    refusalFor(trustedNode, untrustedNode, false),
-    refusalFor(trustedNode, nodes[1]!, true),
-    refusalFor(untrustedNode, untrustedNode, true),
+    refusalFor(trustedNode, untrustedNode, { kind: 'root' }),
+    refusalFor(trustedNode, untrustedNode, { kind: 'task' }),
+    refusalFor(trustedNode, untrustedNode, user(false)),
+    refusalFor(untrustedNode, trustedNode, user(true)),
+  ]).toEqual([
+    refusalLike('root-on-untrusted-node', 'n3'),
+    refusalLike('task-on-untrusted-node', 'n3'),
+    refusalLike('untrusted-needs-opt-in', 'n3', 7),
+    refusalLike('source-untrusted', 'n3', 'n1'),
+  ]);
+  expect([
+    refusalFor(trustedNode, untrustedNode, user(true)),
+    refusalFor(trustedNode, nodes[1]!, { kind: 'root' }),
+    refusalFor(untrustedNode, untrustedNode, { kind: 'root' }),
   ]).toEqual([undefined, undefined, undefined]);
 });

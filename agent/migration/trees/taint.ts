@@ -1,0 +1,68 @@
+// The rules for tainted process trees. Root on an untrusted node can replace the code of every process there,
+// so a tree that has run on such a node counts as that node's program for the rest of its life. The home node
+// records the taint (`HomeRecord.taint`), and every later node, the home included, confines the tree. No I/O.
+// See docs/design/untrusted-nodes.md.
+import type { TreeDescription, TreeDescription__Output } from '../../../proto';
+import { defaultSets, untrustedChoiceOf } from '../../../proto/capabilities';
+import { decodeSets, effectiveSetsFor, withRecordChanges } from '../../../proto/capability-cgroup';
+import { ANYWHERE, intersectNodeSets } from '../../../proto/node-sets';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+import type { Taint } from '../../platform/daemon/record-store';
+
+type Processes = NonNullable<TreeDescription['processes']>;
+
+/** Combines the locks, node sets and opt-ins of a tree's processes into those of the tree. */
+export function userSettingsOf(processes: Processes): Pick<Taint, 'locked' | 'nodes' | 'choice'> {
+  const records = processes.map(({ capabilities = '' }) => decodeSets(capabilities));
+  return {
+    locked: records.some((record) => record?.locked === true),
+    nodes: intersectNodeSets(records.map((record) => record?.nodes ?? ANYWHERE)),
+    choice: untrustedChoiceOf(
+      processes.map(({ capabilities = '', pid = 0 }) => effectiveSetsFor(capabilities, pid) ?? defaultSets()),
+    ),
+  };
+}
+
+/**
+ * Returns the taint that a tree has once the tree runs on `target`, or undefined if the tree stays untainted.
+ *
+ * @param current the tree's taint so far. If the tree has one, the other arguments are ignored, because the
+ *   untrusted node could have chosen them.
+ */
+export function taintAfterPlacement(
+  current: Taint | undefined,
+  target: ClusterNode,
+  processes: Processes,
+  exportedPaths: Taint['exportedPaths'],
+): Taint | undefined {
+  if (current !== undefined || target.isUntrusted !== true) return current;
+  return { node: target.name, exportedPaths, ...userSettingsOf(processes) };
+}
+
+/**
+ * Replaces the locks and node sets that a tainted tree's description reports with the home node's values.
+ * Also marks the processes as having a seccomp filter, which the confinement installs.
+ */
+export function withHomeSettings<Tree extends Pick<TreeDescription__Output, 'processes'>>(
+  tree: Tree,
+  { locked, nodes }: Pick<Taint, 'locked' | 'nodes'>,
+): Tree {
+  const processes = tree.processes.map((process) => ({
+    ...process,
+    capabilities: withRecordChanges(process.capabilities, process.pid, { locked, nodes, filtered: true }),
+  }));
+  return { ...tree, processes };
+}
+
+/**
+ * Adjusts the description that arrives with a tainted tree's images, on the target node. Applies the lock and
+ * node sets that the home node announced. Drops the tree's own ptys, which the shim would create outside the
+ * sandbox.
+ */
+export function confineDescription(
+  frozen: TreeDescription__Output,
+  announced: Pick<TreeDescription__Output, 'processes'>,
+): TreeDescription__Output {
+  const terminals = frozen.terminals && { ...frozen.terminals, internal: [], masterHolders: [] };
+  return withHomeSettings({ ...frozen, terminals }, userSettingsOf(announced.processes));
+}

@@ -1,0 +1,19 @@
+// Sets the administrator's opt-in to untrusted nodes on a node of a bare lab.
+import { eventually } from './eventually';
+import type { Lab } from './lab';
+
+/** Sets `untrusted.users` in the node's krg.toml, and resolves when the agent has reloaded the file. */
+export async function setUntrustedUsers(lab: Lab, node: string, users: readonly string[]): Promise<void> {
+  const script = `sed -i '/^\\[untrusted]/,/^$/s/^\\(# \\)\\?users = .*/users = ${JSON.stringify(users)}/' /etc/krg/krg.toml
+    kill -HUP $(fuser /run/krg/krgd.lock 2>/dev/null)`;
+  await lab.output(node, ['sh', '-c', script], { cwd: '/' });
+  await eventually(
+    () => lab.output(node, ['krgadm', 'config', 'show'], { cwd: '/' }),
+    (output) => {
+      const line = output.split('\n').find((text) => text.includes('untrusted.users')) ?? '';
+      return (
+        users.every((user) => line.includes(JSON.stringify(user))) && line.includes('["') === users.length > 0
+      );
+    },
+  );
+}

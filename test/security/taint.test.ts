@@ -1,0 +1,249 @@
+// Tests the model for untrusted nodes: nothing runs there without an opt-in, a tree that has run there stays
+// confined on every node, and the home node enforces locks and node sets. n1 is the home node, n2 is a
+// compromised untrusted node, and n3 is another trusted node.
+import { join } from 'node:path';
+import { formatRefusal } from '../../proto/errors';
+import { ATTACKER as ANNA, asUser, setprivFor, startAsUser } from '../helpers/attacker';
+import { HostileAgent } from '../helpers/hostile-agent';
+import { startLab, type Lab } from '../helpers/lab';
+import { eventually, locateProcess, migrateTo, tryMigrate } from '../helpers/migration';
+import { nodeStates } from '../helpers/node-states';
+import { refusalText } from '../helpers/refusal-matchers';
+import type { TestProcess } from '../helpers/running';
+import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
+
+const SHELL_LOOP = 'echo pid $$; while read -r line; do eval "$line"; done 2>&1';
+let lab: Lab;
+let hostile: HostileAgent;
+const started: TestProcess[] = [];
+
+const onHome = (script: string): Promise<string> => lab.output('n1', ['bash', '-c', script], { cwd: '/' });
+
+beforeAll(async () => {
+  lab = await startLab({ nodes: 3, bare: true });
+  await onHome('krgadm init');
+  hostile = await HostileAgent.join(lab, 'n2');
+  await lab.output('n3', (await onHome('krgadm token create')).split(' '));
+  await eventually(
+    () => onHome('krgadm nodes'),
+    (output) => /2:online.*3:online/s.test(nodeStates(output)),
+  );
+  await setUntrustedUsers(lab, 'n1', []);
+  await onHome(`krgadm cluster stop --stay
+    getent passwd ${ANNA} || useradd --uid ${ANNA} anna
+    groupadd volunteers; usermod -aG volunteers $(id -nu ${ANNA})
+    mkdir -p /srv/anna/job /srv/anna/other; cd /srv/anna; echo CANARY | tee private >other/private
+    chmod 600 private other/private; chown -R ${ANNA} .`);
+}, 180_000);
+afterEach(async () => {
+  for (const run of started.splice(0)) run.kill('SIGKILL');
+  await hostile.stopForging();
+});
+afterAll(() => lab.stop());
+
+/** One of anna's shells on n1, which runs the commands that it receives. */
+interface Shell {
+  readonly pid: number;
+  /** Returns the command's output and errors. */
+  run(command: string): Promise<string>;
+}
+
+async function startShell(prefix: string, directory = '/srv/anna/job'): Promise<Shell> {
+  const script = `cd ${directory}; exec ${prefix} bash -c '${SHELL_LOOP}'`;
+  const process = lab.spawn('n1', [...setprivFor(ANNA), 'bash', '-c', script], { cwd: '/' });
+  started.push(process);
+  const pid = Number((await process.waitForOutput(/^pid (\d+)/m))[1]);
+  let count = 0;
+  const run = async (command: string): Promise<string> => {
+    count += 1;
+    process.stdin.write(`echo "<"${count}">"; ${command}; echo "</"${count}">"\n`);
+    const [, output = ''] = await process.waitForOutput(new RegExp(`<${count}>\\r?\\n([^]*)</${count}>`));
+    return output.trim();
+  };
+  return { pid, run };
+}
+
+async function migrationOutcome(pid: number, target: string): Promise<string> {
+  const result = await tryMigrate(lab, pid, target);
+  return result.ok ? 'migrated' : formatRefusal(result.error);
+}
+
+async function restartHomeAgent(): Promise<void> {
+  await onHome(`pid=$(pgrep -ox krgd); kill -9 $pid; while [ -s /proc/$pid/exe ]; do sleep 0.05; done
+    setsid krgd --config /etc/krg/krg.toml </dev/null >>/run/krg/krgd.log 2>&1 &`);
+  await eventually(
+    async () => (await lab.exec('n1', ['krgadm', 'nodes'])).stdout,
+    (output) => output.includes('n3') && /2:online.*3:online/s.test(nodeStates(output)),
+    60_000,
+  );
+}
+
+test('places nothing on an untrusted node without an opt-in, and says how to opt in', async () => {
+  const { pid } = await startShell('krgrun --home');
+  const optIn = refusalText('untrusted-needs-opt-in', 'n2', '--allow-untrusted', 'untrusted.users');
+  expect(await migrationOutcome(pid, 'n2')).toMatch(optIn);
+  expect((await asUser(lab, 'n1', 'krgrun --node n2 true')).stderr).toMatch(optIn);
+  expect(await onHome(`krgadm why ${pid}`)).toContain('krgrun --allow-untrusted');
+  expect((await asUser(lab, 'n1', 'krgrun --allow n2 true')).stderr).toMatch(optIn);
+  expect(await hostile.run("return 'Prepare' in hostile.lastRequest")).toBe(false);
+  expect(await asUser(lab, 'n1', 'krgrun --allow-untrusted --allow n2 true')).toMatchObject({ code: 0 });
+  expect(await hostile.run("return 'Prepare' in hostile.lastRequest")).toBe(true);
+}, 90_000);
+
+test("accepts an inherited capability and the administrator's list, but no task and no opted-out process", async () => {
+  const launch = 'krgrun --node n2 true';
+  const inherited = `krgcapset --pid $$ -d +ALLOW_UNTRUSTED; sh -c '${launch}; exit $?'; exit $?`;
+  expect(await asUser(lab, 'n1', inherited)).toMatchObject({ code: 0 });
+  await setUntrustedUsers(lab, 'n1', ['@volunteers']);
+  try {
+    expect(await asUser(lab, 'n1', launch)).toMatchObject({ code: 0 });
+    expect((await asUser(lab, 'n1', launch, { uid: ANNA + 1 })).stderr).toMatch(
+      refusalText('untrusted-needs-opt-in'),
+    );
+    expect(
+      (await asUser(lab, 'n1', `krgcapset --pid $$ -i -ALLOW_UNTRUSTED; ${launch}; exit $?`)).stderr,
+    ).toMatch(refusalText('untrusted-needs-opt-in'));
+    const task = join(__dirname, '../fixtures/busy-task.mjs');
+    expect((await asUser(lab, 'n1', `krgrun --node n2 --task ${task}`)).stderr).toMatch(
+      refusalText('task-on-untrusted-node', 'n2'),
+    );
+  } finally {
+    await setUntrustedUsers(lab, 'n1', []);
+  }
+}, 90_000);
+
+test('keeps the export list and the network filter on every later node, and across an agent restart', async () => {
+  const server = lab.spawn('n1', ['python3', '-u', '-m', 'http.server', '8099'], { cwd: '/' });
+  started.push(server);
+  await server.waitForOutput(/^Serving/m);
+  const shell = await startShell('krgrun --home --allow-untrusted');
+  const connect = '(exec 3<>/dev/tcp/127.0.0.1/8099) && echo connected';
+  expect(await shell.run(`cat ../private; ${connect}; exec 7>lock; flock 7`)).toBe('CANARY\nconnected');
+  await migrateTo(lab, shell.pid, 'n2');
+  expect(await onHome(`krgadm why ${shell.pid}`)).toContain('is tainted');
+  // Neither a new working directory nor a file that the untrusted node reports may extend the export list.
+  await shell.run('cd ../other');
+  await hostile.forge(
+    'Describe',
+    "(reply) => { reply.description.files = [{ path: '/srv/anna/private', use: 'read' }]; return reply; }",
+  );
+  for (const node of ['n1', 'n3', 'n1']) {
+    await migrateTo(lab, shell.pid, node);
+    expect(await shell.run('cat private ../private')).toMatch(/^(.*Permission denied\n?){2}$/);
+    expect(await shell.run(connect)).toMatch(/refused$/);
+    expect(
+      await shell.run(
+        `cd ../job; mkdir -p sub; echo ${node} >a; perl -e 'rename "a", "sub/b" or die $!'; cat sub/b; cd ../other`,
+      ),
+    ).toBe(node);
+    expect(await onHome('flock -n /srv/anna/job/lock echo free || echo held')).toBe('held');
+    expect(await onHome(`krgadm why ${shell.pid}`)).toContain('is tainted');
+    if (node === 'n3') await restartHomeAgent();
+  }
+}, 180_000);
+
+describe('a tainted tree at home', () => {
+  async function startTainted(): Promise<Shell> {
+    const shell = await startShell('krgrun --allow-untrusted --node n2');
+    await migrateTo(lab, shell.pid, 'n1');
+    return shell;
+  }
+
+  test("cannot reach the agent, or the user's other processes, terminals, keys or shared memory", async () => {
+    // A tree that has returned from a trusted node is an unrestricted guest in the same PID namespace.
+    const neighbor = await startShell('krgrun --node n3', '/srv/anna/other');
+    await migrateTo(lab, neighbor.pid, 'n1');
+    const terminal = startAsUser(
+      lab,
+      'n1',
+      `python3 -uc "import os, time; print(os.ttyname(os.openpty()[1])); time.sleep(600)"`,
+    );
+    started.push(terminal);
+    const [terminalPath] = await terminal.waitForOutput(/\/dev\/pts\/\d+/);
+    const segment = /\d+/.exec((await asUser(lab, 'n1', 'ipcmk -M 4096 -p 600')).stdout)?.[0] ?? '';
+    const attempts = {
+      agent: 'test -e /run/krg/run.sock',
+      root: `cat /proc/${neighbor.pid}/root/srv/anna/private`,
+      memory: `: </proc/${neighbor.pid}/mem`,
+      signal: `kill -0 ${neighbor.pid}`,
+      terminal: `: >${terminalPath}`,
+      keyring: `perl -e 'exit(syscall(250, 0, -4, 0) < 0)'`, // keyctl(KEYCTL_GET_KEYRING_ID, @u)
+      sharedMemory: `ipcs -m | grep -w ${segment}`,
+    };
+    const script = Object.entries(attempts)
+      .map(([name, command]) => `(${command}) &>/dev/null && echo ${name}`)
+      .join('; ');
+    expect((await neighbor.run(script)).split('\n')).toEqual(Object.keys(attempts));
+    expect(await (await startTainted()).run(script)).toBe('');
+  }, 120_000);
+
+  test("shares no sandbox with the user's other tainted trees", async () => {
+    const other = await startShell('krgrun --allow-untrusted --node n2', '/srv/anna/other');
+    const shell = await startTainted();
+    await migrateTo(lab, other.pid, 'n1');
+    expect(await other.run('cat private')).toBe('CANARY');
+    expect(await shell.run('cat ../other/private')).toMatch(/Permission denied$/);
+    expect(await shell.run(`cat /proc/${other.pid}/cwd/private`)).toMatch(/Permission denied$/);
+  }, 120_000);
+
+  test("cannot open the node's files through a forged image", async () => {
+    const shell = await startShell('krgrun --allow-untrusted --node n2');
+    // CRIU's working directory is its image directory, which lies outside the sandbox.
+    const forged = '/proc/self/cwd/../../../../../../srv/anna/private';
+    const decoy = '/srv/anna/job/'.padEnd(forged.length, 'x');
+    await shell.run(`echo DECOY! >${decoy}; chmod 600 ${decoy}; exec 7<${decoy}`);
+    await hostile.run(`patch('agent/migration/source/send-images', 'finishSending', (original) => (agent, tree) => {
+      const [fs, file] = [require('node:fs'), tree.directory + '/files.img'];
+      const image = fs.readFileSync(file, 'latin1');
+      hostile.isForged = image.includes('${decoy}');
+      fs.writeFileSync(file, image.replace('${decoy}', '${forged}'), 'latin1');
+      return original(agent, tree);
+    })`);
+    const outcome = await migrationOutcome(shell.pid, 'n1');
+    expect(await hostile.run('return hostile.isForged')).toBe(true);
+    expect(await shell.run('cat <&7')).toBe('DECOY!');
+    expect(outcome).toMatch(refusalText('criu-restore-failed'));
+  }, 120_000);
+
+  test('passes the taint to its children and its checkpoints', async () => {
+    const shell = await startTainted();
+    const child = Number(await shell.run('sleep 600 </dev/null &>/dev/null & echo $!'));
+    expect((await lab.exec('n1', ['checkpoint', String(child)])).stderr).toMatch(
+      refusalText('tainted-descendant'),
+    );
+    expect(await migrationOutcome(child, 'n3')).toMatch(refusalText('tainted-descendant', child, shell.pid));
+    await onHome(`checkpoint --kill ${shell.pid}`);
+    expect((await asUser(lab, 'n1', `restart ${shell.pid}`)).stderr).toMatch(
+      refusalText('restart-tainted', 'n2'),
+    );
+  }, 120_000);
+});
+
+test('keeps the terminal of a tainted tree working at home', async () => {
+  const command = `cd /srv/anna/job; krgrun --allow-untrusted --node n2 bash -c 'echo pid $$; read -r line; test -t 0 && echo "got $line" >/dev/tty'; :`;
+  const run = lab.spawn('n1', [...setprivFor(ANNA), 'script', '-qec', command, '/dev/null'], { cwd: '/' });
+  started.push(run);
+  await migrateTo(lab, Number((await run.waitForOutput(/pid (\d+)\r/))[1]), 'n1');
+  run.stdin.write('input\n');
+  await run.waitForOutput(/got input/);
+}, 90_000);
+
+test('enforces the lock and the node sets at home, whatever the untrusted node does', async () => {
+  const { pid } = await startShell('krgrun --allow-untrusted --lock --deny n3 --node n2');
+  const onUntrusted = (script: string): Promise<string> =>
+    lab.output('n2', ['sh', '-c', script], { cwd: '/' });
+  const sendHome = async (): Promise<string> =>
+    (await lab.exec('n2', ['migrate', String(pid), 'home'])).stderr;
+  await onUntrusted(`krgcapset --unlock --pid ${pid}; krgadm deny ${pid} none`);
+  expect(await sendHome()).toMatch(refusalText('locked-by-user', pid));
+  await onHome(`krgcapset --unlock --pid ${pid}`);
+  expect(await migrationOutcome(pid, 'n3')).toMatch(refusalText('node-not-allowed', 'n3'));
+  // A change takes effect even if the untrusted node rejects the change.
+  await hostile.forge('Capabilities', "() => { throw { code: 13, details: 'no' }; }");
+  await lab.output('n3', ['krgadm', 'deny', String(pid), 'n1']);
+  expect(await sendHome()).toMatch(refusalText('node-not-allowed', 'n1'));
+  expect(await locateProcess(lab, pid)).toBe('n2');
+  // The next node gets the home's node sets, and not those of the untrusted node.
+  await migrateTo(lab, pid, 'n3');
+  expect(await onHome(`krgadm why ${pid}`)).toContain('denies n1');
+}, 120_000);
