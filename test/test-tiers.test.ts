@@ -24,6 +24,11 @@ test('the two parts of a CI run add up to the full tier, and repeat no file', ()
   expect([...filesIn('quick'), ...filesIn('rest')].sort()).toEqual(filesIn('full'));
 });
 
+test('the sanitized stage repeats existing tests, in the full tier only', () => {
+  expect(filesIn('full')).toEqual(expect.arrayContaining(filesOf('rest', 'sanitized')));
+  expect(filesOf('quick', 'sanitized')).toEqual([]);
+});
+
 test('the quick tier has a privileged end-to-end test of every subject', () => {
   const clusterSubjects = readdirSync(join(__dirname, 'cluster')).map((name) => `cluster/${name}`);
   const untested = [...clusterSubjects, 'security', 'integration'].filter(

@@ -57,8 +57,9 @@ void queue_frame(struct connection *connection, enum frame_type type, const void
         sent = send_direct(connection, pieces);
     for (int i = 0; i < PIECES; i++) {
         size_t done = sent < pieces[i].iov_len ? sent : pieces[i].iov_len;
-        ring_append(&connection->output, (const unsigned char *)pieces[i].iov_base + done,
-                    pieces[i].iov_len - done);
+        if (done < pieces[i].iov_len)
+            ring_append(&connection->output, (const unsigned char *)pieces[i].iov_base + done,
+                        pieces[i].iov_len - done);
         sent -= done;
     }
 }

@@ -39,8 +39,44 @@ const QUICK = [
 /** The end-to-end tests that need only Node.js and dist/. `npm test` runs these tests for every user. */
 const UNPRIVILEGED =
   /^test\/integration\/(rootless-[^/]*|tasks|task-restart|netboot-file-server|closed-stdout)[.]test[.]ts$/;
-/** These tests measure how CPU time is distributed, so nothing else may run at the same time. */
-const ALONE = /^test\/cluster\/.*\/(balancing|distant-fork|agent-priority)[.]test[.]ts$/;
+/**
+ * Nothing else may run at the same time as these tests, because they measure how CPU time is distributed, or
+ * compile the sanitized build.
+ */
+const ALONE =
+  /^test\/(cluster\/.*\/(balancing|distant-fork|agent-priority)|security\/fuzz-corpus)[.]test[.]ts$/;
+
+/**
+ * The tests that the full tier runs a second time, with the sanitized build of the C programs: the integration
+ * tests of those programs, and lab tests for the programs that work only with an agent.
+ */
+const SANITIZED = [
+  'cluster/migration/modes',
+  'cluster/migration/pages',
+  'cluster/procfs/single-system-image',
+  'cluster/remote-exec/launch',
+  'cluster/streams/pipes',
+  'integration/appended-files',
+  'integration/dispatch',
+  'integration/exec-watch',
+  'integration/exported-files',
+  'integration/file-identity',
+  'integration/file-rollback',
+  'integration/homefs',
+  'integration/homefs-rollback',
+  'integration/inject',
+  'integration/native-sockets',
+  'integration/netproxy',
+  'integration/netproxy-faults',
+  'integration/netproxy-migration',
+  'integration/open-file-backups',
+  'integration/pages-restart',
+  'integration/precopy',
+  'integration/rollback-conflicts',
+  'integration/spawner',
+  'integration/temporary-files',
+  'integration/user-files',
+].map((name) => `test/${name}.test.ts`);
 
 /** Returns the stage that runs `file`, a path relative to the repository. No tier runs the stage "machines". */
 function stageOf(file) {
@@ -54,6 +90,7 @@ const needsPrivileges = (file) => stageOf(file) !== 'unit' && !UNPRIVILEGED.test
 
 /** Returns the test files that `tier` runs in `stage`. The tiers "quick" and "rest" partition the tier "full". */
 function filesOf(tier, stage) {
+  if (stage === 'sanitized') return tier === 'quick' ? [] : SANITIZED;
   const isQuick = (file) => !needsPrivileges(file) || QUICK.includes(file);
   return readdirSync(path.join(__dirname, '../../test'), { recursive: true })
     .map((name) => `test/${name}`)

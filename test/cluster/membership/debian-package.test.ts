@@ -66,7 +66,7 @@ test('installs with dpkg on two machines, which form a cluster and migrate a pro
   running.kill();
 }, 120_000);
 
-const testWithBundle = canBundleNode ? test : test.skip;
+const testWithBundle = canBundleNode ? test : test['skip'];
 testWithBundle(
   "uses the distribution's Node.js while that is new enough, and else a supported LTS release (krg-skip-ok: needs micromamba)",
   async () => {
