@@ -24,6 +24,7 @@
 #include "deputy/main.h"
 
 #include "deputy/checkpoints.h"
+#include "deputy/confinement.h"
 #include "deputy/locks.h"
 #include "lib/append-mode.h"
 #include "lib/clock.h"
@@ -281,6 +282,8 @@ int main(int argc, char **argv) {
     home_tty_prepare(&deputy.tty, streams);
     streams->ready = true;
     relay_prepare(&deputy.relay, &ROLE, listen_with_retry(), pid);
+    /* The socket already listens, so the agent sets up the link to the remote node in the meantime. */
+    if (!confine_deputy(streams)) kill_self();
     relay_run(&deputy.relay);
 }
 

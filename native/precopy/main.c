@@ -16,6 +16,8 @@
 #include "lib/byte-queue.h"
 #include "lib/control.h"
 #include "lib/errors.h"
+#include "lib/privileges.h"
+#include "lib/syscall-filter.h"
 #include "precopy/images.h"
 #include "precopy/rounds.h"
 #include "precopy/skipped.h"
@@ -23,10 +25,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
+#include <linux/userfaultfd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -35,6 +40,7 @@ static int dir_fd;
 static const char *skip_file;
 static struct tracked_process *processes;
 static int process_count, first_round, round_count;
+static bool is_confined;
 
 /*
  * Removes the process from the list if it has exited, and returns true in that case. Child processes come and
@@ -44,6 +50,7 @@ static bool drop_if_exited(int index) {
     struct tracked_process *process = &processes[index];
     if (kill(process->outer_pid, 0) == 0 || errno != ESRCH) return false;
     if (process->tracker >= 0) close(process->tracker);
+    if (process->maps >= 0) close(process->maps);
     *process = processes[--process_count];
     return true;
 }
@@ -54,9 +61,10 @@ static bool add_process(const PrecopyProcess *request) {
     processes = realloc(processes, (size_t)(process_count + 1) * sizeof *processes);
     if (processes == NULL) kill_self();
     struct tracked_process *process = &processes[process_count++];
-    *process = (struct tracked_process){.pid = pid, .outer_pid = outer_pid, .tracker = -1};
+    *process = (struct tracked_process){.pid = pid, .outer_pid = outer_pid, .tracker = -1, .maps = -1};
     hashes_read(&process->previous, dir_fd, round_count, pid);
     if (tid != 0) process->tracker = tracker_open(outer_pid, tid, request->asleep_ms);
+    if (process->tracker >= 0) open_maps(process);
     return tid == 0 || process->tracker >= 0 || drop_if_exited(process_count - 1);
 }
 
@@ -100,6 +108,23 @@ static bool finish_rounds(bool wipes, uint64_t *bytes) {
     }
     if (to != NULL && fclose(to) != 0) ok = fail("cannot write %s: %m", skip_file);
     return ok;
+}
+
+/*
+ * Gives up everything except the files in the directory, because the remaining requests parse images from a
+ * CRIU that the user may control. The user may own those images, which takes CAP_DAC_OVERRIDE.
+ */
+static bool confine(void) {
+    /* clang-format off */
+    const struct syscall_rule rules[] = {
+        ALLOW_IF_MASKED(openat, 3, ~0600, 0), /* no setuid files */
+        ALLOW(renameat), ALLOW(unlinkat), ALLOW(pread64), ALLOW_IF(ioctl, 1, UFFDIO_UNREGISTER),
+        ALLOW_IF(sendto, 0, STDOUT_FILENO), ALLOW_IF(kill, 0, getpid()),
+    };
+    /* clang-format on */
+    if (fchdir(dir_fd) != 0 || chroot(".") != 0 || !keep_capabilities(1ULL << CAP_DAC_OVERRIDE))
+        return fail("cannot drop privileges: %m");
+    return is_confined = ALLOW_ONLY_SYSCALLS(rules);
 }
 
 static void remove_rounds(void) {
@@ -151,6 +176,8 @@ static bool merge_rounds(bool allow_separate_base, uint64_t *parent_bytes) {
 
 /* The few requests of this short-lived program are not freed. */
 static bool handle_request(const struct frame *frame, uint64_t *result) {
+    if ((frame->type == FRAME_PRECOPY_LINK || frame->type == FRAME_PRECOPY_COMPLETE) && !is_confined)
+        return fail("CRIU's images cannot be read before the processes are frozen");
     switch (frame->type) {
     case FRAME_PRECOPY_PROCESS: return add_process(UNPACK_OR_DIE(precopy_process, frame));
     case FRAME_PRECOPY_ROUND: return copy_round(result);
@@ -184,6 +211,8 @@ int main(int argc, char **argv) {
             return EXIT_REFUSED; /* exiting also releases any thread that is still traced */
         }
         send_control(STDOUT_FILENO, FRAME_PRECOPY_DONE, CONTROL(precopy_done, .bytes = result));
+        /* Confining after the reply overlaps with CRIU's dump. */
+        if (frame.type == FRAME_PRECOPY_FROZEN && !confine()) die(EXIT_REFUSED, "%s", failure());
     }
     stop_all_tracking();
     return 0;

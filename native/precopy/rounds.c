@@ -29,12 +29,11 @@ enum { CHUNK_BYTES = 1 << 20, MIN_MAPPING_BYTES = 1 << 20, REGIONS = 1024, PIECE
  */
 enum { LOCKED_PAGES = 1024 };
 
-char *read_proc_file(pid_t pid, const char *file) {
-    char path[64], *text = NULL;
+/* Reads the rest of `fd` and closes `fd`. `path` is for the error message. */
+static char *read_and_close(int fd, const char *path) {
+    char *text = NULL;
     size_t size = 0, capacity = 0;
     ssize_t count;
-    snprintf(path, sizeof path, "/proc/%d/%s", pid, file);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
     do {
         if (size + 1 >= capacity) text = realloc(text, capacity = capacity * 2 + (1 << 16));
         if (text == NULL) kill_self();
@@ -47,6 +46,12 @@ char *read_proc_file(pid_t pid, const char *file) {
     if (count == 0) return text;
     free(text);
     return NULL;
+}
+
+char *read_proc_file(pid_t pid, const char *file) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%d/%s", pid, file);
+    return read_and_close(open(path, O_RDONLY | O_CLOEXEC), path);
 }
 
 static int open_proc(pid_t pid, const char *file) {
@@ -315,10 +320,16 @@ static uint64_t batch_end(const struct ranges *copied, uint64_t start) {
     return UINT64_MAX;
 }
 
+void open_maps(struct tracked_process *process) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%d/maps", process->outer_pid);
+    process->maps = open(path, O_RDONLY | O_CLOEXEC);
+}
+
 void stop_tracking(struct tracked_process *process) {
     struct mapping mapping;
     if (process->tracker < 0) return;
-    char *maps = read_proc_file(process->outer_pid, "maps"), *rest = maps;
+    char *maps = read_and_close(process->maps, "the memory map"), *rest = maps;
     for (char *line; maps != NULL && (line = strsep(&rest, "\n")) != NULL;) {
         if (!parse_mapping(line, &mapping) || !is_precopy_candidate(&mapping)) continue;
         for (uint64_t at = mapping.start, end; at < mapping.end; at = end) {

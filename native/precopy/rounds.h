@@ -26,6 +26,7 @@ struct tracked_process {
     uint32_t pid; /* PID in CRIU's images */
     pid_t outer_pid;
     int tracker; /* userfaultfd; -1: not tracked, CRIU dumps all memory */
+    int maps;    /* /proc/PID/maps of a tracked process, for stop_tracking() after the loss of /proc */
     struct hashes previous;
     bool keeps_first_round; /* the first round is not merged into the images, but stays as their parent */
     struct round *rounds;
@@ -47,6 +48,9 @@ bool round_copy(struct tracked_process *process, int dir_fd, int number);
  * failure().
  */
 bool round_finish(struct tracked_process *process);
+
+/* Opens `process->maps`. Call once the process is tracked. */
+void open_maps(struct tracked_process *process);
 
 /* Removes the write protection from a running process and closes its userfaultfd. */
 void stop_tracking(struct tracked_process *process);

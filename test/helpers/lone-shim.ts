@@ -44,7 +44,7 @@ export class LoneShim {
   ) {}
 
   /** Starts a shim and sends a PLAN with an input pipe (channel 0) and an output pipe (channel 1). */
-  static async start(sockets: NativeSockets): Promise<LoneShim> {
+  static async start(sockets: NativeSockets, plan: readonly string[] = []): Promise<LoneShim> {
     const id = String(++LoneShim.started);
     const script = `sleep 1000 & ${NATIVE_DIRECTORY}/krg-shim ${GUEST_PID} ${id} && echo; while :; do wait; sleep 1; done`;
     const namespace = spawn('unshare', ['--pid', '--kill-child', '--mount-proc', 'bash', '-c', script], {
@@ -53,7 +53,7 @@ export class LoneShim {
     });
     await once(namespace.stdout, 'data');
     const link = await sockets.open('shim', id);
-    link.send(FRAME.plan, encodeStrings(['launch=1', 'chan=0:pipe:in:200', 'chan=1:pipe:out:201']));
+    link.send(FRAME.plan, encodeStrings(['launch=1', 'chan=0:pipe:in:200', 'chan=1:pipe:out:201', ...plan]));
     return new LoneShim(namespace, link);
   }
 

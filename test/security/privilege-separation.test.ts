@@ -2,8 +2,18 @@
 // and that the shim's privileged monitor acts only on its own guest. See docs/design/privilege-separation.md.
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readlinkSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  rmdirSync,
+  writeFileSync,
+} from 'node:fs';
+import { uptime } from 'node:os';
 import { join } from 'node:path';
+import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
@@ -33,6 +43,7 @@ const RELAY_STATUS = {
 };
 // CAP_DAC_READ_SEARCH, CAP_KILL, CAP_SETUID, CAP_SYS_PTRACE and CAP_CHECKPOINT_RESTORE
 const MONITOR_STATUS = { ...FILTERED, CapPrm: '00000100000800a4', CapEff: '00000100000800a4' };
+const ROOT_DEPUTY_CAPABILITIES = (1n << 1n) | (1n << 24n); // CAP_DAC_OVERRIDE and CAP_SYS_RESOURCE
 const [SIGKILL, SIGSTOP] = [9, 19];
 
 const scratch = scratchDirectory();
@@ -54,7 +65,59 @@ function pack(...fields: readonly (readonly [number, number])[]): Buffer {
   );
 }
 
+function cgroupRoot(): string {
+  return /^\S+ (\S+) cgroup2 /m.exec(readFileSync('/proc/mounts', 'utf8'))?.[1] ?? '/sys/fs/cgroup';
+}
+
 const u32 = (...values: readonly number[]): Buffer => pack(...values.map((value) => [4, value] as const));
+
+/** Compiles a fixture that uses krg's own headers and the given files from the build, and returns its path. */
+function compileWithNative(name: string, objects: readonly string[] = []): string {
+  const program = join(scratch.path, name);
+  const sources = [
+    join(__dirname, `../fixtures/${name}.c`),
+    ...objects.map((path) => join(NATIVE_DIRECTORY, 'objects', path)),
+  ];
+  const includes = ['-I', join(NATIVE_DIRECTORY, '..'), '-I', NATIVE_DIRECTORY];
+  execFileSync('gcc', ['-D_GNU_SOURCE', ...includes, '-o', program, ...sources, '-lseccomp']);
+  return program;
+}
+
+test('a compromised deputy cannot reach files, sockets, programs or the memory of other processes', () => {
+  const file = join(scratch.path, 'canary');
+  writeFileSync(file, 'intact');
+  const deputy = compileWithNative('confined-deputy', ['deputy/confinement.o', 'shared.a']);
+  const denied = ['read', 'write', 'truncate', 'unlink', 'memory', 'ptrace', 'socket', 'type', 'exec'];
+  expect(execFileSync(deputy, [file], { encoding: 'utf8' }).trimEnd().split('\n')).toEqual([
+    'comm allowed',
+    ...denied.map((operation) => `${operation} denied`),
+  ]);
+});
+
+describe('krg-precopy', () => {
+  const directory = join(scratch.path, 'images');
+  let precopy: PrecopyHelper;
+
+  beforeEach(async () => {
+    mkdirSync(directory, { recursive: true });
+    const output = { directory, skipFile: join(directory, 'skip') };
+    precopy = await PrecopyHelper.start({ nativeDirectory: NATIVE_DIRECTORY }, [], output);
+  });
+  afterEach(() => precopy.stop());
+
+  test("is limited to the image directory when it reads CRIU's images", async () => {
+    await precopy.notifyFrozen({ wipes: false });
+    await precopy.linkToRounds();
+    const pid = Number(execFileSync('pgrep', ['-f', `krg-precopy ${directory} `], { encoding: 'utf8' }));
+    expect(statusOf(pid)).toMatchObject({ ...FILTERED, CapPrm: '0000000000000002' }); // CAP_DAC_OVERRIDE
+    expect(readlinkSync(`/proc/${pid}/root`)).toBe(directory);
+  });
+
+  test("refuses to read CRIU's images while it is not confined", () =>
+    expect(precopy.complete({ allowSeparateBase: false })).rejects.toThrow(
+      'before the processes are frozen',
+    ));
+});
 
 describe('a shim without an agent', () => {
   let shim: LoneShim;
@@ -163,19 +226,34 @@ describe('a shim without an agent', () => {
     expectUnsignaled(bystander);
   });
 
+  test('freezes the guest when the lease has expired, and thaws the guest on a renewal', async () => {
+    const tree = join(cgroupRoot(), `krg-test-lease-${process.pid}`);
+    const cgroup = join(tree, 'none');
+    const leased = await LoneShim.start(sockets, [`cgroup=${cgroup}`]);
+    mkdirSync(cgroup, { recursive: true });
+    const renewAndExpect = async (ageMs: number, frozen: string): Promise<void> => {
+      leased.link.send(FRAME.lease, pack([8, Math.floor(uptime() * 1000) - ageMs]));
+      await eventually(
+        () => Promise.resolve(readFileSync(join(cgroup, 'cgroup.events'), 'utf8')),
+        (events) => events.includes(`frozen ${frozen}`),
+      );
+    };
+    try {
+      await leased.run(['/bin/cat']);
+      await renewAndExpect(30_000, '1'); // a lease lasts 20 s
+      await renewAndExpect(1000, '0');
+    } finally {
+      leased.stop();
+      await eventually(
+        () => Promise.resolve(readFileSync(join(cgroup, 'cgroup.events'), 'utf8')),
+        (events) => events.includes('populated 0'),
+      );
+      for (const path of [cgroup, tree]) rmdirSync(path);
+    }
+  });
+
   test('limits a compromised relay to its own guest', async () => {
-    const forger = join(scratch.path, 'forger');
-    const source = join(__dirname, '../fixtures/forge-monitor-requests.c');
-    execFileSync('gcc', [
-      '-D_GNU_SOURCE',
-      '-I',
-      join(NATIVE_DIRECTORY, '..'),
-      '-I',
-      NATIVE_DIRECTORY,
-      '-o',
-      forger,
-      source,
-    ]);
+    const forger = compileWithNative('forge-monitor-requests');
     await shim.run(['/bin/cat']);
     await sendSignal(1, 1, 0); // afterwards, the relay has no request in progress
     const [relay, bystander] = [shim.outerPidOf('krg-shim-relay'), shim.outerPidOf('sleep')];
@@ -243,6 +321,9 @@ describe('a migrated process', () => {
     const shimPattern = `'^[^ ]*krg-shim ${pid} '`;
     expect(await statusIn('n2', `$(pgrep -nf ${shimPattern})`)).toMatchObject(RELAY_STATUS);
     expect(await statusIn('n2', `$(pgrep -of ${shimPattern})`)).toMatchObject(MONITOR_STATUS);
+    const deputy = await statusIn('n1', pid);
+    expect(deputy).toMatchObject({ ...FILTERED, Uid: `${uid} ${uid} ${uid} ${uid}` });
+    expect(BigInt(`0x${deputy['CapEff']}`) & ~ROOT_DEPUTY_CAPABILITIES).toBe(0n);
     run.stdin.end();
     expect((await run.result()).code).toBe(0);
   });

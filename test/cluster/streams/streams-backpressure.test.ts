@@ -30,12 +30,12 @@ async function readPidFile(file: string): Promise<number> {
 }
 
 /**
- * Returns the resident size in bytes of a process, given its PID or a pattern for the start of its command
- * line.
+ * Returns the resident anonymous memory of a process in bytes, given its PID or a pattern for the start of
+ * its command line. Buffers count, but the program's code does not.
  */
 async function residentBytes(node: string, process: string | number): Promise<number> {
   const pid = typeof process === 'number' ? String(process) : `$(pgrep -of '^${process}')`;
-  const output = await lab.exec(node, ['bash', '-c', `grep VmRSS /proc/${pid}/status`]);
+  const output = await lab.exec(node, ['bash', '-c', `grep RssAnon /proc/${pid}/status`]);
   return 1024 * Number(/(\d+) kB/.exec(output.stdout)?.[1]);
 }
 
@@ -78,9 +78,9 @@ test('blocks the writer and bounds buffering when the reader behind a migrated p
   const before = await agents();
   expect(await settledBytes(writer)).toBeLessThan(4 * MIB);
   (await agents()).forEach((bytes, index) => expect(bytes - (before[index] ?? 0)).toBeLessThan(64 * MIB));
-  expect(await residentBytes('n1', pid)).toBeLessThan(2 * MIB);
+  expect(await residentBytes('n1', pid)).toBeLessThan(1.5 * MIB);
   const shimRelay = await lab.output('n2', ['pgrep', '-nf', `^[^ ]*krg-shim ${pid} `]);
-  expect(await residentBytes('n2', Number(shimRelay))).toBeLessThan(2 * MIB);
+  expect(await residentBytes('n2', Number(shimRelay))).toBeLessThan(1.5 * MIB);
   writeFileSync(`${filePrefix}.go`, '');
   const expected = createHash('md5')
     .update('y\n'.repeat(10 * MIB))
