@@ -9,6 +9,7 @@ import {
   type ProgressReply,
   type Refusal,
   type Result,
+  type TreeDescription,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
 import { refusal, withContext, refuse } from '../../proto/errors';
@@ -29,7 +30,11 @@ import {
 import { descriptorLimitReason, ptraceRefusalReason } from '../platform/criu/kernel-settings';
 import { PrecopyHelperError, type PrecopyHelper } from '../platform/criu/precopy-helper';
 import { precopyMemory } from './precopy';
-import { setBaseRound, linkBaseCheckpoint } from './incremental';
+import { linkBaseCheckpoint } from './incremental';
+import { createFinalDirectory } from '../platform/criu/pre-dump-rounds';
+import { readPrivilegedScheduling } from '../platform/criu/thread-scheduling';
+import { toOwner } from '../platform/linux/proc/credentials';
+import { readHardLimits } from '../platform/linux/proc/hard-limits';
 import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { runDump } from '../migration/source/dump';
@@ -50,7 +55,7 @@ import { readArgs, readStatus } from '../platform/linux/proc/proc';
 import type { TreeInspector } from '../migration/source/tree-inspector';
 import { formatBytes } from '../../scheduler/state/format';
 import { readSocketOptions } from '../migration/common/socket-options';
-import { writeManifest } from '../migration/common/tree-manifest';
+import type { TreeManifest } from '../migration/common/tree-manifest';
 import { StepTimer } from '../platform/daemon/step-timer';
 import type { FileComparison } from '../migration/preflight/file-identity';
 import type { HomeSocket, TreeFacts } from '../migration/preflight/tree-facts';
@@ -101,8 +106,19 @@ export interface CheckpointDestination {
    * resolves.
    */
   readonly snapshotFiles?: (manifest: Manifest) => Promise<void>;
-  /** Makes the checkpoint durable. */
-  readonly commit: (paths: CheckpointPaths) => Promise<void>;
+  /** Makes the checkpoint durable. `guestManifest` is undefined if the tree has never migrated. */
+  readonly commit: (
+    paths: CheckpointPaths,
+    guestManifest: TreeManifest<TreeDescription> | undefined,
+  ) => Promise<void>;
+}
+
+interface DumpedTree {
+  readonly manifest: Manifest;
+  /**
+   * For a guest: what a migration would send, so that the home node can restore the checkpoint on any node.
+   */
+  readonly guestManifest: Omit<TreeManifest<TreeDescription>, 'precopyRounds'> | undefined;
 }
 
 export interface CheckpointWriterDeps {
@@ -278,19 +294,21 @@ export class CheckpointWriter {
       const freezeStartMs = performance.now();
       const dumped = await this.dump(tree, root, paths.version, memory, destination.snapshotFiles);
       if (!dumped.ok) return dumped;
+      const { manifest, guestManifest } = dumped.value;
       let downtimeMs = 0;
-      await completeImages(paths, dumped.value, () => {
+      await completeImages(paths, manifest, () => {
         if (!kill && tree !== undefined) sourceOutcome.rollBack(tree);
         if (!kill) tree = undefined;
         downtimeMs = performance.now() - freezeStartMs;
       });
       await agent.failpoints.trigger('source-dumped');
       const sharedBytes = await memory.complete(destination);
-      setBaseRound(paths.complete, sharedBytes > 0 ? Math.max(baseRound, 1) : 0);
+      const precopyRounds = sharedBytes > 0 ? Math.max(baseRound, 1) : 0;
+      createFinalDirectory(paths.complete, precopyRounds);
       // Check the size again, because the images also contain deleted files that are still open.
       const noSpaceRefusal = checkCapacity(root, await unsharedBytes(paths.complete), capacity);
       if (noSpaceRefusal !== undefined) return { ok: false, error: noSpaceRefusal };
-      await destination.commit(paths);
+      await destination.commit(paths, guestManifest && { ...guestManifest, precopyRounds });
       if (tree !== undefined) {
         // lets the guest's shim report the exit to the home node
         if (!tree.record.isOriginal) agent.guests.get(pid)?.resumeStreams();
@@ -302,7 +320,7 @@ export class CheckpointWriter {
         tree = undefined;
       }
       return ok({
-        checkpoint: await toCheckpointMessage({ manifest: dumped.value, directory: paths.directory }),
+        checkpoint: await toCheckpointMessage({ manifest, directory: paths.directory }),
         downtimeMs,
         noPrecopyReason,
       });
@@ -321,7 +339,7 @@ export class CheckpointWriter {
     version: number,
     memory: PrecopyHelper,
     snapshotFiles: CheckpointDestination['snapshotFiles'],
-  ): Promise<Result<Manifest>> {
+  ): Promise<Result<DumpedTree>> {
     const {
       agent,
       deps: { frozenTrees, treeInspector },
@@ -355,6 +373,7 @@ export class CheckpointWriter {
     const criu = this.warmWorkers.take(pid, root.kind === 'guest');
     tree.waits = { threads, atMs: performance.now() };
     const dumpFacts = {
+      owner: toOwner(facts.user),
       waits: threads,
       isLazy: false,
       areSameFiles: false,
@@ -372,31 +391,30 @@ export class CheckpointWriter {
       agent.guests.off('ended', stopCriuOnExit),
     );
     if (refusal !== undefined) return { ok: false, error: refusal };
-    if (!tree.record.isOriginal) await this.writeDescription(tree, root, facts, streams);
     const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
+    const guestManifest = tree.record.isOriginal
+      ? undefined
+      : await this.describeGuest(tree, root, facts, manifest, streams);
     // The snapshot follows the dump, because CRIU's inspection of the mapped files flushes the tree's changes
     // to those files to the home node.
     await snapshotFiles?.(manifest);
-    return ok(manifest);
+    return ok({ manifest, guestManifest });
   }
 
-  // Adds the description that a migration would send, so that the home node can restore the checkpoint on any
-  // node as if the tree were migrating.
-  private async writeDescription(
-    { record, directory }: FrozenTree,
+  private async describeGuest(
+    { record }: FrozenTree,
     root: NodeProcess,
     facts: TreeFacts,
-    streams: Buffer | undefined,
-  ): Promise<void> {
-    const description = await this.deps.treeInspector.description(record, root, facts);
-    const socketOptions = await readSocketOptions(this.agent, facts);
-    const sockets = socketsAfterRestart(facts);
-    writeManifest(
-      directory,
-      { ...description, sockets, socketOptions },
-      { mode: 'copy', lazy: [], precopyRounds: 0 },
-      streams,
-    );
+    { scheduling }: Manifest,
+    streams: Buffer = Buffer.alloc(0),
+  ): Promise<DumpedTree['guestManifest']> {
+    const description = {
+      ...(await this.deps.treeInspector.description(record, root, facts)),
+      socketOptions: await readSocketOptions(this.agent, facts),
+      sockets: socketsAfterRestart(facts),
+      scheduling: [...scheduling],
+    };
+    return { description, mode: 'copy', lazy: [], streams };
   }
 
   private buildManifest(tree: FrozenTree, root: NodeProcess, facts: TreeFacts, version: number): Manifest {
@@ -414,6 +432,9 @@ export class CheckpointWriter {
       uid,
       userName: reportedUserName(uid),
       user,
+      isRoot: user === null,
+      hardLimits: readHardLimits(processes),
+      scheduling: readPrivilegedScheduling(facts, root.kind === 'guest', tree.directory),
       // A session leader in the tree can only control a terminal outside the tree, because a tree that holds
       // a pty master cannot be checkpointed.
       ledTerminal: (terminals?.sessionLeaders?.length ?? 0) > 0,

@@ -205,8 +205,8 @@ export class Checkpoints {
   }
 
   /**
-   * Checkpoints a tree that runs on this node, to a directory or, if `request.token` is set, to the home node.
-   * After any failure the tree keeps running and nothing is left on disk.
+   * Checkpoints a tree that runs on this node, to a directory or, if `request.token` is set, to the home
+   * node. After any failure the tree keeps running and nothing is left on disk.
    */
   async checkpointLocal(
     request: CheckpointRequest__Output,
@@ -290,8 +290,9 @@ export class Checkpoints {
               request,
               isJobCheckpoint(request) ? await collectJobFileNames(this.agent, root, images) : undefined,
             ),
-          commit: async () => {
-            await sendCheckpoint(this.agent, request, complete);
+          commit: async (_paths, manifest) => {
+            if (manifest === undefined) throw new Error(`${pid} is not a guest on this node`);
+            await sendCheckpoint(this.agent, request, complete, manifest);
             await this.sentCheckpoints.retainHashes(pid, request.token, complete);
           },
         },

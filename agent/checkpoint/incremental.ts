@@ -9,13 +9,11 @@ import { pagesFileOf } from '../platform/criu/image-pagemaps';
 import { isPagesFile, pagesFileName } from '../platform/criu/compressed-memory';
 import {
   removeRounds,
-  createFinalDirectory,
   createRoundDirectory,
   PARENT,
   roundDirectory,
   roundsIn,
 } from '../platform/criu/pre-dump-rounds';
-import { hasManifest, writePrecopyRounds } from '../migration/common/tree-manifest';
 import { findCheckpointAt, type StoredCheckpoint, type CheckpointPaths } from './store';
 
 const HASH_FILE_PATTERN = /^hashes-(\d+)$/; // page hashes that krg-precopy writes for each process
@@ -64,15 +62,6 @@ export async function linkBaseCheckpoint(
   }
   removeRounds(images);
   return NO_BASE;
-}
-
-/**
- * Records in the finished images which round directory holds the pages that the images lack. Round 0 means
- * that the images are self-contained.
- */
-export function setBaseRound(images: string, round: number): void {
-  createFinalDirectory(images, round);
-  if (hasManifest(images)) writePrecopyRounds(images, round);
 }
 
 /**

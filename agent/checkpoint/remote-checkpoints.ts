@@ -13,42 +13,45 @@ import {
   type Refusal,
   type Result,
   type TreeDescription__Output,
-  type UserCredentials__Output,
+  type TreeDescription,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
 import { RefusalError } from '../../proto/errors';
-import { decodeSets, effectiveSetsFor } from '../../proto/capability-cgroup';
+import { effectiveSetsFor } from '../../proto/capability-cgroup';
 import { refusalOfResult } from '../cluster/rpc/peer-client';
-import type { CheckpointRecord, FileServerSavepoint } from '../platform/daemon/record-store';
+import type { CheckpointRecord, FileServerSavepoint, HomeRecord } from '../platform/daemon/record-store';
 import { NO_CLOCKS } from '../platform/linux/proc/clocks';
 import { reportedUserName } from '../platform/linux/user-names';
-import { restrictedFileRefusal, findRestrictedFile } from '../migration/preflight/file-identity';
-import { schedulingAttributeLines } from '../platform/criu/unprivileged-images';
+import { createFinalDirectory } from '../platform/criu/pre-dump-rounds';
 import { connectSender } from '../migration/common/data-link';
 import { listenForData } from '../migration/target/receive-images';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migration/home/open-file-backups';
-import { sanitizeDescription } from '../migration/common/sanitize-description';
-import { readStreams, readManifest, writeManifest } from '../migration/common/tree-manifest';
+import { applyHomeRecord, type RecordedTree } from '../migration/common/sanitize-description';
+import {
+  ManifestReceiver,
+  sendManifest,
+  storeManifest,
+  type TreeManifest,
+} from '../migration/common/tree-manifest';
 import type { ChannelKind, Direction } from '../platform/native/channel';
 import { pagesId } from '../platform/native/native-link';
 import { readStreamPositions } from '../platform/native/stream-positions';
-import type { RemoteTree } from '../migration/trees/remote-tree';
 import type { AgentContext } from '../context';
 import type { DiskCapacity } from './disk-capacity';
-import { setBaseRound, linkBaseCheckpoint, type BaseCheckpoint } from './incremental';
+import { linkBaseCheckpoint, type BaseCheckpoint } from './incremental';
 import { JobFileSnapshotter, isJobCheckpoint, type JobFileNames } from './read-write-files';
 import {
   completeImages,
   MANIFEST_FORMAT,
   commitCheckpoint,
   assertOnlyCriuImages,
+  removeManifest,
   removeUnfinished,
   toCheckpointMessage,
   type Manifest,
   type CheckpointPaths,
 } from './store';
-import { findExtraPrivilege } from './restart-permissions';
 
 type Dependencies = Pick<
   AgentContext,
@@ -90,9 +93,8 @@ export async function fetchRemoteCheckpoint(
   let checkpointRecord: CheckpointRecord | undefined;
   let isRemoteReachable = true;
   remoteTrees.beginCheckpoint(pid);
-  const remoteTree = remoteTrees.get(pid);
   // Read these now, because `request.kill` ends the tree after the dump, possibly before the images arrive.
-  const homeFacts = readHomeFacts(remoteTree);
+  const homeFacts = remoteTrees.get(pid)?.record;
   let fileSavepoints: FileServerSavepoint[] = [];
   const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
     findWrittenByOthers(agent, [pid], paths),
@@ -105,7 +107,9 @@ export async function fetchRemoteCheckpoint(
   try {
     const tree = { pid, generation, migrationId: 0 };
     const { pages, token } = await listenForData(agent, tree, node, paths.images, capacity.maxBytes);
+    const receiver = new ManifestReceiver();
     remoteTrees.savepointCallbacks.set(token, takeSavepoint);
+    remoteTrees.checkpointManifests.set(token, receiver);
     try {
       const baseCheckpoint = await linkBaseCheckpoint(paths, agent.peers.name(node));
       const remoteRequest = { ...request, token, previousToken: baseCheckpoint.transferToken };
@@ -119,19 +123,20 @@ export async function fetchRemoteCheckpoint(
       await agent.failpoints.trigger('checkpoint-arrived');
       if (homeFacts?.fileServer !== undefined && fileSavepoints.length === 0)
         return refuse('checkpoint-without-savepoint', { node: agent.peers.name(node) });
+      const received = receivedManifest(receiver, agent.peers.name(node));
       const accepted = await acceptCheckpoint(
         agent,
         request,
         homeFacts,
         node,
         paths,
-        { ...baseCheckpoint, transferToken: token },
+        { ...baseCheckpoint, transferToken: token, received },
         copies,
       );
       if (!accepted.ok) return accepted;
       const { description, manifest } = accepted.value;
       const { directory, version } = paths;
-      const streams = readStreamPositions(readStreams(directory) ?? Buffer.alloc(0));
+      const streams = readStreamPositions(received.streams);
       const survives = hasSurviveCapability(description);
       checkpointRecord = {
         directory,
@@ -145,6 +150,7 @@ export async function fetchRemoteCheckpoint(
       return ok({ checkpoint, downtimeMs, noPrecopyReason });
     } finally {
       remoteTrees.savepointCallbacks.delete(token);
+      remoteTrees.checkpointManifests.delete(token);
       pages.end();
     }
   } finally {
@@ -155,25 +161,11 @@ export async function fetchRemoteCheckpoint(
 }
 
 /** The facts about a remote tree that the home node knows without trusting the remote node. */
-interface HomeFacts extends Pick<TreeDescription__Output, 'limits' | 'ppid'> {
-  /** The credentials of the tree's deputies (its stand-ins on the home node), or null for root. */
-  readonly user: UserCredentials__Output | null;
-  readonly fileServer: number | undefined;
-  /** The name of the untrusted node on which the tree has run, if any. */
-  readonly taintedBy?: string;
-}
+type HomeFacts = RecordedTree & Pick<HomeRecord, 'ppid' | 'fileServer' | 'taint'>;
 
-function readHomeFacts(remoteTree: RemoteTree | undefined): HomeFacts | undefined {
-  const user = remoteTree?.user;
-  if (remoteTree === undefined || user === undefined) return undefined;
-  const { fileServer, ppid, taint } = remoteTree.record;
-  return {
-    user,
-    fileServer,
-    ppid,
-    taintedBy: taint?.node,
-    limits: (remoteTree.record.limits ?? null) as HomeFacts['limits'],
-  };
+function receivedManifest({ manifest }: ManifestReceiver, nodeName: string): TreeManifest {
+  if (manifest === undefined) throw new Error(`${nodeName} sent the images without a manifest`);
+  return manifest;
 }
 
 // A tainted tree has a file server even at home.
@@ -194,7 +186,8 @@ async function copyReadWriteFiles(
   homeFacts: HomeFacts | undefined,
   names: JobFileNames,
 ): Promise<void> {
-  const { user = null, fileServer } = homeFacts ?? {};
+  const { owner, fileServer } = homeFacts ?? {};
+  const user = owner?.kind === 'user' ? owner.credentials : null; // nothing is copied for null
   const hasNoNames = names.rewritten.length + names.variables.length === 0;
   if (hasNoNames || usesHomeFilesDirectly(agent, node, fileServer)) return copies.takeSnapshot(user, names);
   if (fileServer !== undefined)
@@ -211,25 +204,30 @@ export async function acceptCheckpoint(
   homeFacts: HomeFacts | undefined,
   node: number,
   paths: CheckpointPaths,
-  { round, transferToken }: BaseCheckpoint,
+  { round, transferToken, received }: BaseCheckpoint & { readonly received: TreeManifest },
   copies?: Pick<JobFileSnapshotter, 'addToCheckpoint'>,
 ): Promise<Result<{ readonly description: TreeDescription__Output; readonly manifest: Manifest }>> {
   if (homeFacts === undefined) return refuse('process-exited', { pid });
-  const { description: reported, precopyRounds } = readManifest(paths.images);
-  const isTrusted = homeFacts.taintedBy === undefined && agent.peers.isTrusted(node);
-  const rejectionReason =
-    findIdentityMismatch(pid, homeFacts.user, reported) ??
-    (isTrusted ? undefined : await findPrivilegeEscalation(agent, paths.images, reported));
-  if (rejectionReason !== undefined) return refused({ ...rejectionReason, kind: 'not-permitted' });
-  const description = isTrusted ? reported : sanitizeImages(paths.images, homeFacts);
+  const isTrusted = homeFacts.taint === undefined && agent.peers.isTrusted(node);
+  const checked = checkDescription(received.description, homeFacts, isTrusted);
+  if (!checked.ok) return checked;
+  const description = checked.value;
   const manifest = {
     ...buildManifest(description, paths.version, agent.peers.name(node)),
     transferToken,
-    taintedBy: homeFacts.taintedBy,
+    taintedBy: homeFacts.taint?.node,
   };
   await assertOnlyCriuImages(paths.images);
   await completeImages(paths, manifest);
-  setBaseRound(paths.complete, precopyRounds > 0 ? round : 0);
+  const precopyRounds = received.precopyRounds > 0 ? round : 0;
+  createFinalDirectory(paths.complete, precopyRounds);
+  await storeManifest(paths.complete, {
+    description,
+    mode: 'copy',
+    lazy: [],
+    precopyRounds,
+    streams: received.streams,
+  });
   await copies?.addToCheckpoint();
   const missingFileReason = await (usesHomeFilesDirectly(agent, node, homeFacts.fileServer)
     ? backUpOpenFiles(agent, paths.complete, description.user)
@@ -278,12 +276,14 @@ export async function requestFileSavepoint(
   throw new RefusalError({ ...withContext(context, refusal), kind: 'busy' });
 }
 
-/** Runs on the remote node: sends the images, and resolves when the home node has received all of them. */
+/** Runs on the remote node: sends the images and the manifest, and resolves when the home node has both. */
 export async function sendCheckpoint(
   agent: Dependencies,
   { pid, generation, token }: CheckpointRequest__Output,
   directory: string,
+  manifest: TreeManifest<TreeDescription>,
 ): Promise<void> {
+  await removeManifest(directory);
   const target = homeNode(pid) ?? 0;
   const id = pagesId({ pid, generation, migrationId: 0 });
   const pages = await connectSender(agent, { id, target, token });
@@ -299,57 +299,33 @@ export async function sendCheckpoint(
   } finally {
     pages.end();
   }
-}
-
-// Checks that the images describe `pid` with at most the credentials that the tree has at home, because the
-// remote node could claim anything. Returns the reason for a rejection.
-function findIdentityMismatch(
-  pid: number,
-  homeCredentials: UserCredentials__Output | null,
-  { tree, processes, user }: TreeDescription__Output,
-): Refusal | undefined {
-  const hasValidCredentials =
-    homeCredentials === null || hasNoExtraPrivileges({ processes, user }, homeCredentials);
-  const hasValidCapabilities = processes.every(
-    ({ capabilities }) => capabilities === '' || decodeSets(capabilities) !== undefined,
+  const refusal = await sendManifest(
+    agent.peers,
+    target,
+    { pid, checkpointToken: token },
+    manifest,
+    SEND_TIMEOUT_MS,
   );
-  return tree?.pid === pid && hasValidCredentials && hasValidCapabilities
-    ? undefined
-    : refuse('checkpoint-identity-mismatch', { pid }).error;
+  if (refusal !== undefined) throw new RefusalError(refusal);
 }
 
-// Sanitizes the description from an untrusted node. A later restart trusts the images, because by then they
-// come from the home node.
-function sanitizeImages(images: string, home: HomeFacts): TreeDescription__Output {
-  const { description: reported, ...plan } = readManifest(images);
-  // Clear the file list. Any file in the list would be exported to the next remote node, and could be
-  // truncated by a rollback.
-  const description = { ...sanitizeDescription(reported, home), ppid: home.ppid, files: [] };
-  writeManifest(images, description, plan, undefined);
-  return description;
-}
-
-// Refuses images that claim a root-opened file or a privileged scheduling priority. Root would grant both
-// again at a restart, and an untrusted node could claim anything.
-async function findPrivilegeEscalation(
-  { files }: Pick<AgentContext, 'files'>,
-  images: string,
-  { files: openFiles, user }: TreeDescription__Output,
-): Promise<Refusal | undefined> {
-  const restrictedFile = await findRestrictedFile(files, user, openFiles);
-  if (restrictedFile !== undefined) return restrictedFileRefusal(restrictedFile);
-  return schedulingAttributeLines(images).length > 0
-    ? refuse('checkpoint-privileged-priority').error
-    : undefined;
-}
-
-function hasNoExtraPrivileges(
-  { processes, user }: Pick<TreeDescription__Output, 'processes' | 'user'>,
-  homeCredentials: UserCredentials__Output,
-): boolean {
-  const hasSameUid =
-    user?.uid === homeCredentials.uid && processes.every(({ uid }) => uid === homeCredentials.uid);
-  return hasSameUid && findExtraPrivilege(user, homeCredentials) === undefined;
+// Returns the description to store. A later restart or failover trusts that description, because by then it
+// comes from the home node.
+function checkDescription(
+  reported: TreeDescription__Output,
+  home: HomeFacts,
+  isTrusted: boolean,
+): Result<TreeDescription__Output> {
+  if (reported.tree?.pid !== home.pid) return refuse('checkpoint-identity-mismatch', { pid: home.pid });
+  try {
+    const description = applyHomeRecord(reported, home, isTrusted);
+    // Clear the file list. Any file in the list would be opened by root or exported to the next remote node,
+    // and could be truncated by a rollback.
+    return ok(isTrusted ? description : { ...description, ppid: home.ppid, files: [] });
+  } catch (error) {
+    if (error instanceof RefusalError) return refused(error.refusal);
+    throw error;
+  }
 }
 
 // Checks all processes, because a job may have migrated as part of its parent's tree.
@@ -361,6 +337,7 @@ function hasSurviveCapability({ processes }: TreeDescription__Output): boolean {
 
 function buildManifest(description: TreeDescription__Output, version: number, node: string): Manifest {
   const { processes, channels, sockets, user, terminals, clocks, criuVersion } = description;
+  const { isRoot, hardLimits, scheduling } = description;
   const [root] = processes;
   if (root === undefined) throw new Error('the checkpoint contains no process');
   const { pid, uid, comm, args, capabilities } = root;
@@ -374,7 +351,7 @@ function buildManifest(description: TreeDescription__Output, version: number, no
     node,
     uid,
     userName: reportedUserName(uid),
-    user,
+    ...{ user, isRoot, hardLimits, scheduling },
     ledTerminal: (terminals?.sessionLeaders.length ?? 0) > 0,
     clocks: clocks ?? NO_CLOCKS,
     criuVersion,

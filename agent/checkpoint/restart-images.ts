@@ -1,6 +1,6 @@
 // Prepares a private copy of a checkpoint's images for one restart. A copy is needed because CRIU restores
-// with the credentials of the program's user, who must own the images, and because each restore needs new
-// paths for the "ghosts", CRIU's term for open files that have been deleted.
+// with the credentials of the program's user, who must be able to read the images, and because each restore
+// needs new paths for the "ghosts", CRIU's term for open files that have been deleted.
 import { readdirSync } from 'node:fs';
 import { ok, refused, type Result, type UserCredentials__Output } from '../../proto';
 import { PSTREE_FIELD } from '../platform/criu/image-sessions';

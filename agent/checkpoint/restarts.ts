@@ -7,6 +7,7 @@ import {
   homeNode,
   localRange,
   ok,
+  ownerOf,
   refusal,
   withContext,
   refuse,
@@ -17,7 +18,7 @@ import {
   type RestartReply,
   type RestartRequest__Output,
   type Result,
-  type UserCredentials__Output,
+  type Owner,
   type ListRequest__Output,
   type NodeList,
   type ProcessList,
@@ -53,11 +54,8 @@ import {
   type InheritedFile,
 } from '../platform/criu/image-root-opened';
 import { ptraceRefusalReason } from '../platform/criu/kernel-settings';
-import {
-  NO_CONFIG_ARGUMENT,
-  schedulingAttributeLines,
-  userPlanLines,
-} from '../platform/criu/unprivileged-images';
+import { schedulingLines } from '../platform/criu/thread-scheduling';
+import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../platform/criu/unprivileged-images';
 import { offsetsFrom } from '../platform/linux/proc/clocks';
 import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
 import { readStat } from '../platform/linux/proc/proc';
@@ -296,7 +294,9 @@ export class Restarts {
     passedFiles: readonly InheritedFile[],
     callerPid?: number,
   ): string[] {
-    const { pid, capabilities, channels, lost = [], user } = manifest;
+    const { pid, capabilities, channels, lost = [] } = manifest;
+    const owner = ownerOf(manifest);
+    const isUnprivileged = owner.kind === 'user';
     const { agent } = this;
     const openChannels = channels.filter(({ kind, fd }) => kind !== 'file' && fd >= 0);
     const inherit = [
@@ -315,25 +315,27 @@ export class Restarts {
       ...pidMaxArguments(directory, localRange(agent.config.node.id)),
       ...cgroup,
       `preload=${join(agent.nativeDirectory, 'krg-ctty.so')}`,
-      ...(user === null ? [] : [...userArguments(user, manifest), ...schedulingAttributeLines(directory)]),
+      ...ownerArguments(owner, manifest),
       ...openChannels.map(
         ({ id, kind, direction, fd }) => `stream=${FIRST_DESCRIPTOR + id}:${kind}:${direction}:${fd}`,
       ),
       ...lost.map((socket) => `lost=${socket.pid}:${socket.fd}`),
       ...rootOpenArguments(passedFiles),
-      `request=${restoreRequest({ directory: user === null ? directory : '.', inherit, isLazy: false, isUnprivileged: user !== null }).toString('hex')}`,
+      `request=${restoreRequest({ directory: isUnprivileged ? '.' : directory, inherit, isLazy: false, isUnprivileged }).toString('hex')}`,
       '--',
       ...agent.failpoints.command('criu-restore', agent.config.criu.command),
-      ...(user === null ? [] : [NO_CONFIG_ARGUMENT]),
+      ...(isUnprivileged ? [NO_CONFIG_ARGUMENT] : []),
     ];
   }
 }
 
-function userArguments(
-  user: UserCredentials__Output,
-  { clocks, ledTerminal, capabilities }: Manifest,
-): string[] {
-  return [...userPlanLines(user, offsetsFrom(clocks), capabilities), ...(ledTerminal ? ['leader=1'] : [])];
+function ownerArguments(owner: Owner, manifest: Manifest): string[] {
+  const { clocks, ledTerminal, capabilities, hardLimits, scheduling } = manifest;
+  return [
+    ...ownerPlanLines(owner, { clockOffsets: offsetsFrom(clocks), hardLimits, capabilities }),
+    ...(owner.kind === 'user' && ledTerminal ? ['leader=1'] : []),
+    ...schedulingLines(scheduling),
+  ];
 }
 
 // Has krg-restart raise pid_max during the restore if needed. This node's pid_max is the end of its own PID

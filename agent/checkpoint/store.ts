@@ -3,7 +3,15 @@
 import type { Stats } from 'node:fs';
 import { lstat, open, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { ok, refuse, type Checkpoint, type Result, type UserCredentials__Output } from '../../proto';
+import {
+  ok,
+  refuse,
+  type Checkpoint,
+  ownerOf,
+  type OwnerFields,
+  type Result,
+  type ThreadScheduling__Output,
+} from '../../proto';
 import type { RootOpenedFile } from '../platform/criu/image-root-opened';
 import type { ClocksUs } from '../platform/linux/proc/clocks';
 import type { ChannelPlan } from '../platform/native/channel';
@@ -12,19 +20,18 @@ import { compressMemory, removeOldCopies } from '../platform/criu/compressed-mem
 import { makeRootOwnedDirectory, resolveRootOwnedDirectory } from './root-owned-directory';
 
 const MANIFEST_FILE = 'checkpoint.json';
-// Files that only the home node adds: compressed memory (compressed-memory.ts), backups of open files
-// (native/user-files/file-backups.c), and the two directories named below.
-const HOME_ONLY_FILE_PATTERN = /\.zst$|^open-\d+$|^(rewritten|temporary)$/;
+// The files that another node may send: CRIU's output, and the page hashes of krg-precopy.
+const RECEIVED_FILE_PATTERN = /^([a-z][a-z0-9-]*\.img|stats-dump|hashes-\d+)$/;
 const UNFINISHED_PATTERN = /^\.v\d+(\.images|\.copies|\.temporary)?$/;
 /** The subdirectory of a job's checkpoint with copies of its read-write files (read-write-files.ts). */
 export const READ_WRITE_DIRECTORY = 'rewritten';
 /** The subdirectory of a job's checkpoint with copies of its temporary files (temporary-files.ts). */
 export const TEMPORARY_DIRECTORY = 'temporary';
 /** The version of the manifest's format. Checkpoints with another version are refused. */
-export const MANIFEST_FORMAT = 3;
+export const MANIFEST_FORMAT = 4;
 
 /** The description of a checkpoint, stored as checkpoint.json next to CRIU's images. */
-export interface Manifest {
+export interface Manifest extends OwnerFields {
   readonly format: number;
   readonly pid: number;
   readonly version: number;
@@ -35,8 +42,9 @@ export interface Manifest {
   readonly uid: number;
   /** The name of `uid` on the node that stored the checkpoint. */
   readonly userName: string;
-  /** The credentials that all processes had, or null for root. */
-  readonly user: UserCredentials__Output | null;
+  /** The hard resource limits, and the scheduling attributes that root restores, as in `TreeDescription`. */
+  readonly hardLimits: readonly number[];
+  readonly scheduling: readonly ThreadScheduling__Output[];
   /** True if one of the processes was the session leader of its terminal. */
   readonly ledTerminal: boolean;
   /** The clock values that the processes saw at the checkpoint. */
@@ -124,13 +132,19 @@ export async function completeImages(
 }
 
 /**
- * Throws if images received from another node contain files that only the home node may add. Compressed
- * memory could expand to any size that the sender chooses, and backups of open files would be restored as the
- * user's files.
+ * Throws unless the files received from another node are all on the allowlist. Root trusts the files that the
+ * home node adds to a checkpoint, such as the manifest, compressed memory and backups of open files. A sender
+ * cannot create directories, so those are the home node's links to the previous checkpoint.
  */
 export async function assertOnlyCriuImages(images: string): Promise<void> {
-  const unexpectedFile = (await readdir(images)).find((name) => HOME_ONLY_FILE_PATTERN.test(name));
-  if (unexpectedFile !== undefined) throw new Error(`${unexpectedFile} is not a CRIU image`);
+  const entries = await readdir(images, { withFileTypes: true });
+  const unexpected = entries.find((entry) => !entry.isDirectory() && !RECEIVED_FILE_PATTERN.test(entry.name));
+  if (unexpected !== undefined) throw new Error(`${JSON.stringify(unexpected.name)} is not a CRIU image`);
+}
+
+/** Removes the manifest from completed images that go to the home node, which builds its own manifest. */
+export function removeManifest(complete: string): Promise<void> {
+  return rm(join(complete, MANIFEST_FILE));
 }
 
 /**
@@ -275,6 +289,7 @@ async function readCheckpoint(directory: string): Promise<Result<StoredCheckpoin
     if (!resolved.ok) return resolved;
     const manifest = JSON.parse(await readFile(join(resolved.value, MANIFEST_FILE), 'utf8')) as Manifest;
     if (manifest.format !== MANIFEST_FORMAT) return refuse('checkpoint-format-unsupported', { directory });
+    ownerOf(manifest); // throws unless the manifest states its owner
     return ok({ manifest, directory: resolved.value });
   } catch {
     return refuse('checkpoint-manifest-unreadable', { directory, file: MANIFEST_FILE });

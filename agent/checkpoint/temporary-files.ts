@@ -124,7 +124,7 @@ export function readTemporaryFilesNote(checkpointDirectory: string): Promise<str
 /**
  * Recreates the job's missing temporary files.
  *
- * @param images a copy of the checkpoint that `user` owns
+ * @param images a copy of the checkpoint that `user` may read
  * @returns notes for the user, or a refusal if the job cannot be restarted yet
  */
 export async function restoreTemporaryFiles(

@@ -4,17 +4,25 @@
  * startup out of the downtime. The program forwards one request from standard input to CRIU, and CRIU's
  * responses to standard output. Each message has a u32 length prefix.
  *
- *   krg-criu-worker [--env NAME=VALUE ...] [--clocks-of PID] [--freezer CGROUP]
- *                   [--images DIRECTORY [--user CREDENTIALS] [--sandbox PID]] -- CRIU [ARGS...]
+ *   krg-criu-worker --user root|CREDENTIALS [--env NAME=VALUE ...] [--clocks-of PID]
+ *                   [--freezer CGROUP [--sandbox PID]] -- CRIU [ARGS...]
+ *
+ * With --freezer, which a user's CRIU requires, CRIU is confined: its working directory is a scratch
+ * directory (scratch.h), and a message with the path of the image directory precedes the request. This
+ * program copies the images there before it forwards the response, and then kills CRIU and all of CRIU's
+ * descendants.
  *
  * End of input before a request kills CRIU. End of input after a request does not, because CRIU must not be
  * killed while its parasite code is inside the dumped process. A request of length 0 kills CRIU at any time.
  * Exits with CRIU's exit status, or 128 plus the signal number.
  */
+#include "criu-worker/scratch.h"
 #include "lib/criu-worker.h"
+#include "lib/detached-mounts.h"
 #include "lib/errors.h"
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
+#include "lib/text-files.h"
 #include "lib/user-credentials.h"
 
 #include <errno.h>
@@ -26,16 +34,21 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 enum { EXIT_NOT_FOUND = 127, EXIT_BY_SIGNAL = 128, INPUT = 0, OUTPUT = 1 };
 enum { WAIT_INPUT, WAIT_SOCKET, WAIT_EXIT, WAIT_COUNT };
+enum { FREEZER = 3000 }; /* must match SANDBOX_FREEZER_PATH in agent/platform/criu/worker.ts */
+/* Ends a confined CRIU if the agent, which has a shorter timeout, has died during the request. */
+enum { CONFINED_TIMEOUT_MS = 600000 };
 
 struct worker {
     pid_t pid;
     int pidfd, socket;
     bool request_sent;
+    int scratch, destination; /* for a confined CRIU; otherwise -1 */
 };
 
 /*
@@ -56,24 +69,20 @@ static void join_time_namespace(const char *pid) {
 /*
  * Opens the process tree's freezer cgroup, so that CRIU can reach the cgroup as /proc/self/fd/FREEZER. The
  * normal path does not work inside a sandbox (the namespaces of a migrated process), where /sys is read-only.
+ * The descriptor is a detached mount, so that ".." does not lead from the sandbox to this node's files.
  */
 static void open_freezer_fd(const char *cgroup) {
-    enum { FREEZER = 3000 }; /* must match SANDBOX_FREEZER_PATH in agent/platform/criu/worker.ts */
-    int fd = open(cgroup, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    int fd = open_detached(cgroup);
     if (fd < 0 || dup2(fd, FREEZER) != FREEZER) die(EXIT_REFUSED, "cannot open %s: %m", cgroup);
     close(fd);
 }
 
 /* Parses argv and returns the CRIU command line. Exits with status 2 on a usage error. */
-static char **read_options(int argc, char **argv, struct criu_context *criu) {
+static char **read_options(int argc, char **argv, struct criu_context *criu, bool *is_confined) {
     static const struct option long_options[] = {
-        {"env", required_argument, NULL, 'e'},
-        {"clocks-of", required_argument, NULL, 'c'},
-        {"user", required_argument, NULL, 'u'},
-        {"images", required_argument, NULL, 'd'},
-        {"sandbox", required_argument, NULL, 'r'},
-        {"freezer", required_argument, NULL, 'f'},
-        {0},
+        {"env", required_argument, NULL, 'e'},     {"clocks-of", required_argument, NULL, 'c'},
+        {"user", required_argument, NULL, 'u'},    {"sandbox", required_argument, NULL, 'r'},
+        {"freezer", required_argument, NULL, 'f'}, {0},
     };
     for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
@@ -82,15 +91,31 @@ static char **read_options(int argc, char **argv, struct criu_context *criu) {
                 die(EXIT_USAGE, "--env requires NAME=VALUE");
             break;
         case 'c': join_time_namespace(optarg); break;
-        case 'u': criu->user = optarg; break;
-        case 'd': criu->images_dir = optarg; break;
+        case 'u': set_criu_owner(criu, optarg); break;
         case 'r': criu->sandbox_pid = optarg; break;
-        case 'f': open_freezer_fd(optarg); break;
+        case 'f':
+            open_freezer_fd(optarg);
+            *is_confined = true;
+            break;
         default: exit(EXIT_USAGE);
         }
     }
     if (argv[optind] == NULL) die(EXIT_USAGE, "missing command after --");
+    if (!has_criu_owner(criu)) die(EXIT_USAGE, "missing --user");
+    if (!*is_confined && (!criu->is_root || criu->sandbox_pid != NULL)) die(EXIT_USAGE, "missing --freezer");
     return argv + optind;
+}
+
+/* Creates the scratch directory, and makes this process the parent of every orphan that CRIU leaves. */
+static void confine(struct worker *worker, struct criu_context *criu) {
+    static struct user_credentials owner; /* root, unless overwritten */
+    static char path[32];
+    if (!criu->is_root && !parse_user_credentials(criu->user, &owner)) die(EXIT_USAGE, "invalid --user");
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) die(EXIT_REFUSED, "cannot become a subreaper: %m");
+    worker->scratch = create_scratch(owner.uid, owner.gid);
+    if (worker->scratch < 0) die(EXIT_REFUSED, "%s", failure());
+    snprintf(path, sizeof path, "/proc/self/fd/%d", worker->scratch);
+    criu->images_dir = path;
 }
 
 static void start_worker(struct worker *worker, const struct criu_context *criu, char **command) {
@@ -100,7 +125,7 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
     if (worker->pid < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (worker->pid == 0) {
         close_at_exec_from(3);
-        fcntl(3000, F_SETFD, 0); /* keep the --freezer descriptor, if any, across exec */
+        fcntl(FREEZER, F_SETFD, 0); /* keep the --freezer descriptor, if any, across exec */
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), INPUT);
         dup2(2, OUTPUT); /* keep CRIU's own output out of the response stream */
         const char *problem = criu->images_dir == NULL ? NULL : enter_criu_context(criu);
@@ -116,7 +141,10 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
 static bool forward_request(struct worker *worker) {
     size_t size;
     char *request = receive_message(INPUT, CRIU_MAX_BYTES, &size);
-    if (request != NULL && size > 0) {
+    if (request != NULL && size > 0 && worker->scratch >= 0 && worker->destination < 0) {
+        worker->destination = open(request, O_PATH | O_DIRECTORY | O_CLOEXEC);
+        if (worker->destination < 0) kill(worker->pid, SIGKILL);
+    } else if (request != NULL && size > 0) {
         worker->request_sent = true;
         swrk_send(worker->socket, request, size); /* errors are ignored: relay() notices a dead worker */
     } else if (request != NULL || !worker->request_sent) {
@@ -126,15 +154,26 @@ static bool forward_request(struct worker *worker) {
     return request != NULL;
 }
 
-static bool forward_response(const struct worker *worker) {
+/* Copies a confined CRIU's output, at most once. On failure, the dump log gives the reason. */
+static bool collect_output(struct worker *worker) {
+    if (!worker->request_sent || worker->destination < 0) return false;
+    bool ok = copy_images(worker->scratch, worker->destination);
+    if (!ok) write_dump_error(worker->destination, failure());
+    close(worker->destination);
+    worker->destination = -1;
+    return ok;
+}
+
+/* Returns false if no further response is expected. A confined CRIU gets only one response. */
+static bool forward_response(struct worker *worker) {
     static unsigned char response[sizeof(uint32_t) + CRIU_MAX_BYTES];
     long size = swrk_receive(worker->socket, response + sizeof(uint32_t), CRIU_MAX_BYTES);
     if (size < 0 && errno == EAGAIN) return true;
-    if (size <= 0) return false;
+    if (size <= 0 || (worker->scratch >= 0 && !collect_output(worker))) return false;
     uint32_t length = (uint32_t)size;
     memcpy(response, &length, sizeof length);
     /* Ignore EPIPE. If the agent has died, the response is dropped and CRIU still runs to completion. */
-    return write(OUTPUT, response, sizeof length + length) >= 0 || errno == EPIPE;
+    return (write(OUTPUT, response, sizeof length + length) >= 0 || errno == EPIPE) && worker->scratch < 0;
 }
 
 /*
@@ -146,7 +185,10 @@ static void relay(struct worker *worker) {
                                          [WAIT_SOCKET] = {.fd = worker->socket, .events = POLLIN},
                                          [WAIT_EXIT] = {.fd = worker->pidfd, .events = POLLIN}};
     while (pollfds[WAIT_SOCKET].fd >= 0) {
-        if (poll(pollfds, WAIT_COUNT, -1) < 0) continue;
+        int ready = poll(pollfds, WAIT_COUNT,
+                         worker->scratch >= 0 && worker->request_sent ? CONFINED_TIMEOUT_MS : -1);
+        if (ready == 0) return;
+        if (ready < 0) continue;
         if (pollfds[WAIT_SOCKET].revents != 0 && !forward_response(worker)) pollfds[WAIT_SOCKET].fd = -1;
         else if (pollfds[WAIT_EXIT].revents != 0 && pollfds[WAIT_SOCKET].revents == 0)
             pollfds[WAIT_SOCKET].fd = -1;
@@ -154,16 +196,42 @@ static void relay(struct worker *worker) {
     }
 }
 
+/*
+ * Kills and reaps all descendants, which may have kept CRIU's capability. The children of a killed process
+ * become children of this process, so the loop ends only when no descendant is left.
+ *
+ * @returns CRIU's wait status
+ */
+static int kill_descendants(const struct worker *worker) {
+    int criu_status = 0, status;
+    for (pid_t pid = 0; pid >= 0 || errno == EINTR;) {
+        char children[4096] = "", *rest = children;
+        read_text("/proc/thread-self/children", children, sizeof children);
+        /* Each PID is followed by a space, unless the buffer has cut the PID short. */
+        while ((pid = (pid_t)strtol(rest, &rest, 10)) > 0 && *rest == ' ') kill(pid, SIGKILL);
+        while ((pid = waitpid(-1, &status, __WALL | WNOHANG)) > 0)
+            if (pid == worker->pid) criu_status = status;
+        if (pid == 0) poll(NULL, 0, 1);
+    }
+    return criu_status;
+}
+
 int main(int argc, char **argv) {
-    struct worker worker = {.request_sent = false};
+    struct worker worker = {.scratch = -1, .destination = -1};
     struct criu_context criu = {.user = NULL};
-    int status;
+    bool is_confined = false;
+    int status = 0;
     program_name = "krg-criu-worker";
     signal(SIGPIPE, SIG_IGN);
-    char **command = read_options(argc, argv, &criu);
+    char **command = read_options(argc, argv, &criu, &is_confined);
+    if (is_confined) confine(&worker, &criu);
     start_worker(&worker, &criu, command);
     relay(&worker);
-    while (waitpid(worker.pid, &status, 0) < 0)
+    if (is_confined) {
+        status = kill_descendants(&worker);
+        collect_output(&worker); /* the log of a CRIU that has not responded */
+    }
+    while (!is_confined && waitpid(worker.pid, &status, 0) < 0)
         if (errno != EINTR) die(EXIT_REFUSED, "cannot wait for CRIU: %m");
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BY_SIGNAL + WTERMSIG(status);
 }

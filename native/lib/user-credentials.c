@@ -5,6 +5,7 @@
 #include "lib/user-credentials.h"
 
 #include "lib/confine-guest.h"
+#include "lib/criu-guard.h"
 #include "lib/sandbox.h"
 #include "lib/seccomp-filter.h"
 #include "lib/text-files.h"
@@ -17,6 +18,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
@@ -34,7 +36,7 @@
  * lasts until the restore: the restored threads drop their capabilities one after another, and the user can
  * write to the memory of all threads as soon as the first thread has done so. Never add a lasting capability
  * that gives access to other users' resources, such as CAP_SETPCAP. Root performs the steps that need more,
- * before and after the restore.
+ * before and after the restore, and the guard (criu-guard.h) kills a process that keeps a capability.
  */
 static const int CRIU_CAPABILITIES[] = {
     CAP_CHECKPOINT_RESTORE, /* to set PIDs and /proc/PID/exe */
@@ -82,14 +84,21 @@ static bool drop_bounding_set(uint64_t kept_mask) {
 /*
  * Raises all hard limits to the maximum. An unprivileged CRIU can then lower them to the program's values.
  * Errors are ignored, because root in a container cannot raise hard limits.
+ *
+ * The limits on priority get the program's own values instead, or 0 for a dump. A priority that CRIU took
+ * under a higher limit would outlast that limit.
  */
-static void raise_hard_limits(void) {
+static void set_hard_limits(const char *program_limits) {
     char max_files[32] = "";
     struct rlimit limit;
+    struct hard_limits program = {{0}};
+    if (program_limits != NULL) parse_hard_limits(program_limits, &program); /* see guard_user_restore() */
     read_text("/proc/sys/fs/nr_open", max_files, sizeof max_files);
     for (int i = 0; i < RLIM_NLIMITS; i++) {
         if (getrlimit(i, &limit) != 0) continue;
         limit.rlim_max = i == RLIMIT_NOFILE ? strtoul(max_files, NULL, 10) : RLIM_INFINITY;
+        if (i == RLIMIT_NICE || i == RLIMIT_RTPRIO) limit.rlim_max = program.values[i];
+        if (limit.rlim_cur > limit.rlim_max) limit.rlim_cur = limit.rlim_max;
         setrlimit(i, &limit);
     }
 }
@@ -182,17 +191,34 @@ static bool export_sandbox_fds(const char *pid) {
     return setenv("KRG_SANDBOX", fd_list, 1) == 0;
 }
 
+void set_criu_owner(struct criu_context *criu, const char *text) {
+    criu->is_root = strcmp(text, "root") == 0;
+    criu->user = criu->is_root ? NULL : text;
+}
+
+const char *guard_user_restore(const struct criu_context *criu, int timeout_ms) {
+    static struct user_credentials credentials;
+    struct hard_limits limits;
+    if (criu->is_root) return NULL;
+    errno = EINVAL;
+    if (criu->user == NULL || !parse_user_credentials(criu->user, &credentials))
+        return "invalid user credentials";
+    if (criu->hard_limits == NULL || !parse_hard_limits(criu->hard_limits, &limits))
+        return "invalid resource limits";
+    if (criu->clock_offsets == NULL || !set_clock_offsets(criu->clock_offsets))
+        return "cannot set the clock offsets";
+    return start_criu_guard(credentials.uid, &limits, timeout_ms) ? NULL : "cannot start krg-criu-guard";
+}
+
 /*
  * Performs the steps that need root, before switching to the user. Returns NULL, or a description of the
  * failed step.
  */
 static const char *prepare_user(const struct criu_context *criu) {
-    if (criu->clock_offsets != NULL && !set_clock_offsets(criu->clock_offsets))
-        return "cannot set the clock offsets";
     set_criu_environment();
     /* Unset the login UID, which an unprivileged CRIU can set only once. The file may not exist. */
     write_text("/proc/self/loginuid", "4294967295");
-    raise_hard_limits();
+    set_hard_limits(criu->hard_limits);
     setpriority(PRIO_PROCESS, 0, 0); /* an unprivileged CRIU cannot lower the nice value */
     if (criu->is_confined) return confine_guest(criu->sandbox_pid);
     if (criu->seccomp_filter) install_seccomp_filter();
@@ -201,7 +227,7 @@ static const char *prepare_user(const struct criu_context *criu) {
 
 const char *enter_criu_context(const struct criu_context *criu) {
     static struct user_credentials credentials;
-    if (criu->user != NULL && !parse_user_credentials(criu->user, &credentials))
+    if (!criu->is_root && (criu->user == NULL || !parse_user_credentials(criu->user, &credentials)))
         return "invalid user credentials";
     if (criu->images_dir == NULL || chdir(criu->images_dir) != 0)
         return "cannot change to the image directory";
@@ -209,7 +235,7 @@ const char *enter_criu_context(const struct criu_context *criu) {
         return "a confined process needs a user and a sandbox";
     if (criu->is_confined && !detach_working_directory()) return "cannot isolate the image directory";
     if (criu->sandbox_pid != NULL && !export_sandbox_fds(criu->sandbox_pid)) return "cannot find the sandbox";
-    if (criu->user == NULL) return NULL;
+    if (criu->is_root) return NULL;
     const char *problem = prepare_user(criu);
     if (problem != NULL) return problem;
     return switch_to_criu_user(&credentials, criu->sandbox_pid != NULL)

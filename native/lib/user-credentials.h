@@ -47,18 +47,38 @@ void apply_sched_attributes(const char *text);
  * (docs/reference/native-protocol.md).
  */
 struct criu_context {
-    const char *user;       /* text for parse_user_credentials(); NULL to stay root */
+    /* Set by set_criu_owner(). A context with neither field is invalid; it does not mean root. */
+    bool is_root;
+    const char *user;       /* text for parse_user_credentials(); NULL for root */
     const char *images_dir; /* the images directory, which the user cannot reach by path */
     /*
      * The offsets of the program's clocks from the kernel's clocks, as "MONOTONIC:BOOTTIME" in microseconds;
-     * NULL for no offsets. This field and `seccomp_filter` are ignored if `user` is NULL.
+     * required for a user's restore. This field and the next two are ignored for root.
      */
     const char *clock_offsets;
+    /* The program's hard limits, for parse_hard_limits() (lib/criu-guard.h); required for a user's restore.
+     */
+    const char *hard_limits;
     /* Install krgrun's filter (lib/seccomp-filter.h), which an unprivileged CRIU cannot restore. */
     bool seccomp_filter;
     const char *sandbox_pid; /* PID of a process in the program's sandbox, or NULL */
     bool is_confined; /* the program is tainted (lib/confine-guest.h); requires `user` and `sandbox_pid` */
 };
+
+/* Sets the owner from the value of a `user=` key: "root", or text for parse_user_credentials(). */
+void set_criu_owner(struct criu_context *criu, const char *text);
+
+/* Whether set_criu_owner() has been called. Every program must check this before it starts CRIU. */
+static inline bool has_criu_owner(const struct criu_context *criu) {
+    return criu->is_root != (criu->user != NULL);
+}
+
+/*
+ * The first step of a user's restore, in the process that will execute CRIU. Creates the program's time
+ * namespace, and starts the guard (lib/criu-guard.h). Call before joining a cgroup that the user controls or
+ * that belongs to the program. Does nothing for root. The result is as for enter_criu_context().
+ */
+const char *guard_user_restore(const struct criu_context *criu, int timeout_ms);
 
 /*
  * Applies `criu` to the calling process, which is about to execute CRIU. Returns NULL on success, or a

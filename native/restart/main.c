@@ -6,7 +6,7 @@
  *
  *   krg-restart ask PID VERSION
  *   krg-restart [caller=FD from=PATH] pid=N images=DIR [cgroup=PATH] preload=LIBRARY
- *       [user=UID:GID:BOUNDING:GROUPS clocks=US:US [filter=1]] [leader=1]
+ *       (user=root | user=UID:GID:BOUNDING:GROUPS clocks=US:US limits=LIMIT,... [filter=1]) [leader=1]
  *       [sched=TID:NICE:POLICY:PRIORITY:OOM]... [stream=FD:KIND:DIRECTION:ORIGINAL_FD]...
  *       [root-opened=FILE]... [directory=FD] [lost=PID:FD]... [report=FD]
  *       [truncate=INODE:SIZE:SINCE:FILE]... [copies=DIR changed-since=MS rollback=COPY:MODE:FILE...]
@@ -21,6 +21,7 @@
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/pairs.h"
+#include "lib/proc.h"
 #include "lib/reset-socket.h"
 #include "lib/root-opened-file.h"
 #include "lib/status-line.h"
@@ -55,7 +56,10 @@ enum {
     STANDARD_STREAMS = 3,
     KIND_BYTES = 8,
     ERROR_BYTES = 300,
-    MAX_OPEN_DIRECTORIES = 16 /* for nftw(3) */
+    MAX_LOG_LINES = 1000,
+    MAX_ANCESTORS = 4096,
+    USER_CRIU_TIMEOUT_MS = 3600000, /* a user can stop CRIU, and CRIU has a capability */
+    MAX_OPEN_DIRECTORIES = 16       /* for nftw(3) */
 };
 
 /* A descriptor of the checkpointed program that was connected to something outside the process tree. */
@@ -164,7 +168,8 @@ static void read_plan(struct plan *plan, char **next) {
         else if ((value = value_of(*next, "from")) != NULL) plan->caller_cgroup = value;
         else if ((value = value_of(*next, "images")) != NULL) plan->images = value;
         else if ((value = value_of(*next, "cgroup")) != NULL) plan->cgroup = value;
-        else if ((value = value_of(*next, "user")) != NULL) plan->user.user = value;
+        else if ((value = value_of(*next, "user")) != NULL) set_criu_owner(&plan->user, value);
+        else if ((value = value_of(*next, "limits")) != NULL) plan->user.hard_limits = value;
         else if ((value = value_of(*next, "clocks")) != NULL) plan->user.clock_offsets = value;
         else if (value_of(*next, "filter") != NULL) plan->user.seccomp_filter = true;
         else if ((value = value_of(*next, "preload")) != NULL) plan->preload = value;
@@ -185,7 +190,8 @@ static void read_plan(struct plan *plan, char **next) {
         else if ((value = value_of(*next, "request")) != NULL) read_request(plan, value);
         else die(EXIT_USAGE, "unknown argument %s; this program is internal to the restart command", *next);
     }
-    if (*next == NULL || next[1] == NULL || plan->pid == 0 || plan->images == NULL || plan->request_size == 0)
+    if (*next == NULL || next[1] == NULL || plan->pid == 0 || plan->images == NULL ||
+        plan->request_size == 0 || !has_criu_owner(&plan->user))
         die(EXIT_USAGE, "missing arguments; this program is internal to the restart command");
     plan->user.images_dir = plan->images;
     plan->criu = next + 1;
@@ -213,13 +219,9 @@ static void open_missing_streams(void) {
             die(EXIT_REFUSED, "cannot open /dev/null: %m");
 }
 
-/*
- * nftw callback that removes one entry of the images directory. Memory images are hard links to the
- * checkpoint's files, which must belong to root, so each file is first given back to root.
- */
+/* nftw callback that removes one entry of the images directory. */
 static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *position) {
-    (void)status, (void)position;
-    if (type != FTW_DP && lchown(path, 0, 0) != 0) return 0;
+    (void)status, (void)type, (void)position;
     remove(path);
     return 0;
 }
@@ -294,18 +296,34 @@ static const char *enter_criu_credentials(const struct plan *plan) {
     return enter_criu_context(&plan->user);
 }
 
+/*
+ * Moves this process and its session leader (caller.c) into the cgroup of the requesting user, if any. The
+ * user may control that cgroup, so the guard must have been started before.
+ */
+static void join_caller_cgroup(const struct plan *plan) {
+    char path[PATH_MAX], leader[16];
+    if (plan->caller == 0) return;
+    snprintf(path, sizeof path, "%s/cgroup.procs", plan->caller_cgroup);
+    snprintf(leader, sizeof leader, "%d", getppid());
+    if (write_text(path, leader) != 0 || join_cgroup(plan->caller_cgroup) != 0)
+        warn("cannot join %s: %m", plan->caller_cgroup);
+}
+
 static pid_t start_criu(const struct plan *plan, int *parent_end) {
     int child_end;
     if (!swrk_pair(parent_end, &child_end)) die(EXIT_REFUSED, "cannot create a socket: %m");
     pid_t criu = plan->directory > 0 ? fork_sharing_cwd() : fork();
     if (criu < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (criu == 0) {
+        const char *problem = guard_user_restore(&plan->user, USER_CRIU_TIMEOUT_MS);
+        if (problem == NULL && plan->caller > 0 && join_cgroup(plan->caller_cgroup) != 0)
+            problem = "cannot join your cgroup";
         /* The cgroup determines the program's krg capabilities and the nodes on which the program may run. */
         if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0)
             warn("the process's capabilities were not restored: cannot join %s: %m", plan->cgroup);
         umask(022);
         join_new_keyring();
-        const char *problem = enter_criu_credentials(plan);
+        if (problem == NULL) problem = enter_criu_credentials(plan);
         if (problem != NULL) warn("%s: %m", problem);
         if (problem == NULL && place_streams(plan)) {
             reset_signals();
@@ -314,6 +332,7 @@ static pid_t start_criu(const struct plan *plan, int *parent_end) {
         _exit(127);
     }
     close(child_end);
+    join_caller_cgroup(plan);
     return criu;
 }
 
@@ -366,18 +385,39 @@ static int await_criu(int socket, const struct plan *plan, long long start_ms) {
     return ready;
 }
 
+/*
+ * Whether the process or thread descends from this process, and thus belongs to the restore. Root must check
+ * every PID before acting on it, because the user's CRIU need not have created the PIDs of the checkpoint.
+ */
+static bool is_restored(pid_t pid) {
+    char text[1024];
+    for (int i = 0; i < MAX_ANCESTORS && pid > 1; i++) {
+        const char *fields = read_stat(pid, text, sizeof text);
+        if (fields == NULL || sscanf(fields, "%*c %d", &pid) != 1) return false;
+        if (pid == getpid()) return true;
+    }
+    return false;
+}
+
+/* Calls `apply` for each entry that starts with the ID of a restored process or thread. */
+static void apply_to_restored(const char *const *entries, int count, void (*apply)(const char *)) {
+    for (int i = 0; i < count; i++)
+        if (is_restored(atoi(entries[i]))) apply(entries[i]);
+}
+
 /* Answers CRIU's notifications until the restore ends. Returns true if CRIU reports success. */
 static bool drive_criu(int socket, const struct plan *plan) {
     static unsigned char message[CRIU_MAX_BYTES];
     struct criu_response response;
     long long start_ms = plan->report == 0 ? now_ms() : 0; /* a job's automatic restart has no reader */
+    bool is_paused = false;
     for (;;) {
         long size =
             await_criu(socket, plan, start_ms) < 0 ? -1 : swrk_receive(socket, message, sizeof message);
         if (size < 0 && (errno == EINTR || errno == EAGAIN)) continue;
         if (size <= 0) return false;
         if (!parse_criu_response(message, (size_t)size, &response)) continue;
-        if (response.type != CRIU_NOTIFY) return response.success;
+        if (response.type != CRIU_NOTIFY) return response.success && is_paused;
         if (strcmp(response.stage, "pre-restore") == 0) enter_directory(plan);
         /*
          * The program is restored but has not run, so it gets the terminal before it can access the terminal.
@@ -386,10 +426,11 @@ static bool drive_criu(int socket, const struct plan *plan) {
          */
         if (strcmp(response.stage, "post-restore") == 0) {
             start_ms = 0; /* the terminal is about to become the program's */
+            if (is_paused || !is_restored((pid_t)plan->pid)) return false;
+            is_paused = true;
             roll_back_files(plan);
-            for (int i = 0; i < plan->sched_attribute_count; i++)
-                apply_sched_attributes(plan->sched_attributes[i]);
-            for (int i = 0; i < plan->lost_socket_count; i++) reset_process_socket(plan->lost_sockets[i]);
+            apply_to_restored(plan->sched_attributes, plan->sched_attribute_count, apply_sched_attributes);
+            apply_to_restored(plan->lost_sockets, plan->lost_socket_count, reset_process_socket);
             give_terminal_to((pid_t)plan->pid);
             /* Leave the program's directory, or CRIU, which shares our cwd, writes its statistics there. */
             if (plan->directory > 0 && chdir("/") != 0)
@@ -406,13 +447,15 @@ static bool drive_criu(int socket, const struct plan *plan) {
 static void read_error(const char *images, char text[ERROR_BYTES]) {
     char line[1024];
     snprintf(line, sizeof line, "%s/restore.log", images);
-    FILE *log = fopen(line, "re");
+    FILE *log = fopen(line, "re"); /* the user's CRIU can write to the log, but cannot replace it */
     snprintf(text, ERROR_BYTES, "CRIU logged no error");
-    while (log != NULL && fgets(line, sizeof line, log) != NULL) {
+    for (int i = 0; i < MAX_LOG_LINES && log != NULL && fgets(line, sizeof line, log) != NULL; i++) {
         const char *error = strstr(line, "Error (");
         const char *message = error == NULL ? NULL : strstr(error, "): ");
         if (message == NULL || strstr(line, "RLIMIT_NOFILE for self") != NULL) continue;
         snprintf(text, ERROR_BYTES, "%.*s", (int)strcspn(message + 3, "\n"), message + 3);
+        for (char *at = text; *at != '\0'; at++) /* the text may go to root's terminal */
+            if ((unsigned char)*at < ' ' || *at == 0x7f) *at = '?';
         break;
     }
     if (log != NULL) fclose(log);
@@ -438,6 +481,7 @@ static void restore(const struct plan *plan) {
     pid_t criu = start_criu(plan, &socket);
     bool is_running = swrk_send(socket, plan->request, plan->request_size) && drive_criu(socket, plan);
     close(socket);
+    if (is_running) kill(criu, SIGKILL); /* CRIU's work is done, and its capability must not outlast it */
     while (waitpid(criu, NULL, 0) < 0 && errno == EINTR) continue;
     set_pid_max(plan->normal_pid_limit);
     /* CRIU has set the window size of the checkpoint, so put the terminal's actual size back. */
@@ -484,8 +528,7 @@ int main(int argc, char **argv) {
      */
     int agent = plan.caller > 0 ? fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STANDARD_STREAMS) : -1;
     if (plan.caller > 0 &&
-        (plan.user.user == NULL || plan.caller_cgroup == NULL || join_cgroup(plan.caller_cgroup) != 0 ||
-         !adopt_caller_streams((int)plan.caller))) {
+        (plan.user.user == NULL || plan.caller_cgroup == NULL || !adopt_caller_streams((int)plan.caller))) {
         remove_images(plan.images);
         return EXIT_REFUSED;
     }

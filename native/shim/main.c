@@ -83,9 +83,9 @@ static void check_restoring_root(struct shim *shim) {
 static void check_deadlines(struct shim *shim) {
     check_restoring_root(shim);
     if (shim->deadline_ms == 0 || now_ms() < shim->deadline_ms) return;
-    if (shim->phase == PHASE_RELEASED) {
+    if (shim->phase == PHASE_RELEASED || shim->phase == PHASE_RUNNING || shim->phase == PHASE_DETACHED) {
         shim->deadline_ms = 0;
-        /* CRIU's exit is reported as a failed restore. */
+        /* Unless the guest already runs, CRIU's exit is reported as a failed restore. */
         monitor_do(MONITOR_KILL_CRIU);
         return;
     }
@@ -238,6 +238,11 @@ static const long long ABORT_TIMEOUT_MS = 30000;
 static const long long FAILURE_REPORT_TIMEOUT_MS = 60000;
 /* How long CRIU may take to finish after the root process has died. */
 static const long long DEAD_ROOT_TIMEOUT_MS = 1000;
+/*
+ * How long CRIU may take to resume the guest after RELEASE, and to exit afterwards. A user who controls CRIU
+ * would otherwise keep CRIU's capability for as long as the guest runs.
+ */
+static const long long RESUME_TIMEOUT_MS = 600000, CRIU_EXIT_TIMEOUT_MS = 2000;
 
 static void enter_phase(struct shim *shim, enum phase phase, long long timeout_ms) {
     shim->phase = phase;
@@ -324,7 +329,7 @@ static void handle_release(struct shim *shim) {
     if (shim->phase == PHASE_RUNNING) shim->phase_sent = false;
     if (shim->phase != PHASE_PAUSED) return;
     if (!release_guest(&shim->restore)) return; /* CRIU has died; its exit handler reports the failure */
-    enter_phase(shim, PHASE_RELEASED, 0);
+    enter_phase(shim, PHASE_RELEASED, RESUME_TIMEOUT_MS);
 }
 
 /*
@@ -394,7 +399,7 @@ static void report_criu_failure(struct shim *shim, int status, const char *summa
 }
 
 static void enter_running(struct shim *shim) {
-    enter_phase(shim, PHASE_RUNNING, 0);
+    enter_phase(shim, PHASE_RUNNING, CRIU_EXIT_TIMEOUT_MS);
     shim->relay.streams.ready = true;
     shim->relay.streams.hello_due = shim->relay.streams.linked;
     guest_watch(&shim->guest);

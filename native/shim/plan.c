@@ -189,7 +189,8 @@ static bool parse_pair(struct plan *plan, char *name, char *value) {
     if (strcmp(name, "launch") == 0) plan->is_launch = true;
     if (strcmp(name, "cgroup") == 0) plan->cgroup = value;
     if (strcmp(name, "log") == 0) plan->log = value;
-    if (strcmp(name, "user") == 0) plan->criu.user = value;
+    if (strcmp(name, "user") == 0) set_criu_owner(&plan->criu, value);
+    if (strcmp(name, "limits") == 0) plan->criu.hard_limits = value;
     if (strcmp(name, "images") == 0) plan->criu.images_dir = value;
     if (strcmp(name, "clocks") == 0) plan->criu.clock_offsets = value;
     if (strcmp(name, "filter") == 0) plan->criu.seccomp_filter = true;
@@ -212,6 +213,7 @@ void add_program(const struct frame *frame, struct plan *plan) {
 
 bool validate_plan(const struct plan *plan) {
     if (plan->argument_count == 0 && !plan->is_launch) return fail("PLAN: arg= is missing");
+    if (!has_criu_owner(&plan->criu) && !plan->is_launch) return fail("PLAN: user= is missing");
     for (int i = 0; i < plan->channel_count; i++)
         if (plan->channels[i].kind == KIND_FILE && plan->channels[i].fd != CLOSED_BY_GUEST &&
             plan->channels[i].holder == 0)

@@ -202,6 +202,8 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     join_new_keyring();
     umask(022);
     if (!open_streams(plan, ends)) return "cannot open the log";
+    const char *problem = guard_user_restore(&plan->criu, -1);
+    if (problem != NULL) return problem;
     if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
     pid_t holder = ptys->holder > 0 ? ptys->holder : getppid();
     if (!internal_ptys_export(ptys, plan, holder, ends->pty.channel == NULL ? -1 : ends->pty.channel->io.fd))
@@ -333,13 +335,14 @@ void abort_restore(struct restore *restore) {
 
 /* Selects the last line that contains "Error", or else the last line. */
 void read_log_error(struct restore *restore, char *text, size_t size) {
+    enum { MAX_LOG_LINES = 1000 }; /* a user's CRIU can make the log arbitrarily large */
     char line[512];
     bool is_error = false;
     FILE *log = restore->log < 0 ? NULL : fdopen(restore->log, "r");
     text[0] = '\0';
     if (log == NULL) return;
     restore->log = -1;
-    while (fgets(line, sizeof line, log) != NULL) {
+    for (int i = 0; i < MAX_LOG_LINES && fgets(line, sizeof line, log) != NULL; i++) {
         bool error = strstr(line, "Error") != NULL;
         line[strcspn(line, "\n")] = '\0';
         if (line[0] == '\0' || (is_error && !error)) continue;

@@ -5,7 +5,9 @@
 #include "shim/user-criu.h"
 
 #include "lib/daemon.h"
+#include "lib/detached-mounts.h"
 #include "lib/errors.h"
+#include "lib/syscall-filter.h"
 #include "lib/user-credentials.h"
 
 #include <errno.h>
@@ -35,15 +37,20 @@ static void release_terminal(const struct plan *plan, const struct ends *ends) {
 /*
  * Runs in a helper that keeps open the masters of the internal ptys: the ptys whose masters belong to the
  * guest itself. CRIU may copy descriptors from the helper, because both have the same credentials and
- * capabilities. The user's other processes may not, because they lack those capabilities.
+ * capabilities. A user who controls CRIU can therefore take over the helper, which is outside the guest's
+ * sandbox and cgroup. The helper has no files and no system calls that would be of use.
  */
 _Noreturn static void hold_masters(const struct internal_ptys *ptys,
                                    const struct user_credentials *credentials) {
+    static const struct syscall_rule RULES[] = {ALLOW(pause), ALLOW_IF(prctl, 0, PR_SET_DUMPABLE)};
+    int empty_root = create_detached_tmpfs(0, 0);
+    if (empty_root < 0 || fchdir(empty_root) != 0 || chroot(".") != 0) _exit(EXIT_REFUSED);
     close_all_except(ptys->masters, ptys->count);
-    if (!switch_to_criu_user(credentials, false) || prctl(PR_SET_DUMPABLE, 1) != 0 ||
+    if (!switch_to_criu_user(credentials, false) || prctl(PR_SET_DUMPABLE, 0) != 0 ||
         prctl(PR_SET_PDEATHSIG, SIGKILL) != 0)
         _exit(EXIT_REFUSED);
     prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY); /* fails harmlessly on kernels without Yama */
+    if (!ALLOW_ONLY_SYSCALLS(RULES) || prctl(PR_SET_DUMPABLE, 1) != 0) _exit(EXIT_REFUSED);
     for (;;) pause();
 }
 

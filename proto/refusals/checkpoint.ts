@@ -259,12 +259,6 @@ export const CHECKPOINT_REFUSALS = {
     summary: "The remote node's checkpoint contradicts the home node's record.",
     remedy: "Check the agent's log on the remote node.",
   },
-  'checkpoint-privileged-priority': {
-    kind: 'not-permitted',
-    message: () => 'the checkpoint from an untrusted node has scheduling attributes that only root can set',
-    summary: 'An untrusted node sent a checkpoint with a privileged priority.',
-    remedy: 'Migrate the process to a trusted node first.',
-  },
   'checkpoint-transfer-over-quota': {
     kind: 'no-room',
     message: ({ quota }: { quota: string }) =>

@@ -324,6 +324,33 @@ export const MIGRATION_REFUSALS = {
     summary: "The target's CPU lacks features that the program may use.",
     remedy: 'Choose a node with a compatible CPU.',
   },
+  'owner-not-stated': {
+    kind: 'not-permitted',
+    message: () => 'the description of the process tree names neither an ordinary user nor root as the owner',
+    summary: 'A description or checkpoint states no valid owner.',
+    remedy: 'Install the same version of krg on all nodes.',
+  },
+  'credentials-changed': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} has a user or group ID that it did not have on its home node`,
+    summary: 'The process has gained credentials, for example through a setuid program.',
+    remedy: 'Retry when the setuid program has exited.',
+  },
+  'foreign-pid-claimed': {
+    kind: 'not-permitted',
+    message: ({ pid, claimedPid }: { pid: number; claimedPid: number }) =>
+      `the remote node's description of ${pid} names process ${claimedPid}, which does not belong to that process tree`,
+    summary: "An untrusted node's description contradicts the home node's record.",
+    remedy: 'Check the untrusted node, which may be compromised.',
+  },
+  'restored-pids-differ': {
+    kind: 'failed',
+    message: ({ pid, differingPid }: { pid: number; differingPid: number }) =>
+      `the images of ${pid} do not match the description of the process tree: they differ in process ${differingPid}`,
+    summary: 'CRIU restored other processes than the source node described.',
+    remedy: 'Retry the migration; if the error persists, the images were tampered with.',
+  },
   'uid-changed': {
     kind: 'cannot-move',
     message: ({ pid, uid }: { pid: number; uid: number }) =>

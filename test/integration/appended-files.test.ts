@@ -8,7 +8,8 @@ import { Writer } from 'protobufjs/minimal';
 import { imageOf } from '../../agent/platform/criu/image-format';
 import { readAppendedLengths, truncateAppendedFiles } from '../../agent/migration/home/appended-files';
 import { truncationArguments, findAppendedFilesRemote } from '../../agent/checkpoint/jobs/appended-files';
-import { writeManifest } from '../../agent/migration/common/tree-manifest';
+import { manifestOf } from '../helpers/tree-manifest';
+import { storeManifest } from '../../agent/migration/common/tree-manifest';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { identifyFiles } from '../../agent/migration/preflight/file-identity';
 import type { FileIdentity } from '../../proto';
@@ -41,20 +42,16 @@ type Context = Parameters<typeof findAppendedFilesRemote>[0];
  * Returns a fake home node, with images in which the remote node claims that the job appended to the files in
  * `names`.
  */
-function createContext(
+async function createContext(
   names: string[],
   reportedFiles: FileIdentity[],
   fileServer?: number,
   isExported = (): boolean => true,
-): Context {
+): Promise<Context> {
   const entries = names.map((name) => ({ message: entryOf(tempPath(name)), raw: Buffer.alloc(0) }));
   writeFileSync(join(images, 'files.img'), imageOf(Buffer.alloc(8), entries));
-  writeManifest(
-    images,
-    { files: reportedFiles, user: null },
-    { mode: 'copy', lazy: [], precopyRounds: 0 },
-    undefined,
-  );
+  rmSync(join(images, 'tree'), { recursive: true, force: true });
+  await storeManifest(images, manifestOf({ files: reportedFiles, isRoot: true }));
   const fileServers = {
     hidden: () => Promise.resolve([tempPath('secret')]),
     createWriteCheck: () => Promise.resolve(isExported),
@@ -68,7 +65,7 @@ async function truncatedFiles(
   ...[names, reportedFiles, fileServer, isExported]: Parameters<typeof createContext>
 ): Promise<string[]> {
   const lengths = await readAppendedLengths(
-    createContext(names, reportedFiles, fileServer, isExported),
+    await createContext(names, reportedFiles, fileServer, isExported),
     images,
     fileServer,
   );
@@ -96,7 +93,7 @@ test('truncates only files that are identical on both nodes if the job did not u
 });
 
 test('truncates nothing and warns if the file list came from an untrusted node without homefs', async () => {
-  expect(await truncateAppendedFiles(createContext(['log'], []), images)).toEqual([
+  expect(await truncateAppendedFiles(await createContext(['log'], []), images)).toEqual([
     expect.stringContaining('may be duplicated'),
   ]);
 });
@@ -106,7 +103,7 @@ test('truncates files served by homefs, but no hidden file, not even through a s
 });
 
 test("keeps data appended after the home node's reboot, which the remote job cannot have written", async () => {
-  const found = await findAppendedFilesRemote(createContext(['log'], [], 1), 7, images);
+  const found = await findAppendedFilesRemote(await createContext(['log'], [], 1), 7, images);
   const { ino } = statSync(tempPath('log'));
   expect(truncationArguments(images, found, 5000)).toEqual([`truncate=${ino}:4:5000:${tempPath('log')}`]);
 });

@@ -29,7 +29,7 @@ function writeCheckpoint(user: { readonly uid: number } | null): JobStore {
   writeFileSync(join(lib, 'jobs', record.id, 'job.json'), JSON.stringify(record));
   writeFileSync(
     join(directory, 'checkpoint.json'),
-    JSON.stringify({ format: MANIFEST_FORMAT, version: 1, user }),
+    JSON.stringify({ format: MANIFEST_FORMAT, version: 1, user, isRoot: user === null }),
   );
   writeFileSync(join(directory, 'pages-1.img'), Buffer.alloc(CHECKPOINT_BYTES, 1));
   return new JobStore(join(lib, 'jobs'));

@@ -46,7 +46,7 @@ const manifest = (pid: number, version: number): Manifest => ({
   timeMs: 0,
   node: 'n1',
   uid: 0,
-  user: null,
+  ...{ user: null, isRoot: true, hardLimits: [], scheduling: [] },
   ledTerminal: false,
   clocks: { monotonicUs: 0, boottimeUs: 0 },
   userName: 'root',

@@ -116,6 +116,7 @@ async function startShim(
     encodeStrings([
       `log=${join(scratch.path, 'log')}`,
       `arg=${writeFakeCriu(`shim-${generation}`, script)}`,
+      'user=root',
       ...extraArgs,
     ]),
   );
@@ -223,7 +224,7 @@ test('krg-shim leaves root as the owner of a root-opened file, whatever its desc
     ...Array.from({ length: 20 }, (_, id) => `chan=${id}:pipe:in:${200 + id}`),
     // With 20 pipe channels open, a pipe occupies one of these descriptor numbers in the shim.
     ...[30, 31].map((fd) => `root-opened=${fd}:1:0:${dev}:${ino}:${log}`),
-    'user=1000:1000:0:',
+    ...['user=1000:1000:0:', 'clocks=0:0', `limits=${Array(16).fill(-1).join(',')}`],
     `images=${scratch.path}`,
   ]);
   const failed = shim.expect([FRAME.failed], TIMEOUT_MS);

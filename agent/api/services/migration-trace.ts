@@ -28,7 +28,7 @@ interface Refusable {
 export function withTrace(handlers: PeerHandlers, log: Logger): PeerHandlers {
   const { Describe, Dump, Thaw, Discard, Prepare, FinishTransfer, AwaitPaused, StillPaused, Resume, Abort } =
     handlers;
-  const identity = (ref: TreeRef__Output): TreeRef__Output => ref;
+  const identity = <Ref extends TreeRef__Output>(ref: Ref): Ref => ref;
   return {
     ...handlers,
     Describe: traceHandler('Describe', log, identity, Describe),

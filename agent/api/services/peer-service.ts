@@ -235,7 +235,14 @@ function createPeerHandlers({
       (request) => incomingMigrations.consider(request),
       (considered) => considered,
     ),
-    FinishTransfer: outcomeHandler((ref) => incomingMigrations.arrived(ref)),
+    FinishTransfer: outcomeHandler((request) => {
+      if (request.checkpointToken === '') return incomingMigrations.arrived(request);
+      const receiver = agent.remoteTrees.checkpointManifests.get(request.checkpointToken);
+      receiver?.add(request);
+      return receiver
+        ? undefined
+        : refusal('images-not-expected', { node: agent.peers.self.name, pid: request.pid });
+    }),
     Transfer: (stream, callback) => {
       receiveRound(stream, (tree) => incomingMigrations.acceptPrecopyRound(tree)).then(
         (cause) => callback(null, { refusal: toRefusalMessage(cause) }),

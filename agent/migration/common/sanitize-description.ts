@@ -1,19 +1,28 @@
 // Sanitizes a process tree's description that comes from an untrusted node (see
 // agent/cluster/rpc/member-names.ts). The agent acts on the description as root, and anybody with access to
 // the untrusted machine could have forged the contents.
-import type { TreeDescription__Output } from '../../../proto';
+import {
+  isGuestRangePid,
+  isWithinCredentials,
+  ownerOf,
+  refusal,
+  RefusalError,
+  type TreeDescription__Output,
+} from '../../../proto';
+import type { HomeRecord } from '../../platform/daemon/record-store';
 import { decodeSets } from '../../../proto/capability-cgroup';
 
 const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create pseudoterminals
 
 /**
- * Returns a copy of `reported` in which the user and the cgroup limits are replaced by the home node's own
- * values, given in the second argument. Also drops capability sets that cannot be decoded, pty masters with
- * an unexpected path, any claim to a sandbox, and any reported reason why homefs may not serve the tree.
+ * Returns a copy of `reported` in which the user and all limits are replaced by the home node's own
+ * values, given in the second argument. Also drops privileged scheduling attributes, capability sets that
+ * cannot be decoded, pty masters with an unexpected path, any claim to a sandbox, and any reported reason why
+ * homefs may not serve the tree.
  */
 export function sanitizeDescription(
   reported: TreeDescription__Output,
-  { user, limits }: Pick<TreeDescription__Output, 'user' | 'limits'>,
+  { user, limits, hardLimits }: Pick<TreeDescription__Output, 'user' | 'limits' | 'hardLimits'>,
 ): TreeDescription__Output {
   const processes = reported.processes.map((process) => ({
     ...process,
@@ -22,5 +31,71 @@ export function sanitizeDescription(
   }));
   const ownTerminals = reported.terminals?.internal.filter(({ path }) => PTY_MASTER_PATTERN.test(path)) ?? [];
   const terminals = reported.terminals && { ...reported.terminals, internal: ownTerminals };
-  return { ...reported, processes, terminals, user, limits, sandbox: null, homefsObstacle: '' };
+  const privileges = { user, isRoot: false, limits, hardLimits, scheduling: [] };
+  return { ...reported, processes, terminals, ...privileges, sandbox: null, homefsObstacle: '' };
+}
+
+/**
+ * Checks the PIDs in a description from an untrusted node. Root acts on these processes and their
+ * descriptors. The first process must be the tree's root. Every other process must be known to belong to the
+ * tree, or have been forked on a node where the tree has run. Descriptors, sockets and terminals must belong
+ * to those processes.
+ *
+ * @throws {RefusalError} if the description names any other process
+ */
+export function assertOwnProcesses(
+  { processes, channels, sockets, socketOptions, locks, terminals }: TreeDescription__Output,
+  { pid, pids, visited }: Pick<HomeRecord, 'pid' | 'pids' | 'visited'>,
+): void {
+  const members = processes.map((process) => process.pid);
+  const [knownPids, memberSet] = [new Set(pids), new Set(members)];
+  const isPlausible = (member: number): boolean =>
+    knownPids.has(member) || visited.some((node) => isGuestRangePid(member, node));
+  const holders = [
+    ...channels.filter(({ fd }) => fd >= 0),
+    ...[
+      sockets,
+      socketOptions,
+      locks,
+      terminals?.masterHolders ?? [],
+      terminals?.sessionLeaders ?? [],
+    ].flat(),
+  ];
+  const claimedPid =
+    members[0] === pid
+      ? (members.find((member) => !isPlausible(member)) ??
+        holders.find((holder) => !memberSet.has(holder.pid))?.pid)
+      : (members[0] ?? 0);
+  if (claimedPid !== undefined) throw new RefusalError(refusal('foreign-pid-claimed', { pid, claimedPid }));
+}
+
+/** The part of a home record that bounds what a remote node may claim about the tree. */
+export type RecordedTree = Pick<HomeRecord, 'pid' | 'pids' | 'visited' | 'owner' | 'hardLimits' | 'limits'>;
+
+/**
+ * Checks a remote node's description of a tree against the home node's record, and returns the description
+ * that a restore may use. A trusted node may report fewer credentials than the record has, but never more.
+ *
+ * @throws {RefusalError} if the description contradicts the record
+ */
+export function applyHomeRecord(
+  reported: TreeDescription__Output,
+  record: RecordedTree,
+  isTrusted: boolean,
+): TreeDescription__Output {
+  const { pid, owner, hardLimits = [], limits = null } = record;
+  if (owner === undefined) throw new RefusalError(refusal('owner-unknown'));
+  if (isTrusted) {
+    if (isWithinCredentials(ownerOf(reported), owner)) return reported;
+    throw new RefusalError(refusal('credentials-changed', { pid }));
+  }
+  if (owner.kind === 'root') throw new RefusalError(refusal('owner-unknown'));
+  const claimedPid = reported.tree?.pid ?? 0;
+  if (claimedPid !== pid) throw new RefusalError(refusal('foreign-pid-claimed', { pid, claimedPid }));
+  assertOwnProcesses(reported, record);
+  return sanitizeDescription(reported, {
+    user: owner.credentials,
+    limits: limits as TreeDescription__Output['limits'],
+    hardLimits: [...hardLimits],
+  });
 }

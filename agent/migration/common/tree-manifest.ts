@@ -1,125 +1,139 @@
-// Reads and writes the manifest: the files that krg adds to the CRIU images of a process tree. The manifest
-// holds the tree's description, the memory ranges that the images omit, and the state of the tree's relayed
-// streams. The source node writes the files, and the target node reads them.
-import type { ServiceDefinition } from '@grpc/grpc-js';
-import { existsSync, writeFileSync } from 'node:fs';
+// Sends, receives and stores the manifest: krg's own data about a dumped process tree. The manifest holds the
+// tree's description, the memory ranges that the images omit, and the state of the tree's relayed streams.
+// Root acts on the manifest, so the manifest travels in the FinishTransfer RPC and never among the images,
+// which a user's CRIU may have written.
+import { existsSync, readFileSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import {
-  packageDefinition,
-  type DescribeReply,
-  type DescribeReply__Output,
-  type MigrationMode,
-  type TreeDescription,
-  type TreeDescription__Output,
+import type {
+  MigrationMode,
+  Refusal,
+  TransferEnd,
+  TransferEnd__Output,
+  TreeDescription,
+  TreeDescription__Output,
 } from '../../../proto';
-import { validateMessage } from '../../../proto/validate';
-import { readImage } from '../../platform/criu/image-format';
+import { refusalOfResult } from '../../cluster/rpc/peer-client';
+import type { Peers } from '../../cluster/rpc/peers';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
 import { FRAME, FrameReader } from '../../platform/native/frames';
 
-const DESCRIPTION_FILE = 'krg-unit';
-const MEMORY_FILE = 'krg-memory';
-const STREAMS_FILE = 'krg-streams';
-const MAX_BYTES = 96 << 20; // enough for the maximum number of streams, with full buffers in both directions
-const CHUNK_BYTES = 1 << 20;
+const STORE_DIRECTORY = 'tree'; // a subdirectory of a checkpoint is never sent or received as an image
+const DESCRIPTION_FILE = 'description.json';
+const STREAMS_FILE = 'streams';
+// Enough for the maximum number of streams, with full buffers in both directions.
+const MAX_STREAMS_BYTES = 96 << 20;
+const CHUNK_BYTES = 1 << 20; // half the size limit of a request from an untrusted node
+const MODES: readonly MigrationMode[] = ['copy', 'postcopy', 'precopy'];
 
-/** How the tree's memory is transferred. */
-export interface TreeMemoryPlan {
+/** A manifest as received or stored. A sender may omit fields of the description that have default values. */
+export interface TreeManifest<Description = TreeDescription__Output> {
+  /** The tree as inspected after the freeze. */
+  readonly description: Description;
   readonly mode: MigrationMode;
   /** The memory ranges that the images omit and that krg-pages transfers separately. */
   readonly lazy: readonly LazyProcess[];
   /** The number of pre-copy rounds that the images depend on. */
   readonly precopyRounds: number;
+  /** STATE frames from the tree's shim, its parent on a remote node. Empty if the tree has no shim. */
+  readonly streams: Buffer;
 }
 
-// The description is stored in the protobuf encoding of the Describe RPC's reply.
-const { responseSerialize, responseDeserialize } =
-  (packageDefinition['krg.Peer'] as ServiceDefinition)['Describe'] ?? {};
-
 /**
- * Writes the manifest into the image directory, on the source node.
+ * Sends the manifest to the node that receives the images. One call suffices unless the streams hold more
+ * than 1 MiB.
  *
- * @param description the tree as inspected after the freeze
- * @param streams STATE frames from the tree's shim, or undefined if the tree has no shim
+ * @param transfer identifies the migration, or the checkpoint by its token
+ * @returns undefined once the node has accepted the manifest, or the reason for the failure
  */
-export function writeManifest(
-  directory: string,
-  description: TreeDescription,
-  plan: TreeMemoryPlan,
-  streams: Buffer | undefined,
-): void {
-  const reply: DescribeReply = { description };
-  writeFileSync(join(directory, DESCRIPTION_FILE), responseSerialize?.(reply) ?? '');
-  writeFileSync(join(directory, MEMORY_FILE), JSON.stringify(plan));
-  if (streams !== undefined) writeFileSync(join(directory, STREAMS_FILE), streams);
-}
-
-/**
- * Returns whether the images have a manifest. A checkpoint taken on the home node needs only CRIU's own
- * files.
- */
-export function hasManifest(directory: string): boolean {
-  return existsSync(join(directory, MEMORY_FILE));
-}
-
-/** Updates the number of pre-copy rounds in an existing manifest. */
-export function writePrecopyRounds(directory: string, precopyRounds: number): void {
-  const file = join(directory, MEMORY_FILE);
-  const plan = JSON.parse(readImage(file, MAX_BYTES).toString()) as TreeMemoryPlan;
-  writeFileSync(file, JSON.stringify({ ...plan, precopyRounds }));
-}
-
-/**
- * Reads the tree's description and memory plan, on the target node.
- *
- * @throws if a manifest file is missing or invalid
- */
-export function readManifest(
-  directory: string,
-): TreeMemoryPlan & { readonly description: TreeDescription__Output } {
-  const { description } = responseDeserialize?.(
-    readImage(join(directory, DESCRIPTION_FILE)),
-  ) as DescribeReply__Output;
-  if (description === null) throw new Error('the images contain no description of the process tree');
-  const validationError = validateMessage('TreeDescription', description);
-  if (validationError !== undefined)
-    throw new Error(`invalid process tree description in the images: ${validationError}`);
-  const plan = JSON.parse(readImage(join(directory, MEMORY_FILE), MAX_BYTES).toString()) as TreeMemoryPlan;
-  return {
-    ...plan,
-    precopyRounds: Number(plan.precopyRounds),
-    lazy: plan.lazy.map(coerceToNumbers),
-    description,
-  };
-}
-
-// The values come from another node and are later passed to krg-pages as text, so they must not contain
-// anything but numbers.
-function coerceToNumbers({ pid, ranges }: LazyProcess): LazyProcess {
-  return {
-    pid: Number(pid),
-    ranges: ranges.map(({ start, end }) => ({ start: Number(start), end: Number(end) })),
-  };
-}
-
-/**
- * Reads the stream state that the source's shim saved. The shim is the tree's parent on a remote node, and
- * relays the tree's streams.
- *
- * @returns the STATE frames, or undefined if the tree came from its home node and had no shim
- * @throws if the file has any other frame type. The new shim runs as root and would obey such frames.
- */
-export function readStreams(directory: string): Buffer | undefined {
-  const file = join(directory, STREAMS_FILE);
-  if (!existsSync(file)) return undefined;
-  const streams = readImage(file, MAX_BYTES);
-  const reader = new FrameReader();
-  const states: Buffer[] = [];
-  for (let offset = 0; offset < streams.length; offset += CHUNK_BYTES) {
-    const frames = reader.push(streams.subarray(offset, offset + CHUNK_BYTES));
-    if (frames.some(({ type }) => type !== FRAME.state))
-      throw new Error('invalid stream state in the images: unexpected frame type');
-    states.push(Buffer.concat(frames.flatMap(({ pieces }) => pieces)));
+export async function sendManifest(
+  peers: Pick<Peers, 'call'>,
+  node: number,
+  transfer: Omit<TransferEnd, 'streams' | 'manifest'>,
+  { streams, lazy, ...rest }: TreeManifest<TreeDescription>,
+  timeoutMs: number,
+): Promise<Refusal | undefined> {
+  const manifest = { ...rest, lazy: lazy.map(({ pid, ranges }) => ({ pid, ranges: [...ranges] })) };
+  for (let offset = 0; ; offset += CHUNK_BYTES) {
+    const isLast = offset + CHUNK_BYTES >= streams.length;
+    const part = {
+      ...transfer,
+      streams: streams.subarray(offset, offset + CHUNK_BYTES),
+      manifest: isLast ? manifest : null,
+    };
+    const refusal = refusalOfResult(await peers.call(node, 'FinishTransfer', part, timeoutMs));
+    if (isLast || refusal !== undefined) return refusal;
   }
-  return Buffer.concat(states);
+}
+
+/** Assembles one manifest from the FinishTransfer requests of a migration or checkpoint. */
+export class ManifestReceiver {
+  private readonly reader = new FrameReader();
+  private readonly states: Buffer[] = [];
+  private streamsBytes = 0;
+  private received: TreeManifest | undefined;
+
+  /** The manifest, or undefined until the last request has arrived. */
+  get manifest(): TreeManifest | undefined {
+    return this.received;
+  }
+
+  /**
+   * Adds a request. Ignores requests after the last one.
+   *
+   * @throws if the request is invalid, or if the streams hold a frame other than STATE. The new shim would
+   *   obey such a frame.
+   */
+  add({ streams, manifest }: Pick<TransferEnd__Output, 'streams' | 'manifest'>): void {
+    if (this.received !== undefined) return;
+    this.addStreams(streams);
+    if (manifest === null) return;
+    const { description, lazy, precopyRounds } = manifest;
+    const mode = MODES.find((candidate) => candidate === manifest.mode);
+    if (description === null || mode === undefined)
+      throw new Error('the manifest lacks the description of the process tree or the transfer mode');
+    this.received = { description, mode, lazy, precopyRounds, streams: Buffer.concat(this.states.splice(0)) };
+  }
+
+  private addStreams(chunk: Buffer): void {
+    if (chunk.length === 0) return;
+    this.streamsBytes += chunk.length;
+    if (this.streamsBytes > MAX_STREAMS_BYTES)
+      throw new Error(`the stream state exceeds the size limit of ${MAX_STREAMS_BYTES} bytes`);
+    const frames = this.reader.push(chunk);
+    if (frames.some(({ type }) => type !== FRAME.state))
+      throw new Error('invalid stream state in the manifest: unexpected frame type');
+    this.states.push(Buffer.concat(frames.flatMap(({ pieces }) => pieces)));
+  }
+}
+
+/** Adds a checked manifest to a checkpoint that the home node has received. */
+export async function storeManifest(checkpoint: string, { streams, ...rest }: TreeManifest): Promise<void> {
+  const directory = join(checkpoint, STORE_DIRECTORY);
+  await mkdir(directory, { mode: 0o700 });
+  await writeFile(join(directory, DESCRIPTION_FILE), JSON.stringify(rest), { mode: 0o600 });
+  if (streams.length > 0) await writeFile(join(directory, STREAMS_FILE), streams, { mode: 0o600 });
+}
+
+/**
+ * Reads the description from a checkpoint that `storeManifest` has completed.
+ *
+ * @throws with the code ENOENT if the checkpoint is missing, or was not received from a node
+ */
+export function readStoredDescription(checkpoint: string): TreeDescription__Output {
+  return readStoredFields(checkpoint).description;
+}
+
+/** Reads the whole manifest from a checkpoint. Throws like `readStoredDescription`. */
+export function readStoredManifest(checkpoint: string): TreeManifest {
+  const file = join(checkpoint, STORE_DIRECTORY, STREAMS_FILE);
+  return {
+    ...readStoredFields(checkpoint),
+    streams: existsSync(file) ? readFileSync(file) : Buffer.alloc(0),
+  };
+}
+
+function readStoredFields(checkpoint: string): Omit<TreeManifest, 'streams'> {
+  const text = readFileSync(join(checkpoint, STORE_DIRECTORY, DESCRIPTION_FILE), 'utf8');
+  return JSON.parse(text) as Omit<TreeManifest, 'streams'>;
 }

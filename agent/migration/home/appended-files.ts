@@ -9,7 +9,7 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { compareFiles } from '../preflight/file-identity';
 import type { AgentContext } from '../../context';
-import { readManifest } from '../common/tree-manifest';
+import { readStoredDescription } from '../common/tree-manifest';
 import { createWriteCheck, formatUserArg } from './open-file-backups';
 
 const MAX_FILES = 256; // The images come from a remote node, which could list any number of files.
@@ -33,7 +33,7 @@ export async function truncateAppendedFiles(
   agent: Pick<AgentContext, 'files' | 'fileServers' | 'table'>,
   directory: string,
 ): Promise<string[]> {
-  if (readManifest(directory).description.files.length === 0 && appendedFiles(directory).size > 0)
+  if (readStoredDescription(directory).files.length === 0 && appendedFiles(directory).size > 0)
     return [
       'data appended since the checkpoint may be duplicated: the list of appended files comes from an untrusted node',
     ];
@@ -55,7 +55,7 @@ export async function truncateAppendedFiles(
 }
 
 function readImageUser(directory: string): FileUser | null {
-  return readManifest(directory).description.user;
+  return readStoredDescription(directory).user;
 }
 
 /**
@@ -76,7 +76,7 @@ export async function readAppendedLengths(
   const ends = [...appendedFiles(directory)].slice(0, MAX_FILES);
   if (ends.length === 0) return [];
   const user = readImageUser(directory);
-  const { files } = readManifest(directory).description;
+  const { files } = readStoredDescription(directory);
   const describedFiles = new Map(files.map((file) => [file.path, file]));
   const mayWrite = fileServer === undefined ? undefined : await createWriteCheck(agent, user, fileServer);
   const couldHaveOpened = async (path: string, file: FileIdentity__Output | undefined): Promise<boolean> =>

@@ -7,7 +7,6 @@ import type { MigrationPlan } from '../protocol/home-record';
 import { describeDamage, findDamaged } from '../../platform/criu/checksums';
 import { removeCopy, makeDecompressedCopy } from '../../platform/criu/compressed-memory';
 import { roundDirectory, roundsIn } from '../../platform/criu/pre-dump-rounds';
-import { unwrapReply } from '../../cluster/rpc/peer-client';
 import type { CheckpointRecord, StreamPosition } from '../../platform/daemon/record-store';
 import { reportedUserName } from '../../platform/linux/user-names';
 import { pagesId } from '../../platform/native/native-link';
@@ -16,7 +15,7 @@ import type { ProgramSavepoint } from '../sandbox/file-servers';
 import type { AgentContext } from '../../context';
 import { connectSender } from '../common/data-link';
 import { sendRound } from '../common/round-transfer';
-import { readManifest } from '../common/tree-manifest';
+import { readStoredDescription, readStoredManifest, sendManifest } from '../common/tree-manifest';
 import { truncateAppendedFiles } from './appended-files';
 import type { MigrationSource } from './migration-source';
 import { recreateOpenFiles } from './open-file-backups';
@@ -80,7 +79,7 @@ export class CheckpointSource implements MigrationSource {
   private readDescription(): TreeDescription__Output {
     const { directory } = this.checkpoint;
     try {
-      return readManifest(directory).description;
+      return readStoredDescription(directory);
     } catch (error) {
       throw new RefusalError(
         (error as NodeJS.ErrnoException).code === 'ENOENT'
@@ -125,8 +124,10 @@ export class CheckpointSource implements MigrationSource {
     const pages = await connectSender(this.agent, { id: pagesId(after), target, ...data });
     try {
       pages.sendImages(images, true);
-      const arrived = this.agent.peers.call(target, 'FinishTransfer', after, IMAGES_TIMEOUT_MS);
-      unwrapReply(await Promise.race([arrived, rejectOnTransferFailure(pages)]));
+      const manifest = readStoredManifest(this.checkpoint.directory);
+      const arrived = sendManifest(this.agent.peers, target, after, manifest, IMAGES_TIMEOUT_MS);
+      const refusal = await Promise.race([arrived, rejectOnTransferFailure(pages)]);
+      if (refusal !== undefined) throw new RefusalError(refusal);
     } finally {
       pages.end();
     }

@@ -24,7 +24,7 @@ export async function listDestinations(agent: Dependencies, pid: number): Promis
   const tree = { pid, generation: record?.generation ?? 0, migrationId: 0 };
   try {
     const described = await peers.call(source, 'Describe', tree, DESCRIBE_TIMEOUT_MS);
-    const description = readDescription(agent, source, described);
+    const description = readDescription(agent, pid, source, described);
     const otherNodes = peers.nodes.filter(({ id }) => id !== source);
     return {
       nodes: await Promise.all(

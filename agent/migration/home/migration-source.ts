@@ -13,8 +13,7 @@ import type { MigrationPlan } from '../protocol/home-record';
 import { refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
 import { reportedUserName } from '../../platform/linux/user-names';
 import type { StreamPosition } from '../../platform/daemon/record-store';
-import { sanitizeDescription } from '../common/sanitize-description';
-import type { RemoteTree } from '../trees/remote-tree';
+import { applyHomeRecord } from '../common/sanitize-description';
 import type { AgentContext } from '../../context';
 
 const RPC_TIMEOUT_MS = 5_000;
@@ -48,36 +47,29 @@ export interface MigrationSource {
 }
 
 /**
- * Unwraps the reply of node `source` to Describe, and adds the user names from this home node. If the source
- * is untrusted, the credentials and limits come from the home node's own records.
+ * Unwraps the reply of node `source` to Describe, and adds the user names from this home node. The home
+ * node's record of the tree `pid` bounds the credentials and limits.
  *
  * @throws {RefusalError} if the tree cannot migrate
  */
 export function readDescription(
   { remoteTrees, peers }: Pick<AgentContext, 'remoteTrees' | 'peers'>,
+  pid: number,
   source: number,
   reply: Result<DescribeReply__Output>,
 ): TreeDescription__Output {
   const { description } = unwrapReply(reply);
   if (description === null) throw new RefusalError(refusal('empty-description'));
-  const sanitized = peers.isTrusted(source)
-    ? description
-    : withHomeCredentials(remoteTrees.get(description.tree?.pid ?? 0), description);
+  const record = remoteTrees.get(pid)?.record;
+  // Only a tree that has never left this node has no record.
+  if (record === undefined && source !== peers.self.id) throw new RefusalError(refusal('owner-unknown'));
+  const sanitized =
+    record === undefined ? description : applyHomeRecord(description, record, peers.isTrusted(source));
   const processes = sanitized.processes.map((process) => ({
     ...process,
     userName: reportedUserName(process.uid),
   }));
   return { ...sanitized, processes };
-}
-
-function withHomeCredentials(
-  remoteTree: RemoteTree | undefined,
-  description: TreeDescription__Output,
-): TreeDescription__Output {
-  const user = remoteTree?.user ?? null;
-  if (remoteTree === undefined || user === null) throw new RefusalError(refusal('owner-unknown'));
-  const limits = (remoteTree.record.limits ?? null) as TreeDescription__Output['limits'];
-  return sanitizeDescription(description, { user, limits });
 }
 
 /** A migration source for a running tree. Forwards each operation to the node where the tree runs. */
@@ -102,7 +94,7 @@ export class RunningTreeSource implements MigrationSource {
       await new Promise((resolve) => setTimeout(resolve, POSTCOPY_POLL_INTERVAL_MS));
       reply = await peers.call(this.node, 'Describe', before, DESCRIBE_TIMEOUT_MS);
     }
-    return readDescription(this.agent, this.node, reply);
+    return readDescription(this.agent, before.pid, this.node, reply);
   }
 
   expectDump(): void {

@@ -18,7 +18,6 @@ import type { NodeLocalResources, Taint } from '../../platform/daemon/record-sto
 import { isUserListed } from '../../platform/linux/account-names';
 import { describeSocket } from '../../platform/linux/sockets';
 import type { FileUser } from '../../platform/linux/proc/credentials';
-import type { UserFiles } from '../../platform/native/user-files';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
@@ -168,7 +167,7 @@ async function prepareWithFileServer(
     files = await fileServers.open(borrower);
   }
   try {
-    await assertFilesOpenable(agent.files, user, request, files.hidden);
+    await assertFilesOpenable(agent, user, request, files.hidden);
     return { reply: await callPrepare(files), files };
   } catch (error) {
     files.release();
@@ -206,7 +205,7 @@ export async function considerTarget(
   const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);
   if (unservedRefusal !== undefined) throw new RefusalError(unservedRefusal);
   if (request.description?.sandbox === null)
-    await assertFilesOpenable(agent.files, user, request, await fileServers.hidden(user));
+    await assertFilesOpenable(agent, user, request, await fileServers.hidden(user));
   return {
     files: { shared: [] },
     homeNetwork: config.sandbox.network && (!nodeNetwork || taint !== undefined),
@@ -284,9 +283,9 @@ function whyRootFilesNotServed(
 // streams instead, but any other use prevents the migration. Hidden paths and the home node's /run are not
 // served at all.
 async function assertFilesOpenable(
-  files: UserFiles,
+  { files, peers }: Pick<AgentContext, 'files' | 'peers'>,
   user: FileUser | null,
-  { description }: PrepareRequest,
+  { description, source = 0 }: PrepareRequest,
   hidden: readonly string[],
 ): Promise<void> {
   const wanted = (description?.files ?? []) as FileIdentity__Output[];
@@ -294,7 +293,8 @@ async function assertFilesOpenable(
     hidden.some((hiddenPath) => `${path}/`.startsWith(`${hiddenPath}/`));
   const hiddenFile = wanted.find(isHidden);
   const nodeLocalFile = wanted.find(({ path }) => NODE_LOCAL_RUN_PATTERN.test(path));
-  const openFiles = wanted.filter(({ use }) => !isStream(use));
+  // Root looks up no path that an untrusted node has named.
+  const openFiles = peers.isTrusted(source) ? wanted.filter(({ use }) => !isStream(use)) : [];
   const restrictedFile = await findRestrictedFile(files, user, openFiles);
   const cause =
     (hiddenFile && refusal('file-hidden', { file: describeFile(hiddenFile) })) ??

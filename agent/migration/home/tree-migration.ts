@@ -8,6 +8,7 @@ import type {
   TreeDescription__Output,
 } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
+import { ownerOf } from '../../../proto/owner';
 import { sourceCleanupKind, type MigrationPlan } from '../protocol/home-record';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { unwrapReply } from '../../cluster/rpc/peer-client';
@@ -112,7 +113,7 @@ export class TreeMigration {
       if (performance.now() - pausedAtMs >= PAUSED_RECHECK_AFTER_MS) await this.assertStillPaused();
       this.assertStillAliveAtHome();
       this.assertUserRestrictions(dumped); // The user may have changed the home record since the dump.
-      remoteTree = this.commit(dumped);
+      remoteTree = this.commit(dumped, description);
       this.agent.homeLocks.settle(this.pid, true);
     } catch (error) {
       this.agent.homeLocks.settle(this.pid, false);
@@ -249,7 +250,7 @@ export class TreeMigration {
     if (root !== undefined && sharer !== undefined) throw sharedDatabaseError(root, sharer);
   }
 
-  private commit(dumped: DumpReply__Output): RemoteTree {
+  private commit(dumped: DumpReply__Output, description: TreeDescription__Output): RemoteTree {
     const { streams } = this.source;
     const fileServer = { fileServer: this.fileServer?.number, savepoints: this.savepoints };
     const { limits = null, ppid = 0 } = this.previousRecord ?? {};
@@ -265,10 +266,12 @@ export class TreeMigration {
     );
     const exportedPaths = this.fileServer?.exportedPaths ?? [];
     const taint = taintAfterPlacement(this.record?.taint, this.target, dumped.processes, exportedPaths);
-    const remoteTree = this.agent.remoteTrees.commitMigration(
-      this.plan,
-      taint === undefined ? record : { ...record, taint },
-    );
+    const privileges = { owner: ownerOf(description), hardLimits: description.hardLimits };
+    const remoteTree = this.agent.remoteTrees.commitMigration(this.plan, {
+      ...record,
+      ...privileges,
+      ...(taint === undefined ? {} : { taint }),
+    });
     this.stepTimer.end('commit');
     return remoteTree;
   }

@@ -64,9 +64,10 @@ export async function identifyFiles(
     isRegular(stat.mode) && !isWritten(use);
   const content = await readFingerprints(existing.filter(isCompared), lookup);
   const remaining = existing.filter((file) => !isCompared(file) || content.has(file.procPath));
-  return remaining.map(({ path, use, procPath, stat }) => ({
+  return remaining.map(({ path, use, access = 0, procPath, stat }) => ({
     path,
     use,
+    access,
     sizeBytes: stat.sizeBytes,
     mode: stat.mode,
     uid: stat.uid,
@@ -107,7 +108,34 @@ export async function compareFiles(
   user: FileUser | null,
   wanted: readonly FileIdentity__Output[],
 ): Promise<FileComparison> {
-  const found = await findAll(files, rootOf(reference), user, wanted);
+  return compareFound(files, reference, user, await findAll(files, rootOf(reference), user, wanted));
+}
+
+/**
+ * Like `compareFiles`, but for paths that an untrusted node has named. Root neither looks up nor opens such a
+ * path, so a file that the user may not open is refused.
+ */
+export async function compareUserFiles(
+  files: UserFiles,
+  reference: number | 'self',
+  user: FileUser,
+  wanted: readonly FileIdentity__Output[],
+): Promise<FileComparison> {
+  const paths = wanted.map(({ path }) => path);
+  const stats = await files.find(user, rootOf(reference), paths);
+  const found = wanted.map((file, index) => ({ file, stat: stats[index], isRestricted: false }));
+  const denied = found.find(({ file, stat }) => stat !== undefined && !mayOpen(file, stat, user));
+  return denied === undefined
+    ? compareFound(files, reference, user, found)
+    : { reason: restrictedFileRefusal(denied.file), rootOpened: [] };
+}
+
+async function compareFound(
+  files: UserFiles,
+  reference: number | 'self',
+  user: FileUser | null,
+  found: readonly LookedUpFile[],
+): Promise<FileComparison> {
   const mountView = await readMountView(files, reference);
   const copies: { procPath: string; stat: FoundFile; file: FileIdentity__Output }[] = [];
   const rootOpened: RootOpenedFile[] = [];
@@ -117,7 +145,17 @@ export async function compareFiles(
     if (reason !== undefined || stat === undefined) return { reason, rootOpened: [] };
     const { dev, inode, mode, uid, gid, sizeBytes } = stat;
     if (isRestricted)
-      rootOpened.push({ path: file.path, use: file.use, dev, inode, mode, uid, gid, sizeBytes });
+      rootOpened.push({
+        path: file.path,
+        use: file.use,
+        access: file.access,
+        dev,
+        inode,
+        mode,
+        uid,
+        gid,
+        sizeBytes,
+      });
     else if (isRegular(stat.mode) && !isSame(file, stat, mountView))
       copies.push({ procPath: file.path, stat, file });
   }

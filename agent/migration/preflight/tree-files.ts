@@ -3,6 +3,7 @@
 // preflight. No I/O.
 import { constants } from 'node:fs';
 import { deletedFileReason } from '../../platform/criu/criu';
+import { ACCESS, accessOf } from '../../platform/criu/image-root-opened';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { ProcFd, ProcMap } from '../../platform/linux/proc/proc';
 import { directionOf, isRegular } from './plan-descriptors';
@@ -25,6 +26,8 @@ export interface TreeFile {
   /** A magic link in /proc that resolves to exactly this file. */
   readonly procPath: string;
   readonly inode?: number;
+  /** What the tree's descriptors and mappings of the file permit, as a mask of `ACCESS`. The default is 0. */
+  readonly access?: number;
 }
 
 const STRICTEST_FIRST: readonly FileUse[] = [
@@ -54,6 +57,7 @@ export function listTreeFiles(
         use: useOfMap(map),
         procPath: map.procPath,
         inode: map.inode,
+        access: ACCESS.read,
       })),
     ...descriptors.flatMap(({ fd }) => treeFileOfFd(fd)),
     ...workingDirectories.map(({ path, procPath }): TreeFile => ({ path, use: 'cwd', procPath })),
@@ -62,7 +66,8 @@ export function listTreeFiles(
   const rank = ({ use }: TreeFile): number => STRICTEST_FIRST.indexOf(use);
   for (const file of uses) {
     const existing = files.get(file.path);
-    if (existing === undefined || rank(file) < rank(existing)) files.set(file.path, file);
+    const strictest = existing === undefined || rank(file) < rank(existing) ? file : existing;
+    files.set(file.path, { ...strictest, access: (file.access ?? 0) | (existing?.access ?? 0) });
   }
   return [...files.values()].filter(
     ({ path }) => !UNLINKED_PATTERN.test(path) && !KERNEL_PATH_PATTERN.test(path),
@@ -72,9 +77,10 @@ export function listTreeFiles(
 function treeFileOfFd(fd: ProcFd): TreeFile[] {
   const { link: path, procPath, inode } = fd;
   if (!path.startsWith('/')) return [];
+  const access = accessOf(fd.flags);
   if ((fd.mode & constants.S_IFMT) === constants.S_IFDIR)
-    return [{ path, use: 'directory', procPath, inode }];
-  return isRegular(fd) ? [{ path, use: useOf(fd), procPath, inode }] : [];
+    return [{ path, use: 'directory', procPath, inode, access }];
+  return isRegular(fd) ? [{ path, use: useOf(fd), procPath, inode, access }] : [];
 }
 
 // A writable shared mapping gets its own use, because the file can change during a comparison of contents.

@@ -2,7 +2,6 @@
 // cgroups and images that the previous agent's migrations left behind and that no record mentions.
 import { readdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { removeDumpDirectory } from '../../platform/criu/unprivileged-images';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { readArgs } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
@@ -124,14 +123,13 @@ function removeImages({ guests, config }: Dependencies, { frozen }: AdoptedState
     ...[...guests.recordedNames()].map((name) => join(images, `${name}.in`)),
   ]);
   for (const path of imagesIn(images))
-    if (path.endsWith('.dump')) removeDumpDirectory(path);
-    else if (!recordedPaths.has(path)) rmSync(path, { recursive: true, force: true });
+    if (!recordedPaths.has(path)) rmSync(path, { recursive: true, force: true });
 }
 
 function imagesIn(images: string): string[] {
   try {
     return readdirSync(images)
-      .filter((name) => /\.(in|out|dump)$/.test(name))
+      .filter((name) => /\.(in|out)$/.test(name))
       .map((name) => join(images, name));
   } catch {
     return []; // The directory does not exist until the node's first migration.

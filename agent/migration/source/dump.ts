@@ -1,6 +1,6 @@
 // Dumps a frozen process tree on the source node. Runs CRIU, and then edits the images to fix the state that
 // CRIU cannot carry over. See docs/design/criu-workarounds.md.
-import type { Refusal } from '../../../proto';
+import { isWithinCredentials, type Owner, type Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import {
   dumpRequest,
@@ -15,7 +15,6 @@ import { clearForeignSessions, clearFileSizes, nameExternalFiles } from '../../p
 import { clearLazyFlags } from '../../platform/criu/image-pagemaps';
 import { coreOf, isStopped, pendingSignals } from '../../platform/criu/image-signals';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../platform/criu/image-timers';
-import { collectImages } from '../../platform/criu/unprivileged-images';
 import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worker';
 import { withFreezerLink } from './freezer-link';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
@@ -34,6 +33,8 @@ const MAX_PENDING_SIGNALS = 1000;
 
 /** The facts about a frozen tree that the dump needs in addition to the tree's record. */
 export interface DumpInputs {
+  /** The frozen tree's credentials. */
+  readonly owner: Owner;
   /** The system call in which each thread was blocked at the freeze, keyed by the thread ID in the images. */
   readonly waits: ReadonlyMap<number, ThreadWait>;
   /** Whether the images omit some memory, which krg-pages transfers separately. */
@@ -69,6 +70,7 @@ export async function runDump(
   root: NodeProcess,
   criu: CriuWorker,
   {
+    owner,
     waits,
     isLazy,
     areSameFiles,
@@ -81,6 +83,10 @@ export async function runDump(
 ): Promise<Refusal | undefined> {
   const { isOriginal, channels, processes, pid } = tree.record;
   const isGuest = root.kind === 'guest';
+  if (!isWorkerOf(owner, criu)) {
+    criu.stop();
+    return refusal('credentials-changed', { pid });
+  }
   const dumping = requestDump(frozen, criu, tree, {
     pid: isGuest ? root.pid : root.outerPid,
     channels,
@@ -122,9 +128,18 @@ export async function runDump(
   return rejection ?? incompleteDumpRefusal(pid, tree.directory);
 }
 
+// A worker for a sandbox was started before the freeze, and the tree may have changed its credentials since.
+// A user's images must never be restored with more privileges, and root's CRIU must not enter a user's
+// sandbox.
+function isWorkerOf(owner: Owner, { sandbox }: CriuWorker): boolean {
+  return (
+    sandbox === undefined || (owner.kind === sandbox.owner.kind && isWithinCredentials(owner, sandbox.owner))
+  );
+}
+
 // Sends the dump request, and resolves with CRIU's exit status once the images are in the tree's directory.
-// A worker with a `sandbox` writes to a directory of its own, from which the images are collected. If
-// `sandbox.user` is set, CRIU runs with that user's credentials, and must own the freezer cgroup, because
+// A worker with a `sandbox` writes to a directory of its own, and copies the images from there. A
+// CRIU that runs with a user's credentials must own the freezer cgroup, because
 // CRIU insists on being able to freeze the tree.
 async function requestDump(
   frozen: FrozenTrees,
@@ -138,19 +153,19 @@ async function requestDump(
     return withFreezerLink(frozen, tree, (freezer) =>
       criu.request(dumpRequest({ ...options, directory, freezeCgroup: freezer }), DUMP_TIMEOUT_MS),
     );
-  const runsAsUser = sandbox.user !== null;
+  const runsAsUser = sandbox.owner.kind === 'user';
   const request = dumpRequest({
     ...options,
     directory: '.',
     freezeCgroup: SANDBOX_FREEZER_PATH,
     isUnprivileged: runsAsUser,
   });
-  if (runsAsUser) Cgroups.chownFreezer(freezeCgroup, sandbox.user.uid);
+  if (runsAsUser) Cgroups.chownFreezer(freezeCgroup, sandbox.owner.credentials.uid);
+  criu.setImageDirectory(directory);
   try {
     return await criu.request(request, DUMP_TIMEOUT_MS);
   } finally {
     if (runsAsUser) Cgroups.chownFreezer(freezeCgroup, 0);
-    await collectImages(sandbox.place, directory);
   }
 }
 

@@ -49,7 +49,8 @@ import { beginSending, finishSending, selectLazyProcesses } from './send-images'
 import { moveSocketFilesAside } from './socket-files';
 import { readSocketOptions } from '../common/socket-options';
 import { StepTimer } from '../../platform/daemon/step-timer';
-import { writeManifest } from '../common/tree-manifest';
+import { readPrivilegedScheduling } from '../../platform/criu/thread-scheduling';
+import { toOwner } from '../../platform/linux/proc/credentials';
 import { WarmWorkers } from '../../platform/criu/warm-workers';
 import { readWaits } from './thread-waits';
 
@@ -313,7 +314,7 @@ export class OutgoingMigrations {
       await remoteTrees.appended.acquire(nativeDirectory, tree.record, tree.appendReleases);
     stepTimer.end('inspect');
     const streams = await draining;
-    if (streams !== undefined) stepTimer.end('streams');
+    if (!tree.record.isOriginal) stepTimer.end('streams');
     await this.agent.failpoints.trigger('source-frozen');
     const criu = this.takeCriuWorker(tree, root, hasRestrictedFiles ? facts.user : null);
     await beginSending(tree);
@@ -323,6 +324,7 @@ export class OutgoingMigrations {
     const serviceSocketInodes = new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode));
     const { toAcquire } = locks;
     const dumpInputs = {
+      owner: toOwner(facts.user),
       waits,
       isLazy: lazy.length > 0,
       areSameFiles,
@@ -348,9 +350,13 @@ export class OutgoingMigrations {
     if (lateFrozenRefusal !== undefined) return lateFrozenRefusal;
     await socketHandover;
     await moveSocketFilesAside(this.agent, this.frozen, tree, facts.listening);
-    writeManifest(tree.directory, description, { mode, lazy, precopyRounds: tree.precopyRounds }, streams);
+    const scheduling = readPrivilegedScheduling(facts, root.kind === 'guest', tree.directory);
+    const manifest = { description: { ...description, scheduling }, mode, lazy, streams };
     stepTimer.end('images');
-    const sendRefusal = await finishSending(this.agent, tree);
+    const sendRefusal = await finishSending(this.agent, tree, {
+      ...manifest,
+      precopyRounds: tree.precopyRounds,
+    });
     stepTimer.end('send');
     return sendRefusal === undefined ? ok(description) : { ok: false, error: sendRefusal };
   }
@@ -375,15 +381,19 @@ export class OutgoingMigrations {
     // cgroup, not in the guest's cgroup. Such a tree needs a new worker that is given that cgroup.
     const sandbox = record.isOriginal ? sandboxOf(this.agent, root) : undefined;
     if (user === null && sandbox === undefined) return this.warmWorkers.take(record.pid, isGuest);
-    return this.warmWorkers.takeUnprivileged(record.pid, isGuest, { user, ...sandbox, freezer });
+    return this.warmWorkers.takeUnprivileged(record.pid, isGuest, {
+      owner: toOwner(user),
+      ...sandbox,
+      freezer,
+    });
   }
 
   // Has a guest's shim drain the guest's pipes and return the stream state. Starts right after the freeze, to
   // overlap with the preflight checks. A rollback resumes the streams.
-  private drainStreams(tree: FrozenTree): Promise<Buffer | undefined> {
-    if (tree.record.isOriginal) return Promise.resolve(undefined);
-    const draining =
-      this.agent.guests.get(tree.record.pid)?.detachStreams(DETACH_TIMEOUT_MS) ?? Promise.resolve(undefined);
+  private drainStreams(tree: FrozenTree): Promise<Buffer> {
+    const noState = Promise.resolve(Buffer.alloc(0));
+    if (tree.record.isOriginal) return noState;
+    const draining = this.agent.guests.get(tree.record.pid)?.detachStreams(DETACH_TIMEOUT_MS) ?? noState;
     draining.catch(() => undefined); // awaited after the preflight checks
     return draining;
   }

@@ -1,7 +1,7 @@
 // Sends the images and the memory of a frozen process tree from the source node, using the helper krg-pages.
 // Opens the tree's memory, tells krg-pages which directory CRIU is writing, and waits until the target has
 // all images.
-import type { MigrationMode, Refusal } from '../../../proto';
+import type { MigrationMode, Refusal, TreeDescription } from '../../../proto';
 import { refusal, withContext } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { openMemory, openSender } from '../common/data-link';
@@ -10,7 +10,7 @@ import { readLazyProcesses, type LazyProcess } from '../../platform/criu/lazy-pa
 import { estimateMemory } from '../common/choose-mode';
 import type { PagesLink } from '../../platform/native/pages-link';
 import { readStatus } from '../../platform/linux/proc/proc';
-import { refusalIn } from '../../cluster/rpc/peer-client';
+import { sendManifest, type TreeManifest } from '../common/tree-manifest';
 import type { TreeFacts } from '../preflight/tree-facts';
 
 type Dependencies = Pick<
@@ -85,28 +85,22 @@ export async function restartSender(
 }
 
 /**
- * Completes the transfer after the dump.
+ * Completes the transfer after the dump, and sends the manifest.
  *
  * @returns undefined once the target has all images, or the reason for the failure
  */
 export async function finishSending(
   agent: Dependencies,
-  { record, pages, directory }: FrozenTree,
+  { record: { pid, generation, migrationId, target }, pages, directory }: FrozenTree,
+  manifest: TreeManifest<TreeDescription>,
 ): Promise<Refusal | undefined> {
   await agent.failpoints.trigger('source-dumped');
   pages?.sendImages(directory, true);
-  const refusal = await Promise.race([callFinishTransfer(agent, record), refusalOnTransferFailure(pages)]);
+  const targetRef = { pid, generation: generation + 1, migrationId };
+  const finished = sendManifest(agent.peers, target, targetRef, manifest, IMAGES_TIMEOUT_MS);
+  const refusal = await Promise.race([finished, refusalOnTransferFailure(pages)]);
   if (refusal === undefined) await agent.failpoints.trigger('source-sent');
   return refusal === undefined ? undefined : withContext('the images could not be sent', refusal);
-}
-
-async function callFinishTransfer(
-  agent: Dependencies,
-  { pid, generation, migrationId, target }: FrozenRecord,
-): Promise<Refusal | undefined> {
-  const targetRef = { pid, generation: generation + 1, migrationId };
-  const answer = await agent.peers.call(target, 'FinishTransfer', targetRef, IMAGES_TIMEOUT_MS);
-  return answer.ok ? refusalIn(answer.value) : answer.error;
 }
 
 // Detects a failed sender on this side. The target cannot distinguish a dead sender from a slow sender, and

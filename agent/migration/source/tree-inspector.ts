@@ -45,6 +45,7 @@ import { encodeCodeMappings, requiredCpuFeatures } from './required-cpu-features
 import { localCpuFeatures } from '../../platform/linux/cpu-features';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { whyNotListed } from '../../platform/linux/account-names';
+import { readHardLimits } from '../../platform/linux/proc/hard-limits';
 import { clocksOf } from '../../platform/linux/proc/clocks';
 import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { isNonCanonical } from '../../platform/linux/terminal';
@@ -419,6 +420,8 @@ export class TreeInspector {
       ppid: guest?.ppid ?? table.byOuterPid(root.parentOuterPid)?.pid ?? 0,
       relations: processRelationsOf(this.agent, root),
       user: facts.user,
+      isRoot: facts.user === null,
+      hardLimits: readHardLimits(facts.processes),
       homefsObstacle: whyRootCannotUseHomefs(
         facts.processes.map(({ outerPid }) => outerPid),
         facts.user,

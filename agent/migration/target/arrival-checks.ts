@@ -2,7 +2,9 @@
 // features, users, memory, disk space and files. Most checks run during the Prepare RPC, before the source
 // freezes the tree.
 import {
+  isWithinCredentials,
   ok,
+  ownerOf,
   type FileIdentity__Output,
   type Refusal,
   type Result,
@@ -20,7 +22,12 @@ import {
   ptraceRefusalReason,
 } from '../../platform/criu/kernel-settings';
 import { diskFullReason } from '../../platform/daemon/private-directory';
-import { restrictedFileRefusal, compareFiles, type FileComparison } from '../preflight/file-identity';
+import {
+  restrictedFileRefusal,
+  compareFiles,
+  compareUserFiles,
+  type FileComparison,
+} from '../preflight/file-identity';
 import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/cpu-features';
 import { readMemory } from '../../platform/linux/proc/machine';
 import { userMismatchReason } from '../../platform/linux/user-names';
@@ -60,8 +67,9 @@ export async function checkArrival(
 export async function checkLocalFiles(
   agent: Pick<AgentContext, 'files' | 'guestNamespace'>,
   tree: TreeDescription__Output,
+  isFromUntrusted: boolean,
 ): Promise<Result<readonly RootOpenedFile[]>> {
-  const { reason, rootOpened } = await compareWithLocalFiles(agent, tree);
+  const { reason, rootOpened } = await compareWithLocalFiles(agent, tree, isFromUntrusted);
   return reason === undefined ? ok(rootOpened) : refused(reason);
 }
 
@@ -87,13 +95,19 @@ function userMismatchRefusal({ processes }: TreeDescription__Output): Refusal | 
 
 // Compares the tree's files with this node's files, and limits the files that root opens for the user. A
 // remote exec (empty `criuVersion`) opens its files itself, so root can open none. A restore allows at most
-// one root-opened working directory, because all restored processes start in the same directory.
+// one root-opened working directory, because all restored processes start in the same directory. Root
+// opens nothing for an untrusted node.
 async function compareWithLocalFiles(
   { files, guestNamespace }: Pick<AgentContext, 'files' | 'guestNamespace'>,
-  tree: Pick<TreeDescription__Output, 'criuVersion' | 'files' | 'user'>,
+  tree: Pick<TreeDescription__Output, 'criuVersion' | 'files' | 'user' | 'isRoot'>,
+  isFromUntrusted: boolean,
 ): Promise<FileComparison> {
+  const owner = ownerOf(tree);
+  if (isFromUntrusted && owner.kind === 'root') return { reason: refusal('owner-unknown'), rootOpened: [] };
   try {
-    const found = await compareFiles(files, guestNamespace.initPid, tree.user, tree.files);
+    const found = await (isFromUntrusted && owner.kind === 'user'
+      ? compareUserFiles(files, guestNamespace.initPid, owner.credentials, tree.files)
+      : compareFiles(files, guestNamespace.initPid, tree.user, tree.files));
     const restrictedFile =
       tree.criuVersion === '' ? found.rootOpened[0] : found.rootOpened.filter(({ use }) => use === 'cwd')[1];
     return restrictedFile === undefined
@@ -112,7 +126,7 @@ async function compareWithLocalFiles(
 /**
  * Checks the CPU features and files of an accepted tree again, using the description taken after the freeze.
  * Skips the files that are unchanged since the tree was announced in Prepare. The tree must not have gained
- * any user IDs.
+ * any user or group IDs.
  *
  * @param usesLocalFiles whether the tree uses this node's own file systems instead of the home node's
  * @returns the additional files that root must open on the user's behalf, or a refusal
@@ -121,25 +135,35 @@ export async function checkFrozenTree(
   agent: Pick<AgentContext, 'files' | 'guestNamespace' | 'peers'>,
   announced: TreeDescription__Output,
   frozen: TreeDescription__Output,
-  usesLocalFiles: boolean,
+  { usesLocalFiles, isFromUntrusted }: Record<'usesLocalFiles' | 'isFromUntrusted', boolean>,
 ): Promise<Result<readonly RootOpenedFile[]>> {
-  const keyOf = ({ path, use, mode, uid, gid, inode, fileSystem }: FileIdentity__Output): string =>
-    [path, use, mode, uid, gid, inode, fileSystem].join('\0');
+  const keyOf = ({ path, use, access, mode, uid, gid, inode, fileSystem }: FileIdentity__Output): string =>
+    [path, use, access, mode, uid, gid, inode, fileSystem].join('\0');
   const announcedKeys = new Set(announced.files.map(keyOf));
   const files = frozen.files.filter((file) => !announcedKeys.has(keyOf(file)));
   const users = new Set(announced.processes.map(({ uid }) => uid));
   const changedProcess = frozen.processes.find(({ uid }) => !users.has(uid));
   const changeReason =
     changedProcess === undefined
-      ? cpuMismatchReason(frozen)
+      ? (ownerChangeReason(announced, frozen) ?? cpuMismatchReason(frozen))
       : refusal('uid-changed', { pid: changedProcess.pid, uid: changedProcess.uid });
   const { reason, rootOpened } =
     changeReason === undefined
-      ? await compareWithLocalFiles(agent, { ...frozen, files: usesLocalFiles ? files : [] })
+      ? await compareWithLocalFiles(agent, { ...frozen, files: usesLocalFiles ? files : [] }, isFromUntrusted)
       : { reason: changeReason, rootOpened: [] };
   return reason === undefined
     ? ok(rootOpened)
     : refused(cannotAccept(agent.peers.self.name, frozen.tree?.pid ?? 0, reason));
+}
+
+function ownerChangeReason(
+  announced: TreeDescription__Output,
+  frozen: TreeDescription__Output,
+): Refusal | undefined {
+  const [before, after] = [ownerOf(announced), ownerOf(frozen)];
+  return before.kind === after.kind && isWithinCredentials(after, before)
+    ? undefined
+    : refusal('credentials-changed', { pid: announced.tree?.pid ?? 0 });
 }
 
 function imageSpaceReason(

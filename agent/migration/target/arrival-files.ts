@@ -50,6 +50,7 @@ export interface ArrivalFiles {
 /**
  * Checks an incoming tree, and opens a sandbox if the tree needs one.
  *
+ * @param source the node that has described the tree
  * @returns how the tree accesses its files; `needs-home-files` if the home node must start a file server and
  *   call again; or a refusal
  */
@@ -57,13 +58,14 @@ export async function resolveArrivalFiles(
   agent: Dependencies,
   tree: TreeDescription__Output,
   offered: HomeFiles__Output | null,
+  source: number,
 ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
   const refusal = (await checkArrival(agent, tree)) ?? whyCannotConfine(offered);
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = offered === null ? 'everything' : await findMountsSharedWith(agent, offered);
   if (shared !== 'everything' && offered !== null)
     return offered.token === '' ? ok('needs-home-files') : openFileSandbox(agent, tree, offered, shared);
-  const localCheck = await checkLocalFiles(agent, tree);
+  const localCheck = await checkLocalFiles(agent, tree, !agent.peers.isTrusted(source));
   if (!localCheck.ok) return localCheck;
   return tree.sockets.length === 0 || offered === null
     ? ok({ sandbox: undefined, shared: [], rootOpened: localCheck.value })

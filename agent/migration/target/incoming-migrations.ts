@@ -7,6 +7,8 @@ import { join } from 'node:path';
 import {
   homeNode,
   ok,
+  ownerOf,
+  type TransferEnd__Output,
   type DataEndpoint,
   type Result,
   type PrepareReply,
@@ -17,7 +19,7 @@ import {
   type TreeDescription__Output,
   type TreeRef__Output,
 } from '../../../proto';
-import { cannotAccept, failure, refuse, refused, withContext, refusal } from '../../../proto/errors';
+import { cannotAccept, failure, refuse, refused, refusal } from '../../../proto/errors';
 import { acceptArrival } from '../../../scheduler/rules/admission';
 import { matchesPending, decideResume, decidePrepare } from '../protocol/target-copy';
 import type { SchedulerState } from '../../../scheduler/state/state';
@@ -31,7 +33,6 @@ import { readMemory } from '../../platform/linux/proc/machine';
 import { FRAME } from '../../platform/native/frames';
 import { pagesId, type NativeLink } from '../../platform/native/native-link';
 import { PagesLink } from '../../platform/native/pages-link';
-import { restrictedFileRefusal } from '../preflight/file-identity';
 import { confineDescription } from '../trees/taint';
 import type { AgentContext } from '../../context';
 import type { PostcopyClient } from './postcopy-client';
@@ -39,7 +40,8 @@ import { checkFrozenTree } from './arrival-checks';
 import { resolveArrivalFiles, type ArrivalFiles } from './arrival-files';
 import { IncomingMemory } from './incoming-memory';
 import { queryHomeForVerdict } from './query-home';
-import { sanitizeDescription } from '../common/sanitize-description';
+import { assertOwnProcesses, sanitizeDescription } from '../common/sanitize-description';
+import { ManifestReceiver } from '../common/tree-manifest';
 import {
   enterPhase,
   isDecided,
@@ -148,14 +150,14 @@ export class IncomingMigrations {
 
   /** A dry run of `prepare`. Reserves nothing, and does not connect to the home node's file server. */
   async consider(request: PrepareRequest__Output): Promise<Result<PrepareReply>> {
-    const { description, files } = request;
+    const { description, files, source } = request;
     const pid = description?.tree?.pid;
     if (description === null || pid === undefined) return refuse('request-without-tree');
     const capacityError = this.checkMemory('whyFull', pid, description.rssBytes);
     if (capacityError !== undefined) return { ok: false, error: capacityError };
     const admission = this.checkAdmission(request, description, pid);
     if (!admission.ok) return admission;
-    const arrivalFiles = await this.resolveFiles(pid, description, files && { ...files, token: '' });
+    const arrivalFiles = await this.resolveFiles(pid, description, files && { ...files, token: '' }, source);
     return arrivalFiles.ok ? ok({ needsHomeFiles: arrivalFiles.value === 'needs-home-files' }) : arrivalFiles;
   }
 
@@ -179,10 +181,7 @@ export class IncomingMigrations {
     // Admit maintenance commands while draining. A program that root launches on this specific node, with the
     // node's own files, is the kind of work for which the node was drained.
     const isMaintenance =
-      schedulerState.admission === 'draining' &&
-      program.length > 0 &&
-      files === null &&
-      description.user === null;
+      schedulerState.admission === 'draining' && program.length > 0 && files === null && description.isRoot;
     const limit = limitRunnable > 0 ? limitRunnable : undefined;
     return isMaintenance ? ok(undefined) : acceptArrival(schedulerState, limit, pid, source);
   }
@@ -195,7 +194,7 @@ export class IncomingMigrations {
     { pid, migrationId }: TreeRef__Output,
   ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
     const { name } = this.agent.peers.self;
-    const { generation, files } = request;
+    const { generation, files, source } = request;
     const admission = this.checkAdmission(request, description, pid);
     if (!admission.ok) return admission;
     const earlier = this.trees.get(pid);
@@ -203,15 +202,16 @@ export class IncomingMigrations {
       return refuse('already-incoming', { pid, node: name });
     if (earlier !== undefined) await this.rollBack(earlier);
     await this.oldCopies.waitUntilReleased(pid, OLD_COPY_TIMEOUT_MS);
-    return this.resolveFiles(pid, description, files);
+    return this.resolveFiles(pid, description, files, source);
   }
 
   private async resolveFiles(
     pid: number,
     description: TreeDescription__Output,
     files: PrepareRequest__Output['files'],
+    source: number,
   ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
-    const arrivalFiles = await resolveArrivalFiles(this.agent, description, files);
+    const arrivalFiles = await resolveArrivalFiles(this.agent, description, files, source);
     if (arrivalFiles.ok) return arrivalFiles;
     return refused(cannotAccept(this.agent.peers.self.name, pid, arrivalFiles.error));
   }
@@ -222,6 +222,7 @@ export class IncomingMigrations {
     { pid, migrationId }: TreeRef__Output,
     { rootOpened, sandbox }: ArrivalFiles,
   ): Promise<Result<DataEndpoint>> {
+    const owner = ownerOf(description);
     const directory = this.directoryOf(pid, generation);
     removePrivateDirectory(directory);
     const processes = description.processes.map((process) => process.pid);
@@ -229,7 +230,7 @@ export class IncomingMigrations {
     const clockOffsets = offsetsFrom(description.clocks ?? NO_CLOCKS);
     const fileServerNode = files === null || files.home === 0 ? undefined : files.home;
     const plan = {
-      ...{ pid, generation, migrationId, directory, description, program: undefined },
+      ...{ pid, generation, migrationId, directory, description, owner, program: undefined },
       ...{ clockOffsets, sandbox, fileServerNode, isFromUntrusted: sandbox?.isConfined === true },
     };
     if (program.length > 0) {
@@ -238,17 +239,23 @@ export class IncomingMigrations {
         plan: { ...plan, program },
         rootOpened,
         earlyShim: undefined,
+        manifestReceiver: new ManifestReceiver(),
       } as const;
       const launched = this.add({ ...tree, pages: undefined, phase: expected });
       // A remote exec has no images to wait for.
-      this.restore(launched, expected, { description, mode: 'copy', lazy: [] });
+      this.restore(launched, expected, { description, mode: 'copy', lazy: [], streams: Buffer.alloc(0) });
       return ok({ token: '', noPostcopyReason: '' });
     }
     const { pages, token } = await listenForData(this.agent, tree, source, directory);
     const earlyShim = this.agent.failpoints.isOverridden('criu-restore')
       ? undefined
       : startShimEarly(this.agent, plan);
-    const expected = this.add({ ...tree, pages, phase: { name: 'expected', plan, rootOpened, earlyShim } });
+    const manifestReceiver = new ManifestReceiver();
+    const expected = this.add({
+      ...tree,
+      pages,
+      phase: { name: 'expected', plan, rootOpened, earlyShim, manifestReceiver },
+    });
     // If the tree has its own ptys, wait for the shim, which must reserve the pty numbers before the tree
     // is frozen.
     const planned = (description.terminals?.internal.length ?? 0) > 0 ? await earlyShim : undefined;
@@ -288,14 +295,26 @@ export class IncomingMigrations {
   }
 
   /**
-   * Serves FinishTransfer. Waits until all images have arrived, and starts the restore.
+   * Serves FinishTransfer. Once the manifest is complete, waits until all images have arrived, and starts the
+   * restore.
    *
    * @returns a refusal if the tree is not expected
    */
-  async arrived(ref: TreeRef__Output): Promise<Refusal | undefined> {
+  async arrived(ref: TransferEnd__Output): Promise<Refusal | undefined> {
     const tree = this.find(ref);
     if (tree === undefined) return notExpectedRefusal(this.agent.peers.self.name, ref.pid);
-    const images = await waitForImages(tree);
+    if (tree.phase.name !== 'expected') return undefined; // a duplicate, or the migration was aborted
+    const { manifestReceiver, plan } = tree.phase;
+    manifestReceiver.add(ref);
+    const { manifest } = manifestReceiver;
+    if (manifest === undefined) return undefined;
+    if (plan.isFromUntrusted === true)
+      assertOwnProcesses(manifest.description, {
+        pid: tree.pid,
+        pids: tree.processes,
+        visited: [tree.source],
+      });
+    const images = await waitForImages(tree, manifest);
     await this.agent.failpoints.trigger('target-arrived');
     // The migration may have been aborted in the meantime, or the request may be a duplicate.
     if (tree.phase.name === 'expected') this.restore(tree, tree.phase, images);
@@ -336,15 +355,14 @@ export class IncomingMigrations {
     { plan, rootOpened }: ExpectedPhase,
   ): Promise<Refusal | undefined> {
     try {
-      const usesLocalFiles = plan.sandbox?.hasFiles !== true;
+      const origin = {
+        usesLocalFiles: plan.sandbox?.hasFiles !== true,
+        isFromUntrusted: plan.isFromUntrusted === true,
+      };
       const frozen = restoring.plan.description;
-      const frozenCheck = await checkFrozenTree(this.agent, plan.description, frozen, usesLocalFiles);
+      const frozenCheck = await checkFrozenTree(this.agent, plan.description, frozen, origin);
       if (!frozenCheck.ok) return frozenCheck.error;
       const opened = [...rootOpened, ...frozenCheck.value];
-      const forbiddenFile =
-        plan.isFromUntrusted === true ? opened.find(({ use }) => use !== 'cwd') : undefined;
-      if (forbiddenFile !== undefined)
-        return withContext(`${tree.pid} cannot migrate`, restrictedFileRefusal(forbiddenFile));
       const inheritedLocks = plan.sandbox?.isConfined === true ? [] : frozen.locks; // real open files
       const handedFiles = [
         ...prepareInheritedFiles(tree.directory, opened),

@@ -1,12 +1,12 @@
 // The state of a process tree that is migrating to this node, and the phases of its arrival.
 // incoming-migrations.ts drives the transitions. The shim is the helper that runs CRIU's restore and becomes
 // the tree's parent. A running tree on a remote node is called a guest.
-import type { MigrationMode, Refusal, Result, Step, TreeDescription__Output } from '../../../proto';
+import type { Refusal, Result, Step } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import type { PendingRef } from '../protocol/target-copy';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
-import type { LazyProcess } from '../../platform/criu/lazy-pages';
+import type { ManifestReceiver, TreeManifest } from '../common/tree-manifest';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { PagesLink } from '../../platform/native/pages-link';
 import type { PlannedShim, ShimPlan } from './shim';
@@ -16,6 +16,7 @@ export interface ExpectedPhase {
   readonly name: 'expected';
   readonly plan: ShimPlan;
   readonly rootOpened: readonly RootOpenedFile[];
+  readonly manifestReceiver: ManifestReceiver;
   /**
    * The shim that is started before the images arrive. Undefined for a remote exec, and if a failpoint
    * overrides CRIU.
@@ -23,14 +24,8 @@ export interface ExpectedPhase {
   readonly earlyShim: Promise<Result<PlannedShim>> | undefined;
 }
 
-/** The manifest that arrived with the images. */
-export interface ArrivedImages {
-  /** The tree as inspected after the freeze. */
-  readonly description: TreeDescription__Output;
-  readonly mode: MigrationMode;
-  /** The memory ranges that the images omit and that krg-pages transfers separately. */
-  readonly lazy: readonly LazyProcess[];
-}
+/** The part of the manifest that the restore needs. */
+export type ArrivedImages = Omit<TreeManifest, 'precopyRounds'>;
 
 export type RestorePlan = ShimPlan & ArrivedImages;
 

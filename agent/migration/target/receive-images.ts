@@ -12,7 +12,7 @@ import { createFinalDirectory } from '../../platform/criu/pre-dump-rounds';
 import { PagesLink } from '../../platform/native/pages-link';
 import { pagesId } from '../../platform/native/native-link';
 import type { ArrivedImages, IncomingTree } from './incoming-tree';
-import { readManifest } from '../common/tree-manifest';
+import type { TreeManifest } from '../common/tree-manifest';
 
 type Dependencies = Pick<AgentContext, 'config' | 'identity' | 'nativeDirectory' | 'nativeSockets' | 'peers'>;
 
@@ -65,17 +65,15 @@ export async function listenForData(
   }
 }
 
-/**
- * Waits until all images have arrived, and returns the tree's description and memory plan (the migration
- * mode, and the memory ranges that the images omit). Both come from the manifest, the files that krg adds to
- * the images.
- */
-export async function waitForImages({ pages, directory }: IncomingTree): Promise<ArrivedImages> {
+/** Waits until all images have arrived, and links them to the pre-copy rounds that the manifest names. */
+export async function waitForImages(
+  { pages, directory }: IncomingTree,
+  { precopyRounds, ...images }: TreeManifest,
+): Promise<ArrivedImages> {
   if (pages === undefined) throw new Error('the image transfer was not prepared');
   await pages.until(() => pages.hasReceivedImages, IMAGES_TIMEOUT_MS, 'the images did not arrive');
-  const { description, mode, lazy, precopyRounds } = readManifest(directory);
   createFinalDirectory(directory, precopyRounds);
-  return { description, mode, lazy };
+  return images;
 }
 
 /**

@@ -22,7 +22,12 @@ import {
 } from './incoming-tree';
 import type { GuestRecord, ChannelRecord } from '../../platform/daemon/record-store';
 import { connectSockets } from './connect-sockets';
-import { channelsAfterRestore, readRestoredOuterPids, assignCapabilityCgroups } from './restored-guest';
+import {
+  channelsAfterRestore,
+  checkRestoredPids,
+  readRestoredOuterPids,
+  assignCapabilityCgroups,
+} from './restored-guest';
 import {
   planShim,
   reuseOrStartShim,
@@ -32,7 +37,6 @@ import {
   type ShimPlan,
 } from './shim';
 import { setSocketOptions } from '../common/socket-options';
-import { readStreams } from '../common/tree-manifest';
 import { StepTimer } from '../../platform/daemon/step-timer';
 
 type Dependencies = Pick<
@@ -103,9 +107,11 @@ export async function restorePaused(
   const refusal = await runRestore(node, plan, shim);
   stepTimer.end('restore');
   if (refusal !== undefined) return refusal;
+  const outerPids = readRestoredOuterPids(agent.cgroups, plan);
+  const pidRefusal = checkRestoredPids(plan, outerPids, agent.peers.self.id);
+  if (pidRefusal !== undefined) return pidRefusal;
   await fetchLazyMemory(tree.pages, plan);
   if (plan.lazy.length > 0 && plan.mode !== 'postcopy') stepTimer.end('memory');
-  const outerPids = readRestoredOuterPids(agent.cgroups, plan);
   await setSocketOptions(agent, plan.description.socketOptions, outerPids);
   if (plan.sandbox?.hasNetwork === true)
     await connectSockets(agent, plan.sandbox, plan.description, outerPids);
@@ -150,19 +156,17 @@ export async function checkStillPaused(node: string, tree: IncomingTree): Promis
 // Has the shim restore the tree, or start the program of a remote exec. Resolves with undefined when the tree
 // is paused, or with a refusal if the restore failed. Rejects if the shim dies or times out.
 async function runRestore(node: string, plan: RestorePlan, shim: NativeLink): Promise<Refusal | undefined> {
-  const { pid, description, directory, program, lazy } = plan;
+  const { pid, description, directory, program, lazy, owner, streams } = plan;
+  const user = owner.kind === 'user' ? owner.credentials : null;
   const comm = description.processes[0]?.comm ?? '';
-  const unreadable = program === undefined ? await renameGhosts(directory, description.user) : undefined;
+  const unreadable = program === undefined ? await renameGhosts(directory, user) : undefined;
   if (unreadable !== undefined) return cannotMigrate(pid, comm, unreadable);
-  const streams = program === undefined ? readStreams(directory) : undefined;
-  if (streams !== undefined) shim.sendEncoded(streams);
+  if (streams.length > 0) shim.sendEncoded(streams);
   const answer = shim.expect([FRAME.paused, FRAME.failed], RESTORE_TIMEOUT_MS);
   if (program === undefined) {
     if (description.shimPid > 0) joinShimSession(directory, description.shimPid);
-    // The shim acts on this payload as root, so build the payload before the user gets write access to the
-    // images.
     const payload = startPayload(plan, lazy.length > 0);
-    if (description.user !== null) prepareImagesForUser(directory, description.user);
+    if (user !== null) prepareImagesForUser(directory, user);
     shim.send(FRAME.start, payload);
   } else startLaunch(shim, pid, program);
   const frame = await answer;

@@ -1,6 +1,12 @@
 // Inspects and configures a restored process tree on the target node while the tree is still paused. Finds
 // the processes' outer PIDs, assigns their cgroups, and identifies their channels (relayed descriptors).
-import type { TreeDescription__Output } from '../../../proto';
+import {
+  isGuestRangePid,
+  refusal,
+  type Owner,
+  type Refusal,
+  type TreeDescription__Output,
+} from '../../../proto';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { channelKey } from '../preflight/plan-descriptors';
 import { type ChannelKind } from '../../platform/native/channel';
@@ -31,6 +37,28 @@ export function readRestoredOuterPids(cgroups: Cgroups, tree: RestoredTree): Map
     }
   }
   return found;
+}
+
+/**
+ * Checks that a user's CRIU has restored exactly the described processes. The user may control that CRIU, and
+ * root will signal the described PIDs. Any further process, such as CRIU itself, must have a PID that this
+ * node has assigned, so that the process takes no PID away from another tree. Pure.
+ *
+ * @param restored the result of `readRestoredOuterPids`
+ * @param node this node's ID
+ */
+export function checkRestoredPids(
+  { pid, description, owner }: RestoredTree & { readonly owner: Owner },
+  restored: ReadonlyMap<number, number>,
+  node: number,
+): Refusal | undefined {
+  if (owner.kind === 'root') return undefined;
+  const described = new Set(description.processes.map((process) => process.pid));
+  const isStray = (found: number): boolean =>
+    found !== 0 && !described.has(found) && !isGuestRangePid(found, node);
+  const differingPid =
+    [...described].find((member) => !restored.has(member)) ?? [...restored.keys()].find(isStray);
+  return differingPid === undefined ? undefined : refusal('restored-pids-differ', { pid, differingPid });
 }
 
 /**

@@ -4,7 +4,7 @@
 import { bytesOf } from '../../../proto/byte-text';
 import { makeTraversable, makePrivateDirectory } from '../../platform/daemon/private-directory';
 import { join } from 'node:path';
-import type { TreeDescription__Output } from '../../../proto';
+import type { Owner, TreeDescription__Output } from '../../../proto';
 import type { AgentContext } from '../../context';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { startDaemon } from '../../platform/linux/child-process';
@@ -16,11 +16,8 @@ import {
 } from '../../platform/criu/image-root-opened';
 import { socketSettings } from '../../platform/criu/image-sockets';
 import { terminalSizes } from '../../platform/criu/images';
-import {
-  NO_CONFIG_ARGUMENT,
-  schedulingAttributeLines,
-  userPlanLines,
-} from '../../platform/criu/unprivileged-images';
+import { schedulingLines } from '../../platform/criu/thread-scheduling';
+import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../../platform/criu/unprivileged-images';
 import { FRAME } from '../../platform/native/frames';
 import { splitLaunchSpecification } from '../../platform/native/launch-specification';
 import { pagesId, waitForClose, type NativeLink } from '../../platform/native/native-link';
@@ -43,6 +40,8 @@ export interface ShimPlan {
   readonly generation: number;
   readonly migrationId: number;
   readonly description: TreeDescription__Output;
+  /** The credentials that the home node announced in Prepare. No later message changes them. */
+  readonly owner: Owner;
   readonly directory: string;
   /** The program to start for a remote exec. Undefined for a restore. */
   readonly program?: Buffer | undefined;
@@ -76,8 +75,8 @@ export interface PlannedShim {
 export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<PlannedShim> {
   if (plan.program === undefined) makePrivateDirectory(plan.directory);
   // CRIU changes into the image directory with the user's credentials, after entering the sandbox and before
-  // the user owns the images.
-  if (plan.program === undefined && plan.description.user !== null) makeTraversable(plan.directory);
+  // the user may read the images.
+  if (plan.program === undefined && plan.owner.kind === 'user') makeTraversable(plan.directory);
   const { limits } = plan.description;
   const restoreBytes = RESTORE_MEMORY_FACTOR * plan.description.rssBytes;
   if (limits !== null)
@@ -160,15 +159,17 @@ function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffe
 
 function criuLines(
   { config, failpoints, nativeDirectory }: Dependencies,
-  { description: { user, processes }, directory, clockOffsets, sandbox }: ShimPlan,
+  { description: { processes, hardLimits }, owner, directory, clockOffsets, sandbox }: ShimPlan,
 ): string[] {
   const command = failpoints.command('criu-restore', config.criu.command);
   return [
     `log=${join(directory, 'criu.out')}`,
     ...command.map((element) => `arg=${element}`),
     `preload=${join(nativeDirectory, 'krg-ctty.so')}`,
-    ...(user !== null || sandbox !== undefined ? [`arg=${NO_CONFIG_ARGUMENT}`, `images=${directory}`] : []),
-    ...(user === null ? [] : userPlanLines(user, clockOffsets, processes[0]?.capabilities ?? '')),
+    ...(owner.kind === 'user' || sandbox !== undefined
+      ? [`arg=${NO_CONFIG_ARGUMENT}`, `images=${directory}`]
+      : []),
+    ...ownerPlanLines(owner, { clockOffsets, hardLimits, capabilities: processes[0]?.capabilities ?? '' }),
   ];
 }
 
@@ -198,11 +199,11 @@ export function startLaunch(shim: NativeLink, pid: number, program: Buffer): voi
  * @param isLazy true for post-copy, where the images omit some memory
  */
 export function startPayload(
-  { pid, description, directory, sandbox, isFromUntrusted = false, handedFiles = [] }: ShimPlan,
+  { pid, description, owner, directory, sandbox, handedFiles = [] }: ShimPlan,
   isLazy: boolean,
 ): Buffer {
   // With a sandbox or a user, CRIU was started in the image directory.
-  const imageDirectory = sandbox === undefined && description.user === null ? directory : '.';
+  const imageDirectory = sandbox === undefined && owner.kind === 'root' ? directory : '.';
   // CRIU reopens file channels by path, so only the other channels are inherited.
   const inherited = description.channels.filter((channel) => channel.fd >= 0 && channel.kind !== 'file');
   const inherit = [
@@ -219,9 +220,9 @@ export function startPayload(
     `root=${pid}`,
     `pids=${description.processes.map((process) => process.pid).join(',')}`,
     ...sizes,
-    ...(description.user === null || isFromUntrusted ? [] : schedulingAttributeLines(directory)),
+    ...schedulingLines(description.scheduling),
     ...sockets.map(({ id, key }) => `socket=${id}:${settings.get(key) ?? '0'}`),
-    `request=${restoreRequest({ directory: imageDirectory, inherit, isLazy, isUnprivileged: description.user !== null }).toString('hex')}`,
+    `request=${restoreRequest({ directory: imageDirectory, inherit, isLazy, isUnprivileged: owner.kind === 'user' }).toString('hex')}`,
   ]);
 }
 

@@ -7,7 +7,6 @@
 // failure, the module renews the lease without which the remote node freezes the tree.
 import { EventEmitter } from 'node:events';
 import { getPriority } from 'node:os';
-import type { UserCredentials__Output } from '../../../proto';
 import { printable } from '../../../proto/printable';
 import { awakeMs } from '../../platform/daemon/awake-clock';
 import {
@@ -32,9 +31,7 @@ import {
   readCgroupPath,
   readStat,
   readStatus,
-  readStatusText,
 } from '../../platform/linux/proc/proc';
-import { treeUser } from '../../platform/linux/proc/credentials';
 import type { ChannelRecord, HomeRecord, StreamPosition } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
 import { isRemoteNodeDead } from '../protocol/in-doubt';
@@ -128,15 +125,6 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   /** Returns a deputy's PID in the agent's PID namespace. */
   outerPid(pid: number): number {
     return this.record.outerPids?.[pid] ?? pid;
-  }
-
-  /**
-   * The tree's credentials, read from the deputies on this node. Null for root; undefined if all deputies
-   * have exited.
-   */
-  get user(): UserCredentials__Output | null | undefined {
-    const statusTexts = this.record.pids.flatMap((pid) => readStatusText(this.outerPid(pid)) ?? []);
-    return statusTexts.length === 0 ? undefined : treeUser(statusTexts).user;
   }
 
   /**

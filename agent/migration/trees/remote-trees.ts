@@ -4,6 +4,7 @@
 //
 // A guest is a migrated process on the remote node. A deputy replaces the guest on the home node, and the
 // relay is the connection between the two nodes; see remote-tree.ts.
+import type { TransferEnd__Output } from '../../../proto';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Location } from '../../../proto';
@@ -48,6 +49,8 @@ export class RemoteTrees {
     string,
     (files: Record<'rewritten' | 'variables', readonly string[]>) => Promise<void>
   >();
+  /** For each checkpoint in progress, by transfer token: the receiver of the checkpoint's manifest. */
+  readonly checkpointManifests = new Map<string, { add(request: TransferEnd__Output): void }>();
   readonly appended = new AppendedFiles(() => this.all());
   /**
    * Requests an immediate checkpoint of a tree whose replay buffers are full. Set by the checkpoint module.

@@ -1,9 +1,14 @@
 // Looks up the sandbox of a process on this node. A sandbox is the set of namespaces in which a guest (a
 // migrated process) sees its home node's files and network. A guest needs no sandbox if this node's own files
 // and network serve as well.
-import { homeNode, type UserCredentials__Output } from '../../../proto';
+import { homeNode, type Owner } from '../../../proto';
 import { readStatusText } from '../../platform/linux/proc/proc';
-import { treeUser, rootHomefsRefusalReason, type FileUser } from '../../platform/linux/proc/credentials';
+import {
+  toOwner,
+  treeUser,
+  rootHomefsRefusalReason,
+  type FileUser,
+} from '../../platform/linux/proc/credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { AgentContext } from '../../context';
 import { enclosingGuestOf } from './nested-trees';
@@ -17,8 +22,8 @@ export interface TreeSandbox {
   readonly freezer: string;
   /** False if the sandbox provides only the home node's network. */
   readonly hasFiles: boolean;
-  /** The process's credentials; null for root. */
-  readonly user: UserCredentials__Output | null;
+  /** The process's credentials. A dump checks them again once the tree is frozen. */
+  readonly owner: Owner;
 }
 
 /** Returns the process's sandbox, or undefined if the process uses this node's own files and network. */
@@ -35,7 +40,7 @@ export function sandboxOf(
         sandboxPid: guest.sandbox.holderPid,
         hasFiles: guest.sandbox.hasFiles,
         freezer: agent.guests.cgroupOf(guest),
-        user: treeUser([status]).user,
+        owner: toOwner(treeUser([status]).user),
       };
 }
 

@@ -1,7 +1,7 @@
 // Builds the RPC requests for CRIU's dump and restore of a process tree, and extracts error messages from
 // CRIU's logs. The agent uses this module for migrations and checkpoints. See
 // docs/design/criu-workarounds.md.
-import { readFileSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
@@ -17,6 +17,7 @@ const HARMLESS_ERROR = /RLIMIT_NOFILE for self/;
 const EVENTS_DROPPED = /inotify events will be dropped/;
 const LEVEL_ERRORS = 1;
 const LEVEL_WARNINGS = 2;
+const MAX_LOG_BYTES = 4 << 20; // a user's CRIU can make its log arbitrarily large
 const MAX_QUOTED_CHARACTERS = 300; // a longer CRIU error line would not help the user
 
 /**
@@ -149,7 +150,8 @@ export function firstError(log: string): string | undefined {
     ?.replace(/^\(\d+\.\d+\)\s*/, '')
     .replace(/^\s*\d+:\s*/, '')
     .replace(/Error \([^)]*\):\s*/, '')
-    .slice(0, MAX_QUOTED_CHARACTERS);
+    .slice(0, MAX_QUOTED_CHARACTERS)
+    .replace(/\p{Cc}/gu, '?'); // the text may go to root's terminal
 }
 
 /**
@@ -165,7 +167,13 @@ export function incompleteDumpRefusal(pid: number, directory: string): Refusal |
 
 function readLog(directory: string, step: 'dump' | 'restore'): string {
   try {
-    return readFileSync(join(directory, step === 'dump' ? DUMP_LOG : RESTORE_LOG), 'latin1');
+    const file = openSync(join(directory, step === 'dump' ? DUMP_LOG : RESTORE_LOG), 'r');
+    try {
+      const head = Buffer.allocUnsafe(Math.min(fstatSync(file).size, MAX_LOG_BYTES));
+      return head.toString('latin1', 0, readSync(file, head));
+    } finally {
+      closeSync(file);
+    }
   } catch {
     return ''; // CRIU failed before opening its log
   }

@@ -25,6 +25,18 @@ const REMAPPED_FILE = 1;
 // program opened always has O_LARGEFILE.
 const OPENED_BY_CRIU = 0;
 const O_PATH = 0o10000000;
+const O_ACCMODE = 3;
+
+/** The bits of a mask that says what a descriptor permits. */
+export const ACCESS = { read: 1, write: 2 } as const;
+
+/**
+ * Returns the `ACCESS` mask of a descriptor with these open(2) flags. An O_PATH descriptor permits nothing.
+ */
+export function accessOf(flags: number): number {
+  const byMode = [ACCESS.read, ACCESS.write];
+  return (flags & O_PATH) === 0 ? (byMode[flags & O_ACCMODE] ?? ACCESS.read | ACCESS.write) : 0;
+}
 
 /**
  * A file that a process has open although its user may not open the file, such as a log. Root originally
@@ -37,6 +49,8 @@ export interface RootOpenedFile extends Pick<
   readonly path: string;
   /** How the process uses the file: a `FileUse` value from agent/migration/preflight/. */
   readonly use: string;
+  /** The `ACCESS` that the process had, according to the kernel. Root opens the file with no more. */
+  readonly access: number;
 }
 
 /** One open file description of a root-opened file, which CRIU inherits at restore. */
@@ -69,6 +83,7 @@ export function redirectOpenFile(
         const [flags, offset] = [numberIn(message, REG.flags) ?? 0, numberIn(message, REG.pos) ?? 0];
         const placeholders = {
           use: 'read',
+          access: 0,
           mode: 0,
           uid: 0,
           gid: 0,
@@ -127,10 +142,14 @@ export function withInheritedFiles(
       if (file.use === 'cwd' && flags !== OPENED_BY_CRIU) return message;
       const key = `krg-entrusted-${id}`;
       const isWorkingDirectory = flags === OPENED_BY_CRIU && file.use !== 'mapped';
+      const openFlags = isWorkingDirectory ? O_PATH : flags;
+      // A user's CRIU may have written the flags. CRIU then fails to open the file with the user's
+      // credentials.
+      if ((accessOf(openFlags) & ~file.access) !== 0) return message;
       inherited.push({
         ...file,
         key,
-        flags: isWorkingDirectory ? O_PATH : flags,
+        flags: openFlags,
         offset: numberIn(message, REG.pos) ?? 0,
         isWorkingDirectory,
       });

@@ -136,6 +136,7 @@ async function restore(
   const restart = [
     join(nativeDirectory, 'krg-restart'),
     `pid=${pid}`,
+    'user=root',
     `images=${images}`,
     `preload=${join(nativeDirectory, 'krg-ctty.so')}`,
     `request=${request.toString('hex')}`,

@@ -5,7 +5,6 @@ import { basename, dirname, join } from 'node:path';
 import type { Config } from '../config/config';
 import { CriuWorker, type SandboxDumpOptions } from './worker';
 import type { Failpoints } from '../daemon/failpoints';
-import { createDumpDirectory, removeDumpDirectory } from './unprivileged-images';
 import type { GuestNamespace } from '../linux/guest-namespace';
 import { listPids, readArgs, readStatus } from '../linux/proc/proc';
 import { renderSkipFile, type LazyProcess } from './lazy-pages';
@@ -38,7 +37,7 @@ export class WarmWorkers {
    */
   constructor(
     private readonly context: CriuContext,
-    private readonly sandboxOf: (pid: number) => Omit<SandboxDumpOptions, 'place'> | undefined,
+    private readonly sandboxOf: (pid: number) => SandboxDumpOptions | undefined,
   ) {}
 
   /**
@@ -73,7 +72,7 @@ export class WarmWorkers {
    * Starts a worker with the given credentials and sandbox, for a tree with files that root may not access.
    * Discards any prestarted worker.
    */
-  takeUnprivileged(pid: number, isGuest: boolean, sandbox: Omit<SandboxDumpOptions, 'place'>): CriuWorker {
+  takeUnprivileged(pid: number, isGuest: boolean, sandbox: SandboxDumpOptions): CriuWorker {
     this.drop(pid);
     return this.start(pid, isGuest, sandbox);
   }
@@ -85,7 +84,6 @@ export class WarmWorkers {
     clearTimeout(warm.timer);
     this.warm.delete(pid);
     warm.worker.stop();
-    if (warm.worker.sandbox !== undefined) removeDumpDirectory(warm.worker.sandbox.place);
   }
 
   /**
@@ -113,17 +111,15 @@ export class WarmWorkers {
   private start(
     pid: number,
     isGuest: boolean,
-    sandbox: Omit<SandboxDumpOptions, 'place'> | undefined = isGuest ? this.sandboxOf(pid) : undefined,
+    sandbox: SandboxDumpOptions | undefined = isGuest ? this.sandboxOf(pid) : undefined,
   ): CriuWorker {
     const { nativeDirectory, failpoints, config } = this.context;
     const file = skipFileOf(config.paths.run, pid);
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
     removeSkipFiles(file); // left over if an agent was killed during a dump
     const environment = [`LD_PRELOAD=${join(nativeDirectory, 'krg-skip.so')}`, skipVariable(file)];
-    const place = join(config.paths.run, 'images', `${pid}.dump`);
-    if (sandbox !== undefined) createDumpDirectory(place, sandbox.user);
     return new CriuWorker({
-      sandbox: sandbox && { ...sandbox, place },
+      sandbox,
       nativeDirectory,
       commandPrefix: isGuest ? this.context.guestNamespace.commandPrefix : [],
       command: failpoints.command('criu-dump', config.criu.command),

@@ -2,10 +2,10 @@
 // The worker starts before the process tree is frozen, to keep CRIU's startup out of the downtime, and serves
 // a single request.
 import { join } from 'node:path';
-import type { UserCredentials__Output } from '../../../proto';
+import type { Owner } from '../../../proto';
 import { startProgram, type Program } from '../linux/child-process';
 import { decodeCriuResponse } from './rpc';
-import { formatCredentials } from './unprivileged-images';
+import { formatOwner } from './unprivileged-images';
 
 const LENGTH_BYTES = 4;
 const DONE = 0;
@@ -38,14 +38,10 @@ export interface SandboxDumpOptions {
    * its user can access.
    */
   readonly sandboxPid?: number;
-  /**
-   * The credentials that CRIU assumes, because only that user can access the sandbox's files. Null for root.
-   */
-  readonly user: UserCredentials__Output | null;
+  /** The credentials that CRIU assumes, because only that user can access the sandbox's files. */
+  readonly owner: Owner;
   /** The cgroup in which the tree is frozen. */
   readonly freezer: string;
-  /** The directory for the images. The user owns the directory but cannot enter its parent. */
-  readonly place: string;
 }
 
 /** One CRIU process, which the constructor starts. */
@@ -72,6 +68,7 @@ export class CriuWorker {
       join(nativeDirectory, 'krg-criu-worker'),
       ...environment.flatMap((variable) => ['--env', variable]),
       ...(timeNamespacePid === undefined ? [] : ['--clocks-of', String(timeNamespacePid)]),
+      ...['--user', formatOwner(sandbox?.owner ?? { kind: 'root' })],
       ...(sandbox === undefined ? [] : sandboxArguments(sandbox)),
       '--',
       ...command,
@@ -104,15 +101,27 @@ export class CriuWorker {
   async request(encoded: Buffer, timeoutMs: number): Promise<number | null> {
     const reply = new Promise<number>((resolve) => (this.resolveReply = resolve));
     const timer = setTimeout(() => this.stop(), timeoutMs);
-    const length = Buffer.alloc(LENGTH_BYTES);
-    length.writeUInt32LE(encoded.length);
-    this.write(Buffer.concat([length, encoded]));
+    this.writeMessage(encoded);
     try {
       const status = await Promise.race([reply, this.ended]);
       return status === DONE && !this.hasSucceeded ? null : status;
     } finally {
       clearTimeout(timer);
     }
+  }
+
+  /**
+   * Names the directory into which the worker copies the images. Call before `request` if `sandbox` is set.
+   * Such a CRIU dumps into a scratch directory, which is its working directory.
+   */
+  setImageDirectory(directory: string): void {
+    this.writeMessage(Buffer.from(directory));
+  }
+
+  private writeMessage(message: Buffer): void {
+    const length = Buffer.alloc(LENGTH_BYTES);
+    length.writeUInt32LE(message.length);
+    this.write(Buffer.concat([length, message]));
   }
 
   private receive(chunk: Buffer): void {
@@ -146,8 +155,6 @@ const VALIDATE_BY_SIZE = ['--file-validation', 'filesize'];
  */
 export const SANDBOX_FREEZER_PATH = '/proc/self/fd/3000';
 
-function sandboxArguments({ user, place, sandboxPid, freezer }: SandboxDumpOptions): string[] {
-  const userArguments = user === null ? [] : ['--user', formatCredentials(user)];
-  const enterArguments = sandboxPid === undefined ? [] : ['--sandbox', String(sandboxPid)];
-  return ['--images', place, ...enterArguments, '--freezer', freezer, ...userArguments];
+function sandboxArguments({ sandboxPid, freezer }: SandboxDumpOptions): string[] {
+  return ['--freezer', freezer, ...(sandboxPid === undefined ? [] : ['--sandbox', String(sandboxPid)])];
 }

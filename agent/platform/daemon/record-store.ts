@@ -7,7 +7,7 @@
 import { chmodSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile, syncDirectory } from './replace-file';
-import type { CgroupLimits__Output, ProcessRelations } from '../../../proto';
+import type { Owner, CgroupLimits__Output, ProcessRelations } from '../../../proto';
 import type { UntrustedChoice } from '../../../proto/capabilities';
 import type { NodeSets } from '../../../proto/node-sets';
 
@@ -165,6 +165,12 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   readonly visited: readonly number[];
   /** The processes without a deputy that took part in the last migration. Guests forked these processes. */
   readonly forkedPids?: readonly number[];
+  /**
+   * The credentials and hard resource limits with which the tree last migrated. No restore gets more. If
+   * `owner` is missing, the tree cannot be restored.
+   */
+  readonly owner?: Owner;
+  readonly hardLimits?: readonly number[];
   /**
    * The PIDs of deputies in the agent's PID namespace, where those differ from the cluster PIDs. This applies
    * to processes that were forked inside the guest PID namespace.

@@ -1,7 +1,14 @@
 // The preflight check and description for remote exec, which starts a program directly on another node. Runs
 // on the home node, and inspects the krgrun process that is about to execute the program. Only state that
 // survives `execve` matters, so krgrun's memory and its close-on-exec descriptor are ignored.
-import { ok, refusal, type Result, type TreeDescription, type Refusal } from '../../../proto';
+import {
+  ok,
+  refusal,
+  type OwnerFields,
+  type Result,
+  type TreeDescription,
+  type Refusal,
+} from '../../../proto';
 import { decodeSets, encodeSets } from '../../../proto/capability-cgroup';
 import { refused } from '../../../proto/errors';
 import type { HomeRecord } from '../../platform/daemon/record-store';
@@ -20,13 +27,15 @@ import { compareOpenFiles } from '../../platform/native/open-files';
 import {
   readFileCredentials,
   readProcLink,
+  readStatusText,
   readUptimeMs,
   readWorkingDirectory,
   TICK_MS,
   type ProcFd,
 } from '../../platform/linux/proc/proc';
-import type { FileUser } from '../../platform/linux/proc/credentials';
+import { boundingSetIn, type FileUser } from '../../platform/linux/proc/credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import { readHardLimits } from '../../platform/linux/proc/hard-limits';
 import { reportedUserName } from '../../platform/linux/user-names';
 import { processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
 import { listTreeFiles } from '../../migration/preflight/tree-files';
@@ -147,6 +156,9 @@ function withLockFlag(name: string): string {
     : encodeSets(record.ownerPid, record.sets, true, record.serial, record.filtered, record.nodes);
 }
 
+/** A description, with the fields that the home record takes from it. */
+export type LaunchDescription = TreeDescription & OwnerFields & Pick<HomeRecord, 'limits' | 'hardLimits'>;
+
 /**
  * Builds the description of the program that the target node receives in `Prepare`. With `nodeFiles`, the
  * program uses the target's file system, so the executable and working directory are not listed as required
@@ -157,7 +169,7 @@ export async function describeLaunch(
   facts: LaunchFacts,
   program: ProgramSpec,
   options: { migrationId: number; locked: boolean; nodeFiles: boolean },
-): Promise<TreeDescription & Pick<HomeRecord, 'limits'>> {
+): Promise<LaunchDescription> {
   const { process } = facts;
   const { pid, outerPid, parentOuterPid, stat } = process;
   const name = capabilityName(agent, process);
@@ -203,7 +215,9 @@ export async function describeLaunch(
         executed.map((path) => ({ path, use: 'executed', procPath: path })),
       )),
     ],
-    user: user.uid === 0 ? null : user,
+    user: user.uid === 0 ? null : { ...user, bounding: boundingSetIn(readStatusText(outerPid) ?? '') },
+    isRoot: user.uid === 0,
+    hardLimits: readHardLimits([process]),
     homefsObstacle: whyRootCannotUseHomefs([outerPid], user.uid === 0 ? null : user),
     rssBytes: stat.rssBytes,
     hugePagesBytes: 0,

@@ -4,11 +4,11 @@
 //
 // Any failure before the commit leaves krgrun unchanged. See docs/design/remote-exec.md.
 import { join } from 'node:path';
-import type { Refusal, TreeDescription } from '../../../proto';
+import { ownerOf, type Refusal } from '../../../proto';
 import { nextMigrationId, planMigration, type MigrationPlan } from '../../migration/protocol/home-record';
 import type { TreeRef } from '../../migration/protocol/types';
 import type { AgentContext } from '../../context';
-import { describeLaunch, type LaunchFacts } from './describe-program';
+import { describeLaunch, type LaunchDescription, type LaunchFacts } from './describe-program';
 import { withDescriptors, type ProgramSpec } from './program';
 import { formatChannelsVariable } from '../../migration/source/inject-deputies';
 import { prepareTarget } from '../../migration/home/prepare-target';
@@ -64,7 +64,7 @@ interface Launch extends RemoteProgram {
   readonly plan: MigrationPlan;
   /** The tree's identity after the commit. */
   readonly tree: TreeRef;
-  readonly description: TreeDescription & Pick<HomeRecord, 'limits'>;
+  readonly description: LaunchDescription;
   readonly client: RunClient;
 }
 
@@ -243,6 +243,8 @@ export class RemoteExec {
       nmigs: 0,
       ppid: description.ppid ?? 0,
       limits: description.limits,
+      owner: ownerOf(description),
+      hardLimits: description.hardLimits,
       pids: [pid],
       unreportedKills: [],
       visited: [this.agent.peers.self.id, target.id],

@@ -1,6 +1,6 @@
 // Derives the credentials (user, groups and Linux capabilities) of a process tree from /proc/PID/status. The
 // agent uses the result to decide whether the tree can migrate, and as which user. Does no I/O.
-import type { UserCredentials__Output } from '../../../../proto';
+import type { Owner, UserCredentials__Output } from '../../../../proto';
 import { refusal, type Refusal } from '../../../../proto/errors';
 
 /**
@@ -29,6 +29,16 @@ export function treeUser(statuses: readonly string[]): TreeUser {
   if (user === undefined || others.some((other) => JSON.stringify(other) !== JSON.stringify(user)))
     return { user: null, reason: refusal('mixed-credentials') };
   return statuses.some(hasCapabilities) ? { user, reason: refusal('extra-linux-capabilities') } : { user };
+}
+
+/** Converts the `user` that this node has read from its own kernel. Use `ownerOf` for any other source. */
+export function toOwner(user: TreeUser['user']): Owner {
+  return user === null ? { kind: 'root' } : { kind: 'user', credentials: user };
+}
+
+/** Returns the capability bounding set in the text of /proc/PID/status. */
+export function boundingSetIn(status: string): number {
+  return Number(BigInt(`0x${statusField(status, 'CapBnd')}`));
 }
 
 // The capabilities that affect file access, as in native/homefs/home/home.c: CHOWN, DAC_OVERRIDE,
@@ -60,7 +70,7 @@ export function rootHomefsRefusalReason(
 function credentialsOf(status: string): UserCredentials__Output | undefined {
   const [uids, gids] = [new Set(statusNumbers(status, 'Uid')), new Set(statusNumbers(status, 'Gid'))];
   const [[uid = 0], [gid = 0]] = [[...uids], [...gids]];
-  const bounding = Number(BigInt(`0x${statusField(status, 'CapBnd')}`));
+  const bounding = boundingSetIn(status);
   return uids.size === 1 && gids.size === 1
     ? { uid, gid, groups: statusNumbers(status, 'Groups'), bounding }
     : undefined;

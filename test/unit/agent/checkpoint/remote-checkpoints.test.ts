@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
 import { fetchRemoteCheckpoint, acceptCheckpoint } from '../../../../agent/checkpoint/remote-checkpoints';
 import { imageOf } from '../../../../agent/platform/criu/image-format';
-import { readManifest, writeManifest } from '../../../../agent/migration/common/tree-manifest';
+import { readStoredDescription } from '../../../../agent/migration/common/tree-manifest';
 import type { AgentContext } from '../../../../agent/context';
 import type { CheckpointRequest__Output } from '../../../../proto';
 import { scratchDirectory } from '../../../helpers/scratch';
+import { manifestOf } from '../../../helpers/tree-manifest';
 import { refusalLike } from '../../../helpers/refusal-matchers';
 
 jest.mock('../../../../agent/migration/target/receive-images', () => ({
@@ -22,7 +23,12 @@ const PID = (1 << 16) + 100;
 const UNTRUSTED_NODE = 3;
 const TEST_USER = { uid: 1000, gid: 1000, groups: [27], bounding: 7 };
 const LIMITS = { cpus: 1, memoryBytes: 4096, pids: 9, shared: [] };
-const HOME_FACTS = { user: TEST_USER, fileServer: 7, ppid: 65_540, limits: LIMITS };
+const HOME_FACTS = {
+  ...{ pid: PID, pids: [PID], visited: [1], owner: { kind: 'user', credentials: TEST_USER } as const },
+  ppid: 65_540,
+  limits: LIMITS,
+};
+const SERVED_HOME_FACTS = { ...HOME_FACTS, fileServer: 7 };
 // A forged description. The terminal path is dangerous, because root opens terminals by path on the node that
 // restarts the process.
 const REPORTED_DESCRIPTION = {
@@ -46,7 +52,7 @@ async function storeCheckpointFrom(
   node: number,
   filesImage: Buffer = Buffer.alloc(8),
   extraFiles: readonly string[] = [],
-  homeFacts: Parameters<typeof acceptCheckpoint>[2] = HOME_FACTS,
+  homeFacts: Parameters<typeof acceptCheckpoint>[2] = SERVED_HOME_FACTS,
 ): Promise<unknown> {
   const tempDir = mkdtempSync(join(scratch.path, 'save-'));
   const [images = '', complete = '', directory = ''] = ['images', 'complete', 'kept'].map((name) =>
@@ -55,14 +61,14 @@ async function storeCheckpointFrom(
   mkdirSync(images, { recursive: true });
   writeFileSync(join(images, 'files.img'), filesImage); // normally written by CRIU
   for (const name of extraFiles) writeFileSync(join(images, name), '');
-  writeManifest(images, REPORTED_DESCRIPTION, { mode: 'copy', lazy: [], precopyRounds: 0 }, undefined);
   const request = { pid: PID, kill: false } as CheckpointRequest__Output;
   const location = { version: 1, images, complete, directory };
   const result = await acceptCheckpoint(agent, request, homeFacts, node, location, {
     round: 0,
     transferToken: '',
+    received: manifestOf(REPORTED_DESCRIPTION),
   });
-  return result.ok ? readManifest(directory).description : result.error;
+  return result.ok ? readStoredDescription(directory) : result.error;
 }
 
 test("replaces an untrusted node's description with the facts that the home node knows", async () => {
@@ -82,16 +88,14 @@ test("replaces an untrusted node's description with the facts that the home node
 });
 
 test('drops the file list of an untrusted node without homefs, so that no listed file is exported or truncated', async () => {
-  expect(
-    await storeCheckpointFrom(UNTRUSTED_NODE, undefined, [], { ...HOME_FACTS, fileServer: undefined }),
-  ).toMatchObject({
+  expect(await storeCheckpointFrom(UNTRUSTED_NODE, undefined, [], HOME_FACTS)).toMatchObject({
     files: [],
   });
 });
 
 test('rejects a checkpoint if the remote node requested no file savepoint', async () => {
   const endCheckpoint = jest.fn();
-  const remoteTree = { user: TEST_USER, record: { ...HOME_FACTS, pid: PID } };
+  const remoteTree = { record: SERVED_HOME_FACTS };
   const home = {
     ...agent,
     peers: { ...agent.peers, call: async () => ({ ok: true, value: { refusal: null } }) },
@@ -100,6 +104,7 @@ test('rejects a checkpoint if the remote node requested no file savepoint', asyn
       beginCheckpoint: jest.fn(),
       endCheckpoint,
       savepointCallbacks: new Map(),
+      checkpointManifests: new Map(),
     },
     failpoints: { trigger: async () => undefined },
   } as unknown as AgentContext;
@@ -129,11 +134,11 @@ test('refuses to back up a file that the untrusted node could not have opened', 
   );
 });
 
-test.each(['pages-1.img.zst', 'open-0', 'rewritten'])(
+test.each(['pages-1.img.zst', 'open-0', 'rewritten', 'tree', 'checkpoint.json', 'checksums'])(
   'rejects a file from the remote node that only the home node may add: %s',
   async (name) => {
     await expect(storeCheckpointFrom(UNTRUSTED_NODE, undefined, [name])).rejects.toThrow(
-      `${name} is not a CRIU image`,
+      `"${name}" is not a CRIU image`,
     );
   },
 );

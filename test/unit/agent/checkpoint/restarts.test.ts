@@ -18,6 +18,7 @@ const manifest: Manifest = {
     uid: 0,
     user: null,
   },
+  ...{ isRoot: true, hardLimits: [], scheduling: [] },
   ...{ comm: 'sleep', command: 'sleep 9', userName: '', criuVersion: '4.2', channels: [] },
   ...{ ledTerminal: false, clocks: { monotonicUs: 0, boottimeUs: 0 }, capabilities: 'a record' },
 };

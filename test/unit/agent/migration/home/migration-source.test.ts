@@ -1,7 +1,7 @@
 // Tests how far a home node trusts the description of a process tree that comes from the node where the tree
 // runs.
 import { readDescription } from '../../../../../agent/migration/home/migration-source';
-import type { TreeDescription__Output } from '../../../../../proto';
+import type { Owner, TreeDescription__Output } from '../../../../../proto';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const PID = (1 << 16) + 100;
@@ -13,26 +13,43 @@ const REPORTED_DESCRIPTION = {
   tree: { pid: PID, generation: 1, migrationId: 0 },
   processes: [{ pid: PID, uid: 0, capabilities: '../../system.slice' }],
   terminals: { internal: [{ index: 3, path: '/dev/watchdog' }], masterHolders: [] },
-  user: null,
+  ...{ channels: [], sockets: [], socketOptions: [], locks: [] },
+  ...{ user: null, isRoot: true, hardLimits: [-1], scheduling: [{ tid: 1, nice: -20 }] },
   limits: null,
   sandbox: { id: 'x', home: 2 },
   homefsObstacle: '',
 } as unknown as TreeDescription__Output;
 
-const readFromNode = (source: number, user: typeof TEST_USER | null | undefined): TreeDescription__Output => {
-  const peers = { isTrusted: (id: number) => id !== 3 };
-  const remoteTrees = { get: () => ({ user, record: { limits: LIMITS } }) };
-  return readDescription({ peers, remoteTrees } as never, source, {
+const USER_OWNER: Owner = { kind: 'user', credentials: TEST_USER };
+
+function readFromNode(
+  source: number,
+  owner: Owner | undefined,
+  changes: Partial<TreeDescription__Output> = {},
+): TreeDescription__Output {
+  const peers = { self: { id: 1 }, isTrusted: (id: number) => id !== 3 };
+  const record = { pid: PID, pids: [PID], visited: [1, 3], owner, limits: LIMITS, hardLimits: [5] };
+  return readDescription({ peers, remoteTrees: { get: () => ({ record }) } } as never, PID, source, {
     ok: true,
-    value: { refusal: null, description: REPORTED_DESCRIPTION },
+    value: { refusal: null, description: { ...REPORTED_DESCRIPTION, ...changes } },
   });
-};
+}
+
+const refusing = (code: Parameters<typeof refusalLike>[0]): Error =>
+  expect.objectContaining({ refusal: refusalLike(code) }) as Error;
 
 test('applies the credentials and limits known at home to a tree that comes from an untrusted node', () => {
-  expect(readFromNode(2, TEST_USER)).toMatchObject({ user: null, limits: null, processes: [{ uid: 0 }] });
-  expect(readFromNode(3, TEST_USER)).toMatchObject({
+  expect(readFromNode(2, { kind: 'root' })).toMatchObject({
+    user: null,
+    limits: null,
+    processes: [{ uid: 0 }],
+  });
+  expect(readFromNode(3, USER_OWNER)).toMatchObject({
     user: TEST_USER,
+    isRoot: false,
     limits: LIMITS,
+    hardLimits: [5],
+    scheduling: [],
     sandbox: null,
     terminals: { internal: [] },
     processes: [{ pid: PID, uid: 1000, capabilities: '' }],
@@ -40,8 +57,19 @@ test('applies the credentials and limits known at home to a tree that comes from
 });
 
 test('refuses a tree from an untrusted node if the owner at home is unknown or root', () => {
-  for (const user of [null, undefined])
-    expect(() => readFromNode(3, user)).toThrow(
-      expect.objectContaining({ refusal: refusalLike('owner-unknown') }) as Error,
-    );
+  for (const owner of [{ kind: 'root' } as const, undefined])
+    expect(() => readFromNode(3, owner)).toThrow(refusing('owner-unknown'));
+});
+
+test('refuses a tree from a trusted node that has more credentials than recorded, or states no owner', () => {
+  const asUser = (user: typeof TEST_USER) => () => readFromNode(2, USER_OWNER, { user, isRoot: false });
+  expect(asUser(TEST_USER)().user).toEqual(TEST_USER);
+  expect(asUser({ ...TEST_USER, groups: [6] })).toThrow(refusing('credentials-changed'));
+  expect(() => readFromNode(2, USER_OWNER)).toThrow(refusing('credentials-changed'));
+  expect(() => readFromNode(2, { kind: 'root' }, { isRoot: false })).toThrow(refusing('owner-not-stated'));
+});
+
+test("refuses an untrusted node's description of another tree", () => {
+  const tree = { pid: PID + 1, generation: 1, migrationId: 0 };
+  expect(() => readFromNode(3, USER_OWNER, { tree })).toThrow(refusing('foreign-pid-claimed'));
 });

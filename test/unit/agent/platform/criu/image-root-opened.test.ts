@@ -2,6 +2,7 @@
 // arguments for CRIU and for the process that opens the files.
 import { Writer } from 'protobufjs/minimal';
 import {
+  ACCESS,
   inheritFdEntries,
   rootOpenArguments,
   withInheritedFiles,
@@ -42,8 +43,8 @@ test('passes each file with its original flags and offset, but not a deleted fil
     fileEntry(5, 0o300000, 0, '/root'),
   ]);
   const rootOpened = [
-    { path: '/root/log', use: 'appended', dev: 8, inode: 11, ...ROOT_OWNED },
-    { path: '/root', use: 'cwd', dev: 8, inode: 12, ...ROOT_OWNED },
+    { path: '/root/log', use: 'appended', access: ACCESS.write, dev: 8, inode: 11, ...ROOT_OWNED },
+    { path: '/root', use: 'cwd', access: 0, dev: 8, inode: 12, ...ROOT_OWNED },
   ];
   const passedFiles: InheritedFile[] = [];
   const changed = withInheritedFiles(image, rootOpened, new Set([2]), passedFiles);

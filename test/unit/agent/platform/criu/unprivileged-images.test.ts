@@ -1,11 +1,8 @@
 // Tests the preparation of CRIU's images for a restore without root privileges. Only root can apply or remove
 // some of the thread attributes in the images.
 import { Writer } from 'protobufjs/minimal';
-import {
-  privilegedSchedulingIn,
-  withFullBoundingSet,
-  withGroups,
-} from '../../../../../agent/platform/criu/unprivileged-images';
+import { withFullBoundingSet, withGroups } from '../../../../../agent/platform/criu/unprivileged-images';
+import { privilegedSchedulingIn } from '../../../../../agent/platform/criu/thread-scheduling';
 import { bytesIn, entriesOf, fieldsOf, imageOf } from '../../../../../agent/platform/criu/image-format';
 
 // Builds a core image. The thread_core_entry has a nice value, a scheduling policy and a priority, and the
@@ -21,12 +18,19 @@ function core(nice: number, policy: number, oomScore = 0): Buffer {
 }
 
 test('reports all scheduling attributes if any of them requires root, and nothing otherwise', () => {
-  expect(privilegedSchedulingIn(core(0, 0))).toBeUndefined();
-  expect(privilegedSchedulingIn(core(19, 5, 200))).toBeUndefined(); // SCHED_IDLE
-  expect(privilegedSchedulingIn(core(-5, 0))).toBe('-5:0:7:0');
-  // SCHED_FIFO with SCHED_RESET_ON_FORK
-  expect(privilegedSchedulingIn(core(0, 0x40000001))).toBe('0:1073741825:7:0');
-  expect(privilegedSchedulingIn(core(3, 3, -500))).toBe('3:3:7:-500');
+  // The nice value, the real-time priority and the policy are fields 19, 40 and 41 of a stat file.
+  const stat = (nice: number, policy: number): string =>
+    `7 (a) b) S ${'0 '.repeat(15)}${nice} ${'0 '.repeat(20)}7 ${policy} 0\n`;
+  expect(privilegedSchedulingIn(stat(0, 0), 0)).toBeUndefined();
+  expect(privilegedSchedulingIn(stat(19, 5), 200)).toBeUndefined(); // SCHED_IDLE
+  expect(privilegedSchedulingIn(stat(-5, 0), 0)).toEqual({ nice: -5, policy: 0, priority: 7, oomScore: 0 });
+  expect(privilegedSchedulingIn(stat(0, 1), 0)).toEqual({ nice: 0, policy: 1, priority: 7, oomScore: 0 }); // SCHED_FIFO
+  expect(privilegedSchedulingIn(stat(3, 3), -500)).toEqual({
+    nice: 3,
+    policy: 3,
+    priority: 7,
+    oomScore: -500,
+  });
 });
 
 test('removes supplementary groups that the user has left', () => {

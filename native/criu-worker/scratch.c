@@ -1,0 +1,107 @@
+/* Creates the scratch directory of an unprivileged dump, and copies the images out of it. See scratch.h. */
+#include "criu-worker/scratch.h"
+
+#include "lib/detached-mounts.h"
+#include "lib/errors.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
+#include <unistd.h>
+
+/*
+ * A dump has one image per thread, a few per process, and one per deleted file. MAX_NAME_LENGTH must stay
+ * below MAX_NAME_BYTES of krg-pages, which sends the images.
+ */
+enum { MAX_FILES = 1 << 17, MAX_NAME_LENGTH = 48 };
+
+/* Root's CRIU caches its kernel probe results in /run. An unprivileged CRIU cannot probe the kernel. */
+static const char KERNEL_CACHE[] = "criu.kdat", KERNEL_CACHE_PATH[] = "/run/criu.kdat";
+static const char DUMP_LOG[] = "dump.log";
+
+/* Copies exactly `size` bytes into the new file `name`. Returns the new descriptor, or -1 after fail(). */
+static int copy_to_new_file(int from, off_t size, int directory, const char *name) {
+    int to = openat(directory, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    ssize_t count = to < 0 ? -1 : 1;
+    while (count > 0 && size > 0 && (count = sendfile(to, from, NULL, (size_t)size)) > 0) size -= count;
+    if (count > 0) return to;
+    if (count < 0) fail("cannot copy %s: %m", name);
+    else fail("%s was truncated during the copy", name);
+    if (to >= 0) close(to);
+    return -1;
+}
+
+int create_scratch(uid_t uid, gid_t gid) {
+    struct stat status;
+    int scratch = create_detached_tmpfs(uid, gid);
+    if (scratch < 0) {
+        fail("cannot create a tmpfs for the images: %m");
+        return -1;
+    }
+    int cache = open(KERNEL_CACHE_PATH, O_RDONLY | O_CLOEXEC);
+    if (cache < 0) return scratch;
+    int copy =
+        fstat(cache, &status) == 0 ? copy_to_new_file(cache, status.st_size, scratch, KERNEL_CACHE) : -1;
+    bool ok = copy >= 0 && (fchown(copy, uid, gid) == 0 || fail("cannot hand over %s: %m", KERNEL_CACHE));
+    close(cache);
+    if (copy >= 0) close(copy);
+    if (!ok) close(scratch);
+    return ok ? scratch : -1;
+}
+
+/* The allowlist of names. No file that krg itself keeps next to the images has such a name. */
+static bool is_criu_output(const char *name) {
+    size_t stem_length = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-");
+    if (strcmp(name, DUMP_LOG) == 0 || strcmp(name, "stats-dump") == 0) return true;
+    return name[0] >= 'a' && stem_length > 0 && stem_length <= MAX_NAME_LENGTH &&
+           strcmp(name + stem_length, ".img") == 0;
+}
+
+/* Copies one file, and deducts its size from `*budget_bytes`. The size is read only once. */
+static bool copy_image(int scratch, int destination, const char *name, uint64_t *budget_bytes) {
+    struct stat status;
+    if (!is_criu_output(name)) return fail("the dump contains a file that is not a CRIU image");
+    /* With O_NONBLOCK, neither a FIFO nor a lease can block the call. */
+    int from = openat(scratch, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC), to = -1;
+    if (from < 0) return fail("cannot open %s: %m", name);
+    if (fstat(from, &status) != 0 || !S_ISREG(status.st_mode) || status.st_nlink != 1) {
+        fail("%s is not a regular file with one name", name);
+    } else if ((uint64_t)status.st_size > *budget_bytes) {
+        fail("%s is sparse, or has grown since the dump ended", name);
+    } else {
+        *budget_bytes -= (uint64_t)status.st_size;
+        to = copy_to_new_file(from, status.st_size, destination, name);
+    }
+    close(from);
+    return to >= 0 && close(to) == 0;
+}
+
+bool copy_images(int scratch, int destination) {
+    struct statfs usage;
+    int fd = openat(scratch, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), count = 0;
+    DIR *directory = fd < 0 || fstatfs(fd, &usage) != 0 ? NULL : fdopendir(fd);
+    if (directory == NULL) return fail("cannot read the dump: %m");
+    /* Root writes no more bytes than the user has allocated. */
+    uint64_t budget_bytes = (uint64_t)(usage.f_blocks - usage.f_bfree) * (uint64_t)usage.f_bsize;
+    bool ok = true;
+    for (const struct dirent *entry; ok && (entry = readdir(directory)) != NULL;) {
+        const char *name = entry->d_name;
+        if (++count > MAX_FILES) ok = fail("the dump has more than %d files", MAX_FILES);
+        else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, KERNEL_CACHE) != 0)
+            ok = copy_image(fd, destination, name, &budget_bytes);
+    }
+    closedir(directory);
+    return ok;
+}
+
+void write_dump_error(int destination, const char *message) {
+    int log = openat(destination, DUMP_LOG, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (log < 0) return;
+    dprintf(log, "Error (%s): %s\n", program_name, message);
+    close(log);
+}

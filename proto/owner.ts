@@ -1,0 +1,32 @@
+// The owner of a process tree: whose credentials CRIU and the restored processes get. Root is always stated
+// explicitly, so that a message with a lost or removed field is invalid instead of privileged.
+import { refusal, RefusalError } from './errors';
+import type { UserCredentials__Output } from './generated/krg/UserCredentials';
+
+export type Owner =
+  { readonly kind: 'root' } | { readonly kind: 'user'; readonly credentials: UserCredentials__Output };
+
+/** The form of an owner in a `TreeDescription` and in a checkpoint's manifest. Exactly one field is set. */
+export interface OwnerFields {
+  readonly user: UserCredentials__Output | null;
+  readonly isRoot: boolean;
+}
+
+/**
+ * Reads the owner from a message or a file.
+ *
+ * @throws {RefusalError} unless the fields name either root or an ordinary user
+ */
+export function ownerOf({ user = null, isRoot }: Partial<OwnerFields>): Owner {
+  if (isRoot === true && user === null) return { kind: 'root' };
+  if (isRoot !== true && user !== null && user.uid > 0) return { kind: 'user', credentials: user };
+  throw new RefusalError(refusal('owner-not-stated'));
+}
+
+/** Whether `owner` has no user ID and no group that `recorded` lacks. Root has every privilege. */
+export function isWithinCredentials(owner: Owner, recorded: Owner): boolean {
+  if (recorded.kind === 'root' || owner.kind === 'root') return recorded.kind === 'root';
+  const [{ uid, gid, groups }, limit] = [owner.credentials, recorded.credentials];
+  const allowedGroups = new Set([limit.gid, ...limit.groups]);
+  return uid === limit.uid && [gid, ...groups].every((group) => allowedGroups.has(group));
+}
