@@ -14,6 +14,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/capability.h>
 #include <poll.h>
 #include <signal.h>
@@ -27,6 +28,7 @@
 
 /* The first scan is delayed, so that the scan does not compete with the end of a migration for a CPU. */
 enum { FIRST_DELAY_MS = 100, MAX_DELAY_MS = 10000, SCANS_PER_DELAY = 4 };
+enum { MAX_DUMP_DEPTH = 8 };
 enum { LIMITS_HARD_COLUMN = 47 }; /* in each line of /proc/PID/limits */
 
 struct guard {
@@ -81,6 +83,33 @@ static bool has_real_uid(pid_t tid, uid_t uid) {
     return line != NULL && strtoul(line + strlen("\nUid:"), NULL, 10) == uid;
 }
 
+static bool read_executable(pid_t pid, char path[PATH_MAX]) {
+    char link[32];
+    snprintf(link, sizeof link, "/proc/%d/exe", pid);
+    ssize_t length = readlink(link, path, PATH_MAX - 1);
+    if (length > 0) path[length] = '\0';
+    return length > 0;
+}
+
+/*
+ * Whether the process descends from root's krg-criu-worker. A dump of the restored tree joins the tree's time
+ * namespace and has CRIU's capability too, and krg-criu-worker kills whatever that dump leaves behind.
+ */
+static bool belongs_to_dump(pid_t pid) {
+    char own_path[PATH_MAX], path[PATH_MAX], text[1024];
+    if (!read_executable(getpid(), own_path)) return false;
+    size_t prefix_length = (size_t)(strrchr(own_path, '/') + 1 - own_path);
+    for (int i = 0; i < MAX_DUMP_DEPTH; i++) {
+        const char *fields = read_stat(pid, text, sizeof text);
+        if (fields == NULL || sscanf(fields, "%*c %d", &pid) != 1) return false;
+        if (has_real_uid(pid, 0) && read_executable(pid, path) &&
+            strncmp(path, own_path, prefix_length) == 0 &&
+            strcmp(path + prefix_length, "krg-criu-worker") == 0)
+            return true;
+    }
+    return false;
+}
+
 static pid_t next_id(DIR *directory) {
     for (const struct dirent *entry; (entry = readdir(directory)) != NULL;)
         if (atoi(entry->d_name) > 0) return atoi(entry->d_name);
@@ -109,6 +138,7 @@ static bool check_process(const struct guard *guard, pid_t pid) {
                         (has_criu_capability(sets) ||
                          (has_real_uid(tid, guard->uid) && exceeds_limits(tid, guard->limits)));
     }
+    is_privileged = is_privileged && !belongs_to_dump(pid);
     if (is_privileged) syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
     if (threads != NULL) closedir(threads);
     if (pidfd >= 0) close(pidfd);

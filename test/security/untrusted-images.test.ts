@@ -1,0 +1,108 @@
+// Security tests for the images and manifests that an untrusted node sends home, in a migration or as a
+// checkpoint. The node is compromised, and lies about paths, PIDs and credentials.
+import { formatRefusal } from '../../proto/errors';
+import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { HostileAgent } from '../helpers/hostile-agent';
+import { startLab, type Lab } from '../helpers/lab';
+import { migrateTo, tryMigrate } from '../helpers/migration';
+import { refusalText } from '../helpers/refusal-matchers';
+import type { TestProcess } from '../helpers/running';
+
+// Passes each outgoing description, and the directory of its images, through `hostile.lie`.
+const INSTALL_LIES = `
+  const withLie = (manifest, images) => ({ ...manifest, description: hostile.lie(manifest.description, images) });
+  patch('agent/migration/source/send-images', 'finishSending', (original) => (agent, tree, manifest) =>
+    original(agent, tree, withLie(manifest, tree.directory)));
+  patch('agent/checkpoint/remote-checkpoints', 'sendCheckpoint', (original) => (agent, request, images, manifest) =>
+    original(agent, request, images, withLie(manifest, images)));`;
+let lab: Lab;
+let hostile: HostileAgent;
+let guest: TestProcess;
+let pid: number;
+
+beforeAll(async () => {
+  lab = await startLab({ nodes: 2, bare: true });
+  await lab.output('n1', ['krgadm', 'init']);
+  hostile = await HostileAgent.join(lab, 'n2');
+  await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);
+  await hostile.run(INSTALL_LIES);
+  await lab.output('n1', ['install', '-d', '-o', String(ATTACKER), '/srv/work']);
+}, 120_000);
+afterAll(() => lab.stop());
+
+beforeEach(async () => {
+  const script = 'cd /srv/work; echo $$ started; while read -r line; do eval "$line"; done 2>&1';
+  guest = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
+  pid = Number((await guest.waitForOutput(/^(\d+) started$/m))[1]);
+  await migrateTo(lab, pid, 'n2');
+});
+afterEach(() => guest.kill());
+
+/**
+ * Sets the lie: the source of a function from the honest description and the image directory to the forgery.
+ */
+async function lie(forger: string): Promise<void> {
+  await hostile.run(`hostile.lie = ${forger}`);
+}
+
+async function returnHome(): Promise<string> {
+  const result = await tryMigrate(lab, pid, 'n1');
+  return result.ok ? 'migrated' : formatRefusal(result.error);
+}
+
+const checkpointError = async (): Promise<string> =>
+  (await lab.exec('n1', ['checkpoint', String(pid)])).stderr;
+
+test('does not let root open or reveal a directory that the node names as the working directory', async () => {
+  const script = 'mkdir -p /srv/closed/open; chmod 700 /srv/closed; stat -c "%i %d" /srv/closed/open';
+  const [inode = '', device = ''] = (await lab.output('n1', ['sh', '-c', script])).trim().split(' ');
+  const returnWithCwd = async (path: string): Promise<string> => {
+    await lie(`(description, images) => {
+      const { changeImage, changeEntries, changeField, bytesIn, withFields } = load('agent/platform/criu/image-format');
+      const rename = (file) =>
+        String(bytesIn(file, 6)) === '/srv/work' ? withFields(file, new Map([[6, Buffer.from('${path}')]])) : file;
+      changeImage(images, 'files.img', (image) => changeEntries(image, (entry) => changeField(entry, 3, rename)));
+      const fileSystem = hostile.lastRequest.Prepare.files.kernelId + ' ${device}';
+      return { ...description, files: [{ use: 'cwd', path: '${path}', mode: 0o40755, inode: ${inode}, fileSystem }] };
+    }`);
+    return (await returnHome()).replace(path, 'PATH');
+  };
+  const existing = await returnWithCwd('/srv/closed/open');
+  expect(existing).toMatch(refusalText('file-missing'));
+  expect(await returnWithCwd('/srv/closed/none')).toBe(existing);
+});
+
+test('refuses a checkpoint or a migration that names a process outside the tree', async () => {
+  const victim = Number(await lab.output('n1', ['pgrep', '-ox', 'krgd']));
+  const member = `{ ...description.processes[0], pid: ${victim} }`;
+  for (const forgery of [
+    `sockets: [{ pid: ${victim}, fd: 20, local: '10.0.0.1:1', remote: '10.0.0.2:1', state: 'lost' }]`,
+    `processes: [${member}, ...description.processes]`,
+    `processes: [...description.processes, ${member}]`,
+  ]) {
+    await lie(`(description) => ({ ...description, ${forgery} })`);
+    expect(await checkpointError()).toMatch(refusalText('foreign-pid-claimed', victim));
+  }
+  expect(await returnHome()).toMatch(refusalText('foreign-pid-claimed', victim));
+});
+
+test("refuses a checkpoint with a file that would pass for the home node's own", async () => {
+  await lie(`(description, images) => (require('fs').writeFileSync(images + '/checksums', ''), description)`);
+  expect(await checkpointError()).toContain('"checksums" is not a CRIU image');
+});
+
+test("takes the credentials, limits and priorities from the home node's record", async () => {
+  await lie(`(description) => ({ ...description, user: null, isRoot: true, hardLimits: Array(16).fill(7),
+    scheduling: [{ tid: ${pid}, nice: -20 }] })`);
+  expect(await checkpointError()).toBe('');
+  const stored = await lab.output('n1', ['find', '/var/lib/krg', '-path', `*/${pid}/v1/checkpoint.json`]);
+  expect(JSON.parse(await lab.output('n1', ['cat', stored.trim()]))).toMatchObject({
+    user: { uid: ATTACKER },
+    isRoot: false,
+    hardLimits: expect.not.arrayContaining([7]) as number[],
+    scheduling: [],
+  });
+  expect(await returnHome()).toBe('migrated');
+  guest.stdin.write('echo uid $(id -u) nice $(nice)\n');
+  await guest.waitForOutput(new RegExp(`^uid ${ATTACKER} nice 0$`, 'm'));
+});

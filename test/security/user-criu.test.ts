@@ -1,0 +1,211 @@
+// Security tests for a CRIU that runs with a user's credentials. The user is assumed to control that CRIU, so
+// each test wraps CRIU in a script that attacks with CRIU's credentials, capabilities and descriptors. See
+// docs/design/unprivileged-criu.md.
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Writer } from 'protobufjs/minimal';
+import { imageOf } from '../../agent/platform/criu/image-format';
+import { formatRefusal } from '../../proto/errors';
+import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
+import type { Lab } from '../helpers/lab';
+import { eventually, migrateTo, tryMigrate } from '../helpers/migration';
+import { refusalText } from '../helpers/refusal-matchers';
+import type { TestProcess } from '../helpers/running';
+import { sharedLab } from '../helpers/shared-lab';
+
+const NOTES = '/tmp/criu-notes';
+const SHELL = 'ulimit -n 500; echo $$ started; while read -r line; do eval "$line"; done';
+let lab: Lab;
+let criu: string;
+let commandCount = 0;
+
+const pathOn = (node: string, path: string): string => join('/proc', String(lab.initPid(node)), 'root', path);
+
+beforeAll(async () => {
+  lab = await sharedLab();
+  criu = /command = "(.*)"/.exec(await lab.output('n1', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
+});
+afterEach(restoreCriu);
+afterAll(() => lab.stop());
+
+/** Runs `attack` before each dump or restore on `node`. The script can append its findings to $NOTES. */
+function controlCriu(node: string, step: 'dump' | 'restore', attack: string): void {
+  const script = `#!/bin/bash\nNOTES=${NOTES}\n(unset LD_PRELOAD\n${attack}\n)\nexec ${criu} "$@"\n`;
+  writeFileSync(pathOn(node, '/tmp/evil-criu'), script, { mode: 0o755 });
+  rmSync(pathOn(node, NOTES), { force: true });
+  writeFileSync(pathOn(node, `/run/krg/failpoints/criu-${step}`), 'KRG_CRIU_COMMAND=/tmp/evil-criu');
+}
+
+function restoreCriu(): void {
+  for (const node of ['n1', 'n2'])
+    for (const step of ['dump', 'restore'])
+      rmSync(pathOn(node, `/run/krg/failpoints/criu-${step}`), { force: true });
+}
+
+const notesOn = (node: string): string => readFileSync(pathOn(node, NOTES), 'latin1');
+
+async function startShell(): Promise<{ run: TestProcess; pid: number }> {
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', SHELL], { cwd: '/' });
+  return { run, pid: Number((await run.waitForOutput(/^(\d+) started$/m))[1]) };
+}
+
+/** Starts a shell and migrates it to n2, where the next dump runs with the user's credentials. */
+async function startGuest(): Promise<{ run: TestProcess; pid: number }> {
+  const shell = await startShell();
+  await migrateTo(lab, shell.pid, 'n2');
+  return shell;
+}
+
+async function outputOf(run: TestProcess, command: string): Promise<string> {
+  const marker = `result${(commandCount += 1)}`;
+  run.stdin.write(`echo ${marker} $(${command})\n`);
+  return (await run.waitForOutput(new RegExp(`^${marker} (.*)$`, 'm')))[1] ?? '';
+}
+
+async function migrationError(pid: number, target: string): Promise<string> {
+  const result = await tryMigrate(lab, pid, target);
+  return result.ok ? 'migrated' : formatRefusal(result.error);
+}
+
+async function expectNoProcess(node: string, commandLine: string): Promise<void> {
+  await eventually(
+    async () => (await lab.exec(node, ['pgrep', '-fxa', commandLine])).stdout,
+    (found) => found === '',
+  );
+}
+
+describe("a user's dump", () => {
+  test('fails if it contains anything but plain images, and the process keeps running', async () => {
+    const { run, pid } = await startGuest();
+    for (const [attack, error] of [
+      [': >krg-unit', 'not a CRIU image'],
+      ['ln -s /etc/shadow extra.img', 'cannot open extra.img'],
+      ['mkfifo extra.img', 'not a regular file'],
+      ['mkdir extra.img', 'not a regular file'],
+      [': >one.img; ln one.img two.img', 'with one name'],
+      ['truncate -s 1G extra.img', 'sparse'],
+    ] as const) {
+      controlCriu('n2', 'dump', attack);
+      expect(await migrationError(pid, 'n1')).toMatch(refusalText('criu-dump-failed', error));
+    }
+    expect(await outputOf(run, 'id -u')).toBe(String(ATTACKER));
+    run.kill();
+  });
+
+  test('is copied, so a descriptor that the user keeps does not reach the images that root sends', async () => {
+    const { run, pid } = await startGuest();
+    const failpoint = pathOn('n2', '/run/krg/failpoints/source-dumped');
+    // A process outside CRIU's process tree takes over the descriptor.
+    const keep = `import socket, sys; s = socket.socket(socket.AF_UNIX); s.bind("\\0keep"); s.listen()
+print("listening", flush=True); f = open(socket.recv_fds(s.accept()[0], 1, 1)[1][0], "wb", 0)
+input(); f.write(b"damaged" * 9); print("written", flush=True)`;
+    const keeper = lab.spawn('n2', [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', keep], { cwd: '/' });
+    await keeper.waitForOutput(/listening/);
+    const pass =
+      'import socket; s = socket.socket(socket.AF_UNIX); s.connect("\\0keep"); socket.send_fds(s, [b"x"], [1])';
+    controlCriu('n2', 'dump', `/usr/bin/python3 -c '${pass}' >inventory.img`);
+    writeFileSync(failpoint, 'pause');
+    const migrating = migrationError(pid, 'n1');
+    await eventually(
+      () => lab.exec('n2', ['test', '-e', '/run/krg/failpoints/source-dumped.reached']),
+      ({ code }) => code === 0,
+    );
+    keeper.stdin.write('\n');
+    await keeper.waitForOutput(/written/);
+    rmSync(failpoint);
+    expect(await migrating).toBe('migrated');
+    run.kill();
+  });
+
+  test('leaves no process behind, has no way out of its directories, and sets no priority', async () => {
+    const { run, pid } = await startGuest();
+    // A core image for the guest's PID 1 with the nice value -20, which root would apply after the restore.
+    const thread = Writer.create().uint32(24).sint32(-20).finish();
+    const message = Buffer.from(Writer.create().uint32(42).bytes(thread).finish());
+    writeFileSync(pathOn('n2', '/tmp/core'), imageOf(Buffer.alloc(8), [{ message, raw: Buffer.alloc(0) }]));
+    const attack = `cp /tmp/core core-1.img; setsid -f sleep 701
+      cd -P /proc/self/fd/3000/../../../../../../../..; ls >$NOTES`;
+    controlCriu('n2', 'dump', attack);
+    const initPriorities = (): Promise<string> => lab.output('n1', ['ps', '-o', 'ni=', '-C', 'krg-init']);
+    const before = await initPriorities();
+    await migrateTo(lab, pid, 'n1');
+    expect(notesOn('n2')).toMatch(/^cgroup\.freeze$/m);
+    expect(await initPriorities()).toBe(before);
+    await expectNoProcess('n2', 'sleep 701');
+    run.kill();
+  });
+});
+
+describe("a user's restore", () => {
+  // One process keeps only CRIU's capability, and the other only the raised limit.
+  const KEEP_PRIVILEGES = `setsid -f prlimit --nofile=500 sleep 702
+    setsid -f setpriv --ambient-caps=-all --inh-caps=-all sleep 703
+    until [ $(pgrep -fxc 'sleep 70[23]') = 2 ]; do sleep 0.02; done
+    for file in *.img; do [ -w $file ] && echo $file is writable; done >$NOTES`;
+
+  test('cannot write to the images, and ends every process that keeps a capability or a limit', async () => {
+    const { run, pid } = await startGuest();
+    controlCriu('n1', 'restore', KEEP_PRIVILEGES);
+    await migrateTo(lab, pid, 'n1');
+    await expectNoProcess('n1', 'sleep 70[23]');
+    expect(notesOn('n1')).toBe('');
+    expect(await outputOf(run, 'ulimit -Hn')).toBe('500');
+    run.kill();
+  });
+
+  test('has the same bounds in a restart from a checkpoint', async () => {
+    const { run, pid } = await startShell();
+    await asUser(lab, 'n1', `checkpoint --kill ${pid}`);
+    await run.result();
+    controlCriu('n1', 'restore', KEEP_PRIVILEGES);
+    const restarted = lab.spawn('n1', [...setprivFor(ATTACKER), 'restart', String(pid)], { cwd: '/' });
+    expect(await outputOf(restarted, 'id -u')).toBe(String(ATTACKER));
+    await expectNoProcess('n1', 'sleep 70[23]');
+    expect(notesOn('n1')).toBe('');
+    expect(await outputOf(restarted, 'ulimit -Hn')).toBe('500');
+    restarted.stdin.end();
+    await restarted.result();
+  });
+
+  test("is refused if it takes a PID from another node's range", async () => {
+    const { run, pid } = await startGuest();
+    const takenPid = (3 << 16) + 4321;
+    const clone = `import ctypes, os, struct; pid = ctypes.c_int(${takenPid})
+if ctypes.CDLL(None).syscall(435, struct.pack("10Q", 0, 0, 0, 0, 17, 0, 0, 0, ctypes.addressof(pid), 1), 80) == 0:
+  os.execlp("sleep", "sleep", "704")`;
+    controlCriu('n1', 'restore', `/usr/bin/python3 -c '${clone}'`);
+    expect(await migrationError(pid, 'n1')).toMatch(refusalText('restored-pids-differ', takenPid));
+    await expectNoProcess('n1', 'sleep 704');
+    run.kill();
+  });
+
+  test("finds neither files nor system calls in the helper that holds the tree's ptys", async () => {
+    const program =
+      'import os; pty = os.openpty(); print(os.getpid(), flush=True); input(); print(os.isatty(pty[0]))';
+    const run = lab.spawn('n1', [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', program], { cwd: '/' });
+    const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+    const attack = `cd /proc/\${KRG_MASTERS%%;*}; for try in $(seq 100); do ls fd && break; sleep 0.05; done
+      (ls root/..; grep ^Seccomp: status) >$NOTES 2>&1`;
+    controlCriu('n2', 'restore', attack);
+    await migrateTo(lab, pid, 'n2');
+    expect(notesOn('n2')).toMatch(/^ls: .*Permission denied\nSeccomp:\t2\n$/);
+    run.stdin.write('\n');
+    await run.waitForOutput(/^True$/m);
+  });
+});
+
+test("makes root act on no process that a user's CRIU has not created", async () => {
+  const { run, pid } = await startShell();
+  await asUser(lab, 'n1', `checkpoint --kill ${pid}`);
+  await run.result();
+  // The script reports the post-restore stage and success to root's krg-restart, without restoring anything.
+  const script = `#!/bin/bash
+    fd=\${@: -1}; hear() { dd bs=65536 count=1 <&$fd >/dev/null; }; say() { env printf "$1" >&$fd; }
+    hear; say '\\010\\006\\020\\001\\052\\016\\012\\014post-restore'; hear; say '\\010\\002\\020\\001'`;
+  controlCriu('n1', 'restore', '');
+  writeFileSync(pathOn('n1', '/tmp/evil-criu'), script);
+  expect(await lab.exec('n1', ['timeout', '-s', 'KILL', '20', 'restart', String(pid)])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(`cannot restart process ${pid}`) as string,
+  });
+});
