@@ -60,6 +60,8 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'Refusal.kind': identifier,
   'Refusal.code': identifier,
   'TreeRef.migrationId': migrationId,
+  'TransferEnd.migrationId': migrationId,
+  'TransferEnd.checkpointToken': identifier,
   'Process.state': shortAscii,
   'Process.tty': shortAscii,
   'LogEntry.timeMs': date,

@@ -7,6 +7,7 @@
 // failure, the module renews the lease without which the remote node freezes the tree.
 import { EventEmitter } from 'node:events';
 import { getPriority } from 'node:os';
+import type { UserCredentials__Output } from '../../../proto';
 import { printable } from '../../../proto/printable';
 import { awakeMs } from '../../platform/daemon/awake-clock';
 import {
@@ -125,6 +126,12 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   /** Returns a deputy's PID in the agent's PID namespace. */
   outerPid(pid: number): number {
     return this.record.outerPids?.[pid] ?? pid;
+  }
+
+  /** The tree's credentials according to the record. Null for root; undefined if the record has no owner. */
+  get user(): UserCredentials__Output | null | undefined {
+    const { owner } = this.record;
+    return owner?.kind === 'root' ? null : owner?.credentials;
   }
 
   /**
