@@ -65,10 +65,10 @@ test('does not let root open or reveal a directory that the node names as the wo
       const fileSystem = hostile.lastRequest.Prepare.files.kernelId + ' ${device}';
       return { ...description, files: [{ use: 'cwd', path: '${path}', mode: 0o40755, inode: ${inode}, fileSystem }] };
     }`);
-    return (await returnHome()).replace(path, 'PATH');
+    return (await returnHome()).replace(path.slice(1), 'PATH');
   };
   const existing = await returnWithCwd('/srv/closed/open');
-  expect(existing).toMatch(refusalText('file-missing'));
+  expect(existing).toMatch(refusalText('criu-restore-failed', 'Permission denied'));
   expect(await returnWithCwd('/srv/closed/none')).toBe(existing);
 });
 
