@@ -123,9 +123,9 @@ export const LIST_LENGTHS: Readonly<Record<string, number | undefined>> = {
   'LoadWindow.reports': FEW_PER_NODE,
   'NodeFacts.cpuFeatures': 1024,
   'ReserveReply.updates': FEW_PER_NODE,
-  'Roster.certificates': FEW_PER_NODE,
-  'Roster.removals': FEW_PER_NODE,
-  'Roster.addresses': FEW_PER_NODE,
+  'Roster.certificates': MAX_NODE,
+  'Roster.removals': MAX_NODE,
+  'Roster.addresses': MAX_NODE,
   'Process.allow': FEW_PER_NODE,
   'Process.deny': FEW_PER_NODE,
 };

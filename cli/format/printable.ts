@@ -1,4 +1,4 @@
-// Text helpers for command output: sanitizes untrusted text (command lines, names, log entries) for a
+// Text helpers for command output: sanitizes untrusted text (see proto/printable.ts) for a
 // terminal, truncates text, and formats sizes in bytes.
 
 export { printable } from '../../proto/printable';

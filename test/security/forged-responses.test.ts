@@ -26,14 +26,14 @@ let victim: Shell;
 let guest: Shell;
 
 async function startShell(uid: number): Promise<Shell> {
-  const script = 'echo $$ there; while read -r line; do echo "heard $line"; done';
+  const script = 'echo $$ there; while read -r line; do eval "$line"; done';
   const run = lab.spawn('n1', [...setprivFor(uid), 'bash', '-c', script], { cwd: '/' });
   return { run, pid: Number((await run.waitForOutput(/^(\d+) there$/m))[1]) };
 }
 
 async function expectAlive({ run }: Shell): Promise<void> {
   const word = Math.random().toString(36).slice(2);
-  run.stdin.write(`${word}\n`);
+  run.stdin.write(`echo heard ${word}\n`);
   await run.waitForOutput(new RegExp(`^heard ${word}$`, 'm'));
 }
 
@@ -159,6 +159,28 @@ test('attributes the migration that an untrusted node requests to that node, whi
   expect(await lab.output('n1', ['krgadm', 'log'])).toContain(
     'reason given by untrusted node n2: requested by root',
   );
+});
+
+test('lists a process that a guest forked on another node and took to the untrusted node', async () => {
+  guest.run.stdin.write('sleep 600 & echo $! forked\n');
+  const child = Number((await guest.run.waitForOutput(/^(\d+) forked$/m))[1]);
+  await migrateTo(lab, guest.pid, 'n2');
+  expect((await listProcesses()).processes).toContainEqual(
+    expect.objectContaining({ pid: child, node: 2, uid: ATTACKER, treeRoot: guest.pid }),
+  );
+});
+
+test('stops showing watchers a guest that has left, although the untrusted node does not report that', async () => {
+  const row = JSON.stringify({ pid: guest.pid, node: 2, comm: 'ghost' });
+  await hostile.forge('Watch', `(change) => ({ ...change, processes: [${row}], removedPids: [] })`);
+  const showsGhost = async (): Promise<boolean> =>
+    (await watchOnce(lab, 'n1')).processes.some(({ comm }) => comm === 'ghost');
+  // The stream sends only changes, so make the guest busy.
+  guest.run.stdin.write('until read -rt 0; do :; done\n');
+  await eventually(showsGhost, Boolean);
+  await expectAlive(guest);
+  guest.run.stdin.write('kill $!; exit\n');
+  await eventually(showsGhost, (isShown) => !isShown);
 });
 
 test('rejects a request with a million empty entries', async () => {

@@ -140,9 +140,21 @@ class WatchAggregator {
     this.rowCounts.clear();
     for (const node of peers.otherMembers)
       if (!this.streams.has(node.id) && shouldSubscribe(node.id)) this.subscribeToNode(node);
+    for (const node of peers.otherMembers) if (node.isUntrusted === true) void this.reconfirmGuests(node);
     this.merger.setNodes(this.balancer.nodes(), nowMs);
     this.merger.store.version += 1; // forces an update, which serves as a heartbeat
     this.subscribers.notifyAll();
+  }
+
+  // An untrusted node need not report that a guest has left, and the guest's PID may soon name another
+  // process. The stream restarts with a snapshot, in case the home node has only failed to reply.
+  private async reconfirmGuests(node: ClusterNode): Promise<void> {
+    const pids = this.merger.guestsOf(node.id);
+    const guests = await this.agent.peers.confirmGuests(node, pids);
+    const unconfirmed = pids.filter((pid) => !guests.has(pid));
+    if (unconfirmed.length === 0) return;
+    this.merger.dropReports(node.id, unconfirmed, performance.now());
+    this.streams.get(node.id)?.();
   }
 
   // Receives a node's updates until the stream fails. The next `poll` then subscribes again.

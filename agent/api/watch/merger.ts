@@ -72,6 +72,16 @@ export class UpdateMerger {
     this.publishMigrations();
   }
 
+  /** Returns the PIDs that a node reports although their home is another node. */
+  guestsOf(node: number): number[] {
+    return [...(this.nodeStates.get(node)?.processes.keys() ?? [])].filter((pid) => homeOf(pid) !== node);
+  }
+
+  /** Forgets a node's reports of the given processes. */
+  dropReports(node: number, pids: readonly number[], nowMs: number): void {
+    for (const pid of pids) if (this.nodeStates.get(node)?.processes.delete(pid)) this.reconcile(pid, nowMs);
+  }
+
   private publishMigrations(): void {
     this.store.setMigrations([...this.nodeStates.values()].flatMap(({ migrations }) => migrations));
   }

@@ -144,6 +144,8 @@ const OVER_BUDGET = {
 } as const;
 
 type ServerCall = Parameters<ServerInterceptor>[1];
+type SenderLookup = (call: Pick<ServerCall, 'getPeer'>) => Sender;
+type Handler = (call: Pick<ServerCall, 'getPeer'>, respond?: unknown) => void;
 
 /**
  * Creates a server for calls from other machines. `options.interceptors` see only messages that have passed
@@ -151,16 +153,33 @@ type ServerCall = Parameters<ServerInterceptor>[1];
  */
 export function createGatedServer(
   bindings: readonly ServiceBinding[],
-  senderOf: (call: ServerCall) => Sender,
+  senderOf: SenderLookup,
   options: ServerOptions,
 ): Server {
   const gate: ServerInterceptor = ({ path }, call) => gateRequests(path, call, senderOf(call));
   const server = new Server({ ...options, interceptors: [gate, ...(options.interceptors ?? [])] });
   addServices(
     server,
-    bindings.map(({ service, handlers }) => ({ service: withoutDecoders(service), handlers })),
+    bindings.map(({ service, handlers }) => ({
+      service: withoutDecoders(service),
+      handlers: withCharges(handlers, senderOf),
+    })),
   );
   return server;
+}
+
+// Charges each handler to its caller, up to the handler's first asynchronous step.
+function withCharges(
+  handlers: ServiceBinding['handlers'],
+  senderOf: SenderLookup,
+): ServiceBinding['handlers'] {
+  const charged =
+    (handle: Handler): Handler =>
+    (call, respond) =>
+      budgetOf(senderOf(call)).measure(() => handle(call, respond));
+  return Object.fromEntries(
+    Object.entries(handlers).map(([name, handle]) => [name, charged(handle as Handler)]),
+  );
 }
 
 function gateRequests(path: string, call: ServerCall, sender: Sender): ServerInterceptingCall {

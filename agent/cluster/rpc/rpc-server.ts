@@ -18,7 +18,7 @@ import type { ServiceBinding } from './handlers';
 import type { Logger } from '../../platform/daemon/log';
 import { memberOf, type NamedMember } from './member-names';
 import { limitOpenCalls } from './open-calls';
-import { isRestricted, type Sender } from './peer-budget';
+import { budgetOf, isRestricted, type Sender } from './peer-budget';
 import { every } from '../../platform/daemon/ticker';
 
 const POLL_INTERVAL_MS = 1000;
@@ -32,6 +32,12 @@ const SELF_MONITORED_METHOD = '/krg.Peer/Gossip';
 const MAX_MESSAGE_BYTES = 16 << 20;
 // For untrusted nodes and rootless agents, whose largest message is a chunk of task state or memory.
 const MAX_RESTRICTED_MESSAGE_BYTES = 2 << 20;
+// The gate can delay messages, but not connections and calls. These are charged at an estimated cost, and a
+// restricted peer loses its connections while its budget needs longer than `MAX_OVERDRAFT_MS` to recover.
+const CONNECTION_COST_MS = 5;
+const CALL_COST_MS = 0.5;
+const MAX_OVERDRAFT_MS = 10_000;
+const MAX_RESTRICTED_STREAMS = 512; // per connection; bounds the calls that start in one turn of the event loop
 
 // Returns the key for the limit on open calls. Each untrusted node has a separate key, its negated ID,
 // because an attacker there can send any number of calls. A rootless agent counts against its owner's UID.
@@ -57,6 +63,13 @@ interface Connection {
   isSuspect: boolean;
 }
 
+function chargeOrDisconnect({ socket, sender }: Connection, costMs: number): void {
+  if (!isRestricted(sender)) return;
+  const budget = budgetOf(sender);
+  if (budget.delayMs() > MAX_OVERDRAFT_MS) socket.destroy();
+  else budget.charge(costMs);
+}
+
 export class RpcServer {
   private readonly connections = new Map<string, Connection>();
   private readonly servers: readonly Server[];
@@ -64,8 +77,11 @@ export class RpcServer {
   private readonly stopPolling: () => void;
 
   constructor(bindings: readonly ServiceBinding[], guards: readonly ServerInterceptor[], log: Logger) {
-    const trackOpenCall: ServerInterceptor = ({ path }, call) =>
-      path === SELF_MONITORED_METHOD ? new ServerInterceptingCall(call) : this.trackOpenCall(call);
+    const trackOpenCall: ServerInterceptor = ({ path }, call) => {
+      const connection = this.connections.get(call.getPeer());
+      if (connection !== undefined) chargeOrDisconnect(connection, CALL_COST_MS);
+      return path === SELF_MONITORED_METHOD ? new ServerInterceptingCall(call) : this.trackOpenCall(call);
+    };
     const interceptors = [trackOpenCall, limitOpenCalls(callQuotaKey), ...guards];
     // A call can outlive its connection's entry.
     const senderOf = (call: Pick<ServerInterceptingCall, 'getPeer'>): Sender =>
@@ -76,6 +92,9 @@ export class RpcServer {
         'grpc.enable_channelz': 0,
         'grpc.max_receive_message_length': maxBytes,
         'grpc.max_send_message_length': MAX_MESSAGE_BYTES,
+        ...(maxBytes === MAX_RESTRICTED_MESSAGE_BYTES && {
+          'grpc.max_concurrent_streams': MAX_RESTRICTED_STREAMS,
+        }),
       }),
     );
     this.injectors = this.servers.map((server) =>
@@ -91,6 +110,8 @@ export class RpcServer {
   accept(socket: TLSSocket, sender: Sender): void {
     const name = `${socket.remoteAddress}:${socket.remotePort}`; // the format of `call.getPeer()`
     const connection = { socket, sender, openCalls: 0, bytesRead: 0, lastReceivedMs: 0, isSuspect: false };
+    chargeOrDisconnect(connection, CONNECTION_COST_MS);
+    if (socket.destroyed) return;
     this.connections.set(name, connection);
     socket.once('close', () => this.connections.get(name) === connection && this.connections.delete(name));
     this.injectors[isRestricted(sender) ? 1 : 0]?.injectConnection(socket);
