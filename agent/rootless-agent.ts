@@ -233,7 +233,6 @@ function peerHandlers({
       processes: await requests.localProcesses(request),
       unreachable: [],
     })),
-    Placements: unary(() => ({ placements: requests.placements() })),
     Log: unary((request) => requests.localLog(request)),
     Watch: (stream) => nodeWatch.serve(stream),
     History: unary((request) => requests.localHistory(request)),

@@ -13,7 +13,6 @@ import {
   type ListRequest__Output,
   type MigrateReply,
   type MigrateRequest__Output,
-  type Placement,
   type Process,
   type ProcessList,
   type WhyReply,
@@ -45,11 +44,6 @@ export class TaskRequests extends ClusterRequests {
     return this.tasks
       .list(pids.map((pid) => this.toClusterPid(pid)))
       .filter((task) => node === 0 || node === task.node);
-  }
-
-  /** Lists where the tasks whose home is this node run. */
-  placements(): Placement[] {
-    return this.tasks.placements();
   }
 
   /**

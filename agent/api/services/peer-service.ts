@@ -182,9 +182,7 @@ function createPeerHandlers({
       processes: await requests.localProcesses(request),
       unreachable: [],
     })),
-    Placements: unary(() => ({
-      placements: [...treePlacements(agent), ...agent.tasks.placements()],
-    })),
+    Placements: unary(() => ({ placements: treePlacements(agent) })),
     ProcView: unary((request) => viewSource.snapshotDelta(request)),
     ProcFile: unary((request) => viewSource.readFile(request)),
     Log: unary((request) => requests.localLog(request)),

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Placement__Output } from '../../../proto';
 import { homeNode, homeOf, isGuestRangePid } from '../../../proto/pid';
 import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
-import type { ClusterNode } from './member-names';
+import { isTrustedKind, type ClusterNode } from './member-names';
 
 /** The processes of other nodes that are confirmed to run on one untrusted node, by PID. */
 export type ConfirmedGuests = ReadonlyMap<number, Placement__Output>;
@@ -34,8 +34,7 @@ export class ProcessClaims {
     const homeIds = new Set(foreignPids.map(homeOf));
     const asksAllNodes = foreignPids.some(isForkedByGuest);
     const homes = this.members().filter(
-      ({ id, owner, isUntrusted }) =>
-        isUntrusted !== true && (homeIds.has(id) || (asksAllNodes && owner === undefined)),
+      (node) => isTrustedKind(node) && (asksAllNodes || homeIds.has(node.id)),
     );
     if (homes.length === 0) return new Map();
     const timeout = delay(timeoutMs, [], { ref: false });

@@ -51,13 +51,6 @@ const REPLY_FILTERS: { readonly [Name in PeerCallName]?: ReplyFilter<Name> } = {
       return { processes: filterProcesses(sender, processes.filter(isRequested), guests), unreachable: [] };
     },
   },
-  Placements: {
-    apply: ({ placements }, { sender: { id, owner } }) => ({
-      placements: placements.flatMap((task) =>
-        owner !== undefined && homeOf(task.pid) === id ? [{ ...task, ...owner, treeRoot: task.pid }] : [],
-      ),
-    }),
-  },
   ResolveThreads: {
     claimedPids: ({ pids }) => pids,
     apply: ({ pids }, { sender, request: { tids = [] }, guests }) => ({

@@ -13,7 +13,6 @@ import {
   refused,
   withContext,
   type MigrateReply,
-  type Placement,
   type Process,
   type Refusal,
   type Result,
@@ -308,14 +307,6 @@ export class HomeTasks {
   rowOf(pid: number): Process | undefined {
     const entry = this.entries.get(pid);
     return entry === undefined ? undefined : this.toRow(pid, entry);
-  }
-
-  /** Returns the node and owner of every task, for the `Placements` call. */
-  placements(): Placement[] {
-    return [...this.entries].map(([pid, { task }]) => {
-      const { uid, gid } = task.launch.start;
-      return { pid, node: task.node, uid, gid, treeRoot: pid, nmigs: task.nmigs };
-    });
   }
 
   /** Returns the krgps rows of the tasks in `pids`, or of all tasks if `pids` is empty. */
