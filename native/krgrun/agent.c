@@ -1,5 +1,5 @@
 /*
- * krgrun's side of the line protocol with the local agent (krgd) on run.sock, including the handshake for
+ * krgrun's side of the protocol with the local agent (krgd) on run.sock, including the handshake for
  * launching the command on another node. After a remote launch, krgrun executes the deputy, which relays the
  * remote command's streams, signals and exit status. The server is
  * agent/scheduling/remote-exec/run-server.ts.
@@ -7,8 +7,8 @@
 #include "krgrun/krgrun.h"
 
 #include "lib/agent-absence.h"
+#include "lib/agent-socket.h"
 #include "lib/errors.h"
-#include "lib/pairs.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -18,16 +18,14 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
-#include <sys/un.h>
 #include <unistd.h>
 
-static const char SOCKET_PATH[] = "/run/krg/run.sock";
 static const int REPLY_TIMEOUT_S = 30;
 
-static void set_timeout(const struct agent_client *client, int seconds) {
+static void set_timeout(int agent, int seconds) {
     struct timeval timeout = {.tv_sec = seconds};
-    setsockopt(client->fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-    setsockopt(client->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+    setsockopt(agent, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    setsockopt(agent, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
 }
 
 uint64_t change_signal_mask(uint64_t signals, int how) {
@@ -36,83 +34,29 @@ uint64_t change_signal_mask(uint64_t signals, int how) {
     return before;
 }
 
-bool open_agent_client(struct agent_client *client) {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    strcpy(address.sun_path, SOCKET_PATH);
-    client->length = 0;
-    client->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (client->fd < 0) return fail("cannot create a socket: %m");
-    set_timeout(client, REPLY_TIMEOUT_S);
-    if (connect(client->fd, (struct sockaddr *)&address, sizeof address) == 0) return true;
-    if (errno == ENOENT || errno == ECONNREFUSED) return fail("%s", explain_absent_agent());
-    return fail("cannot connect to the agent at %s: %m", SOCKET_PATH);
+int open_agent_client(void) {
+    int agent = connect_to_agent("run.sock", REPLY_TIMEOUT_S);
+    if (agent >= 0) return agent;
+    if (errno == ENOENT || errno == ECONNREFUSED) fail("%s", explain_absent_agent());
+    else fail("cannot connect to the agent at /run/krg/run.sock: %m");
+    return -1;
 }
 
-void close_agent_client(struct agent_client *client) {
-    if (client->fd >= 0) close(client->fd);
-    client->fd = -1;
+static bool receive_reply(int agent, struct frame *reply) {
+    *reply = (struct frame){0};
+    if (receive_frame(agent, FRAME_MAX_BYTES, reply)) return true;
+    if (errno == EAGAIN) return fail("timed out waiting for the agent's reply");
+    if (errno == EMSGSIZE || errno == EBADMSG) return fail("the agent's reply is malformed");
+    return false;
 }
 
-bool send_to_agent(const struct agent_client *client, const void *bytes, size_t size) {
-    const char *at = bytes;
-    while (size > 0) {
-        ssize_t count = send(client->fd, at, size, MSG_NOSIGNAL);
-        if (count < 0 && errno == EINTR) continue;
-        if (count < 0) return false;
-        at += count;
-        size -= (size_t)count;
-    }
-    return true;
-}
-
-bool receive_line(struct agent_client *client, char line[LINE_BYTES]) {
-    char *end;
-    while ((end = memchr(client->input, '\n', client->length)) == NULL) {
-        if (client->length == LINE_BYTES) return fail("the agent's reply is too long");
-        ssize_t count = read(client->fd, client->input + client->length, LINE_BYTES - client->length);
-        if (count < 0 && errno == EINTR) continue;
-        if (count < 0 && errno == EAGAIN) return fail("timed out waiting for the agent's reply");
-        if (count <= 0) return false;
-        client->length += (size_t)count;
-    }
-    size_t size = (size_t)(end - client->input);
-    memcpy(line, client->input, size);
-    line[size] = '\0';
-    client->length -= size + 1;
-    memmove(client->input, end + 1, client->length);
-    return true;
+bool call_agent(int agent, enum frame_type type, const void *message, struct frame *reply) {
+    send_control(agent, type, message); /* on failure, the agent may still have sent a refusal */
+    return receive_reply(agent, reply);
 }
 
 /* Longer than the agent's own timeouts for a launch. */
 static const int LAUNCH_TIMEOUT_S = 120;
-
-static void parse_deputy_setting(struct deputy_config *deputy_config, const char *line) {
-    const char *value;
-    if ((value = value_of(line, "record")) != NULL) deputy_config->record = strdup(value);
-    else if ((value = value_of(line, "deputy")) != NULL) deputy_config->deputy = strdup(value);
-    else if ((value = value_of(line, "address")) != NULL) deputy_config->address = strdup(value);
-    else if ((value = value_of(line, "channels")) != NULL) deputy_config->channels = strdup(value);
-    else if ((value = value_of(line, "kept")) != NULL) deputy_config->kept_fds = strdup(value);
-}
-
-/*
- * Reads `key=value` lines up to an empty line. The agent sends these settings before committing the launch,
- * so that krgrun does not depend on the agent after the commit.
- */
-static bool receive_deputy_config(struct agent_client *client, struct deputy_config *deputy_config) {
-    char line[LINE_BYTES];
-    *deputy_config = (struct deputy_config){0};
-    do {
-        if (!receive_line(client, line)) return false;
-        parse_deputy_setting(deputy_config, line);
-    } while (line[0] != '\0');
-    bool complete = deputy_config->record != NULL && deputy_config->deputy != NULL &&
-                    deputy_config->address != NULL && deputy_config->channels != NULL &&
-                    deputy_config->kept_fds != NULL;
-    return (complete && access(deputy_config->deputy, X_OK) == 0) ||
-           fail("cannot execute the deputy: %s",
-                complete ? deputy_config->deputy : "the agent sent incomplete settings");
-}
 
 static char *format_variable(const char *name, const char *value) {
     char *text = NULL;
@@ -121,7 +65,7 @@ static char *format_variable(const char *name, const char *value) {
     return text;
 }
 
-void become_deputy(const struct deputy_config *deputy_config, char *const *command, const char *name) {
+void become_deputy(const DeputyConfig *deputy_config, char *const *command, const char *name) {
     char number[16];
     const char *slash = strrchr(name, '/');
     snprintf(number, sizeof number, "%d", getpid());
@@ -136,34 +80,33 @@ void become_deputy(const struct deputy_config *deputy_config, char *const *comma
     die(EXIT_REFUSED, "cannot execute the deputy %s: %m", deputy_config->deputy);
 }
 
-static bool send_launch_state(const struct agent_client *client, char *const *command,
-                              const struct launch_origin *origin) {
-    char header[48];
+const DeputyConfig *launch_remotely(int agent, char *const *command, const struct launch_origin *origin,
+                                    struct frame *reply) {
     size_t size = 0;
     char *state = serialize_launch_state(command, origin, &size);
-    int length = snprintf(header, sizeof header, "program %zu\n", state == NULL ? 0 : size);
-    return send_to_agent(client, header, (size_t)length) &&
-           (state == NULL || send_to_agent(client, state, size));
-}
-
-bool launch_remotely(struct agent_client *client, char *const *command, const struct launch_origin *origin,
-                     struct deputy_config *deputy_config, char reply[LINE_BYTES]) {
-    reply[0] = '\0';
-    set_timeout(client, LAUNCH_TIMEOUT_S);
-    if (!send_launch_state(client, command, origin) || !receive_line(client, reply)) return false;
-    if (strcmp(reply, "ready") != 0) return false;
-    reply[0] = '\0';
-    if (!receive_deputy_config(client, deputy_config)) return false;
+    if (state == NULL) size = 0;
+    set_timeout(agent, LAUNCH_TIMEOUT_S);
+    *reply = (struct frame){0};
+    if (!send_control(agent, FRAME_RUN_PROGRAM, CONTROL(program_size, .bytes = size)) ||
+        !write_exactly(agent, state, size) || !receive_reply(agent, reply) || reply->type != FRAME_RUN_READY)
+        return NULL;
+    const DeputyConfig *config = UNPACK(deputy_config, reply);
+    reply->type = 0;
+    if (config == NULL) return NULL;
+    if (access(config->deputy, X_OK) != 0) {
+        fail("cannot execute the deputy: %s", config->deputy);
+        return NULL;
+    }
     /*
      * Until this point, a signal kills krgrun and cancels the launch. From now on, signals stay pending, so
      * that the command receives them.
      */
     change_signal_mask(~0ULL, SIG_SETMASK);
-    send_to_agent(client, "waiting\n", strlen("waiting\n"));
-    if (receive_line(client, reply)) return strcmp(reply, "away") == 0;
+    if (call_agent(agent, FRAME_RUN_WAITING, NULL, reply))
+        return reply->type == FRAME_RUN_AWAY ? config : NULL;
     /*
      * If the agent has died, no commit can follow. The record file exists exactly if the agent committed the
      * launch before dying.
      */
-    return *failure() == '\0' && access(deputy_config->record, F_OK) == 0;
+    return *failure() == '\0' && access(config->record, F_OK) == 0 ? config : NULL;
 }

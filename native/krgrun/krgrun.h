@@ -6,6 +6,7 @@
  * "After fail()" means that failure() from lib/errors.h returns the reason.
  */
 #pragma once
+#include "lib/control.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -33,7 +34,7 @@ struct launch_origin {
  */
 char *serialize_launch_state(char *const *command, const struct launch_origin *origin, size_t *size);
 
-/* agent.c: the line protocol with the local agent (krgd). */
+/* agent.c: the protocol with the local agent (krgd). */
 
 /*
  * Like sigprocmask(2), but uses the kernel's mask format, because glibc hides two signals in its own masks.
@@ -41,54 +42,33 @@ char *serialize_launch_state(char *const *command, const struct launch_origin *o
  */
 uint64_t change_signal_mask(uint64_t signals, int how);
 
-enum { LINE_BYTES = 8192 };
-
-struct agent_client {
-    int fd;
-    char input[LINE_BYTES]; /* received bytes after the last returned line */
-    size_t length;
-};
-
-/* Connects to the agent. Returns false after fail(). */
-bool open_agent_client(struct agent_client *client);
-
-/* Closes the connection. The agent cannot migrate this process while the connection is open. */
-void close_agent_client(struct agent_client *client);
-
-/* Returns false if the agent has closed the connection. */
-bool send_to_agent(const struct agent_client *client, const void *bytes, size_t size);
-
 /*
- * Reads the next line, without the newline. Returns false if the agent has closed the connection, or after
- * fail() on a timeout or an overlong line.
+ * Connects to the agent. Returns -1 after fail(). The agent cannot migrate this process while the connection
+ * is open.
  */
-bool receive_line(struct agent_client *client, char line[LINE_BYTES]);
+int open_agent_client(void);
 
 /*
- * The agent's instructions for becoming the deputy. `record` is the path of the file that exists once the
- * launch is committed, and `deputy` is the path of krg-deputy. The other fields become the deputy's
- * environment.
+ * Sends a message (NULL: none) and reads the reply, which is valid until the next call. Returns false if the
+ * agent has closed the connection, or after fail() on a timeout. The reply's type is then 0.
  */
-struct deputy_config {
-    char *record, *deputy, *address, *channels, *kept_fds;
-};
+bool call_agent(int agent, enum frame_type type, const void *message, struct frame *reply);
 
 /*
- * Performs a remote launch after the agent has replied "tell", by sending the state that the command
- * inherits. Returns true, with all signals blocked, once the launch is committed.
+ * Performs a remote launch after FRAME_RUN_DESCRIBE, by sending the state that the command inherits. Returns
+ * the deputy's settings, with all signals blocked, once the launch is committed.
  *
- * Otherwise returns false with the agent's next reply in `reply`. The reply is "" if the agent died before
- * the commit, or after fail(), for example on a timeout.
+ * Otherwise returns NULL with the agent's next reply in `reply`. The reply's type is 0 if the agent died
+ * before the commit, or after fail(), for example on a timeout.
  */
-bool launch_remotely(struct agent_client *client, char *const *command, const struct launch_origin *origin,
-                     struct deputy_config *deputy_config, char reply[LINE_BYTES]);
+const DeputyConfig *launch_remotely(int agent, char *const *command, const struct launch_origin *origin,
+                                    struct frame *reply);
 
 /*
  * Executes krg-deputy, with the base name of `name` as the process name. All signals must be blocked, so that
  * the deputy receives the pending signals and forwards them to the command.
  */
-_Noreturn void become_deputy(const struct deputy_config *deputy_config, char *const *command,
-                             const char *name);
+_Noreturn void become_deputy(const DeputyConfig *deputy_config, char *const *command, const char *name);
 
 /* late-registration.c: registers a command that started while no agent was running. */
 
@@ -97,4 +77,4 @@ _Noreturn void become_deputy(const struct deputy_config *deputy_config, char *co
  * Call just before executing the command. `arguments` is krgrun's own argument area of `size` bytes, which
  * the background process erases in its copy.
  */
-void register_in_background(const char *request, char *arguments, size_t size);
+void register_in_background(const RunOptions *request, char *arguments, size_t size);

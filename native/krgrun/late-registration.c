@@ -19,22 +19,21 @@ enum { RETRY_INTERVAL_MS = 1000, MAX_RETRY_INTERVAL_MS = 60000 };
  * Retries until an agent accepts the request or the command exits. A refusal is retried with exponential
  * backoff, because the cause may be temporary, such as too many connections from the user.
  */
-_Noreturn static void retry_registration(int pidfd, const char *request) {
-    static struct agent_client client;
+_Noreturn static void retry_registration(int pidfd, const RunOptions *request) {
     struct pollfd command = {.fd = pidfd, .events = POLLIN};
-    char reply[LINE_BYTES];
+    struct frame reply;
     int pause_ms = RETRY_INTERVAL_MS;
     while (poll(&command, 1, pause_ms) == 0) {
-        bool has_reply = open_agent_client(&client) && send_to_agent(&client, request, strlen(request)) &&
-                         receive_line(&client, reply);
-        if (has_reply && strcmp(reply, "ok") == 0) break;
+        int agent = open_agent_client();
+        bool has_reply = agent >= 0 && call_agent(agent, FRAME_RUN_LATE, request, &reply);
+        if (has_reply && reply.type == FRAME_RUN_HERE) break;
         if (has_reply && pause_ms < MAX_RETRY_INTERVAL_MS) pause_ms *= 2;
-        close_agent_client(&client);
+        if (agent >= 0) close(agent);
     }
     _exit(0);
 }
 
-void register_in_background(const char *request, char *arguments, size_t size) {
+void register_in_background(const RunOptions *request, char *arguments, size_t size) {
     int command = pidfd_open(getpid());
     /* Fork without an exit signal, so that the command does not start with a SIGCHLD pending. */
     long child = command < 0 ? -1 : syscall(SYS_clone, 0, 0, 0, 0, 0);

@@ -63,7 +63,7 @@ static void set_placement(struct options *options, const char *placement) {
     options->placement = placement;
 }
 
-/* Returns the option's value, after checking that the value fits in a single token of the request line. */
+/* Returns the option's value, after checking that the value could be a list of nodes. */
 static const char *parse_nodes_argument(char **next, const char *expected) {
     if (next[1] == NULL || next[1][0] == '\0' || next[1][strcspn(next[1], " \t\r\n=")] != '\0')
         die_of_usage("%s requires %s", *next, expected);
@@ -172,13 +172,12 @@ static struct options options;
 static int refusal_status = EXIT_REFUSED; /* exit status for LAUNCH_REFUSED */
 static bool is_unregistered;              /* the command starts locally, unknown to any agent */
 
-/* Records the agent's refusal, which is either "no <exit status> <message>" or a bare message. */
-static enum launch_outcome refuse(const char *reply) {
-    int code, used = 0;
-    if (sscanf(reply, "no %d %n", &code, &used) == 1 && used > 0 && code >= 1 && code <= 255)
-        refusal_status = code;
-    else used = 0;
-    fail("%s", reply + used);
+/* Records the agent's refusal. */
+static enum launch_outcome refuse(const struct frame *reply) {
+    const RunRefusal *refusal = reply->type == FRAME_RUN_REFUSED ? UNPACK(run_refusal, reply) : NULL;
+    if (refusal != NULL && refusal->exit_code >= 1 && refusal->exit_code <= 255)
+        refusal_status = refusal->exit_code;
+    fail("%s", refusal != NULL ? refusal->message : "unexpected reply from the agent");
     return LAUNCH_REFUSED;
 }
 
@@ -211,22 +210,31 @@ static enum launch_outcome start_without_agent(void) {
     return LAUNCH_LOCAL;
 }
 
-/* Sends the line in `text` and overwrites `text` with the reply. */
-static bool call_agent(struct agent_client *client, char text[LINE_BYTES]) {
-    return (send_to_agent(client, text, strlen(text)) && receive_line(client, text)) ||
+static bool ask_agent(int agent, enum frame_type type, const void *message, struct frame *reply) {
+    return call_agent(agent, type, message, reply) ||
            fail("the agent closed the connection without replying");
+}
+
+static RunOptions describe_options(int agent, bool filtered) {
+    return *CONTROL(run_options, .pid = getpid(), .connection = agent,
+                    .placement = control_string(options.placement), .node = control_string(options.node),
+                    .allow = control_string(options.allow), .deny = control_string(options.deny),
+                    .locked = options.lock, .filtered = filtered, .survive = options.survive,
+                    .hold_output = options.buffer_output, .allow_untrusted = options.allow_untrusted,
+                    .node_files = strcmp(options.files, "node") == 0,
+                    .node_network = strcmp(options.network, "node") == 0);
 }
 
 /*
  * Waits while the agent freezes and migrates the krgrun process itself. The agent reports success with
  * SIGUSR1 and failure with SIGUSR2. Both signals are already blocked, so neither can be missed.
  */
-static enum launch_outcome wait_for_migration(struct agent_client *client) {
-    char text[LINE_BYTES];
+static enum launch_outcome wait_for_migration(int agent) {
+    struct frame reply;
     struct timespec second = {.tv_sec = 1};
     sigset_t signals;
     int received_signal = -1;
-    close_agent_client(client);
+    close(agent);
     sigemptyset(&signals);
     sigaddset(&signals, SIGUSR1);
     sigaddset(&signals, SIGUSR2);
@@ -235,52 +243,44 @@ static enum launch_outcome wait_for_migration(struct agent_client *client) {
     if (received_signal == SIGUSR1) return LAUNCH_LOCAL;
     if (received_signal < 0)
         fail("the agent did not migrate this process within %d s", MIGRATION_TIMEOUT_MS / 1000);
-    snprintf(text, sizeof text, "why pid=%d\n", getpid());
-    return received_signal < 0 || !open_agent_client(client) || !call_agent(client, text) ? LAUNCH_REFUSED
-                                                                                          : refuse(text);
+    if (received_signal < 0 || (agent = open_agent_client()) < 0) return LAUNCH_REFUSED;
+    return ask_agent(agent, FRAME_RUN_WHY, NULL, &reply) ? refuse(&reply) : LAUNCH_REFUSED;
 }
 
 static enum launch_outcome request_placement(bool filtered, struct launch_origin *origin,
-                                             struct deputy_config *deputy_config) {
-    static struct agent_client client;
-    char text[LINE_BYTES];
+                                             const DeputyConfig **deputy_config) {
+    struct frame reply;
     const uint64_t reply_signals = 1ULL << (SIGUSR1 - 1) | 1ULL << (SIGUSR2 - 1);
     *origin = (struct launch_origin){.mask = change_signal_mask(reply_signals, SIG_BLOCK),
                                      .filtered = filtered || is_seccomp_filter_active(),
                                      .file = options.file};
-    if (!open_agent_client(&client)) return start_without_agent();
-    snprintf(
-        text, sizeof text,
-        "run pid=%d fd=%d lock=%d survive=%d held=%d untrusted=%d filter=%d placement=%s node=%s files=%s network=%s allow=%s deny=%s\n",
-        getpid(), client.fd, options.lock, options.survive, options.buffer_output, options.allow_untrusted,
-        filtered, options.placement, options.node, options.files, options.network, options.allow,
-        options.deny);
-    if (!call_agent(&client, text)) return start_without_agent();
-    if (strcmp(text, "tell") == 0) {
-        if (launch_remotely(&client, options.command, origin, deputy_config, text)) return LAUNCH_REMOTE;
+    int agent = open_agent_client();
+    if (agent < 0) return start_without_agent();
+    const RunOptions request = describe_options(agent, filtered);
+    if (!ask_agent(agent, FRAME_RUN, &request, &reply)) return start_without_agent();
+    if (reply.type == FRAME_RUN_DESCRIBE) {
+        *deputy_config = launch_remotely(agent, options.command, origin, &reply);
+        if (*deputy_config != NULL) return LAUNCH_REMOTE;
         change_signal_mask(origin->mask | reply_signals, SIG_SETMASK);
         if (*failure() != '\0') return LAUNCH_REFUSED;
-        if (text[0] == '\0') {
+        if (reply.type == 0) {
             fail("the agent exited before the command started");
             return start_without_agent();
         }
     }
-    if (strcmp(text, "wait") == 0) return wait_for_migration(&client);
-    return strcmp(text, "ok") == 0 ? LAUNCH_LOCAL : refuse(text);
+    if (reply.type == FRAME_RUN_WAIT) return wait_for_migration(agent);
+    return reply.type == FRAME_RUN_HERE ? LAUNCH_LOCAL : refuse(&reply);
 }
 
 /* Arranges for the next agent that starts to learn about the command and its options. */
 static void register_later(char **argv, int argc, bool filtered) {
-    char request[96];
-    snprintf(request, sizeof request, "late pid=%d lock=%d survive=%d held=%d untrusted=%d filter=%d\n",
-             getpid(), options.lock, options.survive, options.buffer_output, options.allow_untrusted,
-             filtered);
-    register_in_background(request, argv[1], (size_t)(strchr(argv[argc - 1], '\0') - argv[1]));
+    const RunOptions request = describe_options(-1, filtered);
+    register_in_background(&request, argv[1], (size_t)(strchr(argv[argc - 1], '\0') - argv[1]));
 }
 
 int main(int argc, char **argv) {
     struct launch_origin origin;
-    struct deputy_config deputy_config;
+    const DeputyConfig *deputy_config = NULL;
     program_name = "krgrun";
     if (is_task(argv + 1)) exec_package_script("dist/cli/standalone/task/krgrun-task-main.js", argv + 1);
     parse_options(argv, &options);
@@ -298,8 +298,7 @@ int main(int argc, char **argv) {
     bool filtered = filter && install_seccomp_filter();
     enum launch_outcome outcome = request_placement(filtered, &origin, &deputy_config);
     if (outcome == LAUNCH_REMOTE)
-        become_deputy(&deputy_config, options.command,
-                      options.file == NULL ? *options.command : options.file);
+        become_deputy(deputy_config, options.command, options.file == NULL ? *options.command : options.file);
     /*
      * A program redirected by krg-exec-watch (options.file is set) was going to run locally anyway, so a
      * refusal is not fatal.

@@ -207,7 +207,8 @@ bool receive_frame(int fd, size_t max_bytes, struct frame *frame) {
     return true;
 }
 
-static bool write_exactly(int fd, const unsigned char *bytes, size_t size) {
+bool write_exactly(int fd, const void *data, size_t size) {
+    const unsigned char *bytes = data;
     while (size > 0) {
         ssize_t count = send(fd, bytes, size, MSG_NOSIGNAL);
         if (count < 0 && errno == ENOTSOCK) count = write(fd, bytes, size);

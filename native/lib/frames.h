@@ -159,6 +159,8 @@ char *receive_message(int fd, size_t max_bytes, size_t *size);
  */
 bool receive_frame(int fd, size_t max_bytes, struct frame *frame);
 
-/* Writes a frame to a blocking socket or pipe. A closed socket raises no SIGPIPE. Returns false with errno.
- */
+/* Writes to a blocking socket or pipe. A closed socket raises no SIGPIPE. Returns false with errno. */
+bool write_exactly(int fd, const void *data, size_t size);
+
+/* Writes a frame with write_exactly(). */
 bool send_frame(int fd, enum frame_type type, const void *payload, size_t size);

@@ -9,6 +9,7 @@
  */
 #include "restart/restart.h"
 
+#include "lib/control.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/terminal-relay.h"
@@ -30,8 +31,7 @@
 #include <unistd.h>
 
 static const char SOCKET_PATH[] = "/run/krg/run.sock";
-static const char READY_LINE[] = "come\n"; /* sent by the root process when it has the connection */
-enum { STREAMS = 3, LINE_BYTES = 8192, STREAMS_TIMEOUT_S = 10, FROM_TERMINAL = 0x80 };
+enum { STREAMS = 3, STREAMS_TIMEOUT_S = 10, FROM_TERMINAL = 0x80 };
 
 union streams_message {
     char bytes[CMSG_SPACE(STREAMS * sizeof(int))];
@@ -64,33 +64,23 @@ static bool send_streams(int agent, const int streams[STREAMS]) {
     return sendmsg(agent, &message, MSG_NOSIGNAL) == 1;
 }
 
-/* Reads one line, a byte at a time, so that no data after the line is consumed. */
-static void read_line(int agent, char line[LINE_BYTES]) {
-    size_t length = 0;
-    while (length < LINE_BYTES - 1) {
-        ssize_t count = read(agent, line + length, 1);
-        if (count < 0 && errno == EINTR) continue;
-        if (count <= 0) die(EXIT_REFUSED, "the agent closed the connection without replying");
-        if (line[length++] == '\n') break;
-    }
-    line[length] = '\0';
-}
-
 static int request_restart(const char *pid, const char *version) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    char line[LINE_BYTES];
-    int code = EXIT_REFUSED, used = 0, agent = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    struct frame reply;
+    int agent = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     strcpy(address.sun_path, SOCKET_PATH);
     if (agent < 0 || connect(agent, (struct sockaddr *)&address, sizeof address) != 0)
         die(EXIT_REFUSED, "cannot connect to the agent at %s: %m", SOCKET_PATH);
-    snprintf(line, sizeof line, "restart pid=%.20s version=%.20s\n", pid, version);
-    if (send(agent, line, strlen(line), MSG_NOSIGNAL) < 0)
+    if (!send_control(
+            agent, FRAME_RESTART,
+            CONTROL(restart_version, .pid = strtoull(pid, NULL, 10), .version = strtoull(version, NULL, 10))))
         die(EXIT_REFUSED, "cannot send the request to the agent: %m");
-    read_line(agent, line);
-    if (strcmp(line, READY_LINE) == 0) return agent;
-    line[strcspn(line, "\n")] = '\0';
-    if (sscanf(line, "no %d %n", &code, &used) != 1 || code < 1 || code > 255) code = EXIT_REFUSED;
-    die(code, "%s", line + used);
+    if (!receive_frame(agent, FRAME_MAX_BYTES, &reply))
+        die(EXIT_REFUSED, "the agent closed the connection without replying");
+    if (reply.type == FRAME_RESTART_ACCEPTED) return agent;
+    const RunRefusal *refusal = UNPACK_OR_DIE(run_refusal, &reply);
+    die(refusal->exit_code >= 1 && refusal->exit_code <= 255 ? refusal->exit_code : EXIT_REFUSED, "%s",
+        refusal->message);
 }
 
 static void send_signal(struct terminal_relay *relay, const struct signalfd_siginfo *info) {
@@ -193,8 +183,7 @@ bool adopt_caller_streams(int caller) {
     fcntl(caller, F_SETFL, 0); /* clear O_NONBLOCK, which the agent had set */
     fcntl(caller, F_SETFD, FD_CLOEXEC);
     setsockopt(caller, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-    if (send(caller, READY_LINE, strlen(READY_LINE), MSG_NOSIGNAL) < 0 || !receive_streams(caller))
-        return false;
+    if (!send_control(caller, FRAME_RESTART_ACCEPTED, NULL) || !receive_streams(caller)) return false;
     fork_under_session_leader();
     return true;
 }

@@ -10,6 +10,9 @@ const http2 = require('node:http2');
 const net = require('node:net');
 const tls = require('node:tls');
 const fc = require('fast-check');
+const { FRAME } = require('../../dist/proto/generated/control');
+const { encodeControl } = require('../../dist/agent/platform/native/control');
+const { encodeFrame } = require('../../dist/agent/platform/native/frames');
 const definitions = require('../../proto/generated/krg.json').nested.krg.nested;
 const { packageDefinition } = require('../../dist/proto');
 
@@ -263,8 +266,6 @@ const frame = fc
 const token = fc.oneof(
   text,
   fc.constantFrom(
-    'run',
-    'why',
     'map',
     'view',
     'file',
@@ -272,18 +273,31 @@ const token = fc.oneof(
     'pid=131173',
     'node=2',
     'node=NaN',
-    'fd=3',
-    'fd=-1',
     'kinds=threads,environ',
     'name=fd',
     'tid=0',
-    'placement=home',
-    'lock=1',
-    'program',
     '99999999999',
   ),
 );
 const line = fc.array(token, { maxLength: 8 }).map((tokens) => `${tokens.join(' ')}\n`);
+
+const nodeText = fc.constantFrom('', '2', 'NaN', 'all', 'n1,n9');
+const FLAGS = ['locked', 'filtered', 'survive', 'holdOutput', 'allowUntrusted', 'nodeFiles', 'nodeNetwork'];
+const runOptions = fc
+  .record({
+    pid: fc.constantFrom(-1, 1, 131173),
+    connection: fc.constantFrom(-1, 3),
+    placement: fc.constantFrom('home', 'nowhere'),
+    ...{ node: nodeText, allow: nodeText, deny: nodeText },
+    ...Object.fromEntries(FLAGS.map((name) => [name, fc.boolean()])),
+  })
+  .map((options) => encodeControl('RunOptions', options));
+const runFrame = fc
+  .tuple(
+    fc.integer({ min: FRAME.run, max: FRAME.restartAccepted }),
+    fc.oneof(runOptions, fc.uint8Array({ maxLength: 40 })),
+  )
+  .map(([type, payload]) => encodeFrame(type, Buffer.from(payload)));
 
 async function fuzzRaw(open, piece, number) {
   const all = fc.sample(fc.array(piece, { minLength: 1, maxLength: 6 }), {
@@ -306,7 +320,11 @@ async function fuzzRaw(open, piece, number) {
   if (isNode) await fuzzRaw(() => connectTls(addresses[0], 'krg-relay'), frame, lines);
   else
     for (const name of ['run.sock', 'view.sock', 'krgd.sock'])
-      await fuzzRaw(() => net.connect(`/run/krg/${name}`), line, lines);
+      await fuzzRaw(
+        () => net.connect(`/run/krg/${name}`),
+        name === 'run.sock' ? fc.oneof(runFrame, frame) : line,
+        lines,
+      );
   process.stdout.write(`${JSON.stringify(counters)}\n`);
   process.exit(0);
 })();

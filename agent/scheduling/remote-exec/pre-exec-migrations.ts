@@ -13,6 +13,7 @@ import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
 import type { Caller } from '../../platform/native/peer-credentials';
 import type { CapabilityChanger, Migrator } from '../../migration/common/operations';
 import type { AgentContext } from '../../context';
+import { encodeFrame, FRAME } from '../../platform/native/frames';
 import type { RunClient } from './run-client';
 import type { RunRequest } from './run-request';
 import { refusalIn } from '../../cluster/rpc/peer-client';
@@ -85,7 +86,7 @@ export class PreExecMigrations {
     const record = { pid, outerPid, startTicks: stat.startTicks, locked };
     this.waitingStore.write(pid, record);
     client.onceClosed(() => void this.migrate(record, node, caller, { nodeFiles, nodeNetwork }));
-    client.end('wait\n');
+    client.end(encodeFrame(FRAME.runWait));
   }
 
   // Migrates with the caller's permissions, because the process may since have executed a program that the

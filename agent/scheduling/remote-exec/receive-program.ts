@@ -3,6 +3,8 @@
 import { ok, refuse, type Result } from '../../../proto';
 import { parseProgram, type ProgramSpec } from './program';
 import { withKernelCredentials } from '../../platform/native/program-credentials';
+import { decodeControl } from '../../platform/native/control';
+import { FRAME } from '../../platform/native/frames';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import type { LaunchQuota } from './launch-quota';
@@ -22,8 +24,8 @@ export async function receiveProgram(
   caller: Caller,
   quota: LaunchQuota,
 ): Promise<Result<ProgramSpec>> {
-  const line = (await client.readLine(RECEIVE_TIMEOUT_MS, true)) ?? '';
-  const bytes = Number(/^program (\d+)$/.exec(line)?.[1] ?? 0); // 0 if krgrun could not describe the program
+  const frame = await client.readFrame(RECEIVE_TIMEOUT_MS, true);
+  const bytes = frame?.type === FRAME.runProgram ? decodeControl('ProgramSize', frame.payload).bytes : 0;
   if (!quota.reserve(caller.uid, bytes, client)) return refuse('launch-quota-exceeded', { uid: caller.uid });
   const text = await client.readBytes(bytes, RECEIVE_TIMEOUT_MS);
   const kernel = readProcessSnapshot(outerPid);

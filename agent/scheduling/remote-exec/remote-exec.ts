@@ -21,6 +21,8 @@ import { isKrgrun, readStat } from '../../platform/linux/proc/proc';
 import type { HomeRecord, NodeLocalResources } from '../../platform/daemon/record-store';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import { failure, refuse } from '../../../proto/errors';
+import { encodeControl } from '../../platform/native/control';
+import { encodeFrame, FRAME } from '../../platform/native/frames';
 import type { RunClient } from './run-client';
 
 type Dependencies = Pick<
@@ -163,7 +165,7 @@ export class RemoteExec {
     if (refusal !== undefined) return refusal;
     await this.agent.failpoints.trigger('launch-paused');
     if (!(await launch.client.send(this.buildReadyMessage(launch)))) return clientGoneRefusal(launch);
-    if ((await launch.client.readLine(AWAIT_PAUSED_TIMEOUT_MS)) !== 'waiting')
+    if ((await launch.client.readFrame(AWAIT_PAUSED_TIMEOUT_MS))?.type !== FRAME.runWaiting)
       return clientGoneRefusal(launch);
     await this.agent.failpoints.trigger('launch-ready');
     const recheckRefusal =
@@ -212,11 +214,20 @@ export class RemoteExec {
 
   // Sent before the commit. The message gives krgrun everything needed to learn the outcome and become the
   // deputy, even if an agent dies after the commit.
-  private buildReadyMessage({ tree, facts: { process, channels, keptFds } }: Launch): string {
+  private buildReadyMessage({ tree, facts: { process, channels, keptFds } }: Launch): Buffer {
     const { config, nativeDirectory, nativeSockets } = this.agent;
     const record = join(config.paths.state, 'homes', `${process.pid}.json`);
     const address = nativeSockets.address('deputy', deputyId(process.pid, tree.migrationId));
-    return `ready\nrecord=${record}\ndeputy=${join(nativeDirectory, 'krg-deputy')}\naddress=${address}\nchannels=${formatChannelsVariable(channels, process.pid)}\nkept=${keptFds.join(',')}\n\n`;
+    return encodeFrame(
+      FRAME.runReady,
+      encodeControl('DeputyConfig', {
+        record,
+        deputy: join(nativeDirectory, 'krg-deputy'),
+        address,
+        channels: formatChannelsVariable(channels, process.pid),
+        keptFds: keptFds.join(','),
+      }),
+    );
   }
 
   private buildHomeRecord(
@@ -266,7 +277,7 @@ export class RemoteExec {
     const { agent } = this;
     try {
       await agent.failpoints.trigger('launch-committed');
-      await client.send('away\n');
+      await client.send(encodeFrame(FRAME.runAway));
       agent.table.invalidate(facts.process.outerPid);
       agent.journal.add(
         'launch',

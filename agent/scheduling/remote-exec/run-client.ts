@@ -1,8 +1,9 @@
-// The agent's end of the Unix socket connection to one krgrun process. Provides buffered reads of lines and
+// The agent's end of the Unix socket connection to one krgrun process. Provides buffered reads of frames and
 // byte blocks, with size limits and timeouts.
 import type { Socket } from 'node:net';
+import { HEADER_BYTES, type Frame } from '../../platform/native/frames';
 
-const MAX_LINE_BYTES = 4 << 10; // fits a request that lists all node names
+const MAX_REQUEST_BYTES = 4 << 10; // fits a request that lists all node names
 // Exceeds the kernel's limit for arguments and environment, which is three quarters of an 8 MiB stack.
 const MAX_BYTES = 8 << 20;
 const READ_CHUNK_BYTES = 64 << 10; // the most that Node.js delivers in one chunk
@@ -11,7 +12,7 @@ const CLOSE_TIMEOUT_MS = 10_000; // time for krgrun to close after the final rep
 export class RunClient {
   private parts: Buffer[] = [];
   private length = 0;
-  private maxBufferedBytes = MAX_LINE_BYTES;
+  private maxBufferedBytes = MAX_REQUEST_BYTES;
   private wake: () => void = () => undefined;
   private isClosed = false;
 
@@ -45,18 +46,17 @@ export class RunClient {
   }
 
   /**
-   * Returns the next line without its newline, or undefined on a timeout or a closed connection.
+   * Returns the next frame, or undefined on a timeout or a closed connection.
    *
-   * @param isFollowedByBytes true if a byte block follows the line, which raises the buffer limit
+   * @param isFollowedByBytes true if a byte block follows the frame, which raises the buffer limit
    */
-  async readLine(timeoutMs: number, isFollowedByBytes = false): Promise<string | undefined> {
-    this.maxBufferedBytes = isFollowedByBytes ? MAX_LINE_BYTES + READ_CHUNK_BYTES : MAX_LINE_BYTES;
-    const found = await this.waitFor(() => this.parts.some((part) => part.includes(10)), timeoutMs);
-    return found
-      ? this.take(this.joinBuffered().indexOf(10) + 1)
-          .toString('latin1')
-          .trimEnd()
-      : undefined;
+  async readFrame(timeoutMs: number, isFollowedByBytes = false): Promise<Frame | undefined> {
+    this.maxBufferedBytes = isFollowedByBytes ? MAX_REQUEST_BYTES + READ_CHUNK_BYTES : MAX_REQUEST_BYTES;
+    const frameBytes = (): number => Math.max(HEADER_BYTES, 4 + this.joinBuffered().readUInt32LE(0));
+    if (!(await this.waitFor(() => this.length >= HEADER_BYTES && this.length >= frameBytes(), timeoutMs)))
+      return undefined;
+    const bytes = this.take(frameBytes());
+    return { type: bytes.readUInt8(4), payload: bytes.subarray(HEADER_BYTES) };
   }
 
   /**
@@ -65,7 +65,7 @@ export class RunClient {
    */
   async readBytes(count: number, timeoutMs: number): Promise<Buffer | undefined> {
     if (!(count >= 0 && count <= MAX_BYTES)) return undefined;
-    this.maxBufferedBytes = count + MAX_LINE_BYTES + READ_CHUNK_BYTES;
+    this.maxBufferedBytes = count + MAX_REQUEST_BYTES + READ_CHUNK_BYTES;
     return (await this.waitFor(() => this.length >= count, timeoutMs)) ? this.take(count) : undefined;
   }
 
@@ -99,13 +99,13 @@ export class RunClient {
   }
 
   /**
-   * Writes text to krgrun. Resolves with false if the connection is gone. True means that the kernel has the
-   * data, so krgrun can read the text even if the agent dies.
+   * Writes an encoded frame to krgrun. Resolves with false if the connection is gone. True means that the kernel has the
+   * data, so krgrun can read the frame even if the agent dies.
    */
-  send(text: string): Promise<boolean> {
+  send(frame: Buffer): Promise<boolean> {
     if (this.isClosed) return Promise.resolve(false);
     return new Promise((resolve) =>
-      this.socket.write(text, (error) => resolve(error === undefined || error === null)),
+      this.socket.write(frame, (error) => resolve(error === undefined || error === null)),
     );
   }
 
@@ -119,10 +119,10 @@ export class RunClient {
    * Sends the final reply. Further input is discarded, and the socket is destroyed if krgrun does not close
    * the connection in time.
    */
-  end(text: string): void {
+  end(frame: Buffer): void {
     this.parts = [];
     this.socket.removeAllListeners('data').resume();
-    this.socket.end(text);
+    this.socket.end(frame);
     const timer = setTimeout(() => this.socket.destroy(), CLOSE_TIMEOUT_MS);
     this.socket.once('close', () => clearTimeout(timer));
   }

@@ -1,4 +1,4 @@
-// Parses the request line that krgrun sends before executing a command, and determines who chooses the node
+// Interprets the request that krgrun sends before executing a command, and determines who chooses the node
 // on which the command starts. Pure functions, used by run-server.ts.
 import { ok, refuse, refused, withContext, type Result } from '../../../proto';
 import type { CapabilityName } from '../../../proto/capabilities';
@@ -6,6 +6,7 @@ import { mayRunOn, formatNodeSets, withNodes, type NodeSets } from '../../../pro
 import { parseNodeList } from '../../../proto/node-list';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { type RunOptions } from '../../platform/native/control';
 import type { NodeLocalResources } from '../../platform/daemon/record-store';
 
 // `distant` marks a process that krg-exec-watch has redirected into krgrun, for which a node is already
@@ -35,24 +36,22 @@ export interface RunRequest extends NodeLocalResources {
   readonly deny: string;
 }
 
-/** Parses the fields of a line such as `run pid=65602 placement=best`. */
-export function parseRunRequest(fields: ReadonlyMap<string, string>): RunRequest {
+/** Converts krgrun's options to a request. */
+export function parseRunRequest({
+  survive,
+  holdOutput,
+  allowUntrusted,
+  placement,
+  ...rest
+}: RunOptions): RunRequest {
   return {
-    pid: Number(fields.get('pid')),
-    connection: Number(fields.get('fd') ?? -1),
-    locked: fields.get('lock') === '1',
+    ...rest,
     capabilities: [
-      ...(fields.get('survive') === '1' ? (['SURVIVE'] as const) : []),
-      ...(fields.get('held') === '1' ? (['HOLD_OUTPUT'] as const) : []),
-      ...(fields.get('untrusted') === '1' ? (['ALLOW_UNTRUSTED'] as const) : []),
+      ...(survive ? (['SURVIVE'] as const) : []),
+      ...(holdOutput ? (['HOLD_OUTPUT'] as const) : []),
+      ...(allowUntrusted ? (['ALLOW_UNTRUSTED'] as const) : []),
     ],
-    filtered: fields.get('filter') === '1',
-    placement: PLACEMENTS.find((candidate) => candidate === fields.get('placement')) ?? 'home',
-    node: fields.get('node') ?? '',
-    nodeFiles: fields.get('files') === 'node',
-    nodeNetwork: fields.get('network') === 'node',
-    allow: fields.get('allow') ?? '',
-    deny: fields.get('deny') ?? '',
+    placement: PLACEMENTS.find((candidate) => candidate === placement) ?? 'home',
   };
 }
 

@@ -32,6 +32,8 @@ import { readFileCredentials, readProcLink, readStatus } from '../../platform/li
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
+import { decodeControl, encodeControl } from '../../platform/native/control';
+import { encodeFrame, FRAME, type Frame } from '../../platform/native/frames';
 import { RunClient } from './run-client';
 import {
   checkNamedNodeAllowed,
@@ -46,6 +48,7 @@ type Dependencies = Pick<
   'cgroups' | 'files' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
 >;
 
+const RUN_HERE = encodeFrame(FRAME.runHere);
 const REQUEST_TIMEOUT_MS = 10_000; // generous: krgrun sends its request immediately
 const OPTIONS_WITH_VALUE: ReadonlySet<string> = new Set([
   '--node',
@@ -127,32 +130,27 @@ export class RunServer {
   }
 
   private async handleRequest(client: RunClient, caller: LocalCaller): Promise<void> {
-    const line = (await client.readLine(REQUEST_TIMEOUT_MS)) ?? '';
-    const fields = new Map(
-      line
-        .split(' ')
-        .slice(1)
-        .map((part) => [part.slice(0, part.indexOf('=')), part.slice(part.indexOf('=') + 1)]),
-    );
+    const frame = await client.readFrame(REQUEST_TIMEOUT_MS);
+    if (frame === undefined) return client.end(answerOf(refuse('invalid-krgrun-request').error));
     const denial = await caller.whyDenied('control');
-    if (denial !== undefined) return client.end(this.answerDenied(line, parseRunRequest(fields), denial));
+    if (denial !== undefined) return client.end(this.answerDenied(frame, denial));
     this.agent.table.refreshChanged();
     const process = caller.pid > 0 ? this.agent.table.byOuterPid(caller.pid) : undefined;
     if (process === undefined || isHidden(process))
       return client.end(answerOf(refuse('caller-not-on-node').error));
     if (!isOwnedByCaller(process, caller))
       return client.end(answerOf(refuse('caller-credentials-changed', { pid: process.pid }).error));
-    if (line.startsWith('why '))
+    if (frame.type === FRAME.runWhy)
       return client.end(answerOf(this.preExecMigrations.takeFailureReason(process.pid)));
-    if (line.startsWith('late '))
-      return client.end(await this.adoptLate(parseRunRequest(fields), process, caller));
-    if (line.startsWith('restart ')) {
-      const request = { pid: Number(fields.get('pid')), version: Number(fields.get('version')) };
+    if (frame.type === FRAME.runLate)
+      return client.end(await this.adoptLate(readRunRequest(frame), process, caller));
+    if (frame.type === FRAME.restart) {
+      const request = decodeControl('RestartVersion', frame.payload);
       const refusal = await this.restarts.serve(client, process, caller, request);
       return refusal === undefined ? undefined : client.end(answerOf(refusal));
     }
-    if (!line.startsWith('run ')) return client.end(answerOf(refuse('invalid-krgrun-request').error));
-    const runRequest = parseRunRequest(fields);
+    if (frame.type !== FRAME.run) return client.end(answerOf(refuse('invalid-krgrun-request').error));
+    const runRequest = readRunRequest(frame);
     await this.run(
       client,
       {
@@ -167,22 +165,23 @@ export class RunServer {
 
   // Lets a confined krgrun execute its command here, without any capabilities, unless an option needs the
   // agent. A script that contains krgrun then also works inside a sandbox.
-  private answerDenied(line: string, runRequest: RunRequest, denial: Refusal): string {
+  private answerDenied(frame: Frame, denial: Refusal): Buffer {
+    if (frame.type !== FRAME.run) return answerOf(denial);
+    const runRequest = readRunRequest(frame);
     const { self, nodes } = this.agent.peers;
     const sets = requestedNodeSets(runRequest, ANYWHERE, nodes);
     const mayRunHere =
-      line.startsWith('run ') &&
       denial.code !== 'user-not-listed' &&
       runRequest.placement !== 'node' &&
       runRequest.capabilities.length === 0 &&
       sets.ok &&
       mayRunOn(sets.value, self.id);
-    return mayRunHere ? 'ok\n' : answerOf(denial);
+    return mayRunHere ? RUN_HERE : answerOf(denial);
   }
 
   // Grants capabilities to a program that krgrun started while no agent was running. The caller is a helper
-  // process that acts for that program, and retries until the reply is "ok".
-  private async adoptLate(runRequest: RunRequest, helper: NodeProcess, caller: Caller): Promise<string> {
+  // process that acts for that program, and retries until the reply is RUN_HERE.
+  private async adoptLate(runRequest: RunRequest, helper: NodeProcess, caller: Caller): Promise<Buffer> {
     const { table } = this.agent;
     const { pid, locked, capabilities } = runRequest;
     const process = table.byPid(pid);
@@ -197,7 +196,7 @@ export class RunServer {
     const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller));
     const nodes = this.capabilities.nodeSets(process);
     const isAdopted = this.capabilities.adopt(callerProcesses, { locked, filtered, nodes }, capabilities);
-    return isAdopted ? 'ok\n' : '';
+    return isAdopted ? RUN_HERE : Buffer.alloc(0);
   }
 
   private async run(client: RunClient, runRequest: CallerRunRequest, process: NodeProcess): Promise<void> {
@@ -212,7 +211,7 @@ export class RunServer {
     await this.registerJobAtHome(runRequest, process);
     if (!isHere) return this.launchRemotely(client, runRequest, process, sets.value, placement.value);
     await this.execPlacement.ensureMonitoring(); // so that the command's execs are intercepted
-    client.end('ok\n');
+    client.end(RUN_HERE);
   }
 
   // Forwards the `SURVIVE` capability, which makes a tree a job, to the home node when krgrun runs inside a
@@ -354,7 +353,7 @@ export class RunServer {
   ): Promise<LaunchFailure | undefined> {
     const facts = await gatherLaunchFacts(this.agent, process, runRequest);
     if (!facts.ok) return needsMigrationFailure(facts.error);
-    if (!(await client.send('tell\n')))
+    if (!(await client.send(encodeFrame(FRAME.runDescribe))))
       return { needsMigration: false, refusal: refuse('launch-canceled', { pid: process.pid }).error };
     const program = await receiveProgram(client, process.outerPid, runRequest.caller, this.procMemory);
     if (!program.ok) return needsMigrationFailure(program.error);
@@ -406,7 +405,7 @@ export class RunServer {
       runRequest.locked,
       this.capabilities.nodeSets(process),
     );
-    client.end(allowed.ok ? 'ok\n' : answerOf(allowed.error));
+    client.end(allowed.ok ? RUN_HERE : answerOf(allowed.error));
   }
 }
 
@@ -426,8 +425,16 @@ function sharePidNamespace(first: NodeProcess, second: NodeProcess): boolean {
   return readProcLink(first.outerPid, 'ns/pid') === readProcLink(second.outerPid, 'ns/pid');
 }
 
-function answerOf(refusal: Refusal): string {
-  return `no ${exitCodeOf(refusal)} ${formatRefusal(refusal)}\n`;
+function readRunRequest({ payload }: Frame): RunRequest {
+  return parseRunRequest(decodeControl('RunOptions', payload));
+}
+
+function answerOf(refusal: Refusal): Buffer {
+  const message = formatRefusal(refusal).replaceAll('\0', ''); // the message may quote the request
+  return encodeFrame(
+    FRAME.runRefused,
+    encodeControl('RunRefusal', { exitCode: exitCodeOf(refusal), message }),
+  );
 }
 
 // Returns whether krgrun's command is a launcher such as `make`, which stays on this node while its children

@@ -6,6 +6,7 @@ import { compileFixture, migrateTo, scratchDirectory, locateProcess } from '../.
 import { killFixture, refusalOf, startFixture } from '../../helpers/refusals';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
+import { RUN_HERE_HEX, runFrame } from '../../helpers/run-options';
 
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -57,8 +58,8 @@ libc = ctypes.CDLL(None)
 assert libc.prctl(38, 1, 0, 0, 0) == 0 and libc.prctl(22, 2, struct.pack('HxxxxxxQ', 1, ctypes.addressof(allow))) == 0
 agent = socket.socket(socket.AF_UNIX)
 agent.connect('/run/krg/run.sock')
-agent.send(b'run pid=%d fd=9 lock=0 filter=1 placement=home\\n' % os.getpid())
-assert agent.recv(9) == b'ok\\n'
+agent.send(bytes.fromhex('${runFrame({ connection: 9, filtered: true }).toString('hex')}'))
+assert agent.recv(9).hex() == '${RUN_HERE_HEX}'
 agent.close()
 print('ready', os.getpid(), flush=True)
 os.execvp('sleep', ['sleep', '600'])`;

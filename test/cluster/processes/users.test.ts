@@ -18,6 +18,7 @@ import { withLab, type Lab } from '../../helpers/lab';
 import { eventually, scratchDirectory, locateProcess } from '../../helpers/migration';
 import type { CommandResult, TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
+import { RUN_HERE_HEX, runFrame } from '../../helpers/run-options';
 
 const OWNER = 51_000;
 const OTHER = 51_001;
@@ -220,11 +221,11 @@ test('grants capabilities only to the caller when a client impersonates krgrun',
   const { run, pid } = await start('n1', OWNER, `bash -c 'echo $$; while :; do :; done'`);
   const forged = `python3 -c '
 import os, socket, subprocess
-s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/run.sock"); s.sendall(b"run pid=${pid} fd=3 lock=1 filter=0 placement=home node= allow= deny=\\n")
-print(s.recv(999).decode(), end="", flush=True); subprocess.run(["krgcapset", "-s", "-k", str(os.getpid())])'`;
+s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/run.sock"); s.sendall(bytes.fromhex("${runFrame({ pid: Number(pid), connection: 3, locked: true }).toString('hex')}"))
+print(s.recv(999).hex(), flush=True); subprocess.run(["krgcapset", "-s", "-k", str(os.getpid())])'`;
   const sets = (text: string): string | undefined => /^Effective Capabilities: (\d+)$/m.exec(text)?.[1];
   const reported = (await shell('n1', OTHER, forged)).stdout;
-  expect(reported).toMatch(/^ok\n/);
+  expect(reported.split('\n')[0]).toBe(RUN_HERE_HEX);
   expect(sets(reported)).not.toBe('01');
   expect(sets((await shell('n1', OTHER, `krgcapset -s -k ${pid}`)).stdout)).toBe('01');
   expect((await shell('n1', OWNER, `kill ${pid}`)).code).toBe(0);

@@ -11,6 +11,7 @@ import { defaultSets } from '../../../../../proto/capabilities';
 import { encodeSets } from '../../../../../proto/capability-cgroup';
 import type { NodeSets } from '../../../../../proto/node-sets';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
+import { runOptions } from '../../../../helpers/run-options';
 
 const nodes = [1, 2, 3].map((id) => ({ id, name: `n${id}`, address: '', port: 1 })) as ClusterNode[];
 const peers = { name: (id: number): string => `n${id}` };
@@ -51,23 +52,34 @@ test('allows a node only if every process of the tree may run there', () => {
   ).toEqual(refusalLike('node-not-allowed', 'child 71 (awk)', 'n2', 'denies n2', 'krgadm deny 71 none'));
 });
 
-const parseRequest = (line: string): ReturnType<typeof parseRunRequest> =>
-  parseRunRequest(new Map(line.split(' ').map((part) => part.split('=') as [string, string])));
-
 test('replaces an inherited set only if the command line specifies that set', () => {
-  expect(requestedNodeSets(parseRequest('allow=n2,3 deny='), { allow: [1], deny: [1] }, nodes)).toEqual({
+  expect(
+    requestedNodeSets(
+      parseRunRequest(runOptions({ allow: 'n2,3', deny: '' })),
+      { allow: [1], deny: [1] },
+      nodes,
+    ),
+  ).toEqual({
     ok: true,
     value: { allow: [2, 3], deny: [1] },
   });
-  expect(requestedNodeSets(parseRequest('allow=all deny=none'), { allow: [1], deny: [2] }, nodes)).toEqual({
+  expect(
+    requestedNodeSets(
+      parseRunRequest(runOptions({ allow: 'all', deny: 'none' })),
+      { allow: [1], deny: [2] },
+      nodes,
+    ),
+  ).toEqual({
     ok: true,
     value: {},
   });
-  expect(requestedNodeSets(parseRequest('placement=auto'), { deny: [2] }, nodes)).toEqual({
-    ok: true,
-    value: { deny: [2] },
-  });
-  expect(requestedNodeSets(parseRequest('deny=n9'), {}, nodes)).toMatchObject({
+  expect(requestedNodeSets(parseRunRequest(runOptions({ placement: 'auto' })), { deny: [2] }, nodes)).toEqual(
+    {
+      ok: true,
+      value: { deny: [2] },
+    },
+  );
+  expect(requestedNodeSets(parseRunRequest(runOptions({ deny: 'n9' })), {}, nodes)).toMatchObject({
     error: {
       kind: 'bad-input',
       message: '--deny n9: there is no node named "n9". Known nodes: 1 (n1), 2 (n2), 3 (n3).',
@@ -79,14 +91,23 @@ test('reports a denied target as bad input if the denial is on the command line,
   const [, second] = nodes;
   if (second === undefined) throw new Error('there are three');
   expect(
-    checkNamedNodeAllowed(parseRequest('placement=node node=n2 deny=n2'), { deny: [2] }, second, peers),
+    checkNamedNodeAllowed(
+      parseRunRequest(runOptions({ placement: 'node', node: 'n2', deny: 'n2' })),
+      { deny: [2] },
+      second,
+      peers,
+    ),
   ).toMatchObject({
     error: refusalLike('placement-contradicts-node-sets', '--node n2', 'n2', 'denies n2'),
   });
-  expect(checkNamedNodeAllowed(parseRequest('placement=home'), { deny: [2] }, second, peers)).toMatchObject({
+  expect(
+    checkNamedNodeAllowed(parseRunRequest(runOptions({ placement: 'home' })), { deny: [2] }, second, peers),
+  ).toMatchObject({
     error: refusalLike('placement-denied-by-node-sets', '--home', 'n2', 'denies n2'),
   });
-  expect(checkNamedNodeAllowed(parseRequest('placement=node'), { deny: [1] }, second, peers)).toEqual({
+  expect(
+    checkNamedNodeAllowed(parseRunRequest(runOptions({ placement: 'node' })), { deny: [1] }, second, peers),
+  ).toEqual({
     ok: true,
   });
 });

@@ -2,6 +2,7 @@
 // client is untrusted, because any local program can connect.
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
 import { RunClient } from '../../../../../agent/scheduling/remote-exec/run-client';
 
 const TIMEOUT_MS = 3000;
@@ -19,22 +20,26 @@ afterEach(() => {
   listener.close();
 });
 
-test('reassembles lines and binary data regardless of chunk boundaries', async () => {
+test('reassembles frames and binary data regardless of chunk boundaries', async () => {
   const program = Buffer.alloc(100_000, 'a\n');
-  krgrun.write('run a');
-  setImmediate(() => krgrun.write('=1\n'));
-  expect(await client.readLine(TIMEOUT_MS)).toBe('run a=1');
-  krgrun.write(Buffer.concat([Buffer.from(`program ${program.length}\n`), program, Buffer.from('ready\n')]));
-  expect(await client.readLine(TIMEOUT_MS, true)).toBe(`program ${program.length}`);
+  const payload = Buffer.from('options');
+  const request = encodeFrame(FRAME.run, payload);
+  krgrun.write(request.subarray(0, 3));
+  setImmediate(() => krgrun.write(request.subarray(3)));
+  expect(await client.readFrame(TIMEOUT_MS)).toEqual({ type: FRAME.run, payload });
+  krgrun.write(
+    Buffer.concat([encodeFrame(FRAME.runProgram, payload), program, encodeFrame(FRAME.runWaiting)]),
+  );
+  expect(await client.readFrame(TIMEOUT_MS, true)).toEqual({ type: FRAME.runProgram, payload });
   expect((await client.readBytes(program.length, TIMEOUT_MS))?.equals(program)).toBe(true);
-  expect(await client.readLine(TIMEOUT_MS)).toBe('ready');
+  expect((await client.readFrame(TIMEOUT_MS))?.type).toBe(FRAME.runWaiting);
 });
 
 test.each([false, true])(
-  'disconnects a client that sends an overlong line (binary data may follow: %s)',
+  'disconnects a client that sends an overlong frame (binary data may follow: %s)',
   async (bytesMayFollow) => {
     krgrun.write(Buffer.alloc(1 << 20, 97));
-    expect(await client.readLine(TIMEOUT_MS, bytesMayFollow)).toBeUndefined();
+    expect(await client.readFrame(TIMEOUT_MS, bytesMayFollow)).toBeUndefined();
     expect(client.isConnected).toBe(false);
   },
 );

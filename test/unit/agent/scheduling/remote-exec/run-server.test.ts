@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { uncheckedCaller } from '../../../../../agent/platform/native/peer-credentials';
 import type { RootAgentContext } from '../../../../../agent/root-context';
 import type { CapabilityStore } from '../../../../../agent/migration/trees/capability-store';
@@ -14,7 +14,10 @@ import { findLeastLoadedNode } from '../../../../../agent/scheduling/balancing/b
 import { PreExecMigrations } from '../../../../../agent/scheduling/remote-exec/pre-exec-migrations';
 import { choosePlacementSource } from '../../../../../agent/scheduling/remote-exec/run-request';
 import { RunServer } from '../../../../../agent/scheduling/remote-exec/run-server';
+import { decodeControl, type RunOptions } from '../../../../../agent/platform/native/control';
+import { encodeFrame, FRAME, HEADER_BYTES } from '../../../../../agent/platform/native/frames';
 import { ANYWHERE } from '../../../../../proto/node-sets';
+import { runFrame } from '../../../../helpers/run-options';
 
 const PID = 65_700;
 const state = mkdtempSync(join(tmpdir(), 'krg-test-'));
@@ -39,8 +42,8 @@ afterAll(() => rmSync(state, { recursive: true }));
  * starts.
  */
 async function sendRunRequest(
-  line: string,
-): Promise<{ readonly reply: string; readonly targets: readonly string[] }> {
+  sets: Partial<RunOptions>,
+): Promise<{ readonly reply: Buffer; readonly targets: readonly string[] }> {
   const targets: string[] = [];
   const process = {
     pid: PID,
@@ -85,29 +88,30 @@ async function sendRunRequest(
   }).listen(0, '127.0.0.1');
   await once(listener, 'listening');
   const krgrun = connect((listener.address() as AddressInfo).port, '127.0.0.1');
-  krgrun.write(`${line}\n`);
-  const reply = await text(krgrun);
+  krgrun.write(runFrame({ pid: PID, placement: 'auto', ...sets }));
+  const reply = await buffer(krgrun);
   await closed; // the migration starts only after the connection closes
   listener.close();
   return { reply, targets };
 }
 
 test.each([
-  ['allow=2,3,4', 'n2'],
-  ['deny=1', 'n2'],
-  ['deny=1,2', 'n3'],
-])('starts krgrun with %s on %s although the scheduler proposes no node', async (sets, target) => {
-  expect(await sendRunRequest(`run pid=${PID} placement=auto ${sets}`)).toEqual({
-    reply: 'wait\n',
+  [{ allow: '2,3,4' }, 'n2'],
+  [{ deny: '1' }, 'n2'],
+  [{ deny: '1,2' }, 'n3'],
+])('starts krgrun with %j on %s although the scheduler proposes no node', async (sets, target) => {
+  expect(await sendRunRequest(sets)).toEqual({
+    reply: encodeFrame(FRAME.runWait),
     targets: [target],
   });
 });
 
 test('refuses when no allowed node accepts the program', async () => {
-  expect(await sendRunRequest(`run pid=${PID} placement=auto allow=4,5`)).toEqual({
-    reply: expect.stringMatching(/^no \d+ .*\[no-allowed-node-available\]/),
-    targets: [],
-  });
+  const { reply, targets } = await sendRunRequest({ allow: '4,5' });
+  expect(decodeControl('RunRefusal', reply.subarray(HEADER_BYTES)).message).toMatch(
+    /\[no-allowed-node-available\]/,
+  );
+  expect(targets).toEqual([]);
 });
 
 test('finds the least loaded node relative to CPU count and speed', () => {

@@ -1,0 +1,21 @@
+// Builds the requests with which tests take krgrun's place on run.sock.
+import { encodeControl, type RunOptions } from '../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+
+/** Returns the options of `krgrun --home`, with the given changes. */
+export function runOptions(changes: Partial<RunOptions>): RunOptions {
+  return {
+    ...{ pid: 0, connection: -1, placement: 'home', node: '', allow: '', deny: '' },
+    ...{ locked: false, filtered: false, survive: false, holdOutput: false, allowUntrusted: false },
+    ...{ nodeFiles: false, nodeNetwork: false },
+    ...changes,
+  };
+}
+
+/** Returns an encoded RUN frame. */
+export function runFrame(changes: Partial<RunOptions>): Buffer {
+  return encodeFrame(FRAME.run, encodeControl('RunOptions', runOptions(changes)));
+}
+
+/** The reply that lets krgrun execute its command, in hexadecimal. */
+export const RUN_HERE_HEX = encodeFrame(FRAME.runHere).toString('hex');
