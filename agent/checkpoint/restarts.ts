@@ -54,7 +54,7 @@ import {
   type InheritedFile,
 } from '../platform/criu/image-root-opened';
 import { ptraceRefusalReason } from '../platform/criu/kernel-settings';
-import { schedulingLines } from '../platform/criu/thread-scheduling';
+import { formatScheduling } from '../platform/criu/thread-scheduling';
 import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../platform/criu/unprivileged-images';
 import { offsetsFrom } from '../platform/linux/proc/clocks';
 import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
@@ -334,7 +334,7 @@ function ownerArguments(owner: Owner, manifest: Manifest): string[] {
   return [
     ...ownerPlanLines(owner, { clockOffsets: offsetsFrom(clocks), hardLimits, capabilities }),
     ...(owner.kind === 'user' && ledTerminal ? ['leader=1'] : []),
-    ...schedulingLines(scheduling),
+    ...formatScheduling(scheduling).map((thread) => `sched=${thread}`),
   ];
 }
 

@@ -8,26 +8,10 @@
  */
 #include "deputy/checkpoints.h"
 
-#include "lib/frames.h"
+#include "lib/control.h"
 #include "streams/replay-buffer.h"
 
 #include <stdlib.h>
-
-/*
- * The first byte of a CHECKPOINT frame. The agent uses the same numbers.
- * - RECORD: a checkpoint is about to be taken; start recording the streams.
- * - TAKEN: a checkpoint was taken at the stream offsets in the frame.
- * - RESTARTED: the guest was restarted from those offsets.
- * - DISCARD: stop recording and free the replay buffers.
- * - HOLD_OUTPUT: record, and also withhold output until a checkpoint covers the output.
- */
-enum checkpoint_event {
-    CHECKPOINT_RECORD,
-    CHECKPOINT_TAKEN,
-    CHECKPOINT_RESTARTED,
-    CHECKPOINT_DISCARD,
-    CHECKPOINT_HOLD_OUTPUT
-};
 
 static void enable_replay(struct channel *channel) {
     if (channel->sender.replay != NULL || channel->kind == KIND_FILE) return;
@@ -96,31 +80,38 @@ void set_output_hold(struct streams *streams, bool hold) {
             streams->channels[i].receiver.replay->holds_output = hold;
 }
 
-void handle_checkpoint(struct deputy *deputy, struct reader *reader) {
+static void apply_checkpoint(struct deputy *deputy, const CheckpointEvent *message) {
     struct streams *streams = &deputy->relay.streams;
-    enum checkpoint_event event = read_u8(reader);
-    uint32_t generation = read_u32(reader);
-    if (!reader->ok || (event == CHECKPOINT_RESTARTED && generation <= deputy->replayed_generation)) return;
-    if (event == CHECKPOINT_RESTARTED) deputy->replayed_generation = generation;
+    Retention event = message->action;
+    uint32_t generation = message->generation;
+    if (event == RETENTION__RESTARTED && generation <= deputy->replayed_generation) return;
+    if (event == RETENTION__RESTARTED) deputy->replayed_generation = generation;
     deputy->checkpoint_requested = false;
-    bool records = event == CHECKPOINT_RECORD || event == CHECKPOINT_HOLD_OUTPUT;
-    if (records || event == CHECKPOINT_DISCARD) signals_set_retain(&deputy->signals, records);
-    if (event == CHECKPOINT_TAKEN) signals_checkpointed(&deputy->signals);
+    bool records = event == RETENTION__RECORD || event == RETENTION__HOLD_OUTPUT;
+    if (records || event == RETENTION__DISCARD) signals_set_retain(&deputy->signals, records);
+    if (event == RETENTION__TAKEN) signals_checkpointed(&deputy->signals);
     for (int i = 0; i < streams->count && records; i++) enable_replay(&streams->channels[i]);
-    if (records) set_output_hold(streams, event == CHECKPOINT_HOLD_OUTPUT && !deputy->guest_exited);
-    for (int i = 0; i < streams->count && event == CHECKPOINT_DISCARD; i++)
+    if (records) set_output_hold(streams, event == RETENTION__HOLD_OUTPUT && !deputy->guest_exited);
+    for (int i = 0; i < streams->count && event == RETENTION__DISCARD; i++)
         disable_replay(&streams->channels[i]);
-    while (bytes_left(reader) > 0) {
-        struct channel *channel = find_channel(streams, read_u16(reader));
-        uint64_t input_offset = read_u64(reader), output_offset = read_u64(reader);
-        if (!reader->ok) return;
+    for (size_t i = 0; i < message->n_streams; i++) {
+        const StreamOffsets *offsets = message->streams[i];
+        struct channel *channel =
+            offsets->channel < MAX_CHANNELS ? find_channel(streams, (uint16_t)offsets->channel) : NULL;
+        uint64_t input_offset = offsets->input_bytes, output_offset = offsets->output_bytes;
         if (channel == NULL || channel->kind == KIND_FILE) continue;
         enable_replay(channel);
         replay_checkpointed(channel->sender.replay, channel->sender.base, input_offset, output_offset);
-        if (event != CHECKPOINT_RESTARTED) continue;
+        if (event != RETENTION__RESTARTED) continue;
         replay_input(channel, input_offset);
         rewind_output(channel, output_offset);
     }
+}
+
+void handle_checkpoint(struct deputy *deputy, const struct frame *frame) {
+    CheckpointEvent *message = UNPACK(checkpoint_event, frame);
+    if (message != NULL) apply_checkpoint(deputy, message);
+    free_control(message);
 }
 
 void request_checkpoint_if_full(struct deputy *deputy) {

@@ -11,7 +11,7 @@
  * checkpointed, has been checkpointed, or has been restarted from a checkpoint, or that recording should
  * stop.
  */
-void handle_checkpoint(struct deputy *deputy, struct reader *reader);
+void handle_checkpoint(struct deputy *deputy, const struct frame *frame);
 
 /*
  * Sets whether output is withheld until a later checkpoint covers the output. The deputy stops withholding

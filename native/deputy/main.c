@@ -28,6 +28,7 @@
 #include "deputy/locks.h"
 #include "lib/append-mode.h"
 #include "lib/clock.h"
+#include "lib/control.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/frames.h"
@@ -132,9 +133,11 @@ static void handle_stopped(struct deputy *deputy, struct reader *reader) {
     deputy->tty.update_due = true;
 }
 
-static void handle_keep_append(struct deputy *deputy, struct reader *reader) {
-    uint16_t id = read_u16(reader);
-    if (reader->ok && id < MAX_CHANNELS) deputy->keep_append_mask |= UINT64_C(1) << id;
+static void handle_keep_append(struct deputy *deputy, const struct frame *frame) {
+    KeepAppend *request = UNPACK(keep_append, frame);
+    if (request != NULL && request->channel < MAX_CHANNELS)
+        deputy->keep_append_mask |= UINT64_C(1) << request->channel;
+    free_control(request);
 }
 
 static void handle_exit(struct deputy *deputy, struct reader *reader) {
@@ -152,13 +155,13 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
     case FRAME_SIGNAL_ACK: handle_signal_ack(deputy, &reader); break;
     case FRAME_TTY: home_tty_handle(&deputy->tty, frame); break;
     case FRAME_STOPPED: handle_stopped(deputy, &reader); break;
-    case FRAME_KEEP_APPEND: handle_keep_append(deputy, &reader); break;
+    case FRAME_KEEP_APPEND: handle_keep_append(deputy, frame); break;
     case FRAME_EXIT: handle_exit(deputy, &reader); break;
     case FRAME_DEMAND: handle_demand(deputy, &reader); break;
     case FRAME_WATCH_GROUP:
         deputy->signals.represents_group = !deputy->guest_exited && !deputy->is_stream_holder;
         break;
-    case FRAME_CHECKPOINT: handle_checkpoint(deputy, &reader); break;
+    case FRAME_CHECKPOINT: handle_checkpoint(deputy, frame); break;
     case FRAME_OFFSET: home_files_handle_offset(&relay->streams, frame); break;
     default: break;
     }
@@ -172,10 +175,9 @@ static void handle_peer_hello(struct relay *relay, uint32_t last_signal_seq) {
 
 static void send_before_data(struct relay *relay) {
     struct deputy *deputy = deputy_of(relay);
-    unsigned char payload[8];
     if (deputy->guest_exited && !deputy->status_sent) {
-        write_u32(write_u32(payload, relay->own_pid), deputy->exit_status);
-        queue_frame(&relay->connection, FRAME_STATUS, payload, sizeof payload, NULL, 0);
+        queue_control(&relay->connection, FRAME_STATUS,
+                      CONTROL(process_status, .pid = relay->own_pid, .wait_status = deputy->exit_status));
         deputy->status_sent = true;
     }
     request_checkpoint_if_full(deputy);

@@ -56,7 +56,7 @@ static int make_end(struct ends *ends, struct channel *channel, const struct pla
     switch (planned->kind) {
     case KIND_PIPE:
         if (planned->directions != (DIRECTION_IN | DIRECTION_OUT)) return make_pipe(channel);
-        fail("chan=%u: a pipe cannot be bidirectional", planned->id);
+        fail("channel %u: a pipe cannot be bidirectional", planned->id);
         return -1;
     case KIND_SOCK: return make_socket(channel, sandbox_pid);
     default: return make_terminal(ends, channel, planned);
@@ -79,7 +79,7 @@ bool make_ends(struct ends *ends, const struct plan *plan, struct streams *strea
         struct stat status;
         struct channel *channel =
             add_channel(streams, planned->id, planned->kind, planned->directions, DIRECTION_OUT);
-        if (channel == NULL) return fail("chan=%u: too many channels", planned->id);
+        if (channel == NULL) return fail("channel %u: too many channels", planned->id);
         channel->shared = planned->shared;
         channel->receiver.max_queued_bytes = MAX_QUEUED_INPUT_BYTES;
         *end = (struct guest_end){.fd = -1, .target_fd = -1};

@@ -198,7 +198,8 @@ void guest_send_status(struct guest *guest, struct relay *relay) {
     for (int i = 0; i < guest->count && guest->watched; i++) {
         struct guest_process *process = &guest->processes[i];
         if (process->exited && !process->status_sent)
-            send_pid_frame(relay, FRAME_STATUS, process->pid, process->status);
+            queue_control(&relay->connection, FRAME_STATUS,
+                          CONTROL(process_status, .pid = process->pid, .wait_status = process->status));
         process->status_sent = process->exited;
     }
 }

@@ -260,17 +260,16 @@ static void fail_restore(struct shim *shim, int status, const char *message) {
 
 void send_phase(struct shim *shim) {
     struct connection *connection = &shim->relay.connection;
-    unsigned char payload[4];
     if (shim->phase_sent) return;
     shim->phase_sent = true;
-    write_u32(payload, shim->phase == PHASE_FAILED ? (uint32_t)shim->failure_status : shim->plan.root);
     switch (shim->phase) {
-    case PHASE_PAUSED: queue_frame(connection, FRAME_PAUSED, payload, sizeof payload, NULL, 0); break;
+    case PHASE_PAUSED: queue_control(connection, FRAME_PAUSED, NULL); break;
     case PHASE_RUNNING:
-    case PHASE_DETACHED: queue_frame(connection, FRAME_RUNNING, payload, sizeof payload, NULL, 0); break;
+    case PHASE_DETACHED: queue_control(connection, FRAME_RUNNING, NULL); break;
     case PHASE_FAILED:
-        queue_frame(connection, FRAME_FAILED, payload, sizeof payload, shim->failure_text,
-                    strlen(shim->failure_text));
+        queue_control(
+            connection, FRAME_FAILED,
+            CONTROL(shim_failure, .criu_status = shim->failure_status, .reason = shim->failure_text));
         break;
     default: break;
     }
@@ -297,8 +296,7 @@ static void handle_plan(struct shim *shim, const struct frame *frame) {
      * Create the guest's internal ptys first. They need specific numbers, whereas a channel's pty can have
      * any number.
      */
-    bool ok = parse_plan(frame, &shim->plan) && validate_plan(&shim->plan) &&
-              internal_ptys_create(&shim->own, &shim->plan) &&
+    bool ok = read_plan(frame, &shim->plan) && internal_ptys_create(&shim->own, &shim->plan) &&
               make_ends(&shim->ends, &shim->plan, &shim->relay.streams) &&
               (shim->plan.is_launch || start_criu(&shim->restore, &shim->plan, &shim->ends, &shim->own));
     if (ok) queue_frame(&shim->relay.connection, FRAME_PLANNED, NULL, 0, NULL, 0);
@@ -308,7 +306,7 @@ static void handle_plan(struct shim *shim, const struct frame *frame) {
 static void handle_start(struct shim *shim, const struct frame *frame) {
     if (shim->phase != PHASE_IDLE) return;
     enter_phase(shim, PHASE_RESTORING, 0);
-    bool ok = parse_plan(frame, &shim->plan) && validate_start(&shim->plan);
+    bool ok = read_start(frame, &shim->plan);
     if (ok) {
         internal_ptys_resize(&shim->own, &shim->plan);
         guest_prepare(&shim->guest, &shim->plan);

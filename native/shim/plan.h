@@ -5,7 +5,7 @@
  * whose offset the shim reports.
  */
 #pragma once
-#include "lib/frames.h"
+#include "lib/control.h"
 #include "lib/root-opened-file.h"
 #include "lib/user-credentials.h"
 #include "streams/channel.h"
@@ -56,7 +56,7 @@ struct pty_relation {
 };
 
 /*
- * The strings point into copies of the frames. The copies are never freed, because a shim receives only one
+ * The strings point into the decoded messages. The messages are never freed, because a shim receives only one
  * PLAN and one START.
  */
 struct plan {
@@ -87,8 +87,8 @@ struct plan {
     uint32_t root;                     /* PID of the root process; 0 before START */
     uint32_t pids[MAX_TREE_PROCESSES]; /* all processes, including the root */
     int pid_count;
-    char *sockets[MAX_CHANNELS]; /* flags and options of the socket channels */
-    int socket_count;
+    ChannelSocket **sockets;
+    size_t socket_count;
     /* The threads' scheduling attributes, where only root can set them; see apply_sched_attributes(). */
     char *sched_attributes[MAX_SCHED_ATTRIBUTES];
     int sched_attribute_count;
@@ -106,15 +106,17 @@ struct plan {
     size_t program_size;
 };
 
-/* Parses a PLAN or START frame into `plan`. Returns false after calling fail(). */
-bool parse_plan(const struct frame *frame, struct plan *plan);
+/*
+ * Stores a PLAN frame in `plan`, and checks that the frame has everything needed to start CRIU. Returns false
+ * after calling fail().
+ */
+bool read_plan(const struct frame *frame, struct plan *plan);
+
+/*
+ * Stores a START frame in `plan`, and checks that the plan has everything needed for the restore or launch.
+ * Returns false after calling fail().
+ */
+bool read_start(const struct frame *frame, struct plan *plan);
 
 /* Appends the payload of a PROGRAM frame to the launch specification. */
 void add_program(const struct frame *frame, struct plan *plan);
-
-/* Checks that PLAN contained everything needed to start CRIU. Returns false after calling fail(). */
-bool validate_plan(const struct plan *plan);
-/*
- * Checks that the plan has everything needed for the restore or launch. Returns false after calling fail().
- */
-bool validate_start(const struct plan *plan);

@@ -7,7 +7,6 @@
 #include "shim/socket-ends.h"
 
 #include "lib/errors.h"
-#include "lib/text-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -58,29 +57,23 @@ int make_socket(struct channel *channel, const char *sandbox_pid) {
     return pair[1];
 }
 
-/*
- * Sets one option. `text` is <SOL_SOCKET option number>:<value in hex>. An option that the kernel rejects
- * keeps its current value.
- */
-static void set_option(int fd, const char *text) {
-    int option, used = 0;
-    unsigned char value[16];
-    if (sscanf(text, "%d:%n", &option, &used) != 1 || used == 0) return;
-    size_t size = strlen(text + used) / 2;
-    if (size <= sizeof value && parse_hex(text + used, value, size))
-        setsockopt(fd, SOL_SOCKET, option, value, (socklen_t)size);
+/* An option that the kernel rejects keeps its current value. */
+static void apply_socket_state(int fd, const ChannelSocket *state) {
+    enum { MAX_VALUE_BYTES = 16 };
+    fcntl(fd, F_SETFL, state->flags & (O_NONBLOCK | O_ASYNC));
+    for (size_t i = 0; i < state->n_options; i++) {
+        const RawSocketOption *option = state->options[i];
+        if (option->value.len <= MAX_VALUE_BYTES)
+            setsockopt(fd, SOL_SOCKET, option->name, option->value.data, (socklen_t)option->value.len);
+    }
 }
 
 void apply_socket_options(const struct ends *ends, const struct plan *plan) {
-    for (int i = 0; i < plan->socket_count; i++) {
-        char *rest = plan->sockets[i], *first = strsep(&rest, ",");
-        unsigned id, flags;
-        if (sscanf(first, "%u:%o", &id, &flags) != 2) continue;
+    for (size_t i = 0; i < plan->socket_count; i++)
         for (int j = 0; j < plan->channel_count; j++) {
             int fd = ends->guest_ends[j].fd;
-            if (plan->channels[j].id != id || plan->channels[j].kind != KIND_SOCK || fd < 0) continue;
-            fcntl(fd, F_SETFL, flags & (O_NONBLOCK | O_ASYNC));
-            while (rest != NULL) set_option(fd, strsep(&rest, ","));
+            if (plan->channels[j].id == plan->sockets[i]->channel && plan->channels[j].kind == KIND_SOCK &&
+                fd >= 0)
+                apply_socket_state(fd, plan->sockets[i]);
         }
-    }
 }

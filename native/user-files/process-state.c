@@ -38,9 +38,10 @@ void query_terminal(const DescriptorRef *query) {
     int fd = copy_descriptor(query->outer_pid, query->fd);
     if (fd >= 0 && get_termios(fd, &settings) && ioctl(fd, TIOCGWINSZ, &size) == 0) {
         settings.local &= ~EXTPROC_FLAG;
-        print_result(CONTROL(terminal_settings, .rows = size.ws_row, .columns = size.ws_col,
-                             .x_pixels = size.ws_xpixel, .y_pixels = size.ws_ypixel,
-                             .termios = control_bytes(&settings, sizeof settings)));
+        WindowSize *window = CONTROL(window_size, .rows = size.ws_row, .columns = size.ws_col,
+                                     .x_pixels = size.ws_xpixel, .y_pixels = size.ws_ypixel);
+        print_result(
+            CONTROL(terminal_settings, .size = window, .termios = control_bytes(&settings, sizeof settings)));
     }
     if (fd >= 0) close(fd);
 }

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { splitLaunchSpecification } from '../../agent/platform/native/launch-specification';
+import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME, type Frame } from '../../agent/platform/native/frames';
 import type { NativeLink } from '../../agent/platform/native/native-link';
 import type { NativeSockets } from '../../agent/platform/native/native-sockets';
@@ -44,7 +45,7 @@ export class LoneShim {
   ) {}
 
   /** Starts a shim and sends a PLAN with an input pipe (channel 0) and an output pipe (channel 1). */
-  static async start(sockets: NativeSockets, plan: readonly string[] = []): Promise<LoneShim> {
+  static async start(sockets: NativeSockets, cgroup?: string): Promise<LoneShim> {
     const id = String(++LoneShim.started);
     const script = `sleep 1000 & ${NATIVE_DIRECTORY}/krg-shim ${GUEST_PID} ${id} && echo; while :; do wait; sleep 1; done`;
     const namespace = spawn('unshare', ['--pid', '--kill-child', '--mount-proc', 'bash', '-c', script], {
@@ -53,7 +54,8 @@ export class LoneShim {
     });
     await once(namespace.stdout, 'data');
     const link = await sockets.open('shim', id);
-    link.send(FRAME.plan, encodeStrings(['launch=1', 'chan=0:pipe:in:200', 'chan=1:pipe:out:201', ...plan]));
+    const channels = ['in', 'out'].map((direction, id) => ({ id, kind: 'pipe', direction, fd: 200 + id }));
+    link.send(FRAME.plan, encodeControl('ShimPlan', { channels, cgroup }));
     return new LoneShim(namespace, link);
   }
 
@@ -72,16 +74,16 @@ export class LoneShim {
       ]),
     );
     const answer = this.link.expect([FRAME.paused, FRAME.failed], REPLY_TIMEOUT_MS);
-    const lines = privileged.map((entry) => `privileged=${entry}`);
     this.link.send(FRAME.program, unprivileged);
-    this.link.send(FRAME.start, encodeStrings([`root=${GUEST_PID}`, `pids=${pids.join(',')}`, ...lines]));
+    this.link.send(FRAME.start, encodeControl('ShimStart', { root: GUEST_PID, pids, privileged }));
     return answer;
   }
 
   /** Launches and releases `command`, and waits until the guest runs. */
   async run(command: readonly string[], pids?: readonly number[]): Promise<void> {
     const { type, payload } = await this.launch(command, pids);
-    if (type !== FRAME.paused) throw new Error(`the launch failed: ${payload.subarray(4).toString()}`);
+    if (type !== FRAME.paused)
+      throw new Error(`the launch failed: ${decodeControl('ShimFailure', payload).reason}`);
     const running = this.link.expect([FRAME.running], REPLY_TIMEOUT_MS);
     this.link.send(FRAME.release);
     await running;

@@ -7,6 +7,12 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CriuWorker } from '../../agent/platform/criu/worker';
+import {
+  decodeControl,
+  encodeControl,
+  type CriuPlan,
+  type ShimPlan,
+} from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import type { NativeLink } from '../../agent/platform/native/native-link';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
@@ -96,14 +102,11 @@ const SHIM_PID = 4_194_300; // higher than any PID in use on the test machine
 const RESTORE_SCRIPT =
   'hear > request; stage pre-restore; hear > first; stage post-restore; hear > second; stage post-resume; hear > third; exit 0';
 
-function encodeStrings(texts: readonly string[]): Buffer {
-  return Buffer.from(texts.map((text) => `${text}\0`).join(''));
-}
-
 async function startShim(
   generation: number,
   script: string,
-  extraArgs: readonly string[] = [],
+  plan: Omit<ShimPlan, 'criu'> = {},
+  criu: Partial<CriuPlan> = {},
 ): Promise<NativeLink> {
   for (const name of ['request', 'first', 'second', 'third']) writeFileSync(join(scratch.path, name), '');
   const id = String(generation);
@@ -113,17 +116,20 @@ async function startShim(
   shims.push(shim);
   shim.send(
     FRAME.plan,
-    encodeStrings([
-      `log=${join(scratch.path, 'log')}`,
-      `arg=${writeFakeCriu(`shim-${generation}`, script)}`,
-      'user=root',
-      ...extraArgs,
-    ]),
+    encodeControl('ShimPlan', {
+      ...plan,
+      criu: {
+        log: join(scratch.path, 'log'),
+        args: [writeFakeCriu(`shim-${generation}`, script)],
+        user: 'root',
+        ...criu,
+      },
+    }),
   );
   return shim;
 }
 
-const START = encodeStrings([`root=${SHIM_PID}`, `pids=${SHIM_PID}`, 'request=0802']);
+const START = encodeControl('ShimStart', { root: SHIM_PID, pids: [SHIM_PID], criuRequest: Buffer.of(8, 2) });
 
 test('krg-shim withholds its acknowledgment of post-restore, the last reversible stage, until released', async () => {
   const shim = await startShim(1, RESTORE_SCRIPT);
@@ -198,7 +204,7 @@ test.each<[string, string, RegExp]>([
   const shim = await startShim(3, script);
   const failed = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);
-  expect((await failed).payload.subarray(4).toString()).toMatch(message);
+  expect(decodeControl('ShimFailure', (await failed).payload).reason).toMatch(message);
   shim.close();
 });
 
@@ -220,16 +226,19 @@ test('krg-shim leaves root as the owner of a root-opened file, whatever its desc
   writeFileSync(log, '', { mode: 0o600 });
   chmodSync(scratch.path, 0o755);
   const { dev, ino } = statSync(log);
-  const shim = await startShim(6, 'hear > /dev/null; exit 1', [
-    ...Array.from({ length: 20 }, (_, id) => `chan=${id}:pipe:in:${200 + id}`),
-    // With 20 pipe channels open, a pipe occupies one of these descriptor numbers in the shim.
-    ...[30, 31].map((fd) => `root-opened=${fd}:1:0:${dev}:${ino}:${log}`),
-    ...['user=1000:1000:0:', 'clocks=0:0', `limits=${Array(16).fill(-1).join(',')}`],
-    `images=${scratch.path}`,
-  ]);
+  const shim = await startShim(
+    6,
+    'hear > /dev/null; exit 1',
+    {
+      channels: Array.from({ length: 20 }, (_, id) => ({ id, kind: 'pipe', direction: 'in', fd: 200 + id })),
+      // With 20 pipe channels open, a pipe occupies one of these descriptor numbers in the shim.
+      rootOpened: [30, 31].map((fd) => `${fd}:1:0:${dev}:${ino}:${log}`),
+    },
+    { user: '1000:1000:0:', clocks: '0:0', limits: Array(16).fill(-1).join(','), images: scratch.path },
+  );
   const failed = shim.expect([FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);
-  expect((await failed).payload.subarray(4).toString()).toMatch(/^criu failed/);
+  expect(decodeControl('ShimFailure', (await failed).payload).reason).toMatch(/^criu failed/);
   expect(statSync(log).uid).toBe(0);
   shim.close();
 });

@@ -14,6 +14,7 @@ import {
 import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
+import { decodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
@@ -177,7 +178,7 @@ describe('a shim without an agent', () => {
   ])('rejects a STATE with %s, in the confined relay', async (_flaw, state, message) => {
     shim.link.send(FRAME.state, state);
     const { type, payload } = await shim.launch(['/bin/cat']);
-    expect([type, payload.subarray(4).toString()]).toEqual([FRAME.failed, message]);
+    expect([type, decodeControl('ShimFailure', payload).reason]).toEqual([FRAME.failed, message]);
     expect(statusOf(shim.outerPidOf('krg-shim-relay'))).toMatchObject(RELAY_STATUS);
   });
 
@@ -205,7 +206,10 @@ describe('a shim without an agent', () => {
       }
     const status = shim.link.expect([FRAME.status], REPLY_TIMEOUT_MS);
     shim.link.send(FRAME.signal, u32(1, GUEST_PID, SIGKILL, 0, 0, ATTACKER, 0, 0));
-    expect((await status).payload).toEqual(u32(GUEST_PID, SIGKILL));
+    expect(decodeControl('ProcessStatus', (await status).payload)).toEqual({
+      pid: GUEST_PID,
+      waitStatus: SIGKILL,
+    });
   });
 
   test('bounds the input of a deputy that ignores the flow control window', async () => {
@@ -229,7 +233,7 @@ describe('a shim without an agent', () => {
   test('freezes the guest when the lease has expired, and thaws the guest on a renewal', async () => {
     const tree = join(cgroupRoot(), `krg-test-lease-${process.pid}`);
     const cgroup = join(tree, 'none');
-    const leased = await LoneShim.start(sockets, [`cgroup=${cgroup}`]);
+    const leased = await LoneShim.start(sockets, cgroup);
     mkdirSync(cgroup, { recursive: true });
     const renewAndExpect = async (ageMs: number, frozen: string): Promise<void> => {
       leased.link.send(FRAME.lease, pack([8, Math.floor(uptime() * 1000) - ageMs]));

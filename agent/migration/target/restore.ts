@@ -11,6 +11,7 @@ import { joinShimSession } from '../../platform/criu/image-sessions';
 import { renameGhosts } from '../../platform/criu/image-ghosts';
 import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
 import { announceLazyMemory, fetchLazyMemory } from './receive-images';
+import { decodeControl } from '../../platform/native/control';
 import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import {
@@ -179,8 +180,7 @@ async function runRestore(node: string, plan: RestorePlan, shim: NativeLink): Pr
 
 // Returns CRIU's own error, or the shim's message if CRIU did not start or had not yet written a log.
 function explainRestoreFailure(directory: string, frame: Frame): string {
-  const status = frame.payload.readInt32LE(0);
-  const output = frame.payload.subarray(4).toString('utf8').replace(/\0.*$/s, '');
+  const { criuStatus: status, reason: output } = decodeControl('ShimFailure', frame.payload);
   return status < 0 && output !== '' ? output : explainFailure(directory, 'restore', status, output);
 }
 

@@ -1,7 +1,6 @@
 // Starts and configures krg-shim for an incoming process tree. The shim runs in the guest PID namespace,
 // starts CRIU's restore, and remains the tree's parent on this node. This module builds the shim's PLAN and
-// START frames; see docs/reference/native-protocol.md.
-import { bytesOf } from '../../../proto/byte-text';
+// START frames; see proto/native/control.proto.
 import { makeTraversable, makePrivateDirectory } from '../../platform/daemon/private-directory';
 import { join } from 'node:path';
 import type { Owner, TreeDescription__Output } from '../../../proto';
@@ -11,13 +10,20 @@ import { startDaemon } from '../../platform/linux/child-process';
 import { restoreRequest } from '../../platform/criu/criu';
 import {
   inheritFdEntries,
-  rootOpenArguments,
+  describeRootOpened,
   type InheritedFile,
 } from '../../platform/criu/image-root-opened';
 import { socketSettings } from '../../platform/criu/image-sockets';
 import { terminalSizes } from '../../platform/criu/images';
-import { schedulingLines } from '../../platform/criu/thread-scheduling';
-import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../../platform/criu/unprivileged-images';
+import { formatScheduling } from '../../platform/criu/thread-scheduling';
+import { NO_CONFIG_ARGUMENT, ownerSettings } from '../../platform/criu/unprivileged-images';
+import {
+  decodeControl,
+  encodeControl,
+  type CriuPlan,
+  type PlannedChannel,
+  type TerminalSettings,
+} from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import { splitLaunchSpecification } from '../../platform/native/launch-specification';
 import { pagesId, waitForClose, type NativeLink } from '../../platform/native/native-link';
@@ -32,7 +38,6 @@ type Dependencies = Pick<
 const FIRST_CHANNEL_FD = 200;
 const RESTORE_MEMORY_FACTOR = 1.5; // CRIU's peak memory during a restore, as a multiple of the tree's memory.
 const PLAN_TIMEOUT_MS = 3000;
-const FAILED_MESSAGE_OFFSET = 4; // In a FAILED frame, the message follows the status.
 const PROGRAM_CHUNK_BYTES = 512 << 10; // the maximum frame size is 1 MiB
 
 export interface ShimPlan {
@@ -87,7 +92,7 @@ export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<Pla
     const answer = link.expect([FRAME.planned, FRAME.failed], PLAN_TIMEOUT_MS);
     link.send(FRAME.plan, payload);
     const { type, payload: output } = await answer;
-    if (type === FRAME.failed) throw new Error(output.subarray(FAILED_MESSAGE_OFFSET).toString('utf8'));
+    if (type === FRAME.failed) throw new Error(decodeControl('ShimFailure', output).reason);
     return { link, payload };
   } catch (error) {
     link.send(FRAME.abort);
@@ -133,55 +138,65 @@ function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
   return `guests/${pid}.${generation}/${description.processes[0]?.capabilities || 'none'}`;
 }
 
-// Builds the payload of the PLAN frame: a list of NUL-terminated `key=value` strings.
 function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffer {
-  const { description, program, sandbox, handedFiles = [] } = plan;
-  const openChannels = description.channels.filter((channel) => channel.fd >= 0);
-  return encodeStrings([
-    `cgroup=${cgroup}`,
-    ...(program === undefined ? criuLines(agent, plan) : ['launch=1']),
-    ...openChannels.map(
-      (channel) =>
-        `chan=${channel.id}:${channel.kind}:${channel.direction}:${FIRST_CHANNEL_FD + channel.id}${channel.shared ? ':s' : ''}`,
-    ),
-    ...openChannels
-      .filter((channel) => channel.kind === 'file')
-      .map((channel) => `file=${channel.id}:${channel.pid}:${channel.fd}`),
-    ...openChannels
-      .filter((channel) => channel.kind === 'tty' && channel.tty !== '')
-      .map((channel) => `tty=${channel.id}:${channel.tty}`),
-    ...terminalLines(description),
-    ...rootOpenArguments(handedFiles),
-    ...(sandbox === undefined ? [] : [`sandbox=${sandbox.holderPid}`]),
-    ...(sandbox?.isConfined === true ? ['confined=1'] : []),
-  ]);
+  const {
+    description: { channels, terminals },
+    program,
+    sandbox,
+    handedFiles = [],
+  } = plan;
+  return encodeControl('ShimPlan', {
+    criu: program === undefined ? planCriu(agent, plan) : undefined,
+    cgroup,
+    sandboxPid: sandbox?.holderPid,
+    isConfined: sandbox?.isConfined,
+    channels: channels.filter(({ fd }) => fd >= 0).map(planChannel),
+    ...(terminals && {
+      ptys: terminals.internal,
+      masterHolders: terminals.masterHolders,
+      sessionLeaders: terminals.sessionLeaders,
+      detached: terminals.detached.join(',') || undefined,
+    }),
+    ...describeRootOpened(handedFiles),
+  });
 }
 
-function criuLines(
+function planCriu(
   { config, failpoints, nativeDirectory }: Dependencies,
   { description: { processes, hardLimits }, owner, directory, clockOffsets, sandbox }: ShimPlan,
-): string[] {
-  const command = failpoints.command('criu-restore', config.criu.command);
-  return [
-    `log=${join(directory, 'criu.out')}`,
-    ...command.map((element) => `arg=${element}`),
-    `preload=${join(nativeDirectory, 'krg-ctty.so')}`,
+): CriuPlan {
+  const args = failpoints.command('criu-restore', config.criu.command);
+  return {
+    log: join(directory, 'criu.out'),
+    preload: join(nativeDirectory, 'krg-ctty.so'),
     ...(owner.kind === 'user' || sandbox !== undefined
-      ? [`arg=${NO_CONFIG_ARGUMENT}`, `images=${directory}`]
-      : []),
-    ...ownerPlanLines(owner, { clockOffsets, hardLimits, capabilities: processes[0]?.capabilities ?? '' }),
-  ];
+      ? { args: [...args, NO_CONFIG_ARGUMENT], images: directory }
+      : { args }),
+    ...ownerSettings(owner, { clockOffsets, hardLimits, capabilities: processes[0]?.capabilities ?? '' }),
+  };
 }
 
-function terminalLines({ terminals }: TreeDescription__Output): string[] {
-  if (terminals === null) return [];
-  const { internal: ownTerminals, masterHolders, sessionLeaders, detached } = terminals;
-  return [
-    ...ownTerminals.map(({ index, path }) => `pty=${index}:${path}`),
-    ...masterHolders.map(({ pid, index }) => `pty-holder=${pid}:${index}`),
-    ...sessionLeaders.map(({ pid, index }) => `leader=${pid}:${index}`),
-    ...(detached.length > 0 ? [`detached=${detached.join(',')}`] : []),
-  ];
+function planChannel({
+  id,
+  kind,
+  direction,
+  shared,
+  pid,
+  fd,
+  tty,
+}: TreeDescription__Output['channels'][number]): PlannedChannel {
+  return {
+    ...{ id, kind, direction, fd: FIRST_CHANNEL_FD + id, isShared: shared },
+    ...(kind === 'file' ? { holder: pid, holderFd: fd } : {}),
+    terminal: kind === 'tty' && tty !== '' ? parseTerminal(tty) : undefined,
+  };
+}
+
+// Parses `Channel.tty`. An invalid number becomes NaN, which encodeControl() rejects.
+function parseTerminal(text: string): TerminalSettings {
+  const parts = text.split(':');
+  const [rows = NaN, columns = NaN, xPixels = NaN, yPixels = NaN] = parts.map(Number);
+  return { size: { rows, columns, xPixels, yPixels }, termios: Buffer.from(parts[4] ?? '', 'hex') };
 }
 
 /** Sends the program of a remote exec to the shim, which creates the process and keeps the process paused. */
@@ -189,8 +204,7 @@ export function startLaunch(shim: NativeLink, pid: number, program: Buffer): voi
   const { privileged, unprivileged } = splitLaunchSpecification(program);
   for (let offset = 0; offset < unprivileged.length; offset += PROGRAM_CHUNK_BYTES)
     shim.send(FRAME.program, unprivileged.subarray(offset, offset + PROGRAM_CHUNK_BYTES));
-  const privilegedLines = privileged.map((entry) => `privileged=${entry}`);
-  shim.send(FRAME.start, encodeStrings([`root=${pid}`, `pids=${pid}`, ...privilegedLines]));
+  shim.send(FRAME.start, encodeControl('ShimStart', { root: pid, pids: [pid], privileged }));
 }
 
 /**
@@ -210,25 +224,23 @@ export function startPayload(
     ...inherited.map(({ id, kind, key }) => ({ fd: FIRST_CHANNEL_FD + id, kind, key })),
     ...inheritFdEntries(handedFiles),
   ];
-  const sizes =
+  const ptySizes =
     (description.terminals?.internal.length ?? 0) > 0
-      ? [...terminalSizes(directory)].map(([index, size]) => `size=${index}:${size}`)
+      ? [...terminalSizes(directory)].map(([index, size]) => ({ index, size }))
       : [];
   const sockets = inherited.filter((channel) => channel.kind === 'sock');
-  const settings = sockets.length === 0 ? new Map<string, string>() : socketSettings(directory);
-  return encodeStrings([
-    `root=${pid}`,
-    `pids=${description.processes.map((process) => process.pid).join(',')}`,
-    ...sizes,
-    ...schedulingLines(description.scheduling),
-    ...sockets.map(({ id, key }) => `socket=${id}:${settings.get(key) ?? '0'}`),
-    `request=${restoreRequest({ directory: imageDirectory, inherit, isLazy, isUnprivileged: owner.kind === 'user' }).toString('hex')}`,
-  ]);
-}
-
-// Some values come from the source node. A NUL in such a value would start an entry of that node's choice.
-function encodeStrings(texts: readonly string[]): Buffer {
-  if (texts.some((text) => text.includes('\0')))
-    throw new Error('the description of the process tree is invalid: a value contains a NUL character');
-  return bytesOf(texts.map((text) => `${text}\0`).join(''));
+  const settings = sockets.length === 0 ? undefined : socketSettings(directory);
+  return encodeControl('ShimStart', {
+    root: pid,
+    pids: description.processes.map((process) => process.pid),
+    ptySizes,
+    scheduling: formatScheduling(description.scheduling),
+    sockets: sockets.map(({ id, key }) => ({ channel: id, flags: 0, ...settings?.get(key) })),
+    criuRequest: restoreRequest({
+      directory: imageDirectory,
+      inherit,
+      isLazy,
+      isUnprivileged: owner.kind === 'user',
+    }),
+  });
 }

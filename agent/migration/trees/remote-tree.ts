@@ -10,6 +10,7 @@ import { getPriority } from 'node:os';
 import type { UserCredentials__Output } from '../../../proto';
 import { printable } from '../../../proto/printable';
 import { awakeMs } from '../../platform/daemon/awake-clock';
+import { encodeControl } from '../../platform/native/control';
 import {
   FRAME,
   isEndToEnd,
@@ -20,7 +21,6 @@ import {
   type ReceivedFrame,
 } from '../../platform/native/frames';
 import type { Logger } from '../../platform/daemon/log';
-import { encodeCheckpointEvent } from '../../platform/native/stream-positions';
 import type { NativeLink } from '../../platform/native/native-link';
 import { deputyId, type NativeSockets } from '../../platform/native/native-sockets';
 import type { AppendedFiles, RemoteWriter } from '../../platform/native/open-files';
@@ -225,7 +225,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (restarted !== undefined)
       link.send(
         FRAME.checkpoint,
-        encodeCheckpointEvent('restarted', restarted.generation, restarted.streams),
+        encodeControl('CheckpointEvent', {
+          action: 'RESTARTED',
+          generation: restarted.generation,
+          streams: restarted.streams,
+        }),
       );
     link.send(FRAME.link);
   }
@@ -239,8 +243,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    * - `discard`: stop keeping data
    */
   setStreamRetention(mode: 'keep' | 'hold' | 'done' | 'discard', streams?: readonly StreamPosition[]): void {
+    const action = ({ keep: 'RECORD', hold: 'HOLD_OUTPUT', done: 'TAKEN', discard: 'DISCARD' } as const)[
+      mode
+    ];
     for (const deputyLink of this.deputies.values())
-      deputyLink.send(FRAME.checkpoint, encodeCheckpointEvent(mode, 0, streams));
+      deputyLink.send(FRAME.checkpoint, encodeControl('CheckpointEvent', { action, generation: 0, streams }));
   }
 
   // A deputy that was killed individually leaves its sentinel alive. The sentinel then listens on the
@@ -508,7 +515,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   leaveAppended(key: string): void {
     for (const [pid, deputyLink] of this.deputies)
       for (const channel of this.exitStatuses.has(pid) ? this.appendChannelsOf(pid) : [])
-        if (channel.key === key) deputyLink.send(FRAME.keepAppend, Buffer.of(channel.id, 0));
+        if (channel.key === key)
+          deputyLink.send(FRAME.keepAppend, encodeControl('KeepAppend', { channel: channel.id }));
   }
 
   // A deputy exits on receiving FRAME.exit and clears the O_APPEND flags that krg set. The deputy must first

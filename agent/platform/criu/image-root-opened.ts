@@ -171,17 +171,29 @@ export function inheritFdEntries(
 }
 
 /**
- * Returns the arguments that tell a native helper to open the files as root, under the descriptor numbers of
- * `inheritFdEntries`, and which descriptor is the working directory. native/lib/root-opened-file.h defines
- * the format.
+ * Describes the files for a native helper that opens them as root, under the descriptor numbers of
+ * `inheritFdEntries`, and returns which descriptor is the working directory. native/lib/root-opened-file.h
+ * defines the format.
  */
-export function rootOpenArguments(files: readonly InheritedFile[]): string[] {
+export function describeRootOpened(files: readonly InheritedFile[]): {
+  rootOpened: string[];
+  directoryFd: number | undefined;
+} {
   const directory = files.findIndex(({ isWorkingDirectory }) => isWorkingDirectory);
-  return [
-    ...files.map(
+  return {
+    rootOpened: files.map(
       ({ flags, offset, dev, inode, path }, index) =>
-        `root-opened=${FIRST_DESCRIPTOR + index}:${flags.toString(8)}:${offset}:${dev}:${inode}:${path}`,
+        `${FIRST_DESCRIPTOR + index}:${flags.toString(8)}:${offset}:${dev}:${inode}:${path}`,
     ),
-    ...(directory < 0 ? [] : [`directory=${FIRST_DESCRIPTOR + directory}`]),
+    directoryFd: directory < 0 ? undefined : FIRST_DESCRIPTOR + directory,
+  };
+}
+
+/** Returns the result of `describeRootOpened` as arguments for krg-restart. */
+export function rootOpenArguments(files: readonly InheritedFile[]): string[] {
+  const { rootOpened, directoryFd } = describeRootOpened(files);
+  return [
+    ...rootOpened.map((file) => `root-opened=${file}`),
+    ...(directoryFd === undefined ? [] : [`directory=${directoryFd}`]),
   ];
 }

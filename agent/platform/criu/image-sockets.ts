@@ -3,6 +3,7 @@
 // peers that CRIU must not act on at restore.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { ChannelSocket, RawSocketOption } from '../native/control';
 import {
   bytesIn,
   changeEntries,
@@ -13,6 +14,8 @@ import {
   withFields,
   readImage,
 } from './image-format';
+
+type SocketSettings = Omit<ChannelSocket, 'channel'>;
 
 const UNIX_SOCKET = 16; // field of file_entry
 const INODE = 2;
@@ -96,55 +99,53 @@ export function withoutServices(image: Buffer, inodes: ReadonlySet<number>): Buf
 }
 
 /**
- * Returns the file flags and socket options of each Unix socket, indexed by CRIU's key `unix[INODE]`. Each
- * value has the form `FLAGS,OPTION:HEX,...`, and is appended to a channel in the shim's START frame
- * (docs/reference/native-protocol.md).
+ * Returns the file flags and socket options of each Unix socket, indexed by CRIU's key `unix[INODE]`.
  */
-export function socketSettings(directory: string): Map<string, string> {
+export function socketSettings(directory: string): Map<string, SocketSettings> {
   const file = join(directory, 'files.img');
-  return existsSync(file) ? settingsOfSockets(readImage(file)) : new Map<string, string>();
+  return existsSync(file) ? settingsOfSockets(readImage(file)) : new Map<string, SocketSettings>();
 }
 
 /** Extracts the result of `socketSettings` from the contents of files.img. */
-export function settingsOfSockets(image: Buffer): Map<string, string> {
-  const settings = new Map<string, string>();
+export function settingsOfSockets(image: Buffer): Map<string, SocketSettings> {
+  const settings = new Map<string, SocketSettings>();
   for (const { message } of entriesOf(image)) {
     const socket = bytesIn(message, UNIX_SOCKET);
     if (socket === undefined) continue;
-    const flags = (numberIn(socket, FLAGS) ?? 0).toString(8);
+    const flags = numberIn(socket, FLAGS) ?? 0;
     const options = optionsOf(bytesIn(socket, OPTIONS) ?? Buffer.alloc(0));
-    settings.set(`unix[${numberIn(socket, INODE) ?? 0}]`, [flags, ...options].join(','));
+    settings.set(`unix[${numberIn(socket, INODE) ?? 0}]`, { flags, options });
   }
   return settings;
 }
 
-function optionsOf(entry: Buffer): string[] {
+function optionsOf(entry: Buffer): RawSocketOption[] {
   const locks = numberIn(entry, BUFFER_LOCKS) ?? SEND_BUFFER.lock + RECEIVE_BUFFER.lock;
   return [
     ...[SEND_BUFFER, RECEIVE_BUFFER]
       .filter(({ lock }) => (locks & lock) !== 0)
       // The kernel doubles a buffer size in setsockopt, so halve the dumped size.
-      .map(({ field, option }) => `${option}:${encodeIntHex((numberIn(entry, field) ?? 0) / 2)}`),
-    ...[SEND_TIMEOUT, RECEIVE_TIMEOUT].map(
-      ({ field, option }) =>
-        `${option}:${encodeTimevalHex(numberIn(entry, field) ?? 0, numberIn(entry, field + 1) ?? 0)}`,
-    ),
+      .map(({ field, option }) => ({ name: option, value: encodeInt((numberIn(entry, field) ?? 0) / 2) })),
+    ...[SEND_TIMEOUT, RECEIVE_TIMEOUT].map(({ field, option }) => ({
+      name: option,
+      value: encodeTimeval(numberIn(entry, field) ?? 0, numberIn(entry, field + 1) ?? 0),
+    })),
     ...[...FLAGS_AND_COUNTS].flatMap(([field, option]) => {
       const value = numberIn(entry, field);
-      return value === undefined ? [] : [`${option}:${encodeIntHex(value)}`];
+      return value === undefined ? [] : [{ name: option, value: encodeInt(value) }];
     }),
   ];
 }
 
-function encodeIntHex(value: number): string {
+function encodeInt(value: number): Buffer {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32LE(Math.floor(value));
-  return bytes.toString('hex');
+  return bytes;
 }
 
-function encodeTimevalHex(seconds: number, microseconds: number): string {
+function encodeTimeval(seconds: number, microseconds: number): Buffer {
   const bytes = Buffer.alloc(16);
   bytes.writeBigUInt64LE(BigInt(seconds));
   bytes.writeBigUInt64LE(BigInt(microseconds), 8);
-  return bytes.toString('hex');
+  return bytes;
 }

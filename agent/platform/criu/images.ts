@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOf, textOf } from '../../../proto/byte-text';
+import { type WindowSize } from '../native/control';
 import {
   bytesIn,
   changeEntries,
@@ -75,19 +76,21 @@ export function clearTerminalOwners(directory: string): void {
   );
 }
 
-/** Returns the window sizes of the dumped pseudo-terminals, by pty index, as "rows:cols:xpixel:ypixel". */
-export function terminalSizes(directory: string): Map<number, string> {
+/** Returns the window sizes of the dumped pseudo-terminals, by pty index. */
+export function terminalSizes(directory: string): Map<number, WindowSize> {
   const file = join(directory, TTY_INFO);
-  return existsSync(file) ? sizesOfTerminals(readImage(file)) : new Map<number, string>();
+  return existsSync(file) ? sizesOfTerminals(readImage(file)) : new Map<number, WindowSize>();
 }
 
 /** Extracts the window sizes from the contents of tty-info.img. A terminal that was hung up has no size. */
-export function sizesOfTerminals(image: Buffer): Map<number, string> {
-  const sizes = entriesOf(image).flatMap(({ message }): [number, string][] => {
+export function sizesOfTerminals(image: Buffer): Map<number, WindowSize> {
+  const sizes = entriesOf(image).flatMap(({ message }): [number, WindowSize][] => {
     const [pty, size] = [bytesIn(message, FIELD_PTY), bytesIn(message, FIELD_WINSIZE)];
-    return pty === undefined || size === undefined
-      ? []
-      : [[numberIn(pty, 1) ?? 0, [1, 2, 3, 4].map((field) => numberIn(size, field) ?? 0).join(':')]];
+    if (pty === undefined || size === undefined) return [];
+    const [rows = 0, columns = 0, xPixels = 0, yPixels = 0] = [1, 2, 3, 4].map((field) =>
+      numberIn(size, field),
+    );
+    return [[numberIn(pty, 1) ?? 0, { rows, columns, xPixels, yPixels }]];
   });
   return new Map(sizes);
 }

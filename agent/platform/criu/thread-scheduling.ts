@@ -58,8 +58,8 @@ function resetFlagIn(directory: string, tid: number): number {
 }
 
 /** Returns the entries with which krg-shim or krg-restart applies the attributes as root. */
-export function schedulingLines(threads: readonly ThreadScheduling__Output[]): string[] {
+export function formatScheduling(threads: readonly ThreadScheduling__Output[]): string[] {
   return threads.map(
-    ({ tid, nice, policy, priority, oomScore }) => `sched=${tid}:${nice}:${policy}:${priority}:${oomScore}`,
+    ({ tid, nice, policy, priority, oomScore }) => `${tid}:${nice}:${policy}:${priority}:${oomScore}`,
   );
 }

@@ -18,6 +18,7 @@ import type { ClocksUs } from '../linux/proc/clocks';
 import { readAllCapabilities } from '../linux/proc/machine';
 import { changeEntries, changeField, changeImage, fieldsOf, withFields, type Field } from './image-format';
 import { RESTORE_LOG } from './criu';
+import { type CriuPlan } from '../native/control';
 import { clearTerminalOwners } from './images';
 
 // Root's CRIU caches its kernel probe results in this file. Probing takes about 25 ms.
@@ -49,19 +50,24 @@ export interface InheritedState {
   readonly capabilities: string;
 }
 
-/** Returns the entries that tell krg-shim or krg-restart with which credentials to start CRIU. */
-export function ownerPlanLines(
+/** Returns the settings that tell krg-shim with which credentials to start CRIU. */
+export function ownerSettings(
   owner: Owner,
   { clockOffsets, hardLimits, capabilities }: InheritedState,
-): string[] {
-  const userLine = `user=${formatOwner(owner)}`;
-  if (owner.kind === 'root') return [userLine];
-  return [
-    userLine,
-    `clocks=${clockOffsets.monotonicUs}:${clockOffsets.boottimeUs}`,
-    `limits=${hardLimits.join(',')}`,
-    ...(decodeSets(capabilities)?.filtered === true ? ['filter=1'] : []),
-  ];
+): Pick<CriuPlan, 'user' | 'clocks' | 'limits' | 'filter'> {
+  const user = formatOwner(owner);
+  if (owner.kind === 'root') return { user };
+  return {
+    user,
+    clocks: `${clockOffsets.monotonicUs}:${clockOffsets.boottimeUs}`,
+    limits: hardLimits.join(','),
+    ...(decodeSets(capabilities)?.filtered === true ? { filter: true } : {}),
+  };
+}
+
+/** Returns the result of `ownerSettings` as arguments for krg-restart. */
+export function ownerPlanLines(owner: Owner, state: InheritedState): string[] {
+  return Object.entries(ownerSettings(owner, state)).map(([key, value]) => `${key}=${value}`);
 }
 
 /**

@@ -216,7 +216,7 @@ export function readRefused(frame: Frame): { permanent: boolean; message: string
   return { permanent: frame.payload.readUInt8(0) !== 0, message: frame.payload.subarray(1).toString() };
 }
 
-/** Decodes the PID and wait status of an EXIT or STATUS frame. */
+/** Decodes the PID and wait status of an EXIT frame. */
 export function readExit(frame: Frame): { pid: number; status: number } {
   return { pid: frame.payload.readUInt32LE(0), status: frame.payload.readUInt32LE(4) };
 }

@@ -156,15 +156,15 @@ export class UserFiles {
   }
 
   /**
-   * Returns the window size and termios of the terminal behind a descriptor, formatted for `tty=` in the
-   * START frame (docs/reference/native-protocol.md). Rejects if the descriptor is not a terminal.
+   * Returns the window size and termios of the terminal behind a descriptor, formatted for `Channel.tty` in
+   * proto/peer.proto. Rejects if the descriptor is not a terminal.
    */
   async terminal(outerPid: number, fd: number): Promise<string> {
     const request = encodeControl('DescriptorRef', { outerPid, fd });
     const [settings] = await this.query(FRAME.queryTerminal, request, 'TerminalSettings');
     if (settings === undefined) throw new Error(`descriptor ${fd} is no longer a terminal`);
-    const { rows, columns, xPixels, yPixels, termios } = settings;
-    return [rows, columns, xPixels, yPixels, termios.toString('hex')].join(':');
+    const { rows, columns, xPixels, yPixels } = settings.size;
+    return [rows, columns, xPixels, yPixels, settings.termios.toString('hex')].join(':');
   }
 
   /**
@@ -445,13 +445,11 @@ function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFil
     if (open === undefined) continue;
     const { error, internet, ...fields } = open;
     if (error !== 0) return { reason: statFailureReason(open.link, error) };
-    processes
-      .at(-1)
-      ?.push({
-        ...fields,
-        internet: internet && parseInternetSocket(internet),
-        procPath: `/proc/${pid}/fd/${open.fd}`,
-      });
+    processes.at(-1)?.push({
+      ...fields,
+      internet: internet && parseInternetSocket(internet),
+      procPath: `/proc/${pid}/fd/${open.fd}`,
+    });
   }
   return { open: processes };
 }

@@ -44,9 +44,21 @@ test('extracts flags, timeouts, and half of each buffer size that the program ha
     [1, 1],
     [3, message([[1, 2]])],
   ]);
+  const option = (name: number, hex: string): object => ({ name, value: Buffer.from(hex, 'hex') });
   const zeroTimeval = '0'.repeat(32);
   expect([...settingsOfSockets(image(other, message([[16, socket]])))]).toEqual([
-    ['unix[4711]', `4002,7:30750000,21:${zeroTimeval},20:070000000000000020a1070000000000,16:01000000`],
+    [
+      'unix[4711]',
+      {
+        flags: 0o4002,
+        options: [
+          option(7, '30750000'),
+          option(21, zeroTimeval),
+          option(20, '070000000000000020a1070000000000'),
+          option(16, '01000000'),
+        ],
+      },
+    ],
   ]);
 });
 

@@ -71,8 +71,8 @@ test('reads window sizes by pty index, and skips terminals that are not ptys or 
     .map((fields) => Buffer.concat([Buffer.from([8, 1]), ...fields]))
     .flatMap((entry) => [Buffer.from([entry.length, 0, 0, 0]), entry]);
   expect([...sizesOfTerminals(Buffer.concat([Buffer.alloc(8), ...parts]))]).toEqual([
-    [3, '24:80:0:0'],
-    [300, '50:300:4:5'],
+    [3, { rows: 24, columns: 80, xPixels: 0, yPixels: 0 }],
+    [300, { rows: 50, columns: 300, xPixels: 4, yPixels: 5 }],
   ]);
 });
 

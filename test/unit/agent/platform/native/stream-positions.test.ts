@@ -1,10 +1,7 @@
 // Tests extracting the stream positions at a checkpoint from the STATE frames of the shim, the process that
 // relays the streams of a migrated process on the remote node.
 import { encodeFrame, FRAME, STATE_CONTINUES } from '../../../../../agent/platform/native/frames';
-import {
-  encodeCheckpointEvent,
-  readStreamPositions,
-} from '../../../../../agent/platform/native/stream-positions';
+import { readStreamPositions } from '../../../../../agent/platform/native/stream-positions';
 
 const u16 = (value: number): Buffer => Buffer.from(Uint16Array.of(value).buffer);
 const u32 = (value: number): Buffer => Buffer.from(Uint32Array.of(value).buffer);
@@ -34,9 +31,4 @@ test('computes the position after all received input and written output, across 
     { channel: 0, inputBytes: 14, outputBytes: 0 },
     { channel: 3, inputBytes: 0, outputBytes: 102 },
   ]);
-});
-
-test('encodes the positions in the format that deputies expect', () => {
-  const encoded = encodeCheckpointEvent('restarted', 7, [{ channel: 3, inputBytes: 1, outputBytes: 2 }]);
-  expect(encoded).toEqual(Buffer.concat([Buffer.of(2), u32(7), u16(3), u64(1), u64(2)]));
 });
