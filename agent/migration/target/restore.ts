@@ -37,6 +37,7 @@ import {
   type PlannedShim,
   type ShimPlan,
 } from './shim';
+import { assertSocketSyntax } from './socket-syntax';
 import { setSocketOptions } from '../common/socket-options';
 import { StepTimer } from '../../platform/daemon/step-timer';
 
@@ -113,6 +114,7 @@ export async function restorePaused(
   if (pidRefusal !== undefined) return pidRefusal;
   await fetchLazyMemory(tree.pages, plan);
   if (plan.lazy.length > 0 && plan.mode !== 'postcopy') stepTimer.end('memory');
+  assertSocketSyntax(plan.description);
   await setSocketOptions(agent, plan.description.socketOptions, outerPids);
   if (plan.sandbox?.hasNetwork === true)
     await connectSockets(agent, plan.sandbox, plan.description, outerPids);
