@@ -27,6 +27,7 @@
 #include "lib/status-line.h"
 #include "lib/text-files.h"
 #include "lib/user-credentials.h"
+#include "restart/criu-reader.h"
 #include "restart/restart.h"
 
 #include <errno.h>
@@ -55,8 +56,6 @@ enum {
     MAX_LOST_SOCKETS = 4096,
     STANDARD_STREAMS = 3,
     KIND_BYTES = 8,
-    ERROR_BYTES = 300,
-    MAX_LOG_LINES = 1000,
     MAX_ANCESTORS = 4096,
     USER_CRIU_TIMEOUT_MS = 3600000, /* a user can stop CRIU, and CRIU has a capability */
     MAX_OPEN_DIRECTORIES = 16       /* for nftw(3) */
@@ -406,17 +405,13 @@ static void apply_to_restored(const char *const *entries, int count, void (*appl
 }
 
 /* Answers CRIU's notifications until the restore ends. Returns true if CRIU reports success. */
-static bool drive_criu(int socket, const struct plan *plan) {
-    static unsigned char message[CRIU_MAX_BYTES];
+static bool drive_criu(int socket, const struct criu_reader *reader, const struct plan *plan) {
     struct criu_response response;
     long long start_ms = plan->report == 0 ? now_ms() : 0; /* a job's automatic restart has no reader */
     bool is_paused = false;
     for (;;) {
-        long size =
-            await_criu(socket, plan, start_ms) < 0 ? -1 : swrk_receive(socket, message, sizeof message);
-        if (size < 0 && (errno == EINTR || errno == EAGAIN)) continue;
-        if (size <= 0) return false;
-        if (!parse_criu_response(message, (size_t)size, &response)) continue;
+        if (await_criu(reader->socket, plan, start_ms) < 0 && errno == EINTR) continue;
+        if (!receive_criu_response(reader, &response)) return false;
         if (response.type != CRIU_NOTIFY) return response.success && is_paused;
         if (strcmp(response.stage, "pre-restore") == 0) enter_directory(plan);
         /*
@@ -441,27 +436,6 @@ static bool drive_criu(int socket, const struct plan *plan) {
 }
 
 /*
- * Extracts the first relevant error message from CRIU's log, without the source location that precedes the
- * message.
- */
-static void read_error(const char *images, char text[ERROR_BYTES]) {
-    char line[1024];
-    snprintf(line, sizeof line, "%s/restore.log", images);
-    FILE *log = fopen(line, "re"); /* the user's CRIU can write to the log, but cannot replace it */
-    snprintf(text, ERROR_BYTES, "CRIU logged no error");
-    for (int i = 0; i < MAX_LOG_LINES && log != NULL && fgets(line, sizeof line, log) != NULL; i++) {
-        const char *error = strstr(line, "Error (");
-        const char *message = error == NULL ? NULL : strstr(error, "): ");
-        if (message == NULL || strstr(line, "RLIMIT_NOFILE for self") != NULL) continue;
-        snprintf(text, ERROR_BYTES, "%.*s", (int)strcspn(message + 3, "\n"), message + 3);
-        for (char *at = text; *at != '\0'; at++) /* the text may go to root's terminal */
-            if ((unsigned char)*at < ' ' || *at == 0x7f) *at = '?';
-        break;
-    }
-    if (log != NULL) fclose(log);
-}
-
-/*
  * Sets pid_max unless `limit` is 0. A process that was forked on another node has a PID from that node's
  * range, which may exceed this node's pid_max. CRIU running as a user may not raise the limit.
  */
@@ -472,21 +446,25 @@ static void set_pid_max(long limit) {
 }
 
 static void restore(const struct plan *plan) {
-    char error[ERROR_BYTES];
+    char error[CRIU_ERROR_BYTES], log[PATH_MAX];
     int socket;
     struct winsize size;
     int terminal = find_terminal_fd();
     bool has_size = terminal >= 0 && ioctl(terminal, TIOCGWINSZ, &size) == 0;
     set_pid_max(plan->pid_limit);
     pid_t criu = start_criu(plan, &socket);
-    bool is_running = swrk_send(socket, plan->request, plan->request_size) && drive_criu(socket, plan);
+    const struct criu_reader reader = start_criu_reader(socket);
+    bool is_running =
+        swrk_send(socket, plan->request, plan->request_size) && drive_criu(socket, &reader, plan);
+    stop_criu_reader(&reader);
     close(socket);
     if (is_running) kill(criu, SIGKILL); /* CRIU's work is done, and its capability must not outlast it */
     while (waitpid(criu, NULL, 0) < 0 && errno == EINTR) continue;
     set_pid_max(plan->normal_pid_limit);
     /* CRIU has set the window size of the checkpoint, so put the terminal's actual size back. */
     if (has_size) ioctl(terminal, TIOCSWINSZ, &size);
-    if (!is_running) read_error(plan->images, error);
+    snprintf(log, sizeof log, "%s/restore.log", plan->images);
+    if (!is_running) read_criu_error(log, error);
     remove_images(plan->images);
     if (!is_running) die(EXIT_REFUSED, "cannot restart process %ld: %s", plan->pid, error);
 }

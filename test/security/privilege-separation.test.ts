@@ -1,6 +1,6 @@
 // Tests that the programs which parse bytes from another node run without root and under a seccomp allowlist,
 // and that the shim's privileged monitor acts only on its own guest. See docs/design/privilege-separation.md.
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   existsSync,
@@ -13,6 +13,7 @@ import {
 } from 'node:fs';
 import { uptime } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { decodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
@@ -118,6 +119,34 @@ describe('krg-precopy', () => {
     expect(precopy.complete({ allowSeparateBase: false })).rejects.toThrow(
       'before the processes are frozen',
     ));
+});
+
+test("krg-restart parses CRIU's messages and log in a confined process", async () => {
+  const images = join(scratch.path, 'restart/images');
+  const statusFile = join(scratch.path, 'reader-status');
+  mkdirSync(images, { recursive: true });
+  // This stand-in for CRIU records the status of its sibling, sends a malformed message, and logs an error.
+  const criu = `status() { cat /proc/$(pgrep -P $PPID -x krg-criu-reader)/status; }
+    for _ in $(seq 300); do status | grep -q '^Seccomp:.2' && break; sleep 0.1; done; status > ${statusFile}
+    printf '\\052\\377\\377' >&$1; printf 'Error (x.c:1): \\033[2Jforged\\n' > ${images}/restore.log`;
+  const args = [
+    'pid=4000000',
+    `images=${images}`,
+    'user=root',
+    'request=0802',
+    `preload=${NATIVE_DIRECTORY}/krg-ctty.so`,
+  ];
+  const restart = promisify(execFile)(join(NATIVE_DIRECTORY, 'krg-restart'), [
+    ...args,
+    '--',
+    'bash',
+    '-c',
+    criu,
+  ]);
+  await expect(restart).rejects.toMatchObject({
+    stderr: 'restart: cannot restart process 4000000: ?[2Jforged\n',
+  });
+  expect(parseStatus(readFileSync(statusFile, 'utf8'))).toMatchObject(RELAY_STATUS);
 });
 
 describe('a shim without an agent', () => {
