@@ -173,7 +173,6 @@ const onRootsOwnFiles = [
   'checkpoint/temporary-files',
   'checkpoint/disk-capacity',
   // Reads /proc, and checks the owner of a process after opening the process's files.
-  'api/procfs/user-namespace',
   // Uses the pipes of krg-spawn, which is the agent's own child.
   'platform/native/spawner',
 ];

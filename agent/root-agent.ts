@@ -7,9 +7,8 @@
 import { chmodSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { isIPv6, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { localRange, type Refusal, type TaskStart__Output } from '../proto';
+import { localRange } from '../proto';
 import { mayRunOn } from '../proto/node-sets';
-import { refusal } from '../proto/errors';
 import { Signals } from './api/processes/signals';
 import type { RootAgentContext } from './root-context';
 import { ProcessWaits } from './api/processes/waits';
@@ -81,7 +80,6 @@ import { every } from './platform/daemon/ticker';
 import { PidCursor } from './platform/linux/pid-cursor';
 import { PowerControl } from './scheduling/drain/power';
 import { Netboot } from './cluster/netboot/netboot';
-import { UNKNOWN_USER_NAME, userMismatchReason } from './platform/linux/user-names';
 import { LimitSync } from './migration/trees/limit-sync';
 import { PrioritySync } from './migration/trees/priority-sync';
 import { ProcessTable, type NodeProcess } from './platform/linux/process-table';
@@ -106,7 +104,11 @@ import { TreeInspector } from './migration/source/tree-inspector';
 import { IncomingMigrations } from './migration/target/incoming-migrations';
 import { USAGE_REPORT_INTERVAL_MS, TaskHost } from './migration/tasks/task-host';
 import { TaskMemoryQuota } from './migration/tasks/task-memory';
-import { buildRunAsCommand, readTaskCredentials } from './migration/tasks/task-credentials';
+import {
+  buildRunAsCommand,
+  readTaskCredentials,
+  whyTaskUserRefused,
+} from './migration/tasks/task-credentials';
 import { ClusterProcfs } from './api/procfs/cluster-procfs';
 import { SmoothedUsage } from './scheduling/balancing/smoothed-usage';
 import { ClusterWatch } from './api/watch/cluster-watch';
@@ -186,7 +188,8 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   const taskMemory = new TaskMemoryQuota();
   const taskHost = new TaskHost(
     {
-      admit: (start) => userMismatchRefusal(start) ?? balancer.admitTask(start),
+      checkUser: (start) => whyTaskUserRefused(node, start),
+      admit: (start) => balancer.admitTask(start),
       recordArrival: (pid, isHere) => balancer.onArrivalFinished(pid, isHere),
     },
     taskMemory,
@@ -622,14 +625,6 @@ function periodicWork(
       work: () => (capabilities.removeEmptyCgroups(frozenTrees.origins()), execPlacement.refresh()),
     },
   ];
-}
-
-function userMismatchRefusal({ uid, userName }: TaskStart__Output): Refusal | undefined {
-  if (userMismatchReason(uid, userName) === undefined) return undefined;
-  return refusal('task-uid-mismatch', {
-    uid,
-    homeName: userName === UNKNOWN_USER_NAME ? 'unassigned' : userName,
-  });
 }
 
 // Chooses the target for `migrate PID balance`: the allowed online node with the lowest load relative to its

@@ -50,7 +50,7 @@ import { disconnectSyslog } from '../migration/source/socket-handover';
 import type { FrozenTree, FrozenTrees } from '../migration/source/frozen-trees';
 import type { NodeProcess } from '../platform/linux/process-table';
 import { clocksOf } from '../platform/linux/proc/clocks';
-import { reportedUserName } from '../platform/linux/user-names';
+import { reportedGroupNames, reportedUserName } from '../platform/linux/user-names';
 import { readArgs, readStatus } from '../platform/linux/proc/proc';
 import type { TreeInspector } from '../migration/source/tree-inspector';
 import { formatBytes } from '../../scheduler/state/format';
@@ -431,6 +431,7 @@ export class CheckpointWriter {
       node: peers.self.name,
       uid,
       userName: reportedUserName(uid),
+      groupNames: reportedGroupNames(user),
       user,
       isRoot: user === null,
       hardLimits: readHardLimits(processes),

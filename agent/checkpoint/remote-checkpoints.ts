@@ -21,7 +21,7 @@ import { effectiveSetsFor } from '../../proto/capability-cgroup';
 import { refusalOfResult } from '../cluster/rpc/peer-client';
 import type { CheckpointRecord, FileServerSavepoint, HomeRecord } from '../platform/daemon/record-store';
 import { NO_CLOCKS } from '../platform/linux/proc/clocks';
-import { reportedUserName } from '../platform/linux/user-names';
+import { reportedGroupNames, reportedUserName } from '../platform/linux/user-names';
 import { createFinalDirectory } from '../platform/criu/pre-dump-rounds';
 import { connectSender } from '../migration/common/data-link';
 import { listenForData } from '../migration/target/receive-images';
@@ -351,6 +351,7 @@ function buildManifest(description: TreeDescription__Output, version: number, no
     node,
     uid,
     userName: reportedUserName(uid),
+    groupNames: reportedGroupNames(user),
     ...{ user, isRoot, hardLimits, scheduling },
     ledTerminal: (terminals?.sessionLeaders.length ?? 0) > 0,
     clocks: clocks ?? NO_CLOCKS,

@@ -59,6 +59,7 @@ import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../platform/criu/unprivilege
 import { offsetsFrom } from '../platform/linux/proc/clocks';
 import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
 import { readStat } from '../platform/linux/proc/proc';
+import { whyAccountRefused } from '../platform/native/account-check';
 import { userMismatchReason } from '../platform/linux/user-names';
 import { toRefusalMessage } from '../cluster/rpc/peer-client';
 
@@ -232,6 +233,7 @@ export class Restarts {
     criuVersion: checkpointVersion,
     uid,
     userName = '',
+    groupNames,
     user,
   }: Manifest): Promise<Refusal | undefined> {
     const { criuHealth, peers } = this.agent;
@@ -243,7 +245,9 @@ export class Restarts {
         ...withContext(`${peers.self.name} cannot restart the checkpoint`, tracingObstacle),
         kind: 'failed',
       };
-    const userMismatch = userMismatchReason(uid, userName);
+    const userMismatch =
+      userMismatchReason(uid, userName) ??
+      (user === null ? undefined : await whyAccountRefused(this.agent, user, groupNames));
     if (userMismatch !== undefined) return { ...userMismatch, kind: 'not-permitted' };
     return isOlderVersion(installedVersion, checkpointVersion)
       ? refusal('checkpoint-from-newer-criu', { checkpointVersion, node: peers.self.name, installedVersion })

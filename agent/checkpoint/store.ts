@@ -42,6 +42,8 @@ export interface Manifest extends OwnerFields {
   readonly uid: number;
   /** The name of `uid` on the node that stored the checkpoint. */
   readonly userName: string;
+  /** The names of the user's groups on that node, by GID. Absent in older checkpoints. */
+  readonly groupNames?: Readonly<Record<number, string>>;
   /** The hard resource limits, and the scheduling attributes that root restores, as in `TreeDescription`. */
   readonly hardLimits: readonly number[];
   readonly scheduling: readonly ThreadScheduling__Output[];

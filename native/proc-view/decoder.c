@@ -8,6 +8,7 @@
  */
 #include "proc-view/view.h"
 
+#include "cluster-proc/encoded-owner.h"
 #include "lib/errors.h"
 #include "lib/privileges.h"
 #include "lib/syscall-filter.h"
@@ -113,13 +114,15 @@ static const struct report *run_decoder(struct encoded_view view, const struct s
     return report;
 }
 
-/* Errors are ignored: the entry may not exist, and a user namespace may lack the ID. */
+/* Errors are ignored: the entry may not exist. */
 static void set_owner(int directory, const char *path, const struct owner *owner) {
     struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
                            .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
     int entry = (int)syscall(SYS_openat2, directory, path, &how, sizeof how);
     if (entry < 0) return;
-    fchownat(entry, "", owner->uid, owner->gid, AT_EMPTY_PATH);
+    const struct timespec times[] = {encode_owner(owner->uid, owner->gid), {.tv_nsec = UTIME_OMIT}};
+    if (geteuid() == 0) fchownat(entry, "", owner->uid, owner->gid, AT_EMPTY_PATH);
+    else utimensat(entry, ".", times, 0);
     close(entry);
 }
 

@@ -97,12 +97,27 @@ static void format_request(char *request, size_t size, const struct needs *needs
         length += (size_t)snprintf(request + length, size - length, "%s,", view_files[i].name);
 }
 
+/* Adds a library from native/build to LD_PRELOAD. Needs /proc/self/exe, so call before /proc is replaced. */
+static void preload(const char *library) {
+    char list[12800];
+    const char *previous = getenv("LD_PRELOAD");
+    package_file_path(list, sizeof list, library);
+    size_t length = strlen(list);
+    if (previous != NULL) snprintf(list + length, sizeof list - length, ":%s", previous);
+    setenv("LD_PRELOAD", list, 1);
+}
+
+static void preload_owners(void) {
+    if (geteuid() != 0) preload("native/build/krg-owners.so");
+}
+
 _Noreturn static void run_with_snapshot(char **command, struct needs needs) {
     char request[400];
     const struct view_self self = {(uint32_t)getpid(), command[0], command};
     bool local = sees_local_metrics();
     format_request(request, sizeof request, &needs);
     struct encoded_view view = fetch_view(request);
+    preload_owners();
     int real_proc;
     write_snapshot(view, enter_empty_view(&real_proc), &self,
                    (struct tree_options){.local = local, .memory = needs.memory, .threads = needs.threads});
@@ -115,24 +130,20 @@ _Noreturn static void run_with_snapshot(char **command, struct needs needs) {
  * so that they reach processes on any node. The library also fills the NODE column (preload/node-column.c).
  */
 static void preload_steering(void) {
-    char script[4200], library[8400], launcher[16];
+    char script[4200], launcher[16];
     const char *previous_preload = getenv("LD_PRELOAD");
     package_file_path(script, sizeof script, "dist/cli/standalone/processes/steer-main.js");
-    package_file_path(library, sizeof library, "native/build/krg-steer.so");
-    if (previous_preload != NULL) {
-        size_t length = strlen(library);
-        snprintf(library + length, sizeof library - length, ":%s", previous_preload);
-        setenv("KRG_STEER_PRELOAD", previous_preload, 1);
-    }
+    if (previous_preload != NULL) setenv("KRG_STEER_PRELOAD", previous_preload, 1);
     snprintf(launcher, sizeof launcher, "%d", start_steering_launcher(script));
     setenv("KRG_STEER", launcher, 1);
-    setenv("LD_PRELOAD", library, 1);
+    preload("native/build/krg-steer.so");
 }
 
 _Noreturn static void run_with_live_view(char **command) {
     bool local = sees_local_metrics();
     size_t name_length = inspect_nodes(fetch_view("view kinds="));
-    preload_steering(); /* needs /proc/self/exe, so run before /proc is replaced */
+    preload_steering();
+    preload_owners();
     enter_live_view(local);
     bool is_htop = strcmp(command[0], "htop") == 0;
     if (is_htop && !local) mount_cpu_directories();

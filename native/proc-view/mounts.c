@@ -1,13 +1,13 @@
 /*
  * Part of krg-proc-view: mounts the cluster-wide /proc over /proc in a private mount namespace. The node's
- * real /proc stays available at /proc/.krg/real. A non-root user also needs a user namespace, in which the
- * agent maps all user IDs so that ps can show every owner (agent/api/procfs/user-namespace.ts).
+ * real /proc stays available at /proc/.krg/real. A non-root user also needs a user namespace, which contains
+ * only the user's own IDs. preload/owners.c lets the tools show the other owners.
  */
 #include "proc-view/view.h"
 
-#include "cluster-proc/agent.h"
 #include "cluster-proc/fuse-mount.h"
 #include "lib/errors.h"
+#include "lib/text-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -49,32 +49,26 @@ static bool is_root(void) {
     return geteuid() == 0;
 }
 
-/*
- * Asks the agent to write the ID maps of the new user namespace. Every ID becomes valid in the namespace.
- * Only the caller's own ID maps to itself; the others map to unused IDs.
- */
-static void request_id_mapping(void) {
-    size_t size;
-    uint32_t error;
-    int agent = view_connect();
-    char *response = agent < 0 ? NULL : view_request(agent, "map", &size);
-    if (response == NULL || size < sizeof error)
-        die(EXIT_REFUSED, "the agent on this node did not respond: %m");
-    memcpy(&error, response, sizeof error);
-    close(agent);
-    if (error != 0)
-        die(EXIT_REFUSED, "the agent cannot set up the user namespace's ID mapping: %s",
-            strerror((int)error));
+static bool map_own_id(const char *path, unsigned id) {
+    char line[32];
+    snprintf(line, sizeof line, "%u %u 1", id, id);
+    return write_text(path, line) == 0;
+}
+
+static bool map_own_ids(uid_t uid, gid_t gid) {
+    return map_own_id("/proc/self/uid_map", uid) && write_text("/proc/self/setgroups", "deny") == 0 &&
+           map_own_id("/proc/self/gid_map", gid);
 }
 
 static void unshare_mounts(void) {
     bool root = is_root();
+    const uid_t uid = geteuid();
+    const gid_t gid = getegid();
     if (!root && unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0)
         die(EXIT_REFUSED,
             "only root can see the cluster's /proc on this node, because unprivileged user namespaces are disabled (check user.max_user_namespaces, kernel.unprivileged_userns_clone and AppArmor): %m");
-    if (!root) request_id_mapping();
     if (root && unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot create a mount namespace: %m");
-    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0) return;
+    if ((root || map_own_ids(uid, gid)) && mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0) return;
     /* Ubuntu 24.04 lets any user create the namespace, but denies all capabilities inside the namespace. */
     if (!root && (errno == EACCES || errno == EPERM))
         die(EXIT_REFUSED,

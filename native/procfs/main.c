@@ -7,6 +7,7 @@
  * Written in C without libfuse, so that a request costs only two system calls; top makes thousands of
  * requests. See docs/design/pids-and-proc.md.
  */
+#include "cluster-proc/encoded-owner.h"
 #include "cluster-proc/fuse-mount.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
@@ -44,7 +45,7 @@ static char buffer[262144]; /* holds the contents of one file */
 
 static bool needs_open_replies = true;
 /* False for a user's private mount, which shows only what the agent has given to that user's krgtop. */
-static bool checks_readers;
+static bool is_shared_mount;
 
 static struct node decode_node(uint64_t number) {
     return number == FUSE_ROOT_ID ? (struct node){.kind = NODE_DIRECTORY} : node_of(number);
@@ -85,6 +86,11 @@ static int fill_size_and_times(struct node node, struct fuse_attr *attributes) {
     if (node.pid == 0) clock_gettime(CLOCK_REALTIME, &time);
     attributes->mtime = attributes->ctime = attributes->atime = (uint64_t)time.tv_sec;
     attributes->mtimensec = attributes->ctimensec = attributes->atimensec = (uint32_t)time.tv_nsec;
+    if (!is_shared_mount && node.pid != 0) {
+        time = encode_owner(attributes->uid, attributes->gid);
+        attributes->atime = (uint64_t)time.tv_sec;
+        attributes->atimensec = (uint32_t)time.tv_nsec;
+    }
     if (!S_ISREG(attributes->mode)) return 0;
     int error = read_node(node, buffer, sizeof buffer, &text, &length);
     attributes->size = length;
@@ -107,7 +113,7 @@ static int fill_entry(struct node node, struct fuse_entry_out *entry) {
  */
 static int check_reader(const struct fuse_in_header *request, struct node node) {
     struct fuse_attr attributes;
-    if (!checks_readers || node.pid == 0 || describe_node(node, &attributes) != 0) return 0;
+    if (!is_shared_mount || node.pid == 0 || describe_node(node, &attributes) != 0) return 0;
     const bool is_private =
         S_ISLNK(attributes.mode) ? request->opcode == FUSE_READLINK : (attributes.mode & S_IROTH) == 0;
     return may_reader_access(request->pid, request->uid, is_private) ? 0 : EACCES;
@@ -203,7 +209,7 @@ static void handle_readdir(int device, const struct fuse_in_header *request,
     uint64_t cookie = read_in->offset;
     char name[300];
     struct node found;
-    if (checks_readers && !may_reader_access(request->pid, request->uid, false)) {
+    if (is_shared_mount && !may_reader_access(request->pid, request->uid, false)) {
         reply(device, request, EACCES, NULL, 0);
         return;
     }
@@ -276,7 +282,7 @@ int main(int argc, char **argv) {
     if (!mounted && (argc != 2 || argv[1][0] != '/'))
         die(EXIT_USAGE, "usage: krg-procfs ABSOLUTE_DIRECTORY, or krg-procfs --serve FUSE_DESCRIPTOR");
     signal(SIGPIPE, SIG_IGN);
-    checks_readers = !mounted;
+    is_shared_mount = !mounted;
     if (!mounted) device = mount_view(argv[1]);
     confine_server((int)device);
     serve((int)device);

@@ -62,6 +62,27 @@ export const AUTHORIZATION_REFUSALS = {
     summary: 'The setting `access.users` of the node does not include the user.',
     remedy: "Ask the administrator to add you to `access.users` in that node's krg.toml.",
   },
+  'account-denied': {
+    kind: 'not-permitted',
+    message: ({ name, node, error }: { name: string; node: string; error: string }) =>
+      `PAM on ${node} rejects the account ${name}: ${error}`,
+    summary: "The account has expired on the node, or the node's PAM service `krg` denies it.",
+    remedy: 'Ask the administrator to check the account and /etc/pam.d/krg on that node.',
+  },
+  'account-unknown': {
+    kind: 'failed',
+    message: ({ uid, node, error }: { uid: number; node: string; error: string }) =>
+      `${node} cannot check the account of UID ${uid}: ${error}`,
+    summary: 'PAM or the user database failed or did not answer in time.',
+    remedy: "Check the node's directory service, and try again.",
+  },
+  'gid-mismatch': {
+    kind: 'cannot-move',
+    message: ({ gid, name, homeName }: { gid: number; name: string; homeName: string }) =>
+      `GID ${gid} is ${name} on this node but ${homeName} on the home node`,
+    summary: "One of the process's GIDs denotes different groups on the two nodes.",
+    remedy: 'Use the same GIDs on all nodes, or remove the user from the group.',
+  },
   'request-without-user': {
     kind: 'not-permitted',
     message: () => 'the request does not identify the calling user',

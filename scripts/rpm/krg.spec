@@ -25,7 +25,7 @@ user space on stock kernels.
 
 %install
 mkdir -p "%{buildroot}"
-cp -al "%{krg_work}/tree/opt" "%{krg_work}/tree/usr" "%{buildroot}/"
+cp -al "%{krg_work}/tree/etc" "%{krg_work}/tree/opt" "%{krg_work}/tree/usr" "%{buildroot}/"
 
 # Each scriptlet translates rpm's argument, the number of installed versions, into dpkg's action. rpm has no
 # purge, so the configuration and the keys always stay.
@@ -46,3 +46,4 @@ set -- remove
 
 %files -f %{krg_work}/files
 %defattr(-,root,root,-)
+%config(noreplace) /etc/pam.d/krg

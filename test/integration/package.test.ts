@@ -132,6 +132,7 @@ test('krgadm install is idempotent, and krgadm uninstall removes exactly the ins
   const start = /^ExecStart=(.*)$/m.exec(unit)?.[1];
   expect(unit).toContain(`\nExecReload=${start} --check\nExecReload=/bin/kill -HUP $MAINPID\n`);
   expect(readdirSync(join(root, 'usr/local/lib/tmpfiles.d'))).toEqual(['krg.conf']);
+  expect(readFileSync(join(root, 'etc/pam.d/krg'), 'utf8')).toContain('\naccount include common-account\n');
   expect(readdirSync(join(root, 'usr/local/lib/sysctl.d'))).toEqual(['60-krg.conf']);
   writeFileSync(join(root, 'usr/local/lib/tmpfiles.d/other.conf'), '');
   expect(run(commandPath('krgadm'), 'uninstall', '--root', root)).toMatchObject({ status: 0, stderr: '' });

@@ -200,3 +200,18 @@ print("hoarded", flush=True); sys.stdin.read()`;
     (stderr) => stderr.includes('[subordinate-uid]'),
   );
 });
+
+test('gives a user no other UIDs in the namespace of krgps, which still shows every owner', async () => {
+  const request = `
+import ctypes, socket
+assert ctypes.CDLL(None).unshare(0x10000000) == 0
+agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock"); agent.sendall(b"map\\n"); agent.recv(99)
+print(repr(open("/proc/self/uid_map").read()))`;
+  expect((await shell(`${AS_USER} python3 -c '${request}'`)).stdout).toBe("''\n");
+  const asOther = setprivFor(ATTACKER + 1).join(' ');
+  const { pid } = bystander;
+  expect((await shell(`${asOther} krgps -o euid=,egid= -p ${pid}`)).stdout).toMatch(/^ *1000 +1000\n$/);
+  expect((await shell(`${asOther} krgtop -b -n1 -u ${ATTACKER}`)).stdout).toMatch(
+    new RegExp(`^ *${pid} `, 'm'),
+  );
+});

@@ -8,7 +8,6 @@ import { formatRefusal } from '../../../proto/errors';
 import type { CallerCheck } from '../../migration/trees/caller-check';
 import type { LocalCaller } from '../../platform/native/peer-credentials';
 import { isPrivateKind } from './access';
-import { writeIdMaps } from './user-namespace';
 import type { ClusterView } from './cluster-view';
 
 const MAX_LINE_LENGTH = 1024;
@@ -53,7 +52,6 @@ export class ViewServer {
     const fields = new Map(
       tokens.map((token) => [token.slice(0, token.indexOf('=')), token.slice(token.indexOf('=') + 1)]),
     );
-    if (verb === 'map') return send(socket, encodeFile({ error: writeIdMaps(caller) }));
     if (verb === 'view') return send(socket, await this.view((fields.get('kinds') ?? '').split(','), caller));
     const reply = await (verb === 'reader'
       ? this.checkReader(fields, caller)

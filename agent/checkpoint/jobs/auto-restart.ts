@@ -59,7 +59,7 @@ export async function restartJob(
   if (user === null) return refuse('job-needs-root', { directory });
   const writeAhead = findWriteAheadLogObstacle(writtenPaths(directory));
   if (writeAhead !== undefined) return refuse('job-has-write-ahead-log', { obstacle: writeAhead, directory });
-  const credentials = await revalidateCredentials(user, manifest.userName);
+  const credentials = await revalidateCredentials(agent.nativeDirectory, user, manifest.userName);
   if (!credentials.ok) return credentials;
   const prepared = await restarts.prepare({ manifest: { ...manifest, user: credentials.value }, directory });
   if (!prepared.ok) return prepared;

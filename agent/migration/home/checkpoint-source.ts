@@ -8,6 +8,7 @@ import { describeDamage, findDamaged } from '../../platform/criu/checksums';
 import { removeCopy, makeDecompressedCopy } from '../../platform/criu/compressed-memory';
 import { roundDirectory, roundsIn } from '../../platform/criu/pre-dump-rounds';
 import type { CheckpointRecord, StreamPosition } from '../../platform/daemon/record-store';
+import { whyAccountRefused } from '../../platform/native/account-check';
 import { reportedUserName } from '../../platform/linux/user-names';
 import { pagesId } from '../../platform/native/native-link';
 import type { PagesLink } from '../../platform/native/pages-link';
@@ -61,6 +62,8 @@ export class CheckpointSource implements MigrationSource {
     const damaged = await findDamaged(directory);
     if (damaged !== undefined)
       throw new RefusalError(refusal('checkpoint-damaged', { damage: describeDamage(directory, damaged) }));
+    const denial = description.user && (await whyAccountRefused(this.agent, description.user));
+    if (denial) throw new RefusalError(denial);
     const tree = remoteTrees.get(this.plan.before.pid);
     if (tree?.isJoined === true)
       throw new RefusalError(refusal('remote-node-returned', { node: peers.name(tree.record.node) }));

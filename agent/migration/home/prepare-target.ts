@@ -13,6 +13,7 @@ import { cannotMigrate, decodeRefusal, refusal, RefusalError, withContext } from
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import { unwrapReply } from '../../cluster/rpc/peer-client';
+import { reportedGroupNames } from '../../platform/linux/user-names';
 import { diskFullReason } from '../../platform/daemon/private-directory';
 import type { NodeLocalResources, Taint } from '../../platform/daemon/record-store';
 import { isUserListed } from '../../platform/linux/account-names';
@@ -62,9 +63,10 @@ export async function prepareTarget(
   agent: HomeContext,
   target: ClusterNode,
   subject: MigrationSubject,
-  request: PrepareRequest,
+  unnamed: PrepareRequest,
 ): Promise<PreparedTarget> {
   const { peers } = agent;
+  const request = withGroupNames(unnamed);
   const capacityError = diskFullReason(agent.config.paths);
   if (capacityError !== undefined)
     throw new RefusalError(
@@ -82,6 +84,14 @@ export async function prepareTarget(
   return {
     reply: unwrapReply(await peers.call(target.id, 'Prepare', fullRequest, PREPARE_TIMEOUT_MS)),
     files: undefined,
+  };
+}
+
+// Adds this node's names for the tree's groups, which the target compares with its own.
+function withGroupNames(request: PrepareRequest): PrepareRequest {
+  return {
+    ...request,
+    description: { ...request.description, groupNames: reportedGroupNames(request.description?.user) },
   };
 }
 
@@ -199,7 +209,7 @@ export async function considerTarget(
         confined: taint !== undefined,
       };
   const reply = unwrapReply(
-    await peers.call(target.id, 'CheckTarget', { ...request, files }, CONSIDER_TIMEOUT_MS),
+    await peers.call(target.id, 'CheckTarget', { ...withGroupNames(request), files }, CONSIDER_TIMEOUT_MS),
   );
   if (!reply.needsHomeFiles) return { files: null, homeNetwork: false };
   const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);

@@ -10,7 +10,7 @@ import {
   type Result,
   type TreeDescription__Output,
 } from '../../../proto';
-import { isGuestRangePid } from '../../../proto/pid';
+import { homeNode, isGuestRangePid } from '../../../proto/pid';
 import { cannotAccept, refusal, RefusalError, refused } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { isOlderVersion } from '../../../proto/criu-versions';
@@ -30,6 +30,7 @@ import {
 } from '../preflight/file-identity';
 import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/cpu-features';
 import { readMemory } from '../../platform/linux/proc/machine';
+import { whyAccountRefused } from '../../platform/native/account-check';
 import { userMismatchReason } from '../../platform/linux/user-names';
 
 const MEMORY_MARGIN = 1.1; // Allows for page tables and the shim in addition to the resident memory.
@@ -39,10 +40,11 @@ const MEMORY_MARGIN = 1.1; // Allows for page tables and the shim in addition to
  * files.
  */
 export async function checkArrival(
-  agent: Pick<AgentContext, 'config' | 'criuHealth' | 'peers' | 'table'>,
+  agent: Pick<AgentContext, 'config' | 'criuHealth' | 'nativeDirectory' | 'peers' | 'table'>,
   tree: TreeDescription__Output,
 ): Promise<Refusal | undefined> {
   const criuObstacle = await criuMismatchReason(agent.criuHealth, tree.criuVersion);
+  const userObstacle = userMismatchRefusal(tree) ?? (await accountRefusal(agent, tree));
   agent.table.refreshChanged();
   const conflicting = tree.processes.find((process) => agent.table.isGuestPidTaken(process.pid));
   if (conflicting !== undefined && isGuestRangePid(conflicting.pid, agent.peers.self.id))
@@ -53,7 +55,7 @@ export async function checkArrival(
     criuObstacle ??
     cpuMismatchReason(tree) ??
     descriptorLimitReason(tree.highestDescriptor) ??
-    userMismatchRefusal(tree) ??
+    userObstacle ??
     memoryShortageReason(tree) ??
     imageSpaceReason(agent, tree)
   );
@@ -85,6 +87,16 @@ async function criuMismatchReason(criu: CriuHealth, sourceVersion: string): Prom
 function cpuMismatchReason({ cpuFeatures }: TreeDescription__Output): Refusal | undefined {
   const missingFeatures = describeMissingFeatures(cpuFeatures, localCpuFeatures());
   return missingFeatures === undefined ? undefined : refusal('cpu-features-missing', { missingFeatures });
+}
+
+// A tree may always return to its home node, where the tree would still run without krg.
+async function accountRefusal(
+  agent: Pick<AgentContext, 'config' | 'nativeDirectory' | 'peers'>,
+  { tree, user, groupNames }: TreeDescription__Output,
+): Promise<Refusal | undefined> {
+  return user === null || homeNode(tree?.pid ?? 0) === agent.peers.self.id
+    ? undefined
+    : whyAccountRefused(agent, user, groupNames);
 }
 
 function userMismatchRefusal({ processes }: TreeDescription__Output): Refusal | undefined {

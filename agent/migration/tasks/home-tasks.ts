@@ -34,11 +34,11 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { terminalName } from '../../platform/linux/terminal';
 import { failure } from '../../../proto/errors';
-import { reportedUserName } from '../../platform/linux/user-names';
+import { reportedGroupNames, reportedUserName } from '../../platform/linux/user-names';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 import type { TaskMemoryQuota } from './task-memory';
 import { ChunkReader, sendInChunks, type TaskMessage } from './task-messages';
-import type { ReadCredentials } from './task-credentials';
+import { groupsOf, type ReadCredentials } from './task-credentials';
 
 const KEY_BYTES = 32;
 const UNKNOWN_BYTES = 0; // a new task's memory use is unknown
@@ -146,9 +146,9 @@ export class HomeTasks {
     const { uid, gid } = this.hostContext.peers.self.owner ?? caller;
     const key = requested.key.length > 0 ? requested.key : randomBytes(KEY_BYTES);
     const userName = this.hostContext.peers.self.owner === undefined ? reportedUserName(uid) : '';
-    return credentials.ok
-      ? ok({ ...requested, pid, uid, gid, userName, credentials: credentials.value, key })
-      : credentials;
+    if (!credentials.ok) return credentials;
+    const start = { ...requested, pid, uid, gid, userName, credentials: credentials.value, key };
+    return ok({ ...start, groupNames: reportedGroupNames({ groups: groupsOf(start) }) });
   }
 
   private async launch({ pid: outerPid, uid }: Caller, task: HomeTask): Promise<void> {

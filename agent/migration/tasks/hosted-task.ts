@@ -7,6 +7,7 @@ import { isDelta } from '../../../task/delta';
 import { TaskRunner } from '../../../task/runner';
 import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
 import { attempt } from '../../platform/linux/proc/proc';
+import { failure } from '../../../proto/errors';
 import { ChunkReader, type MessageHandler, type TaskMessage } from './task-messages';
 import type { RunAsCommand } from './task-credentials';
 
@@ -40,6 +41,7 @@ export interface TaskUsage {
 export interface TaskEnvironment {
   /** Undefined under a rootless agent, whose tasks run with the agent's own credentials. */
   readonly runAsCommand: RunAsCommand | undefined;
+  readonly checkUser: ((start: TaskStart__Output) => Promise<Refusal | undefined>) | undefined;
   /** Returns a refusal if this node does not accept the task. */
   checkAdmission(start: TaskStart__Output): Refusal | undefined;
   /** Called when the task has started to run. */
@@ -70,6 +72,7 @@ export class HostedTask {
   private overdueSinceMs: number | undefined;
   private runner: TaskRunner | undefined;
   private isClosed = false;
+  private isPreparing = false;
   /** The beginning of the runner's stderr, which explains a runner that exits before the task starts. */
   private startupError = '';
   /** Reassembles the chunked messages from a home node other than this node. */
@@ -124,9 +127,18 @@ export class HostedTask {
 
   // Starts the runner and evaluates the program before the state arrives, to minimize the downtime.
   private prepare(start: TaskStart__Output | undefined): void {
-    if (start === undefined || this.runner !== undefined)
+    if (start === undefined || this.isPreparing)
       return void this.sendRefusal(refuse('invalid-task-start').error);
-    const refusal = this.environment.checkAdmission(start);
+    this.isPreparing = true;
+    const { checkUser } = this.environment;
+    if (checkUser === undefined) return this.admit(start, undefined);
+    checkUser(start)
+      .then((denial) => this.isClosed || this.admit(start, denial))
+      .catch((error: unknown) => this.sendRefusal(failure('cannot start the task', error)));
+  }
+
+  private admit(start: TaskStart__Output, denial: Refusal | undefined): void {
+    const refusal = denial ?? this.environment.checkAdmission(start);
     if (refusal !== undefined)
       return void this.send({
         kind: 'refused',

@@ -8,9 +8,13 @@ import {
   refuse,
   refused,
   withContext,
+  type Refusal,
   type Result,
   type TaskStart__Output,
 } from '../../../proto';
+import { refusal } from '../../../proto/errors';
+import { UNKNOWN_USER_NAME, userMismatchReason } from '../../platform/linux/user-names';
+import { whyAccountRefused } from '../../platform/native/account-check';
 import type { Cgroups } from '../../platform/linux/cgroups';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import type { Caller } from '../../platform/native/peer-credentials';
@@ -64,6 +68,34 @@ export function buildRunAsCommand(
     `cgroup=${cgroups.make('tasks')}`,
     '--',
   ];
+}
+
+/** Returns every group ID with which a task runs. */
+export function groupsOf({ gid, credentials }: Pick<TaskStart__Output, 'gid' | 'credentials'>): number[] {
+  const listed = credentials.flatMap((arg) => /^groups?=(.*)$/.exec(arg)?.[1]?.split(':') ?? []);
+  return [gid, ...listed.map(Number)];
+}
+
+/**
+ * Returns why this node must not run a task from another node for the task's user, or undefined if it may. The
+ * group of a rootless agent's task is not compared, because the administrator has assigned that group.
+ */
+export async function whyTaskUserRefused(
+  agent: Parameters<typeof whyAccountRefused>[0],
+  start: TaskStart__Output,
+): Promise<Refusal | undefined> {
+  const { pid, uid, gid, userName, groupNames, credentials } = start;
+  if (userMismatchReason(uid, userName) !== undefined)
+    return refusal('task-uid-mismatch', {
+      uid,
+      homeName: userName === UNKNOWN_USER_NAME ? 'unassigned' : userName,
+    });
+  if (homeOf(pid) === agent.config.node.id) return undefined;
+  return whyAccountRefused(
+    agent,
+    { uid, gid, groups: groupsOf(start) },
+    credentials.length > 0 ? groupNames : undefined,
+  );
 }
 
 // Credentials for a task that arrives without any, because its home node has a rootless agent. Such an agent

@@ -52,6 +52,8 @@ export interface HostEndpoint {
 
 /** Admission control for incoming tasks, implemented by the node's scheduler. */
 export interface TaskAdmission {
+  /** Returns a refusal if the node must not run tasks for the task's user. Absent for a rootless agent. */
+  readonly checkUser?: (start: TaskStart__Output) => Promise<Refusal | undefined>;
   /** Reserves capacity for the task, or returns a refusal. */
   admit(start: TaskStart__Output): Refusal | undefined;
   /** Reports that an admitted task has started, or will never start. */
@@ -86,6 +88,7 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
   accept(send: MessageHandler): HostEndpoint {
     const task = new HostedTask(this.bundles, send, {
       runAsCommand: this.runAsCommand,
+      checkUser: this.admission.checkUser,
       checkAdmission: (start) => this.admission.admit(start),
       onStarted: ({ pid }) => this.admission.recordArrival(pid, true),
       freeBytesFor: (uid) => this.procMemory.freeBytesFor(uid),

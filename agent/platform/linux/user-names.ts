@@ -16,14 +16,34 @@ const MAX_REPORTED_USERS = 100;
 const GETENT_TIMEOUT_MS = 2000;
 const GETENT_NOT_FOUND = 2; // exit status of getent(1)
 
-let cache: { readonly changedMs: number; readonly names: ReadonlyMap<number, string> } | undefined;
+const cache = new Map<string, { readonly changedMs: number; readonly names: ReadonlyMap<number, string> }>();
 
 /** Returns the names in /etc/passwd by UID. The result is cached until the file changes. */
 export function userNames(): ReadonlyMap<number, string> {
-  const changedMs = statSync(PASSWD, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  if (cache?.changedMs !== changedMs)
-    cache = { changedMs, names: changedMs === 0 ? new Map() : parsePasswd(readFileSync(PASSWD, 'utf8')) };
-  return cache.names;
+  return namesIn(PASSWD);
+}
+
+/** Returns the names in /etc/group by GID. The result is cached until the file changes. */
+export function groupNames(): ReadonlyMap<number, string> {
+  return namesIn('/etc/group');
+}
+
+// Both files have the name and the ID in the same fields.
+function namesIn(file: string): ReadonlyMap<number, string> {
+  const changedMs = statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  const cached = cache.get(file);
+  if (cached?.changedMs === changedMs) return cached.names;
+  const names = changedMs === 0 ? new Map<number, string>() : parsePasswd(readFileSync(file, 'utf8'));
+  cache.set(file, { changedMs, names });
+  return names;
+}
+
+/** Returns the local names of a user's groups, for other nodes to compare with their own groups. */
+export function reportedGroupNames(
+  user: { readonly gid?: number; readonly groups?: readonly number[] } | null | undefined,
+): Record<number, string> {
+  const gids = new Set([user?.gid, ...(user?.groups ?? [])]);
+  return Object.fromEntries([...groupNames()].filter(([gid]) => gids.has(gid)));
 }
 
 /**

@@ -21,6 +21,8 @@ export interface InstallInputs {
   readonly completions: Readonly<Record<string, string>>;
   /** The agent's command line, with absolute paths and without --config. */
   readonly agent: readonly string[];
+  /** The contents of PAM_FILE, or undefined to leave that file alone. */
+  readonly pam: string | undefined;
 }
 
 /** The installation path of each file in systemd/. */
@@ -31,9 +33,18 @@ export const SYSTEMD_TARGETS = {
   'krg.sysctl.conf': '/usr/local/lib/sysctl.d/60-krg.conf',
 } as const;
 
+/** The configuration of the PAM service with which the agent checks accounts (native/account). */
+export const PAM_FILE = '/etc/pam.d/krg';
+
+/** Returns the default contents of PAM_FILE. `rules` is the distribution's file with the common account rules. */
+export function renderPamFile(rules: 'common-account' | 'system-auth'): string {
+  return `# Decides whose processes krg may start or restart on this node. See krgd(8).\naccount include ${rules}\n`;
+}
+
 /** Returns all files to install, sorted by target path. */
-export function planInstall({ units, manuals, completions, agent }: InstallInputs): PlannedFile[] {
+export function planInstall({ units, manuals, completions, agent, pam }: InstallInputs): PlannedFile[] {
   const files: PlannedFile[] = [
+    ...(pam === undefined ? [] : [{ target: PAM_FILE, text: pam }]),
     ...Object.entries(SYSTEMD_TARGETS).map(([name, target]) => ({
       target,
       text: withExecStart(units[name] ?? '', agent),

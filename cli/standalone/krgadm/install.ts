@@ -10,7 +10,9 @@ import {
   agentCommandLine,
   underRoot,
   APT_PACKAGE_DIR,
+  PAM_FILE,
   planInstall,
+  renderPamFile,
   type InstallInputs,
 } from './install-plan';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
@@ -74,13 +76,17 @@ async function installUnder(root: string, options: InstallOptions, terminal: Ter
   const added = missingFolders(root, CRIU_PARENT);
   const criu = provideCriu(root, options, terminal);
   if (criu !== 0) return criu;
-  const installed = installFiles(root, planInstall(readInstallInputs()), {
-    files,
-    folders: [...folders, ...added],
-  });
+  const installed = installFiles(
+    root,
+    planInstall({ ...readInstallInputs(), pam: choosePamFile(root, files) }),
+    {
+      files,
+      folders: [...folders, ...added],
+    },
+  );
   if (!installed.ok) return reportRefusal(installed.error, terminal);
   terminal.print(
-    `installed ${installed.value.files.length} files under ${underRoot(root, '/usr/local')}: systemd units, tmpfiles and sysctl settings, man pages and bash completion\n`,
+    `installed ${installed.value.files.length} files under ${underRoot(root, '/usr/local')}: systemd units, tmpfiles and sysctl settings, man pages and bash completion; the PAM service is ${underRoot(root, PAM_FILE)}\n`,
   );
   if (root === '/') activateInstallation(terminal);
   return 0;
@@ -202,7 +208,16 @@ function provideCriu(root: string, { criu = true, criuFrom }: InstallOptions, te
   return 0;
 }
 
-function readInstallInputs(): InstallInputs {
+// Keeps the administrator's version of the file, whether or not an earlier installation created the file.
+function choosePamFile(root: string, installedFiles: readonly string[]): string | undefined {
+  const path = underRoot(root, PAM_FILE);
+  if (existsSync(path)) return installedFiles.includes(PAM_FILE) ? readFileSync(path, 'utf8') : undefined;
+  return renderPamFile(
+    existsSync(underRoot(root, '/etc/pam.d/system-auth')) ? 'system-auth' : 'common-account',
+  );
+}
+
+function readInstallInputs(): Omit<InstallInputs, 'pam'> {
   const completions = Object.fromEntries(
     COMPLETION_PROGRAMS.map((program) =>
       execFileSync(process.execPath, [join(PACKAGE, program)], { encoding: 'utf8' }),

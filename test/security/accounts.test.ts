@@ -1,0 +1,99 @@
+// Security tests for accounts. A node runs a process from another node, or from a checkpoint, only if its own
+// `access.users` and PAM accept the user, and if the process's group IDs denote the same groups on both nodes.
+import { eventually } from '../helpers/eventually';
+import { startLab, type Lab } from '../helpers/lab';
+import type { CommandResult } from '../helpers/running';
+
+const USERS = { anna: 2101, bob: 2102, carl: 2103, dora: 2104, emil: 2105 };
+const TASK = '/srv/task.mjs';
+
+let lab: Lab;
+
+const asRoot = (node: string, line: string): Promise<string> => lab.output(node, ['bash', '-ec', line]);
+const login = (name: string, line: string): string[] => [
+  'setpriv',
+  '--reuid',
+  name,
+  '--regid',
+  name,
+  '--init-groups',
+  'bash',
+  '-c',
+  line,
+];
+const asUser = (name: string, line: string): Promise<CommandResult> =>
+  lab.exec('n1', login(name, line), { cwd: '/' });
+const refusedWith = (text: string): object => ({ code: 1, stderr: expect.stringContaining(text) as string });
+
+async function startSleeper(name: string): Promise<number> {
+  const run = lab.spawn('n1', login(name, 'echo $$; exec sleep 600 &>/dev/null </dev/null'), { cwd: '/' });
+  return Number((await run.waitForOutput(/^(\d+)\n/))[1]);
+}
+
+/** Expects n2 to refuse a remote exec, a task and a migration of the user. */
+async function expectRefusedOnN2(name: string, text: string): Promise<void> {
+  const commands = [
+    'krgrun --node n2 id',
+    `krgrun --node n2 --task ${TASK}`,
+    `migrate ${await startSleeper(name)} n2`,
+  ];
+  for (const command of commands) expect(await asUser(name, command)).toMatchObject(refusedWith(text));
+}
+
+async function setUsers(node: string, users: string[]): Promise<void> {
+  const value = JSON.stringify(users);
+  await asRoot(
+    node,
+    `sed -i '/^\\[access\\]/{n;s/.*/users = ${value}/}' /run/krg/krg.toml; pkill -HUP -f '^krgd '`,
+  );
+  await eventually(
+    () => asRoot(node, 'krgadm config show'),
+    (text) => text.includes(value),
+  );
+}
+
+beforeAll(async () => {
+  lab = await startLab({ disks: 'own' });
+  const accounts = Object.entries(USERS).map(
+    ([name, id]) => `groupadd -g ${id} ${name}; useradd -u ${id} -g ${id} ${name}`,
+  );
+  for (const node of ['n1', 'n2'])
+    await asRoot(node, `${accounts.join('; ')}; groupadd -g 2980 team -U anna`);
+  const task = `import { defineTask } from 'krg/task'; export default defineTask({ init: () => 0, run: () => 'task ran' });`;
+  await lab.output('n1', ['tee', TASK], { stdin: task });
+});
+
+test('refuses a process whose group ID denotes another group on the target', async () => {
+  await asRoot('n1', 'groupadd -g 2990 krg-scanner -U bob');
+  await asRoot('n2', 'groupadd -g 2990 krg-docker');
+  await expectRefusedOnN2('bob', 'GID 2990 is krg-docker on this node but krg-scanner on the home node');
+});
+
+test('refuses a process whose account has expired on the target', async () => {
+  await asRoot('n2', 'usermod --expiredate 1 carl');
+  await expectRefusedOnN2('carl', 'Your account has expired');
+});
+
+test('asks the PAM service krg, also before a restart', async () => {
+  const pid = await startSleeper('dora');
+  expect(await asUser('dora', `checkpoint ${pid} && kill -9 ${pid}`)).toMatchObject({ code: 0 });
+  await asRoot('n1', "echo 'account required pam_succeed_if.so user != dora' >/etc/pam.d/krg");
+  expect(await asUser('dora', `timeout 10 restart ${pid}`)).toMatchObject(refusedWith('[account-denied]'));
+});
+
+test('accepts only the users and groups in access.users, after a reload', async () => {
+  await setUsers('n2', ['@team']);
+  await expectRefusedOnN2('emil', 'user emil may not use krg on n2');
+  expect(await asUser('anna', `krgrun --node n2 id -Gn; krgrun --node n2 --task ${TASK}`)).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^anna team\n.*task ran/) as string,
+  });
+  await setUsers('n2', ['*']);
+  await setUsers('n1', ['anna']);
+  for (const command of ['krgrun true', 'krgadm nodes', 'krgps aux'])
+    expect(await asUser('emil', command)).toMatchObject(refusedWith('user emil may not use krg on n1'));
+  // The scheduler and root's requests share the preflight.
+  const migrated = await lab.exec('n1', ['migrate', String(await startSleeper('emil')), 'n2']);
+  expect(migrated).toMatchObject(refusedWith('[user-not-listed]'));
+  expect(await asUser('anna', 'krgrun --node n2 true')).toMatchObject({ code: 0 });
+});

@@ -1,0 +1,69 @@
+// Tests the decisions about confinement and identity that a lab cannot reach: security labels, the owners of
+// subordinate UIDs, and groups from a directory service.
+import {
+  describeConfinement,
+  type SecurityContext,
+} from '../../../../../agent/platform/linux/proc/confinement';
+import {
+  findSubordinateOwner,
+  parseSubordinateRanges,
+} from '../../../../../agent/platform/linux/subordinate-ids';
+import { groupMismatchReason } from '../../../../../agent/platform/native/account-check';
+
+const AGENT: SecurityContext = {
+  namespaces: {},
+  root: '/',
+  label: '',
+  effectiveCapabilities: 0xffn,
+  hasNoNewPrivs: false,
+  seccompFilters: 0,
+};
+const SERVICE = 'system_u:system_r:unconfined_service_t:s0';
+
+test.each([
+  ['unconfined', 'unconfined', false],
+  ['vscode (unconfined)', 'unconfined', false],
+  ['snap.firefox.firefox (enforce)', 'unconfined', true],
+  ['container (enforce)', 'container (enforce)', false],
+  ['unconfined_u:unconfined_r:unconfined_t:s0-s0:c0.c1023', SERVICE, false],
+  ['unconfined_u:system_r:httpd_t:s0', SERVICE, true],
+])('counts the label %s under an agent labeled %s as confinement: %s', (label, agentLabel, isConfined) => {
+  const found = describeConfinement(
+    'control',
+    { ...AGENT, label, uid: 1000 },
+    {},
+    { ...AGENT, label: agentLabel },
+  );
+  expect(found).toBe(isConfined ? `the security label ${label}` : undefined);
+});
+
+test.each([
+  [100_005, 1000],
+  [165_536, 1001],
+  [300_005, 300_000], // root's own UID has no limits
+  [500_005, 400_000], // the owner has no local account
+  [100_009, undefined], // a real account
+  [99_999, undefined],
+])('charges UID %d to %s', (uid, owner) => {
+  const ranges = parseSubordinateRanges(
+    'anna:100000:65536\n1001:165536:9\nroot:300000:9\nldap:400000:9\nldap:500000:9\n',
+  );
+  const names = new Map([
+    [0, 'root'],
+    [1000, 'anna'],
+    [100_009, 'bob'],
+  ]);
+  expect(findSubordinateOwner(uid, ranges, names)).toBe(owner);
+});
+
+test.each([
+  ['the same name', { 50: 'staff' }, true, false, undefined],
+  ['a group from a directory service on both nodes', {}, false, false, undefined],
+  ['another name, if the account is a member here too', { 50: 'audio' }, true, true, undefined],
+  ['another name in a directory service', { 50: 'audio' }, false, false, 'gid-mismatch'],
+  ['a local group that the home node lacks', {}, true, false, 'gid-mismatch'],
+])('compares groups: %s', (_case, namesAtHome, isLocal, isMember, code) => {
+  const groupNames = new Map([[50, 'staff']]);
+  const account = { groupNames, memberships: new Set(isMember ? [50] : []) };
+  expect(groupMismatchReason(account, namesAtHome, isLocal ? groupNames : new Map())?.code).toBe(code);
+});
