@@ -22,6 +22,7 @@ function errorMessageOf(toml: string): string {
 
 test('uses defaults for omitted keys', () => {
   expect(parseOrThrow(NODE + TLS)).toEqual({
+    access: { users: ['*'] },
     node: { id: 1, name: 'n1', address: '10.77.0.1', port: 7700 },
     tls: { ca: '/tls/ca.pem', cert: '/tls/cert.pem', key: '/tls/key.pem' },
     peers: [],
