@@ -136,7 +136,11 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     join: defaults.join,
     survive: defaults.survive,
     untrusted: { users: [] },
-    sandbox: { ...defaults.sandbox, hidden: [...defaults.sandbox.hidden] },
+    sandbox: {
+      ...defaults.sandbox,
+      hidden: [...defaults.sandbox.hidden],
+      public: [...defaults.sandbox.public],
+    },
     // All nodes share one machine, so their speeds are equal. The terminals of the user who tries out the lab
     // must not make the scheduler treat a node as interactive.
     balance: { ...defaults.balance, enabled: settings.balance, speed: 1, interactive: 'no' },

@@ -2,8 +2,9 @@
  * krg-homefs: a FUSE file system that gives migrated processes the files of their home node. Mode `home` runs
  * on the home node and serves the files. Mode `remote` runs on the node where the processes run, and mounts
  * the files as the root of their sandbox. The agent (krgd) starts both ends, which keep running if the agent
- * exits.
+ * exits. Mode `export` adds files to a server that is restricted to exports.
  */
+#include "homefs/home/export-command.h"
 #include "homefs/home/home.h"
 #include "homefs/remote/remote.h"
 #include "lib/errors.h"
@@ -18,5 +19,6 @@ int main(int argc, char **argv) {
     program_name = "krg-homefs";
     if (argc == 3 && strcmp(argv[1], "home") == 0) run_home();
     if (argc == 3 && strcmp(argv[1], "remote") == 0) run_remote();
-    die(EXIT_USAGE, "usage: krg-homefs home|remote ID");
+    if (argc == 2 && strcmp(argv[1], "export") == 0) run_export();
+    die(EXIT_USAGE, "usage: krg-homefs home|remote ID, or krg-homefs export");
 }

@@ -43,7 +43,7 @@ int make_mount(const char *type, unsigned attributes, const char *const *options
 }
 
 int clone_mount(int directory, const char *path, bool recursive) {
-    unsigned flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | (recursive ? RECURSIVE : 0);
+    unsigned flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | (recursive ? RECURSIVE : 0);
     return open_tree(directory, path, flags);
 }
 
@@ -52,10 +52,23 @@ bool restrict_mount(int mount, unsigned long long attributes, bool recursive) {
     return mount_setattr(mount, "", AT_EMPTY_PATH | (recursive ? RECURSIVE : 0), &change, sizeof change) == 0;
 }
 
-int open_mount_point(int directory, const char *path) {
-    struct open_how how = {.flags = O_PATH | O_CLOEXEC,
+bool relax_mount(int mount, unsigned long long attributes) {
+    struct mount_attr change = {.attr_clr = attributes};
+    return mount_setattr(mount, "", AT_EMPTY_PATH, &change, sizeof change) == 0;
+}
+
+static int open_without_links(int directory, const char *path, unsigned flags) {
+    struct open_how how = {.flags = O_PATH | O_CLOEXEC | flags,
                            .resolve = RESOLVE_NO_SYMLINKS | RESOLVE_NO_MAGICLINKS};
     return (int)syscall(SYS_openat2, directory, path, &how, sizeof how);
+}
+
+int open_mount_point(int directory, const char *path) {
+    return open_without_links(directory, path, 0);
+}
+
+int open_mount_point_or_link(int directory, const char *path) {
+    return open_without_links(directory, path, O_NOFOLLOW);
 }
 
 bool attach_mount(int mount, int mount_point) {

@@ -12,19 +12,25 @@
 int make_mount(const char *type, unsigned attributes, const char *const *options);
 
 /*
- * Creates a detached bind mount of `path`, including submounts if `recursive`. Returns the mount's
- * descriptor, or -1 with errno.
+ * Creates a detached bind mount of `path`, including submounts if `recursive`. An empty `path` means the
+ * file `directory` itself. Returns the mount's descriptor, or -1 with errno.
  */
 int clone_mount(int directory, const char *path, bool recursive);
 
 /* Sets MOUNT_ATTR_* flags on a mount, and on its submounts if `recursive`. */
 bool restrict_mount(int mount, unsigned long long attributes, bool recursive);
 
+/* Clears MOUNT_ATTR_* flags on a mount. */
+bool relax_mount(int mount, unsigned long long attributes);
+
 /*
  * Opens `path`, relative to `directory`, with O_PATH and without following links. Returns -1 with errno on
  * failure.
  */
 int open_mount_point(int directory, const char *path);
+
+/* Like open_mount_point(), but opens the link itself if the last component of `path` is a symbolic link. */
+int open_mount_point_or_link(int directory, const char *path);
 
 /* Attaches a detached mount to `mount_point`, and closes both descriptors. Returns false with errno. */
 bool attach_mount(int mount, int mount_point);

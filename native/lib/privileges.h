@@ -1,6 +1,6 @@
 /*
- * Privilege dropping for krg-homefs and krg-netproxy, which start as root: changes of user, capability sets,
- * and a seccomp filter.
+ * Privilege dropping for programs that start as root: changes of user and of capability sets. See also
+ * lib/syscall-filter.h.
  */
 #pragma once
 #include "control.pb-c.h"
@@ -38,9 +38,3 @@ bool switch_credentials(const struct user *user, uint64_t capabilities);
 
 /* Drops all capabilities outside the bit mask. Returns false with errno. */
 bool keep_capabilities(uint64_t capabilities);
-
-/*
- * Installs a seccomp filter that denies exec, the inspection of other processes, and a few other risky system
- * calls. socket(2) and connect(2) are denied too, unless `allow_connect` is set. Returns false with errno.
- */
-bool restrict_syscalls(bool allow_connect);

@@ -38,6 +38,7 @@ static void insert(struct ranges *ranges, size_t index, struct range range) {
 }
 
 static void erase(struct ranges *ranges, size_t index, size_t count) {
+    if (count == 0) return; /* an empty set has no array, and memmove(3) must not be given NULL */
     memmove(ranges->items + index, ranges->items + index + count,
             (ranges->count - index - count) * sizeof *ranges->items);
     ranges->count -= count;

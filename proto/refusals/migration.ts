@@ -108,6 +108,13 @@ export const MIGRATION_REFUSALS = {
     summary: "Untrusted nodes get only the home node's files.",
     remedy: 'Choose a trusted node.',
   },
+  'port-on-untrusted-node': {
+    kind: 'cannot-move',
+    message: ({ socket, node }: { socket: string; node: string }) =>
+      `the process tree has ${socket} open, and the untrusted node ${node} gets no ports of the home node`,
+    summary: 'Untrusted nodes get no ports of the home node.',
+    remedy: 'Choose a trusted node, or retry after the program closes the socket.',
+  },
   'home-network-unavailable': {
     kind: 'cannot-move',
     message: ({ socket, node }: { socket: string; node: string }) =>

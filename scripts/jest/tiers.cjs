@@ -59,7 +59,6 @@ const SANITIZED = [
   'integration/appended-files',
   'integration/dispatch',
   'integration/exec-watch',
-  'integration/exported-files',
   'integration/file-identity',
   'integration/file-rollback',
   'integration/homefs',
@@ -76,6 +75,7 @@ const SANITIZED = [
   'integration/spawner',
   'integration/temporary-files',
   'integration/user-files',
+  'security/exports',
 ].map((name) => `test/${name}.test.ts`);
 
 /** Returns the stage that runs `file`, a path relative to the repository. No tier runs the stage "machines". */

@@ -60,7 +60,7 @@ export async function dialEndpoint(
   token: Buffer,
   key = token,
 ): Promise<TLSSocket> {
-  const plain = connect(port, '127.0.0.1');
+  const plain = connect(port, '127.0.0.1').setNoDelay(true);
   await once(plain, 'connect');
   await new Promise((resolve) => plain.write(preambleFor(service, token), resolve));
   const socket = connectTls({

@@ -13,8 +13,11 @@ const REPLY_HEADER_BYTES = 16;
 /** Request opcodes from linux/fuse.h. */
 export const FUSE = {
   lookup: 1,
+  forget: 2,
   getattr: 3,
+  setattr: 4,
   symlink: 6,
+  mknod: 8,
   mkdir: 9,
   unlink: 10,
   rename: 12,
@@ -22,7 +25,11 @@ export const FUSE = {
   open: 14,
   read: 15,
   write: 16,
+  setxattr: 21,
+  getxattr: 22,
   opendir: 27,
+  getlk: 31,
+  setlk: 32,
   create: 35,
   readdirplus: 44,
 } as const;
@@ -37,6 +44,8 @@ export interface Invalidation {
   readonly code: number;
   /** The FUSE node ID of the file, or of the parent directory for an entry invalidation. */
   readonly node: number;
+  /** The rest of the message, which contains the name for an entry invalidation. */
+  readonly body: Buffer;
 }
 
 export interface FuseReply {
@@ -106,7 +115,11 @@ export class RawFuse {
       const rest = await this.readExactly(header.readUInt32LE(0) - REPLY_HEADER_BYTES);
       const error = header.readInt32LE(4);
       if (header.readBigUInt64LE(8) === this.unique) return { error, body: rest };
-      this.invalidations.push({ code: error, node: Number(rest.readBigUInt64LE(0)) });
+      this.invalidations.push({
+        code: error,
+        node: rest.length < 8 ? 0 : Number(rest.readBigUInt64LE(0)),
+        body: rest,
+      });
     }
   }
 

@@ -11,9 +11,14 @@ export const MESSAGE = {
   opened: 4,
   data: 6,
   eof: 8,
+  ports: 11,
+  datagram: 12,
   departure: 15,
   services: 18,
+  log: 19,
+  echo: 20,
   usedPorts: 21,
+  echoError: 22,
 } as const;
 
 /**

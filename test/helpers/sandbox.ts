@@ -8,6 +8,8 @@ import { once } from 'node:events';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { addExports } from '../../agent/migration/sandbox/export-command';
+import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
 import { decodeControl, encodeControl, type NodeAddress } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
@@ -41,11 +43,13 @@ export class SandboxEndpoint {
   static async start(
     kind: 'home' | 'remote',
     name: 'krg-homefs' | 'krg-netproxy' = 'krg-homefs',
+    commandPrefix: readonly string[] = [],
   ): Promise<SandboxEndpoint> {
     const id = randomBytes(8).toString('hex');
     const address = `${name}-${kind}-${id}`.padEnd(ADDRESS_BYTES, '.');
     const env = { KRG_ADDRESS: address, PATH: process.env['PATH'] };
-    const program = spawn(join(NATIVE, name), [kind, id], { stdio: 'inherit', env });
+    const [command = '', ...args] = [...commandPrefix, join(NATIVE, name), kind, id];
+    const program = spawn(command, args, { stdio: 'inherit', env });
     const [code] = (await once(program, 'exit')) as [number];
     if (code !== 0) throw new Error(`${name} ${kind} exited with ${code}`);
     return new SandboxEndpoint(kind, id, address, await dial(address));
@@ -70,10 +74,6 @@ export class SandboxEndpoint {
     const reply = this.receive(replyType);
     this.link.send(type, payload);
     return reply;
-  }
-
-  async exportPaths(...paths: string[]): Promise<void> {
-    await this.request(FRAME.exportPaths, encodeControl('ExportPaths', { paths }));
   }
 
   /** Returns the PIDs of all processes that belong to this end. */
@@ -191,43 +191,56 @@ export class TcpProxy {
 interface SandboxOptions {
   readonly uid: number;
   readonly hide?: readonly string[];
-  /**
-   * Enables the export list, which gives the remote end access to only some files. The value is the user's
-   * home directory.
-   */
-  readonly exportHome?: string;
+  /** Restricts the server to the files that are exported later. */
+  readonly isRestricted?: boolean;
+  /** The user's home directory, for a restricted server. */
+  readonly userHome?: string;
   /** The limit on open files (RLIMIT_NOFILE) with which the home end begins. */
   readonly openFiles?: number;
 }
 
-/**
- * Starts the home end of krg-homefs. Returns the end, its TCP port, and the token that a client needs to
- * authenticate.
- */
+/** A home end of krg-homefs, its TCP port, and the token that a client needs to authenticate. */
+export interface StartedHome {
+  readonly home: SandboxEndpoint;
+  readonly port: number;
+  readonly token: Buffer;
+  /** Adds exports to a restricted server, as the agent would. Returns the granted exports. */
+  readonly exportPaths: (...requested: ExportedPath[]) => Promise<readonly ExportedPath[]>;
+}
+
+/** Starts the home end of krg-homefs. */
 export async function startHome({
   uid,
   hide = [],
-  exportHome,
+  isRestricted = false,
+  userHome,
   openFiles,
-}: SandboxOptions): Promise<{ home: SandboxEndpoint; port: number; token: Buffer }> {
+}: SandboxOptions): Promise<StartedHome> {
   const home = await SandboxEndpoint.start('home');
   if (openFiles !== undefined)
     for (const pid of home.pids())
       execFileSync('prlimit', ['--pid', pid, `--nofile=${openFiles}:${openFiles}`]);
   const token = randomBytes(32);
   const { port, endpoints } = await clusterPort();
+  const user = { uid, gid: uid, groups: [uid] };
+  const locks = `krg-test-locks-${randomBytes(8).toString('hex')}`;
   await home.request(
     FRAME.listen,
     encodeControl('HomefsListen', {
       transport: { endpoints, token },
-      user: { uid, gid: uid, groups: [uid] },
+      user,
       hiddenPaths: hide,
-      exportsOnly: exportHome !== undefined,
-      home: exportHome,
+      exportsOnly: isRestricted,
+      locks,
     }),
     FRAME.listening,
   );
-  return { home, port, token };
+  const exportPaths: StartedHome['exportPaths'] = async (...wanted) => {
+    const granted = await addExports(NATIVE, { locks, user, home: userHome, wanted });
+    await home.request(FRAME.exportPaths);
+    return granted;
+  };
+  return { home, port, token, exportPaths };
 }
 
 /**

@@ -44,9 +44,12 @@ beforeEach(async () => {
   chmodSync(scratch.path, 0o755);
   mkdirSync(exportedDir, { recursive: true });
   chownSync(exportedDir, UID, UID);
-  const started = await startHome({ uid: UID, exportHome: exportedDir });
+  const started = await startHome({ uid: UID, isRestricted: true });
   home = started.home;
-  await home.exportPaths(exportedDir);
+  await started.exportPaths(
+    { path: scratch.path, access: 'READ_ONLY' },
+    { path: exportedDir, access: 'WRITABLE' },
+  );
   fuse = await RawFuse.connect(started.port, started.token);
   await setSavepoint(SAVEPOINT);
 });

@@ -122,18 +122,18 @@ test('keeps the export list and the network filter on every later node, and acro
   await migrateTo(lab, shell.pid, 'n2');
   expect(await onHome(`krgadm why ${shell.pid}`)).toContain('is tainted');
   // Neither a new working directory nor a file that the untrusted node reports may extend the export list.
-  await shell.run('cd ../other');
+  await shell.run('cd ..');
   await hostile.forge(
     'Describe',
     "(reply) => { reply.description.files = [{ path: '/srv/anna/private', use: 'read' }]; return reply; }",
   );
   for (const node of ['n1', 'n3', 'n1']) {
     await migrateTo(lab, shell.pid, node);
-    expect(await shell.run('cat private ../private')).toMatch(/^(.*Permission denied\n?){2}$/);
+    expect(await shell.run('cat private other/private')).toMatch(/^(.*Permission denied\n?){2}$/);
     expect(await shell.run(connect)).toMatch(/refused$/);
     expect(
       await shell.run(
-        `cd ../job; mkdir -p sub; echo ${node} >a; perl -e 'rename "a", "sub/b" or die $!'; cat sub/b; cd ../other`,
+        `cd job; mkdir -p sub; echo ${node} >a; perl -e 'rename "a", "sub/b" or die $!'; cat sub/b; cd ..`,
       ),
     ).toBe(node);
     expect(await onHome('flock -n /srv/anna/job/lock echo free || echo held')).toBe('held');

@@ -101,12 +101,14 @@ test("accepts and returns a user's process, but refuses root's processes and the
   for (const { run } of [anna, root, localProgram]) run.kill();
 });
 
-test('limits a guest to its working directory, world-readable files and non-loopback services', async () => {
-  const files = `mkdir -p /srv/anna/job; cd /srv/anna; echo hers >private; echo all >public; chmod 600 private
-    chown -R ${ATTACKER} .`;
+test('limits a guest to its working directory, public directories and other machines', async () => {
+  const files = `mkdir -p /srv/anna/job /opt/anna; cd /srv/anna; echo hers >private; echo hers >notes; chmod 600 private
+    echo all >/opt/anna/public; chown -R ${ATTACKER} . /opt/anna`;
   await lab.output('n1', ['bash', '-c', files]);
-  const server = lab.spawn('n1', ['python3', '-u', '-m', 'http.server', '--bind', '0.0.0.0', '8099']);
-  await server.waitForOutput(/^Serving/m);
+  const servers = ['n1', 'n2'].map((node) =>
+    lab.spawn(node, ['python3', '-u', '-m', 'http.server', '--bind', '0.0.0.0', '8099']),
+  );
+  await Promise.all(servers.map((server) => server.waitForOutput(/^Serving/m)));
   const script = 'cd /srv/anna/job; echo $$ there; while read -r line; do eval "$line"; done 2>&1';
   const run = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
   const pid = Number((await run.waitForOutput(/^(\d+) there$/m))[1]);
@@ -118,15 +120,29 @@ test('limits a guest to its working directory, world-readable files and non-loop
     `(exec 3<>/dev/tcp/${address}/8099) && echo reached ${address}`;
   await runLine(connectCommand('127.0.0.1'), /^reached 127/m);
   await migrateTo(lab, pid, 'n2');
-  await runLine('echo one >result; cat result ../public', /^one\nall$/m);
-  await runLine('cat ../private', /private: Permission denied/);
-  await runLine('echo two >../public', /public: Read-only file system/);
+  await runLine('echo one >result; cat result /opt/anna/public', /^one\nall$/m);
+  await runLine('cat ../private ../notes', /private: Permission denied\n.*notes: Permission denied/);
+  await runLine('echo two >/opt/anna/public', /public: Read-only file system/);
   await runLine(connectCommand('127.0.0.1'), /127\.0\.0\.1\/8099: Connection refused/);
-  await runLine(connectCommand('10.77.0.1'), /^reached 10/m);
+  await runLine(connectCommand('10.77.0.1'), /10\.77\.0\.1\/8099: Connection refused/);
+  await runLine(connectCommand('10.77.0.2'), /^reached 10\.77\.0\.2/m);
+  // The remote node replaces a network proxy that has crashed.
+  await lab.output('n2', ['pkill', '-KILL', '--oldest', '-f', '[k]rg-netproxy remote']);
+  await runLine(`until ${connectCommand('10.77.0.2')} again; do sleep 0.1; done`, /^reached \S+ again$/m);
   await migrateTo(lab, pid, 'n1');
   await runLine('cat result ../private; echo $?', /^one\n.*private: Permission denied\n1$/m);
+  for (const program of [run, ...servers]) program.kill();
+});
+
+test("refuses a process that holds one of the home node's ports", async () => {
+  const listen =
+    'import os, socket; s = socket.create_server(("127.0.0.1", 8098)); print(os.getpid()); input()';
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), '/usr/bin/python3', '-u', '-c', listen], {
+    cwd: '/',
+  });
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  expect(await migrationRefusal(pid, 'n2')).toMatch(/127\.0\.0\.1:8098.*n2 gets no ports of the home node/);
   run.kill();
-  server.kill();
 });
 
 test('accepts incremental checkpoints from the untrusted node, but does not restart them unconfined', async () => {

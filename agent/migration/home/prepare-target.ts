@@ -154,7 +154,7 @@ async function prepareWithFileServer(
   const { fileServers, peers } = agent;
   const { user, taint } = subject;
   const openFiles = request.description?.files ?? [];
-  const borrower = { ...subject, target: target.id, files: openFiles.flatMap(({ path }) => path ?? []) };
+  const borrower = { ...subject, target: target.id, files: openFiles };
   const described = await fileServers.describe();
   const callPrepare = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {
     const { token = '', hasNetwork = false } = server ?? {};
@@ -233,10 +233,11 @@ export type TargetServices = Pick<PrepareReply__Output, 'files' | 'homeNetwork'>
  */
 export function assertTargetServices(
   target: ClusterNode,
-  { lockObstacle, processes, sockets: [socket], tree }: TreeDescription__Output,
+  { lockObstacle, processes, sockets, tree }: TreeDescription__Output,
   { files, homeNetwork }: TargetServices,
 ): void {
   const { name } = target;
+  const [socket] = sockets;
   const reason =
     // Nodes that share a file system do not see each other's locks, so locks need homefs.
     lockObstacle !== '' && files === null
@@ -244,9 +245,17 @@ export function assertTargetServices(
       : // The real sockets stay on the home node, and only the network proxy can reach them.
         socket !== undefined && !homeNetwork
         ? refusal('home-network-unavailable', { socket: describeSocket(socket), node: name })
-        : undefined;
+        : portRefusal(target, sockets);
   if (reason === undefined) return;
   throw new RefusalError(cannotMigrate(tree?.pid ?? 0, processes[0]?.comm ?? '', reason));
+}
+
+// The network proxy holds no port for an untrusted node, because clients trust the home node's ports.
+function portRefusal(target: ClusterNode, sockets: TreeDescription__Output['sockets']): Refusal | undefined {
+  const port = sockets.find(({ remote, state }) => remote === '' && state === '');
+  return target.isUntrusted === true && port !== undefined
+    ? refusal('port-on-untrusted-node', { socket: describeSocket(port), node: target.name })
+    : undefined;
 }
 
 // Handles a process that was forked inside a sandbox. Such a process must keep the files of the sandbox's

@@ -1,17 +1,68 @@
-// Decides which of the home node's files an untrusted node may write through homefs, krg's FUSE file system.
-// Applies the rules of native/homefs/home/exports.c to paths instead of inode numbers. No I/O.
+// Decides which of the home node's files a restricted file server exports, and which of those files the
+// sandbox may write. native/homefs/home/exports.h describes how the kernel enforces the list. No I/O.
+import type { Export } from '../../platform/native/control';
+
+/** A file or directory that a restricted sandbox can reach. */
+export type ExportedPath = Export;
+
+/** A file that a process tree uses. `use` is a `FileUse` (../preflight/tree-files.ts). */
+export interface UsedFile {
+  readonly path?: string;
+  readonly use?: string;
+}
+
+const TEMP_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'];
+const DIRECTORY_USES = new Set(['cwd', 'directory']);
+const WRITING_USES = new Set(['written', 'appended', 'shared']);
 
 /**
- * Returns whether an export covers `path`. An export of the user's home directory excludes the dot files
- * directly in that directory, and everything below them.
+ * Returns the exports to request for a process tree. Directories come before files, so that a file in an
+ * exported directory needs no mount of its own.
  *
- * @param home the user's home directory, if the user has one
+ * @param inherited the exports of the tree's previous restricted sandbox. An untrusted node has controlled such
+ *   a tree, so the tree's `files` do not count, and each path must still lead to the same inode.
  */
-export function isExported(path: string, exportedPaths: readonly string[], home = '/'): boolean {
-  return exportedPaths.some((exportRoot) => {
-    if (path === exportRoot) return true;
-    // An export of /, or of a directory above the user's home, covers the directory but not its contents.
-    if (exportRoot === '/' || home.startsWith(`${exportRoot}/`)) return false;
-    return path.startsWith(`${exportRoot}/`) && !(exportRoot === home && path.startsWith(`${home}/.`));
-  });
+export function requestedExports(
+  publicDirectories: readonly string[],
+  files: readonly UsedFile[],
+  inherited: readonly ExportedPath[] | undefined,
+): ExportedPath[] {
+  const pathsWith = (isWanted: (use: string) => boolean): string[] =>
+    files.flatMap(({ path, use = '' }) => (path !== undefined && isWanted(use) ? [path] : []));
+  const request = (access: ExportedPath['access'], paths: readonly string[]): ExportedPath[] =>
+    paths.map((path) => ({ path, access }));
+  return mergeExports(
+    [...request('READ_ONLY', publicDirectories), ...request('WRITABLE', TEMP_DIRECTORIES)],
+    inherited ?? [
+      ...request(
+        'WRITABLE',
+        pathsWith((use) => DIRECTORY_USES.has(use)),
+      ),
+      ...request(
+        'WRITABLE',
+        pathsWith((use) => WRITING_USES.has(use)),
+      ),
+      ...request(
+        'READ_ONLY',
+        pathsWith((use) => !DIRECTORY_USES.has(use) && !WRITING_USES.has(use)),
+      ),
+    ],
+  );
+}
+
+/** Concatenates two lists of exports, without duplicates. */
+export function mergeExports(
+  first: readonly ExportedPath[],
+  second: readonly ExportedPath[],
+): ExportedPath[] {
+  return [
+    ...new Map(
+      [...first, ...second].map((item) => [`${item.access}:${item.inode}:${item.path}`, item]),
+    ).values(),
+  ];
+}
+
+/** Returns whether a writable export covers `path`, which must contain no symbolic links. */
+export function isExported(path: string, exportedPaths: readonly ExportedPath[]): boolean {
+  return exportedPaths.some((item) => item.access === 'WRITABLE' && `${path}/`.startsWith(`${item.path}/`));
 }

@@ -29,11 +29,17 @@ import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
 import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
-import { isExported } from './exported-paths';
+import { addExports } from './export-command';
+import {
+  isExported,
+  mergeExports,
+  requestedExports,
+  type ExportedPath,
+  type UsedFile,
+} from './exported-paths';
 import { visibleMounts } from './shared-mounts';
 
 const TOKEN_BYTES = 32;
-const TEMP_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'];
 const RPC_TIMEOUT_MS = 2000;
 const ROLLBACK_TIMEOUT_MS = 60_000; // a rollback may write hundreds of MiB
 // Keeps a server alive until the caller of shareWithNode() has contacted the target node, which then reports
@@ -62,9 +68,10 @@ interface FileServerRecord {
   readonly mounts: string;
   /**
    * Set only for a restricted server: one for an untrusted node, where other people may have root, or for a
-   * tainted tree. The server then serves only these paths and world-readable files.
+   * tainted tree. The server then serves only these files, and its network proxy reaches only
+   * other machines.
    */
-  readonly exportedPaths?: readonly string[];
+  readonly exportedPaths?: readonly ExportedPath[];
   /** The PID of the tainted tree that has this server to itself. */
   readonly confinedTree?: number;
 }
@@ -91,7 +98,7 @@ export interface RunningServer extends FileServerRecord {
   revocation?: Promise<unknown>;
   /** The latest savepoint that this agent knows the server to have. */
   lastSavepoint: number;
-  exportedPaths?: readonly string[];
+  exportedPaths?: readonly ExportedPath[];
 }
 
 /** A process tree that is about to run on another node and needs a file server. */
@@ -106,7 +113,7 @@ export interface Borrower {
    * The tree's working directories and open files. These paths are exported if the target is an untrusted
    * node. Ignored for a tainted tree.
    */
-  readonly files: readonly string[];
+  readonly files: readonly UsedFile[];
   readonly taint: Taint | undefined;
 }
 
@@ -216,11 +223,12 @@ export class FileServers {
 
   private async borrow(server: RunningServer, { pid, files, taint }: Borrower): Promise<BorrowedServer> {
     const unpin = pin(server);
-    const exportedPaths = taint?.exportedPaths ?? files;
-    await this.exportPaths(server, exportedPaths).catch((error: unknown) => {
-      unpin();
-      throw error;
-    });
+    const exportedPaths = await this.exportPaths(server, files, taint?.exportedPaths).catch(
+      (error: unknown) => {
+        unpin();
+        throw error;
+      },
+    );
     this.pendingByPid.set(pid, server);
     const release = (): void => {
       this.pendingByPid.delete(pid);
@@ -230,19 +238,30 @@ export class FileServers {
     return { number, hasNetwork, token, hidden, exportedPaths, release };
   }
 
-  private async exportPaths(server: RunningServer, files: readonly string[]): Promise<void> {
-    const { exportedPaths, link, number } = server;
-    const added =
-      exportedPaths === undefined ? [] : [...new Set(files)].filter((path) => !exportedPaths.includes(path));
-    if (exportedPaths === undefined || added.length === 0) return;
-    const request = encodeControl('ExportPaths', { paths: added });
-    const acknowledged = link.expect([FRAME.exportPaths], RPC_TIMEOUT_MS);
-    link.send(FRAME.exportPaths, request);
-    await acknowledged;
-    server.exportedPaths = [...exportedPaths, ...added];
+  // Returns the exports that the tree has been granted.
+  private async exportPaths(
+    server: RunningServer,
+    files: readonly UsedFile[],
+    inherited: readonly ExportedPath[] | undefined,
+  ): Promise<readonly ExportedPath[]> {
+    const { id, link, number, user } = server;
+    const { config, nativeDirectory, nativeSockets } = this.home;
+    if (server.exportedPaths === undefined) return [];
+    const granted = await addExports(nativeDirectory, {
+      locks: nativeSockets.address('homefs-locks', id),
+      user: parseUserArg(user),
+      home: await homeDirectory(Number.parseInt(user)),
+      wanted: requestedExports(config.sandbox.public, files, inherited),
+    });
+    const merged = mergeExports(server.exportedPaths, granted);
+    if (merged.length === server.exportedPaths.length) return granted;
+    server.exportedPaths = merged;
     const record = this.recordStore.readAll().find((item) => item.number === number);
-    if (record !== undefined)
-      this.recordStore.write(number, { ...record, exportedPaths: server.exportedPaths });
+    if (record !== undefined) this.recordStore.write(number, { ...record, exportedPaths: merged });
+    const acknowledged = link.expect([FRAME.exportPaths], RPC_TIMEOUT_MS);
+    link.send(FRAME.exportPaths);
+    await acknowledged;
+    return granted;
   }
 
   private isUntrusted(node: number): boolean {
@@ -354,10 +373,10 @@ export class FileServers {
   }
 
   private startNetwork({
+    exportedPaths,
     token,
     user,
-    ...key
-  }: Pick<FileServerRecord, 'target' | 'token' | 'user' | 'confinedTree'>): ReturnType<typeof startEndpoint> {
+  }: Pick<FileServerRecord, 'exportedPaths' | 'token' | 'user'>): ReturnType<typeof startEndpoint> {
     const id = sandboxIdFromToken(token);
     const { nativeSockets } = this.home;
     return startEndpoint(this.home, 'netproxy-home', id, {
@@ -366,7 +385,7 @@ export class FileServers {
       payload: encodeControl('NetproxyListen', {
         ...this.listenSettings({ token, user }),
         sockets: nativeSockets.address('netproxy-sockets', id),
-        filterAddresses: this.isRestricted(key),
+        filterAddresses: exportedPaths !== undefined,
       }),
     });
   }
@@ -384,7 +403,6 @@ export class FileServers {
     const token = randomBytes(TOKEN_BYTES).toString('hex');
     const hidden = await this.hiddenPathsFor(user);
     const isLimited = this.isRestricted(key);
-    const userHome = isLimited ? await homeDirectory(Number.parseInt(user)) : undefined;
     const record = {
       ...{
         number: ++this.lastNumber,
@@ -409,16 +427,13 @@ export class FileServers {
         locks,
         hiddenPaths: hidden,
         exportsOnly: isLimited,
-        home: userHome,
       }),
     });
     const hasNetwork = this.home.config.sandbox.network && nodeNetwork !== true;
     const network = hasNetwork ? await this.startNetwork(record) : undefined;
     const server = { ...record, hasNetwork };
     this.recordStore.write(server.number, server);
-    const running = this.trackRunning(server, link, network?.link);
-    await this.exportPaths(running, TEMP_DIRECTORIES);
-    return running;
+    return this.trackRunning(server, link, network?.link);
   }
 
   /**
@@ -492,9 +507,8 @@ export class FileServers {
   async createWriteCheck(number: number): Promise<(path: string) => boolean> {
     const server = await this.findServer((item) => item.number === number);
     if (server?.exportedPaths === undefined) return () => server !== undefined;
-    const { exportedPaths, user } = server;
-    const userHome = await homeDirectory(Number.parseInt(user));
-    return (path) => isExported(path, exportedPaths, userHome);
+    const { exportedPaths } = server;
+    return (path) => isExported(path, exportedPaths);
   }
 
   /** Returns the configured paths (`sandbox.hidden`) that a new server hides from this user's guests. */
@@ -648,17 +662,16 @@ export class FileServers {
   }
 
   /**
-   * Disconnects when the agent stops. Stops the krg-homefs of each unused server; all other servers keep
-   * running.
+   * Disconnects when the agent stops. Stops each unused server; all other servers keep running.
    */
   close(): void {
     this.isClosing = true;
     for (const starting of this.servers.values())
       starting.then(
         ({ link, network, isUnused }) => {
-          if (isUnused) return stopEndpoint(link);
-          link.close();
-          network?.close();
+          for (const endpoint of network === undefined ? [link] : [link, network])
+            if (isUnused) stopEndpoint(endpoint);
+            else endpoint.close();
         },
         () => undefined,
       );

@@ -20,9 +20,12 @@ interface Sandbox {
   readonly link: NativeLink;
   /** The performance.now() time at which the connection to the home node broke; undefined while connected. */
   silentSinceMs: number | undefined;
+  /** The network proxy of a sandbox that also has homefs. Resolves with undefined if the proxy is gone. */
+  network?: Promise<NativeLink | undefined>;
 }
 
 const HOME_DISCONNECT_GRACE_MS = 2000; // a brief interruption heals sooner than this
+const PROXY_START_INTERVAL_MS = 1000; // limits the restarts of a proxy that keeps crashing
 const COUNTS_TIMEOUT_MS = 2000;
 
 interface SandboxContext extends EndpointContext {
@@ -70,7 +73,7 @@ export class Sandboxes {
    * @param user the guests' credentials; null for root
    * @param shared mount points of the file systems that this node has too, which bypass the file server
    */
-  open(
+  async open(
     route: DataRoute,
     files: HomeFiles__Output,
     user: UserCredentials__Output | null,
@@ -80,7 +83,9 @@ export class Sandboxes {
     const found = this.sandboxes.get(id);
     const creating = found ?? this.create(id, route, files, user, shared);
     if (found === undefined) this.register(id, creating);
-    return creating.then(({ record }) => record);
+    const sandbox = await creating;
+    if (found !== undefined) await this.ensureNetwork(sandbox, route, files);
+    return sandbox.record;
   }
 
   private async create(
@@ -108,13 +113,6 @@ export class Sandboxes {
     });
     this.context.dialingHelpers.add(link, route.to.id);
     const { holderPid } = decodeControl('SandboxReady', payload);
-    try {
-      if (hasNetwork)
-        this.stopNetworkWithSandbox(link, (await this.startNetwork(id, route, files, holderPid)).link);
-    } catch (error) {
-      stopEndpoint(link);
-      throw error;
-    }
     const record = {
       id,
       home: route.to.id,
@@ -123,7 +121,40 @@ export class Sandboxes {
       hasNetwork,
       isConfined: files.confined,
     };
-    return { record, link, silentSinceMs: undefined };
+    const sandbox = { record, link, silentSinceMs: undefined };
+    try {
+      await this.ensureNetwork(sandbox, route, files);
+    } catch (error) {
+      stopEndpoint(link);
+      throw error;
+    }
+    return sandbox;
+  }
+
+  // Starts the sandbox's network proxy unless the proxy is running. Rejects if the proxy fails to start.
+  private async ensureNetwork(sandbox: Sandbox, route: DataRoute, files: HomeFiles__Output): Promise<void> {
+    const { record, link, network: previous } = sandbox;
+    if (!record.hasNetwork) return;
+    const starting = (async (): Promise<NativeLink> => {
+      const running = await previous;
+      if (running?.closed === false) return running;
+      const { link: network } = await this.startNetwork(record.id, route, files, record.holderPid);
+      const startMs = performance.now();
+      this.stopNetworkWithSandbox(link, network);
+      const restart = (): void => {
+        if (this.isClosing || link.closed) return;
+        this.ensureNetwork(sandbox, route, files).catch((error: unknown) => {
+          if (!link.closed)
+            this.context.journal.add('error', `cannot restart the network proxy: ${String(error)}`);
+        });
+      };
+      network.on('close', () => {
+        setTimeout(restart, Math.max(0, startMs + PROXY_START_INTERVAL_MS - performance.now())).unref();
+      });
+      return network;
+    })();
+    sandbox.network = starting.catch(() => undefined);
+    await starting;
   }
 
   /**
@@ -174,10 +205,9 @@ export class Sandboxes {
 
   // The network proxy has no users once the sandbox is gone.
   private stopNetworkWithSandbox(sandbox: NativeLink, network: NativeLink): void {
-    sandbox.on('close', () => {
-      if (this.isClosing) network.close();
-      else stopEndpoint(network);
-    });
+    const stop = (): void => (this.isClosing ? network.close() : stopEndpoint(network));
+    if (sandbox.closed) stop();
+    else sandbox.on('close', stop);
   }
 
   private register(id: string, creating: Promise<Sandbox>): void {
@@ -209,7 +239,10 @@ export class Sandboxes {
     const link = record.hasFiles ? files : network;
     if (files !== undefined && network !== undefined) this.stopNetworkWithSandbox(files, network);
     if (link !== undefined)
-      this.register(record.id, Promise.resolve({ record, link, silentSinceMs: undefined }));
+      this.register(
+        record.id,
+        Promise.resolve({ record, link, silentSinceMs: undefined, network: Promise.resolve(network) }),
+      );
     else this.context.journal.add('error', `${pid} lost the connection to its home node's files or network`);
   }
 

@@ -25,6 +25,10 @@ const hiddenPath = v.pipe(
   v.string('an absolute path or a path that starts with ~/'),
   v.regex(/^~?\/[^\0]+$/, 'an absolute path or a path that starts with ~/'),
 );
+const publicPath = v.pipe(
+  v.string('an absolute path'),
+  v.regex(/^(\/(?!\.\.?(\/|$))[^\0/]+)+$/, 'an absolute path below /, without a final slash'),
+);
 const integerBetween = (low: number, high: number): v.GenericSchema<number> => {
   const expected = `an integer from ${low} to ${high}`;
   return v.pipe(
@@ -153,6 +157,7 @@ const configSchema = v.strictObject({
       allow_root: v.optional(v.boolean('true or false'), defaults.sandbox.allow_root),
       network: v.optional(v.boolean('true or false'), defaults.sandbox.network),
       hidden: v.optional(v.array(hiddenPath, 'a list of paths'), [...defaults.sandbox.hidden]),
+      public: v.optional(v.array(publicPath, 'a list of paths'), [...defaults.sandbox.public]),
       cache_ttl_s: v.optional(integerBetween(0, 86_400), defaults.sandbox.cache_ttl_s),
     }),
     {},

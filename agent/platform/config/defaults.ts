@@ -115,6 +115,10 @@ const DEFAULTS_TABLE = {
       ['~/.ssh', '~/.gnupg', '~/.local/share/keyrings', '~/.password-store', '/etc/krg'],
       "paths that other nodes can never access, by default those that hold keys; ~ is the home directory of the process's user",
     ),
+    public: withReason(
+      ['/bin', '/etc', '/lib', '/lib32', '/lib64', '/libx32', '/opt', '/sbin', '/usr'],
+      'directories whose world-readable files an untrusted node can read, by default those that hold software and its configuration',
+    ),
     cache_ttl_s: withReason(
       60,
       "how long a remote node caches this node's files after the last guest exits, so that the next guest starts faster",

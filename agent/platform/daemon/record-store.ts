@@ -7,6 +7,7 @@
 import { chmodSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile, syncDirectory } from './replace-file';
+import type { Export } from '../../../proto/generated/control';
 import type { Owner, CgroupLimits__Output, ProcessRelations } from '../../../proto';
 import type { UntrustedChoice } from '../../../proto/capabilities';
 import type { NodeSets } from '../../../proto/node-sets';
@@ -140,7 +141,7 @@ export interface Taint {
   /** The name of the first untrusted node on which the tree ran. */
   readonly node: string;
   /** The tree's working directories and open files before the tree reached that node. Never changes. */
-  readonly exportedPaths: readonly string[];
+  readonly exportedPaths: readonly Export[];
   /** The user's lock, node sets and opt-in, for the tree as a whole. */
   readonly locked: boolean;
   readonly nodes: NodeSets;

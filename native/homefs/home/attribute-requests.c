@@ -7,6 +7,7 @@
 
 #include "homefs/home/content-log.h"
 #include "homefs/home/entries.h"
+#include "homefs/home/exports.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
@@ -55,12 +56,13 @@ static struct timespec time_to_set(uint32_t valid, uint32_t given, uint32_t now,
 }
 
 /* Applies a FUSE_SETATTR request. Returns 0, or -1 with errno. */
-static int change_attributes(const struct fuse_setattr_in *in, uint32_t tree_pid, int fd) {
+static int change_attributes(const struct fuse_setattr_in *in, uint32_t tree_pid, int fd, bool is_directory) {
+    mode_t mode = permitted_mode(in->mode & 07777, is_directory);
     uid_t uid = (in->valid & FATTR_UID) != 0 ? in->uid : (uid_t)-1;
     gid_t gid = (in->valid & FATTR_GID) != 0 ? in->gid : (gid_t)-1;
     if ((in->valid & (FATTR_UID | FATTR_GID)) != 0 && fchownat(fd, "", uid, gid, AT_EMPTY_PATH) != 0)
         return -1;
-    if ((in->valid & FATTR_MODE) != 0 && chmod(proc_path(fd), in->mode & 07777) != 0) return -1;
+    if ((in->valid & FATTR_MODE) != 0 && chmod(proc_path(fd), mode) != 0) return -1;
     if ((in->valid & FATTR_SIZE) != 0 && change_size(in, tree_pid, fd) != 0) return -1;
     if ((in->valid & (FATTR_ATIME | FATTR_MTIME)) == 0) return 0;
     const struct timespec times[2] = {
@@ -75,8 +77,10 @@ int do_setattr(struct request *request) {
     if (fd < 0) return fd;
     uint32_t changes = in->valid & (FATTR_SIZE | FATTR_MTIME);
     if (changes == FATTR_MTIME) log_growth(request->in.pid, fd);
-    int result =
-        change_attributes(in, request->in.pid, fd) != 0 ? -errno : reply_with_attributes(request, fd);
+    bool is_directory = type_of_node(request->in.nodeid) == S_IFDIR;
+    int result = change_attributes(in, request->in.pid, fd, is_directory) != 0
+                     ? -errno
+                     : reply_with_attributes(request, fd);
     if (changes != 0) finish_file_change(request->in.pid, fd);
     unpin_node(request->in.nodeid);
     return result;

@@ -117,6 +117,18 @@ void invalidate_all(void) {
         if (at->directory != 0) invalidate_entry(at->directory, at->name);
 }
 
+static void *run_invalidate_all(void *unused) {
+    invalidate_all();
+    return unused;
+}
+
+void invalidate_all_in_background(void) {
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, run_invalidate_all, NULL) != 0)
+        die(EXIT_REFUSED, "cannot create a thread");
+    pthread_detach(thread);
+}
+
 bool track_negative_entry(uint32_t directory, const char *name) {
     if (!is_watched(directory) || strlen(name) >= sizeof state->negative_entries->name) return false;
     pthread_mutex_lock(&negative_entry_lock);

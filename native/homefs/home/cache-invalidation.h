@@ -29,6 +29,12 @@ void start_invalidation(bool is_restart);
 void invalidate_all(void);
 
 /*
+ * Runs invalidate_all() in a new thread. For the thread that serves the agent: an untrusted node could
+ * otherwise postpone the server's shutdown for as long as it likes, by reading slowly.
+ */
+void invalidate_all_in_background(void);
+
+/*
  * Remembers that `name` does not exist in `directory`. Returns true if the remote kernel may cache the
  * negative entry with a long timeout.
  */

@@ -56,9 +56,9 @@ static uint32_t buckets[BUCKETS];
 static int store_fd = -1; /* unnamed temporary file that holds the saved blocks */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
-void init_content_log(void) {
+void init_content_log(int store_directory) {
     content_log = allocate_shared(sizeof *content_log, true);
-    store_fd = openat(home_root_descriptor(), "var/tmp", O_TMPFILE | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
+    store_fd = openat(store_directory, ".", O_TMPFILE | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
 }
 
 int content_store_descriptor(void) {

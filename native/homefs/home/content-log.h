@@ -14,10 +14,10 @@
 enum { END_OF_FILE = INT64_MAX };
 
 /*
- * Creates the log in shared memory, and the file for the saved blocks in /var/tmp. Call with the user's
- * credentials, so that the disk space is charged to the user.
+ * Creates the log in shared memory, and the file for the saved blocks in `store_directory`. Call with the
+ * user's credentials, so that the disk space is charged to the user.
  */
-void init_content_log(void);
+void init_content_log(int store_directory);
 
 /* Rebuilds the index and pins the logged files. Call at the start of each worker process. */
 void recover_content_log(void);

@@ -70,7 +70,7 @@ static int check_file(int fd, struct stat *file, uint32_t directory, const char 
     uint64_t dev, ino;
     identify_node(directory, &dev, &ino);
     if (fstat(fd, file) != 0) return -errno;
-    return is_hidden(dev, ino, name, file->st_dev) || !may_look_up(directory, name, file) ? -EACCES : 0;
+    return is_hidden(dev, ino, name, file->st_dev) || !may_serve(fd, file) ? -EACCES : 0;
 }
 
 /*
@@ -114,6 +114,10 @@ int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
     int found = openat(fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (found >= 0) return make_entry(entry, found, directory, name);
     if (errno != ENOENT) return -errno;
+    /* The file may well exist, so a program must not conclude that the file is missing. */
+    uint64_t dev, ino;
+    identify_node(directory, &dev, &ino);
+    if (is_skeleton_device(dev)) return -EACCES;
     memset(entry, 0, sizeof *entry);
     entry->entry_valid = track_negative_entry(directory, name) ? LONG_TTL_S : 0;
     return 0;

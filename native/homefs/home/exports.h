@@ -1,36 +1,49 @@
 /*
- * The export list: access control in the homefs file server for an untrusted remote node, where anybody may
- * be root. The exports are the working directories and open files of the user's processes on that node, and
- * temporary directories. Any other file can be read only if it is world-readable, and cannot be changed.
+ * The view: the only files that a restricted homefs file server can reach. A restricted server serves a
+ * sandbox that an untrusted node controls. The server's root directory is a read-only tmpfs (the skeleton),
+ * into which `krg-homefs export` (export-command.h) mounts the exports. The kernel therefore enforces the
+ * export list: other files have no path, writes outside writable exports fail with EROFS, and links and
+ * renames across the boundary of an export fail with EXDEV.
+ *
+ * A public directory, such as /usr, is a read-only export. The server itself adds one rule for public
+ * directories: only world-readable files are served.
  */
 #pragma once
-#include "homefs/home/replies.h"
-
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 
-enum { MAX_EXPORTS = 1 << 14 };
+/* The locations of the skeleton's file system, and of the view, in the server's mount namespace. */
+#define SKELETON_PATH "/proc"
+#define VIEW_NAME "view"
+
+/* Marks the mounts of public directories. The second attribute has no effect on a read-only mount. */
+enum { PUBLIC_MOUNT_ATTRIBUTES = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NODIRATIME };
 
 /*
- * Enables the restrictions; call before supervise_worker(). `home` is the user's home directory, or NULL.
- * Exporting that directory does not export its dot files, because programs act on those at login.
+ * Creates an empty view and makes the view the root directory. Call as root, after mask_files(), with a
+ * single thread. Returns an O_PATH descriptor of the view, or -1 after fail().
  */
-void init_exports(const char *home);
+int enter_view(void);
+
+/* Whether the file `fd` is in a public directory, but is not readable for every user. */
+bool is_private_in_public_directory(int fd, const struct stat *file);
+
+/* Whether the server may register the file `fd` as a FUSE node. */
+bool may_serve(int fd, const struct stat *file);
+
+/* Whether the device is that of the skeleton, where a missing name is a file that is not exported. */
+bool is_skeleton_device(uint64_t dev);
+
+/* Whether `fd` is on a writable mount. */
+bool is_on_writable_mount(int fd);
+
+/* Whether `fd` should replace an older descriptor of the same file, which may predate a writable export. */
+bool supersedes_descriptor(int fd);
 
 /*
- * Exports a file, or a directory with all its contents. / and the ancestors of the user's home directory are
- * never exported.
+ * Returns the mode that a request may give to a file. A restricted server creates no setuid or setgid
+ * programs, which would give the user's credentials to anybody with an account on the home node.
  */
-void export_path(const char *path);
-
-/*
- * Whether the remote node may see `file`, which was found as `name` in the directory with this FUSE node ID.
- */
-bool may_look_up(uint32_t directory, const char *name, const struct stat *file);
-
-/* Returns 0 if the request is allowed, and otherwise the -errno to reply with. */
-int check_exports(const struct request *request);
-
-/* Appends this module's descriptors to the `count` entries of `into`. Returns the new count. */
-size_t list_export_descriptors(int *into, size_t count);
+mode_t permitted_mode(mode_t mode, bool is_directory);

@@ -56,10 +56,13 @@ int do_open(struct request *request) {
     const struct fuse_open_in *in = (const void *)request->argument;
     struct fuse_open_out *out = (void *)request->reply->body;
     bool directory = request->in.opcode == FUSE_OPENDIR;
-    /* Opening any other file type, such as a device or FIFO, can have side effects or block. */
-    if (type_of_node(request->in.nodeid) != (directory ? S_IFDIR : S_IFREG)) return -ENXIO;
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
+    /* Opening any other file type, such as a device or FIFO, can have side effects or block. */
+    if (type_of_node(request->in.nodeid) != (directory ? S_IFDIR : S_IFREG)) {
+        unpin_node(request->in.nodeid);
+        return -ENXIO;
+    }
     int flags = directory ? O_RDONLY | O_DIRECTORY : home_open_flags(in->flags);
     if ((flags & O_TRUNC) != 0) log_overwrite(request->in.pid, fd, 0, END_OF_FILE);
     int file = reopen(fd, flags);

@@ -23,11 +23,13 @@
 #include "homefs/home/server.h"
 #include "homefs/home/watches.h"
 #include "homefs/protocol.h"
+#include "homefs/syscalls.h"
 #include "lib/agent-link.h"
 #include "lib/errors.h"
 #include "lib/privileges.h"
 #include "lib/supervisor.h"
 
+#include <fcntl.h>
 #include <linux/capability.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -53,10 +55,9 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     is_configured = true;
 }
 
-static void handle_export_frame(const struct frame *frame) {
-    ExportPaths *request = UNPACK_OR_EXIT(export_paths, frame);
-    for (size_t i = 0; i < request->n_paths; i++) export_path(request->paths[i]);
-    free_control(request);
+/* The agent has run `krg-homefs export`, so the remote node's cached lookups may now lead to other files. */
+static void handle_export_frame(void) {
+    invalidate_all_in_background();
     reply_to_agent(FRAME_EXPORT_PATHS, NULL);
 }
 
@@ -71,7 +72,8 @@ static void roll_back_changes(const struct frame *frame) {
     finish_rollback(frame->type, request);
     free_control(request);
     /* After FRAME_ROLLBACK, unlike FRAME_FENCE, the sandbox stays in use, and its caches are now stale. */
-    if (frame->type == FRAME_ROLLBACK) invalidate_all();
+    if (frame->type == FRAME_ROLLBACK)
+        (config->exports_only ? invalidate_all_in_background : invalidate_all)();
 }
 
 static void handle_agent_frame(void *context, const struct frame *frame) {
@@ -80,7 +82,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     if (frame->type == FRAME_SHUTDOWN) shut_down_server();
     if (frame->type == FRAME_LOCKS)
         reply_with_payload(FRAME_LOCKS, locks, describe_locks(locks, sizeof locks));
-    if (frame->type == FRAME_EXPORT_PATHS) handle_export_frame(frame);
+    if (frame->type == FRAME_EXPORT_PATHS) handle_export_frame();
     if (frame->type == FRAME_SAVEPOINT) {
         handle_savepoint_frame(frame);
         reply_to_agent(FRAME_SAVEPOINT, CONTROL(latest_savepoint, .savepoint = latest_savepoint()));
@@ -100,6 +102,11 @@ static void init_home(void) {
     if (!init_invalidation()) report_fatal("cannot watch for file changes: fanotify is unavailable");
     int empty, home_root = mask_files(config->hidden_paths, config->n_hidden_paths, &user, &empty);
     if (home_root < 0) report_fatal(failure());
+    int store_directory = openat(home_root, "var/tmp", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (config->exports_only) {
+        close(home_root);
+        if ((home_root = enter_view()) < 0) report_fatal(failure());
+    }
     init_nodes(home_root, empty);
     init_handles();
     init_lock_owners();
@@ -107,18 +114,19 @@ static void init_home(void) {
     init_append_log();
     init_name_log();
     init_replies();
-    if (config->exports_only) init_exports(config->home);
-    if (!switch_credentials(&user, user.uid == 0 ? FILE_CAPABILITIES : 0) || !restrict_syscalls(false))
+    bool has_capabilities = user.uid == 0 && !config->exports_only;
+    if (!switch_credentials(&user, has_capabilities ? FILE_CAPABILITIES : 0))
         report_fatal("cannot switch to the user's credentials");
-    init_content_log();
+    init_content_log(store_directory);
+    close(store_directory); /* the directory is outside the view */
+    if (!allow_server_syscalls()) report_fatal(failure());
 }
 
 static void close_leaked_descriptors(void) {
-    static int kept[MAX_NODES + MAX_HANDLES + MAX_EXPORTS + (1 << 14)];
+    static int kept[MAX_NODES + MAX_HANDLES + (1 << 14)];
     size_t count = list_node_descriptors(kept, 0);
     count = list_handle_descriptors(kept, count);
     count = list_owner_descriptors(kept, count);
-    count = list_export_descriptors(kept, count);
     kept[count++] = listener_descriptor();
     kept[count++] = fanotify_descriptor();
     kept[count++] = content_store_descriptor();

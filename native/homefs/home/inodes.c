@@ -6,6 +6,7 @@
  */
 #include "homefs/home/inodes.h"
 
+#include "homefs/home/exports.h"
 #include "homefs/home/watches.h"
 #include "homefs/protocol.h"
 #include "lib/supervisor.h"
@@ -258,6 +259,7 @@ static uint32_t create_locked(int fd, const struct stat *file) {
 }
 
 uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *name) {
+    bool supersedes = supersedes_descriptor(fd);
     pthread_mutex_lock(&state_lock);
     uint32_t id = find_locked(file->st_dev, file->st_ino);
     bool is_stale = id != 0 && nodes->entries[id].fd < 0 && !is_same_file(&nodes->entries[id], fd, file);
@@ -265,6 +267,7 @@ uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *
     bool is_new = id == 0 || is_stale;
     if (is_new) id = create_locked(fd, file);
     if (id == 0 || (!is_new && nodes->entries[id].fd >= 0)) {
+        if (id != 0 && supersedes) dup3(fd, nodes->entries[id].fd, O_CLOEXEC);
         close(fd);
     } else if (!is_new) {
         nodes->entries[id].fd = fd;

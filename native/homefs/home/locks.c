@@ -62,9 +62,9 @@ static int open_to_lock(uint64_t node, const struct fuse_lk_in *in) {
     /* A process may lock ranges through any of its descriptors for the file, so try O_RDWR first. */
     bool is_flock = (in->lk_flags & FUSE_LK_FLOCK) != 0;
     const int access_modes[] = {is_flock ? access_mode_of(in) : O_RDWR, O_RDONLY, O_WRONLY};
-    uint32_t type = type_of_node(node);
     int file = -1, fd = pin_node(node);
     if (fd < 0) return fd;
+    uint32_t type = type_of_node(node);
     for (int i = 0; i < 3 && file < 0 && (type == S_IFREG || type == S_IFDIR); i++)
         file = reopen(fd, access_modes[i]);
     unpin_node(node);
@@ -93,6 +93,11 @@ static struct owner *create_owner_locked(uint64_t node, const struct fuse_lk_in 
         fd);
 }
 
+/* Whether a kernel could have sent the range. The arithmetic on any other range could overflow. */
+static bool is_valid_range(const struct fuse_file_lock *lock) {
+    return lock->start <= lock->end && lock->end <= INT64_MAX;
+}
+
 static struct flock range_of(const struct fuse_file_lock *lock) {
     bool to_end = lock->end >= INT64_MAX;
     return (struct flock){.l_type = (short)lock->type,
@@ -113,13 +118,13 @@ static int set_lock(const struct owner *owner, struct flock range) {
 /* Locks or unlocks a range. Returns 0 or -errno. */
 static int lock_range(const struct owner *owner, const struct flock *range) {
     struct flock shadow_range = *range;
-    shadow_range.l_start += SHADOW_OFFSET;
+    bool has_shadow = !__builtin_add_overflow(range->l_start, SHADOW_OFFSET, &shadow_range.l_start);
     /*
      * Unlock the shadow range too. While the sandbox holds a database exclusively (database-locks.h), its
      * processes lock at SHADOW_OFFSET beyond the requested bytes, and the sandbox may have acquired or
      * released the database since the lock was taken.
      */
-    if (range->l_type == F_UNLCK && range->l_len != 0) set_lock(owner, shadow_range);
+    if (range->l_type == F_UNLCK && range->l_len != 0 && has_shadow) set_lock(owner, shadow_range);
     return set_lock(owner, *range);
 }
 
@@ -214,6 +219,7 @@ static bool must_wait(const struct request *request, int result) {
 /* Handles FUSE_SETLK and FUSE_SETLKW. */
 int do_setlk(struct request *request) {
     const struct fuse_lk_in *in = (const void *)request->argument;
+    if (!is_valid_range(&in->lk)) return -EINVAL;
     pthread_mutex_lock(&state_lock);
     int result = try_locked(request, in);
     if (must_wait(request, result)) result = enqueue_waiter_locked(request, in);
@@ -308,11 +314,12 @@ static int find_lock_locked(uint64_t node, const struct fuse_lk_in *in, struct f
 int do_getlk(struct request *request) {
     const struct fuse_lk_in *in = (const void *)request->argument;
     struct fuse_lk_out *out = (void *)request->reply->body;
+    if (!is_valid_range(&in->lk)) return -EINVAL;
     struct flock range = range_of(&in->lk);
     pthread_mutex_lock(&state_lock);
     int result = find_lock_locked(request->in.nodeid, in, &range);
     pthread_mutex_unlock(&state_lock);
-    uint64_t end = range.l_len == 0 ? INT64_MAX : (uint64_t)(range.l_start + range.l_len - 1);
+    uint64_t end = range.l_len == 0 ? INT64_MAX : (uint64_t)range.l_start + (uint64_t)range.l_len - 1;
     *out = (struct fuse_lk_out){.lk = {.start = (uint64_t)range.l_start,
                                        .end = end,
                                        .type = (uint32_t)range.l_type,

@@ -6,6 +6,7 @@
 #include "homefs/home/name-requests.h"
 
 #include "homefs/home/entries.h"
+#include "homefs/home/exports.h"
 #include "homefs/home/file-requests.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
@@ -87,7 +88,7 @@ int do_mkdir(struct request *request) {
 
 static int make_special(const struct request *request, int directory) {
     const struct fuse_mknod_in *in = (const void *)request->argument;
-    return mknodat(directory, request->name, in->mode, in->rdev);
+    return mknodat(directory, request->name, permitted_mode(in->mode, false), in->rdev);
 }
 
 int do_mknod(struct request *request) {
@@ -207,11 +208,13 @@ int do_create(struct request *request) {
     int flags = home_open_flags(in->flags) | (temporary ? O_TMPFILE : O_CREAT | O_NOFOLLOW | O_NONBLOCK);
     if (!temporary && !request->is_in_doubt) flags |= (int)in->flags & O_EXCL;
     bool is_new = !temporary && inode_at(directory, request->name) == 0;
-    int file = openat(directory, temporary ? "." : request->name, flags, in->mode & 07777);
+    int file =
+        openat(directory, temporary ? "." : request->name, flags, permitted_mode(in->mode & 07777, false));
     int result = file < 0 ? -errno : 0;
     if (file >= 0 && is_new)
         log_creation(request->in.pid, (uint32_t)request->in.nodeid, directory, request->name);
     int node = file < 0 ? -1 : reopen(file, O_PATH);
+    if (file >= 0 && node < 0) result = -errno;
     if (node >= 0)
         result = make_entry(&out->entry, node, (uint32_t)request->in.nodeid, temporary ? "" : request->name);
     unpin_node(request->in.nodeid);

@@ -1,6 +1,6 @@
 /*
  * Validates FUSE requests from the remote node and dispatches them to their handlers. Part of the homefs file
- * server, which runs on the home node with the user's credentials. A malformed or forbidden request gets an
+ * server, which runs on the home node with the user's credentials. A malformed request gets an
  * error reply and never reaches a handler.
  */
 #include "homefs/home/requests.h"
@@ -8,7 +8,6 @@
 #include "homefs/home/attribute-requests.h"
 #include "homefs/home/directory-requests.h"
 #include "homefs/home/entries.h"
-#include "homefs/home/exports.h"
 #include "homefs/home/file-requests.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
@@ -146,13 +145,30 @@ static bool is_hidden_name(uint64_t directory, const char *name) {
     return is_hidden(dev, ino, name, UINT64_MAX);
 }
 
-/* Whether the request would create, remove or rename a path that is never served (hidden-paths.h). */
-static bool changes_hidden(const struct request *request, const struct operation *operation) {
+static bool changes_names(const struct request *request, const struct operation *operation) {
+    return operation->names > 0 && request->in.opcode != FUSE_LOOKUP;
+}
+
+/*
+ * Runs a request that creates, removes or renames a name, unless the path is never served (hidden-paths.h).
+ * The directories stay pinned from the check until the change. Otherwise a concurrent FUSE_FORGET and
+ * FUSE_LOOKUP could give a checked node ID to another directory.
+ */
+static int run_name_change(struct request *request, const struct operation *operation) {
     const struct fuse_rename_in *in = (const void *)request->argument;
-    if (operation->names == 0 || request->in.opcode == FUSE_LOOKUP) return false;
-    if (operation->names == 2) resolve_all_hidden_paths();
-    return is_hidden_name(request->in.nodeid, request->name) ||
-           (operation->names == 2 && is_hidden_name(in->newdir, request->second_name));
+    bool is_rename = operation->names == 2;
+    uint64_t from = request->in.nodeid, to = is_rename ? in->newdir : from;
+    int result = pin_node(from);
+    if (result < 0) return result;
+    if ((result = pin_node(to)) >= 0) {
+        if (is_rename) resolve_all_hidden_paths();
+        bool changes_hidden =
+            is_hidden_name(from, request->name) || (is_rename && is_hidden_name(to, request->second_name));
+        result = changes_hidden ? -EACCES : operation->run(request);
+        unpin_node(to);
+    }
+    unpin_node(from);
+    return result;
 }
 
 /* Appends the attributes of the request's inode to a reply of `length` bytes. Returns the new length. */
@@ -182,8 +198,9 @@ void dispatch_request(struct request *request) {
     pthread_rwlock_rdlock(&request_lock);
     if (result == 0 && is_server_fenced()) result = -EIO;
     if (request->in.pid == UNKNOWN_TREE) mark_all_unrecoverable();
-    if (result == 0) result = check_exports(request);
-    if (result == 0) result = changes_hidden(request, operation) ? -EACCES : operation->run(request);
+    if (result == 0)
+        result =
+            changes_names(request, operation) ? run_name_change(request, operation) : operation->run(request);
     pthread_rwlock_unlock(&request_lock);
     if (result >= 0 && has_trailing_attributes(opcode)) result = add_attributes(request, result);
     if (result != REPLY_DEFERRED) send_reply(request, result);

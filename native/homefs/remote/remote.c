@@ -10,6 +10,7 @@
 #include "homefs/remote/fuse-device.h"
 #include "homefs/remote/home-link.h"
 #include "homefs/remote/sandbox.h"
+#include "homefs/syscalls.h"
 #include "lib/agent-link.h"
 #include "lib/errors.h"
 #include "lib/supervisor.h"
@@ -99,8 +100,9 @@ static void init_remote(void) {
     if (holder < 0) report_fatal("cannot fork");
     protect_from_reclaim();
     limit_memory();
-    if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_IPC_LOCK) || !restrict_syscalls(true))
+    if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_IPC_LOCK))
         report_fatal("cannot drop root privileges");
+    if (!allow_client_syscalls()) report_fatal(failure());
 }
 
 /*

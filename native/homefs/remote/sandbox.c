@@ -8,6 +8,7 @@
 
 #include "homefs/mounts.h"
 #include "homefs/protocol.h"
+#include "homefs/syscalls.h"
 #include "lib/errors.h"
 #include "lib/service-names.h"
 
@@ -225,8 +226,8 @@ static void pivot_to_home(int mount, int read_ahead) {
 static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort) {
     static const struct user ROOT_USER = {0};
     struct pollfd poll_entries[] = {{.fd = 0, .events = POLLIN}, {.fd = 1, .events = POLLIN}};
-    if (!switch_credentials(&ROOT_USER, 0) || !restrict_syscalls(false))
-        die(EXIT_REFUSED, "cannot drop privileges: %m");
+    if (!switch_credentials(&ROOT_USER, 0)) die(EXIT_REFUSED, "cannot drop privileges: %m");
+    if (!allow_holder_syscalls()) die(EXIT_REFUSED, "%s", failure());
     dup2(lifeline_fd, 0);
     dup2(supervisor_fd, 1);
     dup2(abort, 2);

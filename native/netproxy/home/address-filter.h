@@ -1,18 +1,20 @@
 /*
- * Destination filter of krg-netproxy's home endpoint, enabled for an untrusted node (a node on which anybody
- * may be root). Guests (migrated processes) on such a node must not reach services that listen only locally
- * and therefore trust every client. Connections that a guest opened before it migrated are not affected.
+ * Restrictions of krg-netproxy's home endpoint for a sandbox that an untrusted node controls. Services trust
+ * clients on the same machine, and clients trust the services on its ports. A restricted sandbox therefore
+ * reaches only other machines: no address, port or Unix socket of the home node. Connections that a process
+ * opened before it left home are not affected.
+ *
+ * The one exception is port 53 of the name servers in /etc/resolv.conf. A local resolver, such as that of
+ * systemd, is often the only way to resolve names.
  */
 #pragma once
 #include "netproxy/protocol.h"
 
 #include <stdbool.h>
 
-void enable_address_filter(void);
-bool is_address_filter_enabled(void);
+/* Call before the system calls are restricted. Returns false after fail(). */
+bool restrict_network(void);
+bool is_network_restricted(void);
 
-/*
- * Returns true if the filter is enabled and `remote` is a loopback, unspecified or link-local address. DNS
- * (port 53) is always allowed.
- */
+/* Whether the sandbox must not exchange packets with `remote`. Always false without restrict_network(). */
 bool is_address_blocked(const struct address *remote);

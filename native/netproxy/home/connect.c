@@ -5,6 +5,7 @@
  */
 #include "netproxy/home/connect.h"
 
+#include "netproxy/home/address-filter.h"
 #include "netproxy/sockets.h"
 
 #include <errno.h>
@@ -65,7 +66,8 @@ void connect_flow(struct flow *flow, int epoll_fd) {
     union socket_address remote;
     socklen_t size = to_sockaddr(&flow->endpoints.remote, &remote);
     int result = -1;
-    for (int keeps_port = 1; keeps_port >= 0 && result != 0; keeps_port--) {
+    /* A restricted sandbox chooses neither its source address nor its source port. */
+    for (int keeps_port = !is_network_restricted(); keeps_port >= 0 && result != 0; keeps_port--) {
         if (flow->socket >= 0) close(flow->socket);
         flow->socket = open_socket(flow, keeps_port);
         if (flow->socket < 0) break;

@@ -19,6 +19,7 @@
 #include "netproxy/home/services.h"
 #include "netproxy/home/socket-migration.h"
 #include "netproxy/listening-ports.h"
+#include "netproxy/syscalls.h"
 #include "transport/acceptor.h"
 
 #include <errno.h>
@@ -45,7 +46,6 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     if (frame->type != FRAME_LISTEN || is_configured) return;
     config = UNPACK_OR_EXIT(netproxy_listen, frame);
     if (!read_user(config->user, &user)) report_fatal(failure());
-    if (config->filter_addresses) enable_address_filter();
     is_configured = true;
 }
 
@@ -113,7 +113,7 @@ static void handle_connect(uint32_t id, struct reader *reader) {
     struct flow *flow = reader->ok ? accept_flow(id, &endpoints) : NULL;
     if (flow == NULL) return;
     bool is_service = endpoints.remote.family == FAMILY_UNIX;
-    if (is_service && bytes_left(reader) > 0 && !is_address_filter_enabled()) connect_service(flow, reader);
+    if (is_service && bytes_left(reader) > 0 && !is_network_restricted()) connect_service(flow, reader);
     else if (claim_socket(flow)) return;
     else if (is_service || is_address_blocked(&endpoints.remote)) answer_flow(flow, -1, ECONNREFUSED);
     else connect_flow(flow, epoll_fd);
@@ -178,10 +178,11 @@ static void init_home(void) {
     if (config->sockets != NULL && !open_migration_listener(config->sockets))
         report_fatal("the address of the handover socket is already in use");
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
+    if (config->filter_addresses && !restrict_network()) report_fatal(failure());
     /* Keep CAP_NET_BIND_SERVICE for root, whose programs may listen on any port. */
-    if (!switch_credentials(&user, user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0) ||
-        !restrict_syscalls(true))
+    if (!switch_credentials(&user, user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0))
         report_fatal("cannot switch to the user's credentials");
+    if (!allow_home_syscalls(config->filter_addresses)) report_fatal(failure());
     epoll_fd = create_loop(handle_message, handle_agent_frame);
     acceptor_start(&acceptor);
     init_flows(epoll_fd, 1);

@@ -5,6 +5,7 @@
 #include "netproxy/home/ping.h"
 
 #include "lib/clock.h"
+#include "netproxy/home/address-filter.h"
 #include "netproxy/sockets.h"
 
 #include <errno.h>
@@ -76,6 +77,8 @@ void send_echo(struct reader *reader, int epoll_fd) {
     union socket_address remote;
     read_field(reader, &endpoints, sizeof endpoints);
     if (!reader->ok || bytes_left(reader) < ICMP_BYTES) return;
+    if (is_address_blocked(&endpoints.remote))
+        return send_echo_error(&endpoints, EHOSTUNREACH, reader->pos, bytes_left(reader));
     struct ping_socket *ping = get_ping_socket(&endpoints.local, epoll_fd);
     ping->last_used_ms = now_ms();
     socklen_t size = to_sockaddr(&endpoints.remote, &remote);

@@ -138,6 +138,7 @@ static void forward_datagrams(struct event_handler *self, uint32_t events) {
         ssize_t size = recvmsg(bound->fd, &message, MSG_DONTWAIT);
         if (size < 0) return;
         struct endpoints endpoints = {destination_of(&message, bound), from_sockaddr(&remote)};
+        if (is_address_blocked(&endpoints.remote)) continue;
         if (link_has_capacity(&peer)) /* otherwise drop it, as UDP permits */
             link_send(&peer, MESSAGE_DATAGRAM, 0, &endpoints, sizeof endpoints, bytes, (size_t)size);
     }
@@ -205,9 +206,10 @@ static struct bound_port *add_bound_port(const struct port *port, int fd, uint32
     return ports[count++] = bound;
 }
 
-/* Returns NULL if the port is unavailable on the home node or the table is full. */
+/* Returns NULL if the port is unavailable on the home node, the table is full, or the sandbox is restricted.
+ */
 static struct bound_port *bind_port(const struct port *port) {
-    int fd = count == MAX_PORTS ? -1 : open_port(port);
+    int fd = count == MAX_PORTS || is_network_restricted() ? -1 : open_port(port);
     return fd < 0 ? NULL : add_bound_port(port, fd, 0);
 }
 
@@ -251,8 +253,10 @@ static void send_used_port_list(bool only_if_changed) {
     static int diag_fd = -1;
     if (diag_fd < 0) diag_fd = open_sock_diag();
     if (diag_fd < 0) return;
-    size_t found = list_ports(diag_fd, IPPROTO_TCP, is_ignored_socket, used, MAX_USED_PORTS), at = 0;
-    found += list_ports(diag_fd, IPPROTO_UDP, is_ignored_socket, used + found, MAX_USED_PORTS - found);
+    /* A restricted sandbox shares no ports with the home node, and does not learn the home's services. */
+    size_t limit = is_network_restricted() ? 0 : MAX_USED_PORTS;
+    size_t found = list_ports(diag_fd, IPPROTO_TCP, is_ignored_socket, used, limit), at = 0;
+    found += list_ports(diag_fd, IPPROTO_UDP, is_ignored_socket, used + found, limit - found);
     if (only_if_changed && found == last_sent_count && memcmp(used, last_sent, found * sizeof *used) == 0)
         return;
     memcpy(last_sent, used, found * sizeof *used);
@@ -275,12 +279,12 @@ void poll_used_ports(void) {
 
 int adopt_port(uint32_t tree_pid, int fd) {
     struct port port;
-    if (count < MAX_PORTS && read_socket_port(fd, &port)) {
+    if (!is_network_restricted() && count < MAX_PORTS && read_socket_port(fd, &port)) {
         add_bound_port(&port, fd, tree_pid);
         return 0;
     }
     close(fd);
-    return EMFILE;
+    return is_network_restricted() ? EACCES : EMFILE;
 }
 
 void handle_port_departure(struct reader *reader) {
@@ -301,7 +305,8 @@ void handle_port_departure(struct reader *reader) {
 
 bool send_tree_ports(int to, uint32_t tree_pid) {
     const struct migrated_socket header = {.root_pid = tree_pid};
-    for (int i = 0; i < count; i++)
+    /* The next proxy of a restricted process opens its own ephemeral ports. */
+    for (int i = 0; i < count && !is_network_restricted(); i++)
         if (ports[i]->tree_pid == tree_pid && send_migrated_socket(to, &header, ports[i]->fd, NULL) != 0)
             return false;
     return true;
@@ -339,8 +344,8 @@ static struct bound_port *find_source_port(const struct address *local, const st
     struct bound_port *bound = bind_port(&port);
     if (bound != NULL || count == MAX_PORTS) return bound;
     /*
-     * The port is taken, for example by a guest on another node. Send from an ephemeral port instead, and map
-     * the replies back to the guest's port.
+     * The sandbox is restricted, or the port is taken, for example by a guest on another node. Send from an
+     * ephemeral port instead, and map the replies back to the guest's port.
      */
     struct port other = port;
     other.address.port = 0;

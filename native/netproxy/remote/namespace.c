@@ -8,6 +8,8 @@
 #include "netproxy/remote/namespace.h"
 
 #include "lib/errors.h"
+#include "lib/privileges.h"
+#include "lib/syscall-filter.h"
 #include "lib/text-files.h"
 #include "netproxy/remote/packets.h"
 #include "netproxy/remote/routing.h"
@@ -50,7 +52,7 @@ static int open_tun(void) {
 /*
  * Installs the routing rules. Outgoing packets bypass the local table, so they leave through the TUN device
  * regardless of their destination. Only packets from the TUN device or with LOCAL_FWMARK use the local table,
- * where every address is local.
+ * where every address is local. An earlier endpoint of the sandbox may have installed the rules already.
  */
 static bool set_routes(uint8_t family) {
     const struct address localhost = {.family = 4, .bytes = {127, 0, 0, 1}};
@@ -60,7 +62,8 @@ static bool set_routes(uint8_t family) {
               add_route(&(struct route){
                   .family = 4, .prefix = 8, .to = loopback_net, .from = localhost, .device = device});
     return ok && change_rule(family, true, 1, TUN_DEVICE, 0) &&
-           change_rule(family, true, 2, NULL, LOCAL_FWMARK) && change_rule(family, false, 0, NULL, 0) &&
+           change_rule(family, true, 2, NULL, LOCAL_FWMARK) &&
+           (change_rule(family, false, 0, NULL, 0) || errno == ENOENT) &&
            add_route(&(struct route){.family = family, .device = device}) &&
            add_route(&(struct route){.family = family, .device = loopback, .is_local = true});
 }
@@ -146,6 +149,7 @@ int start_namespace_holder(void) {
     }
     dup2(pipe_fds[0], 0);
     close_range(1, ~0U, 0);
+    if (!keep_capabilities(0) || !allow_only_syscalls(NULL, 0)) _exit(1);
     while (read(0, &byte, 1) < 0 && errno == EINTR) continue;
     _exit(0);
 }

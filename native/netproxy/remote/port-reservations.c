@@ -9,6 +9,7 @@
 #include "lib/privileges.h"
 #include "netproxy/flows.h"
 #include "netproxy/sockets.h"
+#include "netproxy/syscalls.h"
 
 #include <linux/capability.h>
 #include <signal.h>
@@ -97,12 +98,11 @@ _Noreturn static void run_port_holder(int list_socket) {
     static struct reservation reserved[MAX_USED_PORTS];
     size_t count = 0, received = 0;
     bool has_switched_user = false;
+    if (!allow_port_holder_syscalls()) _exit(1);
     for (ssize_t size; (size = recv(list_socket, &chunk, sizeof chunk, 0)) > 0;) {
         const struct user user = {.uid = chunk.user, .gid = UNPRIVILEGED_UID};
         size_t chunk_count = ((size_t)size - offsetof(struct port_list_chunk, ports)) / sizeof *wanted;
-        if (!has_switched_user &&
-            (!switch_credentials(&user, 1ULL << CAP_NET_BIND_SERVICE) || !restrict_syscalls(true)))
-            break;
+        if (!has_switched_user && !switch_credentials(&user, 1ULL << CAP_NET_BIND_SERVICE)) break;
         has_switched_user = true;
         if (chunk.offset == 0) received = 0;
         /* skip the rest of a list that has lost a chunk or is too long */

@@ -21,6 +21,7 @@
 #include "netproxy/remote/services.h"
 #include "netproxy/remote/socket-migration.h"
 #include "netproxy/sockets.h"
+#include "netproxy/syscalls.h"
 #include "transport/dialer.h"
 
 #include <arpa/inet.h>
@@ -430,8 +431,9 @@ static void init_remote(void) {
         report_fatal(failure());
     while (session == 0)
         if (getrandom(&session, sizeof session, 0) < 0) report_fatal("cannot generate random bytes");
-    if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_NET_ADMIN) || !restrict_syscalls(true))
+    if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_NET_ADMIN))
         report_fatal("cannot drop root privileges");
+    if (!allow_remote_syscalls()) report_fatal(failure());
     peer.keeps_descriptor = true;
     epoll_fd = create_loop(handle_message, handle_agent_frame);
     init_flows(epoll_fd, 2);

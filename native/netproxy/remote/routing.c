@@ -114,6 +114,7 @@ bool add_route(const struct route *route) {
 
 bool change_rule(uint8_t family, bool add, uint32_t priority, const char *device, uint32_t mark) {
     struct request request = make_request(add ? RTM_NEWRULE : RTM_DELRULE, sizeof request.rule);
+    if (add) request.header.nlmsg_flags |= NLM_F_EXCL;
     request.rule = (struct fib_rule_hdr){
         .family = family_number(family), .table = RT_TABLE_LOCAL, .action = FR_ACT_TO_TBL};
     add_attribute(&request, FRA_PRIORITY, &priority, sizeof priority);

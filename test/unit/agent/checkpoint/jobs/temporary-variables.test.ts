@@ -29,7 +29,9 @@ test.each([
   expect(
     selectTemporaryVariables(
       [text],
-      (path) => isExported(path, ['/data/home'], '/data/home') || path.startsWith('/data/.'),
+      (path) =>
+        isExported(path, [{ path: '/data/home', access: 'PATH_ONLY', inode: '1' }]) ||
+        path.startsWith('/data/.'),
     ),
   ).toEqual([]),
 );

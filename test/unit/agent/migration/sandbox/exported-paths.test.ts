@@ -1,17 +1,42 @@
-// Tests which paths an export list opens to an untrusted node. These tests match by name;
-// test/integration/exported-files.test.ts checks the same rules by inode number.
-import { isExported } from '../../../../../agent/migration/sandbox/exported-paths';
+// Tests which exports the agent requests for a restricted sandbox, and which paths count as writable.
+// test/security/exports.test.ts tests how the kernel enforces the exports.
+import {
+  isExported,
+  requestedExports,
+  type ExportedPath,
+} from '../../../../../agent/migration/sandbox/exported-paths';
 
-test.each<[string, readonly string[], boolean]>([
-  ['/srv/job/log', ['/srv/job'], true],
-  ['/srv/jobs', ['/srv/job'], false],
-  ['/home/anna/thesis', ['/home/anna'], true],
-  ['/home/anna/.bashrc', ['/home/anna'], false],
-  ['/home/anna/.bashrc', ['/home/anna', '/home/anna/.bashrc'], true],
-  ['/home/anna/thesis', ['/home', '/'], false],
-])(
-  'decides whether an untrusted node can write to %s with the exports %p: %p',
-  (path, exportedPaths, expected) => {
-    expect(isExported(path, exportedPaths, '/home/anna')).toBe(expected);
-  },
-);
+const formatExport = ({ access, inode = '0', path }: ExportedPath): string =>
+  `${access.charAt(0).toLowerCase()}:${inode}:${path}`;
+const BASE = ['r:0:/usr', 'w:0:/tmp', 'w:0:/var/tmp', 'w:0:/dev/shm'];
+const FILES = [
+  { path: '/home/anna/bin/solver', use: 'mapped' },
+  { path: '/home/anna/log', use: 'appended' },
+  { path: '/home/anna/input', use: 'read' },
+  { path: '/srv/job', use: 'cwd' },
+];
+
+test('requests write access only to directories and to files that are open for writing', () => {
+  expect(requestedExports(['/usr'], FILES, undefined).map(formatExport)).toEqual([
+    ...BASE,
+    ...['w:0:/srv/job', 'w:0:/home/anna/log', 'r:0:/home/anna/bin/solver', 'r:0:/home/anna/input'],
+  ]);
+});
+
+test('ignores the open files of a tree that has been restricted before', () => {
+  const inherited: ExportedPath[] = [{ path: '/srv/first', access: 'WRITABLE', inode: '12' }];
+  expect(requestedExports(['/usr'], FILES, inherited).map(formatExport)).toEqual([
+    ...BASE,
+    'w:12:/srv/first',
+  ]);
+});
+
+test.each<[string, ExportedPath['access'], string, boolean]>([
+  ['/srv/job/log', 'WRITABLE', '/srv/job', true],
+  ['/srv/jobs', 'WRITABLE', '/srv/job', false],
+  ['/usr/local/file', 'READ_ONLY', '/usr', false],
+  ['/home/anna/.bashrc', 'PATH_ONLY', '/home/anna', false],
+  ['/home/anna/.bashrc', 'WRITABLE', '/home/anna/.bashrc', true],
+])('decides whether %s is writable with the export %s:%s: %p', (path, access, root, expected) => {
+  expect(isExported(path, [{ path: root, access, inode: '1' }])).toBe(expected);
+});

@@ -38,6 +38,7 @@ afterAll(() => scratch.remove());
 async function adoptServers(
   peers = {},
   trees: { pid: number; fileServer: number }[] = [],
+  changes = {},
 ): Promise<FileServers> {
   const state = join(scratch.path, 'file-servers');
   mkdirSync(state, { recursive: true });
@@ -49,7 +50,7 @@ async function adoptServers(
     token: 't',
     hidden: [],
   };
-  writeFileSync(join(state, '1.json'), JSON.stringify({ ...record, mounts: '' }));
+  writeFileSync(join(state, '1.json'), JSON.stringify({ ...record, mounts: '', ...changes }));
   const home = { config: { paths: { state: scratch.path } }, peers };
   const servers = new FileServers(
     home as unknown as ConstructorParameters<typeof FileServers>[0],
@@ -71,6 +72,15 @@ test('waits for a slow rollback of large files', async () => {
   const servers = await adoptServers();
   mockLink.rollbackMs = 30_000;
   await expect(servers.rollBack(1, { savepoint: 1, pid: 7 })).resolves.toBe(0);
+});
+
+test('stops the network proxy of an unused server when the agent stops', async () => {
+  const servers = await adoptServers({}, [], { hasNetwork: true });
+  Object.assign((await servers.findServer(() => true)) ?? {}, { isUnused: true });
+  jest.mocked(stopEndpoint).mockClear();
+  servers.close();
+  await Promise.all(servers.all());
+  expect(stopEndpoint).toHaveBeenCalledTimes(2);
 });
 
 describe('the server of a removed node', () => {

@@ -47,7 +47,13 @@ test('uses defaults for omitted keys', () => {
     migration: { mode: 'auto', postcopy: 'auto', postcopy_min_mib: 0, copy_within_ms: 20 },
     join: { announce: true },
     survive: { after: 'never', interval: 'auto' },
-    sandbox: { allow_root: true, network: true, hidden: [...defaults.sandbox.hidden], cache_ttl_s: 60 },
+    sandbox: {
+      allow_root: true,
+      network: true,
+      hidden: [...defaults.sandbox.hidden],
+      public: [...defaults.sandbox.public],
+      cache_ttl_s: 60,
+    },
   });
 });
 
@@ -69,7 +75,13 @@ test('uses the given values', () => {
     max_guests: 4,
     nbmin: 1,
   });
-  expect(config.sandbox).toEqual({ allow_root: true, network: true, hidden: ['/a', '~/b'], cache_ttl_s: 60 });
+  expect(config.sandbox).toEqual({
+    allow_root: true,
+    network: true,
+    hidden: ['/a', '~/b'],
+    public: [...defaults.sandbox.public],
+    cache_ttl_s: 60,
+  });
   expect(config.limits).toEqual({
     remote_timeout_s: 5,
     home_timeout_s: 45,

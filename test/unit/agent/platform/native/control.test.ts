@@ -13,12 +13,12 @@ test('does not decode a missing user ID as 0', () => {
 });
 
 test('rejects a string that C would truncate', () => {
-  expect(() => encodeControl('ExportPaths', { paths: ['/home\0/job'] })).toThrow('ExportPaths.paths');
+  expect(() => encodeControl('Export', { access: 'WRITABLE', path: '/home\0/job' })).toThrow('Export.path');
 });
 
 test('preserves a file name that is not UTF-8', () => {
-  const message = { paths: ['/caf\udce9'] };
-  const payload = encodeControl('ExportPaths', message);
+  const message = { reason: '/caf\udce9' };
+  const payload = encodeControl('Failure', message);
   expect(payload.at(-1)).toBe(0xe9);
-  expect(decodeControl('ExportPaths', payload)).toEqual(message);
+  expect(decodeControl('Failure', payload)).toEqual(message);
 });

@@ -1,0 +1,53 @@
+/* The system call allowlists of the processes of krg-homefs. See syscalls.h. */
+#include "homefs/syscalls.h"
+
+#include "lib/syscall-filter.h"
+
+#include <fcntl.h>
+#include <sys/socket.h>
+
+/* clang-format off */
+/* The supervisor (lib/supervisor.h), and the connections to the agent and to the other end. */
+#define ALLOW_SUPERVISED_ENDPOINT                                                                              \
+    ALLOW_FORK, ALLOW(rt_sigtimedwait), ALLOW(close_range), ALLOW(sysinfo), ALLOW(accept4), ALLOW(getsockopt), \
+    ALLOW(setsockopt), ALLOW(shutdown), ALLOW(recvfrom), ALLOW(recvmsg), ALLOW(sendmsg),                       \
+    ALLOW_IF(sendto, 5, 0)
+
+static const struct syscall_rule SERVER_RULES[] = {
+    ALLOW_SUPERVISED_ENDPOINT,
+    ALLOW(epoll_create1), ALLOW(epoll_ctl), ALLOW(timerfd_create), ALLOW(timerfd_settime), ALLOW(alarm), ALLOW(pause),
+    ALLOW_IF(prlimit64, 0, 0), ALLOW(dup), ALLOW(dup3),
+    /* Names. */
+    ALLOW(openat), ALLOW(getdents64), ALLOW(readlink), ALLOW(readlinkat), ALLOW(mkdir), ALLOW(mkdirat),
+    ALLOW(mknodat), ALLOW(symlinkat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(rmdir), ALLOW(renameat2),
+    /* Attributes. */
+    ALLOW(newfstatat), ALLOW(statx), ALLOW(fstatfs), ALLOW(faccessat2), ALLOW(chmod), ALLOW(fchmodat),
+    ALLOW(fchownat), ALLOW(utimensat), ALLOW(getxattr), ALLOW(listxattr), ALLOW(setxattr), ALLOW(removexattr),
+    /* Contents. */
+    ALLOW(pread64), ALLOW(pwrite64), ALLOW(pwritev2), ALLOW(truncate), ALLOW(ftruncate), ALLOW(fallocate),
+    ALLOW(copy_file_range), ALLOW(fsync), ALLOW(fdatasync),
+    /* Locks and cache invalidation. */
+    ALLOW(flock), ALLOW_IF(fcntl, 1, F_OFD_SETLK), ALLOW_IF(fcntl, 1, F_OFD_GETLK), ALLOW(fanotify_mark),
+    ALLOW(name_to_handle_at),
+};
+
+static const struct syscall_rule CLIENT_RULES[] = {
+    ALLOW_SUPERVISED_ENDPOINT,
+    ALLOW_IF(socket, 0, AF_INET), ALLOW_IF(socket, 0, AF_INET6), ALLOW(connect), ALLOW(mlockall),
+    /* The state of the processes that make requests. */
+    ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY), ALLOW_IF(kill, 1, 0),
+};
+/* clang-format on */
+
+bool allow_server_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(SERVER_RULES);
+}
+
+bool allow_client_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(CLIENT_RULES);
+}
+
+bool allow_holder_syscalls(void) {
+    static const struct syscall_rule RULES[] = {ALLOW(dup2), ALLOW(close_range)};
+    return ALLOW_ONLY_SYSCALLS(RULES);
+}

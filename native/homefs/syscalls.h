@@ -1,0 +1,16 @@
+/*
+ * The system call allowlists of krg-homefs (see lib/syscall-filter.h). A supervisor installs the list of its
+ * workers before the first worker starts, and so before any TLS handshake. Each function returns false after
+ * fail().
+ */
+#pragma once
+#include <stdbool.h>
+
+/* For the file server on the home node. The server can neither create sockets nor execute programs. */
+bool allow_server_syscalls(void);
+
+/* For the FUSE client on the remote node. The client can open files only for reading. */
+bool allow_client_syscalls(void);
+
+/* For the holder of a finished sandbox, which only waits. */
+bool allow_holder_syscalls(void);

@@ -1,0 +1,72 @@
+/* The system call allowlists of the processes of krg-netproxy. See syscalls.h. */
+#include "netproxy/syscalls.h"
+
+#include "lib/syscall-filter.h"
+
+#include <fcntl.h>
+#include <linux/netlink.h>
+#include <linux/sockios.h>
+#include <netinet/in.h>
+#include <sys/ioctl.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+
+/* clang-format off */
+#define ALLOW_INET_SOCKETS ALLOW_IF(socket, 0, AF_INET), ALLOW_IF(socket, 0, AF_INET6), ALLOW(bind)
+
+/*
+ * The event loop and the relaying of connections. Socket options and ioctl(2) requests are listed one by one,
+ * because the remote endpoint has CAP_NET_ADMIN, and a socket in its node's own network namespace.
+ */
+#define ALLOW_ENDPOINT                                                                                         \
+    ALLOW_INET_SOCKETS, ALLOW(connect), ALLOW(accept), ALLOW(accept4), ALLOW(shutdown), ALLOW(sendto),         \
+    ALLOW(sendmsg), ALLOW(recvfrom), ALLOW(recvmsg), ALLOW(getsockname), ALLOW(getpeername),                   \
+    ALLOW_IF(getsockopt, 1, SOL_SOCKET), ALLOW_IF(getsockopt, 1, IPPROTO_TCP),                                 \
+    ALLOW_IF_BOTH(getsockopt, 1, IPPROTO_IPV6, 2, IPV6_V6ONLY),                                                \
+    ALLOW_IF(setsockopt, 1, SOL_SOCKET), ALLOW_IF(setsockopt, 1, IPPROTO_TCP),                                 \
+    ALLOW_IF(ioctl, 1, SIOCINQ), ALLOW_IF(ioctl, 1, SIOCOUTQ), ALLOW_IF(fcntl, 1, F_DUPFD_CLOEXEC), ALLOW(dup), \
+    ALLOW(epoll_create1), ALLOW(epoll_ctl), ALLOW(epoll_wait), ALLOW(pread64), ALLOW(sysinfo),               \
+    ALLOW_IF(ioctl, 1, TCGETS) /* isatty(3) */, ALLOW_IF_BOTH(prlimit64, 0, 0, 1, RLIMIT_DATA)
+
+#define ALLOW_HOME_ENDPOINT                                                                                    \
+    ALLOW_ENDPOINT, ALLOW(timerfd_create), ALLOW(timerfd_settime),                                             \
+    ALLOW_IF_BOTH(socket, 0, AF_NETLINK, 2, NETLINK_SOCK_DIAG),                                                \
+    ALLOW_IF(setsockopt, 1, IPPROTO_IP), ALLOW_IF(setsockopt, 1, IPPROTO_IPV6)
+
+static const struct syscall_rule RESTRICTED_HOME_RULES[] = {ALLOW_HOME_ENDPOINT};
+
+static const struct syscall_rule HOME_RULES[] = {
+    ALLOW_HOME_ENDPOINT, ALLOW(listen),
+    /* The services in /run. */
+    ALLOW_IF(socket, 0, AF_UNIX), ALLOW_IF_MASKED(openat, 2, O_PATH, O_PATH), ALLOW(newfstatat), ALLOW(access),
+    ALLOW(readlink),
+};
+
+static const struct syscall_rule REMOTE_RULES[] = {
+    ALLOW_ENDPOINT,
+    ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_IP, 2, IP_FREEBIND),
+    /* The services in the sandbox's /run. */
+    ALLOW_IF(socket, 0, AF_UNIX), ALLOW(listen), ALLOW(mkdir), ALLOW(unlink),
+};
+
+static const struct syscall_rule PORT_HOLDER_RULES[] = {
+    ALLOW_INET_SOCKETS, ALLOW(recvfrom), ALLOW(sysinfo), ALLOW_IF(setsockopt, 1, SOL_SOCKET),
+    ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_IPV6, 2, IPV6_V6ONLY),
+    /* switch_credentials(), which gives up the capabilities that these calls need. */
+    ALLOW(setgroups), ALLOW(setresgid), ALLOW(setresuid), ALLOW(capget), ALLOW(capset),
+    ALLOW_IF(prctl, 0, PR_SET_KEEPCAPS), ALLOW_IF_BOTH(prctl, 0, PR_SET_DUMPABLE, 1, 0),
+};
+/* clang-format on */
+
+bool allow_home_syscalls(bool is_restricted) {
+    return is_restricted ? ALLOW_ONLY_SYSCALLS(RESTRICTED_HOME_RULES) : ALLOW_ONLY_SYSCALLS(HOME_RULES);
+}
+
+bool allow_remote_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(REMOTE_RULES);
+}
+
+bool allow_port_holder_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(PORT_HOLDER_RULES);
+}

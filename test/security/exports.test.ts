@@ -1,0 +1,258 @@
+// Tests which of a user's files an untrusted node can access through a restricted homefs server. The tests play
+// the untrusted node by sending raw FUSE requests, and play a compromised server by injecting system calls.
+import { execFileSync, spawn } from 'node:child_process';
+import * as fs from 'node:fs';
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
+import { injectSyscall } from '../helpers/inject-syscall';
+import { eventually, scratchDirectory } from '../helpers/migration';
+import { FUSE, RawFuse } from '../helpers/raw-fuse';
+import { PYTHON, startHome, type StartedHome } from '../helpers/sandbox';
+
+const UID = 1234;
+const [READ, WRITE] = [0, 1];
+const [SET_MODE, SET_SIZE] = [1, 8]; // FATTR_MODE and FATTR_SIZE
+const { EACCES, EINVAL, EROFS, EXDEV } = constants.errno;
+let scratch: ReturnType<typeof scratchDirectory>;
+let server: StartedHome;
+let fuse: RawFuse;
+
+const pathOf = (path: string): string => join(scratch.path, path);
+const exportOf = (access: ExportedPath['access'], path: string): ExportedPath => ({
+  path: pathOf(path),
+  access,
+});
+
+function createOwned(path: string, mode: number, text?: string): void {
+  if (text === undefined) fs.mkdirSync(pathOf(path));
+  else fs.writeFileSync(pathOf(path), text);
+  fs.chownSync(pathOf(path), UID, UID);
+  fs.chmodSync(pathOf(path), mode);
+}
+
+async function startServer(): Promise<void> {
+  const hide = [pathOf('anna/job/keys/secret')];
+  server = await startHome({ uid: UID, isRestricted: true, userHome: pathOf('anna'), hide });
+  fuse = await RawFuse.connect(server.port, server.token);
+}
+
+async function stopServer(): Promise<void> {
+  fuse.socket.destroy();
+  await server.home.end();
+}
+
+// The user's home directory is private. Everything below has the permissions of the usual umask.
+beforeEach(async () => {
+  scratch = scratchDirectory();
+  fs.chmodSync(scratch.path, 0o755);
+  createOwned('anna', 0o700);
+  for (const path of ['anna/job', 'anna/job/keys', 'anna/.config', 'anna/.config/app', 'opt', 'opt/app'])
+    createOwned(path, 0o755);
+  for (const path of ['job/result', 'notes', '.profile', '.config/token', '.config/app/log'])
+    createOwned(`anna/${path}`, 0o644, 'hers\n');
+  createOwned('opt/public', 0o644, 'for all\n');
+  createOwned('opt/private', 0o600, 'hers\n');
+  await startServer();
+  await server.exportPaths(exportOf('READ_ONLY', 'opt'), exportOf('WRITABLE', 'anna/job'));
+});
+afterEach(async () => {
+  await stopServer();
+  scratch.remove();
+});
+
+const encodeUint32s = (...values: number[]): Buffer => Buffer.from(Uint32Array.from(values).buffer);
+const encodeUint64s = (...values: bigint[]): Buffer => Buffer.from(BigUint64Array.from(values).buffer);
+const names = (...texts: string[]): Buffer => Buffer.from(texts.map((text) => `${text}\0`).join(''));
+const nodeIdOf = (path: string): Promise<number> => fuse.lookupPath(pathOf(path));
+
+/** Returns the errno of a request about `path`, or of the lookup if that fails. */
+async function errnoOf(opcode: number, path: string, ...body: Buffer[]): Promise<number> {
+  const node = await nodeIdOf(path).catch((error: Error) => Number(/-\d+$/.exec(error.message)?.[0]));
+  return Math.abs(node < 0 ? node : (await fuse.request(opcode, node, Buffer.concat(body))).error);
+}
+
+const open = (path: string, flags: number): Promise<number> =>
+  errnoOf(FUSE.open, path, encodeUint32s(flags, 0));
+const create = (directory: string, name: string, mode = 0o644): Promise<number> =>
+  errnoOf(FUSE.create, directory, encodeUint32s(WRITE, mode, 0, 0), names(name));
+const rename = async (from: string, name: string, to: string, newName: string): Promise<number> =>
+  errnoOf(FUSE.rename, from, encodeUint32s(await nodeIdOf(to), 0), names(name, newName));
+
+function setAttributes(path: string, valid: number, mode = 0): Promise<number> {
+  const request = Buffer.alloc(88);
+  request.writeUInt32LE(valid, 0);
+  request.writeUInt32LE(mode, 68);
+  return errnoOf(FUSE.setattr, path, request);
+}
+
+test('grants full access to the working directory, and read access to world-readable public files', async () => {
+  expect([await open('anna/job/result', WRITE), await create('anna/job', 'new')]).toEqual([0, 0]);
+  expect(fs.existsSync(pathOf('anna/job/new'))).toBe(true);
+  expect([await open('opt/public', READ), await open('opt/public', WRITE)]).toEqual([0, EROFS]);
+  expect([await open('opt/private', READ), await create('opt', 'new')]).toEqual([EACCES, EROFS]);
+  expect([await setAttributes('opt/public', SET_SIZE), await setAttributes('opt', SET_MODE)]).toEqual([
+    EROFS,
+    EROFS,
+  ]);
+  expect(await errnoOf(FUSE.unlink, 'opt', names('public'))).toBe(EROFS);
+  expect(await errnoOf(FUSE.setxattr, 'opt/public', encodeUint32s(0, 0), names('user.mark'))).toBe(EROFS);
+});
+
+test('withholds the neighbors of an export below a private directory, and their names', async () => {
+  await server.exportPaths(exportOf('WRITABLE', 'anna/.config/app/log'));
+  expect(await open('anna/.config/app/log', WRITE)).toBe(0);
+  expect([await open('anna/.config/token', READ), await open('anna/notes', READ)]).toEqual([EACCES, EACCES]);
+  const directory = await nodeIdOf('anna/.config');
+  const { body: handle } = await fuse.request(FUSE.opendir, directory, encodeUint32s(0, 0));
+  const request = Buffer.concat([handle.subarray(0, 8), encodeUint32s(0, 0, 4096, 0, 0, 0, 0, 0)]);
+  const listing = String((await fuse.request(FUSE.readdirplus, directory, request)).body);
+  expect([listing.includes('app'), listing.includes('token')]).toEqual([true, false]);
+  createOwned('anna/.config/private-name', 0o644, '');
+  createOwned('anna/job/exported-name', 0o644, '');
+  await nodeIdOf('anna/job');
+  createOwned('anna/job/last-name', 0o644, '');
+  const invalidated = async (): Promise<string> => {
+    await nodeIdOf('anna');
+    return fuse.invalidations.map(({ body }) => String(body)).join();
+  };
+  expect(await eventually(invalidated, (text) => text.includes('last-name'))).not.toContain('private-name');
+});
+
+test("exports only the path to the user's home directory and its ancestors", async () => {
+  const granted = await server.exportPaths(exportOf('WRITABLE', 'anna'), exportOf('WRITABLE', '.'));
+  expect([await setAttributes('anna', SET_MODE, 0o777), await setAttributes('.', SET_MODE)]).toEqual([
+    EROFS,
+    EROFS,
+  ]);
+  expect(fs.statSync(pathOf('anna')).mode & 0o777).toBe(0o700);
+  expect([await open('anna/.profile', READ), await open('anna/notes', READ)]).toEqual([EACCES, EACCES]);
+  expect(await create('anna', '.bashrc')).toBe(EROFS);
+  expect(granted.map(({ access }) => access)).toEqual(['PATH_ONLY', 'PATH_ONLY']);
+});
+
+test('moves and links no file across the boundary of an export', async () => {
+  expect(await rename('anna/job', 'result', 'opt', 'result')).toBe(EXDEV);
+  expect(await rename('opt', 'public', 'anna/job', 'public')).toBe(EXDEV);
+  expect(await rename('anna', 'job', 'anna', '.config')).toBe(EROFS);
+  const file = encodeUint32s(await nodeIdOf('opt/public'), 0);
+  expect(await errnoOf(FUSE.link, 'anna/job', file, names('mine'))).toBe(EXDEV);
+});
+
+test('exports a file that is open for reading as read-only, until a process writes the file', async () => {
+  await server.exportPaths(exportOf('READ_ONLY', 'anna/notes'), exportOf('READ_ONLY', 'opt/private'));
+  for (const path of ['anna/notes', 'opt/private'])
+    expect([await open(path, READ), await open(path, WRITE)]).toEqual([0, EROFS]);
+  await server.exportPaths(exportOf('WRITABLE', 'anna/notes'));
+  expect(await open('anna/notes', WRITE)).toBe(0);
+});
+
+test('serves an export inside a private part of a public directory, and nothing else of that part', async () => {
+  createOwned('opt/app/job', 0o755);
+  createOwned('opt/app/notes', 0o644, 'hers\n');
+  fs.chmodSync(pathOf('opt/app'), 0o700);
+  expect(await open('opt/app/notes', READ)).toBe(EACCES);
+  await server.exportPaths(exportOf('WRITABLE', 'opt/app/job'));
+  expect([await create('opt/app/job', 'new'), await open('opt/app/notes', READ)]).toEqual([0, EACCES]);
+});
+
+test('withholds the extended attributes and locks of a private file', async () => {
+  const script = 'import os, sys\nfor path in sys.argv[1:]: os.setxattr(path, "user.key", b"secret")';
+  execFileSync(PYTHON, ['-c', script, pathOf('opt/private'), pathOf('opt/public')]);
+  const read = (path: string): Promise<number> =>
+    errnoOf(FUSE.getxattr, path, encodeUint32s(100, 0), names('user.key'));
+  expect([await read('opt/public'), await read('opt/private')]).toEqual([0, EACCES]);
+  expect(await errnoOf(FUSE.setlk, 'opt/private', Buffer.alloc(48))).toBe(EACCES);
+});
+
+test('creates no setuid or setgid program', async () => {
+  expect(await create('anna/job', 'created', 0o6755)).toBe(0);
+  expect(await errnoOf(FUSE.mknod, 'anna/job', encodeUint32s(0o106755, 0, 0, 0), names('node'))).toBe(0);
+  expect(await setAttributes('anna/job/result', SET_MODE, 0o6755)).toBe(0);
+  for (const name of ['created', 'node', 'result'])
+    expect(fs.statSync(pathOf(`anna/job/${name}`)).mode & 0o7777).toBe(0o755);
+});
+
+test('rejects lock ranges that would overflow', async () => {
+  const request = Buffer.concat([encodeUint64s(0n, 1n, 2n ** 63n + 5n, 7n), encodeUint32s(0, 1, 0, 0)]);
+  const reversed = Buffer.concat([encodeUint64s(0n, 1n, 9n, 5n), encodeUint32s(0, 1, 0, 0)]);
+  for (const opcode of [FUSE.setlk, FUSE.getlk])
+    for (const body of [request, reversed])
+      expect(await errnoOf(opcode, 'anna/job/result', body)).toBe(EINVAL);
+});
+
+test('gives the next node only the same inodes, whatever the previous node has put in their place', async () => {
+  createOwned('anna/job/output', 0o755);
+  createOwned('anna/job/input', 0o755);
+  createOwned('anna/job/input/token', 0o644, '');
+  const paths = ['anna/job/output', 'anna/job/input/token', 'anna/job/result'];
+  const inherited = await server.exportPaths(...paths.map((path) => exportOf('WRITABLE', path)));
+  for (const name of ['output', 'input']) {
+    await rename('anna/job', name, 'anna/job', `old-${name}`);
+    expect(await errnoOf(FUSE.symlink, 'anna/job', names(name, '../.config'))).toBe(0);
+  }
+  await rename('anna/job', 'result', 'anna/job', 'old-result');
+  createOwned('anna/job/result', 0o600, 'a new secret\n');
+  await stopServer();
+  await startServer();
+  const granted = await server.exportPaths(
+    ...inherited,
+    ...inherited.slice(0, 2).map((item) => ({ ...item, inode: undefined })),
+  );
+  expect([await open('anna/.config/token', READ), await open('anna/job/result', READ)]).toEqual([
+    EACCES,
+    EACCES,
+  ]);
+  expect(granted).toEqual([]);
+});
+
+test.each([
+  ['a public directory', 'opt', 'app'],
+  ['the parent of a hidden path', 'anna/job', 'keys'],
+])('changes nothing in %s whose node ID replaces a forgotten ID', async (_target, parentPath, name) => {
+  const everything = encodeUint64s(2n ** 60n);
+  createOwned('anna/job/decoy', 0o755);
+  createOwned('anna/job/payload', 0o644, '');
+  const [job, parent] = [await nodeIdOf('anna/job'), await nodeIdOf(parentPath)];
+  const lookUp = async (directory: number, child: string): Promise<number> =>
+    (await fuse.request(FUSE.lookup, directory, names(child))).body.readUInt32LE();
+  const target = pathOf(`${parentPath}/${name}/secret`);
+  for (let round = 0; round < 1000 && !fs.existsSync(target); round++) {
+    const decoy = await lookUp(job, 'decoy');
+    fuse.socket.cork();
+    fuse.send(FUSE.rename, job, Buffer.concat([encodeUint32s(decoy, 0), names('payload', 'secret')]));
+    fuse.send(FUSE.forget, decoy, everything);
+    const found = lookUp(parent, name);
+    fuse.socket.uncork();
+    fuse.send(FUSE.forget, await found, everything);
+    if (fs.existsSync(pathOf('anna/job/decoy/secret')))
+      await rename('anna/job/decoy', 'secret', 'anna/job', 'payload');
+  }
+  expect(fs.existsSync(target)).toBe(false);
+});
+
+test('still obeys the agent while the untrusted node does not read', async () => {
+  createOwned('anna/job/large', 0o644, 'x'.repeat(2 ** 20));
+  const node = await nodeIdOf('anna/job/large');
+  const { body: handle } = await fuse.request(FUSE.open, node, encodeUint32s(READ, 0));
+  const request = Buffer.concat([handle.subarray(0, 8), encodeUint32s(0, 0, 2 ** 20, 0, 0, 0, 0, 0)]);
+  fuse.socket.pause();
+  for (let count = 0; count < 60; count++) fuse.send(FUSE.read, node, request);
+  await server.exportPaths(exportOf('WRITABLE', 'anna/notes'));
+  await server.home.end();
+  expect(server.home.link.closed).toBe(true);
+});
+
+test('leaves a compromised server no path to other files', async () => {
+  const neighbor = spawn('sleep', ['600'], { uid: UID, gid: UID, cwd: '/' });
+  const [pid = ''] = server.home.pids();
+  const AT_FDCWD = -100;
+  const openAt = (path: string): string => injectSyscall(pid, 'openat', AT_FDCWD, path, READ);
+  try {
+    expect(openAt(pathOf('anna/job/result'))).toBe('allowed');
+    expect([openAt(pathOf('anna/notes')), openAt(`..${pathOf('anna/notes')}`)]).toEqual(['ENOENT', 'ENOENT']);
+    expect(openAt(`${neighbor.pid}/root${pathOf('anna/notes')}`)).toBe('EACCES');
+  } finally {
+    neighbor.kill();
+  }
+});
