@@ -1,10 +1,13 @@
 // Security tests for a CRIU that runs with a user's credentials. The user is assumed to control that CRIU, so
 // each test wraps CRIU in a script that attacks with CRIU's credentials, capabilities and descriptors. See
 // docs/design/unprivileged-criu.md.
+import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
-import { imageOf } from '../../agent/platform/criu/image-format';
+import { listTreeFiles } from '../../agent/migration/preflight/tree-files';
+import { entriesOf, imageOf } from '../../agent/platform/criu/image-format';
+import { withInheritedFiles, type InheritedFile } from '../../agent/platform/criu/image-root-opened';
 import { formatRefusal } from '../../proto/errors';
 import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
@@ -208,4 +211,41 @@ test("makes root act on no process that a user's CRIU has not created", async ()
     code: 1,
     stderr: expect.stringContaining(`cannot restart process ${pid}`) as string,
   });
+});
+
+test('lets root open a file with no more access than the process had, whatever the images say', () => {
+  const [O_LARGEFILE, O_PATH] = [0o100000, 0o10000000];
+  const isOpenedByRoot = (realFlags: number, forgedFlags: number): boolean => {
+    const fd = { link: '/etc/shadow', mode: 0o100640, flags: realFlags };
+    const [file] = listTreeFiles([{ pid: 1, fd }] as never, [], []);
+    const entry = Writer.create().uint32(16).uint32(forgedFlags).uint32(50).string(fd.link).finish();
+    const message = Buffer.from(Writer.create().uint32(26).bytes(entry).finish());
+    const inherited: InheritedFile[] = [];
+    withInheritedFiles(
+      imageOf(Buffer.alloc(8), [{ message, raw: Buffer.alloc(0) }]),
+      [file as never],
+      new Set(),
+      inherited,
+    );
+    return inherited.length > 0;
+  };
+  const modes = [O_PATH, O_LARGEFILE, O_LARGEFILE | 1, O_LARGEFILE | 2]; // nothing, read, write, both
+  expect(modes.map((real) => modes.map((forged) => isOpenedByRoot(real, forged)))).toEqual([
+    [true, false, false, false],
+    [true, true, false, false],
+    [true, false, true, false],
+    [true, true, true, true],
+  ]);
+});
+
+test("rejects an image whose empty entries would exhaust the agent's memory", () => {
+  expect(() => entriesOf(Buffer.alloc(5 << 20)).length).toThrow('more than 1048576 entries');
+});
+
+test.each([
+  ['krg-criu-worker', []],
+  ['krg-restart', ['pid=4194300', 'images=/nonexistent/images', 'request=00']],
+])('%s does not take a missing user for root', (program, args) => {
+  const path = join(__dirname, '../../native/build', program);
+  expect(spawnSync(path, [...args, '--', '/bin/true']).status).toBe(2);
 });

@@ -108,34 +108,7 @@ export async function compareFiles(
   user: FileUser | null,
   wanted: readonly FileIdentity__Output[],
 ): Promise<FileComparison> {
-  return compareFound(files, reference, user, await findAll(files, rootOf(reference), user, wanted));
-}
-
-/**
- * Like `compareFiles`, but for paths that an untrusted node has named. Root neither looks up nor opens such a
- * path, so a file that the user may not open is refused.
- */
-export async function compareUserFiles(
-  files: UserFiles,
-  reference: number | 'self',
-  user: FileUser,
-  wanted: readonly FileIdentity__Output[],
-): Promise<FileComparison> {
-  const paths = wanted.map(({ path }) => path);
-  const stats = await files.find(user, rootOf(reference), paths);
-  const found = wanted.map((file, index) => ({ file, stat: stats[index], isRestricted: false }));
-  const denied = found.find(({ file, stat }) => stat !== undefined && !mayOpen(file, stat, user));
-  return denied === undefined
-    ? compareFound(files, reference, user, found)
-    : { reason: restrictedFileRefusal(denied.file), rootOpened: [] };
-}
-
-async function compareFound(
-  files: UserFiles,
-  reference: number | 'self',
-  user: FileUser | null,
-  found: readonly LookedUpFile[],
-): Promise<FileComparison> {
+  const found = await findAll(files, rootOf(reference), user, wanted);
   const mountView = await readMountView(files, reference);
   const copies: { procPath: string; stat: FoundFile; file: FileIdentity__Output }[] = [];
   const rootOpened: RootOpenedFile[] = [];

@@ -22,12 +22,7 @@ import {
   ptraceRefusalReason,
 } from '../../platform/criu/kernel-settings';
 import { diskFullReason } from '../../platform/daemon/private-directory';
-import {
-  restrictedFileRefusal,
-  compareFiles,
-  compareUserFiles,
-  type FileComparison,
-} from '../preflight/file-identity';
+import { restrictedFileRefusal, compareFiles, type FileComparison } from '../preflight/file-identity';
 import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/cpu-features';
 import { readMemory } from '../../platform/linux/proc/machine';
 import { whyAccountRefused } from '../../platform/native/account-check';
@@ -69,9 +64,8 @@ export async function checkArrival(
 export async function checkLocalFiles(
   agent: Pick<AgentContext, 'files' | 'guestNamespace'>,
   tree: TreeDescription__Output,
-  isFromUntrusted: boolean,
 ): Promise<Result<readonly RootOpenedFile[]>> {
-  const { reason, rootOpened } = await compareWithLocalFiles(agent, tree, isFromUntrusted);
+  const { reason, rootOpened } = await compareWithLocalFiles(agent, tree);
   return reason === undefined ? ok(rootOpened) : refused(reason);
 }
 
@@ -107,19 +101,13 @@ function userMismatchRefusal({ processes }: TreeDescription__Output): Refusal | 
 
 // Compares the tree's files with this node's files, and limits the files that root opens for the user. A
 // remote exec (empty `criuVersion`) opens its files itself, so root can open none. A restore allows at most
-// one root-opened working directory, because all restored processes start in the same directory. Root
-// opens nothing for an untrusted node.
+// one root-opened working directory, because all restored processes start in the same directory.
 async function compareWithLocalFiles(
   { files, guestNamespace }: Pick<AgentContext, 'files' | 'guestNamespace'>,
-  tree: Pick<TreeDescription__Output, 'criuVersion' | 'files' | 'user' | 'isRoot'>,
-  isFromUntrusted: boolean,
+  tree: Pick<TreeDescription__Output, 'criuVersion' | 'files' | 'user'>,
 ): Promise<FileComparison> {
-  const owner = ownerOf(tree);
-  if (isFromUntrusted && owner.kind === 'root') return { reason: refusal('owner-unknown'), rootOpened: [] };
   try {
-    const found = await (isFromUntrusted && owner.kind === 'user'
-      ? compareUserFiles(files, guestNamespace.initPid, owner.credentials, tree.files)
-      : compareFiles(files, guestNamespace.initPid, tree.user, tree.files));
+    const found = await compareFiles(files, guestNamespace.initPid, tree.user, tree.files);
     const restrictedFile =
       tree.criuVersion === '' ? found.rootOpened[0] : found.rootOpened.filter(({ use }) => use === 'cwd')[1];
     return restrictedFile === undefined
@@ -147,7 +135,7 @@ export async function checkFrozenTree(
   agent: Pick<AgentContext, 'files' | 'guestNamespace' | 'peers'>,
   announced: TreeDescription__Output,
   frozen: TreeDescription__Output,
-  { usesLocalFiles, isFromUntrusted }: Record<'usesLocalFiles' | 'isFromUntrusted', boolean>,
+  usesLocalFiles: boolean,
 ): Promise<Result<readonly RootOpenedFile[]>> {
   const keyOf = ({ path, use, access, mode, uid, gid, inode, fileSystem }: FileIdentity__Output): string =>
     [path, use, access, mode, uid, gid, inode, fileSystem].join('\0');
@@ -161,7 +149,7 @@ export async function checkFrozenTree(
       : refusal('uid-changed', { pid: changedProcess.pid, uid: changedProcess.uid });
   const { reason, rootOpened } =
     changeReason === undefined
-      ? await compareWithLocalFiles(agent, { ...frozen, files: usesLocalFiles ? files : [] }, isFromUntrusted)
+      ? await compareWithLocalFiles(agent, { ...frozen, files: usesLocalFiles ? files : [] })
       : { reason: changeReason, rootOpened: [] };
   return reason === undefined
     ? ok(rootOpened)

@@ -60,12 +60,13 @@ export async function resolveArrivalFiles(
   offered: HomeFiles__Output | null,
   source: number,
 ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
-  const refusal = (await checkArrival(agent, tree)) ?? whyCannotConfine(offered);
+  const refusal =
+    whyUnconfined(agent, offered, source) ?? (await checkArrival(agent, tree)) ?? whyCannotConfine(offered);
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = offered === null ? 'everything' : await findMountsSharedWith(agent, offered);
   if (shared !== 'everything' && offered !== null)
     return offered.token === '' ? ok('needs-home-files') : openFileSandbox(agent, tree, offered, shared);
-  const localCheck = await checkLocalFiles(agent, tree, !agent.peers.isTrusted(source));
+  const localCheck = await checkLocalFiles(agent, tree);
   if (!localCheck.ok) return localCheck;
   return tree.sockets.length === 0 || offered === null
     ? ok({ sandbox: undefined, shared: [], rootOpened: localCheck.value })
@@ -84,6 +85,18 @@ async function openNetworkSandbox(
     agent.sandboxes.openNetworkOnly(route, offered),
   );
   return sandbox.ok ? ok({ sandbox: sandbox.value, shared: [], rootOpened }) : sandbox;
+}
+
+// Root looks up and opens this node's files for a tree without homefs. An untrusted node has named the paths
+// of its trees, so those trees must use a restricted sandbox, in which only the user's CRIU opens files.
+function whyUnconfined(
+  { peers }: Dependencies,
+  offered: HomeFiles__Output | null,
+  source: number,
+): Refusal | undefined {
+  return offered?.confined === true || peers.isTrusted(source)
+    ? undefined
+    : refuse('source-untrusted', { source: peers.name(source), node: peers.self.name }).error;
 }
 
 // The kernel may also have Landlock disabled. The shim then fails to start CRIU, and reports the cause.

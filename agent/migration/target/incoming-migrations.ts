@@ -355,12 +355,9 @@ export class IncomingMigrations {
     { plan, rootOpened }: ExpectedPhase,
   ): Promise<Refusal | undefined> {
     try {
-      const origin = {
-        usesLocalFiles: plan.sandbox?.hasFiles !== true,
-        isFromUntrusted: plan.isFromUntrusted === true,
-      };
+      const usesLocalFiles = plan.sandbox?.hasFiles !== true;
       const frozen = restoring.plan.description;
-      const frozenCheck = await checkFrozenTree(this.agent, plan.description, frozen, origin);
+      const frozenCheck = await checkFrozenTree(this.agent, plan.description, frozen, usesLocalFiles);
       if (!frozenCheck.ok) return frozenCheck.error;
       const opened = [...rootOpened, ...frozenCheck.value];
       const inheritedLocks = plan.sandbox?.isConfined === true ? [] : frozen.locks; // real open files

@@ -10,6 +10,9 @@ const HEADER_BYTES = 8; // two 32-bit magic numbers
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
 const MAX_IMAGE_BYTES = 16 << 20; // the size limit of one message between nodes
+// Limits the entries of an image and the fields of a message. Each costs the agent far more memory than the
+// two bytes that suffice to encode it.
+const MAX_ITEMS = 1 << 20;
 
 /**
  * Reads a metadata image, as opposed to an image with memory pages.
@@ -37,6 +40,8 @@ export function fieldsOf(message: Buffer): Field[] {
   const reader = Reader.create(message);
   const fields: Field[] = [];
   while (reader.pos < reader.len) {
+    if (fields.length === MAX_ITEMS)
+      throw new Error(`a CRIU image has an entry with more than ${MAX_ITEMS} fields`);
     const from = reader.pos;
     const tag = reader.uint32();
     const value = readValue(reader, tag & 7);
@@ -142,6 +147,7 @@ export function entriesOf(
 ): { message: Buffer; raw: Buffer }[] {
   const entries: { message: Buffer; raw: Buffer }[] = [];
   for (let at = HEADER_BYTES; at < image.length;) {
+    if (entries.length === MAX_ITEMS) throw new Error(`a CRIU image has more than ${MAX_ITEMS} entries`);
     const end = at + 4 + image.readUInt32LE(at);
     const message = image.subarray(at + 4, end);
     at = end + rawBytes(message);

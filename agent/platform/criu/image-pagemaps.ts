@@ -7,6 +7,7 @@ const PAGEMAP = /^pagemap-.*\.img$/;
 // Field numbers of pagemap_head and pagemap_entry in CRIU's images/pagemap.proto.
 const HEAD_PAGES_ID = 1;
 const ENTRY_FLAGS = 4;
+const MAX_PAGEMAP_BYTES = 64 << 20; // enough for the most entries that image-format.ts accepts
 const LAZY = 2; // PE_LAZY: a lazy restore does not load the page from the images
 
 /** Returns the name of the pages-N.img file that belongs to the pagemap image at the given path. */
@@ -22,7 +23,7 @@ export function pagesFileOf(pagemap: string): string {
  */
 export function clearLazyFlags(directory: string): void {
   for (const name of readdirSync(directory))
-    if (PAGEMAP.test(name)) changeImage(directory, name, withEagerPages, Infinity);
+    if (PAGEMAP.test(name)) changeImage(directory, name, withEagerPages, MAX_PAGEMAP_BYTES);
 }
 
 /**
