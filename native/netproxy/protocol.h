@@ -106,7 +106,7 @@ static inline uint32_t service_inode(const struct endpoints *endpoints) {
 struct port {
     struct address address;
     uint8_t protocol;
-    bool ipv6_only; /* IPV6_V6ONLY */
+    uint8_t ipv6_only; /* IPV6_V6ONLY; not a bool, because the peer may send any value */
 };
 
 /* Announces that the guest that owns a flow or port is migrating to another node. */

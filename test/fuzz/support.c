@@ -1,8 +1,13 @@
 /* Shared code of the fuzz targets; see support.h. */
 #include "support.h"
 
+#include <net/if.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/mount.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 /* As in krg's programs, a write to a closed pipe must fail instead of ending the process. */
@@ -31,7 +36,16 @@ bool next_frame(struct reader *input, struct frame *frame) {
     return true;
 }
 
-void discard_input(int fd) {
-    static char buffer[65536];
-    while (read(fd, buffer, sizeof buffer) > 0) continue;
+void enter_private_network(void) {
+    struct ifreq loopback = {.ifr_name = "lo", .ifr_flags = IFF_UP};
+    if (unshare(CLONE_NEWNET) != 0) abort();
+    int control = socket(AF_INET, SOCK_DGRAM, 0);
+    if (ioctl(control, SIOCSIFFLAGS, &loopback) != 0) abort();
+    close(control);
+}
+
+void enter_private_directory(const char *path) {
+    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+        mount("fuzz", path, "tmpfs", 0, "size=16m,nr_inodes=4096") != 0)
+        abort();
 }

@@ -23,5 +23,8 @@ bool next_message(struct reader *input, struct reader *message);
 /* Like next_message(), for a message that consists of a u8 frame type and the payload. */
 bool next_frame(struct reader *input, struct frame *frame);
 
-/* Reads and discards everything that a non-blocking descriptor has to offer. */
-void discard_input(int fd);
+/* Moves the process into a new network namespace that has only a loopback device. Aborts on failure. */
+void enter_private_network(void);
+
+/* Mounts a small tmpfs over `path`, in a new mount namespace. Aborts on failure. */
+void enter_private_directory(const char *path);

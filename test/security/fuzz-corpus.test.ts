@@ -15,7 +15,7 @@ beforeAll(() => {
 test.each(TARGETS)('the fuzz target %s survives its corpus', (target) => {
   const input = readFileSync(join(ROOT, 'test/fuzz/corpus', `${target}.hex`), 'utf8');
   const program = join(ROOT, 'native/build/sanitized', `fuzz-${target}`);
-  const namespaces = ['--map-root-user', '--pid', '--net', '--fork', '--kill-child'];
+  const namespaces = ['--pid', '--net', '--fork', '--kill-child'];
   const { status, stdout, stderr } = spawnSync('unshare', [...namespaces, program], {
     input,
     encoding: 'utf8',

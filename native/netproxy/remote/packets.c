@@ -257,7 +257,7 @@ size_t make_datagram(unsigned char *to, const struct endpoints *endpoints, const
     memcpy(transport + 2, &endpoints->local.port, 2);
     put16(transport + 4, (unsigned)(UDP_HEADER_BYTES + size));
     put16(transport + 6, 0);
-    memcpy(transport + UDP_HEADER_BYTES, data, size);
+    if (size > 0) memcpy(transport + UDP_HEADER_BYTES, data, size);
     unsigned sum = transport_checksum(transport, endpoints, IPPROTO_UDP, UDP_HEADER_BYTES + size);
     put16(transport + 6, sum == 0 ? 0xffff : sum);
     return packet_length(to, transport, UDP_HEADER_BYTES + size);

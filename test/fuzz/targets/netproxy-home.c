@@ -1,0 +1,30 @@
+/*
+ * Fuzzes the messages that a remote node sends to the home endpoint of the network proxy. The endpoint opens
+ * real sockets in a private network namespace, without the address filter for untrusted nodes.
+ *
+ * Links: netproxy
+ * Replaces: tls_read tls_write tls_flush SSL_has_pending drain_agent_frames report_status
+ * Covers: netproxy/link.c netproxy/flows.c netproxy/home/connect.c netproxy/home/ping.c
+ * Covers: netproxy/home/ports.c netproxy/home/services.c netproxy/home/socket-migration.c
+ */
+#include "netproxy/home/home.c"
+
+#include "netproxy-link.h"
+
+static void start_endpoint(void) {
+    enter_private_network();
+    enter_private_directory("/run"); /* the endpoint connects to the services and the syslog socket there */
+    enter_private_directory("/dev");
+    if (!init_listening_ports()) abort();
+    epoll_fd = epoll_create1(0);
+    init_flows(epoll_fd, 1);
+    init_ports(epoll_fd);
+    init_log_forwarding(epoll_fd);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
+    if (epoll_fd == 0) start_endpoint();
+    play_messages(make_reader(data, size), epoll_fd, handle_message);
+    handle_port_list(&(struct reader){.ok = true});
+    return 0;
+}
