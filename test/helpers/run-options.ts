@@ -12,9 +12,9 @@ export function runOptions(changes: Partial<RunOptions>): RunOptions {
   };
 }
 
-/** Returns an encoded RUN frame. */
-export function runFrame(changes: Partial<RunOptions>): Buffer {
-  return encodeFrame(FRAME.run, encodeControl('RunOptions', runOptions(changes)));
+/** Returns an encoded RUN or RUN_LATE frame. */
+export function runFrame(changes: Partial<RunOptions>, type: number = FRAME.run): Buffer {
+  return encodeFrame(type, encodeControl('RunOptions', runOptions(changes)));
 }
 
 /** The reply that lets krgrun execute its command, in hexadecimal. */

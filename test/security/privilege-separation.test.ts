@@ -352,7 +352,9 @@ describe('a migrated process', () => {
     run.stdin.write('relayed\n');
     await run.waitForOutput(/^relayed$/m);
     const shimPattern = `'^[^ ]*krg-shim ${pid} '`;
-    expect(await statusIn('n2', `$(pgrep -nf ${shimPattern})`)).toMatchObject(RELAY_STATUS);
+    // krg-criu-guard has the same command line, so select the relay by name.
+    const relay = `$(pgrep -x krg-shim-relay -P $(pgrep -of ${shimPattern}))`;
+    expect(await statusIn('n2', relay)).toMatchObject(RELAY_STATUS);
     expect(await statusIn('n2', `$(pgrep -of ${shimPattern})`)).toMatchObject(MONITOR_STATUS);
     const deputy = await statusIn('n1', pid);
     expect(deputy).toMatchObject({ ...FILTERED, Uid: `${uid} ${uid} ${uid} ${uid}` });

@@ -1,4 +1,6 @@
 // Tests what users other than root may do and see, from every node.
+import { decodeControl } from '../../../agent/platform/native/control';
+import { FRAME, HEADER_BYTES } from '../../../agent/platform/native/frames';
 import { refusalStderr } from '../../helpers/refusal-matchers';
 import { formatRefusal, refusal } from '../../../proto/errors';
 import {
@@ -255,13 +257,18 @@ test('runs a krgrun command locally while no agent is reachable, and lets the ne
       OWNER,
       `krgrun bash -c 'sleep 1000 & ${setuidRoot} --reuid 0 --regid 0 --clear-groups sleep 1001 & echo $$; wait; while :; do :; done'`,
     );
-    // A krgrun that found no agent keeps trying to register its command with a `late` request. OTHER forges
+    // A krgrun that found no agent keeps trying to register its command with a RUN_LATE request. OTHER forges
     // that request for a process that belongs to OWNER.
+    const late = runFrame({ pid: loop.pid, locked: true }, FRAME.runLate);
     const forged = `python3 -c '
 import socket
-s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/away.sock"); s.sendall(b"late pid=${loop.pid} lock=1 filter=0\\n")
-print(s.recv(999).decode(), end="")'`;
-    expect((await shell('n1', OTHER, forged)).stdout).toMatch(/^no 1 .*\[unregistered-process-not-found\]/);
+s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/away.sock"); s.sendall(bytes.fromhex("${late.toString('hex')}"))
+print(s.recv(999).hex(), end="")'`;
+    const reply = Buffer.from((await shell('n1', OTHER, forged)).stdout, 'hex');
+    expect(decodeControl('RunRefusal', reply.subarray(HEADER_BYTES))).toEqual({
+      exitCode: 1,
+      message: expect.stringContaining('[unregistered-process-not-found]'),
+    });
     expect(await canMigrate(loop.pid)).toBe(false);
     const hog = await exhaustConnections(OWNER);
     await shell('n1', 0, back);
