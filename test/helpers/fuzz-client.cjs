@@ -94,6 +94,7 @@ const plain = {
   bytes: fc.uint8Array({ maxLength: 64 }).map((bytes) => Buffer.from(bytes)),
   int32: fc.constantFrom(0, 1, 9, 15, 19, -1, -20, 64, 1000, 2 ** 31 - 1, -(2 ** 31)),
   sint32: fc.constantFrom(0, -1, 2 ** 31 - 1),
+  sint64: fc.constantFrom(0, -1, 1024, 2 ** 53),
   uint64: mostly(fc.constantFrom(0, 1, 4096, 2 ** 30), fc.constantFrom(2 ** 40, 2 ** 53, 2 ** 63)),
 };
 // Types with a short encoding. Their oversized arrays need many more elements to approach the message size
