@@ -142,6 +142,14 @@ test('keeps the export list and the network filter on every later node, and acro
   }
 }, 180_000);
 
+test('exports the working directory of a tree that comes from a trusted remote node', async () => {
+  const shell = await startShell('krgrun --allow-untrusted --node n3');
+  await shell.run('cd ../other');
+  await migrateTo(lab, shell.pid, 'n2');
+  expect(await shell.run('cat private')).toBe('CANARY');
+  expect(await shell.run('cat ../private')).not.toContain('CANARY');
+}, 90_000);
+
 describe('a tainted tree at home', () => {
   async function startTainted(): Promise<Shell> {
     const shell = await startShell('krgrun --allow-untrusted --node n2');
@@ -199,6 +207,8 @@ describe('a tainted tree at home', () => {
       fs.writeFileSync(file, image.replace('${decoy}', '${forged}'), 'latin1');
       return original(agent, tree);
     })`);
+    // The mode of the parent directory would stop this path too, but must not be the only obstacle.
+    await onHome('mkdir -p /run/krg/images; chmod 711 /run/krg/images');
     const outcome = await migrationOutcome(shell.pid, 'n1');
     expect(await hostile.run('return hostile.isForged')).toBe(true);
     expect(await shell.run('cat <&7')).toBe('DECOY!');

@@ -7,6 +7,7 @@ import type {
   PrepareRequest,
   Refusal,
   SandboxRef,
+  TreeDescription,
   TreeDescription__Output,
 } from '../../../proto';
 import { cannotMigrate, decodeRefusal, refusal, RefusalError, withContext } from '../../../proto/errors';
@@ -145,6 +146,10 @@ function whyNotConfinable(
   return (terminals?.internal?.length ?? 0) > 0 ? refusal('tainted-own-terminal') : undefined;
 }
 
+function filesInUse({ description }: PrepareRequest): NonNullable<TreeDescription['files']> {
+  return [...(description?.files ?? []), ...(description?.servedFiles ?? [])];
+}
+
 async function prepareWithFileServer(
   agent: HomeContext,
   target: ClusterNode,
@@ -153,7 +158,7 @@ async function prepareWithFileServer(
 ): Promise<PreparedTarget> {
   const { fileServers, peers } = agent;
   const { user, taint } = subject;
-  const openFiles = request.description?.files ?? [];
+  const openFiles = filesInUse(request);
   const borrower = { ...subject, target: target.id, files: openFiles };
   const described = await fileServers.describe();
   const callPrepare = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {

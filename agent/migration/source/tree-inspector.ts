@@ -128,7 +128,8 @@ export class TreeInspector {
       return refused(withContext(`${this.agent.peers.self.name} cannot dump ${ref.pid}`, blocker));
     try {
       const residentRanges = await this.residentFiles(facts);
-      return ok({ ...(await this.description(ref, root, facts)), lockObstacle, residentRanges });
+      const servedFiles = this.servedFiles(root, facts);
+      return ok({ ...(await this.description(ref, root, facts)), lockObstacle, residentRanges, servedFiles });
     } catch (error) {
       return { ok: false, error: failure(`${ref.pid} (${root.stat.comm}) cannot migrate`, error) };
     }
@@ -142,6 +143,13 @@ export class TreeInspector {
       return frozenExternallyRefusal(pid, stat.comm);
     const jobReason = this.whyInJob(root);
     return jobReason && cannotMigrate(pid, stat.comm, jobReason);
+  }
+
+  private servedFiles(root: NodeProcess, { files }: TreeFacts): TreeDescription['servedFiles'] {
+    const hasUntrustedNodes = this.agent.peers.nodes.some(({ isUntrusted }) => isUntrusted === true);
+    return hasUntrustedNodes && hasHomeFiles(this.agent, root)
+      ? files.map(({ path, use }) => ({ path, use }))
+      : [];
   }
 
   // Lists the resident ranges of mapped files, for the target to prefetch. Errors are ignored, because a
