@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
 import { imageOf } from '../../agent/platform/criu/image-format';
-import { readAppendedLengths, truncateAppendedFiles } from '../../agent/migration/home/appended-files';
+import { readAppendedLengths } from '../../agent/migration/home/appended-files';
 import { truncationArguments, findAppendedFilesRemote } from '../../agent/checkpoint/jobs/appended-files';
 import { manifestOf } from '../helpers/tree-manifest';
 import { storeManifest } from '../../agent/migration/common/tree-manifest';
@@ -92,10 +92,8 @@ test('truncates only files that are identical on both nodes if the job did not u
   expect(await truncatedFiles(['log', 'thesis', 'secret/keys'], reportedFiles)).toEqual(['log']);
 });
 
-test('truncates nothing and warns if the file list came from an untrusted node without homefs', async () => {
-  expect(await truncateAppendedFiles(await createContext(['log'], []), images)).toEqual([
-    expect.stringContaining('may be duplicated'),
-  ]);
+test('truncates nothing if the checkpoint has no file list and the job had no file server', async () => {
+  expect(await truncatedFiles(['log'], [])).toEqual([]);
 });
 
 test('truncates files served by homefs, but no hidden file, not even through a symbolic link', async () => {

@@ -200,12 +200,12 @@ describe('a tainted tree at home', () => {
     const forged = '/proc/self/cwd/../../../../../../srv/anna/private';
     const decoy = '/srv/anna/job/'.padEnd(forged.length, 'x');
     await shell.run(`echo DECOY! >${decoy}; chmod 600 ${decoy}; exec 7<${decoy}`);
-    await hostile.run(`patch('agent/migration/source/send-images', 'finishSending', (original) => (agent, tree) => {
+    await hostile.run(`patch('agent/migration/source/send-images', 'finishSending', (original) => (agent, tree, ...rest) => {
       const [fs, file] = [require('node:fs'), tree.directory + '/files.img'];
       const image = fs.readFileSync(file, 'latin1');
       hostile.isForged = image.includes('${decoy}');
       fs.writeFileSync(file, image.replace('${decoy}', '${forged}'), 'latin1');
-      return original(agent, tree);
+      return original(agent, tree, ...rest);
     })`);
     // The mode of the parent directory would stop this path too, but must not be the only obstacle.
     await onHome('mkdir -p /run/krg/images; chmod 711 /run/krg/images');

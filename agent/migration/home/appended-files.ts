@@ -33,10 +33,6 @@ export async function truncateAppendedFiles(
   agent: Pick<AgentContext, 'files' | 'fileServers' | 'table'>,
   directory: string,
 ): Promise<string[]> {
-  if (readStoredDescription(directory).files.length === 0 && appendedFiles(directory).size > 0)
-    return [
-      'data appended since the checkpoint may be duplicated: the list of appended files comes from an untrusted node',
-    ];
   const lengths = await readAppendedLengths(agent, directory, undefined);
   if (lengths.length === 0) return [];
   agent.table.refreshChanged();

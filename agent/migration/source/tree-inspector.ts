@@ -251,11 +251,14 @@ export class TreeInspector {
     const blockingReason =
       this.whyConfinedToTree(root) ??
       (await this.preflightOrUserReason(root, facts)) ??
-      this.incompleteMemory(root) ??
-      this.whyAtFileServerNode(root);
+      this.whyGuestStays(root);
     if (blockingReason !== undefined) return { ...facts, reason: blockingReason };
     if (root.kind !== 'guest' || nested) return facts;
     return this.withKnownChannels(root.pid, facts);
+  }
+
+  private whyGuestStays(root: NodeProcess): Refusal | undefined {
+    return this.incompleteMemory(root) ?? this.whyAtFileServerNode(root);
   }
 
   // Adds the check of `access.users` to the preflight.
