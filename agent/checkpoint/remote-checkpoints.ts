@@ -106,7 +106,7 @@ export async function fetchRemoteCheckpoint(
   };
   try {
     const tree = { pid, generation, migrationId: 0 };
-    const { pages, token } = await listenForData(agent, tree, node, paths.images, capacity.maxBytes);
+    const { pages, token } = await listenForData(agent, tree, paths.images, capacity.maxBytes);
     const receiver = new ManifestReceiver();
     remoteTrees.savepointCallbacks.set(token, takeSavepoint);
     remoteTrees.checkpointManifests.set(token, receiver);

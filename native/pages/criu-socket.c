@@ -6,13 +6,12 @@
 #include "pages/criu-socket.h"
 
 #include "lib/errors.h"
+#include "pages/fetch-broker.h"
 
 #include <errno.h>
-#include <linux/userfaultfd.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -60,18 +59,6 @@ static bool receive_pid(struct criu_socket *criu) {
     return true;
 }
 
-/*
- * Enables the userfaultfd's events. Fork events need CAP_SYS_PTRACE, so an unprivileged CRIU leaves
- * UFFDIO_API to this process (preload/unprivileged.c). A CRIU that runs as root has already made the call,
- * and the second call fails harmlessly.
- */
-static void enable_uffd_events(int fd) {
-    struct uffdio_api api = {.api = UFFD_API,
-                             .features = UFFD_FEATURE_EVENT_FORK | UFFD_FEATURE_EVENT_REMAP |
-                                         UFFD_FEATURE_EVENT_REMOVE | UFFD_FEATURE_EVENT_UNMAP};
-    ioctl(fd, UFFDIO_API, &api);
-}
-
 static bool receive_uffd(struct criu_socket *criu, struct spaces *spaces) {
     char byte, control[CMSG_SPACE(sizeof(int))];
     struct iovec vector = {&byte, sizeof byte};
@@ -83,9 +70,9 @@ static bool receive_uffd(struct criu_socket *criu, struct spaces *spaces) {
     struct space *space = spaces_find_or_add(spaces, (uint32_t)criu->pid);
     if (space->uffd >= 0) close(space->uffd);
     memcpy(&space->uffd, CMSG_DATA(header), sizeof space->uffd);
-    enable_uffd_events(space->uffd);
+    criu->has_failed = !broker_enable_uffd_events(space->uffd);
     criu->pid = 0;
-    return true;
+    return !criu->has_failed;
 }
 
 void criu_work(struct criu_socket *criu, const struct pollfd *pollfds, struct spaces *spaces) {

@@ -13,6 +13,7 @@ struct criu_socket {
     int listener, connection; /* -1: none */
     bool connected;           /* CRIU has connected */
     bool finished;            /* CRIU reported the end of the restore */
+    bool has_failed;          /* a userfaultfd could not be set up; see failure() */
     int pid;                  /* process whose userfaultfd comes next; 0: none */
 };
 

@@ -4,6 +4,8 @@
  * tree (the guest) through userfaultfd. If the agent sets a quota (a limit on the images' total size), the
  * images are only stored and not restored, so no memory follows.
  *
+ * After LISTEN, this process is confined, and a broker (fetch-broker.c) does the little that needs root.
+ *
  * The guest must never run with zeros in place of missing pages: if this process fails, the guard (guard.c)
  * kills the guest. See docs/design/memory-transfer.md.
  */
@@ -11,15 +13,20 @@
 
 #include "lib/clock.h"
 #include "lib/errors.h"
+#include "lib/syscall-filter.h"
 #include "pages/address-space.h"
+#include "pages/fetch-broker.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <linux/userfaultfd.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 
 /*
  * The agent connects and sends LISTEN immediately after starting this program, so after STARTUP_TIMEOUT_MS
@@ -29,8 +36,6 @@
 static const long long STARTUP_TIMEOUT_MS = 10000, LINGER_TIMEOUT_MS = 600000, PROGRESS_INTERVAL_MS = 250,
                        LIVENESS_INTERVAL_MS = 500;
 static const int POLL_ERROR_DELAY_MS = 20;
-/* Matches the amount of data that `krg-pages serve` keeps in flight. */
-static const int RECEIVE_WINDOW_BYTES = 1 << 22;
 
 enum { POLL_LINK = AGENT_POLLS, POLL_ACCEPTOR, POLL_CRIU, POLL_SPACES = POLL_CRIU + CRIU_POLLS };
 
@@ -82,7 +87,8 @@ static void handle_link_lost(struct fetch *fetch) {
     if (!fetch->complete) agent_queue_text(&fetch->agent, FRAME_DISCONNECTED, fetch->link.close_reason);
 }
 
-/* The first message of `krg-pages serve`, whose certificate the acceptor has already checked. */
+/* The first message of `krg-pages serve`, which has already proved in the TLS handshake that it knows the
+ * token. */
 struct greeting {
     struct message header;
     unsigned char token[TOKEN_BYTES];
@@ -96,15 +102,6 @@ static bool is_valid_greeting(const struct greeting *greeting, const unsigned ch
            header->size == TOKEN_BYTES && CRYPTO_memcmp(greeting->token, token, TOKEN_BYTES) == 0;
 }
 
-/*
- * A fixed buffer size turns off the kernel's autotuning. On an established connection, the window would then
- * keep its small initial limit, so that limit is raised too.
- */
-static void widen_receive_window(int fd) {
-    set_buffer_size(fd, SO_RCVBUFFORCE, SO_RCVBUF, RECEIVE_WINDOW_BYTES / 2); /* the kernel doubles it */
-    setsockopt(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, &RECEIVE_WINDOW_BYTES, sizeof RECEIVE_WINDOW_BYTES);
-}
-
 static void accept_links(struct fetch *fetch) {
     struct secure_socket connection;
     struct greeting greeting;
@@ -113,7 +110,7 @@ static void accept_links(struct fetch *fetch) {
             reject_connection(&connection);
             continue;
         }
-        widen_receive_window(connection.fd);
+        broker_widen_receive_window(connection.fd);
         link_open(&fetch->link, connection.session, connection.fd);
         handle_new_link(fetch);
     }
@@ -137,6 +134,7 @@ static void work_on_spaces(struct fetch *fetch, const struct pollfd *pollfds, lo
     criu_work(&fetch->criu, &pollfds[POLL_CRIU], &fetch->spaces);
     if (fetch->criu.finished) fetch->fill_allowed = true;
     fetch->guard->armed = fetch->criu.connected && !fetch->complete;
+    if (fetch->criu.has_failed) fetch_abort(fetch, failure());
     for (int i = 0; i < fetch->spaces.count; i++) {
         struct space *space = fetch->spaces.items[i];
         space_read_events(&fetch->spaces, space);
@@ -217,12 +215,13 @@ static void handle_events(struct fetch *fetch, const struct pollfd *pollfds) {
     agent_flush(&fetch->agent);
 }
 
-_Noreturn void fetch_run(void) {
+_Noreturn void fetch_run(const char *id) {
     static struct fetch fetch;
+    fetch.id = id;
     agent_prepare(&fetch.agent);
     fetch.guard = guard_prepare();
-    fetch.link.fd = fetch.acceptor.ready_fd = fetch.store.directory = fetch.store.file = fetch.criu.listener =
-        fetch.criu.connection = -1;
+    fetch.link.fd = fetch.acceptor.ready_fd = fetch.store.file = fetch.criu.listener = fetch.criu.connection =
+        -1;
     fetch.deadline_ms = now_ms() + STARTUP_TIMEOUT_MS;
     window_prepare(&fetch.decoder.window);
     for (;;) handle_events(&fetch, wait_for_events(&fetch));
@@ -239,17 +238,43 @@ static void report_listening(struct fetch *fetch) {
     agent_queue(&fetch->agent, FRAME_LISTENING, NULL);
 }
 
+/* Opens everything that needs root, and starts the broker. Returns false after fail(). */
+static bool open_resources(struct fetch *fetch, const char *path) {
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return fail("cannot open %s: %m", path);
+    return (fetch->store.quota_bytes != 0 || criu_listen(&fetch->criu, directory)) &&
+           start_fetch_broker(directory, fetch->id) &&
+           acceptor_open(&fetch->acceptor, fetch->settings, PAGES_SERVICE);
+}
+
+/* Splits into the guard and the worker, and returns in the worker. Returns false after fail(). */
+static bool confine(struct fetch *fetch) {
+    /* clang-format off */
+    static const struct syscall_rule RULES[] = {
+        /* The sockets of the agent, the broker, CRIU and krg-dispatch. */
+        ALLOW(accept4), ALLOW(recvfrom), ALLOW(recvmsg), ALLOW(sendto), ALLOW(sendmsg),
+        ALLOW_IF_BOTH(getsockopt, 1, SOL_SOCKET, 2, SO_PEERCRED), ALLOW_IF_BOTH(getsockopt, 1, SOL_SOCKET, 2, SO_PROTOCOL),
+        /* The data connection. */
+        ALLOW(epoll_ctl), ALLOW(timerfd_settime),
+        ALLOW_IF_BOTH(setsockopt, 1, SOL_SOCKET, 2, SO_KEEPALIVE), ALLOW_IF_BOTH(setsockopt, 1, SOL_SOCKET, 2, SO_RCVLOWAT),
+        ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_TCP, 2, TCP_NODELAY), ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_TCP, 2, TCP_USER_TIMEOUT),
+        ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_TCP, 2, TCP_KEEPIDLE), ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_TCP, 2, TCP_KEEPINTVL),
+        /* The images and the guest's memory. */
+        ALLOW(pwrite64), ALLOW(fstatfs), ALLOW_IF(sched_setaffinity, 0, 0),
+        ALLOW_IF(ioctl, 1, UFFDIO_COPY), ALLOW_IF(ioctl, 1, UFFDIO_ZEROPAGE), ALLOW_IF(ioctl, 1, UFFDIO_WAKE),
+    };
+    /* clang-format on */
+    acceptor_start(&fetch->acceptor);
+    return enter_empty_root(PAGES_UID) && guard_start(fetch->guard) && ALLOW_ONLY_SYSCALLS(RULES);
+}
+
 static void handle_listen(struct fetch *fetch, const struct frame *frame) {
     if (fetch->acceptor.ready_fd >= 0) return report_listening(fetch);
     PagesListen *request = UNPACK(pages_listen, frame); /* never freed: `settings` points into it */
     if (request == NULL) fetch_abort(fetch, failure());
     fetch->settings = request->transport;
     fetch->store.quota_bytes = request->quota_bytes;
-    if (!store_open(&fetch->store, request->directory) ||
-        (fetch->store.quota_bytes == 0 && !criu_listen(&fetch->criu, fetch->store.directory)) ||
-        !has_peer_name(fetch->settings) || !acceptor_open(&fetch->acceptor, fetch->settings, PAGES_SERVICE))
-        fetch_abort(fetch, failure());
-    acceptor_start(&fetch->acceptor);
+    if (!open_resources(fetch, request->directory) || !confine(fetch)) fetch_abort(fetch, failure());
     fetch->deadline_ms = 0;
     report_listening(fetch);
 }
@@ -268,7 +293,8 @@ static void handle_expect(struct fetch *fetch, const struct frame *frame) {
         ranges_add(&spaces_find_or_add(&fetch->spaces, range->pid)->missing, range->start, range->end);
     }
     fetch->ranges_known = request->cgroup != NULL;
-    if (fetch->ranges_known) guard_set_cgroup(fetch->guard, request->cgroup);
+    if (fetch->ranges_known && !guard_set_cgroup(fetch->guard, request->cgroup))
+        fetch_abort(fetch, failure());
     free_control(request);
 }
 

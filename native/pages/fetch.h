@@ -23,6 +23,7 @@ struct urgent_request {
 };
 
 struct fetch {
+    const char *id; /* of the transfer, from the command line */
     struct agent agent;
     struct guard *guard;
     const Transport *settings;
@@ -47,7 +48,7 @@ struct fetch {
 };
 
 /* Runs until the agent sends FRAME_SHUTDOWN, a fatal error occurs, or a wait for the agent times out. */
-_Noreturn void fetch_run(void);
+_Noreturn void fetch_run(const char *id);
 
 /* Handles one frame from the agent. `context` is the struct fetch. */
 void fetch_handle_frame(void *context, const struct frame *frame);

@@ -7,34 +7,23 @@
 #include "pages/guard.h"
 
 #include "lib/errors.h"
+#include "lib/syscall-filter.h"
 #include "lib/text-files.h"
+#include "pages/fetch-broker.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-/*
- * The cgroup is addressed by descriptor, because a later attempt to migrate the same guest here creates a new
- * cgroup with the same name.
- */
-static const char *cgroup_file_path(const struct guard *guard, const char *file) {
-    static char path[64];
-    snprintf(path, sizeof path, "/proc/self/fd/%d/%s", guard->cgroup, file);
-    return path;
-}
-
 static bool is_populated(const struct guard *guard) {
-    char text[256];
-    return read_text(cgroup_file_path(guard, "cgroup.events"), text, sizeof text) >= 0 &&
-           strstr(text, "populated 1") != NULL;
+    char text[256] = "";
+    return pread(guard->events_file, text, sizeof text - 1, 0) > 0 && strstr(text, "populated 1") != NULL;
 }
 
 /*
@@ -42,10 +31,9 @@ static bool is_populated(const struct guard *guard) {
  * system call, so the userfaultfds must stay open until every process is gone.
  */
 static void kill_guest(const struct guard *guard) {
-    if (guard->cgroup < 0) return;
+    if (guard->kill_file < 0) return;
     do {
-        if (write_text(cgroup_file_path(guard, "cgroup.kill"), "1") != 0)
-            return; /* the cgroup is gone, and so is the guest */
+        if (write(guard->kill_file, "1", 1) != 1) return; /* the cgroup is gone, and so is the guest */
         poll(NULL, 0, 5);
     } while (is_populated(guard));
 }
@@ -59,17 +47,23 @@ struct guard *guard_prepare(void) {
     struct guard *guard =
         mmap(NULL, sizeof *guard, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (guard == MAP_FAILED) die(EXIT_REFUSED, "out of memory");
-    guard->cgroup = -1;
+    guard->kill_file = guard->events_file = -1;
     disable_oom_kill();
+    return guard;
+}
+
+bool guard_start(struct guard *guard) {
+    static const struct syscall_rule RULES[] = {ALLOW(wait4), ALLOW(pread64)};
     /* Like fork(2), but both processes share one descriptor table. */
     pid_t worker = (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
-    if (worker < 0) die(EXIT_REFUSED, "cannot fork: %m");
-    if (worker == 0) return guard;
+    if (worker <= 0) return worker == 0 || fail("cannot fork: %m");
+    if (!ALLOW_ONLY_SYSCALLS(RULES)) kill(worker, SIGKILL);
     for (int status; waitpid(worker, &status, 0) < 0 && errno == EINTR;) continue;
     if (guard->armed) kill_guest(guard);
     _exit(0);
 }
 
-void guard_set_cgroup(struct guard *guard, const char *cgroup) {
-    if (guard->cgroup < 0) guard->cgroup = open(cgroup, O_PATH | O_DIRECTORY | O_CLOEXEC);
+bool guard_set_cgroup(struct guard *guard, const char *cgroup) {
+    return (guard->events_file = broker_open_cgroup_file(cgroup, CGROUP_EVENTS)) >= 0 &&
+           (guard->kill_file = broker_open_cgroup_file(cgroup, CGROUP_KILL)) >= 0;
 }

@@ -8,14 +8,21 @@
 
 struct guard {
     volatile bool armed; /* the guest still lacks pages */
-    volatile int cgroup; /* descriptor of the guest's cgroup; negative: not known yet */
+    /*
+     * The files cgroup.kill and cgroup.events of the guest; negative: not known yet. The files are open,
+     * because a later attempt to migrate the same guest here creates a new cgroup with the same name.
+     */
+    volatile int kill_file, events_file;
 };
 
-/*
- * Forks, and returns only in the child, which becomes the worker. The parent becomes the guard. The returned
- * struct is in memory that both processes share.
- */
+/* Returns a struct in memory that the guard and the worker will share. Call as root. */
 struct guard *guard_prepare(void);
 
-/* Opens the guest's cgroup directory, which must already exist. */
-void guard_set_cgroup(struct guard *guard, const char *cgroup);
+/*
+ * Forks, and returns only in the child, which becomes the worker. The parent becomes the guard. Call after
+ * dropping root, because the worker can change the guard's descriptors. Returns false after fail().
+ */
+bool guard_start(struct guard *guard);
+
+/* Opens the files of the guest's cgroup, which must already exist. Returns false after fail(). */
+bool guard_set_cgroup(struct guard *guard, const char *cgroup);

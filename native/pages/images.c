@@ -6,30 +6,33 @@
 #include "pages/images.h"
 
 #include "lib/errors.h"
+#include "pages/fetch-broker.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 enum { BLOCK_BYTES = 1 << 16, RESERVED_DISK_BYTES = 64 << 20, RESERVED_DISK_DIVISOR = 16 };
 
-void images_begin(struct images *images, const char *directory) {
-    free(images->directory);
+void images_begin(struct images *images) {
+    for (uint32_t i = 0; i < images->count; i++) close(images->files[i].fd);
     free(images->files);
     if (images->payload == NULL) images->payload = malloc(MAX_PAYLOAD_BYTES);
-    *images = (struct images){.directory = strdup(directory), .payload = images->payload};
-    if (images->directory == NULL || images->payload == NULL) kill_self();
+    if (images->payload == NULL) kill_self();
+    *images = (struct images){.payload = images->payload};
 }
 
-void images_end(struct images *images) {
-    images->dump_finished = true;
-    images_scan(images);
+void images_update(struct images *images, uint32_t index, const char *name, uint64_t size, int fd) {
+    if (index == images->count) {
+        images->files = realloc(images->files, ++images->count * sizeof *images->files);
+        if (images->files == NULL) kill_self();
+        images->files[index] = (struct image){.fd = -1};
+        strcpy(images->files[index].name, name);
+    }
+    images->files[index].size = size;
+    if (fd >= 0) replace_descriptor(&images->files[index].fd, fd);
 }
 
 void images_rewind(struct images *images, bool all_received) {
@@ -40,66 +43,21 @@ void images_rewind(struct images *images, bool all_received) {
     }
 }
 
-static bool has_suffix(const char *name, const char *suffix) {
-    size_t length = strlen(name), tail = strlen(suffix);
-    return length >= tail && strcmp(name + length - tail, suffix) == 0;
-}
-
-/*
- * During the dump, only the append-only page images may be sent. Afterwards every file except the logs is
- * sent.
- */
-static bool is_sendable(const struct images *images, const char *name) {
-    if (images->dump_finished) return !has_suffix(name, ".log");
-    return strncmp(name, "pages-", 6) == 0 && has_suffix(name, ".img");
-}
-
-static struct image *find_or_add_image(struct images *images, const char *name) {
-    for (uint32_t i = 0; i < images->count; i++)
-        if (strcmp(images->files[i].name, name) == 0) return &images->files[i];
-    images->files = realloc(images->files, (images->count + 1) * sizeof *images->files);
-    if (images->files == NULL) kill_self();
-    struct image *image = &images->files[images->count++];
-    *image = (struct image){.size = 0};
-    strcpy(image->name, name);
-    return image;
-}
-
-void images_scan(struct images *images) {
-    struct stat status;
-    DIR *directory = images->directory != NULL && !images->end_sent ? opendir(images->directory) : NULL;
-    if (directory == NULL) return;
-    for (struct dirent *entry; (entry = readdir(directory)) != NULL;) {
-        if (!is_sendable(images, entry->d_name) || strlen(entry->d_name) >= MAX_NAME_BYTES) continue;
-        if (fstatat(dirfd(directory), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0 ||
-            !S_ISREG(status.st_mode))
-            continue;
-        find_or_add_image(images, entry->d_name)->size = (uint64_t)status.st_size;
-    }
-    closedir(directory);
-}
-
 /* Reads the next unsent block of the image. Returns its size, or -1 with the reason in failure(). */
-static ssize_t read_block(struct images *images, const struct image *image, unsigned char *into) {
-    char path[4096];
-    snprintf(path, sizeof path, "%s/%s", images->directory, image->name);
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+static ssize_t read_image_block(const struct image *image, unsigned char *into) {
     size_t block_size =
         image->size - image->sent < BLOCK_BYTES ? (size_t)(image->size - image->sent) : BLOCK_BYTES;
-    ssize_t count = fd >= 0 ? pread(fd, into, block_size, (off_t)image->sent) : -1;
-    if (count != (ssize_t)block_size) {
-        fail("cannot read %s: %s", path, count < 0 ? strerror(errno) : "unexpected end of file");
-        count = -1;
-    }
-    if (fd >= 0) close(fd);
-    return count;
+    ssize_t count = pread(image->fd, into, block_size, (off_t)image->sent);
+    if (count == (ssize_t)block_size) return count;
+    fail("cannot read %s: %s", image->name, count < 0 ? strerror(errno) : "unexpected end of file");
+    return -1;
 }
 
 static int queue_block(struct images *images, struct link *link, struct image *image) {
     uint16_t length = (uint16_t)strlen(image->name);
     memcpy(images->payload, &length, sizeof length);
     memcpy(images->payload + sizeof length, image->name, length);
-    ssize_t count = read_block(images, image, images->payload + sizeof length + length);
+    ssize_t count = read_image_block(image, images->payload + sizeof length + length);
     if (count < 0) return -1;
     images->header =
         (struct message){.type = MESSAGE_FILE, .version = PROTOCOL_VERSION, .address = image->sent};
@@ -121,7 +79,7 @@ static int queue_end(struct images *images, struct link *link) {
 }
 
 int images_fill(struct images *images, struct link *link) {
-    if (images->directory == NULL || images->end_sent) return 0;
+    if (images->end_sent) return 0;
     for (uint32_t i = 0; i < images->count; i++)
         if (!images->files[i].started || images->files[i].sent < images->files[i].size)
             return queue_block(images, link, &images->files[i]);
@@ -130,12 +88,7 @@ int images_fill(struct images *images, struct link *link) {
 
 /* ---- receiving: images are written into one directory, and names that escape it are rejected ---- */
 
-bool store_open(struct store *store, const char *directory) {
-    store->directory = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return store->directory >= 0 || fail("cannot open %s: %m", directory);
-}
-
-static bool is_safe_name(const char *name, size_t length) {
+bool is_safe_image_name(const char *name, size_t length) {
     return length > 0 && length < MAX_NAME_BYTES && name[0] != '.' && memchr(name, '/', length) == NULL &&
            memchr(name, '\0', length) == NULL;
 }
@@ -147,9 +100,8 @@ static bool switch_file(struct store *store, const char *name, size_t length, bo
     if (store->file >= 0) close(store->file);
     memcpy(store->name, name, length);
     store->name[length] = '\0';
-    store->file = openat(store->directory, store->name,
-                         O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC | (from_start ? O_TRUNC : 0), 0600);
-    return store->file >= 0 || fail("cannot write %s: %m", store->name);
+    store->file = broker_open_image(store->name, from_start);
+    return store->file >= 0;
 }
 
 /*
@@ -169,9 +121,9 @@ static bool charge_quota(struct store *store, const struct message *message) {
  * Returns true while the file system has a reserve of free space. The file system is usually the node's whole
  * /run, and the sender may be untrusted.
  */
-static bool has_disk_reserve(int directory) {
+static bool has_disk_reserve(int file) {
     struct statvfs disk;
-    if (fstatvfs(directory, &disk) != 0) return true;
+    if (fstatvfs(file, &disk) != 0) return true;
     uint64_t reserve = (uint64_t)disk.f_blocks * disk.f_frsize / RESERVED_DISK_DIVISOR;
     return (uint64_t)disk.f_bavail * disk.f_frsize >=
            (reserve < RESERVED_DISK_BYTES ? reserve : RESERVED_DISK_BYTES);
@@ -181,11 +133,11 @@ bool store_write(struct store *store, const struct message *message, const unsig
     uint16_t length = 0;
     if (message->size >= sizeof length) memcpy(&length, payload, sizeof length);
     const char *name = (const char *)payload + sizeof length;
-    if (message->size < sizeof length + (size_t)length || !is_safe_name(name, length))
+    if (message->size < sizeof length + (size_t)length || !is_safe_image_name(name, length))
         return fail("invalid image file name");
     if (!charge_quota(store, message)) return fail("EDQUOT: the images exceed the size limit");
-    if (!has_disk_reserve(store->directory)) return fail("not enough disk space for the images");
     if (!switch_file(store, name, length, message->address == 0)) return false;
+    if (!has_disk_reserve(store->file)) return fail("not enough disk space for the images");
     const unsigned char *bytes = payload + sizeof length + length;
     size_t size = message->size - sizeof length - length;
     for (size_t done = 0; done < size;) {

@@ -11,12 +11,12 @@
 
 struct image {
     char name[MAX_NAME_BYTES];
+    int fd;
     uint64_t size, sent;
     bool started; /* a block was sent; an empty file needs one too */
 };
 
 struct images {
-    char *directory; /* NULL: no images yet */
     bool dump_finished, end_sent;
     struct image *files;
     uint32_t count;
@@ -24,20 +24,20 @@ struct images {
     unsigned char *payload;
 };
 
-/* Starts sending the images in `directory`, replacing any earlier transfer. */
-void images_begin(struct images *images, const char *directory);
+/* Starts a new set of images, replacing any earlier transfer. */
+void images_begin(struct images *images);
 
-/* Marks the dump as finished: all files in the directory are now final. */
-void images_end(struct images *images);
+/*
+ * Sets the size of image `index`, and its file unless `fd` is -1. An index that equals the number of images
+ * adds an image. Takes ownership of `fd`.
+ */
+void images_update(struct images *images, uint32_t index, const char *name, uint64_t size, int fd);
 
 /*
  * Call on a new connection. Restarts the transfer from the beginning, unless the target has received all
  * images.
  */
 void images_rewind(struct images *images, bool all_received);
-
-/* Scans the directory for new and grown files. */
-void images_scan(struct images *images);
 
 /*
  * Puts the next message into the link's outbox, which must be empty. Returns 1 if a message was queued, 0 if
@@ -48,8 +48,7 @@ int images_fill(struct images *images, struct link *link);
 /* The receiving side, which writes the images into one directory and rejects names that would escape it. */
 
 struct store {
-    int directory; /* -1: none */
-    int file;      /* most recently written file; -1: none */
+    int file; /* most recently written file; -1: none */
     char name[MAX_NAME_BYTES];
     bool complete; /* all images have arrived */
     /* limit for images that are only stored, whose sender may be untrusted; 0: unlimited */
@@ -57,8 +56,8 @@ struct store {
     uint64_t used_bytes;
 };
 
-/* Opens the destination directory. Returns false on error, with the reason in failure(). */
-bool store_open(struct store *store, const char *directory);
+/* Returns whether an image file may have this name, which need not be NUL-terminated. */
+bool is_safe_image_name(const char *name, size_t length);
 
 /* Handles MESSAGE_FILE. Returns false on error, with the reason in failure(). */
 bool store_write(struct store *store, const struct message *message, const unsigned char *payload);

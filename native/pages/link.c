@@ -7,7 +7,6 @@
 #include "pages/link.h"
 
 #include "lib/clock.h"
-#include "lib/errors.h"
 
 #include <poll.h>
 #include <stdlib.h>
@@ -18,8 +17,9 @@
 enum { LOW_WATER_BYTES = 1 << 16 };
 static const long long PING_INTERVAL_MS = 2000, IDLE_TIMEOUT_MS = 8000;
 
-bool has_peer_name(const Transport *settings) {
-    return settings->certificates != NULL || fail("the certificates are missing");
+void replace_descriptor(int *slot, int fd) {
+    if (*slot >= 0) close(*slot);
+    *slot = fd;
 }
 
 void set_buffer_size(int fd, int forced_option, int option, int bytes) {

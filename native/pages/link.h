@@ -49,8 +49,11 @@ struct link_handlers {
 /* The service name from which the endpoint ID is derived (transport/transport.h). */
 #define PAGES_SERVICE "pages"
 
-/* Checks that the settings select TLS with certificates, which this link requires. False after fail(). */
-bool has_peer_name(const Transport *settings);
+/* The process name of the root broker on both nodes. */
+#define BROKER_NAME "krg-pages-root"
+
+/* Closes `*slot` unless it is negative, and stores `fd` there. */
+void replace_descriptor(int *slot, int fd);
 
 /* Sets a socket's buffer size with `forced_option`, or within the system's limit with `option`. */
 void set_buffer_size(int fd, int forced_option, int option, int bytes);

@@ -10,13 +10,10 @@
 
 #include <string.h>
 
-/*
- * The ID argument is unused here. A restarted agent reads the ID from the command line to identify the
- * process.
- */
+/* A restarted agent reads the ID from the command line to identify the process. */
 int main(int argc, char **argv) {
     program_name = "krg-pages";
     if (argc == 3 && strcmp(argv[1], "serve") == 0) serve_run();
-    if (argc == 3 && strcmp(argv[1], "fetch") == 0) fetch_run();
+    if (argc == 3 && strcmp(argv[1], "fetch") == 0) fetch_run(argv[2]);
     die(EXIT_USAGE, "usage: krg-pages serve|fetch ID");
 }

@@ -10,8 +10,6 @@
 #include "lib/errors.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -19,32 +17,14 @@
 
 enum { ENTRIES = 512 };
 
+/* Limits on what the target, which may be untrusted, can make this process store. A range takes 24 bytes. */
+enum { MAX_UNOPENED_PROCESSES = 4096, MAX_REQUESTED_RANGES = 1 << 20 };
+static const uint64_t ADDRESS_LIMIT = 1ULL << 56; /* the end of user space with five-level paging */
+
 static bool can_scan = true; /* PAGEMAP_SCAN is available (Linux 6.7) */
 
 void memory_disable_scan(void) {
     can_scan = false;
-}
-
-static int open_proc_file(long pid, const char *file) {
-    char path[48];
-    snprintf(path, sizeof path, "/proc/%ld/%s", pid, file);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) fail("cannot open %s: %m", path);
-    return fd;
-}
-
-bool memory_open(struct memory *memory, long pid) {
-    int contents = open_proc_file(pid, "mem"), pagemap = open_proc_file(pid, "pagemap");
-    if (contents < 0 || pagemap < 0) {
-        if (contents >= 0) close(contents);
-        if (pagemap >= 0) close(pagemap);
-        return false;
-    }
-    if (memory->mem_fd >= 0) close(memory->mem_fd);
-    if (memory->pagemap >= 0) close(memory->pagemap);
-    memory->mem_fd = contents;
-    memory->pagemap = pagemap;
-    return true;
 }
 
 /*
@@ -169,10 +149,13 @@ void source_reset(struct source *source) {
     source->queued_bytes = source->acked_bytes = 0;
     source->current = 0;
     source->cursor = 0;
+    int kept_count = 0;
     for (int i = 0; i < source->count; i++) {
         ranges_clear(&source->memories[i].requested);
         source->memories[i].has_requests = false;
+        if (source->memories[i].pagemap >= 0) source->memories[kept_count++] = source->memories[i];
     }
+    source->count = kept_count;
 }
 
 struct memory *source_memory(struct source *source, uint32_t image_pid) {
@@ -185,16 +168,40 @@ struct memory *source_memory(struct source *source, uint32_t image_pid) {
     return memory;
 }
 
-void source_request(struct source *source, uint32_t image_pid, const struct wire_range *ranges,
-                    size_t count) {
+/*
+ * Returns the record of a process that the target names, or NULL if the target has exceeded a limit. The
+ * memory need not be open yet: a restarted sender can get the target's requests before the agent's orders.
+ */
+static struct memory *requested_memory(struct source *source, uint32_t image_pid) {
     struct memory *memory = source_memory(source, image_pid);
-    if (source->first_ms == 0) source->first_ms = now_ms();
-    memory->has_requests = true;
-    for (size_t i = 0; i < count; i++) ranges_add(&memory->requested, ranges[i].start, ranges[i].end);
+    size_t unopened_count = 0, range_count = 0;
+    for (int i = 0; i < source->count; i++) {
+        unopened_count += source->memories[i].pagemap < 0;
+        range_count += source->memories[i].requested.count;
+    }
+    return unopened_count <= MAX_UNOPENED_PROCESSES && range_count <= MAX_REQUESTED_RANGES ? memory : NULL;
 }
 
-void source_request_urgent(struct source *source, uint32_t image_pid, uint64_t address) {
-    source_memory(source, image_pid);
+static bool is_valid_range(uint64_t start, uint64_t end) {
+    return (start | end) % KRG_PAGE_BYTES == 0 && start < end && end <= ADDRESS_LIMIT;
+}
+
+bool source_request(struct source *source, uint32_t image_pid, const struct wire_range *ranges,
+                    size_t count) {
+    struct memory *memory = requested_memory(source, image_pid);
+    if (memory == NULL) return false;
+    if (source->first_ms == 0) source->first_ms = now_ms();
+    memory->has_requests = true;
+    for (size_t i = 0; i < count; i++) {
+        if (!is_valid_range(ranges[i].start, ranges[i].end)) return false;
+        ranges_add(&memory->requested, ranges[i].start, ranges[i].end);
+    }
+    return true;
+}
+
+bool source_request_urgent(struct source *source, uint32_t image_pid, uint64_t address) {
+    if (requested_memory(source, image_pid) == NULL || !is_valid_range(address, address + KRG_PAGE_BYTES))
+        return false;
     source->last_fault_ms = now_ms();
     if (source->first_ms == 0) source->first_ms = source->last_fault_ms;
     if (source->urgent_count == MAX_URGENT) {
@@ -204,6 +211,7 @@ void source_request_urgent(struct source *source, uint32_t image_pid, uint64_t a
     }
     unsigned at = (source->urgent_first + source->urgent_count++) % MAX_URGENT;
     source->urgent[at] = (struct urgent){image_pid, address};
+    return true;
 }
 
 /*

@@ -23,9 +23,6 @@ struct memory {
 /* Forces the fallback for older kernels, which does not use PAGEMAP_SCAN. */
 void memory_disable_scan(void);
 
-/* Opens or reopens the memory of `pid`. Returns false on error, with the reason in failure(). */
-bool memory_open(struct memory *memory, long pid);
-
 /*
  * Sets `present[i]` for each of the `pages` pages from `address` that has contents. Returns the number of
  * such pages, or -1 with the reason in failure().
@@ -76,10 +73,12 @@ void source_reset(struct source *source);
 /* Returns the entry for the dumped process `image_pid`, creating the entry if necessary. */
 struct memory *source_memory(struct source *source, uint32_t image_pid);
 
-/* Handles MESSAGE_REQUEST: adds ranges to the background transfer. */
-void source_request(struct source *source, uint32_t image_pid, const struct wire_range *ranges, size_t count);
-/* Handles MESSAGE_URGENT: queues a faulted page ahead of the background transfer. */
-void source_request_urgent(struct source *source, uint32_t image_pid, uint64_t address);
+/* Handles MESSAGE_REQUEST: adds ranges to the background transfer. Returns false if the request is invalid or
+ * exceeds a limit. */
+bool source_request(struct source *source, uint32_t image_pid, const struct wire_range *ranges, size_t count);
+/* Handles MESSAGE_URGENT: queues a faulted page ahead of the background transfer. Returns false if the
+ * request is invalid or exceeds a limit. */
+bool source_request_urgent(struct source *source, uint32_t image_pid, uint64_t address);
 
 /* Handles MESSAGE_ACK. `bytes` is the total that the target has installed on this connection. */
 void source_acknowledge(struct source *source, uint64_t bytes);

@@ -1,31 +1,29 @@
 /*
- * `krg-pages serve`, which the agent (krgd) starts on the source node of a migration. It connects to
- * `krg-pages fetch` on the target node, sends CRIU's image files, and then sends the memory of the frozen
- * process tree as the target requests it. See docs/design/memory-transfer.md.
+ * The sender of `krg-pages serve`, on the source node of a migration. It connects to `krg-pages fetch` on the
+ * target node, sends CRIU's image files, and then sends the memory of the frozen process tree as the target
+ * requests it. The sender is confined, and gets its files from the broker (serve-broker.c). See
+ * docs/design/memory-transfer.md.
  */
 #include "pages/serve.h"
 
+#include "lib/agent-connection.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
-#include "lib/text-files.h"
+#include "lib/passed-descriptor.h"
+#include "lib/supervisor.h"
+#include "lib/syscall-filter.h"
 #include "pages/images.h"
 #include "pages/serve-memory.h"
 #include "transport/dialer.h"
 
-#include <stdio.h>
+#include <signal.h>
 #include <stdlib.h>
-#include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-/*
- * The agent connects and sends CONNECT immediately after starting this program, so after STARTUP_TIMEOUT_MS
- * the agent is presumed dead. LINGER_TIMEOUT_MS limits the wait for SHUTDOWN after the transfer has
- * completed.
- */
-static const long long STARTUP_TIMEOUT_MS = 10000, LINGER_TIMEOUT_MS = 600000;
-/* Interval for scanning the image files while CRIU is writing them. */
-static const long long IMAGE_POLL_INTERVAL_MS = 1;
+/* Limits the wait for SHUTDOWN after the transfer has completed. */
+static const long long LINGER_TIMEOUT_MS = 600000;
 
 /*
  * With a large send buffer, the two sides stall each other less when they share their CPUs with other
@@ -33,10 +31,12 @@ static const long long IMAGE_POLL_INTERVAL_MS = 1;
  */
 static const int SEND_BUFFER_BYTES = 1 << 20;
 
-enum { POLL_LINK = AGENT_POLLS, POLL_DIAL, POLLS };
+enum { POLL_ORDERS, POLL_AGENT, POLL_LINK, POLL_DIAL, POLLS };
 
 struct serve {
-    struct agent agent;
+    struct agent agent; /* only written to */
+    int orders;
+    int ipv4_socket, ipv6_socket; /* one of them is also the dialer's kept socket */
     const Transport *settings;
     struct dialer dialer;
     struct link link;
@@ -50,47 +50,6 @@ struct serve {
 static _Noreturn void exit_with_error(struct serve *serve) {
     agent_send_final(&serve->agent, FRAME_FATAL, failure());
     exit(1);
-}
-
-static void handle_connect(struct serve *serve, const struct frame *frame) {
-    if (serve->dialer.context != NULL) return;
-    PagesConnect *request = UNPACK(pages_connect, frame); /* never freed: `settings` points into it */
-    if (request == NULL) exit_with_error(serve);
-    serve->settings = request->transport;
-    if (!has_peer_name(serve->settings) || !dialer_init(&serve->dialer, serve->settings, PAGES_SERVICE))
-        exit_with_error(serve);
-    serve->deadline_ms = 0;
-}
-
-static void handle_images(struct serve *serve, const struct frame *frame) {
-    PagesImages *request = UNPACK(pages_images, frame);
-    if (request == NULL) exit_with_error(serve);
-    if (serve->images.directory == NULL || strcmp(serve->images.directory, request->directory) != 0)
-        images_begin(&serve->images, request->directory);
-    if (request->is_final) images_end(&serve->images);
-    free_control(request);
-}
-
-static void handle_memory(struct serve *serve, const struct frame *frame) {
-    PagesMemory *request = UNPACK(pages_memory, frame);
-    if (request == NULL) exit_with_error(serve);
-    for (size_t i = 0; i < request->n_processes; i++) {
-        const MemorySource *process = request->processes[i];
-        if (!memory_open(source_memory(&serve->source, process->pid), process->outer_pid))
-            exit_with_error(serve);
-    }
-    serve->opened = true;
-    agent_queue(&serve->agent, FRAME_OPENED, NULL);
-    free_control(request);
-}
-
-static void handle_frame(void *context, const struct frame *frame) {
-    struct serve *serve = context;
-    if (frame->type == FRAME_CONNECT) handle_connect(serve, frame);
-    if (frame->type == FRAME_REDIRECT) read_new_address(frame, &serve->dialer.address);
-    if (frame->type == FRAME_IMAGES) handle_images(serve, frame);
-    if (frame->type == FRAME_MEMORY) handle_memory(serve, frame);
-    if (frame->type == FRAME_SHUTDOWN) exit(0);
 }
 
 static void report_complete(struct serve *serve) {
@@ -113,6 +72,46 @@ static void report_state(struct serve *serve) {
     if (serve->complete) report_complete(serve);
 }
 
+static void set_address(struct serve *serve, const union node_address *address) {
+    if (address->any.sa_family != serve->dialer.address.any.sa_family)
+        dup2(address->any.sa_family == AF_INET ? serve->ipv4_socket : serve->ipv6_socket,
+             serve->dialer.kept_socket);
+    serve->dialer.address = *address;
+}
+
+static void follow_order(struct serve *serve, const struct order *order, int fd) {
+    switch (order->kind) {
+    case ORDER_AGENT:
+        connection_open(&serve->agent.connection, fd);
+        report_state(serve);
+        break;
+    case ORDER_ADDRESS: set_address(serve, &order->address); break;
+    case ORDER_BEGIN_IMAGES: images_begin(&serve->images); break;
+    case ORDER_IMAGE: images_update(&serve->images, order->number, order->text, order->size, fd); break;
+    case ORDER_END_IMAGES: serve->images.dump_finished = true; break;
+    case ORDER_PAGEMAP: replace_descriptor(&source_memory(&serve->source, order->number)->pagemap, fd); break;
+    case ORDER_MEMORY: replace_descriptor(&source_memory(&serve->source, order->number)->mem_fd, fd); break;
+    case ORDER_OPENED:
+        serve->opened = true;
+        agent_queue(&serve->agent, FRAME_OPENED, NULL);
+        break;
+    case ORDER_FAIL: fail("%s", order->text); exit_with_error(serve);
+    }
+}
+
+static void follow_orders(struct serve *serve) {
+    do {
+        struct order order;
+        int fd;
+        if (receive_with_fd(serve->orders, &order, sizeof order, &fd) != 0) exit(0);
+        if (order.has_file && fd < 0) {
+            fail("too many open files; raise LimitNOFILE of krgd.service");
+            exit_with_error(serve);
+        }
+        follow_order(serve, &order, fd);
+    } while (poll(&(struct pollfd){.fd = serve->orders, .events = POLLIN}, 1, 0) == 1);
+}
+
 static bool handle_message(void *context, const struct message *message, const unsigned char *payload) {
     struct serve *serve = context;
     switch (message->type) {
@@ -123,12 +122,10 @@ static bool handle_message(void *context, const struct message *message, const u
         agent_queue(&serve->agent, FRAME_CONNECTED, NULL);
         return true;
     case MESSAGE_REQUEST:
-        source_request(&serve->source, message->image_pid, (const struct wire_range *)(const void *)payload,
-                       message->size / sizeof(struct wire_range));
-        return true;
-    case MESSAGE_URGENT:
-        source_request_urgent(&serve->source, message->image_pid, message->address);
-        return true;
+        return source_request(&serve->source, message->image_pid,
+                              (const struct wire_range *)(const void *)payload,
+                              message->size / sizeof(struct wire_range));
+    case MESSAGE_URGENT: return source_request_urgent(&serve->source, message->image_pid, message->address);
     case MESSAGE_ACK: source_acknowledge(&serve->source, message->length); return true;
     case MESSAGE_COMPLETE:
         serve->outcome = (uint8_t)message->index;
@@ -164,14 +161,15 @@ static void fill_and_send(struct serve *serve) {
 static bool has_work(struct serve *serve) {
     if (!serve->welcome || serve->complete) return false;
     if (source_has_work(&serve->source)) return true;
+    if (serve->images.end_sent) return false;
     for (uint32_t i = 0; i < serve->images.count; i++)
         if (!serve->images.files[i].started || serve->images.files[i].sent < serve->images.files[i].size)
             return true;
-    return serve->images.dump_finished && !serve->images.end_sent;
+    return serve->images.dump_finished;
 }
 
 static bool is_dialing(const struct serve *serve) {
-    return serve->dialer.context != NULL && !serve->complete && !is_linked(&serve->link);
+    return !serve->complete && !is_linked(&serve->link);
 }
 
 /* Advances the connection attempt. On a new connection, presents the token. */
@@ -182,49 +180,77 @@ static void dial(struct serve *serve) {
         if (error != NULL) agent_queue_text(&serve->agent, FRAME_DISCONNECTED, error);
         return;
     }
-    set_buffer_size(connection.fd, SO_SNDBUFFORCE, SO_SNDBUF, SEND_BUFFER_BYTES);
-    link_open(&serve->link, connection.session, connection.fd);
+    int fd = dup(connection.fd); /* the link closes its descriptor, and the dialer keeps the socket */
+    if (fd < 0) {
+        fail("cannot use the connection: %m");
+        exit_with_error(serve);
+    }
+    link_open(&serve->link, connection.session, fd);
     link_queue_control(&serve->link, &(struct message){.type = MESSAGE_HELLO, .size = TOKEN_BYTES},
                        serve->settings->token.data);
     if (!link_send(&serve->link)) handle_link_lost(serve);
 }
 
-static int poll_timeout_ms(const struct serve *serve) {
-    if (serve->welcome && serve->images.directory != NULL && !serve->images.dump_finished)
-        return (int)IMAGE_POLL_INTERVAL_MS;
-    return is_dialing(serve) ? dialer_timeout_ms(&serve->dialer) : 500;
-}
-
 static void wait_for_events(struct serve *serve, struct pollfd *pollfds) {
-    agent_watch(&serve->agent, pollfds);
+    const struct connection *agent = &serve->agent.connection;
+    pollfds[POLL_ORDERS] = (struct pollfd){.fd = serve->orders, .events = POLLIN};
+    pollfds[POLL_AGENT] = (struct pollfd){.fd = agent->output.length > 0 ? agent->fd : -1, .events = POLLOUT};
     short events = is_linked(&serve->link) ? link_events(&serve->link) : 0;
     if (has_work(serve)) events |= POLLOUT;
     pollfds[POLL_LINK] = (struct pollfd){.fd = serve->link.fd, .events = events};
     pollfds[POLL_DIAL] = is_dialing(serve) ? serve->dialer.wanted : (struct pollfd){.fd = -1};
-    poll(pollfds, POLLS, poll_timeout_ms(serve));
+    poll(pollfds, POLLS, is_dialing(serve) ? dialer_timeout_ms(&serve->dialer) : 500);
 }
 
 static void handle_events(struct serve *serve, const struct pollfd *pollfds) {
     static const struct link_handlers HANDLERS = {.message = handle_message};
     long long now = now_ms();
     int received;
-    if (agent_receive(&serve->agent, pollfds, handle_frame, serve)) report_state(serve);
+    if (pollfds[POLL_ORDERS].revents != 0) follow_orders(serve);
     if (serve->deadline_ms != 0 && now > serve->deadline_ms) exit(0);
-    if (serve->dialer.context == NULL && has_agent_disconnected(&serve->agent)) exit(0);
     if (is_dialing(serve)) dial(serve);
     while ((received = is_linked(&serve->link) ? link_receive(&serve->link, &HANDLERS, serve) : 0) > 0)
         continue;
     if (received < 0 || !link_tick(&serve->link, now)) handle_link_lost(serve);
-    if (!serve->images.dump_finished) images_scan(&serve->images);
     fill_and_send(serve);
     agent_flush(&serve->agent);
 }
 
-_Noreturn void serve_run(void) {
+/* Only root can enlarge the send buffer, so the sender reuses one socket for every connection. */
+static int create_socket(int family) {
+    int fd = socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) return -1;
+    tune_socket(fd);
+    set_buffer_size(fd, SO_SNDBUFFORCE, SO_SNDBUF, SEND_BUFFER_BYTES);
+    return fd;
+}
+
+static bool confine(struct serve *serve) {
+    serve->ipv4_socket = create_socket(AF_INET);
+    serve->ipv6_socket = create_socket(AF_INET6);
+    serve->dialer.kept_socket =
+        dup(serve->dialer.address.any.sa_family == AF_INET ? serve->ipv4_socket : serve->ipv6_socket);
+    if (serve->dialer.kept_socket < 0) return fail("cannot create a socket: %m");
+    const struct syscall_rule rules[] = {ALLOW(connect),
+                                         ALLOW(sendto),
+                                         ALLOW(recvmsg),
+                                         ALLOW(pread64),
+                                         ALLOW(dup),
+                                         ALLOW(dup2),
+                                         ALLOW_IF(ioctl, 1, KRG_PAGEMAP_SCAN)};
+    if (!enter_empty_root(PAGES_UID)) return false;
+    prctl(PR_SET_PDEATHSIG, SIGKILL); /* if the broker has already exited, the orders end */
+    return ALLOW_ONLY_SYSCALLS(rules);
+}
+
+_Noreturn void run_sender(const Transport *settings, int orders, int agent) {
     static struct serve serve;
-    agent_prepare(&serve.agent);
+    close_all_but((int[]){orders, agent}, 2);
+    serve.settings = settings;
+    serve.orders = orders;
+    serve.agent.connection.fd = agent;
     serve.link.fd = -1;
-    serve.deadline_ms = now_ms() + STARTUP_TIMEOUT_MS;
+    if (!dialer_init(&serve.dialer, settings, PAGES_SERVICE) || !confine(&serve)) exit_with_error(&serve);
     source_prepare(&serve.source);
     if (getenv("KRG_NO_PAGEMAP_SCAN") != NULL) memory_disable_scan();
     for (;;) {

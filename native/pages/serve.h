@@ -1,10 +1,37 @@
 /*
- * `krg-pages serve`, which the agent (krgd) starts on the source node of a migration. It sends CRIU's image
- * files to the target node, and then the memory of the frozen process tree as the target requests it.
+ * `krg-pages serve`, which the agent (krgd) starts on the source node of a migration. It consists of two
+ * processes. The broker (serve-broker.c) runs as root, reads the agent's frames, and opens the memory and the
+ * image files. The sender (serve.c) is confined, talks to the target node, and reports to the agent. Orders
+ * go from the broker to the sender only: the broker reads nothing from the sender.
  */
 #pragma once
-#include "lib/agent-connection.h"
-#include "pages/link.h"
+#include "transport/address.h"
+#include "transport/transport.h"
+
+enum order_kind {
+    ORDER_AGENT,        /* with a new connection to the agent */
+    ORDER_ADDRESS,      /* the target has a new `address` */
+    ORDER_BEGIN_IMAGES, /* forget all images */
+    /* Image `number` has the name `text` and `size` bytes. With the file, unless the sender has that file. */
+    ORDER_IMAGE,
+    ORDER_END_IMAGES, /* all images are final */
+    ORDER_PAGEMAP,    /* with /proc/PID/pagemap of the process that has the PID `number` in the images */
+    ORDER_MEMORY,     /* with /proc/PID/mem of that process */
+    ORDER_OPENED,     /* the memory of all processes is open */
+    ORDER_FAIL,       /* report the error `text` and exit */
+};
+
+struct order {
+    enum order_kind kind;
+    uint32_t number;
+    uint64_t size;
+    bool has_file; /* a descriptor is attached */
+    union node_address address;
+    char text[256];
+};
 
 /* Runs until the agent sends FRAME_SHUTDOWN, a fatal error occurs, or a wait for the agent times out. */
 _Noreturn void serve_run(void);
+
+/* Runs the sender in a new child of the broker. `orders` and `agent` are connected sockets. */
+_Noreturn void run_sender(const Transport *settings, int orders, int agent);

@@ -1,23 +1,21 @@
 /*
- * TLS 1.3 over non-blocking sockets, for the C programs that connect two nodes. Two kinds of authentication
- * are supported: mutual certificates with a check of the peer's common name (krg-pages), and a shared token
- * used as a pre-shared key (krg-homefs and krg-netproxy).
+ * TLS 1.3 over non-blocking sockets, for the C programs that connect two nodes. The two sides authenticate
+ * with a token from their agents, used as a pre-shared key, so no C program ever holds the node's private
+ * key.
  */
 #include "tls/tls.h"
 
 #include "lib/byte-queue.h"
-#include "lib/errors.h"
 
 #include <errno.h>
 #include <limits.h>
 #include <openssl/err.h>
-#include <openssl/x509.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
-/* AES comes first, because CPUs accelerate it in hardware. */
-static const char CIPHERS[] = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
+/* CPUs accelerate AES in hardware. */
+static const char CIPHER[] = "TLS_AES_128_GCM_SHA256";
 /* Large buffers let one recv(2) or send(2) carry many TLS records. */
 enum { READ_AHEAD_BYTES = 1 << 18, WRITE_BUFFER_BYTES = 1 << 17 };
 
@@ -36,31 +34,13 @@ static void record_error(const char *operation) {
                           : "connection closed");
 }
 
-static bool fail_context(SSL_CTX *context, const char *operation, const char *file) {
-    record_error(operation);
-    fail("%s %s", reason, file);
-    SSL_CTX_free(context);
-    return false;
-}
-
-static bool load_credentials(SSL_CTX *context, const Certificates *credentials) {
-    errno = 0;
-    if (SSL_CTX_use_certificate_chain_file(context, credentials->cert) != 1)
-        return fail_context(context, "cannot load the certificate", credentials->cert);
-    if (SSL_CTX_use_PrivateKey_file(context, credentials->key, SSL_FILETYPE_PEM) != 1)
-        return fail_context(context, "cannot load the private key", credentials->key);
-    if (SSL_CTX_load_verify_locations(context, credentials->ca, NULL) != 1)
-        return fail_context(context, "cannot load the CA certificate", credentials->ca);
-    return true;
-}
-
-static SSL_CTX *make_context(bool server, const char *ciphers) {
+static SSL_CTX *make_context(bool server) {
     /* Ignore the machine's openssl.cnf. */
     OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
     SSL_CTX *context = SSL_CTX_new(server ? TLS_server_method() : TLS_client_method());
     if (context == NULL) kill_self();
     SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION);
-    SSL_CTX_set_ciphersuites(context, ciphers);
+    SSL_CTX_set_ciphersuites(context, CIPHER);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
@@ -68,11 +48,6 @@ static SSL_CTX *make_context(bool server, const char *ciphers) {
     SSL_CTX_set_read_ahead(context, 1);
     SSL_CTX_set_default_read_buffer_len(context, READ_AHEAD_BYTES);
     return context;
-}
-
-SSL_CTX *tls_context(const Certificates *credentials, bool server) {
-    SSL_CTX *context = make_context(server, CIPHERS);
-    return load_credentials(context, credentials) ? context : NULL;
 }
 
 /* Wraps the token as an external pre-shared key (RFC 8446). */
@@ -105,7 +80,7 @@ static int find_token(SSL *session, const unsigned char *name, size_t length, SS
 }
 
 SSL_CTX *tls_token_context(const unsigned char *token, bool server) {
-    SSL_CTX *context = make_context(server, "TLS_AES_128_GCM_SHA256");
+    SSL_CTX *context = make_context(server);
     SSL_CTX_set_app_data(context, (void *)(uintptr_t)token);
     /*
      * The server requests no certificate. The client keeps verification on, with no trusted authority, so it
@@ -130,24 +105,7 @@ SSL *tls_session(SSL_CTX *context, int fd, bool server) {
     return session;
 }
 
-static bool verify_peer(SSL *session, const char *expected_name) {
-    char name[128] = "";
-    /*
-     * With a token, no certificates are exchanged. OpenSSL reports a pre-shared key handshake as a reused
-     * session, and any other handshake is rejected.
-     */
-    if (expected_name == NULL) return SSL_session_reused(session) == 1;
-    X509 *certificate = SSL_get1_peer_certificate(session);
-    if (certificate == NULL) return false;
-    X509_NAME *subject = X509_get_subject_name(certificate);
-    int length = X509_NAME_get_text_by_NID(subject, NID_commonName, name, sizeof name);
-    X509_free(certificate);
-    if (length == (int)strlen(expected_name) && strcmp(name, expected_name) == 0) return true;
-    snprintf(reason, sizeof reason, "the peer's certificate is for %.100s, not %.100s", name, expected_name);
-    return false;
-}
-
-enum tls_result tls_handshake(SSL *session, const char *peer, short *events) {
+enum tls_result tls_handshake(SSL *session, short *events) {
     ERR_clear_error();
     errno = 0;
     int result = SSL_do_handshake(session);
@@ -156,7 +114,8 @@ enum tls_result tls_handshake(SSL *session, const char *peer, short *events) {
         *events = POLLOUT;
         return TLS_AGAIN;
     }
-    if (result == 1) return verify_peer(session, peer) ? TLS_DONE : TLS_BROKEN;
+    /* OpenSSL reports a pre-shared key handshake as a reused session. Any other handshake is rejected. */
+    if (result == 1) return SSL_session_reused(session) == 1 ? TLS_DONE : TLS_BROKEN;
     int error = SSL_get_error(session, result);
     *events = error == SSL_ERROR_WANT_WRITE ? POLLOUT : POLLIN;
     if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE) return TLS_AGAIN;

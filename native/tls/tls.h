@@ -1,20 +1,9 @@
-/*
- * TLS 1.3 over non-blocking sockets, for the C programs that connect two nodes. Either both sides have
- * certificates and the peer's common name is checked, or both sides know a shared token.
- */
+/* TLS 1.3 over non-blocking sockets, for the C programs that connect two nodes. Both sides know a token. */
 #pragma once
-#include "control.pb-c.h"
-
 #include <openssl/ssl.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
-
-/*
- * Creates a context for mutual certificate authentication. Returns NULL if a file is unusable, with the
- * reason in failure().
- */
-SSL_CTX *tls_context(const Certificates *credentials, bool server);
 
 enum { TLS_TOKEN_BYTES = 32 };
 
@@ -32,11 +21,10 @@ SSL *tls_session(SSL_CTX *context, int fd, bool server);
 enum tls_result { TLS_DONE, TLS_AGAIN, TLS_BROKEN };
 
 /*
- * Advances the handshake. `peer` is the expected common name, or NULL for token authentication. On TLS_AGAIN,
- * `*events` holds the poll(2) events to wait for. Returns TLS_BROKEN if the handshake fails or the peer has
- * another identity.
+ * Advances the handshake. On TLS_AGAIN, `*events` holds the poll(2) events to wait for. Returns TLS_BROKEN if
+ * the handshake fails or the peer does not know the token.
  */
-enum tls_result tls_handshake(SSL *session, const char *peer, short *events);
+enum tls_result tls_handshake(SSL *session, short *events);
 
 /*
  * Reads without blocking. Returns the number of bytes, 0 if no data is available now, or -1 if the connection

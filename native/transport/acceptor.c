@@ -16,7 +16,6 @@ bool acceptor_open(struct acceptor *acceptor, const Transport *settings, const c
     if (settings->endpoints == NULL) return fail("the endpoint directory is missing");
     acceptor->context = prepare_transport(settings, service, true, &preamble);
     if (acceptor->context == NULL) return false;
-    acceptor->peer = settings->certificates == NULL ? NULL : settings->certificates->peer;
     format_endpoint_name(&preamble, name);
     acceptor->endpoint_socket = open_endpoint_socket(settings->endpoints, name);
     return acceptor->endpoint_socket >= 0;
@@ -81,7 +80,7 @@ static enum tls_result advance(const struct acceptor *acceptor, struct handshake
     SSL *session = handshake->socket.session;
     if (!handshake->is_authenticated) {
         short events = EPOLLIN;
-        enum tls_result state = tls_handshake(session, acceptor->peer, &events);
+        enum tls_result state = tls_handshake(session, &events);
         watch(acceptor, EPOLL_CTL_MOD, handshake->socket.fd, events);
         if (state != TLS_DONE) return state;
         handshake->is_authenticated = true;

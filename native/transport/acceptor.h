@@ -17,7 +17,6 @@ struct handshake {
 
 struct acceptor {
     SSL_CTX *context; /* NULL: not open */
-    const char *peer; /* the expected common name, or NULL */
     int endpoint_socket;
     int ready_fd; /* an epoll descriptor, readable when acceptor_next() has work */
     int timer;

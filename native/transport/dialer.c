@@ -18,10 +18,7 @@ static const int CONNECT_TIMEOUT_MS = 2000;
 static const int MIN_RETRY_DELAY_MS = 20, MAX_RETRY_DELAY_MS = 200;
 
 bool dialer_init(struct dialer *dialer, const Transport *settings, const char *service) {
-    *dialer = (struct dialer){.peer = settings->certificates == NULL ? NULL : settings->certificates->peer,
-                              .kept_socket = -1,
-                              .wanted.fd = -1,
-                              .retry_delay_ms = MIN_RETRY_DELAY_MS};
+    *dialer = (struct dialer){.kept_socket = -1, .wanted.fd = -1, .retry_delay_ms = MIN_RETRY_DELAY_MS};
     if (settings->address == NULL) return fail("the other node's address is missing");
     if (!parse_node_address(settings->address->host, settings->address->port, &dialer->address)) return false;
     dialer->context = prepare_transport(settings, service, false, &dialer->preamble);
@@ -98,7 +95,7 @@ static bool finish_connect(struct dialer *dialer) {
 bool dialer_advance(struct dialer *dialer, struct secure_socket *result) {
     if (dialer->wanted.fd < 0 && (now_ms() < dialer->due_ms || !start_attempt(dialer))) return false;
     if (dialer->session == NULL && !finish_connect(dialer)) return false;
-    enum tls_result state = tls_handshake(dialer->session, dialer->peer, &dialer->wanted.events);
+    enum tls_result state = tls_handshake(dialer->session, &dialer->wanted.events);
     if (state == TLS_BROKEN) return fail_attempt(dialer, tls_last_error());
     if (state == TLS_AGAIN)
         return now_ms() >= dialer->due_ms && fail_attempt(dialer, "the TLS handshake timed out");

@@ -12,7 +12,6 @@
 
 struct dialer {
     SSL_CTX *context; /* NULL: not initialized */
-    const char *peer; /* the expected common name, or NULL */
     struct preamble preamble;
     union node_address address;
     int kept_socket;      /* see dialer_keep_socket(); -1: none */

@@ -13,8 +13,7 @@ static SSL_CTX *create_context(const Transport *settings, bool is_server) {
         fail("the token must have %d bytes", TLS_TOKEN_BYTES);
         return NULL;
     }
-    return settings->certificates == NULL ? tls_token_context(settings->token.data, is_server)
-                                          : tls_context(settings->certificates, is_server);
+    return tls_token_context(settings->token.data, is_server);
 }
 
 SSL_CTX *prepare_transport(const Transport *settings, const char *service, bool is_server,

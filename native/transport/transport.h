@@ -3,6 +3,7 @@
  * nodes. dialer.h makes the connections, and acceptor.h receives them. See docs/design/transport.md.
  */
 #pragma once
+#include "control.pb-c.h"
 #include "tls/tls.h"
 #include "transport/preamble.h"
 

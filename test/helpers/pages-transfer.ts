@@ -5,21 +5,10 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import {
-  createAuthority,
-  issueNodeCertificate,
-  type KeyedCertificate,
-} from '../../agent/cluster/rpc/certificates';
 import { defaults } from '../../agent/platform/config/defaults';
 import { clearLazyFlags } from '../../agent/platform/criu/image-pagemaps';
-import {
-  decodeControl,
-  encodeControl,
-  type Certificates,
-  type ServeStats,
-} from '../../agent/platform/native/control';
+import { decodeControl, encodeControl, type ServeStats } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
-import { preambleFor } from './cluster-port';
 import type { Lab } from './lab';
 import { waitForFileLine, eventually } from './migration';
 import type { NodeShell } from './node-shell';
@@ -34,24 +23,6 @@ const CGROUPS = '/sys/fs/cgroup/unified';
 const ENDPOINTS = '/run/endpoints';
 const MIN_MAPPING_BYTES = 1 << 20; // smaller mappings stay in the CRIU images
 const FRAME_TIMEOUT_MS = 30_000;
-
-/**
- * Writes a CA certificate, and a certificate and key for each of n1 and n2, like those that the agents use.
- */
-export async function writeCertificates(directory: string): Promise<void> {
-  const now = new Date();
-  const authority = await createAuthority('test', now);
-  writeFileSync(join(directory, 'ca.pem'), authority.certPem);
-  for (const nodeId of [1, 2]) {
-    const certificate: KeyedCertificate = await issueNodeCertificate(
-      authority,
-      { nodeId, nodeName: `n${nodeId}`, address: `10.77.0.${nodeId}` },
-      now,
-    );
-    writeFileSync(join(directory, `n${nodeId}.pem`), certificate.certPem);
-    writeFileSync(join(directory, `n${nodeId}.key`), certificate.keyPem, { mode: 0o600 });
-  }
-}
 
 /**
  * A shell command that opens port 7700 on a node without an agent. krg-dispatch finds no agent on descriptor
@@ -128,7 +99,7 @@ let transfers = 0;
  * waitForCompletion() and finish().
  */
 export class Transfer {
-  readonly id = `${process.pid}-${++transfers}`;
+  readonly id = `${process.pid}.${++transfers}.1`;
   readonly directory: string;
   pid = 0;
   /** A prefix, such as variable assignments, for the commands that start krg-pages and CRIU on the source. */
@@ -140,7 +111,7 @@ export class Transfer {
   constructor(
     readonly lab: Lab,
     private readonly shells: readonly [NodeShell, NodeShell],
-    private readonly scratch: string,
+    scratch: string,
   ) {
     this.directory = join(scratch, this.id);
     this.images = join(this.directory, 'source');
@@ -163,7 +134,8 @@ export class Transfer {
       .reduce((a, b) => a + b, 0);
   }
   cgroup(side: 'source' | 'target'): string {
-    return `${CGROUPS}/pages-${side}-${this.id}`;
+    // krg-pages accepts only the cgroup that the ID names, without the ID's last number.
+    return `${CGROUPS}/${side === 'source' ? `pages-source-${this.id}` : this.id.replace(/\.1$/, '')}`;
   }
 
   /** Starts test/fixtures/lazy.c on n1, and waits until the fixture has filled its memory. */
@@ -186,16 +158,11 @@ export class Transfer {
   }
 
   /**
-   * Starts krg-pages on both nodes and connects the two. `peer` is the certificate name that the target
-   * expects from the source. `before` runs when the target is listening, but before the source connects.
+   * Starts krg-pages on both nodes and connects the two. `before` runs when the target is listening,
+   * but before the source connects.
    */
-  async connect(peer = 'krg-node-1', before?: (preamble: Buffer) => Promise<unknown>): Promise<void> {
+  async connect(before?: (token: Buffer) => Promise<unknown>): Promise<void> {
     const token = randomBytes(32);
-    const files = (node: string): Omit<Certificates, 'peer'> => ({
-      ca: `${this.scratch}/ca.pem`,
-      cert: `${this.scratch}/${node}.pem`,
-      key: `${this.scratch}/${node}.key`,
-    });
     await Promise.all([
       this.source.run(`${this.environment} ${startPages('serve', this.id)}`),
       this.target.run(startPages('fetch', this.id)),
@@ -204,14 +171,13 @@ export class Transfer {
     this.fetch.send(
       FRAME.listen,
       encodeControl('PagesListen', {
-        transport: { token, endpoints: ENDPOINTS, certificates: { ...files('n2'), peer } },
+        transport: { token, endpoints: ENDPOINTS },
         directory: `${this.directory}/target`,
       }),
     );
     await this.fetch.waitForFrame(FRAME.listening);
-    await before?.(preambleFor('pages', token));
-    const certificates = { ...files('n1'), peer: 'krg-node-2' };
-    const transport = { token, address: { host: '10.77.0.2', port: 7700 }, certificates };
+    await before?.(token);
+    const transport = { token, address: { host: '10.77.0.2', port: 7700 } };
     this.serve.send(FRAME.connect, encodeControl('PagesConnect', { transport }));
   }
 

@@ -2,12 +2,12 @@
 // lists, and are restarted after a crash. The forged lists come from a socket that takes the agent's place, so
 // the tests show that the programs are safe even if the agent's own checks fail.
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { encodeRow, type ViewRow } from '../../agent/api/procfs/row-format';
 import { encodeView } from '../../agent/api/procfs/sections';
-import { asUser } from '../helpers/attacker';
+import { asUser, startAsUser } from '../helpers/attacker';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
 import type { Lab } from '../helpers/lab';
@@ -18,6 +18,7 @@ const UID = { router: 65_532, pages: 65_531, clusterProc: 65_530 };
 const FORGED_SOCKET = '/run/forged-view.sock';
 const MARKER = '/run/written-by-another-node';
 const HONEST_PID = 140_001;
+const ACCESS_GRANTED = Buffer.from([4, 0, 0, 0, 0, 0, 0, 0]); // a length, and an errno of 0
 let lab: Lab;
 let forger: Server;
 let forgedView: Buffer;
@@ -25,7 +26,9 @@ let forgedView: Buffer;
 beforeAll(async () => {
   lab = await sharedLab();
   forger = createServer((socket) =>
-    socket.on('error', () => undefined).once('data', () => socket.end(forgedView)),
+    socket
+      .on('error', () => undefined)
+      .once('data', (request) => socket.end(request.includes('reader') ? ACCESS_GRANTED : forgedView)),
   ).listen(fileOf('n1', FORGED_SOCKET));
   await once(forger, 'listening');
 });
@@ -132,6 +135,35 @@ test("runs krg-procfs and krg-dispatch's router without privileges", async () =>
   expectConfined(await shell('n1', `cat /proc/${server}/status`), UID.clusterProc);
   expectConfined(await shell('n1', `cat /proc/${router}/status`), UID.router);
   expect(await shell('n1', `ls -A /proc/${server}/root/`)).toBe('');
+});
+
+test('runs krg-pages without privileges or a file system on both nodes during a migration', async () => {
+  const failpoint = fileOf('n2', '/run/krg/failpoints/target-arrived');
+  const [, pid = ''] = await startAsUser(lab, 'n1', 'echo $$; exec sleep 1000').waitForOutput(/^(\d+)$/m);
+  writeFileSync(failpoint, 'pause');
+  const migration = lab.exec('n1', ['migrate', '--mode', 'postcopy', pid, 'n2']);
+  await eventually(() => Promise.resolve(existsSync(`${failpoint}.reached`)), Boolean);
+  // The source has the sender, and the target has the worker and its guard.
+  for (const [node, count] of [
+    ['n1', 1],
+    ['n2', 2],
+  ] as const) {
+    const confined = await pidsOf(node, '-x krg-pages');
+    expect(confined).toHaveLength(count);
+    for (const helper of confined) {
+      expectConfined(await shell(node, `cat /proc/${helper}/status`), UID.pages);
+      // Neither the root directory nor an open directory leads to a file.
+      expect(await shell(node, `ls -A /proc/${helper}/root/; find /proc/${helper}/fd/* -xtype d`)).toBe('');
+    }
+    // Only the confined processes have the connection to the other node.
+    const connections = await shell(node, 'ss -Htnp');
+    expect(await pidsOf(node, '-x krg-pages-root')).toHaveLength(1);
+    expect(connections).toContain('"krg-pages"');
+    expect(connections).not.toContain('"krg-pages-root"');
+  }
+  rmSync(failpoint);
+  expect(await migration).toMatchObject({ code: 0, stderr: '' });
+  await shell('n1', `kill ${pid}`);
 });
 
 describe('a killed helper', () => {

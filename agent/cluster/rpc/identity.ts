@@ -29,7 +29,7 @@ interface CertificatePair extends CertificateFiles {
   readonly certificate: X509Certificate;
 }
 
-// Keep the current pair and the previous pair, which a just-started krg-pages helper may still be reading.
+// Keep the current pair and the previous pair, which another process may still be reading.
 const RETAINED_PAIRS = 2;
 const NEXT_KEY_FILE = 'next-key.pem';
 

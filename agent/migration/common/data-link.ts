@@ -3,12 +3,11 @@
 // and has it open the memory of the migrating processes.
 import type { AgentContext } from '../../context';
 import { describeDialFailure, dialAddress, type DataRoute } from '../../cluster/rpc/data-route';
-import { commonNameOf } from '../../cluster/rpc/member-names';
-import { encodeControl, type Certificates } from '../../platform/native/control';
+import { encodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import { PagesLink } from '../../platform/native/pages-link';
 
-type Dependencies = Pick<AgentContext, 'config' | 'identity' | 'nativeDirectory' | 'nativeSockets' | 'peers'>;
+type Dependencies = Pick<AgentContext, 'nativeDirectory' | 'nativeSockets' | 'peers'>;
 
 const CONNECT_TIMEOUT_MS = 10_000; // the tree is not frozen yet
 const OPEN_MEMORY_TIMEOUT_MS = 5000;
@@ -24,16 +23,6 @@ export interface DataLink {
   readonly token: string;
 }
 
-/**
- * Returns the TLS settings of krg-pages: the CA, this node's certificate and key, and the common name that
- * the certificate of node `peer` must have.
- */
-export function certificatesFor(agent: Dependencies, peer: number): Certificates {
-  const { cert, key } = agent.identity.files;
-  const peerNode = agent.peers.nodes.find(({ id }) => id === peer) ?? { id: peer };
-  return { ca: agent.config.tls.ca, cert, key, peer: commonNameOf(peerNode) };
-}
-
 function routeOf({ peers }: Dependencies, { target }: DataLink): DataRoute {
   const to = peers.nodes.find(({ id }) => id === target);
   if (to === undefined) throw new Error(`${peers.name(target)} is no longer a member of the cluster`);
@@ -46,11 +35,7 @@ function routeOf({ peers }: Dependencies, { target }: DataLink): DataRoute {
  */
 export async function openSender(agent: Dependencies, link: DataLink): Promise<PagesLink> {
   const address = await dialAddress(routeOf(agent, link).to);
-  const transport = {
-    address,
-    token: Buffer.from(link.token, 'hex'),
-    certificates: certificatesFor(agent, link.target),
-  };
+  const transport = { address, token: Buffer.from(link.token, 'hex') };
   const request = encodeControl('PagesConnect', { transport });
   const pages = await PagesLink.start(agent, 'serve', link.id);
   pages.send(FRAME.connect, request);

@@ -246,7 +246,7 @@ export class IncomingMigrations {
       this.restore(launched, expected, { description, mode: 'copy', lazy: [], streams: Buffer.alloc(0) });
       return ok({ token: '', noPostcopyReason: '' });
     }
-    const { pages, token } = await listenForData(this.agent, tree, source, directory);
+    const { pages, token } = await listenForData(this.agent, tree, directory);
     const earlyShim = this.agent.failpoints.isOverridden('criu-restore')
       ? undefined
       : startShimEarly(this.agent, plan);

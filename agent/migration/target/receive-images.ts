@@ -4,7 +4,6 @@ import { randomBytes } from 'node:crypto';
 import { makePrivateDirectory } from '../../platform/daemon/private-directory';
 import type { TreeRef } from '../protocol/types';
 import type { AgentContext } from '../../context';
-import { certificatesFor } from '../common/data-link';
 import { endpointDirectory } from '../../platform/native/dispatcher';
 import { encodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
@@ -14,7 +13,7 @@ import { pagesId } from '../../platform/native/native-link';
 import type { ArrivedImages, IncomingTree } from './incoming-tree';
 import type { TreeManifest } from '../common/tree-manifest';
 
-type Dependencies = Pick<AgentContext, 'config' | 'identity' | 'nativeDirectory' | 'nativeSockets' | 'peers'>;
+type Dependencies = Pick<AgentContext, 'config' | 'nativeDirectory' | 'nativeSockets'>;
 
 const LISTEN_TIMEOUT_MS = 5000;
 const IMAGES_TIMEOUT_MS = 300_000;
@@ -39,7 +38,6 @@ export interface DataListener {
 export async function listenForData(
   agent: Dependencies,
   tree: TreeRef,
-  source: number,
   directory: string,
   maxBytes?: number,
 ): Promise<DataListener> {
@@ -50,7 +48,6 @@ export async function listenForData(
     const transport = {
       token: Buffer.from(token, 'hex'),
       endpoints: endpointDirectory(agent.config.paths.run),
-      certificates: certificatesFor(agent, source),
     };
     const quotaBytes =
       maxBytes === undefined

@@ -80,7 +80,8 @@ test('restarts a killed memory sender while the restored program is paused waiti
     () => crashLab.shell('n2').run('pgrep lazy'),
     (pids) => pids !== '',
   );
-  expect(await crashLab.killMatching('n1', 'krg-pages serve')).toBe(1);
+  expect(await crashLab.shell('n1').run('pgrep -c -x krg-pages')).toBe('1');
+  await crashLab.killMatching('n1', 'krg-pages serve'); // the sender and its broker
   expect(await migration).toMatchObject({ code: 0, stderr: '' });
   expect(await fixture.check()).toBe('right 0');
   expect(await crashLab.shell('n1').run('krgadm log')).toMatch(

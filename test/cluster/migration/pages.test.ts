@@ -8,16 +8,11 @@
 import { join } from 'node:path';
 import { decodeControl, encodeControl } from '../../../agent/platform/native/control';
 import { FRAME } from '../../../agent/platform/native/frames';
+import { preambleFor } from '../../helpers/cluster-port';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, scratchDirectory } from '../../helpers/migration';
 import { NodeShell } from '../../helpers/node-shell';
-import {
-  OPEN_PORT,
-  PagesEndpoint,
-  startPages,
-  Transfer,
-  writeCertificates,
-} from '../../helpers/pages-transfer';
+import { OPEN_PORT, PagesEndpoint, startPages, Transfer } from '../../helpers/pages-transfer';
 
 const TRANSFER = join(__dirname, '../../../dist/agent/migration/common/round-transfer.js');
 const DISK_FULL_MESSAGE = 'not enough disk space for the images';
@@ -28,7 +23,6 @@ const scratch = scratchDirectory();
 
 beforeAll(async () => {
   program = compileFixture('lazy', scratch.path);
-  await writeCertificates(scratch.path);
   lab = await startLab({ nodes: 2, agent: false, scratch: 'everywhere' });
   shells = [new NodeShell(lab, 'n1'), new NodeShell(lab, 'n2')];
   await shells[1].run(OPEN_PORT);
@@ -65,7 +59,7 @@ test.each(['check', 'random'])(
     expect(transfer.imageBytes).toBeLessThan(2 << 20);
     await transfer.sendSignal('USR1');
     await transfer.waitForOutput(/^right 0$/m);
-    expect(await transfer.waitForCompletion()).toMatchObject({ outcome: 0, literalPages: 24_576 });
+    expect(await transfer.waitForCompletion()).toMatchObject({ isAbandoned: false, literalPages: 24_576 });
     await transfer.finish();
   },
 );
@@ -75,7 +69,7 @@ test('works on a kernel without PAGEMAP_SCAN', async () => {
   expect(transfer.imageBytes).toBeLessThan(2 << 20);
   await transfer.sendSignal('USR1');
   await transfer.waitForOutput(/^right 0$/m);
-  expect(await transfer.waitForCompletion()).toMatchObject({ outcome: 0, literalPages: 128 });
+  expect(await transfer.waitForCompletion()).toMatchObject({ isAbandoned: false, literalPages: 128 });
   await transfer.finish();
 });
 
@@ -88,7 +82,7 @@ test('can transfer all memory before the program resumes', async () => {
   const restored = transfer.restore(await transfer.dump(), release);
   await transfer.waitUntilPaused();
   transfer.fetch.send(FRAME.beginFill);
-  expect(await transfer.waitForCompletion()).toMatchObject({ outcome: 0, literalPages: 16_384 });
+  expect(await transfer.waitForCompletion()).toMatchObject({ isAbandoned: false, literalPages: 16_384 });
   transfer.fetch.send(FRAME.shutdown); // must not disturb the waiting CRIU
   await shells[0].run(`echo >${release}`);
   await restored;
@@ -302,21 +296,13 @@ test('exits when its controller disconnects before sending a command', async () 
   );
 });
 
-test('rejects a connection from a node other than the expected one', async () => {
-  const transfer = new Transfer(lab, shells, scratch.path);
-  await transfer.connect('krg-node-7');
-  await transfer.serve.waitForFrame(FRAME.disconnected);
-  expect(transfer.fetch.hasReceived(FRAME.connected)).toBe(false);
-  await transfer.finish();
-});
-
 test('does not let idle unauthenticated connections delay the real peer', async () => {
   const transfer = new Transfer(lab, shells, scratch.path);
   // Half of the connections wait in krg-dispatch, and half send the preamble and wait in krg-pages.
   const connectScript = `for i in $(seq 40); do for sent in '' "$0"; do
     exec {fd}<>/dev/tcp/10.77.0.2/7700; printf "$sent" >&$fd; done; done; echo in; read -r line`;
-  await transfer.connect('krg-node-1', async (preamble) => {
-    const escaped = preamble.toString('hex').replaceAll(/../g, '\\x$&');
+  await transfer.connect(async (token) => {
+    const escaped = preambleFor('pages', token).toString('hex').replaceAll(/../g, '\\x$&');
     const unauthenticatedPeers = lab.spawn('n1', ['bash', '-c', connectScript, escaped]);
     await unauthenticatedPeers.waitForOutput(/^in$/m);
   });

@@ -182,8 +182,8 @@ test('reports the program as killed when the target loses power', async () => {
 test('kills the program when the page fetcher is killed, before the program can read a wrong page', async () => {
   const window = await enterPostCopyWindow(true, 'watch');
   await window.fixture.trigger();
-  expect(await crashLab.shell(window.target).run(`pgrep -c -f '${FETCHER}'`)).toBe('2');
-  // The newer of the two processes is the worker. The older is the guard, which kills the program if the
+  expect(await crashLab.shell(window.target).run(`pgrep -c -f '${FETCHER}'`)).toBe('3');
+  // The newest process is the worker. The others are the broker and the guard, which kills the program if the
   // worker dies.
   await crashLab.shell(window.target).run(`kill -9 $(pgrep -n -f '${FETCHER}')`);
   expect(await window.fixture.waitForExit()).toBe('status 137');

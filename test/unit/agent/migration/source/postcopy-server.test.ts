@@ -38,7 +38,7 @@ beforeEach(() => {
       nativeSockets: { address: () => '', open: () => Promise.reject(new Error('nobody listens')) },
       peers: {
         self: { id: homeNode(PID) },
-        nodes: [{ id: TARGET, address: '127.0.0.1' }],
+        nodes: [{ id: TARGET, address: '127.0.0.1', port: 7700 }],
         name: String,
       },
       remoteTrees: { locate: () => ({ node: TARGET, generation: 1, migrating: false }) },

@@ -1,0 +1,144 @@
+// Tests krg-pages against a hostile peer on the loopback interface: a target that makes the sender store
+// requests without end, a source without the token, and requests that the receiver's root broker must deny.
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { linkSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer, type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
+import { encodeControl } from '../../agent/platform/native/control';
+import { FRAME } from '../../agent/platform/native/frames';
+import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { PagesLink, type PagesRole } from '../../agent/platform/native/pages-link';
+import { findCgroup2Mount } from '../../agent/platform/linux/proc/proc';
+import { clusterPort, dialEndpoint, NATIVE_DIRECTORY, PREAMBLE_BYTES } from '../helpers/cluster-port';
+import { scratchDirectory } from '../helpers/migration';
+
+const MESSAGE = { hello: 1, welcome: 2, file: 3, request: 5, urgent: 6, complete: 9 };
+const PAGE = 4096n;
+const TIMEOUT_MS = 20_000;
+const scratch = scratchDirectory();
+const nativeSockets = new NativeSockets(NATIVE_DIRECTORY, scratch.path);
+let transferCount = 0;
+let pages: PagesLink;
+
+afterEach(() => pages.end());
+
+afterAll(() => {
+  nativeSockets.close();
+  scratch.remove();
+});
+
+async function startPages(role: PagesRole): Promise<void> {
+  const id = `${process.pid}.1.${++transferCount}`;
+  pages = await PagesLink.start({ nativeDirectory: NATIVE_DIRECTORY, nativeSockets }, role, id);
+}
+
+/** Encodes a message of native/pages/messages.h. */
+function message(type: number, pid = 0, payload: Buffer = Buffer.alloc(0), address = 0n): Buffer {
+  const header = Buffer.alloc(32);
+  header.set([type, 1]);
+  header.writeUInt32LE(payload.length, 4);
+  header.writeUInt32LE(pid, 8);
+  header.writeBigUInt64LE(address, 16);
+  return Buffer.concat([header, payload]);
+}
+
+const request = (pid: number, bounds: readonly bigint[]): Buffer =>
+  message(MESSAGE.request, pid, Buffer.from(BigUint64Array.from(bounds).buffer));
+const times = <Item>(length: number, make: (index: number) => Item): Item[] =>
+  Array.from({ length }, (_, index) => make(index));
+
+describe('the sender', () => {
+  /** Plays a target that sends `messages` and then COMPLETE. Returns whether the sender accepted them all. */
+  async function accepts(messages: readonly Buffer[]): Promise<boolean> {
+    const token = randomBytes(32);
+    const target = createTlsServer(
+      { minVersion: 'TLSv1.3', pskCallback: () => token, ciphers: 'TLS_AES_128_GCM_SHA256' },
+      (socket) =>
+        socket
+          .on('error', () => undefined)
+          .resume()
+          .write(Buffer.concat([message(MESSAGE.welcome), ...messages, message(MESSAGE.complete)])),
+    );
+    const port = createServer((socket) =>
+      socket.once(
+        'readable',
+        () => socket.read(PREAMBLE_BYTES) !== null && target.emit('connection', socket),
+      ),
+    );
+    await once(port.listen(0, '127.0.0.1'), 'listening');
+    await startPages('serve');
+    const address = { host: '127.0.0.1', port: (port.address() as AddressInfo).port };
+    pages.send(FRAME.connect, encodeControl('PagesConnect', { transport: { token, address } }));
+    const hasRejected = (): boolean => pages.connectionError === 'invalid message from the peer';
+    await pages.until(() => pages.completion !== undefined || hasRejected(), TIMEOUT_MS, 'no verdict');
+    port.close();
+    return !hasRejected();
+  }
+
+  // Every second page, so that no two ranges merge.
+  const separateRanges = (batch: number): Buffer =>
+    request(
+      1,
+      times(8192, (index) => BigInt(batch * 8192 + index) * PAGE),
+    );
+
+  test('accepts requests that arrive before the memory is open', async () => {
+    expect(await accepts([...times(100, (pid) => request(pid, [0n, PAGE])), separateRanges(1)])).toBe(true);
+  });
+
+  test.each([
+    ['requests for ever more processes', () => times(5000, (pid) => request(pid, [0n, PAGE]))],
+    ['page faults of ever more processes', () => times(5000, (pid) => message(MESSAGE.urgent, pid))],
+    ['ever more ranges', () => times(260, separateRanges)],
+    ['a range that is not aligned', () => [request(1, [1n, PAGE])]],
+    [
+      'a page fault at the end of the address space',
+      () => [message(MESSAGE.urgent, 1, undefined, 2n ** 64n - PAGE)],
+    ],
+  ])('disconnects a target that sends %s', async (_attack, messages) => {
+    expect(await accepts(messages())).toBe(false);
+  });
+});
+
+describe('the receiver', () => {
+  let token: Buffer;
+  let directory: string;
+
+  beforeEach(async () => {
+    [token, directory] = [randomBytes(32), mkdtempSync(join(scratch.path, 'images-'))];
+    const { endpoints } = await clusterPort();
+    await startPages('fetch');
+    pages.send(FRAME.listen, encodeControl('PagesListen', { transport: { token, endpoints }, directory }));
+    await pages.until(() => pages.isListening, TIMEOUT_MS, 'not listening');
+  });
+
+  const dial = async (key = token): Promise<TLSSocket> =>
+    dialEndpoint((await clusterPort()).port, 'pages', token, key);
+  const failure = (): Promise<void> => pages.until(() => false, TIMEOUT_MS, 'no failure');
+
+  test("rejects a peer that knows the endpoint's ID but not the token", async () => {
+    await expect(dial(randomBytes(32))).rejects.toThrow();
+    expect(pages.isConnected).toBe(false);
+    (await dial()).on('error', () => undefined).write(message(MESSAGE.hello, 0, token));
+    await pages.until(() => pages.isConnected, TIMEOUT_MS, 'the real peer was not accepted');
+  });
+
+  test('does not write through a hard link among the images', async () => {
+    const outside = join(scratch.path, 'outside');
+    writeFileSync(outside, 'unchanged');
+    linkSync(outside, join(directory, 'pages-1.img'));
+    const file = message(MESSAGE.file, 0, Buffer.from('\x0b\0pages-1.imgchanged'));
+    (await dial())
+      .on('error', () => undefined)
+      .write(Buffer.concat([message(MESSAGE.hello, 0, token), file]));
+    await expect(failure()).rejects.toThrow('cannot write pages-1.img: Operation not permitted');
+    expect(readFileSync(outside, 'utf8')).toBe('unchanged');
+  });
+
+  test("gets no access to a cgroup other than its own guest's", async () => {
+    pages.send(FRAME.expect, encodeControl('PagesExpect', { ranges: [], cgroup: findCgroup2Mount() }));
+    await expect(failure()).rejects.toThrow(/cannot open the guest's cgroup .*: Operation not permitted/);
+  });
+});
