@@ -54,7 +54,7 @@ describe('a confined process', () => {
     const commands = [
       'krgrun --node n2 echo escaped',
       `migrate ${pid} n2`,
-      `krgkill ${pid}`,
+      `krgkill -CONT ${pid}`,
       `krgcapset -l -k ${pid}`,
     ];
     const { stdout, stderr } = await shell(
@@ -69,6 +69,7 @@ describe('a confined process', () => {
     'krgrun --no-io-uring --node n2 true',
     'krgrun --survive true',
     'checkpoint BYSTANDER',
+    'timeout 15 krgview --no-browser',
   ])('is refused `%s` in a Landlock domain', async (command) => {
     const line = command.replace('BYSTANDER', String(bystander.pid));
     const { code, stderr } = await shell(`${AS_USER} ${CONFINE} landlock ${line}`);
