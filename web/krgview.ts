@@ -22,6 +22,7 @@ interface Options {
   readonly browser: boolean;
 }
 
+const FATAL_REFUSALS = ['not-in-cluster', 'agent-not-running', 'caller-confined', 'user-not-listed'];
 const PAGE = join(__dirname, 'page');
 
 /**
@@ -43,7 +44,7 @@ export async function krgview(argv: readonly string[], terminal: Terminal): Prom
     terminal.withAgent(async (agent) => {
       const nodes = await agent.nodes();
       // A slow agent is no obstacle, because the page keeps retrying.
-      if (!nodes.ok && ['not-in-cluster', 'agent-not-running'].includes(nodes.error.code ?? ''))
+      if (!nodes.ok && FATAL_REFUSALS.includes(nodes.error.code ?? ''))
         return reportRefusal(nodes.error, terminal);
       return serve(agent, { port: Number(port), browser }, terminal, signal);
     });

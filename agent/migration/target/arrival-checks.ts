@@ -83,12 +83,13 @@ function cpuMismatchReason({ cpuFeatures }: TreeDescription__Output): Refusal | 
   return missingFeatures === undefined ? undefined : refusal('cpu-features-missing', { missingFeatures });
 }
 
-// A tree may always return to its home node, where the tree would still run without krg.
+// A tree may always return to its home node, where the tree would still run without krg. A guest's
+// child may likewise go to the guest's home node, which serves the child's files.
 async function accountRefusal(
   agent: Pick<AgentContext, 'config' | 'nativeDirectory' | 'peers'>,
-  { tree, user, groupNames }: TreeDescription__Output,
+  { tree, user, groupNames, sandbox }: TreeDescription__Output,
 ): Promise<Refusal | undefined> {
-  return user === null || homeNode(tree?.pid ?? 0) === agent.peers.self.id
+  return user === null || [homeNode(tree?.pid ?? 0), sandbox?.home].includes(agent.peers.self.id)
     ? undefined
     : whyAccountRefused(agent, user, groupNames);
 }
