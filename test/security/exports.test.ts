@@ -237,10 +237,11 @@ test('still obeys the agent while the untrusted node does not read', async () =>
   const { body: handle } = await fuse.request(FUSE.open, node, encodeUint32s(READ, 0));
   const request = Buffer.concat([handle.subarray(0, 8), encodeUint32s(0, 0, 2 ** 20, 0, 0, 0, 0, 0)]);
   fuse.socket.pause();
-  for (let count = 0; count < 60; count++) fuse.send(FUSE.read, node, request);
+  for (let count = 0; count < 30; count++) fuse.send(FUSE.read, node, request);
   await server.exportPaths(exportOf('WRITABLE', 'anna/notes'));
-  await server.home.end();
-  expect(server.home.link.closed).toBe(true);
+  // A blocked server would have replied only after the stalled connection had timed out.
+  fuse.socket.resume();
+  expect(await open('anna/notes', WRITE)).toBe(0);
 });
 
 test('leaves a compromised server no path to other files', async () => {
