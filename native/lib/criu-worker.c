@@ -30,9 +30,22 @@ void reset_signals(void) {
     sigprocmask(SIG_SETMASK, &empty_set, NULL);
 }
 
+/*
+ * Returns a placeholder for the socket, which preload/enter-sandbox.c replaces with the socket once CRIU has
+ * dropped CAP_SYS_ADMIN. The dynamic linker skips a preloaded library that fails to load, and the user can
+ * cause such a failure with prlimit(2). CRIU then gets no request, and so reads none of the user's images.
+ */
+static int withhold_socket(int fd) {
+    char number[12];
+    snprintf(number, sizeof number, "%d", fd);
+    if (fcntl(fd, F_SETFD, 0) != 0 || setenv("KRG_SOCKET", number, 1) != 0) return -1;
+    return open("/dev/null", O_RDONLY);
+}
+
 void swrk_exec(char *const *command, int fd) {
     char number[12];
     size_t count = 0;
+    if (getenv("KRG_SANDBOX") != NULL && (fd = withhold_socket(fd)) < 0) return;
     while (command[count] != NULL) count++;
     char **arguments = calloc(count + 3, sizeof *arguments);
     if (arguments == NULL) return;

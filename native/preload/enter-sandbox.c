@@ -4,10 +4,11 @@
  *
  * CRIU must load its libraries from this node, because it has capabilities that the sandbox's owner must not
  * obtain. CRIU therefore enters the sandbox only in its first recv(), when it is fully loaded and waiting for
- * its RPC request. It then drops the capabilities that were needed to enter.
+ * its RPC request. It then drops the capabilities that were needed to enter, and only then gets its socket.
  */
 #include "preload/no-libc.h"
 
+#include <fcntl.h>
 #include <linux/capability.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -58,11 +59,21 @@ static bool enter_sandbox(const char *fd_list) {
     return ok;
 }
 
+/* Replaces the placeholder with the RPC socket; see withhold_socket() in lib/criu-worker.c. */
+static bool install_socket(int placeholder) {
+    const char *text = preload_getenv("KRG_SOCKET=");
+    long socket, flags = preload_syscall(SYS_fcntl, placeholder, F_GETFD, 0, 0);
+    if (text == NULL) return false;
+    read_numbers(text, &socket, 1);
+    return preload_syscall(SYS_dup3, socket, placeholder, flags == FD_CLOEXEC ? O_CLOEXEC : 0, 0) >= 0 &&
+           preload_syscall(SYS_close, socket, 0, 0, 0) == 0;
+}
+
 ssize_t recv(int fd, void *buffer, size_t size, int flags) {
     static bool checked;
     const char *fd_list = checked ? NULL : preload_getenv("KRG_SANDBOX=");
     checked = true;
-    if (fd_list != NULL && !enter_sandbox(fd_list)) {
+    if (fd_list != NULL && !(enter_sandbox(fd_list) && install_socket(fd))) {
         static const char ERROR_TEXT[] = "Error (krg): cannot enter the sandbox\n";
         preload_syscall(SYS_write, 2, (long)ERROR_TEXT, sizeof ERROR_TEXT - 1, 0);
         preload_syscall(SYS_exit_group, EXIT_REFUSED, 0, 0, 0);

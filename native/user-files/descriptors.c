@@ -21,6 +21,7 @@
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -149,6 +150,35 @@ static bool print_socket(int process, const char *name, char *link) {
     return true;
 }
 
+/* A file system that admits only the user tells root the device, and root can open no file there. */
+static bool is_same_file(int fd, const struct stat *file) {
+    struct stat found;
+    struct statx device;
+    if (fstat(fd, &found) == 0) return found.st_dev == file->st_dev && found.st_ino == file->st_ino;
+    return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &device) == 0 &&
+           makedev(device.stx_dev_major, device.stx_dev_minor) == file->st_dev;
+}
+
+/*
+ * Whether the access mode in `flags` really belongs to the file. The mode and the file come from separate
+ * reads of /proc, between which the descriptor can be replaced, even in a frozen process that shares its
+ * descriptor table. Root may later open another user's file with that mode. A copy of the descriptor cannot
+ * change, but closing the copy flushes the file, so the process's own files are not checked.
+ */
+static bool has_access_mode(long pid, int process, const char *name, const struct stat *file, long flags) {
+    char path[32];
+    struct stat found;
+    snprintf(path, sizeof path, "/proc/%ld", pid);
+    if (!(S_ISREG(file->st_mode) || S_ISDIR(file->st_mode)) || (flags & O_PATH) != 0 || geteuid() != 0 ||
+        (stat(path, &found) == 0 && found.st_uid == file->st_uid))
+        return true;
+    int copy = pidfd_getfd(process, atoi(name));
+    if (copy < 0) return errno == EPERM || errno == EACCES; /* forbidden by a security module */
+    bool is_same = is_same_file(copy, file) && ((fcntl(copy, F_GETFL) ^ flags) & (O_ACCMODE | O_PATH)) == 0;
+    close(copy);
+    return is_same;
+}
+
 static void print_descriptor(long pid, int process, const char *name, const struct mount_set *unresponsive,
                              struct mount_set *announced) {
     char path[64], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
@@ -174,10 +204,13 @@ static void print_descriptor(long pid, int process, const char *name, const stru
      * middle of the file.
      */
     if (S_ISREG(file_stat.st_mode) && read_proc((pid_t)pid, file, info, sizeof info) < 0) return;
+    long flags = read_fdinfo_number(info, "flags:", 8);
+    if (link[0] == '/' && !has_access_mode(pid, process, name, &file_stat, flags))
+        return; /* replaced in the meantime */
     OpenDescriptor *open =
         CONTROL(open_descriptor, .error = error, .link = link, .pos = read_fdinfo_number(info, "pos:", 10),
-                .flags = read_fdinfo_number(info, "flags:", 8), .mount_id = mount,
-                .tty_index = read_fdinfo_number(info, "tty-index:", 10), .size = file_stat.st_size);
+                .flags = flags, .mount_id = mount, .tty_index = read_fdinfo_number(info, "tty-index:", 10),
+                .size = file_stat.st_size);
     open->locks = read_lock_kinds(info, &open->n_locks);
     print_open(open, name, &file_stat);
 }

@@ -1,13 +1,16 @@
 // Security tests for a CRIU that runs with a user's credentials. The user is assumed to control that CRIU, so
 // each test wraps CRIU in a script that attacks with CRIU's credentials, capabilities and descriptors. See
 // docs/design/unprivileged-criu.md.
-import { spawnSync } from 'node:child_process';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
-import { listTreeFiles } from '../../agent/migration/preflight/tree-files';
+import { identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
+import { listTreeFiles, provenAccess } from '../../agent/migration/preflight/tree-files';
 import { entriesOf, imageOf } from '../../agent/platform/criu/image-format';
 import { withInheritedFiles, type InheritedFile } from '../../agent/platform/criu/image-root-opened';
+import { UserFiles } from '../../agent/platform/native/user-files';
 import { formatRefusal } from '../../proto/errors';
 import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
@@ -139,6 +142,34 @@ input(); f.write(b"damaged" * 9); print("written", flush=True)`;
   });
 });
 
+test('gives no request to a CRIU that still has the capabilities for entering the sandbox', async () => {
+  const { run, pid } = await startShell();
+  // The user can make the preloaded library, which drops those capabilities, fail to load.
+  const script = `#!/bin/bash\nunset LD_PRELOAD\nexec ${criu} "$@"`;
+  controlCriu('n2', 'restore', '');
+  writeFileSync(pathOn('n2', '/tmp/evil-criu'), script);
+  expect(await migrationError(pid, 'n2')).toMatch(refusalText('criu-restore-failed'));
+  restoreCriu();
+  await migrateTo(lab, pid, 'n2');
+  controlCriu('n2', 'dump', '');
+  writeFileSync(pathOn('n2', '/tmp/evil-criu'), script);
+  expect(await migrationError(pid, 'n1')).toMatch(refusalText('criu-dump-failed'));
+  run.kill();
+});
+
+test("survives a malformed response from a user's CRIU", async () => {
+  const { run, pid } = await startGuest();
+  const agentPid = (): Promise<string> => lab.output('n2', ['pgrep', '-x', 'krgd']);
+  const before = await agentPid();
+  controlCriu('n2', 'dump', '');
+  const script = `#!/bin/bash
+    fd=\${KRG_SOCKET:-\${@: -1}}; dd bs=65536 count=1 <&$fd >/dev/null; env printf '\\017' >&$fd`;
+  writeFileSync(pathOn('n2', '/tmp/evil-criu'), script);
+  expect(await migrationError(pid, 'n1')).toMatch(refusalText('criu-dump-failed'));
+  expect(await agentPid()).toBe(before);
+  run.kill();
+});
+
 describe("a user's restore", () => {
   // One process keeps only CRIU's capability, and the other only the raised limit.
   const KEEP_PRIVILEGES = `setsid -f prlimit --nofile=500 sleep 702
@@ -216,14 +247,14 @@ test("makes root act on no process that a user's CRIU has not created", async ()
 test('lets root open a file with no more access than the process had, whatever the images say', () => {
   const [O_LARGEFILE, O_PATH] = [0o100000, 0o10000000];
   const isOpenedByRoot = (realFlags: number, forgedFlags: number): boolean => {
-    const fd = { link: '/etc/shadow', mode: 0o100640, flags: realFlags };
+    const fd = { link: '/etc/shadow', mode: 0o100640, flags: realFlags, dev: 1, inode: 2 };
     const [file] = listTreeFiles([{ pid: 1, fd }] as never, [], []);
     const entry = Writer.create().uint32(16).uint32(forgedFlags).uint32(50).string(fd.link).finish();
     const message = Buffer.from(Writer.create().uint32(26).bytes(entry).finish());
     const inherited: InheritedFile[] = [];
     withInheritedFiles(
       imageOf(Buffer.alloc(8), [{ message, raw: Buffer.alloc(0) }]),
-      [file as never],
+      [{ ...file, access: provenAccess(file as never, fd) } as never],
       new Set(),
       inherited,
     );
@@ -236,6 +267,32 @@ test('lets root open a file with no more access than the process had, whatever t
     [true, false, true, false],
     [true, true, true, true],
   ]);
+});
+
+test("does not credit root's file with the access mode of a descriptor that replaces it", async () => {
+  const program = `import os, tempfile; own = tempfile.TemporaryFile(); path = os.open("/etc/shadow", os.O_PATH)
+print(flush=True)
+while True:
+  for fd in range(10, 60): os.dup2(own.fileno(), fd); os.dup2(path, fd + 50)
+  for fd in range(10, 60): os.dup2(path, fd); os.dup2(own.fileno(), fd + 50)`;
+  const [command = '', ...args] = [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', program];
+  const child = spawn(command, args, { cwd: '/', env: {} });
+  const files = new UserFiles(join(__dirname, '../../native/build'));
+  const lookup: FileLookup = (names, withHeader) => files.follow(names, withHeader);
+  const accesses = new Set<number | undefined>();
+  try {
+    await once(child.stdout, 'data');
+    for (let round = 0; round < 200; round++) {
+      const listed = await files.descriptors([child.pid ?? 0]);
+      const descriptors = 'open' in listed ? listed.open.flat().map((fd) => ({ pid: 1, fd })) : [];
+      for (const file of await identifyFiles(files, lookup, 'self', listTreeFiles(descriptors, [], [])))
+        if (file.inode === statSync('/etc/shadow').ino) accesses.add(file.access);
+    }
+  } finally {
+    child.kill('SIGKILL');
+    files.close();
+  }
+  expect([...accesses]).toEqual([0]);
 });
 
 test("rejects an image whose empty entries would exhaust the agent's memory", () => {

@@ -12,7 +12,7 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { networkFsIdentity } from '../sandbox/shared-mounts';
 import { readBuildId } from './elf';
-import type { TreeFile } from './tree-files';
+import { provenAccess, type TreeFile } from './tree-files';
 
 const MAX_CACHED_FINGERPRINTS = 4096;
 const PERMISSION_BITS = 0o7777;
@@ -58,13 +58,13 @@ export async function identifyFiles(
   const existing = wanted.flatMap((file, index) => {
     const stat = found[index];
     const isSameAsListed = stat !== undefined && (stat.path === file.path || stat.inode === file.inode);
-    return isSameAsListed ? [{ ...file, stat }] : [];
+    return isSameAsListed ? [{ ...file, stat, access: provenAccess(file, stat) }] : [];
   });
   const isCompared = ({ use, stat }: (typeof existing)[number]): boolean =>
     isRegular(stat.mode) && !isWritten(use);
   const content = await readFingerprints(existing.filter(isCompared), lookup);
   const remaining = existing.filter((file) => !isCompared(file) || content.has(file.procPath));
-  return remaining.map(({ path, use, access = 0, procPath, stat }) => ({
+  return remaining.map(({ path, use, access, procPath, stat }) => ({
     path,
     use,
     access,

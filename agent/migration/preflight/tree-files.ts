@@ -26,8 +26,22 @@ export interface TreeFile {
   /** A magic link in /proc that resolves to exactly this file. */
   readonly procPath: string;
   readonly inode?: number;
-  /** What the tree's descriptors and mappings of the file permit, as a mask of `ACCESS`. The default is 0. */
-  readonly access?: number;
+  /** The descriptors that had this path when they were listed. */
+  readonly descriptors?: readonly Pick<ProcFd, 'dev' | 'inode' | 'flags'>[];
+}
+
+/**
+ * Returns what the tree's descriptors and mappings permit on the file that `procPath` has led to, as a mask
+ * of `ACCESS`. A descriptor counts only for its own inode, because the user can replace a descriptor between
+ * the listing and the lookup.
+ */
+export function provenAccess(
+  { use, descriptors = [] }: TreeFile,
+  found: Pick<ProcFd, 'dev' | 'inode'>,
+): number {
+  return descriptors
+    .filter(({ dev, inode }) => dev === found.dev && inode === found.inode)
+    .reduce((mask, { flags }) => mask | accessOf(flags), use === 'mapped' ? ACCESS.read : 0);
 }
 
 const STRICTEST_FIRST: readonly FileUse[] = [
@@ -57,7 +71,6 @@ export function listTreeFiles(
         use: useOfMap(map),
         procPath: map.procPath,
         inode: map.inode,
-        access: ACCESS.read,
       })),
     ...descriptors.flatMap(({ fd }) => treeFileOfFd(fd)),
     ...workingDirectories.map(({ path, procPath }): TreeFile => ({ path, use: 'cwd', procPath })),
@@ -67,7 +80,8 @@ export function listTreeFiles(
   for (const file of uses) {
     const existing = files.get(file.path);
     const strictest = existing === undefined || rank(file) < rank(existing) ? file : existing;
-    files.set(file.path, { ...strictest, access: (file.access ?? 0) | (existing?.access ?? 0) });
+    const merged = existing?.descriptors?.concat(file.descriptors ?? []) ?? file.descriptors ?? [];
+    files.set(file.path, { ...strictest, descriptors: merged });
   }
   return [...files.values()].filter(
     ({ path }) => !UNLINKED_PATTERN.test(path) && !KERNEL_PATH_PATTERN.test(path),
@@ -77,10 +91,10 @@ export function listTreeFiles(
 function treeFileOfFd(fd: ProcFd): TreeFile[] {
   const { link: path, procPath, inode } = fd;
   if (!path.startsWith('/')) return [];
-  const access = accessOf(fd.flags);
+  const descriptors = [fd];
   if ((fd.mode & constants.S_IFMT) === constants.S_IFDIR)
-    return [{ path, use: 'directory', procPath, inode, access }];
-  return isRegular(fd) ? [{ path, use: useOf(fd), procPath, inode, access }] : [];
+    return [{ path, use: 'directory', procPath, inode, descriptors }];
+  return isRegular(fd) ? [{ path, use: useOf(fd), procPath, inode, descriptors }] : [];
 }
 
 // A writable shared mapping gets its own use, because the file can change during a comparison of contents.

@@ -129,7 +129,7 @@ export class CriuWorker {
     if (this.received.length < LENGTH_BYTES) return;
     const end = LENGTH_BYTES + this.received.readUInt32LE(0);
     if (this.received.length < end) return;
-    this.hasSucceeded = decodeCriuResponse(this.received.subarray(LENGTH_BYTES, end)).success;
+    this.hasSucceeded = reportsSuccess(this.received.subarray(LENGTH_BYTES, end));
     this.resolveReply(this.hasSucceeded ? DONE : FAILED);
   }
 
@@ -142,6 +142,15 @@ export class CriuWorker {
   stop(): void {
     this.write(Buffer.alloc(LENGTH_BYTES));
     this.program.then(({ stdin }) => stdin.end()).catch(() => undefined);
+  }
+}
+
+// A user's CRIU can send any bytes, and an exception in a stream's handler would end the agent.
+function reportsSuccess(response: Buffer): boolean {
+  try {
+    return decodeCriuResponse(response).success;
+  } catch {
+    return false;
   }
 }
 
