@@ -115,6 +115,13 @@ export const MIGRATION_REFUSALS = {
     summary: 'Untrusted nodes get no ports of the home node.',
     remedy: 'Choose a trusted node, or retry after the program closes the socket.',
   },
+  'local-connection-on-untrusted-node': {
+    kind: 'cannot-move',
+    message: ({ pid, fd, node }: { pid: number; fd: number; node: string }) =>
+      `descriptor ${fd} of process ${pid} is a local connection, and the untrusted node ${node} gets no connections to programs on the home node`,
+    summary: 'Untrusted nodes get no connections to programs on the home node, such as D-Bus.',
+    remedy: 'Choose a trusted node, or retry after the program closes the connection.',
+  },
   'home-network-unavailable': {
     kind: 'cannot-move',
     message: ({ socket, node }: { socket: string; node: string }) =>

@@ -150,6 +150,51 @@ test('exports the working directory of a tree that comes from a trusted remote n
   expect(await shell.run('cat ../private')).not.toContain('CANARY');
 }, 90_000);
 
+test("copies no file outside the export list into a checkpoint, whatever the image's paths", async () => {
+  const shell = await startShell('krgrun --allow-untrusted --node n2');
+  // A failover sends the copies of open files to the next node, and recreates missing files from the copies.
+  const forged = '/srv/anna/job/../other/private';
+  const decoy = '/srv/anna/job/'.padEnd(forged.length, 'y');
+  await shell.run(`echo DECOY! >${decoy}; exec 7>>${decoy}`);
+  const copies = (): Promise<string> =>
+    onHome(`find /var/lib/krg/checkpoints/${shell.pid} -name 'open-*' -exec cat {} +`);
+  await onHome(`checkpoint ${shell.pid}`);
+  expect(await copies()).toBe('DECOY!');
+  await hostile.run(`patch('agent/checkpoint/remote-checkpoints', 'sendCheckpoint', (original) => (agent, request, images, manifest) => {
+    const [fs, file] = [require('node:fs'), images + '/files.img'];
+    fs.writeFileSync(file, fs.readFileSync(file, 'latin1').replace('${decoy}', '${forged}'), 'latin1');
+    return original(agent, request, images, manifest);
+  })`);
+  const { stderr } = await lab.exec('n1', ['checkpoint', String(shell.pid)]);
+  expect(await copies()).not.toContain('CANARY');
+  expect(stderr).toContain(`${forged} is listed as open for writing`);
+}, 90_000);
+
+test.each([
+  ['a Unix socket', "socket.AF_UNIX, '\\0session-bus'"],
+  ['a loopback port', "socket.AF_INET, ('127.0.0.9', 8097)"],
+  ["a port on the home's own address", "socket.AF_INET, ('10.77.0.1', 8097)"],
+])(
+  'gives an untrusted node no existing connection to %s',
+  async (_service, address) => {
+    const start = (prefix: string, calls: string): TestProcess => {
+      const script = `import os, socket, time; family, address = ${address}; s = socket.socket(family); ${calls}; print('pid', os.getpid()); time.sleep(600)`;
+      const run = startAsUser(lab, 'n1', `cd /srv/anna/job; exec ${prefix} python3 -uc "${script}"`);
+      started.push(run);
+      return run;
+    };
+    const service = start('', 's.bind(address); s.listen(); print(0); c = s.accept()');
+    await service.waitForOutput(/^0$/m);
+    const client = start('krgrun --home --allow-untrusted', 's.connect(address)');
+    const pid = Number((await client.waitForOutput(/^pid (\d+)/m))[1]);
+    await service.waitForOutput(/^pid/m);
+    expect(await migrationOutcome(pid, 'n2')).toMatch(/n2 gets no connections to programs on the home node/);
+    expect(await migrationOutcome(pid, 'n3')).toBe('migrated');
+    expect(await migrationOutcome(pid, 'n2')).toMatch(/n2 gets no connections to programs on the home node/);
+  },
+  90_000,
+);
+
 describe('a tainted tree at home', () => {
   async function startTainted(): Promise<Shell> {
     const shell = await startShell('krgrun --allow-untrusted --node n2');

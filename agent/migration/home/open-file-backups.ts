@@ -7,6 +7,8 @@ import type { AgentContext } from '../../context';
 
 const MAX_FILES = 64; // must match native/user-files/file-backups.c
 const NOT_ON_DISK = /^\/(dev|proc|sys|run)\//;
+// Finds an empty, "." or ".." component, with which a prefix no longer tells where a path leads.
+const NOT_CANONICAL = /\/\.{0,2}(\/|$)/;
 
 /**
  * Copies up to `MAX_FILES` of the tree's writable files into the image directory `directory`, with the
@@ -52,7 +54,7 @@ export async function backUpServedFiles(
 /**
  * Creates a predicate that tests whether a process of `user` could have a file open for writing through the
  * homefs server `fileServer`. The predicate takes a path without symbolic links, as the kernel reports for
- * open files.
+ * open files, and rejects every path that is not canonical.
  */
 export async function createWriteCheck(
   { files, fileServers }: Pick<AgentContext, 'files' | 'fileServers'>,
@@ -62,7 +64,11 @@ export async function createWriteCheck(
   const found = await files.find(null, '', await fileServers.hidden(user));
   const hidden = found.flatMap((file) => file?.path ?? []);
   const isServed = await fileServers.createWriteCheck(fileServer);
-  return (path) => isServed(path) && !hidden.some((item) => `${path}/`.startsWith(`${item}/`));
+  return (path) =>
+    !NOT_CANONICAL.test(path) &&
+    !path.includes('\0') &&
+    isServed(path) &&
+    !hidden.some((item) => `${path}/`.startsWith(`${item}/`));
 }
 
 /**

@@ -23,7 +23,7 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
-import { userSettingsOf } from '../trees/taint';
+import { findLocalConnection, userSettingsOf } from '../trees/taint';
 import type { AgentContext } from '../../context';
 
 const CONSIDER_TIMEOUT_MS = 5_000; // shorter than a client's timeout for the Destinations RPC
@@ -117,7 +117,7 @@ async function assertTrustRules(
       user === null ? { kind: 'root' } : { kind: 'user', pid, hasOptIn },
     ) ??
     (subject.taint !== undefined || (target.isUntrusted === true && target.id !== peers.self.id)
-      ? whyNotConfinable(target, subject, description)
+      ? (whyNotConfinable(target, subject, description) ?? whyStillConnected(target, subject, description))
       : undefined);
   if (rejection !== undefined) throw new RefusalError(rejection);
 }
@@ -144,6 +144,18 @@ function whyNotConfinable(
   if (sandbox !== null) return refusal('foreign-files-on-untrusted-node', { node });
   if (nodeFiles && taint !== undefined) return refusal('tainted-node-files', { node });
   return (terminals?.internal?.length ?? 0) > 0 ? refusal('tainted-own-terminal') : undefined;
+}
+
+// A tainted tree has passed this check before, and must stay free to leave the untrusted node.
+function whyStillConnected(
+  { name: node }: ClusterNode,
+  { taint }: MigrationSubject,
+  description: PrepareRequest['description'],
+): Refusal | undefined {
+  const found = taint === undefined ? findLocalConnection(description ?? {}) : undefined;
+  return (
+    found && refusal('local-connection-on-untrusted-node', { pid: found.pid ?? 0, fd: found.fd ?? 0, node })
+  );
 }
 
 function filesInUse({ description }: PrepareRequest): NonNullable<TreeDescription['files']> {

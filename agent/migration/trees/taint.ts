@@ -8,8 +8,33 @@ import { decodeSets, effectiveSetsFor, withRecordChanges } from '../../../proto/
 import { ANYWHERE, intersectNodeSets } from '../../../proto/node-sets';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import type { Taint } from '../../platform/daemon/record-store';
+import { isServiceConnection } from '../../platform/linux/sockets';
 
 type Processes = NonNullable<TreeDescription['processes']>;
+
+const LAST_STDIO_FD = 2;
+const LOOPBACK_PATTERN = /^(127\.|\[::1\]|\[::ffff:127\.)/;
+
+/**
+ * Returns a descriptor that connects a tree to a program on its home node, other than through the standard
+ * streams. A peer such as D-Bus, ssh-agent or a database has authenticated the user already, and would obey
+ * an untrusted node that took over the connection.
+ */
+export function findLocalConnection({
+  channels = [],
+  sockets = [],
+}: Pick<TreeDescription, 'channels' | 'sockets'>): { pid?: number; fd?: number } | undefined {
+  const hostOf = (address: string): string => address.replace(/:\d+$/, '');
+  return (
+    // The key tells a Unix socket from a FIFO that is relayed as a socket.
+    channels.find(({ key = '', fd = 0 }) => key.startsWith('unix[') && fd > LAST_STDIO_FD) ??
+    sockets.find(
+      ({ local = '', remote = '' }) =>
+        remote !== '' &&
+        (isServiceConnection({ local }) || LOOPBACK_PATTERN.test(remote) || hostOf(remote) === hostOf(local)),
+    )
+  );
+}
 
 /** Combines the locks, node sets and opt-ins of a tree's processes into those of the tree. */
 export function userSettingsOf(processes: Processes): Pick<Taint, 'locked' | 'nodes' | 'choice'> {
