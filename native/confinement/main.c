@@ -13,6 +13,7 @@
 #include "lib/mappings.h"
 #include "lib/proc.h"
 #include "lib/seccomp-filter.h"
+#include "lib/syscall-filter.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -57,9 +58,12 @@ static const char *status_field(pid_t tid, const char *name) {
 
 /*
  * Creates the process outside the domain, and returns its PID in the PID namespace of `tid`. The process is a
- * zombie, so the user can neither attack it nor make another process take its PID.
+ * zombie, so the user can neither attack it nor make another process take its PID. The user can trace the
+ * process just before it exits, so the process first gives up nearly all system calls.
  */
 static pid_t create_outsider(pid_t tid, pid_t *outer_pid) {
+    static const struct syscall_rule RULES[] = {ALLOW(setresgid), ALLOW(setresuid), ALLOW(capset),
+                                                ALLOW_IF(prctl, 0, PR_SET_DUMPABLE)};
     const uid_t uid = (uid_t)strtoul(status_field(tid, "\nUid:"), NULL, 10);
     const gid_t gid = (gid_t)strtoul(status_field(tid, "\nGid:"), NULL, 10);
     char path[64], *next;
@@ -71,7 +75,7 @@ static pid_t create_outsider(pid_t tid, pid_t *outer_pid) {
         struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
         struct __user_cap_data_struct none[2] = {{0}};
         close_from(0);
-        _exit(setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0 ||
+        _exit(!ALLOW_ONLY_SYSCALLS(RULES) || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0 ||
               syscall(SYS_capset, &header, none) != 0 || prctl(PR_SET_DUMPABLE, 1) != 0);
     }
     if (waitid(P_PID, (id_t)*outer_pid, &exit_info, WEXITED | WNOWAIT) != 0 || exit_info.si_status != 0)

@@ -170,6 +170,13 @@ test.each([
     });
 });
 
+test('confines the process that the Landlock probe starts, before the user can trace that process', async () => {
+  const probe = join(__dirname, '../../native/build/krg-confinement');
+  const { code, stderr } = await shell(`strace -f -e seccomp,setresuid ${probe} landlock ${bystander.pid}`);
+  expect(stderr).toMatch(/SECCOMP_SET_MODE_FILTER.* = 0\n[^]*setresuid\(/);
+  expect(code).toBe(0);
+});
+
 test('serves a process whose restrictions krg passes on, and a guest', async () => {
   const restricted = `setpriv --no-new-privs --bounding-set -sys_time ${AS_USER}`;
   expect((await shell(`${restricted} krgrun --home --task ${TASK}`)).stdout).toContain('task ran');
