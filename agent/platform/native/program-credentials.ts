@@ -73,9 +73,12 @@ export function kernelCredentials(
   return mismatch === undefined ? ok(credentialLines(status, secure)) : refused(mismatch);
 }
 
-// Different IDs or additional capabilities mean that the process has executed a privileged program since
-// connecting. The holder of the connection must not act with those privileges.
-function callerMismatchReason(status: string, { uid, gid }: Caller): Refusal | undefined {
+/**
+ * Returns a refusal if a process has other IDs than `caller`, or additional capabilities. The process has then
+ * executed a privileged program since connecting, and the holder of the connection must not act with those
+ * privileges.
+ */
+export function callerMismatchReason(status: string, { uid, gid }: Caller): Refusal | undefined {
   if (uid === 0) return undefined;
   if (
     statusNumbers(status, 'Uid').some((other) => other !== String(uid)) ||

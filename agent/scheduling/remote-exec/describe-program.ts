@@ -4,10 +4,12 @@
 import {
   ok,
   refusal,
+  refuse,
   type OwnerFields,
   type Result,
   type TreeDescription,
   type Refusal,
+  type UserCredentials__Output,
 } from '../../../proto';
 import { decodeSets, encodeSets } from '../../../proto/capability-cgroup';
 import { refused } from '../../../proto/errors';
@@ -27,13 +29,15 @@ import { compareOpenFiles } from '../../platform/native/open-files';
 import {
   readFileCredentials,
   readProcLink,
-  readStatusText,
   readUptimeMs,
   readWorkingDirectory,
   TICK_MS,
   type ProcFd,
 } from '../../platform/linux/proc/proc';
-import { boundingSetIn, type FileUser } from '../../platform/linux/proc/credentials';
+import { treeUser, type FileUser } from '../../platform/linux/proc/credentials';
+import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
+import type { Caller } from '../../platform/native/peer-credentials';
+import { callerMismatchReason } from '../../platform/native/program-credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readHardLimits } from '../../platform/linux/proc/hard-limits';
 import { reportedUserName } from '../../platform/linux/user-names';
@@ -43,8 +47,11 @@ import { listTreeFiles } from '../../migration/preflight/tree-files';
 /** The state that the program inherits from the krgrun process. */
 export interface LaunchFacts extends LaunchPlan {
   readonly process: NodeProcess;
-  /** The user's credentials, or null for root. */
-  readonly user: FileUser | null;
+  /**
+   * The user's credentials, or null for root. They are read once and compared with the caller's, because the
+   * process can execute a setuid program at any time while another process holds the connection.
+   */
+  readonly user: UserCredentials__Output | null;
   /** The descriptors that hold file locks, which stay open on the home node. */
   readonly keptFds: readonly number[];
 }
@@ -60,7 +67,7 @@ export interface LaunchFacts extends LaunchPlan {
 export async function gatherLaunchFacts(
   agent: Pick<AgentContext, 'table' | 'files' | 'remoteTrees' | 'cgroups'>,
   process: NodeProcess,
-  { connection, nodeFiles }: Pick<RunRequest, 'connection' | 'nodeFiles'>,
+  { connection, nodeFiles, caller }: Pick<RunRequest, 'connection' | 'nodeFiles'> & { caller: Caller },
 ): Promise<Result<LaunchFacts>> {
   const { table } = agent;
   const index = new DescriptorIndex(agent);
@@ -82,8 +89,9 @@ export async function gatherLaunchFacts(
   if ('reason' in found) return refused(found.reason);
   const inheritedFds = found.open.flat().filter(({ fd }) => fd !== connection);
   const descriptors: ProcessFd[] = inheritedFds.map((fd) => ({ pid: process.pid, fd }));
-  const credentials = readFileCredentials(process.outerPid);
-  const user = credentials.uid === 0 ? null : credentials;
+  const verified = readCallerUser(process, caller);
+  if (!verified.ok) return verified;
+  const user = verified.value;
   const outside = {
     ...(await outsideFactsOfLocal(process, descriptors, index)),
     restrictedFiles: await findRestrictedFiles(agent.files, user, descriptors),
@@ -101,6 +109,18 @@ export async function gatherLaunchFacts(
     keptFds: inheritedFds.filter((fd) => fd.locks.length > 0).map((fd) => fd.fd),
     ...plan.value,
   });
+}
+
+function readCallerUser({ pid, outerPid }: NodeProcess, caller: Caller): Result<LaunchFacts['user']> {
+  const status = readProcessSnapshot(outerPid)?.status;
+  if (status === undefined) return refuse('launch-canceled', { pid });
+  const mismatch = callerMismatchReason(status, caller);
+  return mismatch === undefined ? ok(treeUser([status]).user) : refused(mismatch);
+}
+
+/** Returns the credentials with which the agent looks up the files of a program. */
+export function fileUserOf({ user, process }: LaunchFacts): FileUser {
+  return user ?? readFileCredentials(process.outerPid);
 }
 
 // Any child, even a zombie, prevents remote exec, because the child would have to move too.
@@ -173,7 +193,7 @@ export async function describeLaunch(
   const { process } = facts;
   const { pid, outerPid, parentOuterPid, stat } = process;
   const name = capabilityName(agent, process);
-  const user = readFileCredentials(outerPid);
+  const user = fileUserOf(facts);
   const openFiles = listTreeFiles(
     facts.inheritedFds.map((fd) => ({ pid, fd })),
     [],
@@ -215,10 +235,10 @@ export async function describeLaunch(
         executed.map((path) => ({ path, use: 'executed', procPath: path })),
       )),
     ],
-    user: user.uid === 0 ? null : { ...user, bounding: boundingSetIn(readStatusText(outerPid) ?? '') },
-    isRoot: user.uid === 0,
+    user: facts.user,
+    isRoot: facts.user === null,
     hardLimits: readHardLimits([process]),
-    homefsObstacle: whyRootCannotUseHomefs([outerPid], user.uid === 0 ? null : user),
+    homefsObstacle: whyRootCannotUseHomefs([outerPid], facts.user),
     rssBytes: stat.rssBytes,
     hugePagesBytes: 0,
     cpuFeatures: [],

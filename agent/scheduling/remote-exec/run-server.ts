@@ -16,7 +16,7 @@ import { findEnclosingJob } from '../../migration/trees/enclosing-job';
 import type { AgentContext } from '../../context';
 import type { ExecPlacement } from './exec-placement';
 import type { Balancer } from '../balancing/balancer';
-import { gatherLaunchFacts } from './describe-program';
+import { fileUserOf, gatherLaunchFacts, type LaunchFacts } from './describe-program';
 import type { RemoteExec } from './remote-exec';
 import type { Caller, LocalCaller } from '../../platform/native/peer-credentials';
 import type { CallerCheck } from '../../migration/trees/caller-check';
@@ -28,7 +28,7 @@ import { receiveProgram } from './receive-program';
 import { findLeastLoadedNode } from '../balancing/balancer';
 import { applyUntrustedRestrictions, untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import { readFileCredentials, readProcLink, readStatus } from '../../platform/linux/proc/proc';
+import { readProcLink, readStatus } from '../../platform/linux/proc/proc';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
@@ -358,7 +358,7 @@ export class RunServer {
     const program = await receiveProgram(client, process.outerPid, runRequest.caller, this.procMemory);
     if (!program.ok) return needsMigrationFailure(program.error);
     const missing =
-      runRequest.placement === 'node' ? undefined : await this.whyNotExecutable(process, program.value);
+      runRequest.placement === 'node' ? undefined : await this.whyNotExecutable(facts.value, program.value);
     if (missing !== undefined)
       return needsMigrationFailure(refuse('launch-executable-not-found', { error: missing }).error);
     const refusal = await this.remoteExec.launch(
@@ -377,12 +377,9 @@ export class RunServer {
     return refusal === undefined ? undefined : { needsMigration: false, refusal };
   }
 
-  private async whyNotExecutable(
-    { outerPid }: NodeProcess,
-    program: ProgramSpec,
-  ): Promise<string | undefined> {
+  private async whyNotExecutable(facts: LaunchFacts, program: ProgramSpec): Promise<string | undefined> {
     try {
-      const found = await resolveExecutables(this.agent.files, readFileCredentials(outerPid), program);
+      const found = await resolveExecutables(this.agent.files, fileUserOf(facts), program);
       return found.length === 0 ? `${program.args[0] ?? ''} not found` : undefined;
     } catch (error) {
       return error instanceof Error ? error.message : String(error);

@@ -16,14 +16,19 @@ export interface ProcessSnapshot {
   readonly status: string;
 }
 
-/** Returns undefined if the process has exited. */
+/**
+ * Returns undefined if the process has exited, or is in another user namespace than the agent. A new user
+ * namespace resets the bounding set, so the status of such a process shows privileges that the process lacks.
+ */
 export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
   const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, 'latin1');
-  return attempt(() => ({
+  const snapshot = attempt(() => ({
     stat: read('stat'),
     limits: read('limits'),
     oomScoreAdj: read('oom_score_adj').trim(),
     cwd: readProcLink(pid, 'cwd') ?? '/',
     status: read('status'),
   }));
+  // Checked last, because a process cannot return to the agent's user namespace.
+  return readProcLink(pid, 'ns/user') === readProcLink('self', 'ns/user') ? snapshot : undefined;
 }
