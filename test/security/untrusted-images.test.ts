@@ -1,5 +1,6 @@
 // Security tests for the images and manifests that an untrusted node sends home, in a migration or as a
 // checkpoint. The node is compromised, and lies about paths, PIDs and credentials.
+import { status } from '@grpc/grpc-js';
 import { formatRefusal } from '../../proto/errors';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { HostileAgent } from '../helpers/hostile-agent';
@@ -15,6 +16,25 @@ const INSTALL_LIES = `
     original(agent, tree, withLie(manifest, tree.directory)));
   patch('agent/checkpoint/remote-checkpoints', 'sendCheckpoint', (original) => (agent, request, images, manifest) =>
     original(agent, request, images, withLie(manifest, images)));`;
+// `hostile.hold` sends a request to n1 without ending the call. `hostile.finish` ends the call, and returns the
+// outcome.
+const INSTALL_HELD_CALLS = `
+  hostile.hold = async (method, request) => {
+    const client = connect(1);
+    const start = (name, callback) => {
+      const { path, requestSerialize, responseDeserialize } = load('proto').packageDefinition['krg.Peer'][name];
+      return client.makeClientStreamRequest(path, requestSerialize, responseDeserialize, callback);
+    };
+    let stream;
+    const outcome = new Promise((resolve) => (stream = start(method, (error, reply) => resolve(error ?? reply))));
+    await new Promise((resolve) => stream.write(request, resolve));
+    await new Promise((resolve) => start('Locate', resolve).end({})); // n1 reads the connection in order
+    hostile.finish = (last) => (stream.end(last), outcome.finally(() => client.close()));
+  };
+  patch('agent/migration/source/send-images', 'finishSending', (original) => async (...args) => {
+    await hostile.beforeManifest?.();
+    return original(...args);
+  });`;
 let lab: Lab;
 let hostile: HostileAgent;
 let guest: TestProcess;
@@ -105,4 +125,42 @@ test("takes the credentials, limits and priorities from the home node's record",
   expect(await returnHome()).toBe('migrated');
   guest.stdin.write('echo uid $(id -u) nice $(nice)\n');
   await guest.waitForOutput(new RegExp(`^uid ${ATTACKER} nice 0$`, 'm'));
+});
+
+test('copies no file into a checkpoint through a path that leaves the exports', async () => {
+  await lab.output('n1', ['install', '-o', String(ATTACKER), '-m', '600', '/etc/passwd', '/srv/private']);
+  guest.stdin.write('exec 5>/srv/work/out; echo opened\n');
+  await guest.waitForOutput(/^opened$/m);
+  await lie(`(description, images) => {
+    const { changeImage, changeEntries, changeField, bytesIn, withFields } = load('agent/platform/criu/image-format');
+    const rename = (file) =>
+      String(bytesIn(file, 6)) === '/srv/work/out' ? withFields(file, new Map([[6, Buffer.from('/srv/work/../private')]])) : file;
+    changeImage(images, 'files.img', (image) => changeEntries(image, (entry) => changeField(entry, 3, rename)));
+    return description;
+  }`);
+  expect(await checkpointError()).toContain('/srv/work/../private is listed as open for writing');
+});
+
+describe('a call that the node keeps open', () => {
+  beforeAll(() => hostile.run(INSTALL_HELD_CALLS));
+  beforeEach(() => lie('(description) => description'));
+
+  test('is authorized when its handler runs', async () => {
+    await hostile.run(`await hostile.hold('Migrate', { pid: ${pid}, target: 'home', actor: {} })`);
+    expect(await returnHome()).toBe('migrated');
+    expect(await hostile.run('return hostile.finish()')).toMatchObject({ code: status.PERMISSION_DENIED });
+  });
+
+  test('writes no images for a later tree with the same PID', async () => {
+    await hostile.run(
+      `hostile.beforeManifest = () => hostile.hold('Transfer', { tree: { pid: ${pid}, generation: 2 }, round: 7 })`,
+    );
+    expect(await returnHome()).toBe('migrated');
+    const round = `/run/krg/images/${pid}.2.in/7`;
+    await lab.output('n1', ['mkdir', '-p', round]);
+    const outcome = await hostile.run(`delete hostile.beforeManifest;
+      return hostile.finish({ file: 'pages-1.img', data: Buffer.from('forged'), last: true })`);
+    expect(await lab.output('n1', ['ls', round])).toBe('');
+    expect(outcome).toMatchObject({ refusal: { code: 'images-not-expected' } });
+  });
 });

@@ -242,7 +242,8 @@ function createPeerHandlers({
         : refusal('images-not-expected', { node: agent.peers.self.name, pid: request.pid });
     }),
     Transfer: (stream, callback) => {
-      receiveRound(stream, (tree) => incomingMigrations.acceptPrecopyRound(tree)).then(
+      const sender = callerNodeId(stream);
+      receiveRound(stream, (tree) => incomingMigrations.acceptPrecopyRound(tree, sender)).then(
         (cause) => callback(null, { refusal: toRefusalMessage(cause) }),
         (error: unknown) =>
           callback(null, { refusal: toRefusalMessage(failure('receiving memory failed', error)) }),

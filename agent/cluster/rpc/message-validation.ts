@@ -39,7 +39,7 @@ export function guardMessages(
   const types = requestTypes(service);
   const isLocal = service === 'Local' || service === 'Tasks';
   const openCalls = new Map(Object.keys(types).map((method) => [method, new ConnectionCounter()]));
-  return ({ path }, call) => {
+  return ({ path, requestStream }, call) => {
     // Other services on the same port have their own interceptors.
     if (!path.startsWith(`/krg.${service}/`)) return new ServerInterceptingCall(call);
     const method = path.slice(path.lastIndexOf('/') + 1);
@@ -54,6 +54,7 @@ export function guardMessages(
         ? undefined
         : { code: status.PERMISSION_DENIED, details: `${method}: ${reason}` };
     };
+    let request: object | undefined;
     const listener = new ServerListenerBuilder().withOnReceiveMessage((received: object, pass) => {
       const message = owner === undefined ? received : withOwnerIdentity(owner, received);
       const validationError = isLocal ? validateMessage(types[method] ?? '', message) : undefined;
@@ -61,7 +62,15 @@ export function guardMessages(
         validationError === undefined
           ? checkAuthorization(message)
           : { code: status.INVALID_ARGUMENT, details: `${method}: ${validationError}` };
-      if (refusal === undefined) pass(message);
+      if (refusal !== undefined) return call.sendStatus(refusal);
+      if (!requestStream) request = message;
+      pass(message);
+    });
+    // The handler of a single request runs only when the caller ends the call, which the caller can delay until
+    // a migration has changed the roles. The request must therefore still be allowed at that moment.
+    listener.withOnReceiveHalfClose((pass) => {
+      const refusal = request && checkAuthorization(request);
+      if (refusal === undefined) pass();
       else call.sendStatus(refusal);
     });
     const responder = new ResponderBuilder().withStart((next) => {

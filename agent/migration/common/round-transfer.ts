@@ -98,7 +98,8 @@ function* chunksOf(path: string): Generator<Buffer> {
 /**
  * Receives one pre-copy round on the target node.
  *
- * @param accept returns the tree's image directory, or a refusal if the tree is not expected
+ * @param accept returns the tree's image directory, or a refusal if the tree is not expected. Called for
+ *   every chunk, because a stream can outlive its migration, and a later tree can get the same directory.
  * @returns undefined if the round is complete, or the reason for the failure
  */
 export async function receiveRound(
@@ -119,13 +120,13 @@ async function receiveInto(
   accept: (tree: TreeRef__Output) => string | Refusal,
 ): Promise<Refusal | undefined> {
   let directory = '';
+  let tree: TreeRef__Output | null = null;
   for await (const message of stream) {
     const chunk = message as ImageChunk__Output;
-    if (chunk.tree !== null) {
-      const accepted = accept(chunk.tree);
-      if (typeof accepted !== 'string') return accepted;
-      directory = createRoundDirectory(accepted, chunk.round);
-    }
+    tree = chunk.tree ?? tree;
+    const accepted = tree === null ? '' : accept(tree);
+    if (typeof accepted !== 'string') return accepted;
+    if (chunk.tree !== null) directory = createRoundDirectory(accepted, chunk.round);
     if (chunk.file !== '') writer.write(directory, chunk.file, chunk.data);
     if (chunk.last) return undefined;
   }

@@ -289,9 +289,15 @@ export class IncomingMigrations {
     return tree && arrivalProgress(tree);
   }
 
-  /** Returns the image directory for a tree's pre-copy rounds, or a refusal if the tree is not expected. */
-  acceptPrecopyRound(ref: TreeRef__Output): string | Refusal {
-    return this.find(ref)?.directory ?? notExpectedRefusal(this.agent.peers.self.name, ref.pid);
+  /**
+   * Returns the image directory for a tree's pre-copy rounds. Returns a refusal unless the tree is expected
+   * from the node `sender`, and its restore has not started.
+   */
+  acceptPrecopyRound(ref: TreeRef__Output, sender: number): string | Refusal {
+    const tree = this.find(ref);
+    return tree?.source === sender && tree.phase.name === 'expected'
+      ? tree.directory
+      : notExpectedRefusal(this.agent.peers.self.name, ref.pid);
   }
 
   /**

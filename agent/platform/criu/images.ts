@@ -142,16 +142,14 @@ export function readWriteFiles(directory: string): WrittenFile[] {
 
 function filesOpenFor(directory: string, matches: (flags: number) => boolean): WrittenFile[] {
   const remaps = join(directory, REMAPS);
-  const unlinkedIds = existsSync(remaps)
-    ? entriesOf(readImage(remaps)).map(({ message }) => numberIn(message, REMAPPED))
-    : [];
+  const unlinkedIds = new Set(
+    existsSync(remaps) ? entriesOf(readImage(remaps)).map(({ message }) => numberIn(message, REMAPPED)) : [],
+  );
   const found = new Map<string, WrittenFile>();
   for (const { message } of entriesOf(readImage(join(directory, FILES)))) {
     const file = bytesIn(message, FILE_REG);
     const written =
-      file === undefined || unlinkedIds.includes(numberIn(file, REG_ID))
-        ? undefined
-        : asWritten(file, matches);
+      file === undefined || unlinkedIds.has(numberIn(file, REG_ID)) ? undefined : asWritten(file, matches);
     if (written === undefined) continue;
     const sizeBytes = Math.max(found.get(written.path)?.sizeBytes ?? 0, written.sizeBytes);
     found.set(written.path, { ...written, sizeBytes });
