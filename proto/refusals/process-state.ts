@@ -405,6 +405,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The tree has mixed credentials, as setuid programs do.',
     remedy: 'Retry after the processes with other credentials exit.',
   },
+  'setuid-program': {
+    kind: 'cannot-move',
+    message: ({ pid, comm }: { pid: number; comm: string }) =>
+      `process ${pid} (${comm}) is a setuid or setgid program, whose memory its user may not read`,
+    summary: 'A process is a setuid or setgid program that has dropped its privileges.',
+    remedy: 'Retry after the program exits, or start the program outside the process tree.',
+  },
   'extra-linux-capabilities': {
     kind: 'cannot-move',
     message: () => 'the process tree has Linux capabilities that its user does not have',

@@ -3,7 +3,7 @@
 // docs/design/unprivileged-criu.md.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
 import { identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
@@ -14,13 +14,14 @@ import { UserFiles } from '../../agent/platform/native/user-files';
 import { formatRefusal } from '../../proto/errors';
 import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
-import { eventually, migrateTo, tryMigrate } from '../helpers/migration';
+import { eventually, migrateTo, scratchDirectory, tryMigrate } from '../helpers/migration';
 import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
 
 const NOTES = '/tmp/criu-notes';
 const SHELL = 'ulimit -n 500; echo $$ started; while read -r line; do eval "$line"; done';
+const scratch = scratchDirectory();
 let lab: Lab;
 let criu: string;
 let commandCount = 0;
@@ -32,7 +33,10 @@ beforeAll(async () => {
   criu = /command = "(.*)"/.exec(await lab.output('n1', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
 });
 afterEach(restoreCriu);
-afterAll(() => lab.stop());
+afterAll(async () => {
+  await lab.stop();
+  scratch.remove();
+});
 
 /** Runs `attack` before each dump or restore on `node`. The script can append its findings to $NOTES. */
 function controlCriu(node: string, step: 'dump' | 'restore', attack: string): void {
@@ -167,6 +171,23 @@ test("survives a malformed response from a user's CRIU", async () => {
   writeFileSync(pathOn('n2', '/tmp/evil-criu'), script);
   expect(await migrationError(pid, 'n1')).toMatch(refusalText('criu-dump-failed'));
   expect(await agentPid()).toBe(before);
+  run.kill();
+});
+
+test.each([
+  ['refuses a setuid program that has dropped its privileges', 0o4755, refusalText('setuid-program')],
+  ['refuses a setgid program that has dropped its privileges', 0o2755, refusalText('setuid-program')],
+  ['migrates a program that has merely made itself non-dumpable', 0o755, /^migrated$/],
+])('%s', async (_title, mode, expected) => {
+  const python = join(scratch.path, `python-${mode}`);
+  chmodSync(scratch.path, 0o755);
+  copyFileSync('/usr/bin/python3', python);
+  chmodSync(python, mode);
+  const program = `import ctypes, os; os.setresgid(*[os.getgid()] * 3); os.setresuid(*[os.getuid()] * 3)
+ctypes.CDLL(None).prctl(4, 0, 0, 0, 0); print(os.getpid(), flush=True); input()`;
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), python, '-c', program], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  expect(await migrationError(pid, 'n2')).toMatch(expected);
   run.kill();
 });
 

@@ -51,7 +51,7 @@ import {
   type ProcMap,
 } from '../../platform/linux/proc/proc';
 import { treeUser, type FileUser } from '../../platform/linux/proc/credentials';
-import { confinementReason } from './confinement';
+import { confinementReason, credentialsReason } from './confinement';
 import { findRestrictedFiles, findRenamedStreams } from './restricted-files';
 import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
@@ -243,7 +243,7 @@ async function gatherFacts(
     user,
     reason,
   });
-  const processReason = processesReason(processes, context) ?? credentials.reason;
+  const processReason = processesReason(processes, context) ?? credentialsReason(processes, credentials);
   if (processReason !== undefined) return blockedFacts(processReason);
   const found = await context.files.descriptors(processes.map(({ outerPid }) => outerPid));
   if ('reason' in found) return blockedFacts(found.reason);

@@ -1,8 +1,13 @@
 // Starts the helper krg-precopy, which tracks and copies the memory of a running process tree for a pre-copy
 // migration or a checkpoint.
-import { PrecopyHelper, type PrecopyProcess, type PrecopyOutput } from '../../platform/criu/precopy-helper';
+import {
+  PrecopyHelper,
+  PrecopyHelperError,
+  type PrecopyProcess,
+  type PrecopyOutput,
+} from '../../platform/criu/precopy-helper';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { readStatus } from '../../platform/linux/proc/proc';
+import { readStatus, runsSetuidProgram } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { pickThreadToInterrupt } from './thread-waits';
 
@@ -17,7 +22,7 @@ const MIN_TRACKED_BYTES = 8 << 20; // Per process. Dumping less memory is faster
  *   without tracking writes
  * @throws {PrecopyHelperError} if the helper cannot attach to the processes
  */
-export function trackMemory(
+export async function trackMemory(
   agent: Dependencies,
   root: NodeProcess,
   location: PrecopyOutput,
@@ -31,5 +36,11 @@ export function trackMemory(
       thread: shouldTrack ? pickThreadToInterrupt(agent.sleepTimes, outerPid) : undefined,
     };
   });
-  return PrecopyHelper.start(agent, processes, location);
+  const helper = await PrecopyHelper.start(agent, processes, location);
+  // The tree has been running since the preflight, and its user can read the rounds. Tracking does not follow
+  // a later execve(2).
+  if (!processes.some(({ outerPid, thread }) => thread !== undefined && runsSetuidProgram(outerPid)))
+    return helper;
+  helper.stop();
+  throw new PrecopyHelperError('a process has executed a setuid or setgid program');
 }

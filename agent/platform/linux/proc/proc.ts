@@ -262,6 +262,19 @@ export function isNonDumpable(pid: number, uid: number): boolean {
   return owner !== undefined && owner !== uid;
 }
 
+/**
+ * Whether the process has executed a setuid or setgid program, even if the program has dropped those
+ * privileges since. The auxiliary vector records the IDs at the time of execve(2).
+ */
+export function runsSetuidProgram(pid: number): boolean {
+  const [AT_UID, AT_EUID, AT_GID, AT_EGID, ENTRY_BYTES] = [11, 12, 13, 14, 16];
+  const vector = attempt(() => readFileSync(`/proc/${pid}/auxv`)) ?? Buffer.alloc(0);
+  const values = new Map<number, number>();
+  for (let at = 0; at + ENTRY_BYTES <= vector.length; at += ENTRY_BYTES)
+    values.set(vector.readUInt32LE(at), vector.readUInt32LE(at + ENTRY_BYTES / 2));
+  return values.get(AT_UID) !== values.get(AT_EUID) || values.get(AT_GID) !== values.get(AT_EGID);
+}
+
 /** Returns the process group ID in the process's own PID namespace, or 0 if the process has exited. */
 export function readInnerGroup(pid: number): number {
   return Number(/^NSpgid:.*?(\d+)$/m.exec(readStatusText(pid) ?? '')?.[1] ?? 0);
