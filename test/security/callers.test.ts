@@ -1,9 +1,12 @@
 // Security tests for the check of local callers. The agent must do nothing for a confined process that would
 // lift the confinement, must count subordinate UIDs as their owner, and must obey `access.users`.
 import { join } from 'node:path';
+import { encodeControl } from '../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
+import { runFrame } from '../helpers/run-options';
 import type { CommandResult, TestProcess } from '../helpers/running';
 
 const CONFINE = `python3 ${join(__dirname, '../fixtures/confine.py')}`;
@@ -168,6 +171,55 @@ test.each([
       stdout: '',
       stderr: expect.stringContaining(`confined by ${confinement}`),
     });
+});
+
+describe('a caller that changes its credentials during a remote exec', () => {
+  let launches = 0;
+
+  /**
+   * Takes krgrun's place, and runs `command` on n2 unless the agent refuses. Returns the command's output. The
+   * Python statements `first` and `second` run before the request and before the description of the program.
+   * The saved UID 0 stands for a setuid program that later executes the user's program, as sg(1) does.
+   */
+  async function launch(command: string, first: string, second: string): Promise<string> {
+    const output = `/var/tmp/launched-${++launches}`;
+    const settings = ['umask=22', 'ignored=0', 'mask=0', 'filter=0', 'attributes=0:0:0', 'leads=none'];
+    const args = ['/bin/sh', '-c', `{ ${command}; } >$0.new 2>&1; mv $0.new $0`, output];
+    const program = Buffer.from([...args.map((arg) => `arg=${arg}`), ...settings, ''].join('\0'));
+    const size = encodeFrame(FRAME.runProgram, encodeControl('ProgramSize', { bytes: program.length }));
+    const client = `
+import ctypes, os, signal, socket, time
+signal.signal(signal.SIGUSR2, signal.SIG_IGN) # reports that the fallback, a migration, was refused too
+libc = ctypes.CDLL(None)
+def call(text):
+    agent.sendall(bytes.fromhex(text))
+    return agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), socket.MSG_WAITALL)[0]
+os.setgroups([]); os.setgid(${ATTACKER}); os.setresuid(${ATTACKER}, ${ATTACKER}, 0)
+agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/run.sock")
+${first}
+if call("${runFrame({ connection: 3, placement: 'node', node: 'n2' }).toString('hex')}") != ${FRAME.runDescribe}: exit(print("refused"))
+${second}
+if call("${Buffer.concat([size, program]).toString('hex')}") != ${FRAME.runReady}: exit(print("refused"))
+assert call("${encodeFrame(FRAME.runWaiting).toString('hex')}") == ${FRAME.runAway}
+while not os.path.exists("${output}"): time.sleep(0.05)
+print(open("${output}").read(), end="")`;
+    const { stdout, stderr } = await shell(`cp $(readlink -f /usr/bin/python3) /srv/krgrun
+      timeout 40 setpriv --bounding-set -sys_time /srv/krgrun -c '${client}' </dev/null`);
+    return stdout + stderr;
+  }
+  const BECOME_USER = `os.setresuid(${ATTACKER}, ${ATTACKER}, ${ATTACKER})`;
+
+  test("does not get root's file server", async () => {
+    await shell('umask 077; echo canary >/srv/secret');
+    expect(await launch('cat /srv/secret', BECOME_USER, '')).toBe('cat: /srv/secret: Permission denied\n');
+    expect(await launch('cat /srv/secret', 'os.seteuid(0)', BECOME_USER)).toBe('refused\n');
+  });
+
+  test('does not get the full bounding set of a new user namespace', async () => {
+    const unshare = `assert libc.unshare(0x10000000) == 0 # CLONE_NEWUSER
+assert libc.capset(bytes.fromhex("2205082000000000"), bytes(24)) == 0`;
+    expect(await launch('grep CapBnd /proc/self/status', BECOME_USER, unshare)).toBe('refused\n');
+  });
 });
 
 test('confines the process that the Landlock probe starts, before the user can trace that process', async () => {
