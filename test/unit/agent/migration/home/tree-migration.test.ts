@@ -26,7 +26,7 @@ const DUMP_REPLY: DumpReply__Output = {
 const REPLIES: Readonly<Record<string, object>> = {
   Describe: {
     refusal: null,
-    description: { processes: MEMBERS, sockets: [] } as unknown as TreeDescription__Output,
+    description: { processes: MEMBERS, sockets: [], isRoot: true } as unknown as TreeDescription__Output,
   },
   Prepare: { refusal: null, data: null },
   Dump: DUMP_REPLY,
@@ -42,6 +42,7 @@ const REMOTE_RECORD: HomeRecord = {
   pids: [PID],
   unreportedKills: [],
   visited: [1, 2],
+  owner: { kind: 'root' },
   channels: [],
 };
 
