@@ -4,7 +4,7 @@
 // FIRMWARE is a client architecture number from RFC 4578. The script asks for a boot file with raw DHCP
 // messages, downloads every file that the boot chain names over TFTP and HTTP, and prints the result as JSON.
 'use strict';
-const { createHash } = require('node:crypto');
+const { createHash, randomBytes } = require('node:crypto');
 const { createSocket } = require('node:dgram');
 const { connect } = require('node:net');
 const { networkInterfaces } = require('node:os');
@@ -14,6 +14,7 @@ const OWN_ADDRESS = networkInterfaces().eth0[0].address;
 const [DISCOVER, REQUEST] = [1, 3];
 const [MENU, BOOT_ITEM] = [9, 71]; // PXE suboptions of DHCP option 43
 const BLOCK = 1408;
+const TRANSACTION_ID = randomBytes(4); // distinguishes this client's replies from late replies to an earlier client
 const [WAIT_MS, POLL_INTERVAL_MS] = [8000, 20]; // real firmware retransmits sooner, and waits longer in total
 const IDLE_TIMEOUT_MS = 10_000;
 
@@ -22,7 +23,7 @@ const textOf = (bytes) => bytes.toString('latin1').split('\0')[0];
 
 function dhcpMessage(kind, ...more) {
   const head = Buffer.alloc(240);
-  head.set([1, 1, 6, 0, 1, 2, 3, 4]);
+  head.set([1, 1, 6, 0, ...TRANSACTION_ID]);
   head.writeUInt16BE(0x8000, 10); // the broadcast flag
   // ciaddr: a client has its address by the time of the request
   if (kind === REQUEST) head.set(OWN_ADDRESS.split('.').map(Number), 12);
@@ -56,14 +57,15 @@ async function sendAndCollect(packet, port, to, isEnough) {
   const answers = [];
   const sockets = [undefined, OWN_ADDRESS].map((address) =>
     createSocket({ type: 'udp4', reuseAddr: true })
-      .on('message', (answer, { address: from }) =>
+      .on('message', (answer, { address: from }) => {
+        if (!answer.subarray(4, 8).equals(TRANSACTION_ID)) return;
         answers.push({
           from,
           address: answer.subarray(16, 20).join('.'),
           file: textOf(answer.subarray(108, 236)),
           options: optionsIn(answer.subarray(240)),
-        }),
-      )
+        });
+      })
       .bind({ port: 68, address }),
   );
   await Promise.all(sockets.map((socket) => new Promise((resolve) => socket.once('listening', resolve))));
