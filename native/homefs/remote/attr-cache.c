@@ -303,10 +303,30 @@ static void cache_handle(const struct fuse_in_header *in, const struct fuse_open
 static const struct fuse_attr_out *strip_trailing_attributes(uint32_t opcode,
                                                              struct fuse_out_header *response) {
     const struct fuse_attr_out *attributes;
-    if (!has_trailing_attributes(opcode) || response->len < sizeof *response + sizeof *attributes)
-        return NULL;
+    if (!has_trailing_attributes(opcode)) return NULL;
     response->len -= (uint32_t)sizeof *attributes;
     return (const void *)((const char *)response + response->len);
+}
+
+/* Returns how many bytes cache_reply() reads from the start of a successful reply's body. */
+static size_t cached_body_bytes(uint32_t opcode) {
+    switch (opcode) {
+    case FUSE_LOOKUP:
+    case FUSE_CREATE:
+    case FUSE_MKDIR: return sizeof(struct fuse_entry_out);
+    case FUSE_GETATTR:
+    case FUSE_SETATTR: return sizeof(struct fuse_attr_out);
+    case FUSE_OPEN:
+    case FUSE_OPENDIR: return sizeof(struct fuse_open_out);
+    default: return 0;
+    }
+}
+
+/* Whether a successful reply has its fixed part, and aligned trailing attributes where those are due. */
+static bool is_complete_reply(uint32_t opcode, const struct fuse_out_header *response) {
+    size_t size = response->len - sizeof *response, needed = cached_body_bytes(opcode);
+    if (!has_trailing_attributes(opcode)) return size >= needed;
+    return size >= needed + sizeof(struct fuse_attr_out) && size % _Alignof(struct fuse_attr_out) == 0;
 }
 
 void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t next_sequence,
@@ -314,6 +334,9 @@ void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t ne
     const void *body = response + 1;
     const struct fuse_entry_out *entry = body;
     const struct fuse_attr_out *attributes = body;
+    if (response->error == 0 && !is_complete_reply(in->opcode, response))
+        *response =
+            (struct fuse_out_header){.len = sizeof *response, .error = -EIO, .unique = response->unique};
     if (response->error != 0) return;
     const struct fuse_attr_out *trailing = strip_trailing_attributes(in->opcode, response);
     pthread_mutex_lock(&state_lock);

@@ -27,7 +27,8 @@ int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body);
 
 /*
  * Caches the contents of a reply from the home, and strips the trailing attributes, which the kernel does not
- * expect. `sequence` is that of the request `in`, and `next_sequence` is that of the next request.
+ * expect. `sequence` is that of the request `in`, and `next_sequence` is that of the next request. Turns a
+ * truncated reply into the error EIO.
  */
 void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t next_sequence,
                  struct fuse_out_header *response);

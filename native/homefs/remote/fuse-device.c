@@ -17,6 +17,7 @@
 #include "lib/text-files.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -331,7 +332,16 @@ static struct invalidation *remove_first_locked(struct invalidation_queue *queue
     return invalidation;
 }
 
+/* The kernel also accepts notifications that store or retrieve pages, which the home must not send. */
+static bool is_invalidation(const struct fuse_out_header *head) {
+    size_t size = head->len - sizeof *head;
+    if (head->error == FUSE_NOTIFY_INVAL_INODE) return size == sizeof(struct fuse_notify_inval_inode_out);
+    return head->error == FUSE_NOTIFY_INVAL_ENTRY && size > sizeof(struct entry_invalidation) &&
+           size <= sizeof(struct entry_invalidation) + NAME_MAX + 1;
+}
+
 void queue_invalidation(const struct fuse_out_header *head) {
+    if (!is_invalidation(head)) return;
     struct invalidation *invalidation = malloc(sizeof *invalidation - sizeof *head + head->len);
     if (invalidation == NULL) kill_self();
     if (head->error == FUSE_NOTIFY_INVAL_INODE)

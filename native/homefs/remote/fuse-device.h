@@ -29,7 +29,8 @@ void deliver_reply(struct fuse_out_header *response);
 
 /*
  * Queues an invalidation for another thread to write. The write can block in the kernel until a pending
- * request gets its reply, so the thread that delivers replies must not do the write.
+ * request gets its reply, so the thread that delivers replies must not do the write. Ignores every other
+ * notification.
  */
 void queue_invalidation(const struct fuse_out_header *invalidation);
 
