@@ -331,8 +331,8 @@ _Noreturn static void exit_by_signal(int signal_number) {
     struct rlimit no_core = {0, 0};
     setrlimit(RLIMIT_CORE, &no_core);
     prctl(PR_SET_DUMPABLE, 0);
-    raise_default(signal_number);
-    kill_self(); /* not reached: a signal that killed the guest also kills the deputy */
+    if (signal_number < NSIG) raise_default(signal_number);
+    kill_self(); /* reached only if the remote node has reported a signal that cannot kill a process */
 }
 
 /*

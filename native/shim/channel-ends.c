@@ -381,7 +381,7 @@ static bool apply_frame(struct streams *streams, struct reader *reader) {
 }
 
 bool apply_state(struct saved_state *saved, struct streams *streams) {
-    struct reader all = make_reader(saved->data, saved->size);
+    struct reader all = saved->data == NULL ? (struct reader){0} : make_reader(saved->data, saved->size);
     bool ok = true;
     while (ok && bytes_left(&all) > 0) {
         uint32_t size = read_u32(&all);

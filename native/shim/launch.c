@@ -226,7 +226,8 @@ static int find_first_free_fd(const struct launch_spec *program) {
     int first_free_fd = 3;
     for (size_t i = 0; i < sizeof KEYS / sizeof *KEYS; i++)
         for (const char *at = NULL; (at = next_value(program, KEYS[i], at)) != NULL;)
-            if (atoi(at) >= first_free_fd) first_free_fd = atoi(at) + 1;
+            /* No descriptor can have the number INT_MAX, so the placement then fails. */
+            if (atoi(at) >= first_free_fd) first_free_fd = atoi(at) == INT_MAX ? INT_MAX : atoi(at) + 1;
     return first_free_fd;
 }
 
