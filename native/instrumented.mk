@@ -44,14 +44,16 @@ $(BUILD)/test/%.o: $(FUZZ)/%.c Makefile instrumented.mk | $(BUILD)/control.pb-c.
 # to reach its static functions.
 directive = $(shell sed -n 's/^ \* $(1)://p' $(FUZZ)/targets/$(2).c)
 comma := ,
+# The functions that isolation.c replaces in every target.
+ISOLATED := malloc calloc realloc free exit _exit protobuf_c_message_unpack protobuf_c_message_free_unpacked
 $(BUILD)/objects/program-%.a:
 	rm -f $@ && ar rcs $@ $^
 $(foreach p,$(PROGRAMS),$(eval $(BUILD)/objects/program-$(p).a: $(patsubst %.c,$(BUILD)/objects/%.o,$(filter-out $(p)/main.c,$(wildcard $(p)/*.c $(p)/*/*.c)))))
 
 define FUZZ_TARGET
 fuzz-targets: $(BUILD)/fuzz-$(1)
-$(BUILD)/fuzz-$(1): $(BUILD)/test/targets/$(1).o $(BUILD)/test/support.o $(FUZZ_MAIN) $(patsubst %,$(BUILD)/objects/program-%.a,$(call directive,Links,$(1))) $(BUILD)/objects/shared.a
-	$$(CC) $$(CFLAGS) -pie $$(LDFLAGS) $(addprefix -Wl$(comma)--wrap=,$(call directive,Replaces,$(1))) -o $$@ $$^ $$(LDLIBS) -lssl -lcrypto
+$(BUILD)/fuzz-$(1): $(BUILD)/test/targets/$(1).o $(BUILD)/test/support.o $(BUILD)/test/isolation.o $(FUZZ_MAIN) $(patsubst %,$(BUILD)/objects/program-%.a,$(call directive,Links,$(1))) $(BUILD)/objects/shared.a
+	$$(CC) $$(CFLAGS) -pie $$(LDFLAGS) -Wl,-T,$(FUZZ)/isolation.ld $(addprefix -Wl$(comma)--wrap=,$(ISOLATED) $(call directive,Replaces,$(1))) -o $$@ $$^ $$(LDLIBS) -lssl -lcrypto
 endef
 $(foreach t,$(basename $(notdir $(wildcard $(FUZZ)/targets/*.c))),$(eval $(call FUZZ_TARGET,$(t))))
 -include $(shell find $(BUILD)/test -name '*.d' 2>/dev/null)

@@ -15,13 +15,16 @@ __attribute__((constructor)) static void ignore_broken_pipes(void) {
     signal(SIGPIPE, SIG_IGN);
 }
 
+/* The copy of a message outlives an input, so isolation.c must not track the copy. */
+void *__real_malloc(size_t size);
+
 bool next_message(struct reader *input, struct reader *message) {
     static unsigned char *copy;
     size_t size = read_u16(input);
     if (!input->ok) return false;
     if (size > bytes_left(input)) size = bytes_left(input);
     free(copy);
-    copy = malloc(size);
+    copy = __real_malloc(size);
     memcpy(copy, read_bytes(input, size), size);
     *message = make_reader(copy, size);
     return true;

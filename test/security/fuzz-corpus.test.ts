@@ -22,7 +22,7 @@ test.each(TARGETS)('the fuzz target %s survives its corpus', (target) => {
   });
   expect({ status, stdout, stderr }).toEqual({
     status: 0,
-    stdout: `${input.trimEnd().split('\n').length} inputs\n`,
+    stdout: `${input.split('\n').length - 1} inputs\n`,
     stderr: '',
   });
 });

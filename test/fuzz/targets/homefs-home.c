@@ -1,0 +1,138 @@
+/*
+ * Fuzzes the FUSE requests that a remote node sends to the file server on the home node, against a small tree
+ * of real files. Each message of the input is a u8 opcode, a u8 node ID, a u8 tree PID, a u8 request ID (odd:
+ * resent) and the argument. The opcodes of `enum event` stand for the local agent and the server's threads.
+ *
+ * Links: homefs
+ * Replaces: allocate_shared fanotify_init reply_to_agent
+ * Covers: homefs/home/requests.c homefs/home/attribute-requests.c homefs/home/directory-requests.c
+ * Covers: homefs/home/file-requests.c homefs/home/name-requests.c homefs/home/entries.c homefs/home/inodes.c
+ * Covers: homefs/home/handles.c homefs/home/replies.c homefs/home/locks.c homefs/home/database-locks.c
+ * Covers: homefs/home/append-log.c homefs/home/content-log.c homefs/home/name-log.c
+ */
+#include "homefs/home/locks.c"
+
+#include "homefs/home/append-log.h"
+#include "homefs/home/cache-invalidation.h"
+#include "homefs/home/content-log.h"
+#include "homefs/home/hidden-paths.h"
+#include "homefs/home/name-log.h"
+#include "homefs/home/requests.h"
+#include "homefs/home/savepoints.h"
+#include "isolation.h"
+#include "lib/control.h"
+
+#include <sys/resource.h>
+
+enum event { EVENT_SAVEPOINT = 60, EVENT_ROLLBACK, EVENT_RETRY_LOCKS, EVENT_INCOMING_PROCESS };
+enum { HOME_NODE = 2 };
+
+/* The files in the home's /, which get the node IDs from 3 on, and the handles from 1 on. */
+static const char *const FILES[] = {"a", "b", "b-shm", "lock.mdb"};
+
+void *__wrap_allocate_shared(size_t size, bool survives_reset) {
+    return map_for_input(size);
+}
+
+/* Closing a fanotify group takes milliseconds, so no file is watched. */
+int __wrap_fanotify_init(unsigned flags, unsigned event_flags) {
+    return dup(proc_directory());
+}
+
+void __wrap_reply_to_agent(enum frame_type type, const void *message) {
+}
+
+static void execute(struct fuse_in_header in, const void *argument, size_t size) {
+    static struct reply_buffer reply;
+    char *copy = calloc(size + 1, 1);
+    struct request request = {
+        .in = in, .argument = memcpy(copy, argument, size), .size = size, .reply = &reply};
+    if (begin_request(&request)) dispatch_request(&request);
+    free(copy);
+}
+
+static void look_up(uint64_t directory, const char *name) {
+    execute((struct fuse_in_header){.opcode = FUSE_LOOKUP, .nodeid = directory}, name, strlen(name) + 1);
+}
+
+static void open_node(uint32_t opcode, uint64_t node) {
+    const struct fuse_open_in argument = {.flags = O_RDWR};
+    execute((struct fuse_in_header){.opcode = opcode, .nodeid = node}, &argument, sizeof argument);
+}
+
+/* A low descriptor limit makes the inode table close and reopen its descriptors. */
+static void recover_nodes_with_few_descriptors(void) {
+    struct rlimit limit;
+    REQUIRE(getrlimit(RLIMIT_NOFILE, &limit) == 0);
+    setrlimit(RLIMIT_NOFILE, &(struct rlimit){16, limit.rlim_max});
+    recover_nodes();
+    setrlimit(RLIMIT_NOFILE, &limit);
+}
+
+static void start_server(void) {
+    REQUIRE(mkdir("empty", 0755) == 0 && mkdir("home", 0755) == 0 && mkdir("home/d", 0755) == 0);
+    REQUIRE(symlink("a", "home/l") == 0 && init_invalidation());
+    init_hidden_paths();
+    add_hidden_path(INPUT_DIRECTORY "/home/h", 0);
+    init_nodes(open("home", O_PATH), open("empty", O_PATH));
+    init_handles();
+    init_lock_owners();
+    init_savepoints();
+    init_append_log();
+    init_name_log();
+    init_replies();
+    init_content_log(AT_FDCWD);
+    recover_nodes_with_few_descriptors();
+    recover_handles();
+    REQUIRE(fchdir(proc_directory()) == 0);
+    look_up(FUSE_ROOT_ID, HOME_ROOT_NAME);
+    for (size_t i = 0; i < sizeof FILES / sizeof *FILES; i++) {
+        int file = openat(home_root_descriptor(), FILES[i], O_WRONLY | O_CREAT, 0644);
+        REQUIRE(write(file, "contents", 8) == 8 && close(file) == 0);
+        look_up(HOME_NODE, FILES[i]);
+        open_node(FUSE_OPEN, HOME_NODE + 1 + i);
+    }
+    open_node(FUSE_OPENDIR, HOME_NODE);
+    look_up(HOME_NODE, "d");
+    look_up(HOME_NODE, "l");
+}
+
+static void set_savepoint(uint32_t pid) {
+    struct frame frame = {.type = FRAME_SAVEPOINT};
+    frame.payload =
+        pack_control(CONTROL(tree_savepoint, .pid = pid, .savepoint = latest_savepoint() + 1), &frame.size);
+    handle_savepoint_frame(&frame);
+}
+
+static void roll_back(uint32_t pid, uint64_t savepoint) {
+    TreeSavepoint *tree = CONTROL(tree_savepoint, .pid = pid, .savepoint = savepoint);
+    const Rollback *request = CONTROL(rollback, .n_trees = 1, .trees = &tree);
+    begin_rollback(request);
+    check_rename_conflicts(UINT64_MAX);
+    roll_back_contents(UINT64_MAX);
+    roll_back_appends();
+    roll_back_names(UINT64_MAX);
+    finish_rollback(FRAME_ROLLBACK, request);
+}
+
+static void play(struct reader input) {
+    start_server();
+    for (struct reader message; next_message(&input, &message);) {
+        struct fuse_in_header in = {.opcode = read_u8(&message)};
+        in.nodeid = (uint64_t)(int8_t)read_u8(&message);
+        in.pid = (uint32_t)(int8_t)read_u8(&message) & UNKNOWN_TREE;
+        in.unique = read_u8(&message);
+        if (in.unique % 2 == 1) in.unique ^= RESEND_BIT | 1;
+        switch (in.opcode) {
+        case EVENT_SAVEPOINT: set_savepoint(in.pid); break;
+        case EVENT_ROLLBACK: roll_back(in.pid, in.nodeid); break;
+        case EVENT_RETRY_LOCKS: retry_waiters_locked(); break;
+        case EVENT_INCOMING_PROCESS: add_incoming_process(in.pid); break;
+        default: execute(in, message.pos, bytes_left(&message));
+        }
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
+    return run_isolated(play, data, size);
+}
