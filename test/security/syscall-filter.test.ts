@@ -9,9 +9,9 @@ const scratch = scratchDirectory();
 const program = join(scratch.path, 'confined');
 
 beforeAll(() => {
-  const sources = ['syscall-filter', 'privileges', 'errors', 'text-files'].map((name) => `lib/${name}.c`);
+  const libraries = ['build/objects/shared.a', '-lseccomp', '-lprotobuf-c'];
   const fixture = join(__dirname, '../fixtures/confined.c');
-  execFileSync('gcc', ['-D_GNU_SOURCE', '-I.', '-o', program, fixture, ...sources, '-lseccomp'], {
+  execFileSync('gcc', ['-D_GNU_SOURCE', '-I.', '-Ibuild', '-o', program, fixture, ...libraries], {
     cwd: NATIVE,
   });
 });
