@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
+import { certifyNode, createSigningRequest, parseSigningRequest } from '../../agent/cluster/rpc/certificates';
 import { freePort } from '../helpers/peer-server';
 
 const BIN = join(__dirname, '../../bin');
@@ -67,9 +67,12 @@ test('renews a certificate through a node that has changed its address and taken
     keyPem: readFileSync(fileOf('b', 'authority/key.pem'), 'utf8'),
   };
   const identity = { nodeId: 1, nodeName: 'a', address: '127.0.0.11', port };
-  const aged = await issueNodeCertificate(ca, identity, new Date(Date.now() - 300 * 86_400_000));
-  writeFileSync(fileOf('a', 'tls/cert.pem'), aged.certPem);
-  writeFileSync(fileOf('a', 'tls/key.pem'), aged.keyPem);
+  // The aged certificate has the node's current key, because no other key can request a renewal.
+  const { requestPem } = await createSigningRequest(readFileSync(fileOf('a', 'tls/key.pem'), 'utf8'));
+  const request = await parseSigningRequest(requestPem);
+  if (request === undefined) throw new Error('the signing request is invalid');
+  const issuedAt = new Date(Date.now() - 300 * 86_400_000);
+  writeFileSync(fileOf('a', 'tls/cert.pem'), await certifyNode(ca, identity, request.key, issuedAt));
   await startAgent('a');
   await waitForLog('a', 'certificate of a renewed');
 }, 120_000);
