@@ -1,13 +1,7 @@
 // Merges the watch updates of all nodes into one state of the cluster, for cluster-watch.ts. Decides where a
 // process is shown during a migration, when two nodes report the same process or, briefly, no node does. No
 // I/O.
-import {
-  homeOf,
-  type LoggedMigration,
-  type ActiveMigration,
-  type NodeStatus,
-  type Process,
-} from '../../../proto';
+import { homeOf, type LogEntry, type ActiveMigration, type NodeStatus, type Process } from '../../../proto';
 import { VersionedStore, type ClusterUpdate } from './versioned-store';
 
 const MAX_PROCESSES_PER_NODE = 10_000; // the default, for root agents
@@ -60,11 +54,7 @@ export class UpdateMerger {
     const entries = update.isSnapshot
       ? update.entries.filter((entry) => !this.store.hasEntry(entry))
       : update.entries;
-    if (!update.isSnapshot)
-      for (const pid of entries.flatMap(({ migration }) =>
-        this.applyMigration(node, migration ?? undefined, nowMs),
-      ))
-        changed.add(pid);
+    if (!update.isSnapshot) for (const pid of this.applyMigrations(node, entries, nowMs)) changed.add(pid);
     for (const pid of changed) this.reconcile(pid, nowMs);
     for (const count of update.idle) this.store.setIdle({ ...count, node });
     this.store.addEntries(entries, update.isSnapshot);
@@ -87,21 +77,31 @@ export class UpdateMerger {
   }
 
   // Shows a process and its descendants on the target as soon as the home node logs the migration, which
-  // happens before the target reports them. Returns their PIDs.
-  private applyMigration(home: number, migration: LoggedMigration | undefined, nowMs: number): number[] {
-    if (migration?.pid === undefined || homeOf(migration.pid) !== home) return [];
-    const onSource = this.store.listedProcesses().filter(([, { node }]) => node === migration.source);
-    const migratedPids = new Set([migration.pid]);
-    for (let size = 0; size < migratedPids.size;) {
-      size = migratedPids.size;
-      for (const [pid, { ppid }] of onSource) if (migratedPids.has(ppid ?? 0)) migratedPids.add(pid);
+  // happens before the target reports them. Returns their PIDs. An untrusted node chooses both the entries
+  // and the rows, so each row is visited only once, for the latest migration that includes the row.
+  private applyMigrations(home: number, entries: readonly LogEntry[], nowMs: number): number[] {
+    const migrations = entries.flatMap(({ migration }) =>
+      migration && homeOf(migration.pid ?? 0) === home ? [migration] : [],
+    );
+    if (migrations.length === 0) return [];
+    const rows = indexBySelfAndParent(this.store.listedProcesses().map(([, process]) => process));
+    const departed = new Set<number>();
+    for (const { pid: root = 0, source, target } of migrations.reverse()) {
+      const pending = [root];
+      for (const parent of pending) {
+        const key = rowKey(source, parent);
+        for (const process of rows.get(key) ?? []) {
+          const { pid = 0 } = process;
+          if (departed.has(pid)) continue;
+          departed.add(pid);
+          pending.push(pid);
+          const relocated = { ...process, node: target, nmigs: migrationCountOf(process) + 1 };
+          this.arriving.set(pid, { process: relocated, untilMs: nowMs + ARRIVAL_GRACE_MS });
+        }
+        rows.delete(key);
+      }
     }
-    const departed = onSource.filter(([pid]) => migratedPids.has(pid));
-    for (const [pid, process] of departed) {
-      const relocated = { ...process, node: migration.target, nmigs: migrationCountOf(process) + 1 };
-      this.arriving.set(pid, { process: relocated, untilMs: nowMs + ARRIVAL_GRACE_MS });
-    }
-    return departed.map(([pid]) => pid);
+    return [...departed];
   }
 
   private expireArrival(pid: number, nowMs: number): void {
@@ -127,6 +127,21 @@ export class UpdateMerger {
 }
 
 const migrationCountOf = (process: Process | undefined): number => process?.nmigs ?? 0;
+
+const rowKey = (node: number | undefined, pid: number | undefined): string => `${node}.${pid}`;
+
+// Lists, for each `rowKey`, the process itself and its children on that node.
+function indexBySelfAndParent(processes: readonly Process[]): Map<string, Process[]> {
+  const index = new Map<string, Process[]>();
+  for (const process of processes) {
+    for (const key of [rowKey(process.node, process.pid), rowKey(process.node, process.ppid)]) {
+      const rows = index.get(key) ?? [];
+      rows.push(process);
+      index.set(key, rows);
+    }
+  }
+  return index;
+}
 
 // Applies an update to one node's rows, and returns the PIDs that were added, changed or removed.
 function applyProcessChanges(

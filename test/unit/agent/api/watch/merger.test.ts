@@ -108,3 +108,22 @@ test('starts a subscriber with the newest log entries of all nodes, in time orde
   expect([times.length, times[0], times.at(-1)]).toEqual([200, 1001, 1992]);
   expect(times).toEqual([...times].sort((entry, otherEntry) => entry - otherEntry));
 });
+
+test('does linear work for many migration entries about a long chain of processes', () => {
+  const count = 200;
+  let parentReads = 0;
+  // Children precede their parents, so that each pass over the rows would find only one more descendant.
+  const processes = Array.from({ length: count }, (_, index) => ({
+    ...processOn(1, 0, { pid: PID + count - 1 - index }),
+    get ppid() {
+      parentReads += 1;
+      return PID + count - 2 - index;
+    },
+  }));
+  const merger = new UpdateMerger();
+  merger.applyUpdate(1, { ...EMPTY_CHANGE, processes }, 0);
+  const entries = processes.map(({ pid }) => ({ migration: { pid, source: 1, target: 2 } }));
+  merger.applyUpdate(1, { ...EMPTY_CHANGE, entries }, 0);
+  expect(Object.values(nodesOf(merger))).toEqual(processes.map(() => 2));
+  expect(parentReads).toBeLessThan(10 * count);
+});
