@@ -6,6 +6,8 @@ const HEADER_BYTES = 12;
 const BLOCK_BYTES = 4096; // smaller blocks cost more to compare than to send
 const LITERAL = -1;
 const MAX_GROWTH_FACTOR = 2; // old data may appear twice if a value has moved
+const MAX_RUN_BYTES = 24; // in the index: two numbers of ten digits, and punctuation
+const MAX_EMPTY_INDEX_BYTES = 256;
 
 /**
  * A range of the new checkpoint: `bytes` bytes from offset `from` of the previous checkpoint, or from the
@@ -79,12 +81,19 @@ function parseDelta(delta: Buffer): { readonly index: DeltaIndex; readonly liter
   };
 }
 
+// A genuine index has at most one run per block. Parsing a much longer index could exhaust the agent's heap.
+function hasPlausibleIndex(before: Buffer, delta: Buffer): boolean {
+  const maxRuns = Math.ceil((MAX_GROWTH_FACTOR * before.length + delta.length) / BLOCK_BYTES);
+  return delta.readUInt32LE(MAGIC.length) <= MAX_EMPTY_INDEX_BYTES + maxRuns * MAX_RUN_BYTES;
+}
+
 /**
  * Returns whether the delta is well formed, applies to `before`, and does not produce a much larger result.
  * The delta may come from an untrusted source.
  */
 export function isDeltaApplicable(before: Buffer | undefined, delta: Buffer): before is Buffer {
   try {
+    if (before === undefined || !hasPlausibleIndex(before, delta)) return false;
     const {
       index: { base, runs },
       literals,
@@ -93,8 +102,8 @@ export function isDeltaApplicable(before: Buffer | undefined, delta: Buffer): be
       Number.isSafeInteger(from) &&
       Number.isSafeInteger(bytes) &&
       bytes > 0 &&
-      (from === LITERAL || (from >= 0 && before !== undefined && from + bytes <= before.length));
-    if (before === undefined || base !== checkpointId(before) || !runs.every(isValidRun)) return false;
+      (from === LITERAL || (from >= 0 && from + bytes <= before.length));
+    if (base !== checkpointId(before) || !runs.every(isValidRun)) return false;
     const literalBytes = runs.reduce((sum, [from, bytes]) => sum + (from === LITERAL ? bytes : 0), 0);
     const totalBytes = runs.reduce((sum, [, bytes]) => sum + bytes, 0);
     return (

@@ -9,7 +9,7 @@ import { TaskGeneration, type TaskHostContext } from './task-generation';
 import { StateForwarder } from './task-state';
 import { StateWait } from './task-state';
 import { waitStatusOf, type MessageHandler, type TaskMessage } from './task-messages';
-import { MEMORY_LIMIT_MESSAGE } from './task-memory';
+import { MEMORY_LIMIT_MESSAGE, QUEUED_MESSAGE_BYTES } from './task-memory';
 import { TaskOutput } from './task-output';
 import { TaskState } from './task-state';
 
@@ -67,7 +67,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private checkpointOutputBytes = 0; // bytes of output that the current generation wrote before the latest checkpoint
   private losses = 0;
   private isMigrating = false;
-  private isClientBackpressured = false; // krgrun has not yet read the data already sent
+  private unreadBytes = 0; // queued for krgrun since krgrun fell behind; 0 while krgrun keeps up
   private pendingStateBytes = 0; // size of a checkpoint that waits for the preceding output
   private hasEnded = false;
   private readonly stateWait = new StateWait();
@@ -92,6 +92,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       this.launch.bundle.length +
       this.state.bufferedBytes +
       this.pendingStateBytes +
+      this.unreadBytes +
       (this.current?.bufferedBytes ?? 0)
     );
   }
@@ -245,13 +246,14 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
 
   private updateProgress(message: TaskMessage): void {
     this.progress = Math.min(1, Math.max(0, message.value || 0));
-    if (!this.isClientBackpressured) this.sendToClient(message); // otherwise a later update replaces this one
+    if (this.unreadBytes === 0) this.sendToClient(message); // otherwise a later update replaces this one
   }
 
-  // Applies backpressure: the task's output is paused while krgrun is not reading.
+  // Applies backpressure: the task's output is paused while krgrun is not reading. A rootless agent can
+  // ignore the pause, so the queued output counts against the user's quota.
   private sendToClient(message: TaskMessage): void {
     if (this.launch.send(message) !== false) return;
-    this.isClientBackpressured = true;
+    this.unreadBytes += (message.data?.length ?? 0) + QUEUED_MESSAGE_BYTES;
     this.current?.setOutputPaused(true);
   }
 
@@ -318,7 +320,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
 
   /** Resumes the output after krgrun has read all pending data. */
   onDrain(): void {
-    this.isClientBackpressured = false;
+    this.unreadBytes = 0;
     this.stateForwarder.onDrain();
     this.current?.setOutputPaused(false);
   }

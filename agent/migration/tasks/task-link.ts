@@ -8,6 +8,7 @@ import { createGatedClient } from '../../cluster/rpc/gate';
 import type { Peers } from '../../cluster/rpc/peers';
 import { describeCallError } from '../../cluster/rpc/peer-client';
 import type { TaskHost } from './task-host';
+import { QUEUED_MESSAGE_BYTES } from './task-memory';
 import { ChunkReader, sendInChunks, type MessageHandler } from './task-messages';
 
 /**
@@ -17,7 +18,7 @@ import { ChunkReader, sendInChunks, type MessageHandler } from './task-messages'
 export interface TaskLink {
   /** Returns false if the caller should pause its output (backpressure). */
   send: MessageHandler;
-  /** The size of the partially received message. */
+  /** The size of the partially received message, and of the commands that the node has not read. */
   readonly bufferedBytes: number;
   /** Closes the link, which ends the run. */
   close(): void;
@@ -105,7 +106,7 @@ function openRemoteLink(peers: Peers, node: number, listener: LinkListener): Tas
   return {
     send: (message) => (isOpen ? sendInChunks((chunk) => stream.write(chunk), message) : true),
     get bufferedBytes() {
-      return chunks.bufferedBytes;
+      return chunks.bufferedBytes + stream.writableLength * QUEUED_MESSAGE_BYTES;
     },
     close,
   };

@@ -5,6 +5,9 @@ import { totalmem } from 'node:os';
 
 const MAX_BYTES_PER_USER = Math.min(1 << 30, totalmem() / 4);
 
+/** The memory that a message takes in a stream's send queue, apart from the message's data. */
+export const QUEUED_MESSAGE_BYTES = 1024;
+
 /** The error message for a task that is refused or ended because of the quota. */
 export const MEMORY_LIMIT_MESSAGE = `the user's tasks exceed the limit of ${Math.floor(MAX_BYTES_PER_USER / 2 ** 20)} MiB of agent memory; reduce their state or run fewer tasks`;
 

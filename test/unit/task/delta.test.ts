@@ -70,3 +70,25 @@ test('accepts a delta only for its own base checkpoint, and rejects malformed de
   ])
     expect(isDeltaApplicable(before, forgeDelta(runs))).toBe(false);
 });
+
+test('parses no index that is longer than the size of the checkpoints can explain', () => {
+  const before = signState({ cells });
+  const runs = new Array(100_000).fill([0, 1]);
+  const index = Buffer.from(JSON.stringify({ base: before.toString('hex', 224, 256), runs }));
+  const delta = Buffer.concat([Buffer.from('krgdiff\n\0\0\0\0'), index]);
+  delta.writeUInt32LE(index.length, 8);
+  const parse = jest.spyOn(JSON, 'parse');
+  try {
+    expect([isDeltaApplicable(before, delta), isDeltaApplicable(undefined, delta)]).toEqual([false, false]);
+    expect(parse).not.toHaveBeenCalled();
+  } finally {
+    parse.mockRestore();
+  }
+});
+
+test('accepts a delta in which changed and unchanged blocks alternate', () => {
+  const before = Buffer.alloc(8 << 20);
+  const after = copy(before);
+  for (let offset = 4096; offset < after.length; offset += 8192) after[offset] = 1;
+  expect(isDeltaApplicable(before, computeDelta(before, after) ?? Buffer.alloc(0))).toBe(true);
+});

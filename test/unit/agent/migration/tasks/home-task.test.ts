@@ -37,3 +37,34 @@ test('pauses a task that writes to stderr while krgrun is slow, and does not que
   while (commands.at(-1)?.stop !== false) await new Promise((resolve) => setImmediate(resolve));
   task.close();
 });
+
+test('ends a task whose node ignores the pause, once the unread output exceeds the memory quota', async () => {
+  let sendFromTask: MessageHandler = () => undefined;
+  const receive = ({ kind }: TaskMessage): void => {
+    if (kind === 'prepare') sendFromTask({ kind: 'ready' });
+    if (kind === 'begin') sendFromTask({ kind: 'began' });
+  };
+  const localHost = {
+    accept: (send: MessageHandler) => ((sendFromTask = send), { receive, close: () => undefined }),
+  };
+  const peers = { self: { id: 1 }, members: [], name: () => 'n1' };
+  const sent: TaskMessage[] = [];
+  const task: HomeTask = new HomeTask({ peers, localHost } as never, {
+    start: { checkpointMs: 0 } as never,
+    bundle: Buffer.alloc(0),
+    send: (message) => sent.push(message) < 0,
+    state: undefined,
+    persistsState: false,
+    freeBytes: () => (10 << 20) - task.bufferedBytes,
+  });
+  expect(await task.start(1)).toBeUndefined();
+  const flood = async (count: number): Promise<void> => {
+    for (let index = 0; index < count; index++) sendFromTask({ kind: 'log', data: Buffer.alloc(1 << 20) });
+    await new Promise((resolve) => setImmediate(resolve));
+  };
+  await flood(8);
+  task.onDrain(); // krgrun has read everything
+  await flood(100);
+  expect(sent.map(({ kind }) => kind)).toEqual([...new Array<string>(18).fill('log'), 'failed']);
+  task.close();
+});
