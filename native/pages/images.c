@@ -118,12 +118,14 @@ static bool charge_quota(struct store *store, const struct message *message) {
 }
 
 /*
- * Returns true while the file system has a reserve of free space. The file system is usually the node's whole
- * /run, and the sender may be untrusted.
+ * Returns true while the file system has a reserve of free space and inodes. The file system is usually the
+ * node's whole /run, and the sender may be untrusted.
  */
 static bool has_disk_reserve(int file) {
+    static const uint64_t RESERVED_INODES = 16384;
     struct statvfs disk;
     if (fstatvfs(file, &disk) != 0) return true;
+    if (disk.f_ffree < disk.f_files / RESERVED_DISK_DIVISOR && disk.f_ffree < RESERVED_INODES) return false;
     uint64_t reserve = (uint64_t)disk.f_blocks * disk.f_frsize / RESERVED_DISK_DIVISOR;
     return (uint64_t)disk.f_bavail * disk.f_frsize >=
            (reserve < RESERVED_DISK_BYTES ? reserve : RESERVED_DISK_BYTES);

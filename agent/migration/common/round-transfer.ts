@@ -22,6 +22,7 @@ import { refusalIn, describeCallError } from '../../cluster/rpc/peer-client';
 // The best size measured for grpc-js: few messages, and still far below the 16 MiB message limit.
 const CHUNK_BYTES = 1 << 20;
 const TRANSFER_TIMEOUT_MS = 300_000;
+const MAX_FILES_PER_ROUND = 16_384; // a round has two or three files per process
 const SAFE_NAME_PATTERN = /^[A-Za-z0-9_.-]+$/;
 
 /**
@@ -137,6 +138,7 @@ async function receiveInto(
 class ImageWriter {
   private name = '';
   private descriptor = -1;
+  private fileCount = 0;
 
   write(directory: string, name: string, data: Buffer): void {
     if (directory === '' || !SAFE_NAME_PATTERN.test(name) || name.startsWith('.'))
@@ -144,6 +146,7 @@ class ImageWriter {
     if (!hasFreeSpaceMargin(directory)) throw new Error('not enough disk space for the images');
     if (name !== this.name) {
       this.close();
+      if (++this.fileCount > MAX_FILES_PER_ROUND) throw new Error('the round has too many image files');
       this.descriptor = openSync(join(directory, name), 'w', 0o600);
       this.name = name;
     }

@@ -7,6 +7,7 @@ import { replaceFile } from './replace-file';
 
 const BYTES_PER_PROGRAM = 1 << 20; // enough for most programs' records and CRIU images, excluding memory
 const MIN_FREE_BYTES = 64 << 20;
+const MIN_FREE_INODES = 16_384;
 const MIN_FREE_DIVISOR = 16;
 const RESERVE_FILE = 'reserve';
 const RESERVE_BYTES = 256 << 10; // a starting agent writes a few KiB
@@ -48,12 +49,15 @@ export function diskFullReason(
 }
 
 /**
- * Whether the file system still has a safety margin of free space. Incoming CRIU images can come from any
- * user and must not fill the disk. native/pages/images.c applies the same rule.
+ * Whether the file system still has a safety margin of free space and inodes. Incoming CRIU images can come
+ * from any user and must not fill the disk. native/pages/images.c applies the same rule.
  */
 export function hasFreeSpaceMargin(directory: string): boolean {
-  const { bavail, blocks, bsize } = statfsSync(directory);
-  return bavail * bsize >= Math.min((blocks * bsize) / MIN_FREE_DIVISOR, MIN_FREE_BYTES);
+  const { bavail, blocks, bsize, ffree, files } = statfsSync(directory);
+  return (
+    bavail * bsize >= Math.min((blocks * bsize) / MIN_FREE_DIVISOR, MIN_FREE_BYTES) &&
+    ffree >= Math.min(files / MIN_FREE_DIVISOR, MIN_FREE_INODES)
+  );
 }
 
 /**

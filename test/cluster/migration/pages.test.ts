@@ -171,6 +171,33 @@ test('stops receiving images before the disk is full, both in pre-copy rounds an
   await transfer.target.run(`umount ${target}`);
 });
 
+test('stops receiving images before the inodes run out, both in pre-copy rounds and through krg-pages', async () => {
+  const transfer = new Transfer(lab, shells, scratch.path);
+  const [source, target] = ['source', 'target'].map((name) => `${transfer.directory}/${name}`);
+  await transfer.target.run(`mount -t tmpfs -o size=32m,nr_inodes=160 none ${target}`);
+  await transfer.source.run(`for i in $(seq 200); do echo >${source}/core-$i.img; done`);
+  const freeInodes = async (): Promise<number> =>
+    Number(await transfer.target.run(`df --output=iavail ${target} | tail -n 1`));
+  const rounds = `(async function* () {
+    yield { tree: {}, round: 1, file: "" };
+    for (let i = 0; ; i++) yield { tree: null, file: "pages-" + i + ".img", data: Buffer.alloc(0) };
+  })()`;
+  const script = `require("${TRANSFER}").receiveRound(${rounds}, () => "${target}").catch(({ message }) => console.log(message))`;
+  expect(await transfer.target.run(`node -e '${script.replaceAll('\n', ' ')}'`)).toBe(DISK_FULL_MESSAGE);
+  expect(await freeInodes()).toBeGreaterThan(5);
+  await transfer.target.run(`rm -r ${target}/1`);
+  await transfer.connect();
+  transfer.serve.send(
+    FRAME.images,
+    encodeControl('PagesImages', { directory: String(source), isFinal: true }),
+  );
+  await expect(transfer.fetch.waitForFrame(FRAME.imagesReceived)).rejects.toThrow(DISK_FULL_MESSAGE);
+  expect(await freeInodes()).toBeGreaterThan(5);
+  transfer.serve.send(FRAME.shutdown);
+  await transfer.serve.waitForClose();
+  await transfer.target.run(`umount ${target}`);
+});
+
 test('ends the transfer when the program exits before its memory has arrived', async () => {
   await withSlowLink(50, async () => {
     const transfer = await startPostCopy('end', 64, 'random');

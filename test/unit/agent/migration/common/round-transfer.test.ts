@@ -1,0 +1,23 @@
+// Tests the limit on the files of a pre-copy round, whose sender may be an untrusted node.
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { receiveRound } from '../../../../../agent/migration/common/round-transfer';
+
+const MAX_FILES = 16_384;
+
+test('rejects a round with more files than a process tree produces', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-round-'));
+  function* chunks(): Generator<object> {
+    yield { tree: {}, round: 1, file: '' };
+    for (let index = 0; index <= MAX_FILES; index++)
+      yield { tree: null, file: `pages-${index}.img`, data: Buffer.alloc(0) };
+    yield { tree: null, file: '', last: true };
+  }
+  try {
+    await expect(receiveRound(chunks() as never, () => directory)).rejects.toThrow('too many image files');
+    expect(readdirSync(join(directory, '1'))).toHaveLength(MAX_FILES);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}, 60_000);
