@@ -28,6 +28,7 @@ import { listenForData } from '../migration/target/receive-images';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migration/home/open-file-backups';
 import { applyHomeRecord, type RecordedTree } from '../migration/common/sanitize-description';
+import { withHomeSettings } from '../migration/trees/taint';
 import {
   ManifestReceiver,
   sendManifest,
@@ -318,7 +319,8 @@ function checkDescription(
 ): Result<TreeDescription__Output> {
   if (reported.tree?.pid !== home.pid) return refuse('checkpoint-identity-mismatch', { pid: home.pid });
   try {
-    const description = applyHomeRecord(reported, home, isTrusted);
+    const bounded = applyHomeRecord(reported, home, isTrusted);
+    const description = home.taint === undefined ? bounded : withHomeSettings(bounded, home.taint);
     // Clear the file list. Any file in the list would be opened by root or exported to the next remote node,
     // and could be truncated by a rollback.
     return ok(isTrusted ? description : { ...description, ppid: home.ppid, files: [] });

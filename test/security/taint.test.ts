@@ -302,3 +302,14 @@ test('enforces the lock and the node sets at home, whatever the untrusted node d
   await migrateTo(lab, pid, 'n3');
   expect(await onHome(`krgadm why ${pid}`)).toContain('denies n1');
 }, 120_000);
+
+test('gives a returning tree the capabilities that the home has recorded', async () => {
+  const { pid } = await startShell('krgrun --allow-untrusted --node n2');
+  const capabilities = (): Promise<string> => onHome(`krgcapset --pid ${pid} --show`);
+  await onHome(`krgcapset --pid ${pid} -e -DISTANT_FORK`);
+  const recorded = await capabilities();
+  await lab.output('n2', ['krgcapset', '--pid', String(pid), '-e', '+DISTANT_FORK,USE_REMOTE_MEMORY']);
+  expect(await capabilities()).not.toBe(recorded);
+  await migrateTo(lab, pid, 'n3');
+  expect(await capabilities()).toBe(recorded);
+}, 120_000);

@@ -13,6 +13,7 @@ import {
 import { hasCapability, untrustedChoiceOf, type CapabilitySets } from '../../../proto/capabilities';
 import { isNestedRoot } from '../../migration/trees/nested-trees';
 import { treeProcessesAtHome } from '../../migration/trees/processes-at-home';
+import { changeRecordedCapabilities } from '../../migration/trees/taint';
 import { intersectNodeSets, mayRunOn } from '../../../proto/node-sets';
 import type { Balancer } from '../../scheduling/balancing/balancer';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
@@ -119,7 +120,8 @@ export class ProcessRequests extends ClusterRequests {
     const choiceAfter = untrustedChoiceOf([sets.value]);
     const choice = choiceAfter === choiceBefore ? record.taint.choice : choiceAfter;
     const { locked, nodes } = parsed.value;
-    remoteTrees.commit({ ...record, taint: { ...record.taint, locked, nodes, choice } });
+    const capabilities = changeRecordedCapabilities(record.taint, pid, parsed.value.sets, sets.value);
+    remoteTrees.commit({ ...record, taint: { ...record.taint, locked, nodes, choice, capabilities } });
     return { sets: sets.value };
   }
 

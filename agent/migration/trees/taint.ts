@@ -3,7 +3,13 @@
 // records the taint (`HomeRecord.taint`), and every later node, the home included, confines the tree. No I/O.
 // See docs/design/untrusted-nodes.md.
 import type { TreeDescription, TreeDescription__Output } from '../../../proto';
-import { defaultSets, untrustedChoiceOf } from '../../../proto/capabilities';
+import {
+  applyChanges,
+  defaultSets,
+  untrustedChoiceOf,
+  type CapabilitySets,
+  type SetChange,
+} from '../../../proto/capabilities';
 import { decodeSets, effectiveSetsFor, withRecordChanges } from '../../../proto/capability-cgroup';
 import { ANYWHERE, intersectNodeSets } from '../../../proto/node-sets';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
@@ -36,8 +42,8 @@ export function findLocalConnection({
   );
 }
 
-/** Combines the locks, node sets and opt-ins of a tree's processes into those of the tree. */
-export function userSettingsOf(processes: Processes): Pick<Taint, 'locked' | 'nodes' | 'choice'> {
+/** Combines the locks, node sets and opt-ins of a tree's processes, and lists each process's capabilities. */
+export function userSettingsOf(processes: Processes): Omit<Taint, 'node' | 'exportedPaths'> {
   const records = processes.map(({ capabilities = '' }) => decodeSets(capabilities));
   return {
     locked: records.some((record) => record?.locked === true),
@@ -45,6 +51,7 @@ export function userSettingsOf(processes: Processes): Pick<Taint, 'locked' | 'no
     choice: untrustedChoiceOf(
       processes.map(({ capabilities = '', pid = 0 }) => effectiveSetsFor(capabilities, pid) ?? defaultSets()),
     ),
+    capabilities: Object.fromEntries(processes.map(({ pid = 0, capabilities = '' }) => [pid, capabilities])),
   };
 }
 
@@ -65,24 +72,48 @@ export function taintAfterPlacement(
 }
 
 /**
- * Replaces the locks and node sets that a tainted tree's description reports with the home node's values.
+ * Replaces the capabilities, locks and node sets that a tainted tree's description reports with the home
+ * node's values. A process that the home node does not know inherits from the first process, the tree's root.
  * Also marks the processes as having a seccomp filter, which the confinement installs.
  */
 export function withHomeSettings<Tree extends Pick<TreeDescription__Output, 'processes'>>(
   tree: Tree,
-  { locked, nodes }: Pick<Taint, 'locked' | 'nodes'>,
+  { locked, nodes, capabilities = {} }: Pick<Taint, 'locked' | 'nodes' | 'capabilities'>,
 ): Tree {
+  const inherited = capabilities[tree.processes[0]?.pid ?? 0] ?? '';
   const processes = tree.processes.map((process) => ({
     ...process,
-    capabilities: withRecordChanges(process.capabilities, process.pid, { locked, nodes, filtered: true }),
+    capabilities: withRecordChanges(capabilities[process.pid] ?? inherited, process.pid, {
+      locked,
+      nodes,
+      filtered: true,
+    }),
   }));
   return { ...tree, processes };
 }
 
 /**
- * Adjusts the description that arrives with a tainted tree's images, on the target node. Applies the lock and
- * node sets that the home node announced. Drops the tree's own ptys, which the shim would create outside the
- * sandbox.
+ * Applies a user's changes to the capabilities that the taint records for one process.
+ *
+ * @param deputySets the sets of the process's deputy after the same changes. The taint's sets can have more,
+ *   because an automatic migration grants CAN_MIGRATE to the migrated process only.
+ */
+export function changeRecordedCapabilities(
+  { capabilities = {} }: Taint,
+  pid: number,
+  changes: readonly SetChange[],
+  deputySets: CapabilitySets,
+): Taint['capabilities'] {
+  const name = capabilities[pid] ?? '';
+  const changed = applyChanges(effectiveSetsFor(name, pid) ?? deputySets, changes);
+  const sets = changed.ok ? changed.value : deputySets;
+  return { ...capabilities, [pid]: withRecordChanges(name, pid, { ownerPid: pid, sets }) };
+}
+
+/**
+ * Adjusts the description that arrives with a tainted tree's images, on the target node. Applies the
+ * capabilities, lock and node sets that the home node announced. Drops the tree's own ptys, which the shim
+ * would create outside the sandbox.
  */
 export function confineDescription(
   frozen: TreeDescription__Output,

@@ -146,6 +146,8 @@ export interface Taint {
   readonly locked: boolean;
   readonly nodes: NodeSets;
   readonly choice: UntrustedChoice;
+  /** The capability cgroup name of each process, by PID. Absent in a record from an earlier version. */
+  readonly capabilities?: Readonly<Record<number, string>>;
 }
 
 /**
