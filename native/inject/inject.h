@@ -59,6 +59,8 @@ enum { MAX_VARIABLES = 64 };
 
 struct inject_options {
     pid_t pid;
+    long start_ticks; /* the start time that the process must have; -1: any */
+    long uid, gid;    /* the only user and group that the process may have; -1: any */
     /* cgroup.procs file for the memory holder; NULL if the memory is no longer needed */
     const char *holder_cgroup_procs;
     const char *path;             /* the program to execute */

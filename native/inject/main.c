@@ -7,7 +7,12 @@
  * cases, the original program executes no instruction of its own.
  *
  *   krg-inject --pid PID --procs CGROUP_PROCS [--stay CGROUP_PROCS] [--holder CGROUP_PROCS]
+ *              [--start TICKS] [--owner UID:GID]
  *              [--wake] [--stopped] --exec PATH [--env NAME=VALUE]... -- ARGV...
+ *
+ * The user can kill the frozen process at any time, and start a setuid program under the same PID. --start
+ * and
+ * --owner identify the process, and are verified once ptrace holds the process.
  *
  * With --holder, krg-inject first creates a process that keeps the old memory alive for post-copy, and prints
  * that process's PID. The exit status is 1 after a rollback, or 3 if the memory holder could not be created.
@@ -51,17 +56,27 @@ static void parse_options(int argc, char **argv, struct inject_options *options)
         {"wake", no_argument, NULL, 'w'},
         {"stopped", no_argument, NULL, 's'},
         {"stay", required_argument, NULL, 't'},
+        {"start", required_argument, NULL, 'b'},
+        {"owner", required_argument, NULL, 'o'},
         {0},
     };
     int variables = 0;
     long number;
-    *options = (struct inject_options){.pid = 0};
+    *options = (struct inject_options){.start_ticks = -1, .uid = -1, .gid = -1};
     for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
         case 'p':
             if (!parse_number(optarg, 2, 4194304, &number))
                 die(EXIT_USAGE, "--pid %s: expected a PID", optarg);
             options->pid = (pid_t)number;
+            break;
+        case 'b':
+            if (!parse_number(optarg, 0, LONG_MAX, &options->start_ticks))
+                die(EXIT_USAGE, "--start %s: expected a number of clock ticks", optarg);
+            break;
+        case 'o':
+            if (sscanf(optarg, "%ld:%ld", &options->uid, &options->gid) != 2)
+                die(EXIT_USAGE, "--owner %s: expected UID:GID", optarg);
             break;
         case 'g': options->run_cgroup_procs = optarg; break;
         case 't': options->final_cgroup_procs = optarg; break;
@@ -172,11 +187,26 @@ static void add_variable(struct inject_options *options, char *variable) {
     options->environment[count] = variable;
 }
 
+static bool is_expected_process(const struct inject_options *options) {
+    char status[4096], ids[256];
+    const long uid = options->uid, gid = options->gid;
+    if (options->start_ticks >= 0 && !has_start_ticks(options->pid, options->start_ticks))
+        return fail("process %d has exited", options->pid);
+    snprintf(ids, sizeof ids, "\nUid:\t%ld\t%ld\t%ld\t%ld\nGid:\t%ld\t%ld\t%ld\t%ld\n", uid, uid, uid, uid,
+             gid, gid, gid, gid);
+    return uid < 0 ||
+           (read_proc(options->pid, "status", status, sizeof status) > 0 && strstr(status, ids) != NULL) ||
+           fail("the credentials of process %d have changed", options->pid);
+}
+
 static bool inject(struct injection *injection) {
     pid_t pid = injection->options.pid;
     if (read_proc(pid, "cgroup", injection->cgroups, sizeof injection->cgroups) <= 0)
         return fail("process %d does not exist", pid);
-    if (!seize_all(&injection->tracee, pid)) return false;
+    /* The first check merely spares another process the stop. */
+    if (!is_expected_process(&injection->options) || !seize_all(&injection->tracee, pid) ||
+        !is_expected_process(&injection->options))
+        return false;
     injection->memory = open_memory(pid);
     if (injection->memory < 0) return false;
     injection->wake = injection->options.wake && injection->tracee.stopped;

@@ -18,6 +18,12 @@ long read_proc(pid_t pid, const char *file, char *text, size_t size);
 const char *read_stat(pid_t pid, char *text, size_t size);
 
 /*
+ * Returns whether the process has this start time, in clock ticks as in /proc/PID/stat, and so is not a later
+ * holder of the PID.
+ */
+bool has_start_ticks(pid_t pid, long long ticks);
+
+/*
  * Returns whether the signal is pending for the process as a whole (ShdPnd), as opposed to a single thread.
  */
 bool is_signal_pending(pid_t pid, int signal_number);

@@ -67,7 +67,8 @@ void hand_over_locks(const char *to, const char *from, char *const *locks) {
         if (fields != (source < 0 ? 4 : 2)) die(EXIT_USAGE, "invalid lock %s", *locks);
         uint32_t pid = lock.pid;
         lock.id = (uint32_t)number;
-        int fd = source < 0 ? copy_descriptor(holder, number) : fetch_lock_copy(source, &lock);
+        int fd =
+            source < 0 ? copy_descriptor_of_original(holder, number, *locks) : fetch_lock_copy(source, &lock);
         lock.pid = pid;
         if (fd < 0) continue;
         if (send_lock_copy(target, &lock, fd) != 0 || receive_lock_copy(target, &lock, &unused_fd) != 0)

@@ -5,12 +5,15 @@
  * system hangs.
  */
 #include "lib/linux-calls.h"
+#include "lib/proc.h"
 #include "streams/terminal-settings.h"
 #include "user-files/user-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -30,6 +33,15 @@ int copy_descriptor(long pid, long number) {
     pidfd = pidfd_open((pid_t)pid);
     cached_pid = pid;
     return pidfd < 0 ? -1 : pidfd_getfd(pidfd, (int)number);
+}
+
+int copy_descriptor_of_original(long pid, long number, const char *argument) {
+    const char *start = strchr(argument, '@');
+    int fd = copy_descriptor(pid, number);
+    if (fd < 0 || start == NULL || has_start_ticks((pid_t)pid, atoll(start + 1))) return fd;
+    close(fd);
+    errno = ESRCH;
+    return -1;
 }
 
 void query_terminal(const DescriptorRef *query) {

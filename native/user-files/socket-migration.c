@@ -35,7 +35,8 @@ static int connect_proxy(const char *address) {
 
 static int copy_socket(const char *text) {
     long pid, number;
-    int fd = sscanf(text, "%ld:%ld", &pid, &number) == 2 ? copy_descriptor(pid, number) : -1;
+    int fd =
+        sscanf(text, "%ld:%ld", &pid, &number) == 2 ? copy_descriptor_of_original(pid, number, text) : -1;
     if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", text);
     return fd;
 }

@@ -136,6 +136,12 @@ void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid);
 int copy_descriptor(long pid, long number);
 
 /*
+ * Like copy_descriptor(), for a descriptor that may be passed to a user's helper. If `argument` ends with
+ * "@START_TICKS", fails with ESRCH unless the descriptor comes from the process with that start time.
+ */
+int copy_descriptor_of_original(long pid, long number, const char *argument);
+
+/*
  * Description of a socket.
  * - `traffic`: the bytes transferred over a TCP connection, plus a penalty for small segments, which are
  *   costly to relay through the home node.

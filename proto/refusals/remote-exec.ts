@@ -29,6 +29,12 @@ export const REMOTE_EXEC_REFUSALS = {
     summary: 'krgrun exited or was killed during the launch.',
     remedy: 'Run the command again.',
   },
+  'launch-pid-in-use': {
+    kind: 'busy',
+    message: ({ pid }: { pid: number }) => `an earlier process with the PID ${pid} has not ended completely`,
+    summary: "The home node still has the record of an earlier process with krgrun's PID.",
+    remedy: 'Run the command again.',
+  },
   'launch-interrupted': {
     kind: 'failed',
     message: ({ node }: { node: string }) => `the agent on ${node} was restarted during the migration`,

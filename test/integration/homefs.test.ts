@@ -349,7 +349,11 @@ test('hands over the locks of a migrating process only after the server has ackn
   const signal = (name: NodeJS.Signals): void =>
     home.pids().forEach((pid) => process.kill(Number(pid), name));
   signal('SIGSTOP');
-  const taken = locks.takeFromLocal([{ pid: 70_001, outerPid: process.pid }], [], ['70001:1']);
+  const taken = locks.takeFromLocal(
+    [{ pid: 70_001, outerPid: process.pid, stat: { startTicks: 0 } }],
+    [],
+    ['70001:1'],
+  );
   await delay(100);
   const early = handedOver.length;
   signal('SIGCONT');

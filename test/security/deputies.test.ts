@@ -5,7 +5,7 @@ import { chmodSync, copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, asUser, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
-import { migrateTo, scratchDirectory, locateProcess } from '../helpers/migration';
+import { eventually, migrateTo, scratchDirectory, locateProcess } from '../helpers/migration';
 import { callAgent } from '../helpers/node-client';
 import type { TestProcess } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
@@ -85,4 +85,23 @@ test("ignores an attacker's claim that a root-owned file is open for appending",
   await lab.output('n1', ['kill', String(pid)]);
   await run.waitForOutput(/^append False$/m);
   marker.kill();
+});
+
+test("forgets a deputy whose connection the user keeps open, once root's process has the PID", async () => {
+  const { child: pid } = await start(ATTACKER);
+  await migrateTo(lab, pid, 'n2');
+  const holder = startAsUser(lab, 'n1', `exec python3 ${attackScript} hold ${pid}`);
+  await holder.waitForOutput(/^waits$/m);
+  const takePid = `while [ -e /proc/${pid} ]; do sleep 0.05; done
+    until echo ${pid - 1} >/proc/sys/kernel/ns_last_pid; sleep 1000 & [ $! = ${pid} ]; do kill $!; done
+    echo taken; read -r; kill ${pid}; wait ${pid}; echo status $?`;
+  const victim = lab.spawn('n1', ['bash', '-c', takePid]);
+  await victim.waitForOutput(/^taken$/m);
+  await eventually(
+    async () => JSON.stringify(await callAgent(lab, 'n1', (agent) => agent.log({ last: 0 }))),
+    (log) => log.includes(`${pid} (sleep) on n2 was killed on its home node`),
+  );
+  victim.stdin.write('\n');
+  await victim.waitForOutput(/^status 143$/m);
+  holder.kill();
 });

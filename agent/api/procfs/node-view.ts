@@ -24,6 +24,7 @@ import {
   EXTRA_MACHINE_FILES,
   PRIVATE_FILES,
   readMachineText,
+  readOwnerStamp,
   readViewOwner,
   readViewText,
 } from '../../platform/linux/proc/view-files';
@@ -123,6 +124,9 @@ export class ViewSource {
     const visible = this.listing.visibleProcesses();
     for (let index = 0; index < visible.length; index += BATCH_SIZE) {
       const batch = visible.slice(index, index + BATCH_SIZE);
+      const stamps = includesPrivateFiles(requested.names)
+        ? new Map(batch.map(({ outerPid }) => [outerPid, readOwnerStamp(outerPid)]))
+        : undefined;
       const texts = await this.readMemory(batch, requested, previousCache, visible.length);
       await breathe(); // let the event loop serve other requests
       for (const process of batch) {
@@ -134,7 +138,7 @@ export class ViewSource {
           texts,
         );
         if (processRow === undefined) continue;
-        rows.push(processRow);
+        rows.push(withoutStaleFiles(processRow, process.outerPid, stamps?.get(process.outerPid)));
         if (kinds.includes('threads') && process.stat.threads > 1)
           rows.push(...this.buildThreadRows(process, processRow));
       }
@@ -205,6 +209,7 @@ export class ViewSource {
     if (name !== 'fd' && partNumberOf(name) === undefined) return { error: EINVAL, ...emptyFile };
     const process = this.findProcess(pid);
     if (process === undefined) return { error: ESRCH, ...emptyFile };
+    const stamp = readOwnerStamp(process.outerPid);
     const owner = readViewOwner(process.outerPid, name);
     const memoryFile = MEMORY_FILES.find((file) => file === name);
     const text =
@@ -217,7 +222,7 @@ export class ViewSource {
         : (await this.agent.files.procMemory.read(memoryFile, [process], MAX_ENVIRONMENT_BYTES))[0]?.toString(
             'latin1',
           );
-    return owner === undefined || text === undefined
+    return owner === undefined || text === undefined || stamp !== readOwnerStamp(process.outerPid)
       ? { error: ENOENT, ...emptyFile }
       : { error: 0, uid: owner.uid, gid: owner.gid, text: Buffer.from(text, 'latin1') };
   }
@@ -396,6 +401,13 @@ function permittedFileNames(
   )
     return names;
   return names.filter((name) => !PRIVATE_FILES.includes(name));
+}
+
+// Drops the private files from a row if the process or its owner has changed since `stamp` was read.
+function withoutStaleFiles(row: ViewRow, outerPid: number, stamp: string | undefined): ViewRow {
+  return stamp === undefined || stamp === readOwnerStamp(outerPid)
+    ? row
+    : { ...row, files: new Map([...row.files].filter(([name]) => !PRIVATE_FILES.includes(name))) };
 }
 
 // Rewrites the status file for the cluster. For a sleeping process, the previous result is reused unless its

@@ -10,14 +10,14 @@ import { decodeControl, encodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { NativeSockets } from '../../platform/native/native-sockets';
-import type { UserFiles } from '../../platform/native/user-files';
+import { holderSuffix, type UserFiles } from '../../platform/native/user-files';
 import type { FileServers, RunningServer } from './file-servers';
 import { sendArrivalOutcome } from './endpoint';
 
 const LOCKS_TIMEOUT_MS = 2000;
 
 /** A process of a migrating tree. */
-type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid'>;
+type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid'> & { readonly stat: { readonly startTicks: number } };
 
 type Server = Pick<RunningServer, 'id' | 'number' | 'link'>;
 
@@ -63,12 +63,15 @@ export class HomeLocks {
     descriptors: readonly ProcessFd[],
     extraArgs: readonly string[],
   ): Promise<void> {
-    const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
+    const holders = new Map(processes.map((process) => [process.pid, process]));
     // Skip POSIX locks, which belong to a process and cannot be passed on. Two processes can hold the same
     // read lock, so the guest can acquire its own.
     const wanted = descriptors
       .filter(({ fd }) => fd.locks.some((kind) => kind !== 'POSIX'))
-      .map(({ pid, fd }) => `${pid}:${fd.fd}:${outerPids.get(pid)}:${Number(fd.locks.includes('FLOCK'))}`);
+      .map(({ pid, fd }) => {
+        const holder = holders.get(pid);
+        return `${pid}:${fd.fd}:${holder?.outerPid}:${Number(fd.locks.includes('FLOCK'))}${holderSuffix(holder)}`;
+      });
     const pids = processes.map(({ pid }) => pid);
     await this.handOver(pids, '', [...wanted, ...extraArgs]);
   }

@@ -267,7 +267,7 @@ async function handOverLocalLocks(
   const otherLocks = transferredLocks.filter(
     ({ pid, fd }) => !lmdbLocks.some((item) => item.pid === pid && item.fd.fd === fd.fd),
   );
-  await agent.homeLocks.takeFromLocal(processes, otherLocks, lmdbHandoverArgs(lmdbLocks));
+  await agent.homeLocks.takeFromLocal(processes, otherLocks, lmdbHandoverArgs(lmdbLocks, processes));
 }
 
 // Refuses to migrate a tree that holds a lock in the sandbox of another home node. The tree's own home node

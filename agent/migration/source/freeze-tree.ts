@@ -299,7 +299,7 @@ function readSettledState(tid: number): string {
 
 /** Builds the per-process entries of the recovery record. Call once the tree is frozen. */
 export function describeFrozenProcesses(
-  { processes, locked, ownLocked, terminals }: TreeFacts,
+  { processes, locked, ownLocked, terminals, user }: TreeFacts,
   lazy: readonly LazyProcess[],
 ): FrozenProcess[] {
   const privateByPid = findPrivateResources(
@@ -315,6 +315,7 @@ export function describeFrozenProcesses(
       pid,
       outerPid,
       startTicks: stat.startTicks,
+      ...(user === null ? {} : { owner: { uid: user.uid, gid: user.gid } }),
       comm: stat.comm,
       args: readArgs(outerPid),
       dumpedSignals: [],

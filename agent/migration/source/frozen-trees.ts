@@ -20,6 +20,8 @@ export interface FrozenProcess {
   readonly pid: number;
   readonly outerPid: number;
   readonly startTicks: number;
+  /** The user and group at the freeze. Undefined for a tree of root's. */
+  readonly owner?: { readonly uid: number; readonly gid: number };
   readonly comm: string;
   readonly args: readonly string[];
   /**

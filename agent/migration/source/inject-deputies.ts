@@ -57,6 +57,8 @@ export function injectArguments(
     FrozenProcess,
     | 'pid'
     | 'outerPid'
+    | 'startTicks'
+    | 'owner'
     | 'comm'
     | 'args'
     | 'dumpedSignals'
@@ -70,7 +72,7 @@ export function injectArguments(
   channels: readonly ChannelPlan[],
   holderProcs?: string,
 ): string[] {
-  const { ownLocked = [] } = process;
+  const { ownLocked = [], owner } = process;
   const environment = [
     `KRG_DEPUTY=${process.pid}`,
     `KRG_ADDRESS=${deputy.address}`,
@@ -84,6 +86,9 @@ export function injectArguments(
   return [
     '--pid',
     String(process.outerPid),
+    '--start',
+    String(process.startTicks),
+    ...(owner === undefined ? [] : ['--owner', `${owner.uid}:${owner.gid}`]),
     '--procs',
     procs,
     ...(finalProcs === undefined ? [] : ['--stay', finalProcs]),

@@ -3,6 +3,7 @@
 // home node may therefore have the database open, or open the database while the tree is remote.
 import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import type { ImageLock } from '../../platform/criu/image-locks';
+import { holderSuffix } from '../../platform/native/user-files';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { hasLockAt, type ProcFd } from '../../platform/linux/proc/proc';
 import { isLmdbLockFile } from '../preflight/databases';
@@ -77,13 +78,20 @@ export async function restoreSharedLmdbLocks(
 
 /**
  * Formats the arguments with which krg-user-files hands the exclusive locks to the homefs server that will
- * hold them for the tree.
+ * hold them for the tree. The holders were found before the freeze, and the server runs as the user. A holder
+ * that is not among the `frozen` processes is therefore skipped: it may run a setuid program by now.
  */
-export function lmdbHandoverArgs(holders: readonly LmdbLockHolder[]): string[] {
+export function lmdbHandoverArgs(
+  holders: readonly LmdbLockHolder[],
+  frozen: readonly NodeProcess[],
+): string[] {
   const LOCK_KIND_SANDBOX = 2; // LOCK_KIND_SANDBOX in native/lib/lock-copies.h
-  return groupByDatabase(holders).flatMap(([first, ...rest]) =>
-    [first, ...rest].map(({ pid }) => `${pid}:${first.fd.fd}:${first.outerPid}:${LOCK_KIND_SANDBOX}`),
-  );
+  const processes = new Map(frozen.map((process) => [process.outerPid, process]));
+  return groupByDatabase(holders.filter(({ outerPid }) => processes.has(outerPid))).flatMap((group) => {
+    const [{ fd, outerPid }] = group;
+    const source = `${fd.fd}:${outerPid}:${LOCK_KIND_SANDBOX}${holderSuffix(processes.get(outerPid))}`;
+    return group.map(({ pid }) => `${pid}:${source}`);
+  });
 }
 
 /**

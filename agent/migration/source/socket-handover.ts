@@ -8,6 +8,7 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import type { TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 import { formatSocketArg } from '../common/socket-argument';
+import { holderSuffix } from '../../platform/native/user-files';
 
 type Dependencies = Pick<AgentContext, 'guests' | 'homeSockets' | 'peers' | 'sandboxes'>;
 
@@ -21,8 +22,10 @@ export async function disconnectSyslog(
   { files }: Pick<AgentContext, 'files'>,
   { processes, syslogSockets }: Pick<TreeFacts, 'processes' | 'syslogSockets'>,
 ): Promise<void> {
-  const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
-  const args = syslogSockets.map(({ pid, fd }) => `${outerPids.get(pid)}:${fd.fd}`);
+  const holders = new Map(processes.map((process) => [process.pid, process]));
+  const args = syslogSockets.map(
+    ({ pid, fd }) => `${holders.get(pid)?.outerPid}:${fd.fd}${holderSuffix(holders.get(pid))}`,
+  );
   if (args.length > 0) await files.run(['disconnect', ...args]);
 }
 
@@ -40,11 +43,14 @@ export async function handOverSockets(
   const { processes } = facts;
   const sockets = facts.sockets.filter(({ state }) => state !== 'ping');
   if (sockets.length === 0) return;
-  const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
+  const holders = new Map(processes.map((process) => [process.pid, process]));
   const argsFor = (isOwn: boolean): string[] =>
     sockets
       .filter((socket) => socket.isDirect === isOwn)
-      .map((socket) => formatSocketArg(outerPids.get(socket.pid), socket));
+      .map((socket) => {
+        const holder = holders.get(socket.pid);
+        return formatSocketArg(holder?.outerPid, socket) + holderSuffix(holder);
+      });
   const directSockets = argsFor(true);
   const proxiedSockets = argsFor(false);
   const sandbox = agent.guests.get(root.pid)?.record.sandbox;

@@ -33,11 +33,12 @@ export class PrioritySync {
     const changed: Promise<void>[] = [];
     for (const tree of this.agent.remoteTrees.all()) {
       for (const processPid of tree.record.pids) {
-        const current = attempt(() => getPriority(tree.outerPid(processPid)));
+        const outerPid = tree.recordedOuterPid(processPid);
+        const current = attempt(() => getPriority(outerPid));
         if (current === undefined) continue;
         const before = tree.priorities.get(processPid);
         if (before === undefined) tree.priorities.set(processPid, current);
-        else if (before !== current)
+        else if (before !== current && tree.outerPid(processPid) === outerPid)
           changed.push(
             this.sendPriority(tree, processPid, current).then(
               (isApplied) => void (isApplied && tree.priorities.set(processPid, current)),

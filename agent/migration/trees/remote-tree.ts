@@ -45,6 +45,7 @@ const SILENCE_REPORT_AFTER_MS = 3000; // a quick reconnection is not worth repor
 // Bounds the time to notice that a node is back. In the meantime, the guest blocks on its pipes.
 const MAX_RETRY_DELAY_MS = 2000;
 const MAX_REASON_LENGTH = 200;
+const UNASSIGNABLE_PID = 2 ** 22; // the kernel's PID_MAX_LIMIT
 
 interface RemoteTreeEvents {
   /**
@@ -123,8 +124,20 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     }
   }
 
-  /** Returns a deputy's PID in the agent's PID namespace. */
+  /**
+   * Returns a deputy's PID in the agent's PID namespace. A deputy's child can keep the connection, and thus
+   * the record, alive after the deputy has exited. If another process has taken the PID since, the result is
+   * a PID that no process can have.
+   */
   outerPid(pid: number): number {
+    const outerPid = this.recordedOuterPid(pid);
+    const expected = this.record.startTicks?.[pid];
+    const isReused = expected !== undefined && (readStat(outerPid)?.startTicks ?? expected) !== expected;
+    return isReused ? UNASSIGNABLE_PID : outerPid;
+  }
+
+  /** Like `outerPid`, but without the cost of the check. For polls, which must verify before they act. */
+  recordedOuterPid(pid: number): number {
     return this.record.outerPids?.[pid] ?? pid;
   }
 
@@ -150,6 +163,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private async connectMissing(isOriginal: (pid: number) => boolean): Promise<void> {
     let isChanged = false;
     for (const pid of this.record.pids) {
+      if (this.outerPid(pid) === UNASSIGNABLE_PID) this.deputies.get(pid)?.close();
       if (this.deputies.has(pid) || isOriginal(pid)) continue;
       try {
         const deputyLink = await this.openDeputy(pid);

@@ -18,6 +18,7 @@ import { hasCapability } from '../../../proto/capabilities';
 import { effectiveSetsFor } from '../../../proto/capability-cgroup';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Cgroups } from '../../platform/linux/cgroups';
+import { readStat } from '../../platform/linux/proc/proc';
 import { RecordStore, type HomeRecord, type CheckpointRecord } from '../../platform/daemon/record-store';
 
 const END_TIMEOUT_MS = 5000;
@@ -152,12 +153,14 @@ export class RemoteTrees {
 
   /**
    * The commit point of a migration. After the method returns, the tree belongs on the node in `record`,
-   * whichever agent crashes later. If the method throws, nothing was committed.
+   * whichever agent crashes later. If the method throws, nothing was committed. Before a first commit, the
+   * caller must have just verified that the original processes still exist.
    */
   commitMigration(plan: Pick<MigrationPlan, 'before' | 'source'>, record: HomeRecord): RemoteTree {
-    if (!mayCommit(this.trees.get(record.pid)?.record, plan))
+    const previous = this.trees.get(record.pid)?.record;
+    if (!mayCommit(previous, plan))
       throw new Error(`the record of ${record.pid} changed during the migration`);
-    return this.commit(record);
+    return this.commit({ ...record, startTicks: previous?.startTicks ?? readStartTicks(record) });
   }
 
   /** Writes a tree's record to disk and updates the copy in memory. */
@@ -390,6 +393,10 @@ export class RemoteTrees {
   close(): void {
     for (const tree of this.trees.values()) tree.close();
   }
+}
+
+function readStartTicks({ pids, outerPids }: HomeRecord): Record<number, number> {
+  return Object.fromEntries(pids.map((pid) => [pid, readStat(outerPids?.[pid] ?? pid)?.startTicks ?? -1]));
 }
 
 // An undefined `status` means that the deputy was killed on this node.

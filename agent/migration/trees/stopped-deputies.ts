@@ -40,10 +40,10 @@ export class StoppedDeputies {
     const samples = new Map<number, DeputySample>();
     for (const tree of this.remoteTrees.all()) {
       for (const processPid of tree.record.pids) {
-        const outerPid = tree.outerPid(processPid);
+        const outerPid = tree.recordedOuterPid(processPid);
         const sample = this.sampleDeputy(outerPid);
         samples.set(outerPid, sample);
-        if (sample.stopId === undefined) continue;
+        if (sample.stopId === undefined || tree.outerPid(processPid) !== outerPid) continue;
         if (tree.takeContinued(processPid, sample.stopId)) this.continueDeputy(outerPid);
         // runs at every poll, so that a stop is sent again after the relay reconnects
         else tree.forwardStop(processPid, sample.stopId, sample.withGroup);

@@ -179,6 +179,8 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
    * to processes that were forked inside the guest PID namespace.
    */
   readonly outerPids?: Readonly<Record<number, number>>;
+  /** The start time of each deputy by cluster PID, which tells a deputy from a later holder of its PID. */
+  readonly startTicks?: Readonly<Record<number, number>>;
   /** Processes whose deputy has died, and about which the remote node has not been notified yet. */
   readonly unreportedKills?: readonly number[];
   /** Processes whose deputy was killed together with its whole process group. */

@@ -453,3 +453,11 @@ function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFil
   }
   return { open: processes };
 }
+
+/**
+ * Returns the suffix of a socket or lock argument that makes krg-user-files verify the holder's start time.
+ * The user can kill a frozen process, and let another process take the PID.
+ */
+export function holderSuffix(holder: { readonly stat: { readonly startTicks: number } } | undefined): string {
+  return `@${holder?.stat.startTicks ?? -1}`;
+}

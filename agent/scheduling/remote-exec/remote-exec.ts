@@ -88,6 +88,8 @@ export class RemoteExec {
   ): Promise<Refusal | undefined> {
     const { pid } = remoteProgram.facts.process;
     const { remoteTrees } = this.agent;
+    // A record belongs to an earlier holder of the PID, whose user may still hold the deputy's connection.
+    if (remoteTrees.get(pid) !== undefined) return refuse('launch-pid-in-use', { pid }).error;
     if (!remoteTrees.lock(pid)) return refuse('migration-in-progress', { pid }).error;
     const launching = this.launchLocked(remoteProgram, target, client).finally(() => {
       remoteTrees.unlock(pid);
@@ -106,7 +108,7 @@ export class RemoteExec {
     const appendReleases: (() => void)[] = [];
     try {
       this.lastMigrationId = nextMigrationId(this.lastMigrationId, Date.now(), Math.random());
-      const plan = planMigration(this.agent.peers.self.id, this.agent.remoteTrees.get(pid)?.record, {
+      const plan = planMigration(this.agent.peers.self.id, undefined, {
         pid,
         target: target.id,
         migrationId: this.lastMigrationId,

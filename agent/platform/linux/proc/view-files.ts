@@ -1,7 +1,7 @@
 // Reads the local /proc files that appear in krg's cluster-wide /proc (docs/design/pids-and-proc.md). The
 // files are allowlisted, because a future kernel may add a file that blocks or has side effects when read.
 import { lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { attempt, listTasks } from './proc';
+import { attempt, listTasks, readStat } from './proc';
 import { readProcFile, readLongProcFile } from './read-text';
 
 /**
@@ -58,6 +58,15 @@ function listDescriptors(folder: string): string {
 /** Returns the owner of a file in /proc/PID. The owner is root if the process is non-dumpable. */
 export function readViewOwner(pid: number, name: string): { uid: number; gid: number } | undefined {
   return attempt(() => lstatSync(`/proc/${pid}/${name}`));
+}
+
+/**
+ * Returns a value that changes when the PID passes to another process, or the process's private files to
+ * another owner. Data from an asynchronous read has a known owner only if the value is equal before and after.
+ */
+export function readOwnerStamp(pid: number): string {
+  const owner = readViewOwner(pid, 'environ');
+  return `${readStat(pid)?.startTicks}:${owner?.uid}:${owner?.gid}`;
 }
 
 /** Lists the threads of a process, except the main thread. */

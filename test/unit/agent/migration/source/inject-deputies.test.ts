@@ -33,6 +33,8 @@ test('gives each deputy the channels of its own descriptors, and the name and ar
   const member = {
     pid: 65602,
     outerPid: 65602,
+    startTicks: 77,
+    owner: { uid: 1000, gid: 100 },
     comm: 'a (b) c',
     args: ['awk', '1'],
     dumpedSignals: [2, 15],
@@ -46,6 +48,10 @@ test('gives each deputy the channels of its own descriptors, and the name and ar
   ).toEqual([
     '--pid',
     '65602',
+    '--start',
+    '77',
+    '--owner',
+    '1000:100',
     '--procs',
     '/c/cgroup.procs',
     '--stay',
