@@ -10,6 +10,7 @@
 
 #include "lib/control.h"
 #include "streams/replay-buffer.h"
+#include "streams/shared-pipes.h"
 
 #include <stdlib.h>
 
@@ -39,10 +40,9 @@ static void replay_input(struct channel *channel, uint64_t input_offset) {
     struct sender *sender = &channel->sender;
     if (!sender->exists) return;
     size_t secret_bytes = replay_requeue_input(sender->replay, &sender->ring, sender->base);
-    if (input_offset > sender->base)
-        ring_drop(&sender->ring, (size_t)(input_offset - sender->base) < sender->ring.length
-                                     ? (size_t)(input_offset - sender->base)
-                                     : sender->ring.length);
+    if (input_offset > sender->base) drop_sent(sender, (size_t)(input_offset - sender->base));
+    else if (sender->base - input_offset > sender->history.length) sender->history.length = 0;
+    else sender->history.length -= (size_t)(sender->base - input_offset);
     for (int i = 0; i < sender->marks.count; i++) sender->marks.offsets[i] -= secret_bytes;
     sender->base = sender->sent = input_offset;
     sender->eof |= sender->reader_closed;

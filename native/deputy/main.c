@@ -245,6 +245,7 @@ static void open_channels(struct streams *streams) {
         struct channel *channel = &streams->channels[i];
         if (channel->kind != KIND_FILE) fdio_open(&channel->io, channel->io.fd, channel_fdio_mode(channel));
         channel->sender.demand_driven = channel->shared;
+        channel->sender.keeps_history = is_shared_input(channel);
         if (keeps_lines(channel)) channel->operations = &line_operations;
     }
 }

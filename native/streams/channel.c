@@ -60,7 +60,7 @@ void drop_first_eof_mark(struct eof_marks *marks) {
 void sender_acknowledged(struct sender *sender, uint64_t offset) {
     if (offset <= sender->base || offset > sender_end(sender)) return;
     replay_record_input(sender->replay, &sender->ring, (size_t)(offset - sender->base));
-    ring_drop(&sender->ring, (size_t)(offset - sender->base));
+    drop_sent(sender, (size_t)(offset - sender->base));
     sender->base = offset;
     if (sender->sent < offset) sender->sent = offset;
 }
@@ -116,6 +116,7 @@ void stop_sender(struct channel *channel) {
     struct sender *sender = &channel->sender;
     if (!sender->exists || sender->reader_closed) return;
     replay_record_input(sender->replay, &sender->ring, (size_t)(sender->sent - sender->base));
+    drop_sent(sender, (size_t)(sender->sent - sender->base));
     ring_drop(&sender->ring, sender->ring.length);
     sender->base = sender->sent;
     sender->reader_closed = true;

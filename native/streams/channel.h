@@ -48,6 +48,8 @@ struct sender {
     bool demand_driven;           /* read only as much as the peer has requested */
     uint64_t demand_limit;        /* read up to this offset; no demand once the offset is reached */
     bool by_line;                 /* a read may exceed the demand to complete the next line */
+    bool keeps_history;           /* the peer may ask to return input; see shared-pipes.h */
+    struct ring history;          /* the most recent bytes before `base` */
     struct replay_buffer *replay; /* shared with the receiver; NULL: nothing is recorded */
 };
 

@@ -74,14 +74,15 @@ size_t peek_line_length(const struct channel *channel) {
 
 /*
  * Return of unread shared input. When the migrated process closes the pipe, the shim sends the unread bytes
- * in the HUP frame ("the reader has closed"), and the deputy writes them back into the original pipe.
+ * in the HUP frame ("the reader has closed"), and the deputy writes as many bytes back into the original
+ * pipe. The deputy takes those bytes from its own history, because the next reader may be an unconfined
+ * shell.
  */
 
 /* A pipe holds no more than MAX_UNREAD_BYTES, unless root has enlarged the pipe. */
 enum { MAX_UNREAD_BYTES = 1 << 20, READ_CHUNK_BYTES = 65536 };
 
-/* Only pipes qualify, because data cannot be pushed back into a socket or terminal. */
-static bool is_shared_input(const struct channel *channel) {
+bool is_shared_input(const struct channel *channel) {
     return channel->shared && channel->kind == KIND_PIPE && channel->directions == DIRECTION_IN &&
            channel->io.fd >= 0;
 }
@@ -99,6 +100,14 @@ static void append_ring(struct ring *to, const struct ring *from, size_t offset)
         const unsigned char *bytes = ring_span(from, offset, &size);
         ring_append(to, bytes, size);
     }
+}
+
+void drop_sent(struct sender *sender, size_t size) {
+    struct ring *history = &sender->history, sent = sender->ring;
+    sent.length = min_size(size, sent.length);
+    if (sender->keeps_history) append_ring(history, &sent, 0);
+    if (history->length > MAX_UNREAD_BYTES) ring_drop(history, history->length - MAX_UNREAD_BYTES);
+    ring_drop(&sender->ring, sent.length);
 }
 
 void collect_unread(struct channel *channel) {
@@ -151,12 +160,14 @@ static void push_back_unread(const struct channel *channel, struct reader *unrea
     const struct sender *sender = &channel->sender;
     uint64_t received = read_u64(unread);
     if (!unread->ok || !is_shared_input(channel) || !sender->exists || sender->reader_closed ||
-        received < sender->base)
+        received < sender->base || received > sender_end(sender))
         return;
     struct ring all = {0};
-    ring_append(&all, unread->pos, bytes_left(unread));
-    /* Add the bytes that the deputy had read but the shim had not received when the reader closed. */
-    append_ring(&all, &sender->ring, (size_t)(received - sender->base));
+    append_ring(&all, &sender->history, 0);
+    append_ring(&all, &sender->ring, 0);
+    /* Keep the unread bytes, and the bytes that the deputy had read but the shim had not received. */
+    size_t received_bytes = sender->history.length + (size_t)(received - sender->base);
+    ring_drop(&all, received_bytes - min_size(bytes_left(unread), received_bytes));
     /* A regular file still contains the data, so seeking back is enough. */
     if (channel->io.regular) {
         lseek(channel->io.fd, -(off_t)all.length, SEEK_CUR);

@@ -32,8 +32,14 @@ size_t peek_line_length(const struct channel *channel);
 
 /*
  * Return of unread shared input. When the migrated process closes the pipe, the shim sends the unread bytes
- * in the HUP frame, and the deputy writes them back into the original pipe.
+ * in the HUP frame, and the deputy writes its own copy of those bytes back into the original pipe.
  */
+
+/* Only pipes qualify, because data cannot be pushed back into a socket or terminal. */
+bool is_shared_input(const struct channel *channel);
+
+/* Drops up to `size` bytes from the sender's ring, into the history if it is kept. Does not change `base`. */
+void drop_sent(struct sender *sender, size_t size);
 
 /*
  * Saves the input that the reader left in a shared pipe, followed by the input not yet written to the pipe.
@@ -46,6 +52,6 @@ void send_hup(const struct channel *channel, struct connection *connection);
 
 /*
  * Handles a HUP frame: the peer's reader has closed. `unread` holds the peer's received offset and the unread
- * bytes, which a deputy returns to a shared pipe.
+ * bytes, of which a deputy uses only the number.
  */
 void apply_hup(struct channel *channel, struct reader *unread);

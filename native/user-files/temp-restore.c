@@ -105,7 +105,9 @@ static int open_parent(const char *path) {
             die_cannot_create();
         if ((parent.st_mode & S_IWOTH) != 0 && found.st_uid != 0 && found.st_uid != geteuid())
             die_name_taken();
-        int next = openat(directory, name, O_PATH | O_DIRECTORY | O_CLOEXEC);
+        /* Root may have made /tmp a link. An untrusted node may have planted a link of the user's. */
+        int next =
+            openat(directory, name, O_PATH | O_DIRECTORY | O_CLOEXEC | (found.st_uid == 0 ? 0 : O_NOFOLLOW));
         if (next < 0) die_cannot_create();
         close(directory);
         directory = next;

@@ -129,6 +129,12 @@ test.each(['mkdir -m 777 a', 'mkdir -m 777 bobs; ln -s bobs a'])(
   },
 );
 
+test("does not restore through a link of the user's that has replaced a part of $TMPDIR", () => {
+  expect(runScript(`${IN_TMPDIR}; anna 'mkdir config; ln -s config a'; restore; ls config`)).toMatch(
+    /^krg-user-files: cannot recreate .*: Not a directory\n$/,
+  );
+});
+
 test('archives nothing from a $TMPDIR that is a symlink', () => {
   expect(
     runScript(`

@@ -96,6 +96,19 @@ test('a compromised deputy cannot reach files, sockets, programs or the memory o
   ]);
 });
 
+test.each([
+  ['bytes that the shim has replaced', 'XXX', 'defrest'],
+  ['more bytes than the shim has received', 'X'.repeat(100), 'abcdefrest'],
+])('a deputy returns only the original input to a shared pipe, instead of %s', (_name, unread, expected) => {
+  const args = [
+    join(__dirname, '../fixtures/return-input.py'),
+    NATIVE_DIRECTORY,
+    JSON.stringify(FRAME),
+    unread,
+  ];
+  expect(execFileSync('python3', args, { encoding: 'utf8', timeout: 30_000 })).toBe(expected);
+});
+
 describe('krg-precopy', () => {
   const directory = join(scratch.path, 'images');
   let precopy: PrecopyHelper;

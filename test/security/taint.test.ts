@@ -195,6 +195,36 @@ test.each([
   90_000,
 );
 
+test('gives an untrusted node no local connection that opens while the node delays the freeze', async () => {
+  const server = lab.spawn('n1', ['python3', '-u', '-m', 'http.server', '8096'], { cwd: '/' });
+  started.push(server);
+  await server.waitForOutput(/^Serving/m);
+  const shell = await startShell('krgrun --home --allow-untrusted');
+  await hostile.forge(
+    'Prepare',
+    '(reply) => new Promise((resolve) => { hostile.proceed = () => resolve(reply); })',
+  );
+  const outcome = migrationOutcome(shell.pid, 'n2');
+  await eventually(() => hostile.run<boolean>("return 'proceed' in hostile"), Boolean);
+  await shell.run('exec 7<>/dev/tcp/127.0.0.1/8096');
+  await hostile.run('hostile.proceed()');
+  expect(await outcome).toMatch(/n2 gets no connections to programs on the home node/);
+}, 90_000);
+
+test('exports an open directory as read-only, and keeps working directories below it writable', async () => {
+  await onHome(`cd /srv; mkdir -m 700 data data/first data/second; echo DATA >data/input
+    chmod 600 data/input; chown -R ${ANNA} data`);
+  const first = await startShell('krgrun --allow-untrusted --node n2', '/srv/data/first');
+  const second = await startShell('krgrun --home --allow-untrusted', '/srv/data/second');
+  await second.run('exec 7<.. 8<.');
+  const script = 'echo x >new && echo x >$PWD/new && cat /srv/data/input; echo x >/srv/data/planted';
+  for (const node of ['n2', 'n1']) {
+    await migrateTo(lab, second.pid, node);
+    for (const shell of [first, second])
+      expect(await shell.run(script)).toMatch(/^DATA\n.*Read-only file system$/);
+  }
+}, 90_000);
+
 describe('a tainted tree at home', () => {
   async function startTainted(): Promise<Shell> {
     const shell = await startShell('krgrun --allow-untrusted --node n2');

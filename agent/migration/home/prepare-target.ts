@@ -23,7 +23,7 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
-import { findLocalConnection, userSettingsOf } from '../trees/taint';
+import { localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import type { AgentContext } from '../../context';
 
 const CONSIDER_TIMEOUT_MS = 5_000; // shorter than a client's timeout for the Destinations RPC
@@ -152,10 +152,7 @@ function whyStillConnected(
   { taint }: MigrationSubject,
   description: PrepareRequest['description'],
 ): Refusal | undefined {
-  const found = taint === undefined ? findLocalConnection(description ?? {}) : undefined;
-  return (
-    found && refusal('local-connection-on-untrusted-node', { pid: found.pid ?? 0, fd: found.fd ?? 0, node })
-  );
+  return taint === undefined ? localConnectionRefusal(description ?? {}, node) : undefined;
 }
 
 function filesInUse({ description }: PrepareRequest): NonNullable<TreeDescription['files']> {

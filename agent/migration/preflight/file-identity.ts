@@ -326,7 +326,7 @@ function differentFileRefusal(file: FileIdentity__Output): Refusal {
 
 /** Describes a process's file for a refusal message, as in "the open file /tmp/x". */
 export function describeFile({ path, use }: Pick<FileIdentity__Output, 'path' | 'use'>): string {
-  if (use === 'cwd') return `the working directory ${path}`;
+  if (use === 'cwd' || use === 'open-cwd') return `the working directory ${path}`;
   return `the ${USES_WITHOUT_DESCRIPTOR.has(use) ? '' : 'open '}${use === 'directory' ? 'directory' : 'file'} ${path}`;
 }
 

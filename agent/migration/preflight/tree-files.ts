@@ -17,6 +17,7 @@ export type FileUse =
   | 'read'
   | 'written'
   | 'appended'
+  | 'open-cwd' // a working directory that is also open
   | 'directory'
   | 'cwd';
 
@@ -50,6 +51,7 @@ const STRICTEST_FIRST: readonly FileUse[] = [
   'written',
   'appended',
   'read',
+  'open-cwd',
   'directory',
   'cwd',
 ];
@@ -72,7 +74,7 @@ export function listTreeFiles(
         procPath: map.procPath,
         inode: map.inode,
       })),
-    ...descriptors.flatMap(({ fd }) => treeFileOfFd(fd)),
+    ...descriptors.flatMap(({ fd }) => treeFileOfFd(fd, workingDirectories)),
     ...workingDirectories.map(({ path, procPath }): TreeFile => ({ path, use: 'cwd', procPath })),
   ];
   const files = new Map<string, TreeFile>();
@@ -88,12 +90,14 @@ export function listTreeFiles(
   );
 }
 
-function treeFileOfFd(fd: ProcFd): TreeFile[] {
+function treeFileOfFd(fd: ProcFd, workingDirectories: readonly Pick<TreeFile, 'path'>[]): TreeFile[] {
   const { link: path, procPath, inode } = fd;
   if (!path.startsWith('/')) return [];
   const descriptors = [fd];
-  if ((fd.mode & constants.S_IFMT) === constants.S_IFDIR)
-    return [{ path, use: 'directory', procPath, inode, descriptors }];
+  if ((fd.mode & constants.S_IFMT) === constants.S_IFDIR) {
+    const use = workingDirectories.some((item) => item.path === path) ? 'open-cwd' : 'directory';
+    return [{ path, use, procPath, inode, descriptors }];
+  }
   return isRegular(fd) ? [{ path, use: useOf(fd), procPath, inode, descriptors }] : [];
 }
 

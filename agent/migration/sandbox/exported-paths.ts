@@ -12,12 +12,11 @@ export interface UsedFile {
 }
 
 const TEMP_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'];
-const DIRECTORY_USES = new Set(['cwd', 'directory']);
-const WRITING_USES = new Set(['written', 'appended', 'shared']);
+const WRITING_USES = new Set(['cwd', 'open-cwd', 'written', 'appended', 'shared']);
 
 /**
- * Returns the exports to request for a process tree. Directories come before files, so that a file in an
- * exported directory needs no mount of its own.
+ * Returns the exports to request for a process tree. Ancestors come first, so that a file in an exported
+ * directory needs no mount of its own, and a read-only directory hides no writable export.
  *
  * @param inherited the exports of the tree's previous restricted sandbox. An untrusted node has controlled such
  *   a tree, so the tree's `files` do not count, and each path must still lead to the same inode.
@@ -27,26 +26,37 @@ export function requestedExports(
   files: readonly UsedFile[],
   inherited: readonly ExportedPath[] | undefined,
 ): ExportedPath[] {
-  const pathsWith = (isWanted: (use: string) => boolean): string[] =>
-    files.flatMap(({ path, use = '' }) => (path !== undefined && isWanted(use) ? [path] : []));
   const request = (access: ExportedPath['access'], paths: readonly string[]): ExportedPath[] =>
     paths.map((path) => ({ path, access }));
+  const own =
+    inherited ??
+    files.flatMap(({ path, use = '' }) => (path === undefined ? [] : { path, access: accessFor(use) }));
   return mergeExports(
-    [...request('READ_ONLY', publicDirectories), ...request('WRITABLE', TEMP_DIRECTORIES)],
-    inherited ?? [
-      ...request(
-        'WRITABLE',
-        pathsWith((use) => DIRECTORY_USES.has(use)),
-      ),
-      ...request(
-        'WRITABLE',
-        pathsWith((use) => WRITING_USES.has(use)),
-      ),
-      ...request(
-        'READ_ONLY',
-        pathsWith((use) => !DIRECTORY_USES.has(use) && !WRITING_USES.has(use)),
-      ),
-    ],
+    request('READ_ONLY', publicDirectories),
+    ancestorsFirst([...request('WRITABLE', TEMP_DIRECTORIES), ...own]),
+  );
+}
+
+function accessFor(use: string): ExportedPath['access'] {
+  if (WRITING_USES.has(use)) return 'WRITABLE';
+  return use === 'directory' ? 'READABLE' : 'READ_ONLY';
+}
+
+function ancestorsFirst(exports: readonly ExportedPath[]): ExportedPath[] {
+  return [...exports].sort((left, right) => left.path.length - right.path.length);
+}
+
+/** Returns the writable exports in `earlier` that a read-only directory in `added` hides. */
+export function coveredExports(
+  earlier: readonly ExportedPath[],
+  added: readonly ExportedPath[],
+): ExportedPath[] {
+  const covers = added.filter(({ access }) => access === 'READABLE');
+  return ancestorsFirst(
+    earlier.filter(
+      ({ access, path }) =>
+        access === 'WRITABLE' && covers.some((cover) => path.startsWith(`${cover.path}/`)),
+    ),
   );
 }
 

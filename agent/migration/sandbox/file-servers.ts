@@ -31,6 +31,7 @@ import type { UserFiles } from '../../platform/native/user-files';
 import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
 import { addExports } from './export-command';
 import {
+  coveredExports,
   isExported,
   mergeExports,
   requestedExports,
@@ -247,12 +248,15 @@ export class FileServers {
     const { id, link, number, user } = server;
     const { config, nativeDirectory, nativeSockets } = this.home;
     if (server.exportedPaths === undefined) return [];
-    const granted = await addExports(nativeDirectory, {
+    const request = {
       locks: nativeSockets.address('homefs-locks', id),
       user: parseUserArg(user),
       home: await homeDirectory(Number.parseInt(user)),
-      wanted: requestedExports(config.sandbox.public, files, inherited),
-    });
+    };
+    const wanted = requestedExports(config.sandbox.public, files, inherited);
+    const granted = await addExports(nativeDirectory, { ...request, wanted });
+    const covered = coveredExports(server.exportedPaths, granted); // of the server's other trees
+    if (covered.length > 0) await addExports(nativeDirectory, { ...request, wanted: covered });
     const merged = mergeExports(server.exportedPaths, granted);
     if (merged.length === server.exportedPaths.length) return granted;
     server.exportedPaths = merged;

@@ -9,6 +9,7 @@ import {
   type TerminateRequest__Output,
   type Outcome,
   type TargetFiles__Output,
+  type Refusal,
   type Result,
   type Step,
   type MigrationMode,
@@ -33,6 +34,8 @@ import { chooseModeFor, chooseFallbackMode, type MigrationCandidate } from '../c
 import { pagesId } from '../../platform/native/native-link';
 import { endGuestProcess } from '../trees/end-process';
 import { isTreeRoot } from '../trees/nested-trees';
+import { localConnectionRefusal } from '../trees/taint';
+import type { TreeFacts } from '../preflight/tree-facts';
 import { sandboxOf } from '../trees/tree-sandbox';
 import { anyFileDeniedToRoot } from '../preflight/restricted-files';
 import { stopPrecopy, prescanMappings, linkImagesToRounds, runPrecopy, skipCopiedPages } from './precopy';
@@ -285,7 +288,8 @@ export class OutgoingMigrations {
       isServed: files !== null,
       keepsNetwork: homeNetwork,
     });
-    if (facts.reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, facts.reason));
+    const obstacle = this.findObstacle(root, facts, target);
+    if (obstacle !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, obstacle));
     await disconnectSyslog(this.agent, facts);
     const locks = await handOverLocks(
       this.agent,
@@ -359,6 +363,17 @@ export class OutgoingMigrations {
     });
     stepTimer.end('send');
     return sendRefusal === undefined ? ok(description) : { ok: false, error: sendRefusal };
+  }
+
+  // Repeats the home node's check of local connections for the frozen tree, before any socket is handed over.
+  // An untrusted target can delay the freeze until the tree has such a connection. A tainted tree is exempt.
+  private findObstacle(root: NodeProcess, facts: TreeFacts, target: number): Refusal | undefined {
+    const { guests, peers } = this.agent;
+    const isTainted =
+      peers.self.isUntrusted === true || guests.get(root.pid)?.record.sandbox?.isConfined === true;
+    if (facts.reason !== undefined || isTainted || peers.isTrusted(target)) return facts.reason;
+    const tree = { channels: [...facts.channels], sockets: [...facts.sockets] };
+    return localConnectionRefusal(tree, peers.name(target));
   }
 
   // A tree that another program has frozen in the meantime must not start running on another node.

@@ -2,7 +2,7 @@
 // so a tree that has run on such a node counts as that node's program for the rest of its life. The home node
 // records the taint (`HomeRecord.taint`), and every later node, the home included, confines the tree. No I/O.
 // See docs/design/untrusted-nodes.md.
-import type { TreeDescription, TreeDescription__Output } from '../../../proto';
+import type { Refusal, TreeDescription, TreeDescription__Output } from '../../../proto';
 import {
   applyChanges,
   defaultSets,
@@ -11,6 +11,7 @@ import {
   type SetChange,
 } from '../../../proto/capabilities';
 import { decodeSets, effectiveSetsFor, withRecordChanges } from '../../../proto/capability-cgroup';
+import { refusal } from '../../../proto/errors';
 import { ANYWHERE, intersectNodeSets } from '../../../proto/node-sets';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import type { Taint } from '../../platform/daemon/record-store';
@@ -22,23 +23,25 @@ const LAST_STDIO_FD = 2;
 const LOOPBACK_PATTERN = /^(127\.|\[::1\]|\[::ffff:127\.)/;
 
 /**
- * Returns a descriptor that connects a tree to a program on its home node, other than through the standard
- * streams. A peer such as D-Bus, ssh-agent or a database has authenticated the user already, and would obey
- * an untrusted node that took over the connection.
+ * Refuses the untrusted `node` to a tree that is connected to a program on its home node, other than through
+ * the standard streams. A peer such as D-Bus, ssh-agent or a database has authenticated the user already, and
+ * would obey an untrusted node that took over the connection.
  */
-export function findLocalConnection({
-  channels = [],
-  sockets = [],
-}: Pick<TreeDescription, 'channels' | 'sockets'>): { pid?: number; fd?: number } | undefined {
+export function localConnectionRefusal(
+  { channels = [], sockets = [] }: Pick<TreeDescription, 'channels' | 'sockets'>,
+  node: string,
+): Refusal | undefined {
   const hostOf = (address: string): string => address.replace(/:\d+$/, '');
-  return (
+  const found =
     // The key tells a Unix socket from a FIFO that is relayed as a socket.
     channels.find(({ key = '', fd = 0 }) => key.startsWith('unix[') && fd > LAST_STDIO_FD) ??
     sockets.find(
       ({ local = '', remote = '' }) =>
         remote !== '' &&
         (isServiceConnection({ local }) || LOOPBACK_PATTERN.test(remote) || hostOf(remote) === hostOf(local)),
-    )
+    );
+  return (
+    found && refusal('local-connection-on-untrusted-node', { pid: found.pid ?? 0, fd: found.fd ?? 0, node })
   );
 }
 

@@ -29,6 +29,7 @@
 
 #define WRITABLE EXPORT__ACCESS__WRITABLE
 #define READ_ONLY EXPORT__ACCESS__READ_ONLY
+#define READABLE EXPORT__ACCESS__READABLE
 #define PATH_ONLY EXPORT__ACCESS__PATH_ONLY
 
 enum { MAX_REQUEST_BYTES = 16 << 20 };
@@ -170,22 +171,26 @@ static bool is_too_broad(const char *path, const struct stat *directory) {
     return strcmp(path, "/") == 0 || is_below(home_path, path) || is_same_file(directory, &home);
 }
 
+static bool is_public(const struct stat *file, Export__Access access) {
+    return access == READ_ONLY && S_ISDIR(file->st_mode);
+}
+
 /* Whether an earlier export grants the access already. Another mount would keep the file from being renamed.
  */
 static bool is_exported(int found, const struct stat *file, Export__Access access) {
     struct stat visible;
     return fstat(found, &visible) == 0 && is_same_file(&visible, file) &&
            (access == WRITABLE ? is_on_writable_mount(found)
-                               : S_ISDIR(file->st_mode) || !is_private_in_public_directory(found, file));
+                               : is_public(file, access) || !is_private_in_public_directory(found, file));
 }
 
 /* The mount is recursive, so that the masks of hidden paths (mask-mounts.h) are part of the export. */
 static bool mount_export(int source, const struct stat *file, Export__Access access, int mount_point) {
-    bool is_public = access == READ_ONLY && S_ISDIR(file->st_mode);
-    unsigned attributes = is_public ? PUBLIC_MOUNT_ATTRIBUTES : access == READ_ONLY ? MOUNT_ATTR_RDONLY : 0;
+    unsigned attributes = access == WRITABLE ? 0 : MOUNT_ATTR_RDONLY;
+    if (is_public(file, access)) attributes = PUBLIC_MOUNT_ATTRIBUTES;
     int mount = clone_mount(source, "", true);
     return mount >= 0 && restrict_mount(mount, attributes | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV, true) &&
-           (S_ISDIR(file->st_mode) || relax_mount(mount, MOUNT_ATTR_NODIRATIME)) &&
+           ((S_ISDIR(file->st_mode) && access != READABLE) || relax_mount(mount, MOUNT_ATTR_NODIRATIME)) &&
            attach_mount(mount, dup(mount_point));
 }
 
@@ -218,7 +223,7 @@ static bool export_file(Export *wanted) {
     const char *path = wanted->path;
     int source = open_source(wanted, &file);
     if (source < 0) return false;
-    if (wanted->access == WRITABLE && is_too_broad(path, &file)) wanted->access = PATH_ONLY;
+    if (wanted->access != READ_ONLY && is_too_broad(path, &file)) wanted->access = PATH_ONLY;
     Export__Access access = wanted->access;
     int found = create_path(path, access == PATH_ONLY);
     if (found < 0) die_exporting(path);

@@ -14,12 +14,13 @@ const FILES = [
   { path: '/home/anna/log', use: 'appended' },
   { path: '/home/anna/input', use: 'read' },
   { path: '/srv/job', use: 'cwd' },
+  { path: '/srv', use: 'directory' },
 ];
 
-test('requests write access only to directories and to files that are open for writing', () => {
+test('requests write access only to working directories and to files that are open for writing', () => {
   expect(requestedExports(['/usr'], FILES, undefined).map(formatExport)).toEqual([
-    ...BASE,
-    ...['w:0:/srv/job', 'w:0:/home/anna/log', 'r:0:/home/anna/bin/solver', 'r:0:/home/anna/input'],
+    ...['r:0:/usr', 'w:0:/tmp', 'r:0:/srv', 'w:0:/var/tmp', 'w:0:/dev/shm', 'w:0:/srv/job'],
+    ...['w:0:/home/anna/log', 'r:0:/home/anna/input', 'r:0:/home/anna/bin/solver'],
   ]);
 });
 
