@@ -44,6 +44,7 @@ import {
   startHome,
   loopback,
 } from '../helpers/sandbox';
+import { isSanitized } from '../helpers/sanitizers';
 
 const NATIVE = join(__dirname, '../../native/build');
 const UID = 1234; // unused on the test machine, and has no passwd entry
@@ -475,7 +476,7 @@ test('limits memory use when a malicious server floods the remote node with inva
   }
   const before = host.memoryMib();
   await new Promise((resolve) => socket.write(Buffer.concat([hello, changes]), resolve));
-  expect(host.memoryMib() - before).toBeLessThan(30);
+  if (!isSanitized) expect(host.memoryMib() - before).toBeLessThan(30);
   await host.end();
   socket.destroy();
   listener.close();

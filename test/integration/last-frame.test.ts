@@ -18,6 +18,7 @@ test('delivers a frame sent before the peer closed, even after a write to the pe
   execFileSync('gcc', [
     '-D_GNU_SOURCE',
     `-I${join(root, 'native')}`,
+    `-I${join(root, 'native/build')}`,
     '-O1',
     '-Wall',
     '-Wextra',

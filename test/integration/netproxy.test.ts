@@ -13,6 +13,7 @@ import { clusterPort } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
 import { collectOutput, SandboxEndpoint, loopback, TcpProxy } from '../helpers/sandbox';
 import { withTun } from '../helpers/tun';
+import { isSanitized } from '../helpers/sanitizers';
 
 const UID = 1234; // unused on the test machine
 const SETPRIV_ARGS = ['--reuid', String(UID), '--regid', String(UID), '--clear-groups'];
@@ -151,7 +152,7 @@ for _ in range(60): made.recv(1 << 21, socket.MSG_WAITALL); print('read', flush=
     });
     await once(reader, 'close');
     expect(disconnects).toBeGreaterThan(30);
-    expect(homeRssMib() - before).toBeLessThan(4);
+    if (!isSanitized) expect(homeRssMib() - before).toBeLessThan(4);
     server.close();
   },
   90_000,

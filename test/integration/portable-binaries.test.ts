@@ -16,8 +16,9 @@ function exportedSymbols(library: string): string[] {
 
 test('a package is refused for libraries and symbols that Ubuntu 22.04 lacks', () => {
   const library = join(scratch.path, 'new.so');
-  execFileSync('gcc', ['-shared', '-fPIC', '-xc', '-o', library, '-', '-lssl'], {
-    input: 'void __isoc23_strtol(void), SSL_new(void); void f(void) { __isoc23_strtol(); SSL_new(); }',
+  execFileSync('gcc', ['-shared', '-fPIC', '-xc', '-o', library, '-', '-lresolv'], {
+    input:
+      'void __isoc23_strtol(void), inet_net_pton(void); void f(void) { __isoc23_strtol(); inet_net_pton(); }',
   });
   const script = '. scripts/lib/criu.sh; . scripts/lib/elf-needs.sh; unportable_needs "$@"';
   const needsOf = (...paths: string[]): string =>
@@ -25,7 +26,7 @@ test('a package is refused for libraries and symbols that Ubuntu 22.04 lacks', (
       cwd: join(__dirname, '../..'),
       encoding: 'utf8',
     }).trim();
-  expect(needsOf(library)).toMatch(/^GLIBC_2\.38 libssl\.so\.\d+$/);
+  expect(needsOf(library)).toMatch(/^GLIBC_2\.38 libresolv\.so\.\d+$/);
   expect(needsOf('native/build/krg-steer.so', 'native/build/krg-pages')).toBe('');
 });
 
