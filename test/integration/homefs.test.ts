@@ -446,7 +446,7 @@ print(sum(os.stat(file).st_size for file in files) >> 20)`;
   );
   await delay(500);
   expect(sandbox.remote.memoryMib()).toBeGreaterThan(32);
-  expect(sandbox.remote.memoryMib()).toBeLessThan(60);
+  if (!isSanitized) expect(sandbox.remote.memoryMib()).toBeLessThan(60);
   sandbox.proxy.restore();
   expect(await collectOutput(writer)).toBe('80\n');
 });

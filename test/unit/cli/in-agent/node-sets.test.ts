@@ -43,7 +43,9 @@ test.each([
   ['deny', 'none', 'none'],
 ])('sends %s %s to the agent, with node names resolved to IDs', async (verb, list, spec) => {
   expect(await runTool(krgadm, [verb, '65601', list])).toEqual({ status: 0, out: '', err: '' });
-  expect(requests).toEqual([{ pid: 65_601, changes: [{ set: verb, spec }], deputy: false, tainted: false, actor: null }]);
+  expect(requests).toEqual([
+    { pid: 65_601, changes: [{ set: verb, spec }], deputy: false, tainted: false, actor: null },
+  ]);
 });
 
 test('prints the note that the agent returns, with control characters replaced', async () => {
