@@ -38,7 +38,7 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 3, bare: true, scratch: 'everywhere' });
   // Otherwise each dpkg call runs mandb at idle priority, which starves while other tests use the CPUs.
   for (const node of ['n1', 'n2']) await run(node, 'rm -f /var/lib/man-db/auto-update');
-}, 300_000);
+}, 600_000); // includes the download of Node.js
 afterAll(async () => {
   await lab.stop();
   scratch.remove();
