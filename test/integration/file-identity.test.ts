@@ -230,6 +230,7 @@ test('lists each file once with its most demanding use, and omits unnamed and ke
       fd('/gone (deleted)', 1),
       fd('/proc/1/stat', 0),
       fd('/d', 0, 0o040755),
+      fd('/e', 0, 0o040755),
       fd('pipe:[1]', 0, 0o010600),
     ],
     [
@@ -249,7 +250,8 @@ test('lists each file once with its most demanding use, and omits unnamed and ke
       ['/db', 'shared'],
       ['/a', 'written'],
       ['/log', 'appended'],
-      ['/d', 'directory'],
+      ['/d', 'open-cwd'],
+      ['/e', 'directory'],
     ]),
   );
 });

@@ -76,7 +76,7 @@ export class CallerCheck {
   /**
    * Like `whyConfined`, for a thread that cannot be stopped because it is waiting for the answer in the kernel,
    * in execve(2) or in a file access. Except for public data, a thread that could have entered a Landlock
-   * domain by itself counts as confined.
+   * domain without privileges counts as confined.
    */
   mayBeConfined(tid: number, uid: number, access: Access): boolean {
     const context = readSecurityContext(tid);
