@@ -78,7 +78,7 @@ test('blocks the writer and bounds buffering when the reader behind a migrated p
   const before = await agents();
   expect(await settledBytes(writer)).toBeLessThan(4 * MIB);
   (await agents()).forEach((bytes, index) => expect(bytes - (before[index] ?? 0)).toBeLessThan(64 * MIB));
-  expect(await residentBytes('n1', pid)).toBeLessThan(1.5 * MIB);
+  expect(await residentBytes('n1', pid)).toBeLessThan(2 * MIB);
   const shimRelay = await lab.output('n2', ['pgrep', '-nf', `^[^ ]*krg-shim ${pid} `]);
   expect(await residentBytes('n2', Number(shimRelay))).toBeLessThan(2 * MIB);
   writeFileSync(`${filePrefix}.go`, '');
