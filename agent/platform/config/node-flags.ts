@@ -7,13 +7,12 @@
  * - Collecting such a small heap needs no helper threads, each of which would have to be woken.
  * - The old-space limit is far above any observed need. An agent that reaches the limit has a leak, so the
  *   agent should crash and be restarted.
- * - Almost no code in the agent is hot enough to repay the cost of optimizing compilation, so the interrupt
- *   budget is 15 times V8's default.
+ *
+ * Node.js exits on an unknown flag, so every flag must exist in all supported versions.
  */
 export const NODE_FLAGS: readonly string[] = [
   '--max-semi-space-size=2',
   '--max-old-space-size=512',
   '--optimize-for-size',
   '--single-threaded-gc',
-  '--interrupt-budget=1000000',
 ];
