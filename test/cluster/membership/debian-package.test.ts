@@ -47,6 +47,9 @@ afterAll(async () => {
 test('depends only on what Ubuntu 22.04 has', () => {
   const depends = execFileSync('dpkg-deb', ['-f', file, 'Depends'], { encoding: 'utf8' });
   expect(depends).toMatch(/^libc6 \(>= 2\.(\d|[12]\d|3[0-5])\b[.\d]*\), procps, util-linux/);
+  // A minimal installation has these libraries, so the package installs without a package archive.
+  const minimal = /^lib(c6|seccomp2|ssl3|pam0g|stdc\+\+6|atomic1)$/;
+  expect(depends.match(/lib[^ ,\n]+/g)?.filter((name) => !minimal.test(name))).toEqual([]);
 });
 
 test('installs with dpkg on two machines, which form a cluster and migrate a program', async () => {
@@ -74,7 +77,7 @@ testWithBundle(
     await run('n2', `mv /usr/bin/node /usr/bin/node.saved 2>/dev/null; ln -s false /usr/bin/node`);
     expect(await run('n2', chooseAgain)).toBe('nodejs/bin/node');
     expect(await run('n2', '/usr/lib/krg/node -p "process.release.lts !== undefined"')).toBe('true');
-    expect(await run('n2', 'krgadm doctor --help')).toContain('Usage');
+    expect(await run('n2', 'krgd --help')).toContain('Usage'); // starts with the agent's V8 flags
     await run(
       'n2',
       `ln -sf ${process.execPath}.saved /usr/bin/node; [ -e /usr/bin/node ] || ln -sf ${process.execPath} /usr/bin/node`,
