@@ -18,7 +18,6 @@
 #include "lib/errors.h"
 #include "lib/node-ipc.h"
 #include "lib/privileges.h"
-#include "lib/supervisor.h"
 #include "lib/syscall-filter.h"
 #include "lib/text-files.h"
 #include "transport/address.h"
@@ -104,7 +103,7 @@ static _Noreturn void run_router(const struct dispatcher *dispatcher) {
     int directory = dispatcher->directory;
     setsid();
     dup2(dispatcher->listener, ROUTER_LISTENER_FD);
-    close_all_but(&directory, 1);
+    close_all_except(STDERR_FILENO + 1, &directory, 1);
     if (fcntl(directory, F_SETLK, &(struct flock){.l_type = F_RDLCK}) != 0 || fchdir(directory) != 0 ||
         chroot(".") != 0 || !switch_credentials(&ROUTER_USER, 0))
         die(EXIT_REFUSED, "cannot drop root privileges: %m");

@@ -7,6 +7,7 @@
 #include <linux/sched.h>
 #include <signal.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -44,13 +45,16 @@ void raise_descriptor_limit(void) {
     setrlimit(RLIMIT_NOFILE, &limit);
 }
 
-void close_all_except(const int *kept, int count) {
-    for (int first = 0;;) {
-        int next = -1;
-        for (int i = 0; i < count; i++)
-            if (kept[i] >= first && (next < 0 || kept[i] < next)) next = kept[i];
-        if (next != first) syscall(SYS_close_range, first, next < 0 ? ~0U : (unsigned)next - 1, 0);
-        if (next < 0) return;
-        first = next + 1;
+static int by_number(const void *left, const void *right) {
+    return *(const int *)left - *(const int *)right;
+}
+
+void close_all_except(int first, int *kept, size_t count) {
+    int next = first;
+    qsort(kept, count, sizeof *kept, by_number);
+    for (size_t i = 0; i < count; i++) {
+        if (kept[i] > next) close_range((unsigned)next, (unsigned)kept[i] - 1, 0);
+        if (kept[i] >= next) next = kept[i] + 1;
     }
+    close_range((unsigned)next, ~0U, 0);
 }

@@ -1,5 +1,6 @@
 /* Helpers for long-running programs: daemonizing and raising the descriptor limit. */
 #pragma once
+#include <stddef.h>
 #include <sys/types.h>
 
 /*
@@ -15,5 +16,5 @@ void daemonize_with_pid(int kept_fd, pid_t preferred_pid);
 /* Raises the soft limit on open descriptors to the hard limit. */
 void raise_descriptor_limit(void);
 
-/* Closes every descriptor that is not among the `count` entries of `kept`. Negative entries are ignored. */
-void close_all_except(const int *kept, int count);
+/* Closes `first` and every higher descriptor that is not in `kept`. Sorts `kept` in place. */
+void close_all_except(int first, int *kept, size_t count);

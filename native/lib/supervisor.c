@@ -84,17 +84,3 @@ void *allocate_shared(size_t size, bool survives_reset) {
     if (!survives_reset) regions[region_count++] = (struct region){memory, size};
     return memory;
 }
-
-static int by_number(const void *left, const void *right) {
-    return *(const int *)left - *(const int *)right;
-}
-
-void close_all_but(int *kept, size_t count) {
-    int next = 3;
-    qsort(kept, count, sizeof *kept, by_number);
-    for (size_t i = 0; i < count; i++) {
-        if (kept[i] > next) close_range((unsigned)next, (unsigned)kept[i] - 1, 0);
-        if (kept[i] >= next) next = kept[i] + 1;
-    }
-    close_range((unsigned)next, ~0U, 0);
-}

@@ -22,9 +22,3 @@ _Noreturn void reset_worker(void);
  * reset_worker() does not clear the memory.
  */
 void *allocate_shared(size_t size, bool survives_reset);
-
-/*
- * Closes every descriptor above 2 that is not in `kept`, to clean up after a killed worker. Sorts `kept` in
- * place.
- */
-void close_all_but(int *kept, size_t count);

@@ -5,9 +5,9 @@
  */
 #include "pages/fetch-broker.h"
 
+#include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/passed-descriptor.h"
-#include "lib/supervisor.h"
 #include "pages/images.h"
 
 #include <errno.h>
@@ -124,7 +124,7 @@ static int perform(struct request *request, int attached, int directory, const c
 static _Noreturn void run_broker(int worker, int directory, const char *id) {
     struct request request;
     prctl(PR_SET_NAME, BROKER_NAME);
-    close_all_but((int[]){worker, directory}, 2);
+    close_all_except(STDERR_FILENO + 1, (int[]){worker, directory}, 2);
     for (int attached; poll(&(struct pollfd){.fd = worker, .events = POLLIN}, 1, -1) != 0 &&
                        await_message(worker, &request, sizeof request, &attached);) {
         int opened = -1, error = perform(&request, attached, directory, id, &opened);

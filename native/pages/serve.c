@@ -8,9 +8,9 @@
 
 #include "lib/agent-connection.h"
 #include "lib/clock.h"
+#include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/passed-descriptor.h"
-#include "lib/supervisor.h"
 #include "lib/syscall-filter.h"
 #include "pages/images.h"
 #include "pages/serve-memory.h"
@@ -245,7 +245,7 @@ static bool confine(struct serve *serve) {
 
 _Noreturn void run_sender(const Transport *settings, int orders, int agent) {
     static struct serve serve;
-    close_all_but((int[]){orders, agent}, 2);
+    close_all_except(STDERR_FILENO + 1, (int[]){orders, agent}, 2);
     serve.settings = settings;
     serve.orders = orders;
     serve.agent.connection.fd = agent;

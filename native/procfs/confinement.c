@@ -6,9 +6,9 @@
 #include "procfs/procfs.h"
 
 #include "cluster-proc/agent.h"
+#include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/passed-descriptor.h"
-#include "lib/supervisor.h"
 #include "lib/syscall-filter.h"
 
 #include <errno.h>
@@ -21,7 +21,7 @@ static int broker = -1;
 /* Answers each byte with a new connection, until the server exits. */
 static _Noreturn void run_broker(int server) {
     prctl(PR_SET_NAME, "krg-view-broker");
-    close_all_but(&server, 1);
+    close_all_except(STDERR_FILENO + 1, &server, 1);
     for (char byte; read(server, &byte, sizeof byte) > 0;) {
         int agent = view_connect();
         if (send_with_fd(server, &byte, sizeof byte, agent) != 0) break;
@@ -37,7 +37,7 @@ void confine_server(int device) {
     if (child < 0) die(EXIT_REFUSED, "cannot start the broker: %m");
     if (child == 0) run_broker(ends[1]);
     broker = ends[0];
-    close_all_but((int[]){broker, device}, 2);
+    close_all_except(STDERR_FILENO + 1, (int[]){broker, device}, 2);
     /* The server of a user's private mount has no capabilities, and the allowlist keeps it from opening
      * files. */
     if ((geteuid() == 0 && !enter_empty_root(CLUSTER_PROC_UID)) || !ALLOW_ONLY_SYSCALLS(RULES))

@@ -29,7 +29,7 @@ static struct criu_reader start_reader(int input, void (*parse)(int input, int o
         setsid(); /* the job control signals of the user's terminal must not stop the reader */
         if (!enter_empty_root(SHIM_UID)) die(EXIT_REFUSED, "%s", failure());
         prctl(PR_SET_PDEATHSIG, SIGKILL);
-        close_all_except((int[]){input, child_end}, 2);
+        close_all_except(0, (int[]){input, child_end}, 2);
         if (ALLOW_ONLY_SYSCALLS(RULES)) parse(input, child_end);
         _exit(0);
     }

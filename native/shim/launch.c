@@ -75,7 +75,7 @@ static void close_shim_descriptors(const struct ends *ends, int socket) {
                                                                         STDERR_FILENO, socket};
     int count = 4;
     for (int i = 0; i < ends->count; i++) kept[count++] = ends->guest_ends[i].fd;
-    close_all_except(kept, count);
+    close_all_except(0, kept, (size_t)count);
 }
 
 /* Performs the steps that need root. Afterwards the child has no privilege that the program will not have. */

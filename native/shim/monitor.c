@@ -262,7 +262,7 @@ static void close_monitor_descriptors(const struct shim *shim, int socket) {
     int kept[sizeof own / sizeof *own + MAX_CHANNELS], count = sizeof own / sizeof *own;
     memcpy(kept, own, sizeof own);
     for (int i = 0; i < relay->streams.count; i++) kept[count++] = relay->streams.channels[i].io.fd;
-    close_all_except(kept, count);
+    close_all_except(0, kept, (size_t)count);
 }
 
 /* The relay can use its open descriptors, but cannot open, connect, execute or signal anything. */

@@ -25,6 +25,7 @@
 #include "homefs/protocol.h"
 #include "homefs/syscalls.h"
 #include "lib/agent-link.h"
+#include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/privileges.h"
 #include "lib/supervisor.h"
@@ -132,7 +133,7 @@ static void close_leaked_descriptors(void) {
     kept[count++] = content_store_descriptor();
     count = list_agent_link_descriptors(kept, count);
     kept[count++] = lock_listener_descriptor();
-    close_all_but(kept, count);
+    close_all_except(STDERR_FILENO + 1, kept, count);
     recover_agent_link();
 }
 

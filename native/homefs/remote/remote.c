@@ -12,6 +12,7 @@
 #include "homefs/remote/sandbox.h"
 #include "homefs/syscalls.h"
 #include "lib/agent-link.h"
+#include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/supervisor.h"
 #include "lib/text-files.h"
@@ -133,7 +134,7 @@ void run_remote(void) {
     mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
     if (is_restart) {
         int kept[5] = {config.sandbox.device, lifeline_fd, status_fd};
-        close_all_but(kept, list_agent_link_descriptors(kept, 3));
+        close_all_except(STDERR_FILENO + 1, kept, list_agent_link_descriptors(kept, 3));
         recover_agent_link();
     }
     recover_attr_cache(is_restart);
