@@ -62,7 +62,7 @@ export class UpdateMerger {
     this.publishMigrations();
   }
 
-  /** Returns the PIDs that a node reports although their home is another node. */
+  /** Returns the PIDs of the guests that a node reports. */
   guestsOf(node: number): number[] {
     return [...(this.nodeStates.get(node)?.processes.keys() ?? [])].filter((pid) => homeOf(pid) !== node);
   }
@@ -130,7 +130,7 @@ const migrationCountOf = (process: Process | undefined): number => process?.nmig
 
 const rowKey = (node: number | undefined, pid: number | undefined): string => `${node}.${pid}`;
 
-// Lists, for each `rowKey`, the process itself and its children on that node.
+// Lists, for each `rowKey`, the process and its children on the same node.
 function indexBySelfAndParent(processes: readonly Process[]): Map<string, Process[]> {
   const index = new Map<string, Process[]>();
   for (const process of processes) {

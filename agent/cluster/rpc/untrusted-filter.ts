@@ -32,7 +32,7 @@ interface ReplyContext<Name extends PeerCallName> {
 }
 
 interface ReplyFilter<Name extends PeerCallName> {
-  /** Returns the PIDs that the reply claims to run on the sender. `guests` holds the confirmed ones. */
+  /** Returns the PIDs that the reply claims to run on the sender. `guests` has the confirmed PIDs. */
   readonly claimedPids?: (reply: PeerReply<Name>) => readonly number[];
   readonly apply: (reply: PeerReply<Name>, context: ReplyContext<Name>) => PeerReply<Name>;
 }
@@ -94,7 +94,7 @@ const REPLY_FILTERS: { readonly [Name in PeerCallName]?: ReplyFilter<Name> } = {
       updates: reply.updates.filter(({ node }) => node === sender.id),
     }),
   },
-  // The users of a machine that an attacker may control say nothing about the cluster's accounts.
+  // An attacker may have forged the sender's account list.
   Inventory: { apply: (reply, { sender }) => ({ ...reply, node: sender.id, users: [] }) },
 };
 

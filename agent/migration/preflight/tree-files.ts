@@ -27,7 +27,7 @@ export interface TreeFile {
   /** A magic link in /proc that resolves to exactly this file. */
   readonly procPath: string;
   readonly inode?: number;
-  /** The descriptors that had this path when they were listed. */
+  /** The descriptors that had this path in the listing. */
   readonly descriptors?: readonly Pick<ProcFd, 'dev' | 'inode' | 'flags'>[];
 }
 

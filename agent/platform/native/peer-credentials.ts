@@ -16,8 +16,8 @@ export interface Caller {
 /** A peer as krg-listener reports it. */
 export interface Peer extends Caller {
   /**
-   * The start time of the process that connected, in clock ticks, which tells that process from a later holder
-   * of its PID. -1 if the process had already exited.
+   * The start time of the connecting process in clock ticks, to detect a reused PID. -1 if the process had
+   * already exited.
    */
   readonly startTicks: number;
 }
