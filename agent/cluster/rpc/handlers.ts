@@ -33,8 +33,20 @@ export interface CallError {
   readonly details: string;
 }
 
-type Call = EventEmitter & { readonly cancelled: boolean; getPeer(): string };
+type Call = EventEmitter & { readonly cancelled: boolean; readonly request: object; getPeer(): string };
 type Handler = (call: Call, respond?: (error: CallError) => void) => void;
+type RequestCheck = (request: object) => CallError | undefined;
+
+const checkByRequest = new WeakMap<object, RequestCheck>();
+
+/**
+ * Has `check` run immediately before the handler of a single request, and fail the call instead if `check`
+ * returns an error. A caller can delay its handler until a migration has changed the roles of the nodes, both
+ * by keeping the call open and by filling its own fair queue.
+ */
+export function checkAgainBeforeHandler(request: object, check: RequestCheck): void {
+  checkByRequest.set(request, check);
+}
 
 /**
  * Adds services to a server, and isolates calls from each other. Calls without a request stream start through
@@ -70,7 +82,9 @@ function withFairQueue(handle: Handler, caller: string | undefined): Handler {
       ((...reply: Parameters<typeof respond>): void => enqueueFairly(callerKey, () => respond(...reply)));
     enqueueFairly(callerKey, () => {
       try {
-        if (!call.cancelled) handle(call, queuedRespond);
+        if (call.cancelled) return;
+        const error = checkByRequest.get(call.request)?.(call.request);
+        (error === undefined ? handle : (refuseCall(error) as Handler))(call, queuedRespond);
       } catch (error) {
         queuedRespond?.(toInternalError(error));
       }

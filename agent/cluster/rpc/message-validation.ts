@@ -10,6 +10,7 @@ import {
 } from '@grpc/grpc-js';
 import { validateMessage, requestTypes } from '../../../proto/validate';
 import { ConnectionCounter, MAX_CONNECTIONS_PER_USER } from '../../platform/native/peer-credentials';
+import { checkAgainBeforeHandler } from './handlers';
 import { UNTRUSTED_NODE_RULES } from './untrusted-authorization';
 import { memberOf, type MemberKind, type NamedMember, type Owner } from './member-names';
 import { withOwnerIdentity } from './peer-authorization';
@@ -39,7 +40,7 @@ export function guardMessages(
   const types = requestTypes(service);
   const isLocal = service === 'Local' || service === 'Tasks';
   const openCalls = new Map(Object.keys(types).map((method) => [method, new ConnectionCounter()]));
-  return ({ path, requestStream }, call) => {
+  return ({ path }, call) => {
     // Other services on the same port have their own interceptors.
     if (!path.startsWith(`/krg.${service}/`)) return new ServerInterceptingCall(call);
     const method = path.slice(path.lastIndexOf('/') + 1);
@@ -54,7 +55,6 @@ export function guardMessages(
         ? undefined
         : { code: status.PERMISSION_DENIED, details: `${method}: ${reason}` };
     };
-    let request: object | undefined;
     const listener = new ServerListenerBuilder().withOnReceiveMessage((received: object, pass) => {
       const message = owner === undefined ? received : withOwnerIdentity(owner, received);
       const validationError = isLocal ? validateMessage(types[method] ?? '', message) : undefined;
@@ -63,15 +63,8 @@ export function guardMessages(
           ? checkAuthorization(message)
           : { code: status.INVALID_ARGUMENT, details: `${method}: ${validationError}` };
       if (refusal !== undefined) return call.sendStatus(refusal);
-      if (!requestStream) request = message;
+      checkAgainBeforeHandler(message, checkAuthorization);
       pass(message);
-    });
-    // The handler of a single request runs only when the caller ends the call, which the caller can delay until
-    // a migration has changed the roles. The request must therefore still be allowed at that moment.
-    listener.withOnReceiveHalfClose((pass) => {
-      const refusal = request && checkAuthorization(request);
-      if (refusal === undefined) pass();
-      else call.sendStatus(refusal);
     });
     const responder = new ResponderBuilder().withStart((next) => {
       // Check rootless agents, and untrusted nodes that call a forbidden method, when the call starts,

@@ -1,0 +1,41 @@
+// Tests that a call is authorized in the same turn of the event loop in which its handler runs. A caller can
+// delay its own calls in the agent's fair queue until a migration has changed the roles of the nodes.
+import { status } from '@grpc/grpc-js';
+import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
+import type { MemberKind } from '../../agent/cluster/rpc/member-names';
+import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
+import { callUnary, freePort, methodsOf, openSession, serveStubAgent } from '../helpers/peer-server';
+
+const TRUSTED_SOURCE = 3;
+const PID = (TRUSTED_SOURCE << 16) + 100;
+const authority = createAuthority('test', new Date());
+
+async function tlsOf(nodeId: number, kind: MemberKind = {}): Promise<TlsFiles> {
+  const node = { nodeId, nodeName: `n${nodeId}`, address: '127.0.0.1', kind };
+  const { certPem, keyPem } = await issueNodeCertificate(await authority, node, new Date());
+  return { ca: Buffer.from((await authority).certPem), cert: Buffer.from(certPem), key: Buffer.from(keyPem) };
+}
+
+test("takes no manifest from an untrusted node for another node's migration that starts while the call is queued", async () => {
+  let incoming: { readonly source: number } | undefined;
+  const arrived = jest.fn();
+  const parts = {
+    incomingMigrations: { expected: () => incoming, arrived },
+    remoteTrees: { liveNodeOf: () => undefined },
+    // Stands for the Prepare call of the home node, which the agent serves between two calls of the queue.
+    requests: { localLog: () => ((incoming = { source: TRUSTED_SOURCE }), {}) },
+  };
+  const port = await freePort();
+  const server = await serveStubAgent(port, await tlsOf(1), parts, () => undefined);
+  const session = openSession(port, await tlsOf(2, { isUntrusted: true }));
+  const call = (method: string, request: object): ReturnType<typeof callUnary> =>
+    callUnary(session, `/krg.Peer/${method}`, methodsOf('Peer')[method]?.requestSerialize(request) as Buffer);
+  try {
+    const [, forged] = await Promise.all([call('Log', {}), call('FinishTransfer', { pid: PID })]);
+    expect(arrived).not.toHaveBeenCalled();
+    expect(forged.status).toBe(status.PERMISSION_DENIED);
+  } finally {
+    session.destroy();
+    server.close();
+  }
+});
