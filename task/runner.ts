@@ -21,6 +21,8 @@ export interface RunnerOptions extends Pick<SpawnOptions, 'env' | 'detached'> {
   readonly node?: string;
   /** A wrapper command that executes the rest of the command line, as env(1) does. */
   readonly commandPrefix?: readonly string[];
+  /** Precedes the name of every environment variable, for a wrapper command that removes the prefix. */
+  readonly variablePrefix?: string;
   /** The task's stdin, stdout and stderr, as for spawn(). Inherited by default. */
   readonly stdio?: readonly [
     'pipe' | 'ignore' | 'inherit' | number,
@@ -48,6 +50,7 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
   constructor({
     node = process.execPath,
     commandPrefix = [],
+    variablePrefix = '',
     stdio = ['inherit', 'inherit', 'inherit'],
     freeBytes,
     env = process.env,
@@ -57,7 +60,9 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     const [program = node, ...args] = [...commandPrefix, node, join(__dirname, 'runner-main.js')];
     this.process = spawn(program, args, {
       ...options,
-      env: withHugePages(env),
+      env: Object.fromEntries(
+        Object.entries(withHugePages(env)).map(([name, value]) => [variablePrefix + name, value]),
+      ),
       stdio: [...stdio, 'pipe'],
     });
     this.channel = this.process.stdio[3] as Socket;

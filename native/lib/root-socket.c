@@ -1,7 +1,4 @@
-/*
- * Abstract Unix sockets, with optional checks that the other end is root. The agent (krgd) controls krg's C
- * daemons through these sockets.
- */
+/* Abstract Unix sockets on which both ends can prove that they are root. See root-socket.h. */
 #include "lib/root-socket.h"
 
 #include <errno.h>
@@ -9,7 +6,9 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -24,16 +23,32 @@ static bool make_abstract_address(struct sockaddr_un *address, const char *name)
     return true;
 }
 
+/*
+ * Changes the effective group of the calling thread only. Restores the two attributes that the kernel resets
+ * at every change of credentials.
+ */
+static bool set_effective_group(gid_t gid) {
+    int death_signal = 0, dumpable = prctl(PR_GET_DUMPABLE);
+    prctl(PR_GET_PDEATHSIG, &death_signal);
+    if (syscall(SYS_setresgid, -1, gid, -1) != 0) return false;
+    if (dumpable == 0 || dumpable == 1) prctl(PR_SET_DUMPABLE, dumpable);
+    if (death_signal != 0) prctl(PR_SET_PDEATHSIG, death_signal);
+    return true;
+}
+
 static int open_abstract_socket(const char *name, bool is_listener) {
     struct sockaddr_un address;
     if (!make_abstract_address(&address, name)) return -1;
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) return -1;
     const struct sockaddr *generic_address = (struct sockaddr *)&address;
-    if (is_listener ? bind(fd, generic_address, sizeof address) == 0 && listen(fd, 8) == 0
-                    : connect(fd, generic_address, sizeof address) == 0)
-        return fd;
+    const gid_t own_gid = getegid();
+    const bool is_privileged = geteuid() == 0 && set_effective_group(CONTROL_GID);
+    const bool is_open = is_listener ? bind(fd, generic_address, sizeof address) == 0 && listen(fd, 8) == 0
+                                     : connect(fd, generic_address, sizeof address) == 0;
     int saved_errno = errno;
+    if (is_privileged && !set_effective_group(own_gid)) abort();
+    if (is_open) return fd;
     close(fd);
     errno = saved_errno;
     return -1;
@@ -67,7 +82,7 @@ int connect_to_root(const char *name) {
     struct ucred peer = {.uid = 1};
     socklen_t size = sizeof peer;
     int fd = connect_abstract(name);
-    if (fd < 0 || (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == 0)) return fd;
+    if (fd < 0 || (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && is_root_peer(&peer))) return fd;
     close(fd);
     errno = ECONNREFUSED;
     return -1;
@@ -78,7 +93,7 @@ int accept_root(int listener) {
     socklen_t size = sizeof peer;
     int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
     if (fd < 0) return -1;
-    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == 0) return fd;
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && is_root_peer(&peer)) return fd;
     close(fd);
     return -1;
 }

@@ -1,9 +1,22 @@
 /*
- * Abstract Unix sockets, with optional checks that the other end is root. The agent (krgd) controls krg's C
- * daemons through these sockets.
+ * Abstract Unix sockets between the agent (krgd) and krg's C programs, and between those programs.
+ *
+ * Any process in the network namespace can see an abstract address, connect to it, and bind it once it is
+ * free, so each end must authenticate the other. UID 0 is no proof of privilege: a confined service often has
+ * that UID without capabilities. "Root" therefore means here that SO_PEERCRED reports UID 0 and CONTROL_GID.
+ * The kernel records both at connect(2) or listen(2), and only CAP_SETGID leads to that group.
  */
 #pragma once
 #include <stdbool.h>
+#include <sys/socket.h>
+
+/* Distributions leave this GID unassigned. Must match agent/platform/native/peer-credentials.ts. */
+enum { CONTROL_GID = 65528 };
+
+/* Whether the result of SO_PEERCRED belongs to root, as defined above. */
+static inline bool is_root_peer(const struct ucred *credentials) {
+    return credentials->uid == 0 && credentials->gid == CONTROL_GID;
+}
 
 /*
  * Listens on the abstract address in KRG_ADDRESS. Waits briefly if an exiting predecessor still holds the
@@ -11,15 +24,21 @@
  */
 int listen_at_env_address(void);
 
-/* Listens on the abstract address `name`. Returns the descriptor, or -1 with errno. */
+/*
+ * Listens on the abstract address `name`, as root if the caller is privileged. Returns the descriptor, or -1
+ * with errno.
+ */
 int listen_abstract(const char *name);
 
-/* Connects to the abstract address `name` without blocking. Returns the descriptor, or -1 with errno. */
+/*
+ * Connects to the abstract address `name` without blocking, as root if the caller is privileged. Returns the
+ * descriptor, or -1 with errno.
+ */
 int connect_abstract(const char *name);
 
 /*
  * Like connect_abstract(), but fails with ECONNREFUSED unless the listener was root when it called listen().
- * This rejects another user who has taken over the address.
+ * This rejects another process that has taken over the address.
  */
 int connect_to_root(const char *name);
 

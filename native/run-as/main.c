@@ -6,6 +6,10 @@
  *
  * The first cgroup that can be joined is used. The KEY=VALUE pairs are those of a launch specification
  * (lib/launch-spec.h). The command starts in /.
+ *
+ * The task's environment comes from another node, so the dynamic loader and the C library of this root process
+ * must not act on it. The command's variable NAME is therefore passed as KRG_ENV_NAME. No other variable reaches
+ * the command.
  */
 #include "lib/cgroup-files.h"
 #include "lib/errors.h"
@@ -25,6 +29,14 @@ static void enter_cgroup(const struct launch_spec *spec) {
     if (cgroup_path == NULL) die(EXIT_REFUSED, "cannot join the cgroup: %m");
 }
 
+static void unwrap_environment(void) {
+    static const char PREFIX[] = "KRG_ENV_"; /* must match agent/migration/tasks/task-credentials.ts */
+    char **next = environ;
+    for (char **variable = environ; *variable != NULL; variable++)
+        if (strncmp(*variable, PREFIX, strlen(PREFIX)) == 0) *next++ = *variable + strlen(PREFIX);
+    *next = NULL;
+}
+
 int main(int argc, char **argv) {
     int separator_index = 1;
     program_name = "krg-run-as";
@@ -39,5 +51,6 @@ int main(int argc, char **argv) {
     enter_cgroup(&spec);
     if (!apply_process_state(&spec)) die(EXIT_REFUSED, "%s", failure());
     if (chdir("/") != 0) die(EXIT_REFUSED, "cannot enter /: %m");
+    unwrap_environment();
     exec_or_die(argv + separator_index + 1);
 }

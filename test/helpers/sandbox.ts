@@ -13,6 +13,7 @@ import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths'
 import { decodeControl, encodeControl, type NodeAddress } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
+import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { clusterPort } from './cluster-port';
 import { eventually } from './eventually';
 
@@ -114,9 +115,20 @@ export class SandboxEndpoint {
   }
 }
 
+/** Connects to a helper's abstract address with the credentials that the helper requires. */
+export function connectAsAgent(address: string): Socket {
+  const gid = process.getegid?.() ?? 0;
+  process.setegid?.(CONTROL_GID);
+  try {
+    return connect(`\0${address}`); // calls connect(2) synchronously
+  } finally {
+    process.setegid?.(gid);
+  }
+}
+
 function dial(address: string): Promise<NativeLink> {
   const connected = async (): Promise<Socket | undefined> => {
-    const socket = connect(`\0${address}`);
+    const socket = connectAsAgent(address);
     return once(socket, 'connect').then(
       () => socket,
       () => undefined,

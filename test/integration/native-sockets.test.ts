@@ -6,7 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
-import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';
+import { CONTROL_GID, uncheckedCaller } from '../../agent/platform/native/peer-credentials';
 import { SocketListener } from '../../agent/platform/native/socket-listener';
 import { ATTACKER } from '../helpers/attacker';
 import { scratchDirectory } from '../helpers/migration';
@@ -34,7 +34,7 @@ afterAll(() => {
 async function squat(address: string, uid: number): Promise<ChildProcess> {
   const squatter = spawn('python3', ['-c', SQUAT_SCRIPT, address], {
     uid,
-    gid: uid,
+    gid: uid === 0 ? CONTROL_GID : uid,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   squatters.push(squatter);

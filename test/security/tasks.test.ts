@@ -57,6 +57,14 @@ test("runs a task with its user's limits, priority and directory permissions, al
   expect(reports[0]?.ring).not.toBe(reports[1]?.ring); // each task has its own session keyring
 });
 
+test("applies a task's environment only after the switch to its user", async () => {
+  // Whichever dynamic loader sees these variables first creates the log.
+  const environment = { LD_DEBUG: 'files', LD_DEBUG_OUTPUT: '/tmp/loader-log' };
+  const body = "return String(require('fs').statSync(`/tmp/loader-log.${process.pid}`).uid);";
+  const [result] = await launch([{ body, start: { node: 'n2', environment } }]);
+  expect(result?.output.trim()).toBe(String(ATTACKER));
+});
+
 test('gives a process a new session keyring after a remote exec or a migration', async () => {
   const keyringCommand = `python3 -c 'import ctypes, time
 while True: print(ctypes.CDLL(None).syscall(250, 0, -3, 0), flush=True); time.sleep(0.05)'`;

@@ -9,7 +9,7 @@ import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
 import { attempt } from '../../platform/linux/proc/proc';
 import { failure } from '../../../proto/errors';
 import { ChunkReader, type MessageHandler, type TaskMessage } from './task-messages';
-import type { RunAsCommand } from './task-credentials';
+import { RUN_AS_VARIABLE_PREFIX, type RunAsCommand } from './task-credentials';
 
 // Under a rootless agent, tasks run at a lower priority than the machine's user and the agent. Without root,
 // the agent has no other way to get priority over its tasks.
@@ -177,6 +177,7 @@ export class HostedTask {
     const { runAsCommand } = this.environment;
     const runner = new TaskRunner({
       commandPrefix: runAsCommand?.(start) ?? [],
+      variablePrefix: runAsCommand === undefined ? '' : RUN_AS_VARIABLE_PREFIX,
       stdio: ['ignore', 'pipe', 'pipe'],
       env: start.environment,
       detached: true, // a signal to the task's process group must not reach the agent

@@ -29,6 +29,9 @@ export type ReadCredentials = (krgrun: Caller) => Result<string[]>;
 /** Returns the command prefix that executes a task's process with the task's credentials. */
 export type RunAsCommand = (start: TaskStart__Output) => string[];
 
+/** Hides the task's environment from krg-run-as, which starts as root (native/run-as/main.c). */
+export const RUN_AS_VARIABLE_PREFIX = 'KRG_ENV_';
+
 /** The root agent's implementation of ReadCredentials. */
 export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<string[]> {
   // Read the cgroup first. If the process is then found to belong entirely to the caller's user, the same was

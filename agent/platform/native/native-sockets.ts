@@ -12,7 +12,7 @@ import { spawn } from '../linux/child-process';
 import { readProcLink } from '../linux/proc/proc';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 import { NativeLink } from './native-link';
-import type { Caller } from './peer-credentials';
+import { isRootPeer, type Caller } from './peer-credentials';
 
 const KEY_BYTES = 16;
 // Versions of Node.js pad shorter abstract names differently, so every name has the full length.
@@ -98,8 +98,8 @@ export class NativeSockets {
     id: string,
     { tries = CONNECT_TRIES, outerPid }: ConnectOptions = {},
   ): Promise<NativeLink> {
-    const isExpectedPeer = ({ uid, pid }: Caller): boolean =>
-      outerPid === undefined ? uid === 0 : pid === outerPid;
+    const isExpectedPeer = (peer: Caller): boolean =>
+      outerPid === undefined ? isRootPeer(peer) : peer.pid === outerPid;
     // undefined if the process has exited
     const network = outerPid === undefined ? undefined : readProcLink(outerPid, 'ns/net');
     const isOtherNamespace = network !== undefined && network !== readProcLink('self', 'ns/net');

@@ -13,6 +13,14 @@ export interface Caller {
   readonly pid: number;
 }
 
+/** The group with which krg's programs connect and listen as root. Must match native/lib/root-socket.h. */
+export const CONTROL_GID = 65_528;
+
+/** Whether the peer is root with the capability to change its group, unlike a confined service with UID 0. */
+export function isRootPeer({ uid, gid }: Caller): boolean {
+  return uid === 0 && gid === CONTROL_GID;
+}
+
 /** A peer as krg-listener reports it. */
 export interface Peer extends Caller {
   /**

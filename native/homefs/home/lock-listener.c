@@ -83,8 +83,8 @@ static void *serve_lock_clients(void *unused) {
         int peer = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
         if (peer < 0) continue;
         bool has_credentials = getsockopt(peer, SOL_SOCKET, SO_PEERCRED, &credentials, &size) == 0;
-        if (has_credentials && (credentials.uid == 0 || credentials.uid == getuid()))
-            exchange_lock_copies(peer, credentials.uid == 0);
+        if (has_credentials && (is_root_peer(&credentials) || credentials.uid == getuid()))
+            exchange_lock_copies(peer, is_root_peer(&credentials));
         close(peer);
     }
     return unused;
