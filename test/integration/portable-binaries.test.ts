@@ -1,9 +1,14 @@
 // Tests that krg's binaries suit other distributions. In particular, the libraries that krg preloads must also
 // intercept a CRIU built with _FORTIFY_SOURCE, the default of Ubuntu's compiler.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { join } from 'node:path';
+import { readdirSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
 
+const BUILD = join(__dirname, '../../native/build');
+const BUILT_FILES = readdirSync(BUILD)
+  .filter((name) => name.startsWith('krg'))
+  .map((name) => join(BUILD, name));
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
@@ -27,7 +32,14 @@ test('a package is refused for libraries and symbols that Ubuntu 22.04 lacks', (
       encoding: 'utf8',
     }).trim();
   expect(needsOf(library)).toMatch(/^GLIBC_2\.38 libresolv\.so\.\d+$/);
-  expect(needsOf('native/build/krg-steer.so', 'native/build/krg-pages')).toBe('');
+  expect(needsOf(...BUILT_FILES)).toBe('');
+});
+
+test('only the programs that run in place of or with user processes are static', () => {
+  const isStatic = (file: string): boolean => !execFileSync('readelf', ['-l', file]).includes('INTERP');
+  const programs = BUILT_FILES.filter((file) => !file.endsWith('.so') && isStatic(file));
+  const expected = process.env['KRG_SANITIZED'] === undefined ? ['krg-deputy'] : [];
+  expect(programs.map((file) => basename(file))).toEqual([...expected, 'krg-parent', 'krgrun']);
 });
 
 describe.each(['krg-skip.so', 'krg-ctty.so'])('%s', (name) => {

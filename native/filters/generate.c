@@ -1,0 +1,44 @@
+/*
+ * A build tool that compiles the two deny lists of lib/seccomp-filter.c with libseccomp, and prints their
+ * instructions as a C header. Compiling them at run time would delay every krgrun, and krg-confinement could
+ * not recognize the filter by its instructions after an update of the library.
+ */
+#include <err.h>
+#include <errno.h>
+#include <linux/filter.h>
+#include <seccomp.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#define UNCHECKPOINTABLE_CALLS                                                                               \
+    "io_uring_setup", "io_uring_enter", "io_uring_register", "landlock_create_ruleset", "landlock_add_rule", \
+        "landlock_restrict_self"
+
+static void check(int result, const char *subject) {
+    if (result != 0) errx(1, "libseccomp fails with error %d for %s", -result, subject);
+}
+
+/* Prints the array `name`: a filter that makes `calls` fail with ENOSYS in the x86-64, i386 and x32 ABIs. */
+static void print_filter(const char *name, const char *const *calls) {
+    struct sock_filter instruction;
+    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
+    int file = memfd_create(name, 0);
+    check(seccomp_arch_add(filter, SCMP_ARCH_X86), "i386");
+    check(seccomp_arch_add(filter, SCMP_ARCH_X32), "x32");
+    for (; *calls != NULL; calls++)
+        check(seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS), seccomp_syscall_resolve_name(*calls), 0),
+              *calls);
+    check(seccomp_export_bpf(filter, file), name);
+    printf("static const struct sock_filter %s[] = {\n", name);
+    for (lseek(file, 0, SEEK_SET); read(file, &instruction, sizeof instruction) == sizeof instruction;)
+        printf("    {%#x, %u, %u, %#x},\n", instruction.code, instruction.jt, instruction.jf, instruction.k);
+    puts("};");
+}
+
+int main(void) {
+    print_filter("KRGRUN_FILTER", (const char *[]){UNCHECKPOINTABLE_CALLS, NULL});
+    print_filter("CONFINEMENT_FILTER",
+                 (const char *[]){UNCHECKPOINTABLE_CALLS, "add_key", "request_key", "keyctl", NULL});
+    return fflush(stdout) != 0;
+}
