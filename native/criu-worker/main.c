@@ -22,12 +22,15 @@
 #include "lib/errors.h"
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
+#include "lib/privileges.h"
+#include "lib/syscall-filter.h"
 #include "lib/text-files.h"
 #include "lib/user-credentials.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
+#include <linux/capability.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -137,6 +140,20 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
     worker->pidfd = pidfd_open(worker->pid);
 }
 
+/* Call after CRIU has started, which must not inherit the filter. The scratch directory belongs to the user.
+ */
+static void drop_privileges(const struct worker *worker) {
+    static const struct syscall_rule RULES[] = {ALLOW(recvfrom), ALLOW(sendto),  ALLOW_IF(kill, 1, SIGKILL),
+                                                ALLOW(wait4),    ALLOW(openat),  ALLOW(getdents64),
+                                                ALLOW(fstatfs),  ALLOW(sendfile)};
+    if ((keep_capabilities(worker->scratch < 0 ? 0 : 1 << CAP_KILL | 1 << CAP_DAC_OVERRIDE) ||
+         fail("cannot drop capabilities: %m")) &&
+        ALLOW_ONLY_SYSCALLS(RULES))
+        return;
+    kill(worker->pid, SIGKILL);
+    die(EXIT_REFUSED, "%s", failure());
+}
+
 /* Forwards one request from standard input to CRIU. Returns false at the end of input. */
 static bool forward_request(struct worker *worker) {
     size_t size;
@@ -226,6 +243,7 @@ int main(int argc, char **argv) {
     char **command = read_options(argc, argv, &criu, &is_confined);
     if (is_confined) confine(&worker, &criu);
     start_worker(&worker, &criu, command);
+    drop_privileges(&worker);
     relay(&worker);
     if (is_confined) {
         status = kill_descendants(&worker);

@@ -8,7 +8,10 @@
  */
 #include "job-streams/job.h"
 
+#include "lib/errors.h"
 #include "lib/linux-calls.h"
+#include "lib/privileges.h"
+#include "lib/syscall-filter.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -202,6 +205,20 @@ static bool poll_once(int listener, int signals, pid_t child) {
     return true;
 }
 
+/* The holder keeps UID 0, which may continue the child and remove the socket, but no capability. */
+static void drop_privileges(pid_t child) {
+    const struct syscall_rule rules[] = {ALLOW(accept4),
+                                         ALLOW(recvfrom),
+                                         ALLOW(sendto),
+                                         ALLOW(wait4),
+                                         ALLOW(unlink),
+                                         ALLOW_IF_BOTH(kill, 0, child, 1, SIGCONT),
+                                         ALLOW_IF(ioctl, 1, TIOCGPTN),
+                                         ALLOW_IF(ioctl, 1, TIOCSWINSZ),
+                                         ALLOW_IF(ioctl, 1, FIONREAD)};
+    if (!keep_capabilities(0) || !ALLOW_ONLY_SYSCALLS(rules)) exit(EXIT_REFUSED);
+}
+
 void hold_streams(int listener, const char *path, const int ends[STREAM_COUNT], pid_t child) {
     sigset_t all;
     sigfillset(&all);
@@ -217,6 +234,7 @@ void hold_streams(int listener, const char *path, const int ends[STREAM_COUNT], 
         fcntl(ends[i], F_SETFL, fcntl(ends[i], F_GETFL) | O_NONBLOCK);
         fcntl(ends[i], F_SETPIPE_SZ, PIPE_BYTES);
     }
+    drop_privileges(child);
     while ((!holder.exited || has_pending_output()) && poll_once(listener, signals, child)) continue;
     finish(path);
 }

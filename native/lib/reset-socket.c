@@ -36,7 +36,7 @@ static bool connect_in_repair_mode(int fd) {
     return setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &off, sizeof off) == 0 && is_connected;
 }
 
-static void reset_socket(int fd) {
+void reset_socket(int fd) {
     int protocol = 0, reuse_address = 0; /* SO_REUSEADDR is saved, because repair mode clears it */
     socklen_t size = sizeof protocol, reuse_size = sizeof reuse_address;
     if (getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &size) != 0 || protocol != IPPROTO_TCP) return;

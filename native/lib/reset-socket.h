@@ -6,3 +6,6 @@
  * identifies the socket as "PID:DESCRIPTOR". Sockets other than TCP are left unchanged.
  */
 void reset_process_socket(const char *text);
+
+/* Like reset_process_socket(), for a descriptor of this process. */
+void reset_socket(int fd);

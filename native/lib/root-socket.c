@@ -82,7 +82,8 @@ int connect_to_root(const char *name) {
     struct ucred peer = {.uid = 1};
     socklen_t size = sizeof peer;
     int fd = connect_abstract(name);
-    if (fd < 0 || (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && is_root_peer(&peer))) return fd;
+    if (fd < 0 || (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && is_root_peer(&peer)))
+        return fd;
     close(fd);
     errno = ECONNREFUSED;
     return -1;

@@ -10,8 +10,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/mount.h>
+#include <linux/seccomp.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -102,22 +105,54 @@ static int deny_clone3_silently(scmp_filter_ctx allowlist) {
     return result == 0 ? seccomp_rule_add(allowlist, SCMP_ACT_ALLOW, __SNR_clone3, 0) : result;
 }
 
-bool allow_only_syscalls(const struct syscall_rule *rules, size_t count) {
-    const struct syscall_rule own_signals[] = {ALLOW_IF(tgkill, 0, getpid()), ALLOW_IF(kill, 0, getpid())};
-    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));
+static int add_allowlist(scmp_filter_ctx filter, const struct syscall_rule *rules, size_t count) {
     int result = filter == NULL ? -ENOMEM : set_attributes(filter);
-    if (result == 0) result = seccomp_attr_set(filter, SCMP_FLTATR_CTL_LOG, 1);
-    if (result == 0 && allows_clone(rules, count)) result = deny_clone3_silently(filter);
     if (result == 0) result = add_rules(filter, BASE_RULES, sizeof BASE_RULES / sizeof *BASE_RULES);
-    if (result == 0) result = add_rules(filter, own_signals, sizeof own_signals / sizeof *own_signals);
     if (result == 0) result = add_rules(filter, rules, count);
     if (result == 0 && IS_SANITIZED)
         result = add_rules(filter, SANITIZER_RULES, sizeof SANITIZER_RULES / sizeof *SANITIZER_RULES);
+    return result;
+}
+
+static bool fail_to_install(int error) {
+    return fail("cannot install the system call allowlist: %s. krg needs a kernel with CONFIG_SECCOMP_FILTER",
+                strerror(error));
+}
+
+bool allow_only_syscalls(const struct syscall_rule *rules, size_t count) {
+    const struct syscall_rule own_signals[] = {ALLOW_IF(tgkill, 0, getpid()), ALLOW_IF(kill, 0, getpid())};
+    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));
+    int result = add_allowlist(filter, rules, count);
+    if (result == 0) result = seccomp_attr_set(filter, SCMP_FLTATR_CTL_LOG, 1);
+    if (result == 0 && allows_clone(rules, count)) result = deny_clone3_silently(filter);
+    if (result == 0) result = add_rules(filter, own_signals, sizeof own_signals / sizeof *own_signals);
     if (result == 0) result = seccomp_load(filter);
     seccomp_release(filter);
-    return result == 0 ||
-           fail("cannot install the system call allowlist: %s. krg needs a kernel with CONFIG_SECCOMP_FILTER",
-                strerror(-result));
+    return result == 0 || fail_to_install(-result);
+}
+
+bool compile_allowlist(struct allowlist *list) {
+    if (list->compiled.len > 0) return true;
+    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));
+    int file = memfd_create("allowlist", MFD_CLOEXEC);
+    int result = file < 0 ? -errno : add_allowlist(filter, list->rules, list->count);
+    if (result == 0) result = seccomp_export_bpf(filter, file);
+    const off_t size = lseek(file, 0, SEEK_CUR);
+    struct sock_filter *instructions = result == 0 ? malloc((size_t)size) : NULL;
+    if (instructions != NULL && pread(file, instructions, (size_t)size, 0) == size)
+        list->compiled =
+            (struct sock_fprog){(unsigned short)((size_t)size / sizeof *instructions), instructions};
+    seccomp_release(filter);
+    close(file);
+    return list->compiled.len > 0 || fail_to_install(result == 0 ? errno : -result);
+}
+
+bool install_allowlist(struct allowlist *list) {
+    const unsigned long flags = SECCOMP_FILTER_FLAG_LOG | SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+    if (!compile_allowlist(list)) return false;
+    return (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+            syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &list->compiled) == 0) ||
+           fail_to_install(errno);
 }
 
 /* The file system is mounted nowhere, so no other process can reach it, and it ends with its last user. */

@@ -10,6 +10,7 @@
  * shows the program and the number of the call.
  */
 #pragma once
+#include <linux/filter.h>
 #include <sched.h>
 #include <seccomp.h>
 #include <stdbool.h>
@@ -85,6 +86,23 @@ struct syscall_rule {
  */
 bool allow_only_syscalls(const struct syscall_rule *rules, size_t count);
 #define ALLOW_ONLY_SYSCALLS(rules) allow_only_syscalls(rules, sizeof(rules) / sizeof *(rules))
+
+/* An allowlist that a server compiles once for its many short-lived children. */
+struct allowlist {
+    const struct syscall_rule *rules;
+    size_t count;
+    struct sock_fprog compiled;
+};
+#define ALLOWLIST(list) {.rules = list, .count = sizeof(list) / sizeof *(list)}
+
+/* Compiles the list, unless it is compiled already. Returns false after fail(). */
+bool compile_allowlist(struct allowlist *list);
+
+/*
+ * Like allow_only_syscalls(), for a process with one thread. The process cannot signal itself, because the
+ * compiled list does not depend on the PID.
+ */
+bool install_allowlist(struct allowlist *list);
 
 /*
  * Changes the root directory to an empty, read-only file system, and switches to `uid` as user and group,

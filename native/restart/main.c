@@ -361,6 +361,7 @@ static void roll_back_files(const struct plan *plan) {
     if (child == 0) {
         open_checkpoint_copies(plan->copies_dir, plan->rollbacks, plan->rollback_count);
         switch_to_program_user(plan);
+        confine_rollback();
         roll_back_overwritten_files(plan->booted_ms);
         for (int i = 0; i < plan->truncation_count; i++) truncate_appended_file(plan->truncations[i]);
         _exit(0);
@@ -517,9 +518,9 @@ int main(int argc, char **argv) {
     restore(&plan);
     if (agent >= 0) close(agent);
     end_report(&plan);
-    if (plan.caller > 0) {
-        switch_to_program_user(&plan);
-        proxy_for_caller((pid_t)plan.pid, (int)plan.caller);
-    }
+    if (plan.caller > 0) switch_to_program_user(&plan);
+    /* A filter would keep the process tree of root's own `restart` command from migrating. */
+    if (plan.caller > 0 || plan.report > 0) confine_proxy();
+    if (plan.caller > 0) proxy_for_caller((pid_t)plan.pid, (int)plan.caller);
     proxy_child((pid_t)plan.pid);
 }

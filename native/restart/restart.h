@@ -54,6 +54,12 @@ bool adopt_caller_streams(int caller);
  */
 _Noreturn void proxy_for_caller(pid_t pid, int caller);
 
+/* confinement.c: installs the allowlist of the process that rolls back files. Exits on failure. */
+void confine_rollback(void);
+
+/* confinement.c: after the restore, keeps only the calls and the capability to signal the program. */
+void confine_proxy(void);
+
 /* progress.c: draws the status line (lib/status-line.h) for the process tree `pid`, which CRIU is restoring.
  */
 void show_restore_progress(long pid, long long elapsed_ms);

@@ -7,9 +7,9 @@
  * The first cgroup that can be joined is used. The KEY=VALUE pairs are those of a launch specification
  * (lib/launch-spec.h). The command starts in /.
  *
- * The task's environment comes from another node, so the dynamic loader and the C library of this root process
- * must not act on it. The command's variable NAME is therefore passed as KRG_ENV_NAME. No other variable reaches
- * the command.
+ * The task's environment comes from another node, so the dynamic loader and the C library of this root
+ * process must not act on it. The command's variable NAME is therefore passed as KRG_ENV_NAME. No other
+ * variable reaches the command.
  */
 #include "lib/cgroup-files.h"
 #include "lib/errors.h"

@@ -44,7 +44,9 @@ static int fetch_lock_copy(int server, struct lock_copy *lock) {
  */
 static void downgrade_database_locks(const char *from, char *const *locks) {
     struct flock range = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = SQLITE_DMS_OFFSET, .l_len = 1};
-    for (int source = connect_file_server(from); *locks != NULL; locks++) {
+    int source = connect_file_server(from);
+    confine_command(HANDOVER);
+    for (; *locks != NULL; locks++) {
         struct lock_copy lock = {0};
         if (sscanf(*locks, "%u:%u", &lock.pid, &lock.id) != 2) die(EXIT_USAGE, "invalid lock %s", *locks);
         int fd = fetch_lock_copy(source, &lock);
@@ -60,6 +62,7 @@ void hand_over_locks(const char *to, const char *from, char *const *locks) {
         return;
     }
     int target = connect_file_server(to), source = *from == '\0' ? -1 : connect_file_server(from), unused_fd;
+    confine_command(HANDOVER);
     for (; *locks != NULL; locks++) {
         struct lock_copy lock = {0};
         long holder = 0, number = 0;

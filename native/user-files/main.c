@@ -49,6 +49,7 @@ static int copy_descriptor_or_die(const char *pid_text, const char *number_text)
 static void force_append_mode(const char *pid, const char *number) {
     char byte;
     int fd = copy_descriptor_or_die(pid, number);
+    confine_command(OPEN_DESCRIPTORS);
     if (!set_append(fd, true)) die(EXIT_REFUSED, "cannot change the file's flags: %s", strerror(errno));
     if (puts("appending") < 0 || fflush(stdout) != 0) die(EXIT_REFUSED, "cannot write to stdout");
     /*
@@ -91,7 +92,7 @@ static void run_command(int argc, char **argv) {
     } else if (argc == 5 && strcmp(argv[1], "forward") == 0) {
         forward_sockets(argv[2], argv[3], parse_tree_pid(argv[4]));
     } else if (argc > 2 && strcmp(argv[1], "disconnect") == 0) {
-        disconnect_sockets(argv + 2);
+        disconnect_sockets(argv + 2, (size_t)argc - 2);
     } else if (argc > 4 && strcmp(argv[1], "connect") == 0) {
         reconnect_sockets(argv + 2, (size_t)argc - 2);
     } else if (argc > 3 && strcmp(argv[1], "options") == 0) {

@@ -3,12 +3,15 @@
  * node's files and discards the data, so that the pages are cached when a migrated process needs them.
  */
 #include "lib/errors.h"
+#include "lib/privileges.h"
+#include "lib/syscall-filter.h"
 #include "user-files/user-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <grp.h>
+#include <linux/capability.h>
 #include <linux/openat2.h>
+#include <malloc.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,6 +60,7 @@ static void *run_prefetch_thread(void *unused) {
 }
 
 void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid) {
+    static const struct syscall_rule RULES[] = {ALLOW(openat2), ALLOW(pread64), ALLOW_THREADS};
     pthread_t readers[READERS];
     char root[64];
     int count = 0;
@@ -67,8 +71,10 @@ void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid) {
      * The sandbox's FUSE mount rejects a process unless its real, effective and saved IDs all match the
      * user's.
      */
-    if (setgroups(0, NULL) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
+    if (!switch_credentials(&(struct user){.uid = uid, .gid = gid}, uid == 0 ? 1 << CAP_DAC_READ_SEARCH : 0))
         die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
+    mallopt(M_ARENA_MAX, 1); /* glibc would read the number of CPUs from /sys */
+    if (!ALLOW_ONLY_SYSCALLS(RULES)) die(EXIT_REFUSED, "%s", failure());
     while (count < READERS && pthread_create(&readers[count], NULL, run_prefetch_thread, NULL) == 0) count++;
     while (count > 0) pthread_join(readers[--count], NULL);
 }

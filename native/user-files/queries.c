@@ -20,8 +20,7 @@ static void query_run(const CommandLine *query, command_runner *run_command) {
     if (file < 0) die(EXIT_REFUSED, "cannot create a file for the output: %m");
     if (fork_and_wait(&status)) {
         char **args = calloc(query->n_args + 1, sizeof *args);
-        dup2(file, STDOUT_FILENO);
-        dup2(file, STDERR_FILENO);
+        for (int fd = 0; fd <= STDERR_FILENO; fd++) dup2(file, fd); /* also hides the agent's queries */
         if (args == NULL) die(EXIT_REFUSED, "out of memory");
         for (size_t i = 0; i < query->n_args; i++) args[i] = query->args[i];
         run_command((int)query->n_args, args);
@@ -60,6 +59,7 @@ void serve_queries(command_runner *runner) {
     static const unsigned char END[FRAME_HEADER_BYTES] = {1, 0, 0, 0, FRAME_QUERY_END};
     struct frame frame;
     setpriority(PRIO_PROCESS, 0, -20); /* the agent is waiting, and treats a late reply as a hang */
+    compile_allowlists();
     while (receive_frame(STDIN_FILENO, MAX_QUERY_BYTES, &frame)) {
         handle_query(&frame, runner);
         fwrite(END, 1, sizeof END, stdout);

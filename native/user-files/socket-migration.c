@@ -7,6 +7,7 @@
 #include "lib/reset-socket.h"
 
 #include "lib/clock.h"
+#include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/root-socket.h"
 #include "lib/text-files.h"
@@ -39,6 +40,14 @@ static int copy_socket(const char *text) {
         sscanf(text, "%ld:%ld", &pid, &number) == 2 ? copy_descriptor_of_original(pid, number, text) : -1;
     if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", text);
     return fd;
+}
+
+int *copy_sockets(char *const *args, size_t count, size_t stride) {
+    int *sockets = calloc(count / stride + 1, sizeof *sockets);
+    if (sockets == NULL) die(EXIT_REFUSED, "out of memory");
+    raise_descriptor_limit();
+    for (size_t i = 0; i < count / stride; i++) sockets[i] = copy_socket(args[i * stride]);
+    return sockets;
 }
 
 /* Refuses a socket with unread urgent (out-of-band) data, which the migration would lose. */
@@ -141,6 +150,7 @@ static void drain_replies(int proxy, int *outstanding, int max) {
 void hand_over_sockets(const char *to, uint32_t tree_pid, char *const *sockets, bool waits_for_home) {
     struct migrated_socket header = {.root_pid = tree_pid};
     int proxy = connect_proxy(to), outstanding = 0;
+    confine_command(HANDOVER);
     for (; *sockets != NULL; sockets++) {
         int fd = copy_socket(*sockets);
         header.peer = 0;
@@ -163,6 +173,7 @@ void forward_sockets(const char *from, const char *to, uint32_t tree_pid) {
     struct migrated_socket header = {.root_pid = tree_pid};
     int source = connect_proxy(from), target = connect_proxy(to), fd, outstanding = 0;
     unsigned char *bytes;
+    confine_command(HANDOVER);
     if (send_migrated_socket(source, &header, -1, NULL) != 0)
         die(EXIT_REFUSED, "cannot request the sockets from the network proxy: %m");
     while (receive_migrated_socket(source, &header, &fd, &bytes) == 0) {
@@ -176,14 +187,14 @@ void forward_sockets(const char *from, const char *to, uint32_t tree_pid) {
     die(EXIT_REFUSED, "cannot receive the sockets from the network proxy: %m");
 }
 
-void disconnect_sockets(char *const *sockets) {
+void disconnect_sockets(char *const *sockets, size_t count) {
     static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
-    for (; *sockets != NULL; sockets++) {
-        int fd = copy_socket(*sockets);
-        if (connect(fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS) != 0)
+    int *copies = copy_sockets(sockets, count, 1);
+    confine_command(OPEN_DESCRIPTORS);
+    for (size_t i = 0; i < count; i++)
+        if (connect(copies[i], &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS) != 0)
             die(EXIT_REFUSED, "cannot disconnect a syslog socket: %m");
-        close(fd);
-    }
+    free(copies);
 }
 
 /* ---- Reconnecting restored sockets ---- */
@@ -248,9 +259,8 @@ static void reset_buffer_sizes(int fd) {
  * Restores a ping socket's ICMP identifier and peer, which CRIU omits. A failed bind is ignored, because
  * another process on this node may already use the identifier.
  */
-static void restore_ping(char *const *args) {
+static void restore_ping(int fd, char *const *args) {
     struct sockaddr_storage socket_address;
-    int fd = copy_socket(args[0]);
     socklen_t size = parse_address(args[1], &socket_address);
     bind(fd, (void *)&socket_address, size);
     size = parse_address(args[2], &socket_address);
@@ -259,10 +269,10 @@ static void restore_ping(char *const *args) {
     close(fd);
 }
 
-static struct restored_connection start_connection(char *const *args) {
+static struct restored_connection start_connection(int fd, char *const *args) {
     static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
     struct sockaddr_storage local, remote;
-    struct restored_connection connection = {.fd = copy_socket(args[0]),
+    struct restored_connection connection = {.fd = fd,
                                              .is_write_closed = strstr(args[0], ":w") != NULL,
                                              .is_connecting = strstr(args[0], ":c") != NULL};
     connection.flags = fcntl(connection.fd, F_GETFL);
@@ -305,11 +315,14 @@ void reconnect_sockets(char *const *args, size_t count) {
     long long deadline_ms = now_ms() + HANDOVER_TIMEOUT_MS;
     size_t connecting = 0;
     if (connections == NULL) die(EXIT_REFUSED, "out of memory");
-    for (; count >= 3; args += 3, count -= 3) {
-        if (strstr(args[0], ":p") != NULL) restore_ping(args);
-        else if (strstr(args[0], ":r") != NULL) reset_process_socket(args[0]);
-        else connections[connecting++] = start_connection(args);
+    int *sockets = copy_sockets(args, count, 3);
+    confine_command(SOCKET_REPAIR);
+    for (int *fd = sockets; count >= 3; fd++, args += 3, count -= 3) {
+        if (strstr(args[0], ":p") != NULL) restore_ping(*fd, args);
+        else if (strstr(args[0], ":r") != NULL) reset_socket(*fd);
+        else connections[connecting++] = start_connection(*fd, args);
     }
+    free(sockets);
     for (size_t i = 0; i < connecting; i++) finish_connection(&connections[i], deadline_ms);
     free(connections);
 }

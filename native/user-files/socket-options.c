@@ -1,6 +1,6 @@
 /*
- * The parts of krg-user-files that read and set the socket options that CRIU does not restore. OPTIONS must
- * contain no privileged option, because root on the target node sets values that another node has supplied.
+ * The parts of krg-user-files that read and set the socket options that CRIU does not restore. Another node
+ * supplies the values, so the options are set without capabilities.
  */
 #include "lib/errors.h"
 #include "user-files/user-files.h"
@@ -127,12 +127,8 @@ static void set_options(int fd, const char *text) {
 }
 
 void set_socket_options(char *const *args, size_t count) {
-    for (; count >= 2; args += 2, count -= 2) {
-        char *rest;
-        long pid = strtol(args[0], &rest, 10);
-        int fd = copy_descriptor(pid, strtol(rest + (*rest == ':'), NULL, 10));
-        if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", args[0]);
-        set_options(fd, args[1]);
-        close(fd);
-    }
+    int *sockets = copy_sockets(args, count, 2);
+    confine_command(OPEN_DESCRIPTORS);
+    for (size_t i = 0; i < count / 2; i++) set_options(sockets[i], args[2 * i + 1]);
+    free(sockets);
 }

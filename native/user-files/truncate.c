@@ -34,6 +34,7 @@ void drop_to_user(char *text) {
      */
     if (death_signal != 0 && prctl(PR_SET_PDEATHSIG, death_signal) == 0 && getppid() != parent)
         exit(EXIT_REFUSED);
+    confine_command(USER_FILES);
 }
 
 void truncate_files(char *user, char *const *files) {

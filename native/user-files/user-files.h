@@ -70,7 +70,13 @@ void hand_over_sockets(const char *to, uint32_t tree_pid, char *const *sockets, 
 void forward_sockets(const char *from, const char *to, uint32_t tree_pid);
 
 /* Disconnects syslog sockets, each given as PID:DESCRIPTOR. */
-void disconnect_sockets(char *const *sockets);
+void disconnect_sockets(char *const *sockets, size_t count);
+
+/*
+ * Copies the socket that every `stride`th of `count` arguments names as PID:DESCRIPTOR, so that the command
+ * can drop its privileges before it parses the other arguments. The caller frees the array.
+ */
+int *copy_sockets(char *const *args, size_t count, size_t stride);
 
 /*
  * Reconnects sockets that CRIU has recreated. Each socket takes three arguments: PID:DESCRIPTOR, the local
@@ -91,7 +97,21 @@ void set_socket_options(char *const *args, size_t count);
 /* Truncates files, each given as "INODE:SIZE:FILE", with the user's credentials. */
 void truncate_files(char *user, char *const *files);
 
-/* Permanently switches to the credentials "UID:GID:GROUP,GROUP...". */
+/* What a confined command can still do. */
+enum command_profile {
+    USER_FILES,       /* access files; root's jobs keep the capabilities for other users' files */
+    OPEN_DESCRIPTORS, /* configure the sockets and files that are already open, without capabilities */
+    SOCKET_REPAIR,    /* also use TCP_REPAIR and privileged ports */
+    HANDOVER,         /* copy descriptors, and exchange them over connections that are already open */
+};
+
+/* Drops the capabilities and the system calls that the profile does not need. */
+void confine_command(enum command_profile profile);
+
+/* Lets later children call confine_command() without compiling a filter while a process is frozen. */
+void compile_allowlists(void);
+
+/* Permanently switches to the credentials "UID:GID:GROUP,GROUP...", and to the profile USER_FILES. */
 void drop_to_user(char *user);
 
 /*

@@ -54,6 +54,13 @@ test('allows one checkpoint copy per user at a time, and finishes the restart af
   rmSync(failpoint);
   await asUser(lab, 'n1', `kill -CONT ${stoppedPid}`);
   await eventually(copies, (paths) => paths === '');
+  // The program's parent goes on to read the user's signal numbers, under an allowlist that the program lacks.
+  const parentStatus = `cat /proc/$(($(ps -o ppid= ${pid})))/status`;
+  await eventually(
+    () => lab.output('n1', ['bash', '-c', parentStatus]),
+    (text) => text.includes('Seccomp:\t2'),
+  );
+  expect(await lab.output('n1', ['cat', `/proc/${pid}/status`])).toContain('Seccomp:\t0');
   await asUser(lab, 'n1', `kill ${pid}`);
   await restarting.result();
 }, 60_000);

@@ -1,0 +1,49 @@
+/*
+ * The capabilities and system call allowlists of the commands of krg-user-files. See
+ * docs/design/privilege-separation.md.
+ */
+#include "lib/errors.h"
+#include "lib/privileges.h"
+#include "lib/syscall-filter.h"
+#include "user-files/user-files.h"
+
+#include <fcntl.h>
+#include <linux/capability.h>
+
+/* clang-format off */
+static const struct syscall_rule FILE_RULES[] = {
+    ALLOW(openat), ALLOW(openat2), ALLOW(newfstatat), ALLOW(statx), ALLOW(getdents64), ALLOW(readlinkat),
+    ALLOW(pread64), ALLOW(pwrite64), ALLOW(sendfile), ALLOW(ftruncate), ALLOW(fsync), ALLOW_IF(fcntl, 1, F_OFD_SETLK),
+    ALLOW(umask), ALLOW(mkdirat), ALLOW(mknodat), ALLOW(symlinkat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(fchmod),
+    ALLOW(utimensat), ALLOW(lgetxattr), ALLOW(lsetxattr),
+};
+
+static const struct syscall_rule SOCKET_RULES[] = {
+    ALLOW(getsockopt), ALLOW(setsockopt), ALLOW(bind), ALLOW(connect), ALLOW(shutdown),
+};
+
+static const struct syscall_rule HANDOVER_RULES[] = {
+    ALLOW(pidfd_open), ALLOW(pidfd_getfd), ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY),
+    ALLOW(getsockopt), ALLOW(sendmsg), ALLOW(sendto), ALLOW(recvmsg), ALLOW(recvfrom), ALLOW_IF(fcntl, 1, F_OFD_SETLK),
+};
+/* clang-format on */
+
+static struct {
+    uint64_t capabilities;
+    struct allowlist allowlist;
+} profiles[] = {
+    [USER_FILES] = {1 << CAP_DAC_OVERRIDE | 1 << CAP_FOWNER, ALLOWLIST(FILE_RULES)},
+    [OPEN_DESCRIPTORS] = {0, ALLOWLIST(SOCKET_RULES)},
+    [SOCKET_REPAIR] = {1 << CAP_NET_ADMIN | 1 << CAP_NET_BIND_SERVICE, ALLOWLIST(SOCKET_RULES)},
+    [HANDOVER] = {1 << CAP_SYS_PTRACE, ALLOWLIST(HANDOVER_RULES)},
+};
+
+void compile_allowlists(void) {
+    for (size_t i = 0; i < sizeof profiles / sizeof *profiles; i++)
+        if (!compile_allowlist(&profiles[i].allowlist)) die(EXIT_REFUSED, "%s", failure());
+}
+
+void confine_command(enum command_profile profile) {
+    if (!keep_capabilities(profiles[profile].capabilities)) die(EXIT_REFUSED, "cannot drop capabilities: %m");
+    if (!install_allowlist(&profiles[profile].allowlist)) die(EXIT_REFUSED, "%s", failure());
+}

@@ -1,0 +1,98 @@
+// Tests that the short-lived C helpers drop their capabilities and install a system call allowlist before they
+// act on untrusted input, and that the allowlists suffice. The evidence is the output of strace(1). Also tests
+// the deny list that krgrun installs.
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
+import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
+import { scratchDirectory } from '../helpers/scratch';
+
+const scratch = scratchDirectory();
+const directory = scratch.path;
+const [file, archive, trace] = [`${directory}/data`, `${directory}/archive`, `${directory}/trace`];
+const PROXY = `krg-test-proxy-${process.pid}`.padEnd(107, '.');
+// Holds a UDP socket as descriptor 3 and a TCP socket as 4, and hangs up on every connection to PROXY.
+const HOLDER = `import os, socket
+udp, tcp, proxy = socket.socket(type=socket.SOCK_DGRAM), socket.socket(), socket.socket(socket.AF_UNIX)
+os.setegid(${CONTROL_GID}); proxy.bind('\\0${PROXY}'); proxy.listen(); print(flush=True)
+while True: proxy.accept()[0].close()`;
+const holder = spawn('python3', ['-c', HOLDER]);
+const [udp, tcp] = [`${holder.pid}:3`, `${holder.pid}:4`];
+
+beforeAll(async () => {
+  writeFileSync(file, 'contents');
+  await once(holder.stdout, 'data');
+});
+
+afterAll(() => {
+  holder.kill();
+  scratch.remove();
+});
+
+/** Runs a helper, and returns its system calls from the last change of its capabilities on. */
+function confinedCalls(program: string, args: readonly string[]): string {
+  const isPrefetch = args[0] === 'prefetch';
+  spawnSync(
+    'strace',
+    [...(isPrefetch ? ['-f'] : []), '-s99', '-o', trace, join(NATIVE_DIRECTORY, program), ...args],
+    {
+      input: isPrefetch ? `0 1 ${file}\0` : '\x01\0\0\0?', // the latter is a request for CRIU
+      stdio: ['pipe', 'pipe', 'pipe', 'pipe'],
+      env: { ...process.env, ASAN_OPTIONS: 'detect_leaks=0' }, // the leak check uses ptrace itself
+    },
+  );
+  const calls = readFileSync(trace, 'utf8');
+  return calls.slice(calls.lastIndexOf('capset('));
+}
+
+function expectConfined(calls: string, capabilities: string, work: string): void {
+  const [before = '', after = ''] = calls
+    .split(/seccomp\(SECCOMP_SET_MODE_FILTER, .*len=\d{2,}.*\n/)
+    .slice(-2);
+  expect(/^capset.*?permitted=([^,]*)/.exec(calls)?.[1]?.replaceAll('1<<CAP_', '')).toBe(capabilities);
+  expect(before).not.toContain(work);
+  expect(after).toContain(work);
+  expect(after.split('\n').filter((call) => call.includes('ENOSYS') && !call.includes('clone3'))).toEqual([]);
+}
+
+const [FILES, REPAIR] = ['DAC_OVERRIDE|FOWNER', 'NET_BIND_SERVICE|NET_ADMIN'];
+
+test.each([
+  ['options', [udp, '1.29=1'], '0', 'SO_TIMESTAMP'],
+  ['disconnect', [udp], '0', 'AF_UNSPEC'],
+  ['append', udp.split(':'), '0', 'O_APPEND'],
+  ['connect', [`${tcp}:r`, '', ''], REPAIR, 'TCP_REPAIR'],
+  ['hand-over-local', [PROXY, '1', udp], 'SYS_PTRACE', 'sendmsg('],
+  ['forward', [PROXY, PROXY, '1'], 'SYS_PTRACE', 'sendmsg('],
+  ['locks', ['', PROXY, '1:1'], 'SYS_PTRACE', 'sendmsg('],
+  ['prefetch', [String(process.pid), '65534', '65534'], '0', file],
+  ['truncate', ['0:0:', `0:4:${file}`], FILES, 'ftruncate('],
+  ['backup', ['0:0:', directory, file], FILES, 'sendfile('],
+  ['recreate', ['0:0:', directory, `384:0:${file}-again`], FILES, 'sendfile('],
+  ['save-temporary', ['0:0:', archive, '0', directory], FILES, 'sendfile('],
+  ['restore-temporary', ['65534:65534:', archive, directory], '0', file],
+])('krg-user-files %s is confined before it does its work', (command, args, capabilities, work) => {
+  expectConfined(confinedCalls('krg-user-files', [command, ...args]), capabilities, work);
+});
+
+test.each([
+  ['krg-criu-worker', ['--user', 'root']],
+  ['krg-job-streams', [`socket=${directory}/job`, 'uid=0', 'streams=tty,tty,none']],
+])('%s confines itself, but not the program that it starts', (program, args) => {
+  const command = ['/bin/sh', '-c', `grep Seccomp_filters /proc/self/status >${file}`];
+  expectConfined(confinedCalls(program, [...args, '--', ...command]), '0', 'exit_group(0');
+  expect(readFileSync('/proc/self/status', 'utf8')).toContain(readFileSync(file, 'utf8'));
+});
+
+test("krgrun's filter and the filter for tainted processes deny exactly their calls in each ABI", () => {
+  const program = join(directory, 'denied-calls');
+  const sources = [join(__dirname, '../fixtures/denied-calls.c'), '-I', NATIVE_DIRECTORY];
+  execFileSync('gcc', ['-o', program, ...sources]);
+  const common = '425 426 427 444 445 446';
+  expect(execFileSync(program, { encoding: 'utf8' }).trim().split('\n')).toEqual([
+    ...[`x86-64 ${common}`, `x32 ${common}`, `i386 ${common}`],
+    ...[`x86-64 248 249 250 ${common}`, `x32 248 249 250 ${common}`, `i386 286 287 288 ${common}`],
+  ]);
+});
