@@ -8,6 +8,8 @@ export interface MessageLimits {
   readonly maxBytes: number;
   /** The limit on the decoded values, counted as in wire-scan.ts. A process in a listing has about 50. */
   readonly maxValues: number;
+  /** The lower limit for untrusted nodes and rootless agents. The default is `MAX_RESTRICTED_VALUES`. */
+  readonly maxRestrictedValues?: number;
 }
 
 export interface CallLimits {
@@ -27,6 +29,8 @@ const SMALL: MessageLimits = { maxBytes: MIB, maxValues: 20_000 };
 const PER_NODE: MessageLimits = { maxBytes: 2 * MIB, maxValues: 100_000 };
 /** Lists with a short entry per process or account, and chunks of 1 MiB. */
 const MEDIUM: MessageLimits = { maxBytes: 2 * MIB, maxValues: 500_000 };
+/** A list of PIDs for each of which the handler reads /proc. A restricted member names only a few. */
+const PID_LOOKUPS: MessageLimits = { ...MEDIUM, maxRestrictedValues: 1024 };
 /** Full descriptions of all processes or files. */
 const LARGE: MessageLimits = { maxBytes: 16 * MIB, maxValues: 4_000_000 };
 
@@ -83,8 +87,8 @@ const PEER: LimitsOf<PeerHandlers> = {
   AwaitMemory: limits(SMALL),
   CheckSourcePages: limits(SMALL),
   Terminate: limits(SMALL),
-  Control: limits(MEDIUM, LARGE),
-  ResolveThreads: limits(MEDIUM),
+  Control: limits(PID_LOOKUPS, LARGE),
+  ResolveThreads: limits(PID_LOOKUPS, MEDIUM),
   AwaitExit: openEnded(SMALL),
   Renice: limits(SMALL),
   SetLimits: limits(SMALL),

@@ -189,6 +189,19 @@ test('rejects a request with a million empty entries', async () => {
   });
 });
 
+test('does not read /proc once for each entry of a list that an untrusted node sends', async () => {
+  const entries = 19_000;
+  const countReads = async (): Promise<number> =>
+    Number(/^syscr: (\d+)$/m.exec(await lab.output('n1', ['cat', `/proc/${agentPid}/io`]))?.[1]);
+  const readsBefore = await countReads();
+  const view = await hostile.call(1, 'ProcView', `{ kinds: Array(${entries}).fill('limits') }`);
+  expect(view.error).toBeUndefined();
+  expect((await countReads()) - readsBefore).toBeLessThan(5 * entries); // n1 has more than five processes
+  expect(await hostile.call(1, 'ResolveThreads', `{ tids: Array(${entries}).fill(${victim.pid}) }`)).toEqual({
+    error: { code: INVALID_ARGUMENT, details: 'ResolveThreads: the message has more than 1024 values' },
+  });
+});
+
 test.each([
   ['a name of 3 MB', `[row(${UNUSED_PID}, 1, 'x'.repeat(3e6))]`],
   ['a length of 0', '[Buffer.alloc(32)]'],

@@ -114,9 +114,11 @@ export class ViewSource {
     this.agent.table.refreshChanged();
     this.scheduleCacheExpiry();
     const requested: RequestedFiles = {
-      names: kinds.filter((kind) => partNumberOf(kind) !== undefined),
+      // Each name costs a read per process, and the caller may have repeated a name.
+      names: [...new Set(kinds)].filter((kind) => partNumberOf(kind) !== undefined),
       restricted: kinds.includes(RESTRICTED_KIND),
     };
+    const withThreads = kinds.includes('threads');
     const previousCache = this.cache;
     this.cache = new Map();
     const rows: ViewRow[] = [];
@@ -139,8 +141,7 @@ export class ViewSource {
         );
         if (processRow === undefined) continue;
         rows.push(withoutStaleFiles(processRow, process.outerPid, stamps?.get(process.outerPid)));
-        if (kinds.includes('threads') && process.stat.threads > 1)
-          rows.push(...this.buildThreadRows(process, processRow));
+        if (withThreads && process.stat.threads > 1) rows.push(...this.buildThreadRows(process, processRow));
       }
     }
     const files = kinds.includes('machine') ? [...MACHINE_FILES, ...EXTRA_MACHINE_FILES] : MACHINE_FILES;

@@ -111,9 +111,15 @@ export function decodeMessage(
   bytes: Buffer,
   sender: Sender,
 ): Decoded {
-  const { type, deserialize, maxBytes, maxValues } = schemaOf(path)[direction];
+  const {
+    type,
+    deserialize,
+    maxBytes,
+    maxValues,
+    maxRestrictedValues = MAX_RESTRICTED_VALUES,
+  } = schemaOf(path)[direction];
   if (bytes.length > maxBytes) return { problem: `the message has more than ${maxBytes} bytes` };
-  const valueLimit = isRestricted(sender) ? Math.min(maxValues, MAX_RESTRICTED_VALUES) : maxValues;
+  const valueLimit = isRestricted(sender) ? Math.min(maxValues, maxRestrictedValues) : maxValues;
   const wireProblem = scanMessage(type, bytes, valueLimit);
   if (wireProblem !== undefined) return { problem: wireProblem };
   try {
