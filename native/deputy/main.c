@@ -55,6 +55,8 @@
  */
 static const int FOREGROUND_POLL_INTERVAL_MS = 200;
 static const long BIND_RETRY_NS = 100000000;
+/* Only a shim that ignores the flow control window can queue more for one channel. */
+static const size_t MAX_QUEUED_OUTPUT_BYTES = MAX_HELD_OUTPUT_BYTES + 4 * WINDOW_BYTES;
 
 static int fill_pollfds(struct relay *relay, struct pollfd *pollfds) {
     struct deputy *deputy = deputy_of(relay);
@@ -123,6 +125,7 @@ static void handle_stopped(struct deputy *deputy, struct reader *reader) {
     home_tty_work(&deputy->tty);
     /* The guest accessed the terminal in the background, but its group has reached the foreground since. */
     bool already_foreground = is_tty_stop && deputy->tty.channel != NULL && deputy->tty.foreground;
+    if (!already_foreground) home_tty_suspend(&deputy->tty);
     if (!already_foreground && stop_self((int)signal_number)) return;
     signals_add(&deputy->signals, SIGCONT);
     /*
@@ -148,6 +151,11 @@ static void handle_exit(struct deputy *deputy, struct reader *reader) {
     set_output_hold(&deputy->relay.streams, false);
 }
 
+static void handle_tainted(struct deputy *deputy) {
+    deputy->tty.is_tainted = true;
+    if (deputy->is_stream_holder) home_tty_release(&deputy->tty, &deputy->relay.streams);
+}
+
 static void handle_deputy_frame(struct relay *relay, const struct frame *frame) {
     struct deputy *deputy = deputy_of(relay);
     struct reader reader = make_reader(frame->payload, frame->size);
@@ -161,6 +169,7 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
     case FRAME_WATCH_GROUP:
         deputy->signals.represents_group = !deputy->guest_exited && !deputy->is_stream_holder;
         break;
+    case FRAME_TAINTED: handle_tainted(deputy); break;
     case FRAME_CHECKPOINT: handle_checkpoint(deputy, frame); break;
     case FRAME_OFFSET: home_files_handle_offset(&relay->streams, frame); break;
     default: break;
@@ -244,6 +253,7 @@ static void open_channels(struct streams *streams) {
     for (int i = 0; i < streams->count; i++) {
         struct channel *channel = &streams->channels[i];
         if (channel->kind != KIND_FILE) fdio_open(&channel->io, channel->io.fd, channel_fdio_mode(channel));
+        channel->receiver.max_queued_bytes = MAX_QUEUED_OUTPUT_BYTES;
         channel->sender.demand_driven = channel->shared;
         channel->sender.keeps_history = is_shared_input(channel);
         if (keeps_lines(channel)) channel->operations = &line_operations;
@@ -376,6 +386,7 @@ void exit_if_done(struct deputy *deputy) {
     if (deputy->is_stream_holder) exit_stream_holder_if_done(deputy);
     if (!deputy->guest_exited || !is_output_flushed(&deputy->relay.streams)) return;
     home_tty_work(&deputy->tty);
+    home_tty_release(&deputy->tty, &deputy->relay.streams);
     sentinel_stop(&deputy->sentinel, &deputy->signals);
     relay_send(&deputy->relay);
     if (has_open_streams(&deputy->relay.streams)) fork_stream_holder(deputy);

@@ -153,6 +153,16 @@ test('queues only a bounded amount of relayed data for a stopped deputy, and rec
   await expectAlive(guest);
 });
 
+test("takes the terminal from a guest's surviving child on an untrusted node", async () => {
+  const job = `echo $$ job; read -r _; (trap "" HUP; while echo -n .; do sleep 0.1; done; echo lost >&3) & exit`;
+  const shell = `script -qc 'bash -c "$JOB"; sleep 600' /dev/null 3> >(cat)`;
+  const command = [...setprivFor(ATTACKER), 'env', 'SHELL=/bin/sh', `JOB=${job}`, 'bash', '-c', shell];
+  const run = lab.spawn('n1', command, { cwd: '/' });
+  await migrateTo(lab, Number((await run.waitForOutput(/(\d+) job/))[1]), 'n2');
+  run.stdin.write('\n');
+  await run.waitForOutput(/lost/);
+});
+
 test('attributes the migration that an untrusted node requests to that node, whichever actor it names', async () => {
   const request = { pid: guest.pid, target: 'home', actor: { uid: 0 }, reason: 'requested by root' };
   expect(await hostile.call(1, 'Migrate', request)).toMatchObject({ reply: { refusal: null } });

@@ -235,7 +235,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   // Tells a deputy that the relay is up. After a restart from a checkpoint, the deputy first rewinds its
   // streams. A deputy that has already rewound ignores the repeated frame.
   private linkDeputy(link: NativeLink): void {
-    const { restarted } = this.record;
+    const { restarted, taint } = this.record;
+    if (taint !== undefined) link.send(FRAME.tainted);
     if (restarted !== undefined)
       link.send(
         FRAME.checkpoint,
@@ -320,8 +321,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return this.continuedStops.delete(pid);
   }
 
+  // An untrusted node must not undo the user's SIGSTOP.
   private recordContinued({ payload }: ReceivedFrame): void {
-    if (payload.length >= 8) this.continuedStops.set(payload.readUInt32LE(0), payload.readUInt32LE(4));
+    if (payload.length >= 8 && this.record.taint === undefined)
+      this.continuedStops.set(payload.readUInt32LE(0), payload.readUInt32LE(4));
   }
 
   // FRAME.stopped reports that the guest has stopped, and makes the deputy stop too. An already stopped

@@ -1,0 +1,29 @@
+// Tests what an untrusted node can do to its guest's terminal on the home node. A fixture plays the shell and the
+// node around a real deputy. forged-responses.test.ts tests that the agent restricts the deputy.
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { FRAME } from '../../agent/platform/native/frames';
+import { NATIVE_DIRECTORY } from '../helpers/lone-shim';
+
+const FIXTURE = join(__dirname, '../fixtures/hostile-terminal.py');
+
+test.each([
+  [
+    'neither reads nor configures the terminal in the background',
+    'background',
+    { stolen: false, unchanged: true, output: true, appliedInForeground: true },
+  ],
+  [
+    'writes nothing in the background after `stty tostop`',
+    'tostop',
+    { background: '', foreground: 'output' },
+  ],
+  ['cannot select a line discipline', 'discipline', { discipline: 0, applied: true }],
+  ['leaves no settings behind while the job is stopped', 'stop', { restored: true, reapplied: true }],
+  ['loses the terminal when the job ends', 'ended', { restored: true, unchanged: true, output: '' }],
+  ['can end the raw mode that the program had set at home', 'editor', { normal: true }],
+  ["cannot fill the deputy's memory with output that must wait", 'flood', { bounded: true }],
+])('an untrusted node %s', (_title, scenario, expected) => {
+  const args = [FIXTURE, NATIVE_DIRECTORY, JSON.stringify(FRAME), scenario];
+  expect(JSON.parse(execFileSync('python3', args, { encoding: 'utf8', timeout: 60_000 }))).toEqual(expected);
+});
