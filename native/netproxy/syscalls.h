@@ -16,3 +16,6 @@ bool allow_remote_syscalls(void);
 
 /* For the process that reserves ports in the sandbox. The process may still switch its credentials. */
 bool allow_port_holder_syscalls(void);
+
+/* For the broker of a restricted home endpoint (home/broker.h). */
+bool allow_broker_syscalls(void);

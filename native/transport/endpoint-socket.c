@@ -65,7 +65,9 @@ int open_endpoint_socket(const char *path, const char *name) {
     flock(directory, LOCK_EX); /* protects TEMPORARY_NAME; released by closedir() */
     remove_dead_sockets(entries);
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0 || !bind_as(fd, directory, name)) {
+    /* Without the shutdown, a compromised endpoint could send datagrams to any Unix socket, such as syslog.
+     */
+    if (fd < 0 || !bind_as(fd, directory, name) || shutdown(fd, SHUT_WR) != 0) {
         fail("cannot create a socket in %s: %m", path);
         if (fd >= 0) close(fd);
         fd = -1;

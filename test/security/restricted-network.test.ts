@@ -1,7 +1,7 @@
 // Tests what an untrusted node can reach through a restricted network proxy, by sending raw messages. Each
 // attempt also runs against an unrestricted proxy, where the attempt must succeed. Also tests that every process
 // of krg-homefs and krg-netproxy has a system call allowlist.
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ import { constants, networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
-import { clusterPort, freePort } from '../helpers/cluster-port';
+import { clusterPort, freePort, NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { injectSyscall } from '../helpers/inject-syscall';
 import { scratchDirectory } from '../helpers/migration';
 import { ProxiedNetwork, UID } from '../helpers/netproxy';
@@ -176,12 +176,82 @@ test("reaches neither the home node's syslog nor its other Unix sockets", async 
 });
 
 test('keeps a compromised restricted proxy from listening and from opening files or Unix sockets', () => {
-  const [pid = ''] = proxies[0]?.home.pids() ?? [];
-  expect(injectSyscall(pid, 'socket', AF_UNIX, SOCK_STREAM, 0)).toBe('ENOSYS');
-  expect([injectSyscall(pid, 'listen', 0, 1), injectSyscall(pid, 'openat', 0, '/etc/passwd', 0)]).toEqual([
-    'ENOSYS',
-    'ENOSYS',
-  ]);
+  const attack = (pid: string): string[] => [
+    injectSyscall(pid, 'socket', AF_UNIX, SOCK_STREAM, 0),
+    injectSyscall(pid, 'listen', 0, 1),
+    injectSyscall(pid, 'openat', 0, '/etc/passwd', 0),
+  ];
+  // The endpoint and its broker.
+  expect(proxies[0]?.home.pids().flatMap(attack)).toEqual(Array<string>(6).fill('ENOSYS'));
+});
+
+describe('in a network namespace', () => {
+  const program = join(scratch.path, 'confined-netproxy');
+  const devices = { uplink: 'veth', cluster: 'veth', docker0: 'bridge', pod: 'veth' };
+  const setup = [
+    'ip link set lo up',
+    ...Object.entries(devices).flatMap(([name, kind], index) => [
+      `ip link add ${name} up type ${kind}${kind === 'veth' ? ` peer name ${name}-peer` : ''}`,
+      ...(kind === 'veth' ? [`ip link set ${name}-peer up`] : []),
+      `ip address add 10.${index}.0.1/24 dev ${name}`,
+      `ip address add fd0${index}::1/64 dev ${name} nodad`,
+    ]),
+    'ip route add default via 10.0.0.2',
+    'ip route add default via fd00::2',
+  ];
+  const run = (...args: string[]): string[] => {
+    const command = [
+      'sh',
+      '-ec',
+      `${setup.join('\n')}; exec "$@"`,
+      'sh',
+      program,
+      join(scratch.path, 'ends'),
+    ];
+    return execFileSync('unshare', ['--net', ...command, ...args], { encoding: 'utf8' })
+      .trimEnd()
+      .split('\n');
+  };
+
+  beforeAll(() => {
+    const objects = ['netproxy/home/address-filter.o', 'netproxy/home/broker.o', 'netproxy/syscalls.o'];
+    const inputs = [...objects, 'transport/endpoint-socket.o', 'shared.a'].map((path) =>
+      join(NATIVE_DIRECTORY, 'objects', path),
+    );
+    const flags = [
+      '-D_GNU_SOURCE',
+      '-I',
+      join(NATIVE_DIRECTORY, '..'),
+      '-I',
+      NATIVE_DIRECTORY,
+      '-o',
+      program,
+    ];
+    const source = join(__dirname, '../fixtures/confined-netproxy.c');
+    execFileSync('gcc', [...flags, source, ...inputs, '-lseccomp', '-lprotobuf-c']);
+  });
+
+  test('a compromised restricted proxy reaches no service on loopback', () => {
+    const attempts = [
+      'connect',
+      'sendto',
+      'sendmsg',
+      'fastopen',
+      'syslog',
+      'broker',
+      'bind',
+      'device',
+      'route',
+    ];
+    expect(run()).toEqual([...attempts.map((name) => `${name} failed`), 'earlier connection succeeded']);
+  });
+
+  test("the broker admits other machines, but neither the home's containers nor metadata services", () => {
+    const machines = ['10.0.0.9', '10.1.0.9', '198.51.100.1', 'fd01::9', '2001:db8:1::1', '::ffff:10.0.0.9'];
+    const containers = ['10.2.0.9', '10.3.0.9', 'fd02::9', 'fd03::9', '::ffff:10.2.0.9'];
+    const metadata = ['169.254.169.254', '100.100.100.200', '168.63.129.16', 'fd00:ec2::254', 'fd20:ce::254'];
+    expect(run('cluster', ...machines, ...containers, ...metadata)).toEqual(machines);
+  });
 });
 
 test('denies an unlisted system call in every process of krg-homefs and krg-netproxy', async () => {

@@ -20,6 +20,7 @@ import {
   type FileServerSavepoint,
   type Taint,
 } from '../../platform/daemon/record-store';
+import { interfaceWith } from '../../platform/linux/local-addresses';
 import { readMounts } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { homeDirectory, reportedUserName } from '../../platform/linux/user-names';
@@ -390,6 +391,7 @@ export class FileServers {
         ...this.listenSettings({ token, user }),
         sockets: nativeSockets.address('netproxy-sockets', id),
         filterAddresses: exportedPaths !== undefined,
+        clusterDevice: exportedPaths && interfaceWith(this.home.peers.self.address),
       }),
     });
   }

@@ -16,3 +16,9 @@ export function readLocalAddresses(): { address: string; interface: string; netm
     return undefined;
   }
 }
+
+/** Returns the name of the interface that has an IPv4 or IPv6 address, or undefined if no interface has. */
+export function interfaceWith(address: string): string | undefined {
+  const entries = Object.entries(networkInterfaces());
+  return entries.find(([, all]) => all?.some((own) => own.address === address))?.[0].replace(/:.*/, '');
+}

@@ -2,7 +2,8 @@
  * Restrictions of krg-netproxy's home endpoint for a sandbox that an untrusted node controls. Services trust
  * clients on the same machine, and clients trust the services on its ports. A restricted sandbox therefore
  * reaches only other machines: no address, port or Unix socket of the home node. Connections that a process
- * opened before it left home are not affected.
+ * opened before it left home are not affected. The home's containers and virtual machines, and the metadata
+ * services of clouds, count as part of the home node. broker.h enforces the filter.
  *
  * The one exception is port 53 of the name servers in /etc/resolv.conf. A local resolver, such as that of
  * systemd, is often the only way to resolve names.
@@ -12,8 +13,15 @@
 
 #include <stdbool.h>
 
-/* Call before the system calls are restricted. Returns false after fail(). */
-bool restrict_network(void);
+/*
+ * Call before the system calls are restricted. `cluster_device` names the network device that leads to the
+ * other nodes, or is NULL. Returns false after fail().
+ */
+bool restrict_network(const char *cluster_device);
+
+/* Gives a forked process its own socket for is_address_blocked(). Returns false after fail(). */
+bool open_route_socket(void);
+
 bool is_network_restricted(void);
 
 /* Whether the sandbox must not exchange packets with `remote`. Always false without restrict_network(). */

@@ -6,6 +6,7 @@
 #include "netproxy/home/connect.h"
 
 #include "netproxy/home/address-filter.h"
+#include "netproxy/home/broker.h"
 #include "netproxy/sockets.h"
 
 #include <errno.h>
@@ -42,7 +43,8 @@ static void handle_connect_event(struct event_handler *self, uint32_t events) {
 static int open_socket(const struct flow *flow, bool keeps_port) {
     static const int ENABLED = 1;
     union socket_address local;
-    int fd = socket(family_of(&flow->endpoints.remote), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd =
+        socket(family_of(&flow->endpoints.remote), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_TCP);
     bool is_ipv6_loopback = flow->endpoints.remote.family == 6 &&
                             IN6_IS_ADDR_LOOPBACK((const void *)flow->endpoints.remote.bytes);
     socklen_t size = to_sockaddr(&flow->endpoints.local, &local);
@@ -63,19 +65,15 @@ void await_connection(struct flow *flow, int epoll_fd) {
 }
 
 void connect_flow(struct flow *flow, int epoll_fd) {
-    union socket_address remote;
-    socklen_t size = to_sockaddr(&flow->endpoints.remote, &remote);
-    int result = -1;
+    int error = EADDRNOTAVAIL;
     /* A restricted sandbox chooses neither its source address nor its source port. */
-    for (int keeps_port = !is_network_restricted(); keeps_port >= 0 && result != 0; keeps_port--) {
+    for (int keeps_port = !is_network_restricted(); keeps_port >= 0 && error == EADDRNOTAVAIL; keeps_port--) {
         if (flow->socket >= 0) close(flow->socket);
         flow->socket = open_socket(flow, keeps_port);
-        if (flow->socket < 0) break;
-        result = connect(flow->socket, &remote.any, size);
-        if (result != 0 && errno != EADDRNOTAVAIL) break;
+        error = flow->socket < 0 ? errno : connect_to_address(flow->socket, &flow->endpoints.remote);
     }
-    if (result != 0 && errno != EINPROGRESS) {
-        finish_connect(flow, errno);
+    if (error != 0 && error != EINPROGRESS) {
+        finish_connect(flow, error);
         return;
     }
     await_connection(flow, epoll_fd);

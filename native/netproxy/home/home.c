@@ -13,6 +13,7 @@
 #include "lib/privileges.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/home/address-filter.h"
+#include "netproxy/home/broker.h"
 #include "netproxy/home/connect.h"
 #include "netproxy/home/ping.h"
 #include "netproxy/home/ports.h"
@@ -115,7 +116,7 @@ static void handle_connect(uint32_t id, struct reader *reader) {
     bool is_service = endpoints.remote.family == FAMILY_UNIX;
     if (is_service && bytes_left(reader) > 0 && !is_network_restricted()) connect_service(flow, reader);
     else if (claim_socket(flow)) return;
-    else if (is_service || is_address_blocked(&endpoints.remote)) answer_flow(flow, -1, ECONNREFUSED);
+    else if (is_service) answer_flow(flow, -1, ECONNREFUSED);
     else connect_flow(flow, epoll_fd);
 }
 
@@ -178,10 +179,11 @@ static void init_home(void) {
     if (config->sockets != NULL && !open_migration_listener(config->sockets))
         report_fatal("the address of the handover socket is already in use");
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
-    if (config->filter_addresses && !restrict_network()) report_fatal(failure());
+    if (config->filter_addresses && !restrict_network(config->cluster_device)) report_fatal(failure());
     /* Keep CAP_NET_BIND_SERVICE for root, whose programs may listen on any port. */
     if (!switch_credentials(&user, user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0))
         report_fatal("cannot switch to the user's credentials");
+    if (config->filter_addresses && !start_broker()) report_fatal(failure());
     if (!allow_home_syscalls(config->filter_addresses)) report_fatal(failure());
     epoll_fd = create_loop(handle_message, handle_agent_frame);
     acceptor_start(&acceptor);

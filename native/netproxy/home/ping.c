@@ -6,6 +6,7 @@
 
 #include "lib/clock.h"
 #include "netproxy/home/address-filter.h"
+#include "netproxy/home/broker.h"
 #include "netproxy/sockets.h"
 
 #include <errno.h>
@@ -74,16 +75,14 @@ static struct ping_socket *get_ping_socket(const struct address *local, int epol
 
 void send_echo(struct reader *reader, int epoll_fd) {
     struct endpoints endpoints;
-    union socket_address remote;
     read_field(reader, &endpoints, sizeof endpoints);
     if (!reader->ok || bytes_left(reader) < ICMP_BYTES) return;
     if (is_address_blocked(&endpoints.remote))
         return send_echo_error(&endpoints, EHOSTUNREACH, reader->pos, bytes_left(reader));
     struct ping_socket *ping = get_ping_socket(&endpoints.local, epoll_fd);
     ping->last_used_ms = now_ms();
-    socklen_t size = to_sockaddr(&endpoints.remote, &remote);
-    bool is_sent = ping->fd > 0 &&
-                   sendto(ping->fd, reader->pos, bytes_left(reader), MSG_DONTWAIT, &remote.any, size) >= 0;
+    int error =
+        ping->fd > 0 ? send_to_address(ping->fd, &endpoints.remote, reader->pos, bytes_left(reader)) : errno;
     /* Report failures, including a failed socket(2): not every user is allowed to open ping sockets. */
-    if (!is_sent && errno != EAGAIN) send_echo_error(&endpoints, errno, reader->pos, bytes_left(reader));
+    if (error != 0 && error != EAGAIN) send_echo_error(&endpoints, error, reader->pos, bytes_left(reader));
 }

@@ -10,6 +10,7 @@
 #include "lib/sock-diag.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/home/address-filter.h"
+#include "netproxy/home/broker.h"
 #include "netproxy/listening-ports.h"
 #include "netproxy/sockets.h"
 
@@ -163,11 +164,14 @@ static int open_port(const struct port *port) {
     socklen_t size = to_sockaddr(&port->address, &socket_address);
     bool is_stream = port->protocol == IPPROTO_TCP;
     int ipv6_only = port->ipv6_only, type = is_stream ? SOCK_STREAM : SOCK_DGRAM;
-    int fd = socket(family_of(&port->address), type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = socket(family_of(&port->address), type | SOCK_CLOEXEC | SOCK_NONBLOCK,
+                    is_stream ? IPPROTO_TCP : IPPROTO_UDP);
     if (fd < 0) return -1;
     if (port->address.family == 6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &ipv6_only, sizeof ipv6_only);
     if (is_stream) setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
     else tune_port(fd, port->address.family == 6);
+    /* A restricted endpoint cannot bind. The kernel picks the port when the first datagram is sent. */
+    if (is_network_restricted()) return fd;
     if (bind(fd, &socket_address.any, size) == 0 && (!is_stream || listen(fd, BACKLOG) == 0)) return fd;
     close(fd);
     return -1;
@@ -362,15 +366,13 @@ void send_datagram(struct reader *reader) {
     if (bound == NULL) return;
     bound->last_used_ms = now_ms();
     bound->last_datagram = endpoints;
-    socklen_t size = to_sockaddr(&endpoints.remote, &remote);
-    if (bound->port.address.family == 6 && endpoints.remote.family == 4) {
-        struct address mapped = {
-            .family = 6, .port = endpoints.remote.port, .bytes = {[10] = 0xff, [11] = 0xff}};
-        memcpy(mapped.bytes + 12, endpoints.remote.bytes, 4);
-        size = to_sockaddr(&mapped, &remote);
+    struct address destination = endpoints.remote;
+    if (bound->port.address.family == 6 && destination.family == 4) {
+        destination =
+            (struct address){.family = 6, .port = destination.port, .bytes = {[10] = 0xff, [11] = 0xff}};
+        memcpy(destination.bytes + 12, endpoints.remote.bytes, 4);
     }
-    if (sendto(bound->fd, reader->pos, bytes_left(reader), MSG_DONTWAIT | MSG_NOSIGNAL, &remote.any, size) <
-            0 &&
-        errno != EAGAIN)
-        send_unreachable(bound, &remote, errno);
+    int error = send_to_address(bound->fd, &destination, reader->pos, bytes_left(reader));
+    to_sockaddr(&destination, &remote);
+    if (error != 0 && error != EAGAIN) send_unreachable(bound, &remote, error);
 }
