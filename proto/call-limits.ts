@@ -89,6 +89,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   Terminate: limits(SMALL),
   Control: limits(PID_LOOKUPS, LARGE),
   ResolveThreads: limits(PID_LOOKUPS, MEDIUM),
+  CheckActor: limits(SMALL),
   AwaitExit: openEnded(SMALL),
   Renice: limits(SMALL),
   SetLimits: limits(SMALL),

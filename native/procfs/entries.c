@@ -65,6 +65,11 @@ static const struct view_row *row_of(struct node node) {
     return view_find(fresh_view(ROW_MAX_AGE_MS), node.pid, tid);
 }
 
+uint32_t machine_of(struct node node) {
+    const struct view_row *row = row_of(node);
+    return row == NULL ? UINT32_MAX : row->node->id;
+}
+
 /*
  * Returns the part of the row that holds an optional file's contents, and first fetches a view with that part
  * if necessary. Returns NULL if the process lacks the file.

@@ -98,29 +98,28 @@ struct timespec live_time(void) {
     return fetched_at;
 }
 
-bool may_reader_access(uint32_t tid, uint32_t uid, bool is_private) {
+bool may_reader_access(uint32_t tid, uint32_t uid, uint32_t machine) {
+    const bool is_private = machine != 0;
     static struct verdict {
-        uint32_t tid, uid;
-        bool is_private, is_allowed;
+        uint32_t tid, uid, machine;
+        bool is_allowed;
         long until_ms;
     } verdicts[64];
-    struct verdict *cached = &verdicts[(2 * tid + is_private) % (sizeof verdicts / sizeof *verdicts)];
+    struct verdict *cached = &verdicts[(2 * tid + machine) % (sizeof verdicts / sizeof *verdicts)];
     long now = now_ms();
-    if (cached->tid == tid && cached->uid == uid && cached->is_private == is_private &&
-        now < cached->until_ms)
+    if (cached->tid == tid && cached->uid == uid && cached->machine == machine && now < cached->until_ms)
         return cached->is_allowed;
     char request[96], *response = NULL;
     size_t size;
     uint32_t error = 0;
-    snprintf(request, sizeof request, "reader tid=%u uid=%u private=%d", tid, uid, is_private);
+    snprintf(request, sizeof request, "reader tid=%u uid=%u node=%u", tid, uid, machine);
     if (now - failed_ms >= FAILURE_BACKOFF_MS && (response = call_agent(request, &size)) == NULL)
         mark_stale(now_ms());
     if (response == NULL)
         return !is_private; /* without the agent, the public part of the last view remains */
     memcpy(&error, response, size < sizeof error ? 0 : sizeof error);
     free(response);
-    *cached =
-        (struct verdict){tid, uid, is_private, size >= sizeof error && error == 0, now + VERDICT_CACHE_MS};
+    *cached = (struct verdict){tid, uid, machine, size >= sizeof error && error == 0, now + VERDICT_CACHE_MS};
     return cached->is_allowed;
 }
 

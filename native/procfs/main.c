@@ -116,7 +116,7 @@ static int check_reader(const struct fuse_in_header *request, struct node node) 
     if (!is_shared_mount || node.pid == 0 || describe_node(node, &attributes) != 0) return 0;
     const bool is_private =
         S_ISLNK(attributes.mode) ? request->opcode == FUSE_READLINK : (attributes.mode & S_IROTH) == 0;
-    return may_reader_access(request->pid, request->uid, is_private) ? 0 : EACCES;
+    return may_reader_access(request->pid, request->uid, is_private ? machine_of(node) : 0) ? 0 : EACCES;
 }
 
 static void handle_lookup(int device, const struct fuse_in_header *request, const char *name) {
@@ -209,7 +209,7 @@ static void handle_readdir(int device, const struct fuse_in_header *request,
     uint64_t cookie = read_in->offset;
     char name[300];
     struct node found;
-    if (is_shared_mount && !may_reader_access(request->pid, request->uid, false)) {
+    if (is_shared_mount && !may_reader_access(request->pid, request->uid, 0)) {
         reply(device, request, EACCES, NULL, 0);
         return;
     }

@@ -66,6 +66,9 @@ int find_entry(struct node directory, const char *name, struct node *found);
 /* Fills in the attributes, except for the size and times. Returns 0 or an errno. */
 int describe_node(struct node node, struct fuse_attr *attributes);
 
+/* Returns the ID of the machine that runs the process, or UINT32_MAX if the process is unknown. */
+uint32_t machine_of(struct node node);
+
 /* Gets a file's contents. `*text` points into `buffer`, the view or a constant. Returns 0 or an errno. */
 int read_node(struct node node, char *buffer, size_t size, const char **text, size_t *length);
 
@@ -144,7 +147,8 @@ const char *path_base(const struct path *path);
 unsigned find_child_path(unsigned directory, const char *name);
 
 /*
- * Asks the agent whether a thread that is accessing the file system may read data about processes, or with
- * `is_private` the data that only a process's owner may read. The agent denies confined threads.
+ * Asks the agent whether a thread that is accessing the file system may read data about processes. A nonzero
+ * `machine` asks about the data that only a process's owner may read, on that machine. The agent denies
+ * confined threads.
  */
-bool may_reader_access(uint32_t tid, uint32_t uid, bool is_private);
+bool may_reader_access(uint32_t tid, uint32_t uid, uint32_t machine);

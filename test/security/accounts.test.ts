@@ -53,7 +53,7 @@ async function setUsers(node: string, users: string[]): Promise<void> {
 }
 
 beforeAll(async () => {
-  lab = await startLab({ disks: 'own' });
+  lab = await startLab({ nodes: 3, disks: 'own' });
   const accounts = Object.entries(USERS).map(
     ([name, id]) => `groupadd -g ${id} ${name}; useradd -u ${id} -g ${id} ${name}`,
   );
@@ -96,4 +96,50 @@ test('accepts only the users and groups in access.users, after a reload', async 
   const migrated = await lab.exec('n1', ['migrate', String(await startSleeper('emil')), 'n2']);
   expect(migrated).toMatchObject(refusedWith('[user-not-listed]'));
   expect(await asUser('anna', 'krgrun --node n2 true')).toMatchObject({ code: 0 });
+});
+
+describe('a UID that belongs to different users on two nodes', () => {
+  const UID = 2110;
+  const SLEEPER = 'SECRET=canary exec sh -c "echo \\$\\$; exec sleep 600"';
+
+  const start = async (node: string, name: string, line: string): Promise<number> =>
+    Number((await lab.spawn(node, login(name, line), { cwd: '/' }).waitForOutput(/^(\d+)\n/))[1]);
+
+  beforeAll(async () => {
+    await setUsers('n1', ['*']);
+    await asRoot('n1', `groupadd -g ${UID} eve; useradd -u ${UID} -g ${UID} eve`);
+    await asRoot('n2', `groupadd -g ${UID} carol; useradd -u ${UID} -g ${UID} carol`);
+  });
+
+  test("gives neither user control over the other's processes, nor their private data", async () => {
+    const pid = await start('n2', 'carol', SLEEPER);
+    const commands = ['krgkill -CONT', 'krgrenice -n 5 -p', 'krgcapset -l -k', 'checkpoint', 'krgwait'];
+    for (const command of [...commands.map((each) => `${each} ${pid}`), `migrate ${pid} n3`]) {
+      const { code, stderr } = await asUser('eve', `timeout 20 ${command}`);
+      expect([command, code, stderr]).toEqual([command, 1, expect.stringContaining('[uid-mismatch]')]);
+    }
+    const client = `
+import socket
+agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock")
+agent.sendall(b"file node=2 pid=${pid} tid=0 name=environ\\n")
+print(agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), socket.MSG_WAITALL))`;
+    const readers = `krgps -p ${pid} eww; cat /run/krg/proc/${pid}/environ; python3 -c '${client}'`;
+    expect((await asRoot('n1', readers)).split('SECRET=canary')).toHaveLength(4);
+    const { stdout } = await asUser('eve', readers);
+    expect(stdout).toContain('sleep 600');
+    expect(stdout).not.toContain('canary');
+  });
+
+  test('is used by only one of them on a node without the account', async () => {
+    const pid = await start('n2', 'carol', `krgrun --node n3 bash -c '${SLEEPER}'`);
+    for (const command of ['id', `--task ${TASK}`])
+      expect(await asUser('eve', `krgrun --node n3 ${command}`)).toMatchObject(refusedWith('uid-mismatch]'));
+    expect(await asUser('eve', `krgcapset -l -k ${pid}`)).toMatchObject(refusedWith('[uid-mismatch]'));
+    // The owner keeps all rights, also from inside a guest on that node.
+    const own = `grep -ao SECRET=canary /run/krg/proc/${pid}/environ; krgrun --node n3 krgkill ${pid}`;
+    expect(await lab.exec('n2', login('carol', own), { cwd: '/' })).toMatchObject({
+      code: 0,
+      stdout: 'SECRET=canary\n',
+    });
+  });
 });

@@ -6,11 +6,12 @@ import type { ProcFileReply, ProcFileRequest__Output, ProcViewReply__Output } fr
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { Caller } from '../../platform/native/peer-credentials';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import { budgetOf } from '../../cluster/rpc/peer-budget';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { ViewClocks } from './clocks';
 import { KEY_BYTES, RowDeltaDecoder } from './row-deltas';
-import { includesPrivateFiles, permittedKinds, mayReadFile, redactRow } from './access';
+import { includesPrivateFiles, isPrivateKind, permittedKinds, mayReadFile, redactRow } from './access';
 import { rowIds, splitRows } from './row-format';
 import { encodeView, type NodePart } from './sections';
 import type { NodeView, ViewSource } from './node-view';
@@ -25,10 +26,11 @@ const STALE_VIEW_TTL_MS = 600_000; // how long an unreachable node's last rows a
 const MAX_KIND_SETS = 8;
 const MAX_ROWS = 65_536; // processes and threads of one node
 const MAX_UNTRUSTED_ROWS = 16_384;
+const NO_READER = { uid: -1, gid: -1 }; // owns no process
 const EACCES = 13;
 const EHOSTUNREACH = 113;
 
-type Reader = Pick<Caller, 'uid' | 'gid'>;
+type Reader = Pick<Caller, 'uid' | 'gid' | 'userName'>;
 
 interface CachedView {
   readonly nodeView: NodeView;
@@ -63,7 +65,7 @@ export class ClusterView {
    */
   snapshot(requestedKinds: readonly string[], reader: Reader): Promise<Buffer> {
     const kinds = permittedKinds(reader, requestedKinds);
-    const shareKey = `${includesPrivateFiles(kinds) ? `${reader.uid}:${reader.gid}` : 'all'} ${[...kinds].sort().join(',')}`;
+    const shareKey = `${includesPrivateFiles(kinds) ? `${reader.uid}:${reader.gid}:${reader.userName}` : 'all'} ${[...kinds].sort().join(',')}`;
     if (this.queuedSnapshot?.kinds === shareKey) return this.queuedSnapshot.pendingView;
     const pendingView = this.currentSnapshot.then(() => {
       this.queuedSnapshot = undefined;
@@ -80,6 +82,10 @@ export class ClusterView {
     const pendingParts = new Map(
       nodes.filter(({ id }) => id !== self.id).map((node) => [node.id, this.fetchPart(node, kinds)]),
     );
+    const hasPrivateFiles = includesPrivateFiles(kinds);
+    const pendingReaders = (hasPrivateFiles ? nodes : []).map(
+      async ({ id }) => [id, (await this.isSameUserOn(id, reader)) ? reader : NO_READER] as const,
+    );
     await breathe(); // send the calls first, so that all nodes read in parallel
     const localPart = this.readLocalPart(kinds);
     const reported = await Promise.all(nodes.map(({ id }) => pendingParts.get(id) ?? localPart));
@@ -90,8 +96,12 @@ export class ClusterView {
       reported.filter((part) => part !== undefined),
       new Set(untrustedIds),
     );
-    const redacted = includesPrivateFiles(kinds)
-      ? parts.map((part) => ({ ...part, rows: part.rows.map((row) => redactRow(reader, row)) }))
+    const readers = new Map(await Promise.all(pendingReaders));
+    const redacted = hasPrivateFiles
+      ? parts.map((part) => ({
+          ...part,
+          rows: part.rows.map((row) => redactRow(readers.get(part.id) ?? NO_READER, row)),
+        }))
       : parts;
     return encodeView(
       redacted,
@@ -99,6 +109,16 @@ export class ClusterView {
       { uptimeMs: readUptimeMs() + this.clocks.aheadMs, nowMs: Date.now() },
       (node) => Math.round(this.clocks.shiftMs(node) / TICK_MS),
     );
+  }
+
+  /** Returns whether the reader's UID denotes the same user on a node. False if the node does not reply. */
+  async isSameUserOn(node: number, { uid, gid, userName = '' }: Reader): Promise<boolean> {
+    const { peers } = this.agent;
+    if (uid === 0 || node === peers.self.id) return true;
+    if (!peers.nodes.some(({ id }) => id === node)) return false;
+    const timeoutMs = this.unresponsiveNodes.has(node) ? UNRESPONSIVE_TIMEOUT_MS : VIEW_TIMEOUT_MS;
+    const actor = { uid, gid, userName };
+    return refusalOfResult(await peers.call(node, 'CheckActor', { actor }, timeoutMs)) === undefined;
   }
 
   private async readLocalPart(kinds: readonly string[]): Promise<NodePart> {
@@ -178,7 +198,10 @@ export class ClusterView {
   async readFile(node: number, request: ProcFileRequest__Output, reader: Reader): Promise<ProcFileReply> {
     const reply = await this.fetchFile(node, request);
     const { error = 0, uid = 0, gid = 0 } = reply;
-    return error !== 0 || mayReadFile(reader, request.name, { uid, gid })
+    const mayRead = async (): Promise<boolean> =>
+      mayReadFile(reader, request.name, { uid, gid }) &&
+      (!isPrivateKind(request.name) || this.isSameUserOn(node, reader));
+    return error !== 0 || (await mayRead())
       ? reply
       : { error: EACCES, uid: 0, gid: 0, text: Buffer.alloc(0) };
   }

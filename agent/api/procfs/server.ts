@@ -18,7 +18,7 @@ type Fields = ReadonlyMap<string, string>;
 export class ViewServer {
   constructor(
     private readonly cluster: ClusterView,
-    private readonly callers: Pick<CallerCheck, 'mayRead'>,
+    private readonly callers: Pick<CallerCheck, 'mayRead' | 'userNameOf'>,
   ) {}
 
   /** Rejects a connection by closing it. The client sees only that no reply arrives. */
@@ -78,12 +78,17 @@ export class ViewServer {
     return this.cluster.readFile(Number(fields.get('node')), file, caller);
   }
 
-  // Tells root's krg-procfs whether a thread may read the process data in /run/krg/proc.
+  // Tells root's krg-procfs whether a thread may read the process data in /run/krg/proc. The field `node`
+  // names the node whose private files are read, and is 0 for public data.
   private async checkReader(fields: Fields, caller: LocalCaller): Promise<ProcFileReply> {
-    const access = fields.get('private') === '1' ? 'inspect' : 'list';
+    const access = fields.get('node') === '0' ? 'list' : 'inspect';
+    const [pid = 0, uid = 0, node = 0] = ['tid', 'uid', 'node'].map((name) => Number(fields.get(name)));
+    const isSameUser = (): Promise<boolean> =>
+      this.cluster.isSameUserOn(node, { uid, gid: 0, userName: this.callers.userNameOf({ pid, uid }) });
     const mayRead =
       caller.uid === 0 &&
-      (await this.callers.mayRead(Number(fields.get('tid')), Number(fields.get('uid')), access));
+      (await this.callers.mayRead(pid, uid, access)) &&
+      (access === 'list' || (await isSameUser()));
     return { error: mayRead ? 0 : EACCES };
   }
 }

@@ -147,8 +147,8 @@ export function localServiceFactory(deps: LocalServiceDeps): ServiceFactory {
  * Returns the identity on whose behalf a caller's requests are made. The PID is the caller's PID in its own
  * PID namespace, which the receiver of a signal should see as the sender, or 0 if unknown.
  */
-export function actorOf({ uid, gid, pid }: Caller): Actor__Output {
-  return { uid, gid, pid: (pid > 0 ? readStatus(pid)?.nsPids.at(-1) : undefined) ?? 0 };
+export function actorOf({ uid, gid, pid, userName = '' }: Caller): Actor__Output {
+  return { uid, gid, pid: (pid > 0 ? readStatus(pid)?.nsPids.at(-1) : undefined) ?? 0, userName };
 }
 
 /** Describes the user of a Watch stream: UID, user name, and the calls that the user may not make. */

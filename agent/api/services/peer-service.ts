@@ -54,9 +54,11 @@ import { diagnoseHandler } from '../doctor/diagnose-service';
 import type { NodeWatch } from '../watch/node-watch';
 import type { ViewSource } from '../procfs/node-view';
 import type { ProgressRequests } from '../processes/progress-requests';
+import { guardActors } from './actor-guard';
 
 type Dependencies = Pick<
   RootAgentContext,
+  | 'config'
   | 'fileServers'
   | 'gossip'
   | 'guests'
@@ -271,6 +273,7 @@ function createPeerHandlers({
     Why: unary(({ pid }) => scheduler.explainLocal(pid)),
     Terminate: unary((request) => outgoingMigrations.endProcess(request)),
     Control: unary((request) => signals.actLocally(request)),
+    CheckActor: unary(() => ({})), // guardActors does the work
     ResolveThreads: unary((request) => signals.threadResolver.resolveLocally(request)),
     AwaitExit: (call, answer) => waits.waitLocally(call, call.request.actor, answer),
     Renice: unary((request) => priorities.applyPriority(request)),
@@ -325,7 +328,7 @@ export async function servePeers(
     [
       {
         service: definition.krg.Peer.service,
-        handlers: withTrace(createPeerHandlers(deps), deps.agent.log),
+        handlers: withTrace(guardActors(createPeerHandlers(deps), agent), deps.agent.log),
       },
       { service: definition.krg.TaskHost.service, handlers: taskHostHandlers(deps.agent.taskHost) },
     ],

@@ -46,6 +46,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   Jobs: 'any',
   Capabilities: 'any',
   Control: 'any',
+  CheckActor: 'any',
   AwaitExit: 'any',
   SetBalance: 'any',
   Drain: 'any',

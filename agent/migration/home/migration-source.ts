@@ -15,6 +15,8 @@ import { reportedUserName } from '../../platform/linux/user-names';
 import type { StreamPosition } from '../../platform/daemon/record-store';
 import { applyHomeRecord } from '../common/sanitize-description';
 import type { AgentContext } from '../../context';
+import { guestUserName } from '../../platform/linux/visiting-users';
+import { isGuestRangePid } from '../../../proto/pid';
 
 const RPC_TIMEOUT_MS = 5_000;
 // Describe inspects every resource of the tree, possibly on a busy node that other trees are leaving at the
@@ -53,7 +55,7 @@ export interface MigrationSource {
  * @throws {RefusalError} if the tree cannot migrate
  */
 export function readDescription(
-  { remoteTrees, peers }: Pick<AgentContext, 'remoteTrees' | 'peers'>,
+  { config, remoteTrees, peers }: Pick<AgentContext, 'config' | 'remoteTrees' | 'peers'>,
   pid: number,
   source: number,
   reply: Result<DescribeReply__Output>,
@@ -67,7 +69,9 @@ export function readDescription(
     record === undefined ? description : applyHomeRecord(description, record, peers.isTrusted(source));
   const processes = sanitized.processes.map((process) => ({
     ...process,
-    userName: reportedUserName(process.uid),
+    userName: isGuestRangePid(pid, peers.self.id)
+      ? guestUserName(config, process.uid)
+      : reportedUserName(process.uid),
   }));
   return { ...sanitized, processes };
 }
@@ -77,7 +81,7 @@ export class RunningTreeSource implements MigrationSource {
   readonly node: number;
 
   constructor(
-    private readonly agent: Pick<AgentContext, 'remoteTrees' | 'journal' | 'peers'>,
+    private readonly agent: Pick<AgentContext, 'config' | 'remoteTrees' | 'journal' | 'peers'>,
     private readonly plan: MigrationPlan,
   ) {
     this.node = plan.source;

@@ -27,6 +27,7 @@ import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/
 import { readMemory } from '../../platform/linux/proc/machine';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import { userMismatchReason } from '../../platform/linux/user-names';
+import { claimUid } from '../../platform/linux/visiting-users';
 
 const MEMORY_MARGIN = 1.1; // Allows for page tables and the shim in addition to the resident memory.
 
@@ -86,12 +87,13 @@ function cpuMismatchReason({ cpuFeatures }: TreeDescription__Output): Refusal | 
 // A tree may always return to its home node, where the tree would still run without krg. A guest's
 // child may likewise go to the guest's home node, which serves the child's files.
 async function accountRefusal(
-  agent: Pick<AgentContext, 'config' | 'nativeDirectory' | 'peers'>,
-  { tree, user, groupNames, sandbox }: TreeDescription__Output,
+  agent: Pick<AgentContext, 'config' | 'nativeDirectory' | 'peers' | 'table'>,
+  { tree, user, groupNames, sandbox, processes }: TreeDescription__Output,
 ): Promise<Refusal | undefined> {
   return user === null || [homeNode(tree?.pid ?? 0), sandbox?.home].includes(agent.peers.self.id)
     ? undefined
-    : whyAccountRefused(agent, user, groupNames);
+    : ((await whyAccountRefused(agent, user, groupNames)) ??
+        claimUid(agent, user.uid, processes[0]?.userName ?? ''));
 }
 
 function userMismatchRefusal({ processes }: TreeDescription__Output): Refusal | undefined {

@@ -19,6 +19,7 @@ import type { Cgroups } from '../../platform/linux/cgroups';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { kernelLimits, kernelCredentials } from '../../platform/native/program-credentials';
+import { claimUid } from '../../platform/linux/visiting-users';
 
 /**
  * Returns the credentials of a krgrun process as arguments for krg-run-as, or a refusal if that process may
@@ -84,7 +85,7 @@ export function groupsOf({ gid, credentials }: Pick<TaskStart__Output, 'gid' | '
  * group of a rootless agent's task is not compared, because the administrator has assigned that group.
  */
 export async function whyTaskUserRefused(
-  agent: Parameters<typeof whyAccountRefused>[0],
+  agent: Parameters<typeof whyAccountRefused>[0] & Parameters<typeof claimUid>[0],
   start: TaskStart__Output,
 ): Promise<Refusal | undefined> {
   const { pid, uid, gid, userName, groupNames, credentials } = start;
@@ -94,11 +95,12 @@ export async function whyTaskUserRefused(
       homeName: userName === UNKNOWN_USER_NAME ? 'unassigned' : userName,
     });
   if (homeOf(pid) === agent.config.node.id) return undefined;
-  return whyAccountRefused(
+  const accountReason = await whyAccountRefused(
     agent,
     { uid, gid, groups: groupsOf(start) },
     credentials.length > 0 ? groupNames : undefined,
   );
+  return accountReason ?? claimUid(agent, uid, userName);
 }
 
 // Credentials for a task that arrives without any, because its home node has a rootless agent. Such an agent

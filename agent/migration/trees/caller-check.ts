@@ -14,11 +14,13 @@ import {
   type Access,
   type SecurityContext,
 } from '../../platform/linux/proc/confinement';
-import { readStat } from '../../platform/linux/proc/proc';
+import { readProcLink, readStat } from '../../platform/linux/proc/proc';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { probeConfinement } from '../../platform/native/confinement-probe';
 import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';
 import { namespaceReferenceOf } from './tree-sandbox';
+import { reportedUserName } from '../../platform/linux/user-names';
+import { guestUserName } from '../../platform/linux/visiting-users';
 
 type Dependencies = Pick<
   AgentContext,
@@ -48,7 +50,16 @@ export class CallerCheck {
       if (reason?.code === 'confinement-unknown') verdicts.delete(access);
       return reason;
     };
-    return { uid: peer.uid, gid: peer.gid, pid: peer.pid, limitsUid: this.limitsUidOf(peer), whyDenied };
+    const { uid, gid, pid } = peer;
+    return { uid, gid, pid, userName: this.userNameOf(peer), limitsUid: this.limitsUidOf(peer), whyDenied };
+  }
+
+  /** Returns the name that other nodes compare for a local process. A guest may belong to a visitor. */
+  userNameOf({ uid, pid }: Pick<Peer, 'pid' | 'uid'>): string {
+    const { config, guestNamespace } = this.agent;
+    return readProcLink(pid, 'ns/pid') === guestNamespace.pidNamespace
+      ? guestUserName(config, uid)
+      : reportedUserName(uid);
   }
 
   // Only the real root is exempt from the limits per user.

@@ -11,6 +11,8 @@ export interface Caller {
   readonly uid: number;
   readonly gid: number;
   readonly pid: number;
+  /** The user's name, for other nodes to compare with their accounts. */
+  readonly userName?: string;
 }
 
 /** The group with which krg's programs connect and listen as root. Must match native/lib/root-socket.h. */

@@ -1,0 +1,45 @@
+// Guards the calls that another node makes on behalf of a user, the *actor*. The handlers check permissions
+// by UID, so the UID must denote the same user here as on the user's own node.
+import type { handleUnaryCall } from '@grpc/grpc-js';
+import type { Actor__Output, PeerHandlers } from '../../../proto';
+import { failure, formatRefusal, withContext, type Refusal } from '../../../proto/errors';
+import { toRefusalMessage } from '../../cluster/rpc/peer-client';
+import type { AgentContext } from '../../context';
+import { whyOtherUser } from '../../platform/linux/visiting-users';
+
+interface ActorRequest {
+  readonly actor?: Actor__Output | null;
+  readonly targets?: readonly unknown[];
+}
+
+type Handler = handleUnaryCall<ActorRequest | undefined, object>;
+
+/** Wraps every handler, so that a request with an actor is refused if the actor is another user here. */
+export function guardActors(
+  handlers: PeerHandlers,
+  agent: Pick<AgentContext, 'config' | 'peers'>,
+): PeerHandlers {
+  const guard =
+    (handle: Handler): Handler =>
+    (call, respond) => {
+      const { request } = call; // undefined for a streaming call
+      const { uid = 0, userName = '' } = request?.actor ?? {};
+      if (request === undefined || uid === 0) return handle(call, respond);
+      const refuse = (reason: Refusal): void =>
+        respond(
+          null,
+          refusalReply(request, withContext(`${agent.peers.self.name} refuses the request`, reason)),
+        );
+      whyOtherUser(agent.config, uid, userName)
+        .then((reason) => (reason === undefined ? call.cancelled || handle(call, respond) : refuse(reason)))
+        .catch((error: unknown) => refuse(failure(`cannot handle a request of user ${uid}`, error)));
+    };
+  const guarded = Object.entries(handlers).map(([method, handle]) => [method, guard(handle as Handler)]);
+  return Object.fromEntries(guarded) as PeerHandlers;
+}
+
+// Each reply type has one of these fields. Serialization drops the others.
+function refusalReply({ targets = [] }: ActorRequest, reason: Refusal): object {
+  const message = formatRefusal(reason);
+  return { refusal: toRefusalMessage(reason), cantmove: message, results: targets.map(() => ({ message })) };
+}
