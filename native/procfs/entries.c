@@ -60,9 +60,23 @@ static const struct view *fresh_view_for_unknown_pid(void) {
     return view;
 }
 
-static const struct view_row *row_of(struct node node) {
+/* Returns NULL if the process has exited, or if the node is a file of another user's process. */
+static const struct view_row *find_row(const struct view *view, struct node node) {
     uint32_t tid = node.tid == 0 || node.kind == NODE_DESCRIPTOR ? node.pid : node.tid;
-    return view_find(fresh_view(ROW_MAX_AGE_MS), node.pid, tid);
+    const struct view_row *row = view_find(view, node.pid, tid);
+    if (row == NULL || node.kind < NODE_FILE) return row;
+    return row->uid == node.owner && node.owner <= MAX_NODE_OWNER ? row : NULL;
+}
+
+static const struct view_row *row_of(struct node node) {
+    return find_row(fresh_view(ROW_MAX_AGE_MS), node);
+}
+
+/* Returns the node of view_files[index] for the current owner of a process directory. */
+static struct node file_node(struct node directory, unsigned index) {
+    const struct view_row *row = row_of(directory);
+    return (struct node){
+        .pid = directory.pid, .kind = NODE_FILE + index, .owner = row == NULL ? 0 : row->uid};
 }
 
 uint32_t machine_of(struct node node) {
@@ -78,7 +92,7 @@ static const struct slice *part_of(struct node node) {
     unsigned part = PART_FILES + node.kind - NODE_FILE;
     const struct view *view = live_view_with(part);
     register_paths(view);
-    const struct view_row *row = view_find(view, node.pid, node.tid == 0 ? node.pid : node.tid);
+    const struct view_row *row = find_row(view, node);
     return row == NULL || row->parts[part].text == NULL ? NULL : &row->parts[part];
 }
 
@@ -103,7 +117,8 @@ static int find_file(struct node directory, const char *name, struct node *found
     }
     for (unsigned i = 0; directory.tid == 0 && i < FILE_COUNT; i++) {
         if (strcmp(view_files[i].name, name) != 0) continue;
-        found->kind = NODE_FILE + i;
+        live_view_with(PART_FILES + i); /* may refresh the view, and so change the owner */
+        *found = file_node(directory, i);
         return part_of(*found) == NULL ? ENOENT : 0;
     }
     return ENOENT;
@@ -311,7 +326,8 @@ static bool next_file(struct node directory, uint64_t *cookie, char *name, size_
     snprintf(name, size, "%s",
              i < builtin_count ? BUILTIN_FILES[i].name : view_files[i - builtin_count].name);
     *found = directory;
-    found->kind = i < builtin_count ? BUILTIN_FILES[i].kind : NODE_FILE + (unsigned)(i - builtin_count);
+    if (i < builtin_count) found->kind = BUILTIN_FILES[i].kind;
+    else *found = file_node(directory, (unsigned)(i - builtin_count));
     return true;
 }
 

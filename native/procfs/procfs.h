@@ -39,15 +39,28 @@ struct node {
     uint32_t pid; /* 0 for a shared path; `tid` is then the index for path_at() */
     uint32_t tid;
     unsigned kind;
+    /*
+     * For NODE_FILE and above: the UID of the process at the lookup. The kernel checks permissions only when
+     * a file is opened, and caches the contents by node ID. A process of another user with the same PID must
+     * therefore have another node ID.
+     */
+    uint32_t owner;
 };
 
+/* The owner takes the place of the TID, which the files from NODE_FILE upward do not have. */
+enum { NODE_PID_SHIFT = 5, NODE_TID_SHIFT = 33, MAX_NODE_OWNER = INT32_MAX };
+_Static_assert(NODE_FILE + PART_COUNT - PART_FILES <= 1 << NODE_PID_SHIFT, "the kind does not fit");
+
 static inline uint64_t node_number(struct node node) {
-    return node.kind | (uint64_t)node.pid << 8 | (uint64_t)node.tid << 36;
+    const uint64_t upper = node.kind >= NODE_FILE ? node.owner : node.tid;
+    return node.kind | (uint64_t)node.pid << NODE_PID_SHIFT | upper << NODE_TID_SHIFT;
 }
 
 static inline struct node node_of(uint64_t number) {
-    return (struct node){
-        .pid = (uint32_t)(number >> 8) & 0xfffffff, .tid = (uint32_t)(number >> 36), .kind = number & 0xff};
+    struct node node = {.pid = (uint32_t)(number >> NODE_PID_SHIFT) % VIEW_PID_LIMIT,
+                        .kind = number % (1 << NODE_PID_SHIFT)};
+    *(node.kind >= NODE_FILE ? &node.owner : &node.tid) = (uint32_t)(number >> NODE_TID_SHIFT);
+    return node;
 }
 
 /* confinement.c: takes the server's privileges away, and keeps a way to connect to the agent. */

@@ -157,6 +157,31 @@ print("listed" if b"sleep" in view else "", "canary" if b"SECRET=" + b"canary" i
   });
 });
 
+test("an open file in /run/krg/proc shows nothing of another user's later process with that PID", async () => {
+  // Root's own read of the later process also fills the page cache.
+  const attack = `
+import os, subprocess, time
+def path(pid): return f"/run/krg/proc/{pid}/environ"
+def wait_for(pid, text):
+    while True:
+        try:
+            if text in open(path(pid), "rb").read(): return
+        except OSError: time.sleep(0.05)
+first = subprocess.Popen(["sleep", "600"], env={"SECRET": "own"}, user=${ATTACKER}, group=${ATTACKER})
+wait_for(first.pid, b"own")
+kept = os.open(path(first.pid), os.O_RDONLY)
+second = first
+while second is first or second.pid != first.pid:
+    second.kill(); second.wait()
+    with open("/proc/sys/kernel/ns_last_pid", "w") as cursor: cursor.write(str(first.pid - 1))
+    second = subprocess.Popen(["sleep", "600"], env={"SECRET": "canary"})
+wait_for(second.pid, b"canary")
+try: print(os.pread(kept, 4096, 0))
+except OSError: print("unreadable")
+second.kill()`;
+  expect(await lab.output('n1', ['python3', '-c', attack])).toMatch(/^unreadable|SECRET=own/);
+});
+
 test.each([
   [
     'without capabilities',
