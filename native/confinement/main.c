@@ -160,18 +160,18 @@ static enum verdict probe_landlock(pid_t tid, pid_t outsider, int *status) {
     return verdict;
 }
 
-/* Seccomp is suspended where possible, so that a filter can neither forge the result nor kill the thread. */
-static bool seize(pid_t tid) {
-    return ptrace(PTRACE_SEIZE, tid, 0, PTRACE_O_TRACESYSGOOD | PTRACE_O_SUSPEND_SECCOMP) == 0 ||
-           ptrace(PTRACE_SEIZE, tid, 0, PTRACE_O_TRACESYSGOOD) == 0;
-}
-
 static enum verdict try_thread(pid_t tid, pid_t outsider, bool checks_filter) {
     int status;
-    if (!seize(tid)) return fail("cannot trace it, for example because a debugger does: %m"), VERDICT_UNKNOWN;
+    if (ptrace(PTRACE_SEIZE, tid, 0, PTRACE_O_TRACESYSGOOD) != 0)
+        return fail("cannot trace it, for example because a debugger does: %m"), VERDICT_UNKNOWN;
     if (ptrace(PTRACE_INTERRUPT, tid, 0, 0) != 0 || waitpid(tid, &status, __WALL) != tid ||
         !WIFSTOPPED(status))
         return fail("it did not stop for the check"), VERDICT_UNKNOWN;
+    /*
+     * Seccomp is suspended where possible, so that a filter can neither forge the result nor kill the thread.
+     * The suspension takes effect at once, so the thread must be stopped, and must make no call of its own.
+     */
+    ptrace(PTRACE_SETOPTIONS, tid, 0, PTRACE_O_TRACESYSGOOD | PTRACE_O_SUSPEND_SECCOMP);
     enum verdict verdict = VERDICT_UNKNOWN;
     if (intercepted_signal(status) == 0) verdict = probe_landlock(tid, outsider, &status);
     if (verdict == VERDICT_FREE && checks_filter && !has_only_krgrun_filter(tid))

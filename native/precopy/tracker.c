@@ -140,8 +140,11 @@ static void restart_interrupted_wait(struct user_regs_struct *registers, long as
 }
 
 static bool seize_thread(struct seized_thread *seized, long asleep_ms) {
-    if (ptrace(PTRACE_SEIZE, seized->tid, NULL, (void *)(TRACE_OPTIONS | PTRACE_O_SUSPEND_SECCOMP)) != 0 &&
-        ptrace(PTRACE_SEIZE, seized->tid, NULL, (void *)TRACE_OPTIONS) != 0)
+    /*
+     * Seccomp stays in force, because the other threads keep running and can replace the stub. The filters
+     * of processes that may migrate allow the stub's calls.
+     */
+    if (ptrace(PTRACE_SEIZE, seized->tid, NULL, (void *)TRACE_OPTIONS) != 0)
         return fail("cannot trace thread %d of process %d: %m", seized->tid, seized->pid);
     if (!interrupt(seized, false)) return false;
     if (ptrace(PTRACE_GETREGS, seized->tid, NULL, &seized->registers) != 0 ||

@@ -93,6 +93,24 @@ describe('a confined process', () => {
     });
   });
 
+  test('stays under its seccomp filter while the check traces it', async () => {
+    const spinner = `
+import os
+print(os.getpid(), flush=True)
+while not os.path.exists("/var/tmp/escaped"):
+    try: os.mkdir("/var/tmp/escaped")
+    except OSError: pass`;
+    const run = lab.spawn('n1', ['bash', '-c', `exec ${AS_USER} ${CONFINE} seccomp python3 -c '${spinner}'`]);
+    const pid = (await run.waitForOutput(/^(\d+)\n/))[1];
+    // strace widens every window between two steps of the helper.
+    const helper = join(__dirname, '../../native/build/krg-confinement');
+    const slowly = 'strace -o /dev/null -e inject=ptrace:delay_exit=50000';
+    const { stdout } = await shell(
+      `${slowly} ${helper} all ${pid}; echo $?; kill ${pid}; test -e /var/tmp/escaped || echo confined`,
+    );
+    expect(stdout).toBe('4\nconfined\n'); // 4: a filter other than krgrun's
+  });
+
   test('cannot use a connection whose PID now belongs to an unconfined process', async () => {
     // krg-listener is stopped, so that it accepts the connection only after the PID has been reused.
     const client = `
