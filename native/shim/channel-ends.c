@@ -8,8 +8,8 @@
  */
 #include "shim/channel-ends.h"
 
+#include "lib/control.h"
 #include "lib/errors.h"
-#include "lib/frames.h"
 #include "lib/root-opened-file.h"
 #include "shim/guest-proc.h"
 #include "shim/monitor-calls.h"
@@ -178,16 +178,10 @@ void receive_guest_files(struct streams *streams) {
  * data and the offsets to the next shim, which refills new pipes.
  */
 
-enum { STATE_IN_EOF = 1, STATE_IN_READER_CLOSED = 2, STATE_OUT_EOF = 4, STATE_OUT_READER_CLOSED = 8 };
-
 /* The default maximum size of a pipe (fs.pipe-max-size). Socket buffers are smaller. */
 static const size_t UNREAD_MAX_BYTES = 1 << 20;
-/*
- * The maximum stream data in one entry of a STATE frame. Two such entries and the signal sequence numbers of
- * all processes (struct signal_count) fit in one frame.
- */
+/* The maximum data per direction in one STATE frame. */
 static const size_t PIECE_MAX_BYTES = 400000;
-static const size_t ENTRY_BYTES = 27;
 
 static void drain_input(struct ends *ends, struct channel *channel, unsigned char *buffer) {
     size_t size = drain_unread(ends, channel, buffer, UNREAD_MAX_BYTES);
@@ -212,105 +206,62 @@ void drain_streams(struct ends *ends, struct streams *streams) {
     free(buffer);
 }
 
-/* How many input and output bytes of one channel have been written to STATE frames. */
-struct progress {
-    size_t in_done, out_done;
-};
-
-static size_t min_size(size_t a, size_t b) {
-    return a < b ? a : b;
+/* Returns the next contiguous piece of the first `length` bytes of `ring`, and advances `*done` past it. */
+static ProtobufCBinaryData next_piece(const struct ring *ring, size_t length, size_t *done) {
+    size_t size = 0;
+    const unsigned char *data = *done < length ? ring_span(ring, *done, &size) : NULL;
+    if (size > length - *done) size = length - *done;
+    if (size > PIECE_MAX_BYTES) size = PIECE_MAX_BYTES;
+    *done += size;
+    return control_bytes(size > 0 ? data : (const unsigned char *)"", size);
 }
 
-static uint8_t state_flags(const struct channel *channel) {
+static void send_channel_state(struct connection *connection, const struct channel *channel) {
     const struct sender *sender = &channel->sender;
     const struct receiver *receiver = &channel->receiver;
     /*
      * STATE carries only the input that was drained from the guest's end. The home node retransmits any later
      * input, and must then retransmit the EOF too.
      */
-    bool fully_drained = receiver->drained == receiver->ring.length;
-    return (uint8_t)((receiver->eof && fully_drained ? STATE_IN_EOF : 0) |
-                     (receiver->reader_closed ? STATE_IN_READER_CLOSED : 0) |
-                     (sender->eof ? STATE_OUT_EOF : 0) |
-                     (sender->reader_closed ? STATE_OUT_READER_CLOSED : 0));
-}
-
-/*
- * Writes one entry with up to PIECE_MAX_BYTES of the channel's data, and returns the position after the
- * entry. Layout: u16 channel, u8 flags, u64 input end offset, u32 input length, input, u64 output start
- * offset, u32 output length, output.
- */
-static unsigned char *write_entry(unsigned char *at, const struct channel *channel,
-                                  struct progress *progress) {
-    const struct receiver *receiver = &channel->receiver;
-    size_t in = min_size(receiver->drained - progress->in_done, PIECE_MAX_BYTES);
-    size_t out = min_size(channel->sender.ring.length - progress->out_done, PIECE_MAX_BYTES - in);
-    at = write_u8(write_u16(at, channel->id), state_flags(channel));
-    at = write_u64(at, written_bytes(receiver) + progress->in_done + in);
-    at = write_u32(at, (uint32_t)in);
-    ring_copy(&receiver->ring, progress->in_done, at, in);
-    at = write_u64(at + in, channel->sender.base + progress->out_done);
-    at = write_u32(at, (uint32_t)out);
-    ring_copy(&channel->sender.ring, progress->out_done, at, out);
-    progress->in_done += in;
-    progress->out_done += out;
-    return at + out;
-}
-
-static bool is_complete(const struct channel *channel, const struct progress *progress) {
-    return progress->in_done == channel->receiver.drained &&
-           progress->out_done == channel->sender.ring.length;
-}
-
-/*
- * Fills one frame with entries, starting at channel index *next. Returns true when all channels have been
- * written.
- */
-static bool write_entries(unsigned char **at, const unsigned char *limit, struct streams *streams, int *next,
-                          struct progress *progress) {
-    unsigned char *count_at = *at;
-    uint16_t count = 0;
-    bool fits = true;
-    *at += sizeof count;
-    for (; fits && *next < streams->count; ++*next, *progress = (struct progress){0, 0}) {
-        const struct channel *channel = &streams->channels[*next];
-        bool complete = channel->kind == KIND_FILE;
-        while (!complete && (fits = (size_t)(limit - *at) >= PIECE_MAX_BYTES + ENTRY_BYTES)) {
-            *at = write_entry(*at, channel, progress);
-            count++;
-            complete = is_complete(channel, progress);
-        }
-        if (!complete) break;
-    }
-    write_u16(count_at, count);
-    return *next == streams->count;
+    BufferedData *input = CONTROL(
+        buffered_data, .is_writer_closed = receiver->eof && receiver->drained == receiver->ring.length,
+        .is_reader_closed = receiver->reader_closed);
+    BufferedData *output =
+        CONTROL(buffered_data, .is_writer_closed = sender->eof, .is_reader_closed = sender->reader_closed);
+    size_t input_done = 0, output_done = 0;
+    do {
+        input->offset = written_bytes(receiver) + input_done;
+        input->data = next_piece(&receiver->ring, receiver->drained, &input_done);
+        output->offset = sender->base + output_done;
+        output->data = next_piece(&sender->ring, sender->ring.length, &output_done);
+        queue_control(connection, FRAME_STATE,
+                      CONTROL(channel_state, .channel = channel->id, .input = input, .output = output));
+    } while (input_done < receiver->drained || output_done < sender->ring.length);
 }
 
 void send_state(struct relay *relay) {
-    struct streams *streams = &relay->streams;
-    struct progress progress = {0, 0};
-    unsigned char *entries = malloc(FRAME_MAX_BYTES), head[2 + MAX_SIGNAL_COUNTS * 8];
-    size_t capacity = FRAME_MAX_BYTES - sizeof head - 1;
-    if (entries == NULL) kill_self();
-    int next = 0;
-    for (bool done = false; !done;) {
-        unsigned char *at = entries;
-        done = write_entries(&at, entries + capacity, streams, &next, &progress);
-        const unsigned char *head_end =
-            done ? write_signal_counts(head, streams) : write_u32(head, STATE_CONTINUES);
-        queue_frame(&relay->connection, FRAME_STATE, head, (size_t)(head_end - head), entries,
-                    (size_t)(at - entries));
+    const struct streams *streams = &relay->streams;
+    const size_t length = (size_t)streams->signal_counts_length;
+    SignalCount counts[length + 1], *list[length + 1];
+    for (int i = 0; i < streams->count; i++)
+        if (streams->channels[i].kind != KIND_FILE)
+            send_channel_state(&relay->connection, &streams->channels[i]);
+    for (size_t i = 0; i < length; i++) {
+        counts[i] = *CONTROL(signal_count, .pid = streams->signal_counts[i].pid,
+                             .last_sequence = streams->signal_counts[i].last_seq);
+        list[i] = &counts[i];
     }
-    free(entries);
+    queue_control(&relay->connection, FRAME_STATE_END,
+                  CONTROL(signal_counts, .n_counts = length, .counts = list));
 }
 
 void store_state_frame(struct saved_state *saved, const struct frame *frame) {
-    unsigned char *data = realloc(saved->data, saved->size + sizeof(uint32_t) + frame->size);
+    unsigned char *data = realloc(saved->data, saved->size + FRAME_HEADER_BYTES + frame->size);
     if (data == NULL) kill_self();
-    unsigned char *at = write_u32(data + saved->size, (uint32_t)frame->size);
-    write_bytes(at, frame->payload, frame->size);
+    write_bytes(write_u8(write_u32(data + saved->size, (uint32_t)frame->size), frame->type), frame->payload,
+                frame->size);
     saved->data = data;
-    saved->size += sizeof(uint32_t) + frame->size;
+    saved->size += FRAME_HEADER_BYTES + frame->size;
 }
 
 /*
@@ -326,68 +277,56 @@ static struct channel *find_or_add(struct streams *streams, uint16_t id) {
     return channel;
 }
 
-static void apply_input(struct receiver *receiver, uint64_t received, const unsigned char *pending,
-                        size_t size, int flags) {
-    receiver->received = received;
-    receiver->eof = (flags & STATE_IN_EOF) != 0;
-    receiver->reader_closed |= (flags & STATE_IN_READER_CLOSED) != 0;
-    if (receiver->exists && !receiver->reader_closed && size > 0) ring_append(&receiver->ring, pending, size);
+static void apply_input(struct receiver *receiver, const BufferedData *input) {
+    receiver->received = input->offset + input->data.len;
+    receiver->eof = input->is_writer_closed;
+    if (input->is_reader_closed) receiver->reader_closed = true;
+    if (receiver->exists && !receiver->reader_closed && input->data.len > 0)
+        ring_append(&receiver->ring, input->data.data, input->data.len);
 }
 
-static void apply_output(struct sender *sender, uint64_t base, const unsigned char *pending, size_t size,
-                         int flags) {
-    sender->reader_closed = (flags & STATE_OUT_READER_CLOSED) != 0;
-    sender->eof |= (flags & STATE_OUT_EOF) != 0;
+static void apply_output(struct sender *sender, const BufferedData *output) {
+    sender->reader_closed = output->is_reader_closed;
+    if (output->is_writer_closed) sender->eof = true;
     if (!sender->exists || sender->reader_closed) return;
-    /* The first entry of a channel sets the base offset, and later entries append data. */
-    if (sender->ring.length == 0) sender->base = sender->sent = base;
-    if (size > 0) ring_append(&sender->ring, pending, size);
+    /* The first frame of a channel sets the base offset, and later frames append data. */
+    if (sender->ring.length == 0) sender->base = sender->sent = output->offset;
+    if (output->data.len > 0) ring_append(&sender->ring, output->data.data, output->data.len);
 }
 
-static bool apply_entry(struct streams *streams, struct reader *reader) {
-    uint16_t id = read_u16(reader);
-    int flags = read_u8(reader);
-    uint64_t received = read_u64(reader);
-    uint32_t in_size = read_u32(reader);
-    const unsigned char *in = read_bytes(reader, in_size);
-    uint64_t base = read_u64(reader);
-    uint32_t out_size = read_u32(reader);
-    const unsigned char *out = read_bytes(reader, out_size);
-    if (!reader->ok) return fail("STATE is truncated");
-    struct channel *channel = find_or_add(streams, id);
-    if (channel == NULL) return fail("STATE has too many channels");
-    apply_input(&channel->receiver, received, in, in_size, flags);
-    apply_output(&channel->sender, base, out, out_size, flags);
-    return true;
-}
-
-static bool apply_signal_counts(struct streams *streams, struct reader *reader) {
-    for (unsigned remaining = read_u16(reader); remaining > 0 && reader->ok; remaining--) {
-        if (streams->signal_counts_length == MAX_SIGNAL_COUNTS) return fail("STATE has too many processes");
-        struct signal_count *count = &streams->signal_counts[streams->signal_counts_length++];
-        count->pid = read_u32(reader);
-        count->last_seq = read_u32(reader);
+static bool apply_channel_state(struct streams *streams, const struct frame *frame) {
+    ChannelState *state = UNPACK(channel_state, frame);
+    if (state == NULL) return false;
+    struct channel *channel =
+        state->channel > UINT16_MAX ? NULL : find_or_add(streams, (uint16_t)state->channel);
+    if (channel != NULL) {
+        apply_input(&channel->receiver, state->input);
+        apply_output(&channel->sender, state->output);
     }
-    return true;
+    free_control(state);
+    return channel != NULL || fail("STATE has too many channels");
 }
 
-static bool apply_frame(struct streams *streams, struct reader *reader) {
-    struct reader lookahead = *reader;
-    if (read_u32(&lookahead) == STATE_CONTINUES && lookahead.ok) *reader = lookahead;
-    else if (!apply_signal_counts(streams, reader)) return false;
-    for (unsigned remaining = read_u16(reader); remaining > 0; remaining--)
-        if (!apply_entry(streams, reader)) return false;
-    return reader->ok || fail("STATE is truncated");
+static bool apply_signal_counts(struct streams *streams, const struct frame *frame) {
+    SignalCounts *message = UNPACK(signal_counts, frame);
+    if (message == NULL) return false;
+    const bool fits = message->n_counts <= (size_t)(MAX_SIGNAL_COUNTS - streams->signal_counts_length);
+    for (size_t i = 0; fits && i < message->n_counts; i++)
+        streams->signal_counts[streams->signal_counts_length++] = (struct signal_count){
+            .pid = message->counts[i]->pid, .last_seq = message->counts[i]->last_sequence};
+    free_control(message);
+    return fits || fail("STATE has too many processes");
 }
 
 bool apply_state(struct saved_state *saved, struct streams *streams) {
     struct reader all = saved->data == NULL ? (struct reader){0} : make_reader(saved->data, saved->size);
     bool ok = true;
     while (ok && bytes_left(&all) > 0) {
-        uint32_t size = read_u32(&all);
-        const unsigned char *payload = read_bytes(&all, size);
-        struct reader reader = make_reader(payload, size);
-        ok = payload != NULL && apply_frame(streams, &reader);
+        struct frame frame = {.size = read_u32(&all)};
+        frame.type = read_u8(&all);
+        frame.payload = read_bytes(&all, frame.size);
+        ok = frame.type == FRAME_STATE ? apply_channel_state(streams, &frame)
+                                       : apply_signal_counts(streams, &frame);
     }
     free(saved->data);
     *saved = (struct saved_state){NULL, 0};

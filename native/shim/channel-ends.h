@@ -75,21 +75,13 @@ void receive_guest_files(struct streams *streams);
  */
 
 /*
- * A state that is too large for one STATE frame is split. Every frame except the last starts with this u32
- * instead of the signal counts, which give the last signal sequence number of each process (struct
- * signal_count). A channel that continues in the next frame gets another entry in that frame.
- */
-#define STATE_CONTINUES 0xffffffffU
-
-/*
  * Drains the frozen guest's pipes in both directions. Unread input goes to the front of the channel's receive
  * queue, and output goes to the end of the send queue.
  */
 void drain_streams(struct ends *ends, struct streams *streams);
 
 /*
- * Queues the STATE frames that describe the relayed channels and the last signal sequence number of each
- * process.
+ * Queues the STATE frames that describe the relayed channels, and STATE_END.
  */
 void send_state(struct relay *relay);
 
@@ -99,7 +91,7 @@ struct saved_state {
     size_t size;
 };
 
-/* Appends a STATE frame to `saved`. */
+/* Appends a STATE or STATE_END frame to `saved`. */
 void store_state_frame(struct saved_state *saved, const struct frame *frame);
 
 /*

@@ -365,6 +365,7 @@ void handle_shim_frame(struct relay *relay, const struct frame *frame) {
     struct shim *shim = shim_of(relay);
     switch (frame->type) {
     case FRAME_STATE:
+    case FRAME_STATE_END:
         if (shim->phase == PHASE_IDLE) store_state_frame(&shim->saved, frame);
         break;
     case FRAME_PLAN: handle_plan(shim, frame); break;

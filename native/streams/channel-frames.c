@@ -163,7 +163,8 @@ static unsigned char *write_hello_channel(unsigned char *at, const struct channe
     return write_u8(at, (uint8_t)flags);
 }
 
-unsigned char *write_signal_counts(unsigned char *at, const struct streams *streams) {
+/* Writes a u16 count, and then a u32 PID and the u32 number of its last signal for each process. */
+static unsigned char *write_signal_counts(unsigned char *at, const struct streams *streams) {
     at = write_u16(at, (uint16_t)streams->signal_counts_length);
     for (int i = 0; i < streams->signal_counts_length; i++)
         at = write_u32(write_u32(at, streams->signal_counts[i].pid), streams->signal_counts[i].last_seq);

@@ -49,12 +49,6 @@ struct channel *find_channel(struct streams *streams, unsigned id);
 struct channel *add_channel(struct streams *streams, unsigned id, enum channel_kind kind, int directions,
                             int send_directions);
 
-/*
- * Writes `signal_counts`, the last signal sequence number of each process, into a HELLO or STATE frame: a u16
- * count, then a u32 PID and a u32 sequence number for each entry. Returns the position after the last entry.
- */
-unsigned char *write_signal_counts(unsigned char *at, const struct streams *streams);
-
 /* Marks the link as down until the next LINK. Call when the agent's connection is lost or replaced. */
 void unlink_streams(struct streams *streams);
 

@@ -15,7 +15,7 @@ import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
-import { decodeControl } from '../../agent/platform/native/control';
+import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
@@ -197,28 +197,30 @@ describe('a shim without an agent', () => {
     expect(socketsOf(shim.outerPidOf('krg-shim'))).toHaveLength(1); // the socket to the relay
   });
 
+  const EMPTY = { offset: 0, data: Buffer.alloc(0), isWriterClosed: false, isReaderClosed: false };
+  const stateOf = (channel: number): Buffer =>
+    encodeControl('ChannelState', { channel, input: EMPTY, output: EMPTY });
+  const MALFORMED = 'the ChannelState message is malformed or lacks a required field';
+  const counts = Array.from({ length: 5000 }, () => ({ pid: 1, lastSequence: 0 }));
+
   test.each([
-    ['a truncated entry', pack([2, 0], [2, 1], [2, 0]), 'STATE is truncated'],
-    [
-      'a length beyond the frame',
-      pack([2, 0], [2, 1], [2, 0], [1, 0], [8, 0], [4, 2 ** 32 - 1]),
-      'STATE is truncated',
-    ],
+    ['a truncated message', FRAME.state, [stateOf(0).subarray(0, -1)], MALFORMED],
+    ['a length beyond the frame', FRAME.state, [Buffer.from('080012ffffffff0f', 'hex')], MALFORMED],
     [
       'too many processes',
-      Buffer.concat([pack([2, 5000]), Buffer.alloc(40_002)]),
+      FRAME.stateEnd,
+      [encodeControl('SignalCounts', { counts })],
       'STATE has too many processes',
     ],
     [
       'too many channels',
-      Buffer.concat([
-        pack([2, 0], [2, 100]),
-        ...Array.from({ length: 100 }, (_, id) => Buffer.concat([pack([2, id]), Buffer.alloc(25)])),
-      ]),
+      FRAME.state,
+      Array.from({ length: 100 }, (_, id) => stateOf(id)),
       'STATE has too many channels',
     ],
-  ])('rejects a STATE with %s, in the confined relay', async (_flaw, state, message) => {
-    shim.link.send(FRAME.state, state);
+    ['a channel number beyond 16 bits', FRAME.state, [stateOf(65_536)], 'STATE has too many channels'],
+  ])('rejects a STATE with %s, in the confined relay', async (_flaw, frameType, payloads, message) => {
+    for (const state of payloads) shim.link.send(frameType, state);
     const { type, payload } = await shim.launch(['/bin/cat']);
     expect([type, decodeControl('ShimFailure', payload).reason]).toEqual([FRAME.failed, message]);
     expect(statusOf(shim.outerPidOf('krg-shim-relay'))).toMatchObject(RELAY_STATUS);

@@ -16,7 +16,7 @@ import type {
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
-import { FRAME, FrameReader } from '../../platform/native/frames';
+import { FrameReader, isStateFrame } from '../../platform/native/frames';
 
 const STORE_DIRECTORY = 'tree'; // a subdirectory of a checkpoint is never sent or received as an image
 const DESCRIPTION_FILE = 'description.json';
@@ -101,7 +101,7 @@ export class ManifestReceiver {
     if (this.streamsBytes > MAX_STREAMS_BYTES)
       throw new Error(`the stream state exceeds the size limit of ${MAX_STREAMS_BYTES} bytes`);
     const frames = this.reader.push(chunk);
-    if (frames.some(({ type }) => type !== FRAME.state))
+    if (!frames.every(isStateFrame))
       throw new Error('invalid stream state in the manifest: unexpected frame type');
     this.states.push(Buffer.concat(frames.flatMap(({ pieces }) => pieces)));
   }

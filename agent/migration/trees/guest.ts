@@ -7,7 +7,7 @@ import {
   encodeFrame,
   FRAME,
   isEndToEnd,
-  STATE_CONTINUES,
+  isStateFrame,
   type ReceivedFrame,
 } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
@@ -78,16 +78,16 @@ export class Guest extends EventEmitter<GuestEvents> {
   }
 
   /**
-   * Stops the streams of the frozen tree and returns their state as FRAME.state frames. The streams can then
+   * Stops the streams of the frozen tree and returns their state as STATE frames. The streams can then
    * continue on another node, or on this node after resumeStreams().
    */
   async detachStreams(timeoutMs: number): Promise<Buffer> {
     this.detachRelay();
     const frames: Buffer[] = [];
     const answer = this.shim.until((frame) => {
-      if (frame.type !== FRAME.state) return false;
-      frames.push(encodeFrame(FRAME.state, frame.payload));
-      return frame.payload.readUInt32LE(0) !== STATE_CONTINUES;
+      if (!isStateFrame(frame)) return false;
+      frames.push(encodeFrame(frame.type, frame.payload));
+      return frame.type === FRAME.stateEnd;
     }, timeoutMs);
     this.shim.send(FRAME.detach);
     await answer;

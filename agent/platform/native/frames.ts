@@ -8,11 +8,10 @@ import { FRAME } from '../../../proto/generated/control';
 
 export { FRAME };
 
-/**
- * The first field of a STATE frame that is followed by another STATE frame, because the state exceeds the
- * maximum frame size.
- */
-export const STATE_CONTINUES = 0xffffffff;
+/** Whether the frame is part of a shim's reply to DETACH, which the next shim receives. */
+export function isStateFrame({ type }: Pick<Frame, 'type'>): boolean {
+  return type === FRAME.state || type === FRAME.stateEnd;
+}
 
 // The frame types that a deputy may send about one of its channels, and about its process.
 const DEPUTY_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
