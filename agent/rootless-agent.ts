@@ -110,7 +110,7 @@ export async function startRootlessAgent(
     journal,
     (spec) => balancer.place(spec),
     memory,
-    () => ok([]),
+    () => ok(Buffer.alloc(0)),
   );
   const membership = await startMembership(context, () => taskHost.count + tasks.count === 0, onRemoved);
   const balancer: Balancer = new Balancer(

@@ -27,11 +27,7 @@ struct launch_origin {
     const char *file; /* the command's executable; NULL to search PATH */
 };
 
-/*
- * Returns the payload of the PROGRAM frame (docs/reference/native-protocol.md): NUL-terminated `key=value`
- * strings, `size` bytes in total. The result is never freed. Returns NULL if some state cannot be
- * represented, such as a working directory without a path.
- */
+/* Returns the encoded LaunchClaims for `command`, or NULL if the state of this process cannot be read. */
 char *serialize_launch_state(char *const *command, const struct launch_origin *origin, size_t *size);
 
 /* agent.c: the protocol with the local agent (krgd). */

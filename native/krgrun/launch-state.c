@@ -1,179 +1,112 @@
 /*
- * Serializes the process state that krgrun's command inherits (arguments, environment, limits, timers,
- * credentials and signal state), so that another node can launch the command with the same state.
- * lib/launch-spec.c parses and applies the result.
+ * Describes the process state that krgrun's command inherits (arguments, environment, limits, timers and
+ * signal state), so that another node can launch the command with the same state. The agent adds the
+ * credentials and the descriptors, and lib/launch-spec.c applies the result.
  */
 #include "krgrun/krgrun.h"
 
+#include "lib/control.h"
 #include "lib/text-files.h"
 
 #include <fcntl.h>
 #include <limits.h>
 #include <sched.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/personality.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/time.h>
 #include <unistd.h>
 
-enum { LIMITS = 16, MAX_GROUPS = 65536 };
+enum { LIMITS = 16, TIMERS = ITIMER_PROF + 1 };
 
-struct text {
-    char *bytes;
-    size_t size, capacity;
-    bool ok;
-};
-
-static void add_string(struct text *text, const char *key, const char *value) {
-    size_t key_size = strlen(key), value_size = strlen(value) + 1,
-           needed = text->size + key_size + value_size;
-    if (needed > text->capacity) {
-        size_t capacity = needed * 2 + 4096;
-        char *bytes = realloc(text->bytes, capacity);
-        if (bytes == NULL) {
-            text->ok = false;
-            return;
-        }
-        text->bytes = bytes;
-        text->capacity = capacity;
-    }
-    memcpy(text->bytes + text->size, key, key_size);
-    memcpy(text->bytes + text->size + key_size, value, value_size);
-    text->size = needed;
-}
-
-static void add_formatted(struct text *text, const char *key, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static void add_formatted(struct text *text, const char *key, const char *format, ...) {
-    char value[512];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(value, sizeof value, format, arguments);
-    va_end(arguments);
-    add_string(text, key, value);
-}
-
-static void add_cwd_and_umask(struct text *text) {
-    char directory[PATH_MAX];
-    mode_t mask = umask(0);
-    umask(mask);
-    if (getcwd(directory, sizeof directory) == NULL || directory[0] != '/') text->ok = false;
-    else add_string(text, "cwd=", directory);
-    add_formatted(text, "umask=", "%o", mask);
-}
-
-static void add_limits(struct text *text) {
+/* The describe_ functions leave pointers to static storage in their message. */
+static bool describe_resources(ResourceSettings *resources) {
+    static Bits64 soft[LIMITS], hard[LIMITS];
+    static ResourceLimit limits[LIMITS], *list[LIMITS];
+    char oom_score[32];
+    struct sched_param parameters;
     for (int number = 0; number < LIMITS; number++) {
         struct rlimit limit;
-        if (getrlimit(number, &limit) == 0)
-            add_formatted(text, "limit=", "%d:%llu:%llu", number, (unsigned long long)limit.rlim_cur,
-                          (unsigned long long)limit.rlim_max);
+        if (getrlimit(number, &limit) != 0) return false;
+        soft[number] = to_bits64(limit.rlim_cur);
+        hard[number] = to_bits64(limit.rlim_max);
+        limits[number] = *CONTROL(resource_limit, .soft = &soft[number], .hard = &hard[number]);
+        list[number] = &limits[number];
     }
+    if (sched_getparam(0, &parameters) != 0 ||
+        read_text("/proc/self/oom_score_adj", oom_score, sizeof oom_score) <= 0)
+        return false;
+    *resources = *CONTROL(resource_settings, .n_limits = LIMITS, .limits = list,
+                          .nice = getpriority(PRIO_PROCESS, 0), .policy = sched_getscheduler(0),
+                          .priority = parameters.sched_priority, .oom_score_adj = atoi(oom_score));
+    return true;
 }
 
-static void add_timers(struct text *text) {
-    for (int which = ITIMER_REAL; which <= ITIMER_PROF; which++) {
+static uint64_t to_us(struct timeval time) {
+    return (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_usec;
+}
+
+static void describe_timers(ProgramState *program) {
+    static IntervalTimer timers[TIMERS], *list[TIMERS];
+    program->timers = list;
+    for (int which = 0; which < TIMERS; which++) {
         struct itimerval timer;
-        if (getitimer(which, &timer) != 0 || (timer.it_value.tv_sec == 0 && timer.it_value.tv_usec == 0))
-            continue;
-        add_formatted(text, "timer=", "%d:%ld:%ld:%ld:%ld", which, (long)timer.it_value.tv_sec,
-                      (long)timer.it_value.tv_usec, (long)timer.it_interval.tv_sec,
-                      (long)timer.it_interval.tv_usec);
+        if (getitimer(which, &timer) != 0 || to_us(timer.it_value) == 0) continue;
+        timers[which] = *CONTROL(interval_timer, .which = which, .remaining_us = to_us(timer.it_value),
+                                 .interval_us = to_us(timer.it_interval));
+        list[program->n_timers++] = &timers[which];
     }
 }
 
-static void add_priority(struct text *text) {
-    char adjustment[32];
-    struct sched_param parameters;
-    int policy = sched_getscheduler(0);
-    add_formatted(text, "nice=", "%d", getpriority(PRIO_PROCESS, 0));
-    if (policy >= 0 && sched_getparam(0, &parameters) == 0)
-        add_formatted(text, "schedule=", "%d:%d", policy, parameters.sched_priority);
-    if (read_text("/proc/self/oom_score_adj", adjustment, sizeof adjustment) > 0)
-        add_formatted(text, "oom=", "%d", atoi(adjustment));
-}
-
-static void add_user_ids(struct text *text) {
-    uid_t users[3];
-    gid_t groups[3], *supplementary = malloc(MAX_GROUPS * sizeof *supplementary);
-    int count = supplementary == NULL ? -1 : getgroups(MAX_GROUPS, supplementary);
-    if (count < 0 || getresuid(&users[0], &users[1], &users[2]) != 0 ||
-        getresgid(&groups[0], &groups[1], &groups[2]) != 0)
-        text->ok = false;
-    else {
-        add_formatted(text, "users=", "%u:%u:%u", users[0], users[1], users[2]);
-        add_formatted(text, "groups=", "%u:%u:%u", groups[0], groups[1], groups[2]);
-        for (int i = 0; i < count; i++) add_formatted(text, "group=", "%u", supplementary[i]);
-    }
-    free(supplementary);
-}
-
-/* Returns the value of a hexadecimal field of /proc/self/status, or 0 if the field is missing. */
-static unsigned long long status_field(const char *status, const char *name) {
-    const char *at = strstr(status, name);
-    return at == NULL ? 0 : strtoull(at + strlen(name), NULL, 16);
-}
-
-static void add_credentials(struct text *text, const struct launch_origin *origin) {
+static bool describe_signals(ProgramState *program, uint64_t blocked_mask) {
+    static const char FIELD[] = "\nSigIgn:";
     char status[8192];
-    if (read_text("/proc/self/status", status, sizeof status) <= 0) {
-        text->ok = false;
-        return;
-    }
-    add_formatted(text, "capabilities=", "%llx:%llx:%llx:%llx:%llx", status_field(status, "\nCapInh:"),
-                  status_field(status, "\nCapPrm:"), status_field(status, "\nCapEff:"),
-                  status_field(status, "\nCapBnd:"), status_field(status, "\nCapAmb:"));
-    add_formatted(text, "secure=", "%d:%d", prctl(PR_GET_SECUREBITS), prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0));
-    add_formatted(text, "ignored=", "%llx", status_field(status, "\nSigIgn:"));
-    add_formatted(text, "mask=", "%llx", (unsigned long long)origin->mask);
-    add_formatted(text, "filter=", "%d", origin->filtered);
+    static Bits64 ignored, blocked;
+    const char *field =
+        read_text("/proc/self/status", status, sizeof status) > 0 ? strstr(status, FIELD) : NULL;
+    ignored = to_bits64(field == NULL ? 0 : strtoull(field + strlen(FIELD), NULL, 16));
+    blocked = to_bits64(blocked_mask);
+    program->ignored_signals = &ignored;
+    program->blocked_signals = &blocked;
+    return prctl(PR_GET_PDEATHSIG, &program->parent_death_signal) == 0;
 }
 
-static void add_attributes(struct text *text) {
-    int death_signal = 0, reaper = 0;
-    prctl(PR_GET_PDEATHSIG, &death_signal);
-    prctl(PR_GET_CHILD_SUBREAPER, &reaper);
-    add_formatted(text, "attributes=", "%d:%d:%lx", death_signal, reaper,
-                  (unsigned long)personality(0xffffffffUL));
-}
-
-/*
- * Records whether the process leads a session (with or without a controlling terminal), a process group, or
- * neither. Also records whether the process is in the background of its terminal.
- */
-static void add_session_role(struct text *text) {
+static void describe_session_role(LaunchClaims *claims) {
     pid_t pid = getpid();
     int terminal = open("/dev/tty", O_RDONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
-    add_formatted(text, "leads=", "%s",
-                  getsid(0) != pid ? (getpgrp() == pid ? "group" : "none")
-                  : terminal < 0   ? "session"
-                                   : "terminal");
+    if (getsid(0) == pid)
+        claims->role = terminal < 0 ? SESSION_ROLE__LEADS_SESSION : SESSION_ROLE__LEADS_TERMINAL;
+    else claims->role = getpgrp() == pid ? SESSION_ROLE__LEADS_GROUP : SESSION_ROLE__LEADS_NOTHING;
     if (terminal < 0) return;
-    if (tcgetpgrp(terminal) != getpgrp()) add_formatted(text, "background=", "1");
+    claims->is_background = tcgetpgrp(terminal) != getpgrp();
     close(terminal);
 }
 
+static size_t count_strings(char *const *list) {
+    size_t count = 0;
+    while (list[count] != NULL) count++;
+    return count;
+}
+
 char *serialize_launch_state(char *const *command, const struct launch_origin *origin, size_t *size) {
-    struct text text = {.ok = true};
-    extern char **environ;
-    for (char *const *next = command; *next != NULL; next++) add_string(&text, "arg=", *next);
-    if (origin->file != NULL) add_string(&text, "exec=", origin->file);
-    for (char **next = environ; *next != NULL; next++) add_string(&text, "env=", *next);
-    add_cwd_and_umask(&text);
-    add_limits(&text);
-    add_timers(&text);
-    add_priority(&text);
-    add_user_ids(&text);
-    add_credentials(&text, origin);
-    add_attributes(&text);
-    add_session_role(&text);
-    *size = text.size;
-    return text.ok ? text.bytes : NULL;
+    char path[PATH_MAX], *directory = getcwd(path, sizeof path);
+    ResourceSettings resources;
+    ProgramState *program =
+        CONTROL(program_state, .n_args = count_strings(command), .args = (char **)(uintptr_t)command,
+                .file = control_string(origin->file), .n_environment = count_strings(environ),
+                .environment = environ, .n_directories = 1, .directories = &directory, .umask = umask(0),
+                .personality = (uint32_t)personality(0xffffffffUL));
+    LaunchClaims *claims =
+        CONTROL(launch_claims, .program = program, .resources = &resources, .has_filter = origin->filtered,
+                .securebits = (uint32_t)prctl(PR_GET_SECUREBITS));
+    umask(program->umask);
+    prctl(PR_GET_CHILD_SUBREAPER, &program->is_subreaper);
+    describe_timers(program);
+    describe_session_role(claims);
+    const bool is_complete = directory != NULL && directory[0] == '/' && describe_resources(&resources) &&
+                             describe_signals(program, origin->mask);
+    return is_complete ? (char *)pack_control(claims, size) : NULL;
 }

@@ -43,3 +43,11 @@ static inline char *control_string(const char *text) {
 static inline ProtobufCBinaryData control_bytes(const void *data, size_t size) {
     return (ProtobufCBinaryData){.len = size, .data = (uint8_t *)(uintptr_t)data};
 }
+
+static inline uint64_t from_bits64(const Bits64 *bits) {
+    return (uint64_t)bits->high << 32 | bits->low;
+}
+
+static inline Bits64 to_bits64(uint64_t value) {
+    return *CONTROL(bits64, .low = (uint32_t)value, .high = (uint32_t)(value >> 32));
+}

@@ -42,14 +42,12 @@ static bool enter_cgroup(const struct plan *plan) {
  * Makes the child a group or session leader if it was one at home. Otherwise the child stays in the group of
  * the exited helper (see clone_with_pid), just as it belonged to another process's group at home.
  */
-static bool apply_leadership(const struct launch_spec *privileged, const struct ends *ends) {
-    const char *leadership = next_value(privileged, "leads", NULL);
-    if (leadership == NULL) return fail("START: privileged=leads= is missing");
-    if (strcmp(leadership, "none") == 0) return true;
-    if (strcmp(leadership, "group") == 0)
+static bool apply_leadership(SessionRole role, const struct ends *ends) {
+    if (role == SESSION_ROLE__LEADS_NOTHING) return true;
+    if (role == SESSION_ROLE__LEADS_GROUP)
         return setpgid(0, 0) == 0 || fail("cannot create a process group: %s", strerror(errno));
     if (setsid() < 0) return fail("cannot create a session: %s", strerror(errno));
-    if (strcmp(leadership, "terminal") != 0 || ends->pty.channel == NULL) return true;
+    if (role != SESSION_ROLE__LEADS_TERMINAL || ends->pty.channel == NULL) return true;
     for (int i = 0; i < ends->count; i++)
         if (ends->guest_ends[i].fd >= 0 && isatty(ends->guest_ends[i].fd))
             return ioctl(ends->guest_ends[i].fd, TIOCSCTTY, 1) == 0 ||
@@ -79,30 +77,36 @@ static void close_shim_descriptors(const struct ends *ends, int socket) {
 }
 
 /* Performs the steps that need root. Afterwards the child has no privilege that the program will not have. */
-static bool become_user(const struct plan *plan, const struct launch_spec *privileged,
-                        const struct ends *ends, int socket) {
+static bool become_user(const struct plan *plan, const struct ends *ends, int socket) {
     close_shim_descriptors(ends, socket);
-    return enter_cgroup(plan) && apply_leadership(privileged, ends) && apply_privileged_state(privileged) &&
+    return enter_cgroup(plan) && apply_leadership(plan->privileged->role, ends) &&
+           apply_privileged_resources(plan->privileged->resources) &&
            (plan->criu.sandbox_pid == NULL || enter_sandbox(plan->criu.sandbox_pid)) &&
-           apply_credentials(privileged);
+           apply_credentials(plan->privileged->credentials);
+}
+
+/* Decodes and applies the rest of the launch specification, as the user. Returns NULL after fail(). */
+static const ProgramState *prepare_program(const struct plan *plan, const struct ends *ends, int *socket) {
+    const ProgramState *program = decode_program((const unsigned char *)plan->program, plan->program_size);
+    if (program == NULL || !apply_cwd_and_umask(program) || !place_descriptors(program, plan, ends, socket))
+        return NULL;
+    join_new_keyring();
+    apply_attributes(program);
+    return apply_limits(plan->privileged->resources) ? program : NULL;
 }
 
 _Noreturn static void run_launched_child(const struct plan *plan, const struct ends *ends, int socket) {
-    const struct launch_spec privileged = {.text = plan->privileged, .size = plan->privileged_size};
-    struct launch_spec program;
     prctl(PR_SET_NAME, "krg-launching"); /* lets the agent tell this process from a shim */
-    bool ok = become_user(plan, &privileged, ends, socket) &&
-              parse_launch_spec(&program, plan->program, plan->program_size) &&
-              apply_cwd_and_umask(&program) && place_descriptors(&program, plan, ends, &socket) &&
-              apply_unprivileged_state(&privileged, &program);
+    const ProgramState *program =
+        become_user(plan, ends, socket) ? prepare_program(plan, ends, &socket) : NULL;
+    const bool ok = program != NULL;
     const char *message = ok ? "" : failure();
     if (send(socket, ok ? "y" : message, ok ? 1 : strlen(message), MSG_NOSIGNAL) < 0 || !ok) _exit(1);
     wait_for_release(socket);
-    apply_deferred_state(&program);
+    apply_deferred_state(program);
     program_name = "krgrun";
-    const char *file = next_value(&program, "exec", NULL);
-    if (file != NULL) exec_file_or_die(file, program.arguments);
-    exec_or_die(program.arguments);
+    if (program->file != NULL) exec_file_or_die(program->file, program->args);
+    exec_or_die(program->args);
 }
 
 /*
@@ -120,7 +124,6 @@ _Noreturn static void clone_with_pid(const struct plan *plan, const struct ends 
 }
 
 int start_launch(const struct plan *plan, struct ends *ends) {
-    const struct launch_spec spec = {.text = plan->privileged, .size = plan->privileged_size};
     int shim_end, child_end, status = 0;
     if (!swrk_pair(&shim_end, &child_end)) {
         fail("cannot create a socket: %s", strerror(errno));
@@ -130,7 +133,7 @@ int start_launch(const struct plan *plan, struct ends *ends) {
      * A background program that reads the terminal immediately must be stopped, so the terminal's foreground
      * flag has to be correct before the program starts.
      */
-    if (next_value(&spec, "background", NULL) != NULL) ends->pty.foreground = false;
+    if (plan->privileged->is_background) ends->pty.foreground = false;
     pid_t helper = fork();
     if (helper == 0) clone_with_pid(plan, ends, child_end);
     while (helper > 0 && waitpid(helper, &status, 0) < 0 && errno == EINTR) continue;
@@ -182,53 +185,39 @@ static int guest_end_fd(const struct plan *plan, const struct ends *ends, unsign
     return -1;
 }
 
-static bool add_channel_end(struct placement *placement, const struct plan *plan, const struct ends *ends,
-                            const char *value) {
-    int target_fd, flags;
-    unsigned id;
-    if (sscanf(value, "%d:%u:%o", &target_fd, &id, (unsigned *)&flags) != 3)
-        return fail("as=%s: expected <fd>:<channel>:<flags>", value);
-    int fd = guest_end_fd(plan, ends, id);
-    if (fd < 0) return fail("as=%s: no such channel", value);
-    if (fcntl(fd, F_SETFL, flags & SETTABLE_FLAGS) != 0)
-        return fail("cannot set the flags of descriptor %d: %s", target_fd, strerror(errno));
-    return stage_fd(placement, target_fd, fd);
+static bool add_channel_end(struct placement *placement, int fd, const LaunchDescriptor *wanted) {
+    if (fd < 0) return fail("descriptor %d: no such channel", wanted->fd);
+    if (fcntl(fd, F_SETFL, (int)wanted->flags & SETTABLE_FLAGS) != 0)
+        return fail("cannot set the flags of descriptor %d: %s", wanted->fd, strerror(errno));
+    return stage_fd(placement, wanted->fd, fd);
 }
 
-static bool add_file(struct placement *placement, const char *value) {
-    int target_fd, flags, used = 0;
-    long long offset;
-    if (sscanf(value, "%d:%o:%lld:%n", &target_fd, (unsigned *)&flags, &offset, &used) != 3 || used == 0)
-        return fail("open=%s: expected <fd>:<flags>:<offset>:<path>", value);
-    int fd = open(value + used, (flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC);
-    if (fd < 0) return fail("cannot open %s: %s", value + used, strerror(errno));
-    if (offset > 0) lseek(fd, (off_t)offset, SEEK_SET); /* fails harmlessly on a device */
-    bool ok = stage_fd(placement, target_fd, fd);
+static bool add_file(struct placement *placement, const LaunchDescriptor *wanted) {
+    int fd = open(wanted->path, ((int)wanted->flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC, 0);
+    if (fd < 0) return fail("cannot open %s: %s", wanted->path, strerror(errno));
+    if (wanted->offset > 0) lseek(fd, wanted->offset, SEEK_SET); /* fails harmlessly on a device */
+    bool ok = stage_fd(placement, wanted->fd, fd);
     close(fd);
     return ok;
 }
 
-static bool add_duplicate(struct placement *placement, const char *value) {
-    int target_fd, source_fd;
-    if (sscanf(value, "%d:%d", &target_fd, &source_fd) != 2) return fail("dup=%s: expected <fd>:<fd>", value);
+static bool add_duplicate(struct placement *placement, const LaunchDescriptor *wanted) {
     for (int i = 0; i < placement->count; i++)
-        if (placement->descriptors[i].target_fd == source_fd)
-            return stage_fd(placement, target_fd, placement->descriptors[i].temp_fd);
-    return fail("dup=%s: no such descriptor", value);
+        if (placement->descriptors[i].target_fd == wanted->duplicate_of)
+            return stage_fd(placement, wanted->fd, placement->descriptors[i].temp_fd);
+    return fail("descriptor %d: no such original", wanted->fd);
 }
 
 /*
  * Returns the first number above all of the program's descriptors. The number may exceed the program's own
  * RLIMIT_NOFILE, which is applied later.
  */
-static int find_first_free_fd(const struct launch_spec *program) {
-    static const char *const KEYS[] = {"as", "open", "dup"};
-    int first_free_fd = 3;
-    for (size_t i = 0; i < sizeof KEYS / sizeof *KEYS; i++)
-        for (const char *at = NULL; (at = next_value(program, KEYS[i], at)) != NULL;)
-            /* No descriptor can have the number INT_MAX, so the placement then fails. */
-            if (atoi(at) >= first_free_fd) first_free_fd = atoi(at) == INT_MAX ? INT_MAX : atoi(at) + 1;
-    return first_free_fd;
+static int find_first_free_fd(const ProgramState *program) {
+    int highest_fd = STDERR_FILENO;
+    for (size_t i = 0; i < program->n_descriptors; i++)
+        if (program->descriptors[i]->fd > highest_fd) highest_fd = program->descriptors[i]->fd;
+    /* No descriptor can have the number INT_MAX, so the placement then fails. */
+    return highest_fd == INT_MAX ? INT_MAX : highest_fd + 1;
 }
 
 static void raise_limit(int first_free_fd) {
@@ -240,7 +229,7 @@ static void raise_limit(int first_free_fd) {
     setrlimit(RLIMIT_NOFILE, &limit);
 }
 
-bool place_descriptors(const struct launch_spec *program, const struct plan *plan, const struct ends *ends,
+bool place_descriptors(const ProgramState *program, const struct plan *plan, const struct ends *ends,
                        int *keep_fd) {
     static struct placement placement;
     placement.first_free_fd = find_first_free_fd(program);
@@ -248,12 +237,16 @@ bool place_descriptors(const struct launch_spec *program, const struct plan *pla
     int moved_fd = fcntl(*keep_fd, F_DUPFD_CLOEXEC, placement.first_free_fd);
     if (moved_fd < 0) return fail("cannot duplicate a descriptor: %s", strerror(errno));
     *keep_fd = moved_fd;
-    for (const char *at = NULL; (at = next_value(program, "as", at)) != NULL;)
-        if (!add_channel_end(&placement, plan, ends, at)) return false;
-    for (const char *at = NULL; (at = next_value(program, "open", at)) != NULL;)
-        if (!add_file(&placement, at)) return false;
-    for (const char *at = NULL; (at = next_value(program, "dup", at)) != NULL;)
-        if (!add_duplicate(&placement, at)) return false;
+    for (size_t i = 0; i < program->n_descriptors; i++) {
+        const LaunchDescriptor *wanted = program->descriptors[i];
+        if (wanted->has_channel &&
+            !add_channel_end(&placement, guest_end_fd(plan, ends, wanted->channel), wanted))
+            return false;
+        if (wanted->path != NULL && !add_file(&placement, wanted)) return false;
+    }
+    for (size_t i = 0; i < program->n_descriptors; i++)
+        if (program->descriptors[i]->has_duplicate_of && !add_duplicate(&placement, program->descriptors[i]))
+            return false;
     close_at_exec_from(0);
     for (int i = 0; i < placement.count; i++)
         if (dup2(placement.descriptors[i].temp_fd, placement.descriptors[i].target_fd) < 0)

@@ -27,5 +27,5 @@ int start_launch(const struct plan *plan, struct ends *ends);
  * all other descriptors close-on-exec. Moves *keep_fd to a number that does not conflict. Returns false after
  * calling fail().
  */
-bool place_descriptors(const struct launch_spec *program, const struct plan *plan, const struct ends *ends,
+bool place_descriptors(const ProgramState *program, const struct plan *plan, const struct ends *ends,
                        int *keep_fd);

@@ -140,15 +140,13 @@ bool read_start(const struct frame *frame, struct plan *plan) {
         for (int j = 0; j < plan->internal_pty_count; j++)
             if (plan->internal_ptys[j].index == from->pty_sizes[i]->index)
                 plan->internal_ptys[j].size = to_winsize(from->pty_sizes[i]->size);
-    for (size_t i = 0; i < from->n_privileged; i++)
-        append_bytes(&plan->privileged, &plan->privileged_size, from->privileged[i],
-                     strlen(from->privileged[i]) + 1);
+    plan->privileged = from->privileged;
     copy_strings(plan->sched_attributes, &plan->sched_attribute_count, from->scheduling, from->n_scheduling);
     plan->sockets = from->sockets;
     plan->socket_count = from->n_sockets;
     plan->request = from->criu_request.data;
     plan->request_size = from->criu_request.len;
     if (!plan->is_launch) return plan->request_size > 0 || fail("START: the request for CRIU is missing");
-    if (plan->privileged_size == 0) return fail("START: the credentials are missing");
+    if (plan->privileged == NULL) return fail("START: the credentials are missing");
     return plan->program_size > 0 || fail("START: no PROGRAM frame was received");
 }

@@ -94,14 +94,8 @@ struct plan {
     int sched_attribute_count;
     unsigned char *request; /* the serialized RPC request for CRIU */
     size_t request_size;
-    /*
-     * The part of the launch specification that root must apply, such as credentials and limits. The agent
-     * has checked that these values are short numbers or keywords.
-     */
-    char *privileged;
-    size_t privileged_size;
-    /* The rest of the launch specification, concatenated from all PROGRAM frames. Root never parses this
-     * text. */
+    const PrivilegedState *privileged; /* for a remote exec */
+    /* The encoded ProgramState, concatenated from all PROGRAM frames. Root never decodes these bytes. */
     char *program;
     size_t program_size;
 };

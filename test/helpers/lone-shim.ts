@@ -4,22 +4,18 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { splitLaunchSpecification } from '../../agent/platform/native/launch-specification';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME, type Frame } from '../../agent/platform/native/frames';
 import type { NativeLink } from '../../agent/platform/native/native-link';
 import type { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { ATTACKER } from './attacker';
+import { launchClaims, NO_BITS, programState } from './launch-claims';
 
 export const NATIVE_DIRECTORY = join(__dirname, '../../native/build');
 /** The PIDs inside the namespace. */
 export const GUEST_PID = 5000;
 export const BYSTANDER_PID = 2;
 export const REPLY_TIMEOUT_MS = 30_000;
-
-function encodeStrings(texts: readonly string[]): Buffer {
-  return Buffer.from(texts.map((text) => `${text}\0`).join(''));
-}
 
 /** Returns the fields of /proc/PID/status, with tabs replaced by spaces. */
 export function parseStatus(text: string): Record<string, string> {
@@ -65,14 +61,20 @@ export class LoneShim {
    * @param pids the processes that START claims for the guest
    */
   launch(command: readonly string[], pids: readonly number[] = [GUEST_PID]): Promise<Frame> {
-    const ids = `${ATTACKER}:${ATTACKER}:${ATTACKER}`;
-    const { privileged, unprivileged } = splitLaunchSpecification(
-      encodeStrings([
-        ...command.map((argument) => `arg=${argument}`),
-        ...[`users=${ids}`, `groups=${ids}`, 'capabilities=0:0:0:0:0', 'secure=0:0', 'leads=group'],
-        ...['cwd=/', 'as=0:0:0', 'as=1:1:1'],
-      ]),
-    );
+    const ids = { real: ATTACKER, effective: ATTACKER, saved: ATTACKER };
+    const sets = { inheritable: NO_BITS, permitted: NO_BITS, effective: NO_BITS };
+    const capabilities = { ...sets, bounding: NO_BITS, ambient: NO_BITS };
+    const credentials = {
+      uids: ids,
+      gids: ids,
+      capabilities,
+      securebits: 0,
+      noNewPrivs: false,
+      hasFilter: false,
+    };
+    const privileged = { ...launchClaims({ role: 'LEADS_GROUP' }), credentials };
+    const descriptors = [0, 1].map((fd) => ({ fd, channel: fd, flags: fd }));
+    const unprivileged = encodeControl('ProgramState', programState({ args: command, descriptors }));
     const answer = this.link.expect([FRAME.paused, FRAME.failed], REPLY_TIMEOUT_MS);
     this.link.send(FRAME.program, unprivileged);
     this.link.send(FRAME.start, encodeControl('ShimStart', { root: GUEST_PID, pids, privileged }));

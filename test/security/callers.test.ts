@@ -5,6 +5,7 @@ import { encodeControl } from '../../agent/platform/native/control';
 import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
+import { launchClaims, programState } from '../helpers/launch-claims';
 import { startLab, type Lab } from '../helpers/lab';
 import { runFrame } from '../helpers/run-options';
 import type { CommandResult, TestProcess } from '../helpers/running';
@@ -226,9 +227,8 @@ describe('a caller that changes its credentials during a remote exec', () => {
    */
   async function launch(command: string, first: string, second: string): Promise<string> {
     const output = `/var/tmp/launched-${++launches}`;
-    const settings = ['umask=22', 'ignored=0', 'mask=0', 'filter=0', 'attributes=0:0:0', 'leads=none'];
     const args = ['/bin/sh', '-c', `{ ${command}; } >$0.new 2>&1; mv $0.new $0`, output];
-    const program = Buffer.from([...args.map((arg) => `arg=${arg}`), ...settings, ''].join('\0'));
+    const program = encodeControl('LaunchClaims', launchClaims({ program: programState({ args }) }));
     const size = encodeFrame(FRAME.runProgram, encodeControl('ProgramSize', { bytes: program.length }));
     const client = `
 import ctypes, os, signal, socket, time

@@ -127,7 +127,9 @@ interface PeerRequestFields extends UntrustedRequest {
 export function withOwnerIdentity<Message extends object>({ uid, gid }: Owner, message: Message): Message {
   const { start, actor } = message as { readonly start?: object | null; readonly actor?: object | null };
   const overrides = {
-    ...(start === undefined || start === null ? {} : { start: { ...start, uid, gid, credentials: [] } }),
+    ...(start === undefined || start === null
+      ? {}
+      : { start: { ...start, uid, gid, credentials: Buffer.alloc(0) } }),
     ...(actor === undefined ? {} : { actor: { uid, gid, pid: 0 } }),
   };
   return { ...message, ...overrides };

@@ -25,7 +25,6 @@ import {
   type TerminalSettings,
 } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
-import { splitLaunchSpecification } from '../../platform/native/launch-specification';
 import { pagesId, waitForClose, type NativeLink } from '../../platform/native/native-link';
 import type { ClocksUs } from '../../platform/linux/proc/clocks';
 
@@ -201,7 +200,7 @@ function parseTerminal(text: string): TerminalSettings {
 
 /** Sends the program of a remote exec to the shim, which creates the process and keeps the process paused. */
 export function startLaunch(shim: NativeLink, pid: number, program: Buffer): void {
-  const { privileged, unprivileged } = splitLaunchSpecification(program);
+  const { privileged, program: unprivileged } = decodeControl('LaunchSpecification', program);
   for (let offset = 0; offset < unprivileged.length; offset += PROGRAM_CHUNK_BYTES)
     shim.send(FRAME.program, unprivileged.subarray(offset, offset + PROGRAM_CHUNK_BYTES));
   shim.send(FRAME.start, encodeControl('ShimStart', { root: pid, pids: [pid], privileged }));

@@ -18,14 +18,17 @@ import { whyAccountRefused } from '../../platform/native/account-check';
 import type { Cgroups } from '../../platform/linux/cgroups';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import type { Caller } from '../../platform/native/peer-credentials';
-import { kernelLimits, kernelCredentials } from '../../platform/native/program-credentials';
 import { claimUid } from '../../platform/linux/visiting-users';
+import { decodeControl, encodeControl, toBits64, type RunAs } from '../../platform/native/control';
+import { kernelCredentials, kernelResources } from '../../platform/native/program-credentials';
 
 /**
- * Returns the credentials of a krgrun process as arguments for krg-run-as, or a refusal if that process may
+ * Returns the credentials of a krgrun process as an encoded RunAs message, or a refusal if that process may
  * not launch tasks.
  */
-export type ReadCredentials = (krgrun: Caller) => Result<string[]>;
+export type ReadCredentials = (krgrun: Caller) => Result<Buffer>;
+
+type TaskIdentity = Pick<TaskStart__Output, 'uid' | 'gid' | 'credentials'>;
 
 /** Returns the command prefix that executes a task's process with the task's credentials. */
 export type RunAsCommand = (start: TaskStart__Output) => string[];
@@ -34,23 +37,25 @@ export type RunAsCommand = (start: TaskStart__Output) => string[];
 export const RUN_AS_VARIABLE_PREFIX = 'KRG_ENV_';
 
 /** The root agent's implementation of ReadCredentials. */
-export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<string[]> {
+export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Buffer> {
   // Read the cgroup first. If the process is then found to belong entirely to the caller's user, the same was
   // true when the cgroup was read.
   const cgroup = cgroups.nameOf(krgrun.pid) === undefined ? cgroups.pathOf(krgrun.pid) : undefined;
   const procTexts = readProcessSnapshot(krgrun.pid);
   if (procTexts === undefined) return refuse('task-caller-exited', { pid: krgrun.pid });
-  const credentials = kernelCredentials(procTexts, krgrun, 0);
+  const credentials = kernelCredentials(procTexts, krgrun);
   if (!credentials.ok)
     return refused({
       ...withContext('this process cannot start a task', credentials.error),
       kind: 'not-permitted',
     });
-  return ok([
-    ...credentials.value,
-    ...kernelLimits(procTexts),
-    ...(cgroup === undefined ? [] : [`cgroup=${cgroup}`]),
-  ]);
+  return ok(
+    encodeControl('RunAs', {
+      credentials: credentials.value,
+      resources: kernelResources(procTexts),
+      cgroups: cgroup === undefined ? [] : [cgroup],
+    }),
+  );
 }
 
 /**
@@ -62,22 +67,18 @@ export function buildRunAsCommand(
   nativeDirectory: string,
   cgroups: Cgroups,
   selfId: number,
-  { pid, uid, gid, credentials }: TaskStart__Output,
+  start: TaskStart__Output,
 ): string[] {
-  const isHome = homeOf(pid) === selfId;
-  const credentialArgs = credentials.length > 0 ? credentials : unprivilegedCredentials(uid, gid);
-  return [
-    join(nativeDirectory, 'krg-run-as'),
-    ...credentialArgs.filter((arg) => isHome || !arg.startsWith('cgroup=')),
-    `cgroup=${cgroups.make('tasks')}`,
-    '--',
-  ];
+  const request = runAsRequestOf(start);
+  const preferred = homeOf(start.pid) === selfId ? (request.cgroups ?? []) : [];
+  const encoded = encodeControl('RunAs', { ...request, cgroups: [...preferred, cgroups.make('tasks')] });
+  return [join(nativeDirectory, 'krg-run-as'), encoded.toString('hex')];
 }
 
 /** Returns every group ID with which a task runs. */
-export function groupsOf({ gid, credentials }: Pick<TaskStart__Output, 'gid' | 'credentials'>): number[] {
-  const listed = credentials.flatMap((arg) => /^groups?=(.*)$/.exec(arg)?.[1]?.split(':') ?? []);
-  return [gid, ...listed.map(Number)];
+export function groupsOf(start: TaskIdentity): number[] {
+  const { gids, groups = [] } = runAsRequestOf(start).credentials;
+  return [start.gid, gids.real, gids.effective, gids.saved, ...groups];
 }
 
 /**
@@ -103,16 +104,20 @@ export async function whyTaskUserRefused(
   return accountReason ?? claimUid(agent, uid, userName);
 }
 
-// Credentials for a task that arrives without any, because its home node has a rootless agent. Such an agent
-// could claim any credentials, so the task gets only a user ID and a group ID.
-function unprivilegedCredentials(uid: number, gid: number): string[] {
-  return [
-    `users=${uid}:${uid}:${uid}`,
-    `groups=${gid}:${gid}:${gid}`,
-    'capabilities=0:0:0:ffffffffffffffff:0',
-    'secure=0:0',
-    'nice=0',
-    'schedule=0:0',
-    'oom=0',
-  ];
+// A task arrives without credentials if its home node has a rootless agent. Such an agent could claim any
+// credentials, so the task gets only a user ID and a group ID. Throws if the credentials are malformed.
+function runAsRequestOf({ uid, gid, credentials }: TaskIdentity): RunAs {
+  if (credentials.length > 0) return decodeControl('RunAs', credentials);
+  const [none, all] = [toBits64(0n), toBits64(2n ** 64n - 1n)];
+  return {
+    credentials: {
+      uids: { real: uid, effective: uid, saved: uid },
+      gids: { real: gid, effective: gid, saved: gid },
+      capabilities: { inheritable: none, permitted: none, effective: none, bounding: all, ambient: none },
+      securebits: 0,
+      noNewPrivs: false,
+      hasFilter: false,
+    },
+    resources: { nice: 0, policy: 0, priority: 0, oomScoreAdj: 0 },
+  };
 }

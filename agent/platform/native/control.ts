@@ -1,7 +1,7 @@
 // Encodes and decodes the control messages between the agent and krg's C programs. proto/native/control.proto
 // defines the messages, and names the frame type that carries each message. Does no I/O.
 import { Enum, Root, Type, type Field, type INamespace } from 'protobufjs/light';
-import { DEFINITIONS, type Inputs, type Outputs } from '../../../proto/generated/control';
+import { DEFINITIONS, type Bits64, type Inputs, type Outputs } from '../../../proto/generated/control';
 import { NameReader, NameWriter } from '../../../proto/name-codec';
 
 export type * from '../../../proto/generated/control';
@@ -28,10 +28,26 @@ export function encodeControl<Name extends keyof Inputs>(name: Name, message: In
   return type.encode(type.fromObject(message), new NameWriter()).finish() as Buffer;
 }
 
-/** Decodes the payload of a frame. Throws if the payload is malformed or lacks a required field. */
+// Counts tags, lengths and numbers, because a user's message of a few megabytes could otherwise become millions
+// of objects. No message that fits in one frame reaches the limit.
+class BoundedReader extends NameReader {
+  private varintsLeft = 1 << 20;
+
+  override uint32(): number {
+    if (--this.varintsLeft < 0) throw new Error('the message has too many fields');
+    return super.uint32();
+  }
+}
+
+/** Decodes a message. Throws if the payload is malformed, lacks a required field, or has too many fields. */
 export function decodeControl<Name extends keyof Outputs>(name: Name, payload: Buffer): Outputs[Name] {
   const type = root.get(name) as Type;
-  return type.toObject(type.decode(new NameReader(payload)), FORMAT) as Outputs[Name];
+  return type.toObject(type.decode(new BoundedReader(payload)), FORMAT) as Outputs[Name];
+}
+
+/** Splits an unsigned 64-bit number into the halves of a Bits64 message. */
+export function toBits64(value: bigint): Bits64 {
+  return { low: Number(value & 0xffffffffn), high: Number(value >> 32n) };
 }
 
 function checkMessage(type: Type, message: object): void {

@@ -1,76 +1,65 @@
 // Builds the credentials and limits for remote exec, in which the launcher krgrun asks the agent to start a
-// program on another node (docs/design/remote-exec.md). krgrun sends a launch specification of `key=value`
-// strings, which is later forwarded to the target's shim. krgrun runs as the user and is not trusted. The
-// agent keeps only the keys that give the caller no new privilege, and takes the credentials and the
+// program on another node (docs/design/remote-exec.md). krgrun runs as the user and is not trusted. The
+// agent keeps only the claims that give the caller no new privilege, and takes the credentials and the
 // remaining settings from /proc. Does no I/O.
 import { ok, refuse, refusal, refused, type Refusal, type Result } from '../../../proto/errors';
 import type { Caller } from './peer-credentials';
-import { bytesOf } from '../../../proto/byte-text';
+import {
+  toBits64,
+  type Bits64,
+  type IdTriple,
+  type LaunchClaims__Output,
+  type LaunchCredentials,
+  type PrivilegedState,
+  type ProgramState__Output,
+  type ResourceSettings,
+} from './control';
 import { HARMLESS_CAPABILITIES } from '../linux/proc/credentials';
 import type { ProcessSnapshot } from '../linux/proc/process-snapshot';
 
-/**
- * The keys that any process may report about itself. Descriptors are excluded, because root opens them on the
- * target node.
- */
-const SELF_REPORTED_KEYS = new Set([
-  'arg',
-  'exec',
-  'env',
-  'umask',
-  'timer',
-  'ignored',
-  'mask',
-  'filter',
-  'attributes',
-  'leads',
-  'background',
-]);
-/**
- * The keys that a root caller may report. krgrun's values are more detailed than those in /proc, and root
- * could set any of them anyway.
- */
-const ROOT_REPORTED_KEYS = new Set([...SELF_REPORTED_KEYS, 'cwd', 'limit', 'nice', 'schedule', 'oom']);
+/** A launch specification in which every privilege has been confirmed by the kernel. */
+export interface VerifiedLaunch {
+  readonly privileged: PrivilegedState;
+  readonly state: ProgramState__Output;
+}
+
 const CAN_SET_SECUREBITS = 1n << 8n; // CAP_SETPCAP
-const UNLIMITED = '18446744073709551615';
+const UNLIMITED = 2n ** 64n - 1n;
 const FIELD = { nice: 19, priority: 40, policy: 41 } as const; // field numbers of /proc/PID/stat; see proc(5)
 
 /**
- * Returns the launch specification `text` with all untrusted keys replaced by the kernel's values, or a
- * refusal if the credentials cannot be verified. /proc does not show securebits, so only a caller with
- * CAP_SETPCAP may claim any.
+ * Replaces krgrun's untrusted claims with the kernel's values, or returns a refusal if the credentials cannot be
+ * verified. /proc does not show securebits, so only a caller with CAP_SETPCAP may claim any.
  */
 export function withKernelCredentials(
-  text: Buffer,
+  { program, resources, role, isBackground, hasFilter, securebits }: LaunchClaims__Output,
   snapshot: ProcessSnapshot,
   caller: Caller,
-): Result<Buffer> {
-  const strings = text.toString('latin1').split('\0').slice(0, -1);
-  const secure = Number(
-    /^secure=(-?\d+):/.exec(strings.find((string) => string.startsWith('secure=')) ?? '')?.[1] ?? 0,
-  );
-  if (secure !== 0 && (BigInt(`0x${statusField(snapshot.status, 'CapPrm')}`) & CAN_SET_SECUREBITS) === 0n)
+): Result<VerifiedLaunch> {
+  if (securebits !== 0 && (BigInt(`0x${statusField(snapshot.status, 'CapPrm')}`) & CAN_SET_SECUREBITS) === 0n)
     return refuse('securebits-unverifiable');
-  const credentials = kernelCredentials(snapshot, caller, secure);
+  const credentials = kernelCredentials(snapshot, caller);
   if (!credentials.ok) return credentials;
-  const allowedKeys = caller.uid === 0 ? ROOT_REPORTED_KEYS : SELF_REPORTED_KEYS;
-  const selfReported = strings.filter((string) => allowedKeys.has(string.slice(0, string.indexOf('='))));
-  const cwd = `cwd=${bytesOf(snapshot.cwd).toString('latin1')}`;
-  const fromKernel = [...credentials.value, ...(caller.uid === 0 ? [] : [cwd, ...kernelLimits(snapshot)])];
-  return ok(Buffer.from([...selfReported, ...fromKernel].map((string) => `${string}\0`).join(''), 'latin1'));
+  // krgrun's values are more detailed than those in /proc, and root could set any of them anyway.
+  const isRoot = caller.uid === 0;
+  return ok({
+    privileged: {
+      credentials: { ...credentials.value, securebits, hasFilter },
+      resources: isRoot ? resources : kernelResources(snapshot),
+      role,
+      isBackground,
+    },
+    state: { ...program, directories: isRoot ? program.directories : [snapshot.cwd], descriptors: [] },
+  });
 }
 
 /**
- * Returns the users, groups and capabilities of a process as entries of a launch specification. Returns a
- * refusal if the process has more privileges than `caller`, the peer that opened the connection.
+ * Returns the users, groups and capabilities of a process. Returns a refusal if the process has more privileges
+ * than `caller`, the peer that opened the connection.
  */
-export function kernelCredentials(
-  { status }: ProcessSnapshot,
-  caller: Caller,
-  secure: number,
-): Result<string[]> {
+export function kernelCredentials({ status }: ProcessSnapshot, caller: Caller): Result<LaunchCredentials> {
   const mismatch = callerMismatchReason(status, caller);
-  return mismatch === undefined ? ok(credentialLines(status, secure)) : refused(mismatch);
+  return mismatch === undefined ? ok(parseCredentials(status)) : refused(mismatch);
 }
 
 /**
@@ -92,44 +81,46 @@ export function callerMismatchReason(status: string, { uid, gid }: Caller): Refu
     : undefined;
 }
 
-function credentialLines(status: string, secure: number): string[] {
-  const [users, groups] = ['Uid', 'Gid'].map((key) => statusNumbers(status, key).slice(0, 3).join(':'));
-  const supplementaryGroups = statusField(status, 'Groups')
-    .trim()
-    .split(' ')
-    .filter((group) => group !== '')
-    .map((group) => `group=${group}`);
-  const capabilities = ['CapInh', 'CapPrm', 'CapEff', 'CapBnd', 'CapAmb']
-    .map((set) => statusField(status, set))
-    .join(':');
-  return [
-    `users=${users}`,
-    `groups=${groups}`,
-    ...supplementaryGroups,
-    `capabilities=${capabilities}`,
-    `secure=${secure}:${statusField(status, 'NoNewPrivs') === '1' ? 1 : 0}`,
-  ];
+function parseCredentials(status: string): LaunchCredentials {
+  const ids = (key: string): IdTriple => {
+    const [real = NaN, effective = NaN, saved = NaN] = statusNumbers(status, key).map(Number);
+    return { real, effective, saved };
+  };
+  const mask = (key: string): Bits64 => toBits64(BigInt(`0x${statusField(status, key)}`));
+  return {
+    uids: ids('Uid'),
+    gids: ids('Gid'),
+    groups: statusField(status, 'Groups').match(/\d+/g)?.map(Number) ?? [],
+    capabilities: {
+      inheritable: mask('CapInh'),
+      permitted: mask('CapPrm'),
+      effective: mask('CapEff'),
+      bounding: mask('CapBnd'),
+      ambient: mask('CapAmb'),
+    },
+    securebits: 0,
+    noNewPrivs: statusField(status, 'NoNewPrivs') === '1',
+    hasFilter: false,
+  };
 }
 
-/**
- * Returns the resource limits, scheduling attributes and OOM score of a process as entries of a launch
- * specification.
- */
-export function kernelLimits({ stat, limits, oomScoreAdj }: ProcessSnapshot): string[] {
+/** Returns the resource limits, scheduling attributes and OOM score of a process. */
+export function kernelResources({ stat, limits, oomScoreAdj }: ProcessSnapshot): ResourceSettings {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const field = (number: number): string => fields[number - 3] ?? '0';
+  const field = (number: number): number => Number(fields[number - 3] ?? 0);
   const rows = limits
     .split('\n')
     .slice(1)
     .map((row) => /^.{25} *(\S+) +(\S+)/.exec(row))
     .filter((row) => row !== null); // the rows are in the order of the RLIMIT_* numbers
-  const value = (token = ''): string => (token === 'unlimited' ? UNLIMITED : token);
-  return [
-    ...rows.map(([, soft, hard], number) => `limit=${number}:${value(soft)}:${value(hard)}`),
-    `nice=${field(FIELD.nice)}`,
-    `schedule=${field(FIELD.policy)}:${field(FIELD.priority)}`,
-    `oom=${oomScoreAdj}`,
-  ];
+  const value = (token = ''): Bits64 => toBits64(token === 'unlimited' ? UNLIMITED : BigInt(token));
+  return {
+    limits: rows.map(([, soft, hard]) => ({ soft: value(soft), hard: value(hard) })),
+    nice: field(FIELD.nice),
+    policy: field(FIELD.policy),
+    priority: field(FIELD.priority),
+    oomScoreAdj: Number(oomScoreAdj),
+  };
 }
 
 function statusField(status: string, key: string): string {

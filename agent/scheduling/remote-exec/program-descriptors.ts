@@ -1,6 +1,6 @@
 // Plans how remote exec recreates a program's file descriptors on the target node. A descriptor is reopened
 // by path, duplicates an earlier one, or becomes a *channel*, a stream that krg relays to the home node.
-// The plan is encoded as lines of the PROGRAM frame (docs/reference/native-protocol.md). Does no I/O.
+// The plan becomes part of the launch specification (proto/native/control.proto). Does no I/O.
 import { constants } from 'node:fs';
 import { ok, refuse, type Result } from '../../../proto';
 import { refused } from '../../../proto/errors';
@@ -16,6 +16,7 @@ import {
   type OutsideFacts,
 } from '../../migration/preflight/plan-descriptors';
 import type { ChannelPlan, Direction, ProcessFd } from '../../platform/native/channel';
+import type { LaunchDescriptor } from '../../platform/native/control';
 import type { ProcFd } from '../../platform/linux/proc/proc';
 
 const UNLINKED_PATTERN = / \(deleted\)$/;
@@ -28,8 +29,8 @@ export interface LaunchPlan {
    * as streams.
    */
   readonly inheritedFds: readonly ProcFd[];
-  /** The PROGRAM lines that recreate the descriptors on the target. */
-  readonly descriptors: readonly string[];
+  /** How the target recreates the descriptors. */
+  readonly descriptors: readonly LaunchDescriptor[];
 }
 
 const LAST_STDIO_FD = 2;
@@ -84,8 +85,7 @@ export function planLaunch(
 }
 
 /**
- * Encodes each descriptor as a PROGRAM line: `as=` for a channel, `open=` for a file reopened by path, or
- * `dup=` for a duplicate.
+ * Describes each descriptor as a channel, a file that is reopened by path, or a duplicate.
  *
  * @param duplicateOf maps a regular file's descriptor to an earlier descriptor with the same open file
  *   description
@@ -94,21 +94,21 @@ export function encodeDescriptors(
   inheritedFds: readonly ProcFd[],
   channels: readonly ChannelPlan[],
   duplicateOf: ReadonlyMap<number, number>,
-): Result<string[]> {
-  const lines: string[] = [];
+): Result<LaunchDescriptor[]> {
+  const descriptors: LaunchDescriptor[] = [];
   if (inheritedFds.length > MAX_DESCRIPTORS)
     return refuse('launch-too-many-descriptors', { count: inheritedFds.length, max: MAX_DESCRIPTORS });
   for (const fd of inheritedFds) {
     const earlier = duplicateOf.get(fd.fd);
     const channel = channels.find((candidate) => belongsToChannel(candidate, fd, earlier ?? fd.fd));
-    if (channel !== undefined) lines.push(`as=${fd.fd}:${channel.id}:${fd.flags.toString(8)}`);
-    else if (earlier !== undefined) lines.push(`dup=${fd.fd}:${earlier}`);
+    if (channel !== undefined) descriptors.push({ fd: fd.fd, channel: channel.id, flags: fd.flags });
+    else if (earlier !== undefined) descriptors.push({ fd: fd.fd, duplicateOf: earlier });
     else if (canOpenByPath(fd)) {
       const flags = fd.flags | (isWrittenByOthers(fd, channels) ? constants.O_APPEND : 0);
-      lines.push(`open=${fd.fd}:${flags.toString(8)}:${isRegular(fd) ? fd.pos : 0}:${fd.link}`);
+      descriptors.push({ fd: fd.fd, path: fd.link, flags, offset: isRegular(fd) ? fd.pos : 0 });
     } else return refuse('launch-descriptor-without-path', { path: fd.link, fd: fd.fd });
   }
-  return ok(lines);
+  return ok(descriptors);
 }
 
 /**

@@ -1,7 +1,7 @@
 // Receives from krgrun the description of a program to start on another node. The credentials in the
 // description come from the kernel, not from krgrun's claims.
 import { ok, refuse, type Result } from '../../../proto';
-import { parseProgram, type ProgramSpec } from './program';
+import { decodeClaims, summarizeProgram, type ProgramSpec } from './program';
 import { withKernelCredentials } from '../../platform/native/program-credentials';
 import { decodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
@@ -29,9 +29,8 @@ export async function receiveProgram(
   if (!quota.reserve(caller.uid, bytes, client)) return refuse('launch-quota-exceeded', { uid: caller.uid });
   const text = await client.readBytes(bytes, RECEIVE_TIMEOUT_MS);
   const kernel = readProcessSnapshot(outerPid);
-  const verified =
-    text === undefined || kernel === undefined ? undefined : withKernelCredentials(text, kernel, caller);
-  if (verified?.ok === false) return verified;
-  const program = verified === undefined ? undefined : parseProgram(verified.value);
-  return program === undefined ? refuse('launch-description-invalid') : ok(program);
+  const claims = text === undefined ? undefined : decodeClaims(text);
+  if (claims === undefined || kernel === undefined) return refuse('launch-description-invalid');
+  const verified = withKernelCredentials(claims, kernel, caller);
+  return verified.ok ? ok(summarizeProgram(verified.value)) : verified;
 }

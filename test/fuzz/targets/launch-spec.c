@@ -1,6 +1,6 @@
 /*
- * Fuzzes the launch specification of a remote exec. The input serves as both the privileged and the
- * unprivileged part. Files are really opened, but the calls that would change the process are skipped.
+ * Fuzzes the launch specification of a remote exec. The input is a LaunchSpecification message.
+ * Files are really opened, but the calls that would change the process are skipped.
  *
  * Links: shim
  * Covers: lib/launch-spec.c shim/launch.c
@@ -8,6 +8,7 @@
 #include "isolation.h"
 #include "lib/linux-calls.h"
 #include "lib/seccomp-filter.h"
+#include "lib/text-files.h"
 
 #include <sys/personality.h>
 #include <sys/prctl.h>
@@ -29,23 +30,26 @@ static int skip_call(long first, ...) {
 #define dup2 skip_call
 #define close_at_exec_from skip_call
 #define join_new_keyring() 0
+#define write_text(path, text) 0
 #define install_seccomp_filter() true
 #include "lib/launch-spec.c"
 #include "shim/launch.c"
 
 static void play(struct reader input) {
-    static const struct plan PLAN = {.channel_count = 1};
     static struct ends ends;
-    struct launch_spec spec;
+    const struct frame frame = {.payload = input.pos, .size = bytes_left(&input)};
+    const LaunchSpecification *spec = UNPACK(launch_specification, &frame);
+    if (spec == NULL) return;
+    static struct plan plan = {.channel_count = 1};
+    plan.privileged = spec->privileged;
+    plan.program = (char *)spec->program.data;
+    plan.program_size = spec->program.len;
     char **environment = environ;
     int kept = ends.guest_ends[0].fd = open("a", O_RDWR | O_CREAT, 0600);
-    if (!parse_launch_spec(&spec, (const char *)input.pos, bytes_left(&input))) return;
-    apply_privileged_state(&spec);
-    apply_credentials(&spec);
-    apply_cwd_and_umask(&spec);
-    place_descriptors(&spec, &PLAN, &ends, &kept);
-    apply_unprivileged_state(&spec, &spec);
-    apply_deferred_state(&spec);
+    apply_privileged_resources(spec->privileged->resources);
+    apply_credentials(spec->privileged->credentials);
+    const ProgramState *program = prepare_program(&plan, &ends, &kept);
+    if (program != NULL) apply_deferred_state(program);
     environ = environment;
 }
 

@@ -2,6 +2,8 @@
 // kernel reports override the values that the calling process claims.
 import { withKernelCredentials } from '../../../../../agent/platform/native/program-credentials';
 import type { ProcessSnapshot } from '../../../../../agent/platform/linux/proc/process-snapshot';
+import { toBits64 } from '../../../../../agent/platform/native/control';
+import { launchClaims, NO_BITS, programState } from '../../../../helpers/launch-claims';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const NO_CAPABILITIES = '0000000000000000';
@@ -34,74 +36,49 @@ function kernelState(changes: Record<string, string> = {}): ProcessSnapshot {
   };
 }
 
-const strings = (result: ReturnType<typeof withKernelCredentials>): string[] =>
-  result.ok ? result.value.toString('latin1').split('\0').slice(0, -1) : [];
-const encodeProgram = (...claimed: string[]): Buffer =>
-  Buffer.from(claimed.map((string) => `${string}\0`).join(''), 'latin1');
+const limit = (soft: bigint, hard: bigint) => ({ soft: toBits64(soft), hard: toBits64(hard) });
+const GREEDY = launchClaims({
+  program: programState({
+    environment: ['A=1'],
+    directories: ['/root'],
+    descriptors: [{ fd: 5, flags: 2, path: '/etc/shadow' }],
+  }),
+  resources: { limits: [limit(1n, 99_999_999n)], nice: -20, policy: 1, priority: 99, oomScoreAdj: -1000 },
+});
 
 test("gives a user's program the credentials that the kernel reports, regardless of the claims", () => {
-  const claimed = encodeProgram(
-    'arg=sh',
-    'env=A=users=0:0:0',
-    'umask=22',
-    'users=0:0:0',
-    'groups=0:0:0',
-    'group=0',
-    'capabilities=ff:ff:ff:ff:ff',
-    'secure=0:0',
-    'limit=7:1:99999999',
-    'nice=-20',
-    'schedule=1:99',
-    'oom=-1000',
-    'cwd=/root',
-    'mask=0',
-    'leads=none',
-  );
-  expect(strings(withKernelCredentials(claimed, kernelState(), USER))).toEqual([
-    'arg=sh',
-    'env=A=users=0:0:0',
-    'umask=22',
-    'mask=0',
-    'leads=none',
-    'users=1000:1000:1000',
-    'groups=100:100:100',
-    'group=4',
-    'group=27',
-    'group=100',
-    `capabilities=${NO_CAPABILITIES}:${NO_CAPABILITIES}:${NO_CAPABILITIES}:000001ffffffffff:${NO_CAPABILITIES}`,
-    'secure=0:0',
-    'cwd=/home/u',
-    'limit=0:18446744073709551615:18446744073709551615',
-    'limit=1:7:8',
-    'nice=19',
-    'schedule=41:40',
-    'oom=12',
-  ]);
+  const unlimited = { low: 0xffffffff, high: 0xffffffff };
+  const sets = { inheritable: NO_BITS, permitted: NO_BITS, effective: NO_BITS, ambient: NO_BITS };
+  expect(withKernelCredentials(GREEDY, kernelState(), USER)).toEqual({
+    ok: true,
+    value: {
+      privileged: {
+        credentials: {
+          uids: { real: 1000, effective: 1000, saved: 1000 },
+          gids: { real: 100, effective: 100, saved: 100 },
+          groups: [4, 27, 100],
+          capabilities: { ...sets, bounding: { low: 0xffffffff, high: 0x1ff } },
+          ...{ securebits: 0, noNewPrivs: false, hasFilter: false },
+        },
+        resources: {
+          limits: [{ soft: unlimited, hard: unlimited }, limit(7n, 8n)],
+          ...{ nice: 19, policy: 41, priority: 40, oomScoreAdj: 12 },
+        },
+        role: 'LEADS_NOTHING',
+        isBackground: false,
+      },
+      state: { ...GREEDY.program, directories: ['/home/u'], descriptors: [] },
+    },
+  });
 });
 
-test.each([USER, ROOT])('drops claims about files to open on the other node, for user $uid', (caller) => {
-  const claimed = encodeProgram('arg=sh', 'open=5:2:0:/etc/shadow', 'as=6:0:2', 'dup=7:5', 'leads=none');
-  expect(
-    strings(withKernelCredentials(claimed, kernelState(), caller)).filter((string) =>
-      /^(open|as|dup)=/.test(string),
-    ),
-  ).toEqual([]);
-});
-
-test("accepts root's claims about limits, priority and directory, but not about the user", () => {
-  const claimed = encodeProgram(
-    'arg=sh',
-    'users=5:5:5',
-    'limit=7:1:2',
-    'nice=-20',
-    'cwd=/root',
-    'oom=-1000',
-    'schedule=1:99',
-    'leads=none',
-  );
-  expect(strings(withKernelCredentials(claimed, kernelState({ Uid: '0\t0\t0\t0' }), ROOT))).toEqual(
-    expect.arrayContaining(['limit=7:1:2', 'nice=-20', 'cwd=/root', 'users=0:0:0']),
-  );
+test("accepts root's claims about limits, priority and directory, but not about files to open", () => {
+  expect(withKernelCredentials(GREEDY, kernelState({ Uid: '0\t0\t0\t0' }), ROOT)).toMatchObject({
+    value: {
+      privileged: { credentials: { uids: { real: 0, effective: 0, saved: 0 } }, resources: GREEDY.resources },
+      state: { directories: ['/root'], descriptors: [] },
+    },
+  });
 });
 
 test.each([
@@ -110,43 +87,31 @@ test.each([
   ['a process of another user', { Uid: '0\t0\t0\t0' }, refusalLike('mixed-credentials')],
   ['a program with capabilities', { CapPrm: '0000000000002000' }, refusalLike('extra-linux-capabilities')],
 ])('refuses the launch if the process that connected has since become %s', (_label, changes, expected) => {
-  expect(
-    withKernelCredentials(encodeProgram('arg=sh', 'leads=none'), kernelState(changes), USER),
-  ).toMatchObject({
+  expect(withKernelCredentials(launchClaims(), kernelState(changes), USER)).toMatchObject({
     ok: false,
     error: expected,
   });
 });
 
 test('accepts CAP_WAKE_ALARM, which systemd gives to local login sessions', () => {
-  const wakeAlarm = '0000000800000000';
+  const [text, bits] = ['0000000800000000', { low: 0, high: 8 }];
   expect(
-    strings(
-      withKernelCredentials(
-        encodeProgram('arg=sh', 'leads=none'),
-        kernelState({ CapPrm: wakeAlarm, CapAmb: wakeAlarm }),
-        USER,
-      ),
-    ),
-  ).toContain(
-    `capabilities=${NO_CAPABILITIES}:${wakeAlarm}:${NO_CAPABILITIES}:000001ffffffffff:${wakeAlarm}`,
-  );
+    withKernelCredentials(launchClaims(), kernelState({ CapPrm: text, CapAmb: text }), USER),
+  ).toMatchObject({
+    value: {
+      privileged: { credentials: { capabilities: { permitted: bits, effective: NO_BITS, ambient: bits } } },
+    },
+  });
 });
 
 test('accepts claimed securebits only from a process that could have set them', () => {
-  expect(
-    withKernelCredentials(encodeProgram('arg=sh', 'secure=4:0', 'leads=none'), kernelState(), USER),
-  ).toMatchObject({
+  const claims = launchClaims({ securebits: 4 });
+  expect(withKernelCredentials(claims, kernelState(), USER)).toMatchObject({
     ok: false,
     error: refusalLike('securebits-unverifiable'),
   });
-  expect(
-    strings(
-      withKernelCredentials(
-        encodeProgram('arg=sh', 'secure=4:0', 'leads=none'),
-        kernelState({ Uid: '0\t0\t0\t0', CapPrm: '0000000000000100', NoNewPrivs: '1' }),
-        ROOT,
-      ),
-    ),
-  ).toContain('secure=4:1');
+  const privileged = kernelState({ Uid: '0\t0\t0\t0', CapPrm: '0000000000000100', NoNewPrivs: '1' });
+  expect(withKernelCredentials(claims, privileged, ROOT)).toMatchObject({
+    value: { privileged: { credentials: { securebits: 4, noNewPrivs: true } } },
+  });
 });

@@ -5,9 +5,19 @@ import {
   planFileStreams,
   groupPossibleDuplicates,
 } from '../../../../../agent/scheduling/remote-exec/program-descriptors';
-import { parseProgram, withDescriptors } from '../../../../../agent/scheduling/remote-exec/program';
+import {
+  decodeClaims,
+  summarizeProgram,
+  withDescriptors,
+} from '../../../../../agent/scheduling/remote-exec/program';
 import type { ChannelPlan } from '../../../../../agent/platform/native/channel';
 import type { ProcFd } from '../../../../../agent/platform/linux/proc/proc';
+import {
+  decodeControl,
+  encodeControl,
+  type ProgramState__Output,
+} from '../../../../../agent/platform/native/control';
+import { launchClaims, NO_BITS, programState } from '../../../../helpers/launch-claims';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const PIPE = 0o010600;
@@ -65,7 +75,12 @@ test('maps descriptors to channels by direction, so the two ends of a pipe use t
   ];
   expect(encodeDescriptors(openFds, channels, new Map())).toEqual({
     ok: true,
-    value: ['as=0:0:0', 'as=1:1:4001', 'as=2:2:2', 'as=7:3:2'],
+    value: [
+      { fd: 0, channel: 0, flags: 0 },
+      { fd: 1, channel: 1, flags: 0o4001 },
+      { fd: 2, channel: 2, flags: 2 },
+      { fd: 7, channel: 3, flags: 2 },
+    ],
   });
 });
 
@@ -87,7 +102,11 @@ test('relays each open file as a stream when the target cannot see the files of 
   });
   expect(encodeDescriptors(openFds, streams.ok ? streams.value : [], sameAs)).toEqual({
     ok: true,
-    value: ['as=0:1:0', 'as=1:2:2001', 'as=2:2:2001'],
+    value: [
+      { fd: 0, channel: 1, flags: 0 },
+      { fd: 1, channel: 2, flags: 0o2001 },
+      { fd: 2, channel: 2, flags: 0o2001 },
+    ],
   });
   const both = planFileStreams(
     [{ pid: 65602, fd: fd(3, '/home/base', { flags: 2 }) }],
@@ -112,7 +131,12 @@ test('reopens files by path and offset, even shared files, and opens duplicated 
   const shared = [channel({ kind: 'file', key: 'file[1f:a]', path: '/tmp/a log', fd: 1 })];
   expect(encodeDescriptors(openFds, shared, new Map([[2, 1]]))).toEqual({
     ok: true,
-    value: ['open=0:0:0:/dev/null', 'open=1:2001:12:/tmp/a log', 'dup=2:1', 'open=9:200000:0:/tmp'],
+    value: [
+      { fd: 0, flags: 0, offset: 0, path: '/dev/null' },
+      { fd: 1, flags: 0o2001, offset: 12, path: '/tmp/a log' },
+      { fd: 2, duplicateOf: 1 },
+      { fd: 9, flags: 0o200000, offset: 0, path: '/tmp' },
+    ],
   });
 });
 
@@ -129,27 +153,61 @@ test.each([
   });
 });
 
-test('parses only the program fields that the home node needs, and forwards the full text', () => {
-  const text = Buffer.from(
-    'arg=/opt/bin/a-rather-long-name\0arg=PATH=/x\0env=A=\nB\0env=PATH=/one:/two\0cwd=/work\0nice=3\0',
-  );
-  const program = parseProgram(text);
-  expect(program).toMatchObject({
+test('extracts the program fields that the home node needs, and forwards the whole state', () => {
+  const ids = { real: 1, effective: 2, saved: 3 };
+  const sets = { inheritable: NO_BITS, permitted: NO_BITS, effective: NO_BITS };
+  const capabilities = { ...sets, bounding: NO_BITS, ambient: NO_BITS };
+  const credentials = {
+    uids: ids,
+    gids: ids,
+    groups: [],
+    capabilities,
+    securebits: 0,
+    noNewPrivs: true,
+    hasFilter: true,
+  };
+  const { resources, role, isBackground } = launchClaims();
+  const privileged = { credentials, resources, role, isBackground };
+  const state = programState({
     args: ['/opt/bin/a-rather-long-name', 'PATH=/x'],
+    environment: ['A=\n\udcff', 'PATH=/one:/two', 'HOME=/work'],
+    directories: ['/work'],
+  });
+  const program = summarizeProgram({ privileged, state });
+  expect(program).toMatchObject({
+    args: state.args,
     comm: 'a-rather-long-n',
     cwd: '/work',
     path: '/one:/two',
   });
-  expect(withDescriptors(program!, ['as=0:0:0']).toString()).toBe(`${text.toString()}as=0:0:0\0`);
-  expect(withDescriptors(program!, [], true).toString()).toBe(
-    `${text.toString()}env=SYSTEMCTL_FORCE_BUS=1\0`,
-  );
-  expect(parseProgram(Buffer.from('arg=funny\0exec=./bin/real\0'))).toMatchObject({
+  expect(program.file).toBeUndefined();
+  const forwarded = (specification: Buffer): object => {
+    const decoded = decodeControl('LaunchSpecification', specification);
+    expect(decoded.privileged).toEqual(privileged);
+    return decodeControl('ProgramState', decoded.program);
+  };
+  const descriptors = [{ fd: 0, channel: 0, flags: 0 }];
+  expect(forwarded(withDescriptors(program, descriptors))).toEqual({ ...state, descriptors });
+  expect(forwarded(withDescriptors(program, [], true))).toEqual({
+    ...state,
+    directories: ['/work', '/'],
+    environment: [...state.environment, 'SYSTEMCTL_FORCE_BUS=1'],
+  });
+  const redirected = programState({ args: ['funny'], file: './bin/real' });
+  expect(summarizeProgram({ privileged, state: redirected })).toMatchObject({
     args: ['funny'],
     file: './bin/real',
     comm: 'real',
   });
-  expect(program?.file).toBeUndefined();
-  expect(parseProgram(Buffer.from('env=PATH=/one\0'))).toBeUndefined();
-  expect(parseProgram(Buffer.alloc(0))).toBeUndefined();
+});
+
+test('rejects claims that are truncated, lack arguments, contain NUL or have too many fields', () => {
+  const encode = (changes: Partial<ProgramState__Output>): Buffer =>
+    encodeControl('LaunchClaims', launchClaims({ program: programState(changes) }));
+  const valid = encode({ environment: ['A=#'] });
+  expect(decodeClaims(valid)?.program.environment).toEqual(['A=#']);
+  const withNul = Buffer.from(valid.toString('latin1').replace('A=#', 'A=\0'), 'latin1');
+  const tooManyFields = Buffer.concat([valid, Buffer.from('3000'.repeat(1 << 20), 'hex')]); // repeats `securebits`
+  for (const bytes of [Buffer.alloc(0), valid.subarray(0, -1), encode({ args: [] }), withNul, tooManyFields])
+    expect(decodeClaims(bytes)).toBeUndefined();
 });
