@@ -15,7 +15,7 @@ export interface Range {
  */
 export const MIN_RANGE_BYTES = 1 << 20;
 
-const MAPPING = /^([0-9a-f]+)-([0-9a-f]+) (\S+) \S+ \S+ (\d+) *(.*)$/;
+const MAPPING = /^([0-9a-f]+)-([0-9a-f]+) (\S+) \S+ \S+ (\d+) *(.*)$/s;
 const ANONYMOUS_NAMES = /^(\[heap\]|\[anon:.*\])?$/;
 // VmFlags of huge pages, locked memory and device memory, which CRIU does not restore lazily.
 const INELIGIBLE_FLAGS = new Set(['ht', 'lo', 'io', 'pf']);

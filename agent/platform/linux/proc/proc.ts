@@ -3,7 +3,7 @@
 // exited.
 import { lstatSync, opendirSync, readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
-import { OpenProcFile, readProcFile } from './read-text';
+import { OpenProcFile, readProcFile, readStatusFile } from './read-text';
 
 /** Selected fields of /proc/PID/stat. Times are in clock ticks (USER_HZ, which is always 100 on Linux). */
 export interface ProcStat {
@@ -192,12 +192,12 @@ export function listTasks(pid: number): number[] {
 
 /** Returns the text of /proc/PID/status, or undefined if the process has exited. */
 export function readStatusText(pid: number): string | undefined {
-  return attempt(() => readProcFile(`/proc/${pid}/status`));
+  return attempt(() => readStatusFile(`/proc/${pid}`));
 }
 
 export function readStatus(pid: number): ProcStatus | undefined {
   return attempt(() => {
-    const text = readProcFile(`/proc/${pid}/status`);
+    const text = readStatusFile(`/proc/${pid}`);
     const field = (name: string): string => new RegExp(`^${name}:\\s*(.*)$`, 'm').exec(text)?.[1] ?? '';
     const bytes = (name: string): number => 1024 * Number.parseInt(field(name) || '0', 10);
     return {
@@ -219,8 +219,8 @@ export function readStatus(pid: number): ProcStatus | undefined {
  */
 export function readTracer(pid: number): number {
   const text = readStatusText(pid) ?? '';
-  const index = text.indexOf('TracerPid:');
-  return index < 0 ? 0 : Number.parseInt(text.slice(index + 'TracerPid:'.length), 10);
+  const index = text.indexOf('\nTracerPid:');
+  return index < 0 ? 0 : Number.parseInt(text.slice(index + '\nTracerPid:'.length), 10);
 }
 
 /**
@@ -228,7 +228,7 @@ export function readTracer(pid: number): number {
  * process `pid` has mounted, which may show another PID namespace.
  */
 export function readThreadGroup(pid: number | 'self', tid: number): number | undefined {
-  const text = attempt(() => readProcFile(`${rootOf(pid)}/proc/${tid}/status`));
+  const text = attempt(() => readStatusFile(`${rootOf(pid)}/proc/${tid}`));
   return text === undefined ? undefined : Number(/^Tgid:\t(\d+)$/m.exec(text)?.[1] ?? 0);
 }
 
@@ -237,7 +237,7 @@ export function readThreadGroup(pid: number | 'self', tid: number): number | und
  * `nobody` if the process has exited.
  */
 export function readFileCredentials(pid: number): { uid: number; gid: number; groups: number[] } {
-  const text = attempt(() => readProcFile(`/proc/${pid}/status`)) ?? '';
+  const text = attempt(() => readStatusFile(`/proc/${pid}`)) ?? '';
   const numbers = (name: string): number[] =>
     (new RegExp(`^${name}:[ \\t]*(.*)$`, 'm').exec(text)?.[1] ?? '')
       .trim()
@@ -284,7 +284,7 @@ export function readInnerGroup(pid: number): number {
 function readSeccomp(pid: number, text: string): { strict: boolean; filters: number } {
   const threadStatuses = /^Threads:\t1$/m.test(text)
     ? []
-    : listTasks(pid).map((task) => attempt(() => readProcFile(`/proc/${pid}/task/${task}/status`)) ?? '');
+    : listTasks(pid).map((task) => attempt(() => readStatusFile(`/proc/${pid}/task/${task}`)) ?? '');
   const all = [text, ...threadStatuses].map((status) => ({
     strict: /^Seccomp:\t1$/m.test(status),
     filters: Number(/^Seccomp_filters:\t(\d+)$/m.exec(status)?.[1] ?? 0),
@@ -349,7 +349,7 @@ export function rootOf(pid: number | 'self'): string {
 /** Returns the cgroup v2 path of a process, relative to the caller's cgroup namespace. */
 export function readCgroupPath(pid: number | 'self'): string | undefined {
   const text = attempt(() => readProcFile(`/proc/${pid}/cgroup`, 'names')) ?? '';
-  return /^0::(.*)$/m.exec(text)?.[1];
+  return /(?:^|\n)0::([^\n]*)/.exec(text)?.[1];
 }
 
 /** Whether any file lock is held through a descriptor. Returns false for a closed descriptor. */
@@ -422,7 +422,8 @@ export function readFdAccess(pid: number, fd: number): { reads: boolean; writes:
 
 /** Parses the text of /proc/PID/maps. Anonymous mappings have an empty path. */
 export function parseMaps(text: string, pid: number): ProcMap[] {
-  const line = /^0*(\w+)-0*(\w+) (\S+) \S+ (\S+) (\d+) *(.*)$/gm;
+  // A path can contain every line terminator of JavaScript except the newline.
+  const line = /(?<=^|\n)0*(\w+)-0*(\w+) (\S+) \S+ (\S+) (\d+) *([^\n]*)/g;
   return [...text.matchAll(line)].map((match) => ({
     procPath: `/proc/${pid}/map_files/${match[1] ?? ''}-${match[2] ?? ''}`,
     perms: match[3] ?? '',
@@ -460,7 +461,7 @@ export function readMounts(pid: number | 'self' = 'self'): Map<number, Mount> {
 
 /** Parses the text of a mountinfo file into a map by mount ID. */
 export function parseMounts(text: string): Map<number, Mount> {
-  const line = /^(\d+) (\d+) (\S+) (\S+) (\S+) .*? - (\S+) (\S*) /gm;
+  const line = /(?<=^|\n)(\d+) (\d+) (\S+) ([^ ]+) ([^ ]+) [^\n]*? - ([^ ]+) ([^ ]*) /g;
   return new Map(
     [...text.matchAll(line)].map(([, id, parent, device = '', ...names]) => {
       const [root = '', path = '', type = '', source = ''] = names.map(unescapeOctal);

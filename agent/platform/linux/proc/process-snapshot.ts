@@ -2,6 +2,7 @@
 // uses this snapshot to start a program on another node with the same settings as the requesting process.
 import { readFileSync } from 'node:fs';
 import { attempt, readProcLink } from './proc';
+import { readStatusFile } from './read-text';
 
 /** The raw texts of files in /proc/PID. `cwd` is the unmodified link target, and can end in " (deleted)". */
 export interface ProcessSnapshot {
@@ -27,7 +28,7 @@ export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
     limits: read('limits'),
     oomScoreAdj: read('oom_score_adj').trim(),
     cwd: readProcLink(pid, 'cwd') ?? '/',
-    status: read('status'),
+    status: readStatusFile(`/proc/${pid}`),
   }));
   // Checked last, because a process cannot return to the agent's user namespace.
   return readProcLink(pid, 'ns/user') === readProcLink('self', 'ns/user') ? snapshot : undefined;

@@ -11,7 +11,7 @@ const sharedBuffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
 
 /**
  * Reads a file that the kernel returns completely in one read, which is true of single-record files such as
- * stat, status and cgroup. Throws if the file cannot be opened or read.
+ * stat and cgroup. Throws if the file cannot be opened or read.
  */
 export function readProcFile(path: string, encoding: Encoding = 'latin1'): string {
   const file = openSync(path, 'r');
@@ -20,6 +20,20 @@ export function readProcFile(path: string, encoding: Encoding = 'latin1'): strin
   } finally {
     closeSync(file);
   }
+}
+
+/**
+ * Reads the status file in a process's or thread's directory. Throws if the file cannot be opened or read.
+ *
+ * Never read a status file in another way. The first line has the name that the process chose, in which the
+ * kernel escapes only newlines. JavaScript's `^` also matches after a carriage return, so the name could forge
+ * a field such as `Groups`.
+ */
+export function readStatusFile(directory: string): string {
+  const path = `${directory}/status`;
+  const text = readProcFile(path);
+  // A long list of groups would push the capabilities and the seccomp mode out of the buffer.
+  return (text.length < BUFFER_BYTES ? text : readLongProcFile(path)).replaceAll('\r', '?');
 }
 
 /**

@@ -2,7 +2,7 @@
 // functions that read one thread return undefined if the thread has exited.
 import { readFileSync } from 'node:fs';
 import { attempt, listTasks, type ProcStat } from './proc';
-import { readProcFile } from './read-text';
+import { readProcFile, readStatusFile } from './read-text';
 
 /**
  * The kernel's scheduler statistics for a thread: nanoseconds spent running and waiting for a CPU, and the
@@ -43,7 +43,7 @@ export function readSignals(
   tid: number,
 ): { innerTid: number; pending: bigint; blocked: bigint; caught: bigint } | undefined {
   return attempt(() => {
-    const text = readProcFile(`/proc/${pid}/task/${tid}/status`);
+    const text = readStatusFile(`/proc/${pid}/task/${tid}`);
     const mask = (name: string): bigint =>
       BigInt(`0x${new RegExp(`^${name}:\\s*(\\w+)`, 'm').exec(text)?.[1] ?? '0'}`);
     return {

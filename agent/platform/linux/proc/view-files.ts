@@ -2,7 +2,7 @@
 // files are allowlisted, because a future kernel may add a file that blocks or has side effects when read.
 import { lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { attempt, listTasks, readStat } from './proc';
-import { readProcFile, readLongProcFile } from './read-text';
+import { readProcFile, readLongProcFile, readStatusFile } from './read-text';
 
 /**
  * The per-process and per-thread files, in addition to stat, status and cmdline. The order matters, because
@@ -40,7 +40,8 @@ export const EXTRA_MACHINE_FILES = ['cpuinfo', 'vmstat'] as const;
 export function readViewText(pid: number, name: string, tid = pid): string | undefined {
   const folder = tid === pid ? `/proc/${pid}` : `/proc/${pid}/task/${tid}`;
   // These two files account for most reads, so they are tested first.
-  if (name === 'stat' || name === 'status') return attempt(() => readProcFile(`${folder}/${name}`));
+  if (name === 'stat') return attempt(() => readProcFile(`${folder}/stat`));
+  if (name === 'status') return attempt(() => readStatusFile(folder));
   if ((VIEW_LINKS as readonly string[]).includes(name))
     return attempt(() => readlinkSync(`${folder}/${name}`));
   if (name === 'fd') return attempt(() => listDescriptors(folder));
