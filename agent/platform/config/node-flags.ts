@@ -16,3 +16,13 @@ export const NODE_FLAGS: readonly string[] = [
   '--optimize-for-size',
   '--single-threaded-gc',
 ];
+
+/**
+ * Returns the flags that only some versions of V8 know, and that the agent therefore sets at run time.
+ *
+ * Almost no code in the agent is hot enough to repay the cost of optimizing compilation, which competes with
+ * CRIU for the CPU. V8 11.3 (Node.js 20) therefore gets 15 times its default interrupt budget.
+ */
+export function flagsForVersion(v8Version: string): string[] {
+  return v8Version.startsWith('11.3.') ? ['--interrupt-budget=1000000'] : [];
+}
