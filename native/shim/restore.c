@@ -319,6 +319,8 @@ enum restore_event read_restore_event(struct restore *restore) {
         swrk_ack_notify(restore->socket, true);
         if (strcmp(response.stage, "post-resume") == 0) return RESTORE_RESUMED;
     }
+    /* CRIU closes its end some time before it exits, and poll(2) would report the EOF until then. */
+    if (size == 0) abort_restore(restore);
     return RESTORE_NO_EVENT;
 }
 
