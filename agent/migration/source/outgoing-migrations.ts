@@ -53,6 +53,7 @@ import { moveSocketFilesAside } from './socket-files';
 import { readSocketOptions } from '../common/socket-options';
 import { StepTimer } from '../../platform/daemon/step-timer';
 import { readPrivilegedScheduling } from '../../platform/criu/thread-scheduling';
+import { clocksOf } from '../../platform/linux/proc/clocks';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { WarmWorkers } from '../../platform/criu/warm-workers';
 import { readWaits } from './thread-waits';
@@ -278,6 +279,8 @@ export class OutgoingMigrations {
     const homeLockQuery = new HomeLockQuery(this.agent, root);
     const findLock = await createBlockingLockFinder(this.agent, root, files, homeLockQuery);
     await freezeTree(this.agent, this.frozen, tree, root, stepTimer, findLock);
+    // The latest time that the tree can have seen. A later reading could make the target replace its shim.
+    const clocks = clocksOf(root.outerPid);
     homeLockQuery.prefetch(); // runs concurrently with the preflight checks
     const skippingCopiedPages = skipCopiedPages(tree);
     const frozenRefusal = this.refuseIfFrozenExternally(tree, root);
@@ -344,6 +347,7 @@ export class OutgoingMigrations {
     dumping.catch(() => undefined); // awaited below, unless building the description fails first
     const description = {
       ...(await this.treeInspector.description(ref, root, facts)), // runs concurrently with the dump
+      clocks,
       locks: [...locks.toInherit],
       socketOptions: await readSocketOptions(this.agent, facts),
     };

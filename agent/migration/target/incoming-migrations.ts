@@ -28,7 +28,7 @@ import { inheritLockedFiles } from '../../platform/criu/image-locks';
 import { postcopyUnavailableReason } from '../../platform/criu/kernel-settings';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { GuestRecord } from '../../platform/daemon/record-store';
-import { laterOffsets, NO_CLOCKS, offsetsFrom } from '../../platform/linux/proc/clocks';
+import { laterOffsets, NO_CLOCKS, offsetsFrom, type ClocksUs } from '../../platform/linux/proc/clocks';
 import { readMemory } from '../../platform/linux/proc/machine';
 import { FRAME } from '../../platform/native/frames';
 import { pagesId, type NativeLink } from '../../platform/native/native-link';
@@ -123,6 +123,8 @@ export class IncomingMigrations {
     const ref = description?.tree ?? null;
     if (description === null || ref === null) return refuse('request-without-tree');
     const { pid } = ref;
+    // Any delay before this line puts the tree's clocks behind, which can force `restore` to start a new shim.
+    const clockOffsets = offsetsFrom(description.clocks ?? NO_CLOCKS);
     const capacityError = this.checkMemory('claim', pid, description.rssBytes);
     if (capacityError !== undefined) return { ok: false, error: capacityError };
     // Serialize by PID, because a home node that timed out may send Prepare again.
@@ -131,7 +133,13 @@ export class IncomingMigrations {
         const arrivalFiles = await this.admitAndResolveFiles(request, description, ref);
         if (!arrivalFiles.ok) return arrivalFiles;
         if (arrivalFiles.value === 'needs-home-files') return ok({ needsHomeFiles: true });
-        const data = await this.registerExpectedTree(request, description, ref, arrivalFiles.value);
+        const data = await this.registerExpectedTree(
+          request,
+          description,
+          ref,
+          arrivalFiles.value,
+          clockOffsets,
+        );
         const { sandbox, shared } = arrivalFiles.value;
         const servedFiles = sandbox?.hasFiles === true ? { files: { shared: [...shared] } } : {};
         return data.ok
@@ -221,13 +229,13 @@ export class IncomingMigrations {
     description: TreeDescription__Output,
     { pid, migrationId }: TreeRef__Output,
     { rootOpened, sandbox }: ArrivalFiles,
+    clockOffsets: ClocksUs,
   ): Promise<Result<DataEndpoint>> {
     const owner = ownerOf(description);
     const directory = this.directoryOf(pid, generation);
     removePrivateDirectory(directory);
     const processes = description.processes.map((process) => process.pid);
     const tree = { pid, generation, migrationId, nmigs, source, directory, processes };
-    const clockOffsets = offsetsFrom(description.clocks ?? NO_CLOCKS);
     const fileServerNode = files === null || files.home === 0 ? undefined : files.home;
     const plan = {
       ...{ pid, generation, migrationId, directory, description, owner, program: undefined },
