@@ -10,7 +10,7 @@
  * With --freezer, which a user's CRIU requires, CRIU is confined: its working directory is a scratch
  * directory (scratch.h), and a message with the path of the image directory precedes the request. This
  * program copies the images there before it forwards the response, and then kills CRIU and all of CRIU's
- * descendants.
+ * descendants. A confined CRIU gets a copy of the file that KRG_SKIP names, as of the first message.
  *
  * End of input before a request kills CRIU. End of input after a request does not, because CRIU must not be
  * killed while its parasite code is inside the dumped process. A request of length 0 kills CRIU at any time.
@@ -52,6 +52,8 @@ struct worker {
     int pidfd, socket;
     bool request_sent;
     int scratch, destination; /* for a confined CRIU; otherwise -1 */
+    int skip_list;            /* SKIP_LIST, if `skip_source` is set */
+    const char *skip_source;  /* the original value of KRG_SKIP for a confined CRIU; otherwise NULL */
 };
 
 /*
@@ -119,6 +121,11 @@ static void confine(struct worker *worker, struct criu_context *criu) {
     if (worker->scratch < 0) die(EXIT_REFUSED, "%s", failure());
     snprintf(path, sizeof path, "/proc/self/fd/%d", worker->scratch);
     criu->images_dir = path;
+    worker->skip_source = getenv("KRG_SKIP");
+    if (worker->skip_source == NULL) return;
+    worker->skip_list = create_skip_list(worker->scratch, owner.uid, owner.gid);
+    if (worker->skip_list < 0) die(EXIT_REFUSED, "%s", failure());
+    putenv((char *)"KRG_SKIP=" SKIP_LIST);
 }
 
 static void start_worker(struct worker *worker, const struct criu_context *criu, char **command) {
@@ -160,7 +167,9 @@ static bool forward_request(struct worker *worker) {
     char *request = receive_message(INPUT, CRIU_MAX_BYTES, &size);
     if (request != NULL && size > 0 && worker->scratch >= 0 && worker->destination < 0) {
         worker->destination = open(request, O_PATH | O_DIRECTORY | O_CLOEXEC);
-        if (worker->destination < 0) kill(worker->pid, SIGKILL);
+        if (worker->destination < 0 ||
+            (worker->skip_source != NULL && !fill_skip_list(worker->skip_list, worker->skip_source)))
+            kill(worker->pid, SIGKILL);
     } else if (request != NULL && size > 0) {
         worker->request_sent = true;
         swrk_send(worker->socket, request, size); /* errors are ignored: relay() notices a dead worker */

@@ -5,6 +5,7 @@
 #include "lib/errors.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -54,6 +55,28 @@ int create_scratch(uid_t uid, gid_t gid) {
     return ok ? scratch : -1;
 }
 
+int create_skip_list(int scratch, uid_t uid, gid_t gid) {
+    int list = openat(scratch, SKIP_LIST, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (list >= 0 && fchown(list, uid, gid) == 0) return list;
+    fail("cannot create the list of skipped memory: %m");
+    if (list >= 0) close(list);
+    return -1;
+}
+
+bool fill_skip_list(int list, const char *path) {
+    int from = open(path, O_RDONLY | O_CLOEXEC);
+    if (from < 0) return errno == ENOENT;
+    ssize_t count;
+    while ((count = sendfile(list, from, NULL, INT32_MAX)) > 0) continue;
+    close(from);
+    return count == 0;
+}
+
+static bool is_own_entry(const char *name) {
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, KERNEL_CACHE) == 0 ||
+           strcmp(name, SKIP_LIST) == 0;
+}
+
 /* The allowlist of names. No file that krg itself keeps next to the images has such a name. */
 static bool is_criu_output(const char *name) {
     size_t stem_length = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-");
@@ -92,8 +115,7 @@ bool copy_images(int scratch, int destination) {
     for (const struct dirent *entry; ok && (entry = readdir(directory)) != NULL;) {
         const char *name = entry->d_name;
         if (++count > MAX_FILES) ok = fail("the dump has more than %d files", MAX_FILES);
-        else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, KERNEL_CACHE) != 0)
-            ok = copy_image(fd, destination, name, &budget_bytes);
+        else if (!is_own_entry(name)) ok = copy_image(fd, destination, name, &budget_bytes);
     }
     closedir(directory);
     return ok;

@@ -14,6 +14,18 @@
 int create_scratch(uid_t uid, gid_t gid);
 
 /*
+ * The name of the file in the scratch directory that lists the memory which krg-skip.so hides from the dump.
+ * A confined CRIU cannot reach the agent's own list.
+ */
+#define SKIP_LIST "skip-list"
+
+/* Creates an empty SKIP_LIST before CRIU starts. Returns a descriptor for writing, or -1 after fail(). */
+int create_skip_list(int scratch, uid_t uid, gid_t gid);
+
+/* Copies the agent's list at `path` to the descriptor `list`. A missing file counts as an empty list. */
+bool fill_skip_list(int list, const char *path);
+
+/*
  * Copies CRIU's images and log into new files in the directory `destination`. Fails if the scratch directory
  * contains any other name, anything but regular files, or files that claim more bytes than they occupy.
  * Returns false after fail().

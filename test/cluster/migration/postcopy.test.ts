@@ -1,6 +1,7 @@
 // Tests successful post-copy migrations, in which a program resumes on the target immediately and its memory
 // is transferred afterwards. Every word of memory must arrive, and no helper processes or files may be left
 // behind.
+import { chmodSync } from 'node:fs';
 import { startLab, type Lab } from '../../helpers/lab';
 import { LazyFixture } from '../../helpers/lazy-fixture';
 import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
@@ -12,6 +13,8 @@ let program: string;
 
 beforeAll(async () => {
   program = compileFixture('lazy', scratch.path);
+  chmodSync(scratch.path, 0o755);
+  process.env.KRG_FAILPOINTS = '1';
   lab = await startLab({ nodes: 3, balance: false, mode: 'postcopy' });
 });
 
@@ -45,6 +48,29 @@ test.each(['check', 'random'])(
     expect(await findLeftovers()).toBe('');
   },
 );
+
+test("keeps the memory of a user's program out of the images when the program leaves a sandbox", async () => {
+  const asUser = `cd / && setpriv --reuid 51000 --regid 51000 --clear-groups ${program}`;
+  const fixture = await LazyFixture.start(lab, asUser, 'check', MIB);
+  const onN2 = (script: string): Promise<string> => lab.output('n2', ['sh', '-c', script]);
+  const failpoint = '/run/krg/failpoints/source-dumped';
+  await migrateTo(lab, fixture.pid, 'n2');
+  expect(await onN2('cat /run/krg/state/guests/*.json')).toContain('"hasFiles":true');
+  await onN2(`mkdir -p /run/krg/failpoints && printf pause >${failpoint}`);
+  const migration = migrateTo(lab, fixture.pid, 'n3');
+  await eventually(
+    () => onN2('ls /run/krg/failpoints'),
+    (names) => names.includes('reached'),
+    60_000,
+  );
+  const imagesMib = Number.parseInt(await onN2('du -sm /run/krg/images'), 10);
+  await onN2(`rm -f ${failpoint}`);
+  await migration;
+  expect(await fixture.check()).toBe('right 0');
+  expect(await fixture.stop()).toMatch(/ok\nstatus 0$/);
+  expect(imagesMib).toBeLessThan(MIB / 8);
+  expect(await findLeftovers()).toBe('');
+});
 
 test('makes each back-to-back migration wait for the previous memory transfer', async () => {
   const fixture = await LazyFixture.start(lab, program, 'check', MIB);
