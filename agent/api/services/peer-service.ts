@@ -20,6 +20,7 @@ import type { RootAgentContext } from '../../root-context';
 import type { ProcessWaits } from '../processes/waits';
 import type { Balancer } from '../../scheduling/balancing/balancer';
 import type { PostcopyClient } from '../../migration/target/postcopy-client';
+import { createOwnCalls } from '../../cluster/rpc/own-calls';
 import { RpcServer } from '../../cluster/rpc/rpc-server';
 import type { Jobs } from '../../checkpoint/jobs/jobs';
 import type { Checkpoints } from '../../checkpoint/checkpoints';
@@ -324,12 +325,10 @@ export async function servePeers(
     guardTaskHost(),
   ];
   const definition = loadPackageDefinition(packageDefinition) as unknown as PeerPackage & TaskPackage;
+  const handlers = withTrace(guardActors(createPeerHandlers(deps), agent), deps.agent.log);
   const callServer = new RpcServer(
     [
-      {
-        service: definition.krg.Peer.service,
-        handlers: withTrace(guardActors(createPeerHandlers(deps), agent), deps.agent.log),
-      },
+      { service: definition.krg.Peer.service, handlers },
       { service: definition.krg.TaskHost.service, handlers: taskHostHandlers(deps.agent.taskHost) },
     ],
     guards,
@@ -340,8 +339,13 @@ export async function servePeers(
     relay: (socket, node) =>
       attachRelay(deps.agent, deps.sourceOutcome, deps.incomingMigrations, { socket, node }),
   });
+  const self = agent.peers.self.id;
+  agent.peers.ownCalls = createOwnCalls(handlers, self, (method, request) =>
+    callDenialReason(method, request, self, migrationEndpoints, {}),
+  );
   return {
     close: () => {
+      agent.peers.ownCalls = new Map();
       callServer.close();
       listener.close();
     },

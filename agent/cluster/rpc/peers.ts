@@ -1,6 +1,6 @@
 // The agent's directory of cluster members, merged from the static configuration and the roster (the signed
 // member list), with a cached gRPC client for each member. This node has a client too, so that a migration to
-// or from this node uses the same code path as any other migration.
+// or from this node uses the same calls as any other migration. See also own-calls.ts.
 import { EventEmitter } from 'node:events';
 import { connectivityState } from '@grpc/grpc-js';
 import { ok, parseNode, refuse, type PeerClient, type Result } from '../../../proto';
@@ -10,6 +10,7 @@ import type { Config } from '../../platform/config/config';
 import type { JoinTarget } from '../../platform/native/frames';
 import type { Identity } from './identity';
 import { isSameHolder, isTrustedKind, kindOf, type ClusterNode, type NamedMember } from './member-names';
+import type { OwnCall } from './own-calls';
 import { budgetOf } from './peer-budget';
 import { ProcessClaims, type ConfirmedGuests } from './process-claims';
 import { RelaySocket } from './relay-socket';
@@ -73,6 +74,8 @@ interface PeersEvents {
 }
 
 export class Peers extends EventEmitter<PeersEvents> {
+  /** The calls to this node that bypass gRPC, by method name. Empty while the node serves no calls. */
+  ownCalls: ReadonlyMap<string, OwnCall> = new Map();
   private ownNode: ClusterNode;
   private currentMembers: readonly ClusterNode[];
   private removedMembers: readonly ClusterNode[] = [];
@@ -237,7 +240,9 @@ export class Peers extends EventEmitter<PeersEvents> {
     request: PeerRequest<Name>,
     timeoutMs: number,
   ): Promise<Result<PeerReply<Name>>> {
-    const client = this.client(id) as unknown as Record<Name, UnaryCall<Name>>;
+    const ownCall = id === this.self.id ? this.ownCalls.get(name) : undefined;
+    const anyClient = ownCall === undefined ? this.client(id) : { [name]: ownCall };
+    const client = anyClient as unknown as Record<Name, UnaryCall<Name>>;
     const sender = this.requireMember(id);
     const deadlineMs = performance.now() + timeoutMs;
     const result = await callWithDeadline<PeerReply<Name>>(

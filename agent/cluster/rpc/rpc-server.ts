@@ -70,6 +70,13 @@ function chargeOrDisconnect({ socket, sender }: Connection, costMs: number): voi
   else budget.charge(costMs);
 }
 
+// grpc-js has the certificate converted and hashed again for each `getAuthContext`, several times per call.
+// TLS 1.3 has no renegotiation, so the certificate of a connection never changes.
+function cachePeerCertificate(socket: TLSSocket): void {
+  const certificate = socket.getPeerCertificate();
+  Object.assign(socket, { getPeerCertificate: () => certificate });
+}
+
 export class RpcServer {
   private readonly connections = new Map<string, Connection>();
   private readonly servers: readonly Server[];
@@ -112,6 +119,7 @@ export class RpcServer {
     const connection = { socket, sender, openCalls: 0, bytesRead: 0, lastReceivedMs: 0, isSuspect: false };
     chargeOrDisconnect(connection, CONNECTION_COST_MS);
     if (socket.destroyed) return;
+    cachePeerCertificate(socket);
     this.connections.set(name, connection);
     socket.once('close', () => this.connections.get(name) === connection && this.connections.delete(name));
     this.injectors[isRestricted(sender) ? 1 : 0]?.injectConnection(socket);
