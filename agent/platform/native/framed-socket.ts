@@ -9,6 +9,9 @@ import { runInNewContext } from 'node:vm';
 // `send` signals backpressure above this many buffered bytes. The value is far above the socket's own
 // high-water mark, so that a sender is not paused and resumed for every frame.
 const HIGH_WATER_BYTES = 1 << 18;
+// A frame of this size is probably followed by more. Such frames are sent together, at the end of the current
+// turn of the event loop or with the next smaller frame, so that the receiver wakes up less often.
+const MIN_BATCHED_BYTES = 1 << 15;
 
 interface FramedEvents {
   frame: [ReceivedFrame];
@@ -19,6 +22,7 @@ interface FramedEvents {
 /** A socket that emits a 'frame' event for each complete frame. */
 export class FramedSocket extends EventEmitter<FramedEvents> {
   private readonly reader = new FrameReader();
+  private batchEnd: NodeJS.Immediate | undefined;
 
   constructor(protected readonly socket: Socket) {
     super();
@@ -48,13 +52,22 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
    * @param onSent called when the frame has left this process's memory, unless the socket is already closed
    */
   forward({ pieces }: ReceivedFrame, onSent?: () => void): boolean {
-    if (pieces.length === 1) return this.sendEncoded(pieces[0] as Buffer, onSent);
-    this.socket.cork(); // one system call for all pieces
-    pieces.forEach((piece, index) =>
-      this.sendEncoded(piece, index === pieces.length - 1 ? onSent : undefined),
-    );
-    this.socket.uncork();
+    if (!this.socket.writable) return true; // a closed socket would never emit 'drain'
+    if (this.socket.writableCorked === 0) this.socket.cork(); // one system call for all pieces
+    let bytes = 0;
+    for (const [index, piece] of pieces.entries()) {
+      bytes += piece.length;
+      this.socket.write(piece, index === pieces.length - 1 ? onSent : undefined);
+    }
+    if (bytes < MIN_BATCHED_BYTES) this.flush();
+    else this.batchEnd ??= setImmediate(() => this.flush());
     return this.isBelowHighWater;
+  }
+
+  private flush(): void {
+    clearImmediate(this.batchEnd);
+    this.batchEnd = undefined;
+    this.socket.uncork();
   }
 
   /**
@@ -64,6 +77,7 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   sendEncoded(frames: Buffer, onSent?: () => void): boolean {
     if (!this.socket.writable) return true; // a closed socket would never emit 'drain'
     this.socket.write(frames, onSent);
+    this.flush();
     return this.isBelowHighWater;
   }
 
@@ -84,6 +98,7 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   }
 
   close(): void {
+    this.flush();
     this.socket.destroy();
   }
 
