@@ -2,15 +2,7 @@
 // checks that user's permissions. Edits the images to remove settings that only root can apply, builds the
 // arguments with which root applies those settings, and gives the unprivileged CRIU access to the images. See
 // docs/design/unprivileged-criu.md.
-import {
-  chmodSync,
-  chownSync,
-  copyFileSync,
-  existsSync,
-  lstatSync,
-  readdirSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, chownSync, copyFileSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Owner, UserCredentials__Output } from '../../../proto';
 import { decodeSets } from '../../../proto/capability-cgroup';
@@ -92,13 +84,19 @@ export function prepareImagesForUser(
   const kernelCache = join('/run', KERNEL_CACHE_FILE);
   if (existsSync(kernelCache)) copyFileSync(kernelCache, join(directory, KERNEL_CACHE_FILE));
   writeFileSync(join(directory, RESTORE_LOG), ''); // the unprivileged CRIU cannot create files here
-  for (const name of ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]) {
-    const path = join(directory, name);
-    const file = lstatSync(path);
-    if (file.isDirectory()) chmodSync(path, 0o755);
-    if (!file.isFile()) continue;
+  letGroupRead(directory, gid);
+  chmodSync(join(directory, RESTORE_LOG), 0o660);
+}
+
+// Follows no symbolic links.
+function letGroupRead(directory: string, gid: number): void {
+  chmodSync(directory, 0o755);
+  for (const entry of readdirSync(directory, { withFileTypes: true })) {
+    const path = `${directory}/${entry.name}`;
+    if (entry.isDirectory()) letGroupRead(path, gid);
+    if (!entry.isFile()) continue;
     chownSync(path, 0, gid);
-    chmodSync(path, name === RESTORE_LOG ? 0o660 : 0o640);
+    chmodSync(path, 0o640);
   }
 }
 

@@ -198,7 +198,10 @@ export function readStatusText(pid: number): string | undefined {
 export function readStatus(pid: number): ProcStatus | undefined {
   return attempt(() => {
     const text = readStatusFile(`/proc/${pid}`);
-    const field = (name: string): string => new RegExp(`^${name}:\\s*(.*)$`, 'm').exec(text)?.[1] ?? '';
+    const field = (name: string): string => {
+      const at = text.indexOf(`\n${name}:`);
+      return at < 0 ? '' : text.slice(at + name.length + 2, text.indexOf('\n', at + 1)).trim();
+    };
     const bytes = (name: string): number => 1024 * Number.parseInt(field(name) || '0', 10);
     return {
       nsPids: field('NSpid').split(/\s+/).map(Number),
@@ -454,9 +457,14 @@ export interface Mount {
   readonly device: string;
 }
 
+// A migration reads the same table several times, also while the tree is frozen, and parsing is the slow part.
+let lastMounts = { text: '', mounts: new Map<number, Mount>() };
+
 /** Returns the mounts of a process by mount ID, including mounts that other mounts cover. */
-export function readMounts(pid: number | 'self' = 'self'): Map<number, Mount> {
-  return parseMounts(attempt(() => readFileSync(`/proc/${pid}/mountinfo`, 'utf8')) ?? '');
+export function readMounts(pid: number | 'self' = 'self'): ReadonlyMap<number, Mount> {
+  const text = attempt(() => readFileSync(`/proc/${pid}/mountinfo`, 'utf8')) ?? '';
+  if (text !== lastMounts.text) lastMounts = { text, mounts: parseMounts(text) };
+  return lastMounts.mounts;
 }
 
 /** Parses the text of a mountinfo file into a map by mount ID. */
