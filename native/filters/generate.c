@@ -7,8 +7,10 @@
 #include <errno.h>
 #include <linux/filter.h>
 #include <seccomp.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define UNCHECKPOINTABLE_CALLS                                                                               \
@@ -19,8 +21,24 @@ static void check(int result, const char *subject) {
     if (result != 0) errx(1, "libseccomp fails with error %d for %s", -result, subject);
 }
 
+/*
+ * A network namespace does not isolate every address family: AF_VSOCK reaches the node's services and its
+ * hypervisor. Landlock does not cover prlimit(2), with which a process could end its user's other guests.
+ */
+static void add_confinement_rules(scmp_filter_ctx filter) {
+    const uint32_t deny = SCMP_ACT_ERRNO(ENOSYS);
+    for (unsigned family = AF_INET + 1; family < AF_NETLINK; family++)
+        if (family != AF_INET6)
+            check(seccomp_rule_add(filter, deny, SCMP_SYS(socket), 1, SCMP_A0(SCMP_CMP_EQ, family)),
+                  "socket");
+    check(seccomp_rule_add(filter, deny, SCMP_SYS(socket), 1, SCMP_A0(SCMP_CMP_GT, AF_NETLINK)), "socket");
+    check(seccomp_rule_add(filter, deny, SCMP_SYS(prlimit64), 2, SCMP_A0(SCMP_CMP_NE, 0),
+                           SCMP_A2(SCMP_CMP_NE, 0)),
+          "prlimit64");
+}
+
 /* Prints the array `name`: a filter that makes `calls` fail with ENOSYS in the x86-64, i386 and x32 ABIs. */
-static void print_filter(const char *name, const char *const *calls) {
+static void print_filter(const char *name, const char *const *calls, bool is_confinement) {
     struct sock_filter instruction;
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
     int file = memfd_create(name, 0);
@@ -29,6 +47,7 @@ static void print_filter(const char *name, const char *const *calls) {
     for (; *calls != NULL; calls++)
         check(seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS), seccomp_syscall_resolve_name(*calls), 0),
               *calls);
+    if (is_confinement) add_confinement_rules(filter);
     check(seccomp_export_bpf(filter, file), name);
     printf("static const struct sock_filter %s[] = {\n", name);
     for (lseek(file, 0, SEEK_SET); read(file, &instruction, sizeof instruction) == sizeof instruction;)
@@ -37,8 +56,8 @@ static void print_filter(const char *name, const char *const *calls) {
 }
 
 int main(void) {
-    print_filter("KRGRUN_FILTER", (const char *[]){UNCHECKPOINTABLE_CALLS, NULL});
+    print_filter("KRGRUN_FILTER", (const char *[]){UNCHECKPOINTABLE_CALLS, NULL}, false);
     print_filter("CONFINEMENT_FILTER",
-                 (const char *[]){UNCHECKPOINTABLE_CALLS, "add_key", "request_key", "keyctl", NULL});
+                 (const char *[]){UNCHECKPOINTABLE_CALLS, "add_key", "request_key", "keyctl", NULL}, true);
     return fflush(stdout) != 0;
 }

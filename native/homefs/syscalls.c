@@ -37,7 +37,17 @@ static const struct syscall_rule CLIENT_RULES[] = {
     /* The state of the processes that make requests. */
     ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY), ALLOW_IF(kill, 1, 0),
 };
+
+static const struct syscall_rule TEMP_BROKER_RULES[] = {
+    ALLOW(openat), ALLOW(openat2), ALLOW(getdents64), ALLOW(fstatfs), ALLOW(getxattr), ALLOW(setxattr),
+    ALLOW(mkdirat), ALLOW(mknodat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(renameat2),
+    ALLOW(open_tree), ALLOW(mount_setattr), ALLOW(move_mount), ALLOW(umount2),
+};
 /* clang-format on */
+
+bool allow_temp_broker_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(TEMP_BROKER_RULES);
+}
 
 bool allow_server_syscalls(void) {
     return ALLOW_ONLY_SYSCALLS(SERVER_RULES);

@@ -14,3 +14,6 @@ bool allow_client_syscalls(void);
 
 /* For the holder of a finished sandbox, which only waits. */
 bool allow_holder_syscalls(void);
+
+/* For the broker of a restricted server's temporary directories (home/temp-broker.h). */
+bool allow_temp_broker_syscalls(void);

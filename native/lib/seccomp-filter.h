@@ -15,7 +15,8 @@ bool install_seccomp_filter(void);
 
 /*
  * Installs one filter that blocks the same calls, and also the calls for the kernel's keyrings, which no
- * namespace of a sandbox separates from the user's other processes. Requires root. Returns false with errno.
+ * namespace of a sandbox separates from the user's other processes. Likewise blocks unusual address families,
+ * and changes of resource limits by PID. Requires root. Returns false with errno.
  */
 bool install_confinement_filter(void);
 

@@ -7,12 +7,15 @@
 
 #include "lib/errors.h"
 #include "lib/root-socket.h"
+#include "lib/text-files.h"
 #include "user-files/user-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 void query_lock_numbers(const DescriptorRefs *query) {
@@ -56,11 +59,45 @@ static void downgrade_database_locks(const char *from, char *const *locks) {
     }
 }
 
+static bool is_in_any(const char *path, char *const *directories) {
+    for (; **directories == '/'; directories++) {
+        size_t length = strlen(*directories);
+        if (strncmp(path, *directories, length) == 0 && (path[length] == '/' || path[length] == '\0'))
+            return true;
+    }
+    return false;
+}
+
+/*
+ * Whether a restricted file server may get a descriptor that was opened outside the server's view. The server
+ * could follow ".." from a directory, and reopen or change a file that is exported as read-only. A guest does
+ * without such a descriptor: the guest takes its own shared lock, and homefs never holds locks on
+ * directories. Exits for an exclusive lock, which would have to be released in between.
+ */
+static bool may_enter_view(int fd, bool is_delegated, char *const *writable) {
+    char name[48], path[PATH_MAX] = "", details[4096] = "";
+    struct stat file;
+    if (fstat(fd, &file) != 0) die(EXIT_REFUSED, "cannot examine a lock: %m");
+    if (!S_ISREG(file.st_mode)) return is_delegated && S_ISSOCK(file.st_mode);
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    if (readlink(name, path, sizeof path - 1) < 0) die(EXIT_REFUSED, "cannot examine a lock: %m");
+    if (file.st_nlink == 0 || is_in_any(path, writable)) return true;
+    snprintf(name, sizeof name, "/proc/self/fdinfo/%d", fd);
+    if (read_text(name, details, sizeof details) <= 0 || strstr(details, " WRITE ") != NULL)
+        die(EXIT_REFUSED,
+            "the exclusive lock on %s cannot go to an untrusted node, because the file is exported as read-only. "
+            "Open the file for writing, or keep the file in the working directory",
+            path);
+    return false;
+}
+
 void hand_over_locks(const char *to, const char *from, char *const *locks) {
     if (*to == '\0') {
         downgrade_database_locks(from, locks);
         return;
     }
+    char *const *writable = strcmp(*locks, "--writable") == 0 ? ++locks : NULL;
+    while (*locks != NULL && **locks == '/') locks++;
     int target = connect_file_server(to), source = *from == '\0' ? -1 : connect_file_server(from), unused_fd;
     confine_command(HANDOVER);
     for (; *locks != NULL; locks++) {
@@ -74,7 +111,10 @@ void hand_over_locks(const char *to, const char *from, char *const *locks) {
             source < 0 ? copy_descriptor_of_original(holder, number, *locks) : fetch_lock_copy(source, &lock);
         lock.pid = pid;
         if (fd < 0) continue;
-        if (send_lock_copy(target, &lock, fd) != 0 || receive_lock_copy(target, &lock, &unused_fd) != 0)
+        bool is_wanted =
+            writable == NULL || may_enter_view(fd, source >= 0 && lock.kind == LOCK_KIND_PROCESS, writable);
+        if (is_wanted &&
+            (send_lock_copy(target, &lock, fd) != 0 || receive_lock_copy(target, &lock, &unused_fd) != 0))
             die(EXIT_REFUSED, "cannot hand over a lock: %m");
         close(fd);
     }

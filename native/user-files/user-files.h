@@ -40,6 +40,8 @@ void query_socket_options(const DescriptorRefs *query);
  * query_lock_numbers(). If `from` is empty, each lock is PID:DESCRIPTOR:HOLDER:KIND, held by the local
  * process HOLDER. If `to` is empty, the process migrates home. The call then only downgrades the server's
  * exclusive locks on the process's SQLite databases to read locks, so that the process can lock them too.
+ *
+ * For a restricted server, `--writable` and the absolute paths of the writable exports precede the locks.
  */
 void hand_over_locks(const char *to, const char *from, char *const *locks);
 

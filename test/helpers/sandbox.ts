@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { addExports } from '../../agent/migration/sandbox/export-command';
 import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
 import { decodeControl, encodeControl, type NodeAddress } from '../../agent/platform/native/control';
@@ -207,6 +207,8 @@ interface SandboxOptions {
   readonly isRestricted?: boolean;
   /** The user's home directory, for a restricted server. */
   readonly userHome?: string;
+  /** The ID that marks the temporary files, for a restricted server. */
+  readonly treeId?: string;
   /** The limit on open files (RLIMIT_NOFILE) with which the home end begins. */
   readonly openFiles?: number;
 }
@@ -226,6 +228,7 @@ export async function startHome({
   hide = [],
   isRestricted = false,
   userHome,
+  treeId = randomBytes(8).toString('hex'),
   openFiles,
 }: SandboxOptions): Promise<StartedHome> {
   const home = await SandboxEndpoint.start('home');
@@ -243,6 +246,8 @@ export async function startHome({
       user,
       hiddenPaths: hide,
       exportsOnly: isRestricted,
+      treeId,
+      userName: basename(userHome ?? ''),
       locks,
     }),
     FRAME.listening,

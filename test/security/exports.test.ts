@@ -3,8 +3,10 @@
 import { execFileSync, spawn } from 'node:child_process';
 import * as fs from 'node:fs';
 import { constants } from 'node:os';
-import { join } from 'node:path';
+import { basename, resolve } from 'node:path';
 import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
+import { encodeControl } from '../../agent/platform/native/control';
+import { FRAME } from '../../agent/platform/native/frames';
 import { injectSyscall } from '../helpers/inject-syscall';
 import { eventually, scratchDirectory } from '../helpers/migration';
 import { FUSE, RawFuse } from '../helpers/raw-fuse';
@@ -13,12 +15,13 @@ import { PYTHON, startHome, type StartedHome } from '../helpers/sandbox';
 const UID = 1234;
 const [READ, WRITE] = [0, 1];
 const [SET_MODE, SET_SIZE] = [1, 8]; // FATTR_MODE and FATTR_SIZE
-const { EACCES, EINVAL, EROFS, EXDEV } = constants.errno;
+const { EACCES, EBUSY, EINVAL, EROFS, EXDEV } = constants.errno;
+const AT_FDCWD = -100;
 let scratch: ReturnType<typeof scratchDirectory>;
 let server: StartedHome;
 let fuse: RawFuse;
 
-const pathOf = (path: string): string => join(scratch.path, path);
+const pathOf = (path: string): string => resolve(scratch.path, path);
 const exportOf = (access: ExportedPath['access'], path: string): ExportedPath => ({
   path: pathOf(path),
   access,
@@ -31,9 +34,9 @@ function createOwned(path: string, mode: number, text?: string): void {
   fs.chmodSync(pathOf(path), mode);
 }
 
-async function startServer(): Promise<void> {
+async function startServer(treeId = scratch.path.slice(-6)): Promise<void> {
   const hide = [pathOf('anna/job/keys/secret')];
-  server = await startHome({ uid: UID, isRestricted: true, userHome: pathOf('anna'), hide });
+  server = await startHome({ uid: UID, isRestricted: true, userHome: pathOf('anna'), hide, treeId });
   fuse = await RawFuse.connect(server.port, server.token);
 }
 
@@ -61,6 +64,8 @@ afterEach(async () => {
   scratch.remove();
 });
 
+const isBroker = (pid: string): boolean =>
+  fs.readFileSync(`/proc/${pid}/comm`, 'utf8') === 'krg-temp-broker\n';
 const encodeUint32s = (...values: number[]): Buffer => Buffer.from(Uint32Array.from(values).buffer);
 const encodeUint64s = (...values: bigint[]): Buffer => Buffer.from(BigUint64Array.from(values).buffer);
 const names = (...texts: string[]): Buffer => Buffer.from(texts.map((text) => `${text}\0`).join(''));
@@ -131,6 +136,81 @@ test("exports only the path to the user's home directory and its ancestors", asy
   expect(granted.map(({ access }) => access)).toEqual(['PATH_ONLY', 'PATH_ONLY']);
 });
 
+test('exports no directory that contains the home directory through a bind mount', async () => {
+  for (const path of ['work', 'work/users']) createOwned(path, 0o755);
+  await stopServer();
+  execFileSync('mount', ['--bind', pathOf('anna'), pathOf('work/users')]);
+  // The server keeps its own copy of the mount.
+  await startServer().finally(() => execFileSync('umount', [pathOf('work/users')]));
+  const granted = await server.exportPaths(exportOf('WRITABLE', 'work'));
+  expect(await open('work/users/.profile', WRITE)).toBe(EACCES);
+  expect(granted.map(({ access }) => access)).toEqual(['PATH_ONLY']);
+});
+
+describe.each(['/tmp', '/var/tmp', '/dev/shm'])('in %s', (directory) => {
+  const nameOf = (suffix: string): string => `${basename(scratch.path)}-${suffix}`;
+  const inTemp = (suffix: string): string => `${directory}/${nameOf(suffix)}`;
+  const exportDirectory = (): Promise<unknown> => server.exportPaths(exportOf('WRITABLE', directory));
+
+  beforeEach(async () => {
+    createOwned(inTemp('ticket'), 0o600, 'secret\n');
+    await exportDirectory();
+  });
+  afterEach(() => {
+    for (const name of fs.readdirSync(directory).filter((item) => item.startsWith(nameOf(''))))
+      fs.rmSync(`${directory}/${name}`, { recursive: true });
+  });
+
+  test("gives no access to the user's other files, even to a compromised server", async () => {
+    const [ticket, own] = [nameOf('ticket'), nameOf('own')];
+    expect(await create(directory, own)).toBe(0);
+    expect([
+      await open(inTemp('ticket'), READ),
+      await create(directory, ticket),
+      await errnoOf(FUSE.unlink, directory, names(ticket)),
+      await rename(directory, ticket, directory, nameOf('stolen')),
+      await rename(directory, own, directory, ticket),
+    ]).toEqual(Array(5).fill(EACCES));
+    expect(await errnoOf(FUSE.symlink, directory, names(nameOf('link'), pathOf('anna/notes')))).toBe(EROFS);
+    expect(await errnoOf(FUSE.mkdir, directory, encodeUint32s(0o700, 0), names(nameOf('sub')))).toBe(0);
+    const [pid = ''] = server.home.pids().filter((item) => !isBroker(item));
+    const openAt = (path: string): string => injectSyscall(pid, 'openat', AT_FDCWD, path, READ);
+    expect([inTemp('own'), inTemp('ticket'), `${inTemp('sub')}/../${ticket}`].map(openAt)).toEqual([
+      'allowed',
+      'ENOENT',
+      'ENOENT',
+    ]);
+    expect(fs.readFileSync(inTemp('ticket'), 'utf8')).toBe('secret\n');
+  });
+
+  test("creates no name under which the user's programs look for their state", async () => {
+    expect(await create(directory, nameOf(`1${UID}`))).toBe(0);
+    for (const name of [nameOf(`u${UID}`), nameOf('anna')]) {
+      expect(await create(directory, name)).toBe(EACCES);
+      expect(await rename(directory, nameOf(`1${UID}`), directory, name)).toBe(EACCES);
+    }
+  });
+
+  test("keeps a new file for the tree's later servers, until another program replaces the file", async () => {
+    for (const name of ['kept', 'replaced']) expect(await create(directory, nameOf(name))).toBe(0);
+    expect(fs.statSync(inTemp('kept'))).toMatchObject({ uid: UID, mode: 0o100644 });
+    fs.renameSync(inTemp('ticket'), inTemp('replaced'));
+    expect(await open(inTemp('replaced'), READ)).toBe(EACCES);
+    for (const [treeId, errno] of [
+      [undefined, 0],
+      ['another tree', EACCES],
+    ] as const) {
+      await stopServer();
+      await startServer(treeId);
+      await exportDirectory();
+      expect([await open(inTemp('kept'), WRITE), await open(inTemp('replaced'), READ)]).toEqual([
+        errno,
+        EACCES,
+      ]);
+    }
+  });
+});
+
 test('moves and links no file across the boundary of an export', async () => {
   expect(await rename('anna/job', 'result', 'opt', 'result')).toBe(EXDEV);
   expect(await rename('opt', 'public', 'anna/job', 'public')).toBe(EXDEV);
@@ -163,6 +243,37 @@ test('withholds the extended attributes and locks of a private file', async () =
     errnoOf(FUSE.getxattr, path, encodeUint32s(100, 0), names('user.key'));
   expect([await read('opt/public'), await read('opt/private')]).toEqual([0, EACCES]);
   expect(await errnoOf(FUSE.setlk, 'opt/private', Buffer.alloc(48))).toBe(EACCES);
+});
+
+test('renames no ancestor of a hidden path, which a checkpoint or a later server would then miss', async () => {
+  expect(await rename('anna/job', 'keys', 'anna/job', 'harmless')).toBe(EBUSY);
+  expect(await rename('anna/job', 'result', 'anna/job/keys', 'result')).toBe(0);
+});
+
+test('rolls back the changes in a temporary directory, and restores no setuid bit', async () => {
+  const [kept, added] = ['kept', 'added'].map((suffix) => `${basename(scratch.path)}-${suffix}`) as [
+    string,
+    string,
+  ];
+  const tree = { savepoint: 1, pid: 11 };
+  createOwned('anna/job/program', 0o6755, 'code');
+  await server.exportPaths(exportOf('PATH_ONLY', '/tmp'));
+  fuse.pid = tree.pid;
+  try {
+    expect(await create('/tmp', kept)).toBe(0);
+    await server.home.request(FRAME.savepoint, encodeControl('TreeSavepoint', tree));
+    await nodeIdOf('anna/job/program');
+    expect([
+      await errnoOf(FUSE.unlink, 'anna/job', names('program')),
+      await errnoOf(FUSE.unlink, '/tmp', names(kept)),
+      await create('/tmp', added),
+    ]).toEqual([0, 0, 0]);
+    await server.home.request(FRAME.rollback, encodeControl('Rollback', { trees: [tree] }));
+    expect(fs.statSync(pathOf('anna/job/program')).mode & 0o7777).toBe(0o755);
+    expect([await open(`/tmp/${kept}`, WRITE), fs.existsSync(`/tmp/${added}`)]).toEqual([0, false]);
+  } finally {
+    for (const name of [kept, added]) fs.rmSync(`/tmp/${name}`, { force: true });
+  }
 });
 
 test('creates no setuid or setgid program', async () => {
@@ -246,8 +357,7 @@ test('still obeys the agent while the untrusted node does not read', async () =>
 
 test('leaves a compromised server no path to other files', async () => {
   const neighbor = spawn('sleep', ['600'], { uid: UID, gid: UID, cwd: '/' });
-  const [pid = ''] = server.home.pids();
-  const AT_FDCWD = -100;
+  const [pid = ''] = server.home.pids().filter((item) => !isBroker(item));
   const openAt = (path: string): string => injectSyscall(pid, 'openat', AT_FDCWD, path, READ);
   try {
     expect(openAt(pathOf('anna/job/result'))).toBe('allowed');

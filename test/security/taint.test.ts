@@ -142,6 +142,70 @@ test('keeps the export list and the network filter on every later node, and acro
   }
 }, 180_000);
 
+test('gives a tree its own temporary files on every node, and no others', async () => {
+  await asUser(lab, 'n1', 'echo CANARY | tee /tmp/ticket /var/tmp/ticket /dev/shm/ticket');
+  const shell = await startShell('krgrun --home --allow-untrusted', '/tmp');
+  await shell.run('exec 7>/tmp/early');
+  await migrateTo(lab, shell.pid, 'n2');
+  expect(await shell.run('cat ticket /var/tmp/ticket /dev/shm/ticket')).toMatch(
+    /^(.*Permission denied\n?){3}$/,
+  );
+  const python =
+    'import multiprocessing, tempfile; multiprocessing.Lock(); tempfile.TemporaryFile(); ' +
+    'f = tempfile.NamedTemporaryFile(); tempfile.TemporaryDirectory().cleanup(); print(f.name[:8])';
+  const programs = [
+    `mkdir build; echo 'int main(void) { return 7; }' >build/a.c; gcc -o build/a build/a.c; build/a; echo $?`,
+    'seq 3000 | sort -nr -S 20k | sed -n 1p',
+    `python3 -W ignore -c '${python}'`,
+    'echo result >draft; mv draft out; rm early; exec 7>>out; ls /tmp',
+  ];
+  expect(await shell.run(programs.join('; '))).toBe('7\n3000\n/tmp/tmp\nbuild\nout');
+  expect(await onHome('cat /tmp/out; ls /tmp/build; test ! -e /tmp/early')).toBe('result\na\na.c');
+  await onHome(`checkpoint ${shell.pid}`);
+  await migrateTo(lab, shell.pid, 'n1');
+  expect(await shell.run('echo more >&7; cat out; rm -r build; ls')).toBe('result\nmore\nout');
+}, 180_000);
+
+test("ends a tree's exports when the tree leaves or its migration fails, although another guest stays", async () => {
+  const staying = await startShell('krgrun --allow-untrusted --node n2');
+  const leaving = await startShell('krgrun --home --allow-untrusted', '/srv/anna/other');
+  const exporters = async (): Promise<string> =>
+    (await lab.exec('n1', ['sh', '-c', 'grep -l /srv/anna/other /proc/[0-9]*/mountinfo'])).stdout;
+  await hostile.forge('Prepare', "() => { throw { code: 13, details: 'no' }; }");
+  expect(await migrationOutcome(leaving.pid, 'n2')).not.toBe('migrated');
+  expect(await staying.run('cat ../other/private')).toMatch(/Permission denied$/);
+  await eventually(exporters, (output) => output === '', 60_000);
+  await hostile.stopForging();
+  await migrateTo(lab, leaving.pid, 'n2');
+  expect(await exporters()).not.toBe('');
+  await onHome(`kill -9 ${leaving.pid}`);
+  await eventually(exporters, (output) => output === '', 60_000);
+  expect(await staying.run('echo x >new; cat new')).toBe('x');
+}, 180_000);
+
+test('hands the file server no descriptor of a lock outside the writable exports', async () => {
+  const shell = await startShell('krgrun --home --allow-untrusted');
+  await shell.run('exec 6<.. 7<../private 8>lock; flock 6; flock 7; flock 8');
+  expect(await migrationOutcome(shell.pid, 'n2')).toMatch(/exclusive lock on .srv.anna.private/);
+  await shell.run('flock -s 7');
+  await hostile.forge(
+    'FinishTransfer',
+    '(reply) => new Promise((resolve) => { hostile.finish = () => resolve(reply); })',
+  );
+  const outcome = migrationOutcome(shell.pid, 'n2');
+  await eventually(() => hostile.run<boolean>("return 'finish' in hostile"), Boolean, 60_000);
+  // The paths of the server's own descriptors start with the location of its view.
+  const held = await onHome(
+    'for pid in $(pgrep -f "[k]rg-homefs home"); do [ $(readlink /proc/$pid/root) = / ] || readlink /proc/$pid/fd/*; done; :',
+  );
+  await hostile.run('hostile.finish()');
+  expect(await outcome).toBe('migrated');
+  expect(new Set(held.match(/^\/srv.*/gm))).toEqual(new Set(['/srv/anna/job/lock']));
+  expect(
+    await onHome('cd /srv/anna; for f in private job/lock; do flock -n $f true || echo held; done'),
+  ).toBe('held\nheld');
+}, 120_000);
+
 test('exports the working directory of a tree that comes from a trusted remote node', async () => {
   const shell = await startShell('krgrun --allow-untrusted --node n3');
   await shell.run('cd ../other');
@@ -220,8 +284,8 @@ test('exports an open directory as read-only, and keeps working directories belo
   const script = 'echo x >new && echo x >$PWD/new && cat /srv/data/input; echo x >/srv/data/planted';
   for (const node of ['n2', 'n1']) {
     await migrateTo(lab, second.pid, node);
-    for (const shell of [first, second])
-      expect(await shell.run(script)).toMatch(/^DATA\n.*Read-only file system$/);
+    expect(await second.run(script)).toMatch(/^DATA\n.*Read-only file system$/);
+    expect(await first.run(script)).toMatch(/^.*input: Permission denied\n.*Permission denied$/);
   }
 }, 90_000);
 
@@ -248,6 +312,9 @@ describe('a tainted tree at home', () => {
       agent: 'test -e /run/krg/run.sock',
       root: `cat /proc/${neighbor.pid}/root/srv/anna/private`,
       memory: `: </proc/${neighbor.pid}/mem`,
+      mounts: `cat /proc/${neighbor.pid}/mountinfo`,
+      limits: `prlimit --pid ${neighbor.pid} --core=0`,
+      otherSockets: `perl -e 'socket(S, 40, 1, 0); exit($!{ENOSYS} ? 1 : 0)'`, // AF_VSOCK, which a kernel may lack
       signal: `kill -0 ${neighbor.pid}`,
       terminal: `: >${terminalPath}`,
       keyring: `perl -e 'exit(syscall(250, 0, -4, 0) < 0)'`, // keyctl(KEYCTL_GET_KEYRING_ID, @u)
@@ -266,7 +333,7 @@ describe('a tainted tree at home', () => {
     await migrateTo(lab, other.pid, 'n1');
     expect(await other.run('cat private')).toBe('CANARY');
     expect(await shell.run('cat ../other/private')).toMatch(/Permission denied$/);
-    expect(await shell.run(`cat /proc/${other.pid}/cwd/private`)).toMatch(/Permission denied$/);
+    expect(await shell.run(`cat /proc/${other.pid}/cwd/private`)).toMatch(/No such file or directory$/);
   }, 120_000);
 
   test("cannot open the node's files through a forged image", async () => {

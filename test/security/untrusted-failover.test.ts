@@ -10,10 +10,12 @@ import { nodeStates } from '../helpers/node-states';
  */
 const SHORTEN_TIMEOUTS_SCRIPT = `sed -i 's/^# interval = .*/interval = "2s"/; s/^# remote_timeout_s = .*/remote_timeout_s = 5/; s/^# home_timeout_s = .*/home_timeout_s = 4/' /etc/krg/krg.toml
   kill -HUP $(fuser /run/krg/krgd.lock 2>/dev/null)`;
+const FAILPOINT = '/run/krg/failpoints/target-arrived';
 let lab: Lab;
 const runOnHome = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 
 beforeAll(async () => {
+  process.env.KRG_FAILPOINTS = '1'; // the lab's agents inherit the variable
   lab = await startLab({ nodes: 3, bare: true });
   await lab.output('n1', ['krgadm', 'init']);
   for (const untrustedNode of ['n2', 'n3'])
@@ -27,7 +29,10 @@ beforeAll(async () => {
     (output) => /3:online/.test(nodeStates(output)),
   );
 }, 120_000);
-afterAll(() => lab.stop());
+afterAll(async () => {
+  delete process.env.KRG_FAILPOINTS;
+  await lab.stop();
+});
 
 test('restarts a job on another untrusted node, in the same directory, after a power loss', async () => {
   await runOnHome(`useradd -m anna; mkdir -m 700 /srv/job; chown anna /srv/job
@@ -38,8 +43,19 @@ test('restarts a job on another untrusted node, in the same directory, after a p
   const jobs = async (): Promise<{ node: number; checkpointAgeMs: number }[]> =>
     JSON.parse(await runOnHome('krgadm jobs --json')) as { node: number; checkpointAgeMs: number }[];
   await eventually(jobs, ([first]) => first?.node === 2 && first.checkpointAgeMs > 0, 60_000);
+  const onNext = (script: string): Promise<string> => lab.output('n3', ['sh', '-c', script], { cwd: '/' });
+  await onNext(`echo pause >${FAILPOINT}`);
   await lab.kill('n2');
   // The restart has to wait until the lease of n2 has expired.
+  await eventually(
+    () => onNext(`ls ${FAILPOINT}*`),
+    (names) => names.includes('reached'),
+    60_000,
+  );
+  // The backups of open files stay at home, because an older checkpoint can have files that are not exported.
+  const findImages = (directory: string): string => `find ${directory} -name 'open-*' -o -name files.img`;
+  expect(await runOnHome(findImages('/var/lib/krg'))).toContain('open-0');
+  expect(await onNext(`${findImages('/run/krg/images')}; rm ${FAILPOINT}`)).toMatch(/^\S+files\.img$/);
   await eventually(jobs, ([first]) => first?.node === 3, 60_000);
   const logSize = (): Promise<string> => runOnHome('stat -c %s /srv/job/log');
   const before = await logSize();

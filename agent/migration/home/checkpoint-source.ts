@@ -19,7 +19,7 @@ import { sendRound } from '../common/round-transfer';
 import { readStoredDescription, readStoredManifest, sendManifest } from '../common/tree-manifest';
 import { truncateAppendedFiles } from './appended-files';
 import type { MigrationSource } from './migration-source';
-import { recreateOpenFiles } from './open-file-backups';
+import { isBackupName, recreateOpenFiles } from './open-file-backups';
 
 type Dependencies = Pick<
   AgentContext,
@@ -105,7 +105,7 @@ export class CheckpointSource implements MigrationSource {
     for (const warning of fileServer === undefined ? await truncateAppendedFiles(this.agent, directory) : [])
       this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
     await recreateOpenFiles(this.agent, directory, description.user);
-    const images = await makeDecompressedCopy(directory);
+    const images = await makeDecompressedCopy(directory, isBackupName);
     try {
       await this.sendImages(images, target, data);
     } finally {

@@ -6,6 +6,7 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { AgentContext } from '../../context';
 
 const MAX_FILES = 64; // must match native/user-files/file-backups.c
+const BACKUP_NAME = /^open-\d+$/; // likewise
 const NOT_ON_DISK = /^\/(dev|proc|sys|run)\//;
 // Finds an empty, "." or ".." component, with which a prefix no longer tells where a path leads.
 const NOT_CANONICAL = /\/\.{0,2}(\/|$)/;
@@ -85,6 +86,14 @@ export async function recreateOpenFiles(
   );
   if (wanted.length > 0)
     await files.run(['recreate', formatUserArg(user), directory, ...wanted]).catch(() => undefined);
+}
+
+/**
+ * Returns whether `name` is that of a backup in a checkpoint. A backup must not be sent to another node, because
+ * the file may lie outside the export list that the tree has received since the checkpoint.
+ */
+export function isBackupName(name: string): boolean {
+  return BACKUP_NAME.test(name);
 }
 
 function listWritableFiles(directory: string): ReturnType<typeof writtenFiles> {

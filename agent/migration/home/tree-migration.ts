@@ -264,8 +264,7 @@ export class TreeMigration {
       fileServer,
       streams,
     );
-    const exportedPaths = this.fileServer?.exportedPaths ?? [];
-    const taint = taintAfterPlacement(this.record?.taint, this.target, dumped.processes, exportedPaths);
+    const taint = taintAfterPlacement(this.record?.taint, this.target, dumped.processes, this.fileServer);
     const privileges = { owner: ownerOf(description), hardLimits: description.hardLimits };
     const remoteTree = this.agent.remoteTrees.commitMigration(this.plan, {
       ...record,

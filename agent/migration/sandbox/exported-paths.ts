@@ -11,6 +11,7 @@ export interface UsedFile {
   readonly use?: string;
 }
 
+// Only the tree's own entries appear in these directories; see native/homefs/home/temp-broker.h.
 const TEMP_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'];
 const WRITING_USES = new Set(['cwd', 'open-cwd', 'written', 'appended', 'shared']);
 
@@ -33,7 +34,7 @@ export function requestedExports(
     files.flatMap(({ path, use = '' }) => (path === undefined ? [] : { path, access: accessFor(use) }));
   return mergeExports(
     request('READ_ONLY', publicDirectories),
-    ancestorsFirst([...request('WRITABLE', TEMP_DIRECTORIES), ...own]),
+    ancestorsFirst([...request('PATH_ONLY', TEMP_DIRECTORIES), ...own]),
   );
 }
 
@@ -44,20 +45,6 @@ function accessFor(use: string): ExportedPath['access'] {
 
 function ancestorsFirst(exports: readonly ExportedPath[]): ExportedPath[] {
   return [...exports].sort((left, right) => left.path.length - right.path.length);
-}
-
-/** Returns the writable exports in `earlier` that a read-only directory in `added` hides. */
-export function coveredExports(
-  earlier: readonly ExportedPath[],
-  added: readonly ExportedPath[],
-): ExportedPath[] {
-  const covers = added.filter(({ access }) => access === 'READABLE');
-  return ancestorsFirst(
-    earlier.filter(
-      ({ access, path }) =>
-        access === 'WRITABLE' && covers.some((cover) => path.startsWith(`${cover.path}/`)),
-    ),
-  );
 }
 
 /** Concatenates two lists of exports, without duplicates. */

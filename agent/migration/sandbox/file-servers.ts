@@ -1,14 +1,15 @@
 // Manages the servers that give this node's migrated processes access to this node's files. Runs on the home
 // node. Trees with the same remote node, user and network option share a server, which consists of a
 // `krg-homefs home` process and, usually, a `krg-netproxy home` process for the network. The server's client
-// is a sandbox: the namespaces in which the guests (the migrated processes) run on the remote node.
+// is a sandbox: the namespaces in which the guests (the migrated processes) run on the remote node. A tree that
+// is tainted, or that goes to an untrusted node, shares no server.
 //
 // A server stops some time after the last process has left its sandbox. Children that outlive the migrated
 // process count too.
 import { createHash, randomBytes } from 'node:crypto';
 import { hostname, networkInterfaces } from 'node:os';
 import { once } from 'node:events';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { ok, type HomeFiles, type Result } from '../../../proto';
 import { refuse } from '../../../proto/errors';
 import { isSameHolder, tenureOf } from '../../cluster/rpc/member-names';
@@ -23,16 +24,21 @@ import {
 import { interfaceWith } from '../../platform/linux/local-addresses';
 import { readMounts } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
-import { homeDirectory, reportedUserName } from '../../platform/linux/user-names';
+import { homeDirectory, reportedUserName, userNames } from '../../platform/linux/user-names';
 import { endpointDirectory } from '../../platform/native/dispatcher';
-import { decodeControl, encodeControl, type Transport, type User } from '../../platform/native/control';
+import {
+  decodeControl,
+  encodeControl,
+  type ExportRequest,
+  type Transport,
+  type User,
+} from '../../platform/native/control';
 import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
 import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
 import { addExports } from './export-command';
 import {
-  coveredExports,
   isExported,
   mergeExports,
   requestedExports,
@@ -42,6 +48,7 @@ import {
 import { visibleMounts } from './shared-mounts';
 
 const TOKEN_BYTES = 32;
+const TREE_ID_BYTES = 16;
 const RPC_TIMEOUT_MS = 2000;
 const ROLLBACK_TIMEOUT_MS = 60_000; // a rollback may write hundreds of MiB
 // Keeps a server alive until the caller of shareWithNode() has contacted the target node, which then reports
@@ -74,12 +81,17 @@ interface FileServerRecord {
    * other machines.
    */
   readonly exportedPaths?: readonly ExportedPath[];
-  /** The PID of the tainted tree that has this server to itself. */
+  /** The PID of the tree that has this restricted server to itself. */
   readonly confinedTree?: number;
+  /** Set only for a restricted server; see `Taint.treeId`. */
+  readonly treeId?: string;
 }
 
 /** Guests with equal keys share a server, and therefore a sandbox. */
-type ServerKey = Pick<FileServerRecord, 'target' | 'tenure' | 'user' | 'nodeNetwork' | 'confinedTree'>;
+type ServerKey = Pick<
+  FileServerRecord,
+  'target' | 'tenure' | 'user' | 'nodeNetwork' | 'confinedTree' | 'treeId'
+>;
 
 /** A server's record together with its runtime state. */
 export interface RunningServer extends FileServerRecord {
@@ -128,8 +140,9 @@ export interface BorrowedServer {
   readonly hasNetwork: boolean;
   readonly token: string;
   readonly hidden: readonly string[];
-  /** The tree's own part of a restricted server's export list. */
+  /** The exports that a restricted server has granted to the tree. */
   readonly exportedPaths: Taint['exportedPaths'];
+  readonly treeId: Taint['treeId'];
   release(): void;
 }
 
@@ -212,7 +225,7 @@ export class FileServers {
 
   /** Borrows the existing server for this tree. Returns undefined if there is none. */
   async find(borrower: Borrower): Promise<BorrowedServer | undefined> {
-    const serverKey = this.withTenure(serverKeyOf(borrower));
+    const serverKey = this.withTenure(this.serverKeyOf(borrower));
     await this.retireStale(serverKey);
     const found = this.servers.get(formatServerKey(serverKey));
     return found === undefined ? undefined : this.borrow(await found, borrower);
@@ -220,7 +233,7 @@ export class FileServers {
 
   /** Borrows the server for this tree, and starts one if necessary. Rejects if the server fails to start. */
   async open(borrower: Borrower): Promise<BorrowedServer> {
-    return this.borrow(await this.serverFor(serverKeyOf(borrower)), borrower);
+    return this.borrow(await this.serverFor(this.serverKeyOf(borrower)), borrower);
   }
 
   private async borrow(server: RunningServer, { pid, files, taint }: Borrower): Promise<BorrowedServer> {
@@ -236,8 +249,8 @@ export class FileServers {
       this.pendingByPid.delete(pid);
       unpin();
     };
-    const { number, hasNetwork, token, hidden } = server;
-    return { number, hasNetwork, token, hidden, exportedPaths, release };
+    const { number, hasNetwork, token, hidden, treeId } = server;
+    return { number, hasNetwork, token, hidden, exportedPaths, treeId, release };
   }
 
   // Returns the exports that the tree has been granted.
@@ -246,18 +259,10 @@ export class FileServers {
     files: readonly UsedFile[],
     inherited: readonly ExportedPath[] | undefined,
   ): Promise<readonly ExportedPath[]> {
-    const { id, link, number, user } = server;
-    const { config, nativeDirectory, nativeSockets } = this.home;
+    const { link, number } = server;
     if (server.exportedPaths === undefined) return [];
-    const request = {
-      locks: nativeSockets.address('homefs-locks', id),
-      user: parseUserArg(user),
-      home: await homeDirectory(Number.parseInt(user)),
-    };
-    const wanted = requestedExports(config.sandbox.public, files, inherited);
-    const granted = await addExports(nativeDirectory, { ...request, wanted });
-    const covered = coveredExports(server.exportedPaths, granted); // of the server's other trees
-    if (covered.length > 0) await addExports(nativeDirectory, { ...request, wanted: covered });
+    const wanted = requestedExports(this.home.config.sandbox.public, files, inherited);
+    const granted = await this.runExport(server, { wanted });
     const merged = mergeExports(server.exportedPaths, granted);
     if (merged.length === server.exportedPaths.length) return granted;
     server.exportedPaths = merged;
@@ -273,8 +278,25 @@ export class FileServers {
     return this.home.peers.nodes.find(({ id }) => id === node)?.isUntrusted === true;
   }
 
-  private isRestricted({ target, confinedTree }: Pick<ServerKey, 'target' | 'confinedTree'>): boolean {
-    return confinedTree !== undefined || this.isUntrusted(target);
+  private async runExport(
+    { id, user }: RunningServer,
+    request: Pick<ExportRequest, 'treeId' | 'wanted'>,
+  ): Promise<readonly ExportedPath[]> {
+    return addExports(this.home.nativeDirectory, {
+      ...request,
+      locks: this.home.nativeSockets.address('homefs-locks', id),
+      user: parseUserArg(user),
+      home: await homeDirectory(Number.parseInt(user)),
+    });
+  }
+
+  // A restricted server serves a single tree, so that no tree gains another tree's exports, and the exports
+  // end when the tree leaves or its migration fails. A tainted tree never uses the target's own network, where
+  // no filter applies.
+  private serverKeyOf({ pid, target, user, nodeNetwork, taint }: Borrower): ServerKey {
+    const key = { target, user: formatUserArg(user), nodeNetwork: nodeNetwork && taint === undefined };
+    if (taint === undefined && !this.isUntrusted(target)) return key;
+    return { ...key, confinedTree: pid, treeId: taint?.treeId ?? randomBytes(TREE_ID_BYTES).toString('hex') };
   }
 
   /**
@@ -405,10 +427,10 @@ export class FileServers {
   }
 
   private async start(key: ServerKey): Promise<RunningServer> {
-    const { target, tenure = 0, user, nodeNetwork, confinedTree } = key;
+    const { target, tenure = 0, user, nodeNetwork, confinedTree, treeId } = key;
     const token = randomBytes(TOKEN_BYTES).toString('hex');
     const hidden = await this.hiddenPathsFor(user);
-    const isLimited = this.isRestricted(key);
+    const isLimited = confinedTree !== undefined;
     const record = {
       ...{
         number: ++this.lastNumber,
@@ -417,6 +439,7 @@ export class FileServers {
         user,
         nodeNetwork,
         confinedTree,
+        treeId,
         mounts: mountTableDigest(),
         token,
         hidden,
@@ -433,6 +456,8 @@ export class FileServers {
         locks,
         hiddenPaths: hidden,
         exportsOnly: isLimited,
+        treeId,
+        userName: isLimited ? await loginName(Number.parseInt(user)) : undefined,
       }),
     });
     const hasNetwork = this.home.config.sandbox.network && nodeNetwork !== true;
@@ -513,7 +538,8 @@ export class FileServers {
   async createWriteCheck(number: number): Promise<(path: string) => boolean> {
     const server = await this.findServer((item) => item.number === number);
     if (server?.exportedPaths === undefined) return () => server !== undefined;
-    const { exportedPaths } = server;
+    const temporaryFiles = await this.runExport(server, { wanted: [], treeId: server.treeId });
+    const exportedPaths = [...server.exportedPaths, ...temporaryFiles];
     return (path) => isExported(path, exportedPaths);
   }
 
@@ -740,6 +766,11 @@ function localAddresses(): string[] {
   return all.filter(({ internal, scopeid = 0 }) => !internal && scopeid === 0).map(({ address }) => address);
 }
 
+// For an account in a directory service, the name of the home directory stands in for the user's name.
+async function loginName(uid: number): Promise<string> {
+  return userNames().get(uid) ?? basename((await homeDirectory(uid)) ?? '');
+}
+
 function isInHome(path: string): boolean {
   return path.startsWith('~');
 }
@@ -758,19 +789,9 @@ function markNeeded(server: RunningServer): void {
   Object.assign(server, { lastNeededMs: performance.now(), isUnused: false });
 }
 
-// A tainted tree shares its server with no other tree, whose exports the tainted tree would gain. It never
-// uses the target's own network, where no filter applies.
-function serverKeyOf({ pid, target, user, nodeNetwork, taint }: Borrower): ServerKey {
-  return {
-    target,
-    user: formatUserArg(user),
-    ...(taint === undefined ? { nodeNetwork } : { confinedTree: pid }),
-  };
-}
-
 function formatServerKey({ target, tenure = 0, user, nodeNetwork, confinedTree }: ServerKey): string {
   const network = nodeNetwork === true ? 'node' : 'home';
-  return `${target}.${tenure} ${user} ${confinedTree === undefined ? network : `confined-${confinedTree}`}`;
+  return `${target}.${tenure} ${user} ${confinedTree === undefined ? network : `${network}-${confinedTree}`}`;
 }
 
 function mountTableDigest(): string {

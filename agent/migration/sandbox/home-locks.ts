@@ -19,7 +19,7 @@ const LOCKS_TIMEOUT_MS = 2000;
 /** A process of a migrating tree. */
 type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid'> & { readonly stat: { readonly startTicks: number } };
 
-type Server = Pick<RunningServer, 'id' | 'number' | 'link'>;
+type Server = Pick<RunningServer, 'exportedPaths' | 'id' | 'number' | 'link'>;
 
 /** The subset of FileServers that the lock handover needs. */
 interface Servers extends Pick<FileServers, 'sandboxIdOf'> {
@@ -73,7 +73,7 @@ export class HomeLocks {
         return `${pid}:${fd.fd}:${holder?.outerPid}:${Number(fd.locks.includes('FLOCK'))}${holderSuffix(holder)}`;
       });
     const pids = processes.map(({ pid }) => pid);
-    await this.handOver(pids, '', [...wanted, ...extraArgs]);
+    await this.handOver(pids, undefined, [...wanted, ...extraArgs]);
   }
 
   /**
@@ -96,16 +96,13 @@ export class HomeLocks {
       await this.runLockTransfer('', this.addressOf(from.id), wanted);
     // List the tree's own PID first, because the first PID selects the server. The remote node supplies
     // `processes`, and could name another tree that is migrating at the same time.
-    else
-      await this.handOver([pid, ...processes.filter((item) => item !== pid)], this.addressOf(from.id), [
-        ...new Set(wanted),
-      ]);
+    else await this.handOver([pid, ...processes.filter((item) => item !== pid)], from, [...new Set(wanted)]);
     return undefined;
   }
 
   private async handOver(
     processes: readonly number[],
-    from: string,
+    from: Server | undefined,
     wanted: readonly string[],
   ): Promise<void> {
     const [root = 0] = processes;
@@ -117,7 +114,8 @@ export class HomeLocks {
     // The reply proves that the server has processed FRAME.migrationBegin. The server accepts locks only for
     // announced PIDs.
     await listLocks(server.link);
-    await this.runLockTransfer(this.addressOf(server.id), from, wanted);
+    const source = from === undefined ? '' : this.addressOf(from.id);
+    await this.runLockTransfer(this.addressOf(server.id), source, [...limitsFor(server, from), ...wanted]);
   }
 
   private async runLockTransfer(to: string, from: string, wanted: readonly string[]): Promise<void> {
@@ -158,6 +156,16 @@ export class HomeLocks {
   private addressOf(id: string): string {
     return this.home.nativeSockets.address('homefs-locks', id);
   }
+}
+
+// Returns the arguments that limit which descriptors a restricted server gets. The descriptors of another
+// restricted server need no limit, because they were opened through the same tree's exports.
+function limitsFor({ exportedPaths }: Server, from: Server | undefined): string[] {
+  if (exportedPaths === undefined || from?.exportedPaths !== undefined) return [];
+  return [
+    '--writable',
+    ...exportedPaths.filter(({ access }) => access === 'WRITABLE').map(({ path }) => path),
+  ];
 }
 
 async function listLocks(link: NativeLink): Promise<FileLock[]> {

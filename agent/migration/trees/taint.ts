@@ -68,10 +68,10 @@ export function taintAfterPlacement(
   current: Taint | undefined,
   target: ClusterNode,
   processes: Processes,
-  exportedPaths: Taint['exportedPaths'],
+  { exportedPaths, treeId }: Pick<Taint, 'exportedPaths' | 'treeId'> = { exportedPaths: [] },
 ): Taint | undefined {
   if (current !== undefined || target.isUntrusted !== true) return current;
-  return { node: target.name, exportedPaths, ...userSettingsOf(processes) };
+  return { node: target.name, exportedPaths, treeId, ...userSettingsOf(processes) };
 }
 
 /**

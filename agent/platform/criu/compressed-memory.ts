@@ -78,14 +78,18 @@ async function compress(path: string, size: number): Promise<void> {
  * Creates an uncompressed copy of a checkpoint for one restart. The copy is next to the checkpoint, inside a
  * directory that only root can enter.
  *
+ * @param isOmitted selects the entries of `checkpoint` that the copy does without
  * @returns the image directory of the copy
  * @throws if decompression or a disk operation fails
  */
-export async function makeDecompressedCopy(checkpoint: string): Promise<string> {
+export async function makeDecompressedCopy(
+  checkpoint: string,
+  isOmitted?: (name: string) => boolean,
+): Promise<string> {
   await removeOldCopies(dirname(checkpoint));
   const privateDirectory = await mkdtemp(join(dirname(checkpoint), `.${basename(checkpoint)}.restart-`));
   const images = join(privateDirectory, 'images');
-  await removeCopyOnError(images, () => copyDecompressed(checkpoint, images));
+  await removeCopyOnError(images, () => copyDecompressed(checkpoint, images, isOmitted));
   return images;
 }
 
@@ -119,9 +123,14 @@ export async function removeOldCopies(parent: string): Promise<void> {
 }
 
 // Uncompressed pages files are hard-linked instead of copied, if the file system supports hard links.
-async function copyDecompressed(from: string, to: string): Promise<void> {
+async function copyDecompressed(
+  from: string,
+  to: string,
+  isOmitted?: (name: string) => boolean,
+): Promise<void> {
   await mkdir(to, { mode: 0o700 });
   for (const entry of await readdir(from, { withFileTypes: true })) {
+    if (isOmitted?.(entry.name) === true) continue;
     const path = join(from, entry.name);
     const copy = join(to, entry.name);
     if (entry.isDirectory()) await copyDecompressed(path, copy);

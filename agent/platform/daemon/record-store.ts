@@ -142,6 +142,8 @@ export interface Taint {
   readonly node: string;
   /** The tree's working directories and open files before the tree reached that node. Never changes. */
   readonly exportedPaths: readonly Export[];
+  /** A random ID that marks the temporary files which the tree creates, so that later servers export them. */
+  readonly treeId?: string | undefined;
   /** The user's lock, node sets and opt-in, for the tree as a whole. */
   readonly locked: boolean;
   readonly nodes: NodeSets;

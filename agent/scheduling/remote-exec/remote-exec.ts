@@ -237,12 +237,7 @@ export class RemoteExec {
     fileServer: BorrowedServer | undefined,
   ): HomeRecord {
     const { pid, generation, migrationId } = tree;
-    const taint = taintAfterPlacement(
-      undefined,
-      target,
-      description.processes ?? [],
-      fileServer?.exportedPaths ?? [],
-    );
+    const taint = taintAfterPlacement(undefined, target, description.processes ?? [], fileServer);
     return {
       ...(fileServer === undefined ? {} : { fileServer: fileServer.number }),
       ...(taint === undefined ? {} : { taint }),

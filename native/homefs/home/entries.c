@@ -10,6 +10,7 @@
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
 #include "homefs/protocol.h"
 
@@ -82,7 +83,8 @@ static void ensure_watched(uint32_t id, struct stat *file) {
     bool wanted = (S_ISDIR(file->st_mode) || file->st_nlink > 1) && !is_watched(id);
     int fd = wanted ? pin_node(id) : -1;
     if (fd < 0) return;
-    watch_node(id, fd);
+    /* The stand-in for a temporary directory gets no events when the real directory changes. */
+    if (!is_temp_directory(fd)) watch_node(id, fd);
     fstat(fd, file);
     unpin_node(id);
 }
@@ -111,13 +113,14 @@ int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
 }
 
 int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name) {
+    bool is_free = is_temp_directory(fd) && refresh_temp_entry(fd, name) == -ENOENT;
     int found = openat(fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (found >= 0) return make_entry(entry, found, directory, name);
     if (errno != ENOENT) return -errno;
     /* The file may well exist, so a program must not conclude that the file is missing. */
     uint64_t dev, ino;
     identify_node(directory, &dev, &ino);
-    if (is_skeleton_device(dev)) return -EACCES;
+    if (is_skeleton_device(dev) && !is_free) return -EACCES;
     memset(entry, 0, sizeof *entry);
     entry->entry_valid = track_negative_entry(directory, name) ? LONG_TTL_S : 0;
     return 0;

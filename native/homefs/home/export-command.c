@@ -6,12 +6,15 @@
 #include "homefs/home/export-command.h"
 
 #include "homefs/home/exports.h"
+#include "homefs/home/temp-broker.h"
+#include "homefs/home/withheld-directories.h"
 #include "homefs/mounts.h"
 #include "lib/control.h"
 #include "lib/errors.h"
 #include "lib/privileges.h"
 #include "lib/root-socket.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -35,8 +38,6 @@
 enum { MAX_REQUEST_BYTES = 16 << 20 };
 
 static struct user user;
-static char home_path[PATH_MAX];
-static struct stat home;
 static int skeleton, view;
 static dev_t skeleton_dev;
 
@@ -80,6 +81,11 @@ static bool imitate_directory(int parent, const char *name, const struct stat *r
            fchmodat(parent, name, mode, 0) == 0;
 }
 
+/* The user owns the file, so that the broker (temp-broker.h) can remove the file from a sticky directory. */
+static bool create_file_mount_point(int parent, const char *name) {
+    return mknodat(parent, name, S_IFREG, 0) == 0 && fchownat(parent, name, user.uid, user.gid, 0) == 0;
+}
+
 /* Creates `name` in a directory of the skeleton: a copy of the symbolic link `real`, or else a mount point.
  */
 static bool extend_skeleton(int directory, const char *name, int real, const struct stat *file) {
@@ -90,7 +96,7 @@ static bool extend_skeleton(int directory, const char *name, int real, const str
     bool ok = writable >= 0 && relax_mount(writable, MOUNT_ATTR_RDONLY) &&
               (S_ISDIR(file->st_mode)   ? imitate_directory(writable, name, file)
                : S_ISLNK(file->st_mode) ? symlinkat(target, writable, name) == 0
-                                        : mknodat(writable, name, S_IFREG, 0) == 0);
+                                        : create_file_mount_point(writable, name));
     if (writable >= 0) close(writable);
     use_credentials(user.uid, user.gid);
     return ok;
@@ -157,20 +163,6 @@ static bool is_same_file(const struct stat *left, const struct stat *right) {
     return left->st_dev == right->st_dev && left->st_ino == right->st_ino;
 }
 
-static bool is_below(const char *path, const char *directory) {
-    size_t length = strlen(directory);
-    return strncmp(path, directory, length) == 0 && (path[length] == '/' || path[length] == '\0');
-}
-
-/*
- * Whether the contents of a directory are never exported. The user's home directory holds the login scripts,
- * and a process whose working directory is / or /home, as is usual for services, rarely needs the files
- * below.
- */
-static bool is_too_broad(const char *path, const struct stat *directory) {
-    return strcmp(path, "/") == 0 || is_below(home_path, path) || is_same_file(directory, &home);
-}
-
 static bool is_public(const struct stat *file, Export__Access access) {
     return access == READ_ONLY && S_ISDIR(file->st_mode);
 }
@@ -223,7 +215,7 @@ static bool export_file(Export *wanted) {
     const char *path = wanted->path;
     int source = open_source(wanted, &file);
     if (source < 0) return false;
-    if (wanted->access != READ_ONLY && is_too_broad(path, &file)) wanted->access = PATH_ONLY;
+    if (wanted->access != READ_ONLY && contains_withheld_directory(path)) wanted->access = PATH_ONLY;
     Export__Access access = wanted->access;
     int found = create_path(path, access == PATH_ONLY);
     if (found < 0) die_exporting(path);
@@ -244,20 +236,51 @@ static ExportRequest *read_request(void) {
     return request;
 }
 
+static void add_granted(ExportResult *result, Export *granted) {
+    result->granted = reallocarray(result->granted, result->n_granted + 1, sizeof(Export *));
+    if (result->granted == NULL) die(EXIT_REFUSED, "out of memory");
+    result->granted[result->n_granted++] = granted;
+}
+
+static void list_temporary_files(ExportResult *result, const char *directory, const char *tree_id) {
+    DIR *listing = opendir(directory);
+    for (const struct dirent *entry; listing != NULL && (entry = readdir(listing)) != NULL;) {
+        char path[PATH_MAX];
+        snprintf(path, sizeof path, "%s/%s", directory, entry->d_name);
+        if (!is_created_by_tree(path, tree_id)) continue;
+        Export *created = malloc(sizeof *created);
+        if (created == NULL) die(EXIT_REFUSED, "out of memory");
+        export__init(created);
+        created->access = WRITABLE;
+        if ((created->path = strdup(path)) == NULL) die(EXIT_REFUSED, "out of memory");
+        add_granted(result, created);
+    }
+    if (listing != NULL) closedir(listing);
+}
+
+static void withhold_directories(int own_proc, const char *home) {
+    bool ok = home == NULL || withhold_directory(own_proc, home);
+    for (int i = 0; ok && i < TEMP_DIRECTORY_COUNT; i++)
+        ok = withhold_directory(own_proc, TEMP_DIRECTORIES[i]);
+    if (!ok) die(EXIT_REFUSED, "cannot read the file server's mount table: %m");
+}
+
 void run_export(void) {
     ExportRequest *request = read_request();
-    size_t count = 0, size;
+    ExportResult answer = EXPORT_RESULT__INIT;
+    size_t size;
+    int own_proc = open("/proc/self", O_PATH | O_CLOEXEC);
     umask(0);
     join_server(request->locks);
     if (setgroups(user.group_count, user.groups) != 0)
         die(EXIT_REFUSED, "cannot switch to the user's groups: %m");
     use_credentials(user.uid, user.gid);
-    if (request->home != NULL && (realpath(request->home, home_path) == NULL || stat(home_path, &home) != 0))
-        snprintf(home_path, sizeof home_path, "%s", request->home);
+    withhold_directories(own_proc, request->home);
     for (size_t i = 0; i < request->n_wanted; i++)
-        if (export_file(request->wanted[i])) request->wanted[count++] = request->wanted[i];
-    unsigned char *result =
-        pack_control(CONTROL(export_result, .n_granted = count, .granted = request->wanted), &size);
+        if (export_file(request->wanted[i])) add_granted(&answer, request->wanted[i]);
+    for (int i = 0; request->tree_id != NULL && i < TEMP_DIRECTORY_COUNT; i++)
+        list_temporary_files(&answer, TEMP_DIRECTORIES[i], request->tree_id);
+    unsigned char *result = pack_control(&answer.base, &size);
     /* LeakSanitizer would need /proc, which is masked here. */
     _exit(fwrite(result, 1, size, stdout) == size && fflush(stdout) == 0 ? 0 : EXIT_REFUSED);
 }

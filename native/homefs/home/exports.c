@@ -4,6 +4,7 @@
  */
 #include "homefs/home/exports.h"
 
+#include "homefs/home/temp-directories.h"
 #include "homefs/mounts.h"
 #include "lib/errors.h"
 #include "lib/text-files.h"
@@ -78,11 +79,13 @@ static bool enter_user_namespace(void) {
     return child > 0 && waitpid(child, &status, 0) == child && has_entered && status == 0;
 }
 
-int enter_view(void) {
+int enter_view(const struct user *user, const HomefsListen *config) {
     struct stat file;
     int view = create_view();
     if (view < 0 || fstat(view, &file) != 0 || !detach_working_directory())
         return fail("cannot create the root directory for the exports: %m") - 1;
+    if (!init_temp_directories(user, config))
+        return fail("cannot start the broker for temporary files: %m") - 1;
     if (!enter_user_namespace())
         return fail("cannot create a user namespace: %m. Untrusted nodes need user.max_user_namespaces > 0 "
                     "on the home node") -

@@ -9,6 +9,8 @@
  * directories: only world-readable files are served.
  */
 #pragma once
+#include "lib/privileges.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/mount.h>
@@ -23,9 +25,10 @@ enum { PUBLIC_MOUNT_ATTRIBUTES = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NODIRATIME };
 
 /*
  * Creates an empty view and makes the view the root directory. Call as root, after mask_files(), with a
- * single thread. Returns an O_PATH descriptor of the view, or -1 after fail().
+ * single thread. Also starts the broker for the temporary directories
+ * (temp-broker.h). Returns an O_PATH descriptor of the view, or -1 after fail().
  */
-int enter_view(void);
+int enter_view(const struct user *user, const HomefsListen *config);
 
 /* Whether the file `fd` is in a public directory, but is not readable for every user. */
 bool is_private_in_public_directory(int fd, const struct stat *file);

@@ -11,6 +11,7 @@
 #include "homefs/home/inodes.h"
 #include "homefs/home/locks.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
 
 #include <errno.h>
@@ -63,6 +64,7 @@ int do_open(struct request *request) {
         unpin_node(request->in.nodeid);
         return -ENXIO;
     }
+    if (directory && is_temp_directory(fd)) refresh_temp_entry(fd, NULL);
     int flags = directory ? O_RDONLY | O_DIRECTORY : home_open_flags(in->flags);
     if ((flags & O_TRUNC) != 0) log_overwrite(request->in.pid, fd, 0, END_OF_FILE);
     int file = reopen(fd, flags);

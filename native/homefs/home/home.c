@@ -21,6 +21,7 @@
 #include "homefs/home/requests.h"
 #include "homefs/home/savepoints.h"
 #include "homefs/home/server.h"
+#include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
 #include "homefs/protocol.h"
 #include "homefs/syscalls.h"
@@ -101,12 +102,13 @@ static void init_home(void) {
     if (config->locks != NULL && !open_lock_listener(config->locks))
         report_fatal("cannot listen on the lock handover socket");
     if (!init_invalidation()) report_fatal("cannot watch for file changes: fanotify is unavailable");
-    int empty, home_root = mask_files(config->hidden_paths, config->n_hidden_paths, &user, &empty);
+    int empty, home_root = mask_files(config->hidden_paths, config->n_hidden_paths, &user,
+                                      config->exports_only, &empty);
     if (home_root < 0) report_fatal(failure());
     int store_directory = openat(home_root, "var/tmp", O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (config->exports_only) {
         close(home_root);
-        if ((home_root = enter_view()) < 0) report_fatal(failure());
+        if ((home_root = enter_view(&user, config)) < 0) report_fatal(failure());
     }
     init_nodes(home_root, empty);
     init_handles();
@@ -133,6 +135,7 @@ static void close_leaked_descriptors(void) {
     kept[count++] = content_store_descriptor();
     count = list_agent_link_descriptors(kept, count);
     kept[count++] = lock_listener_descriptor();
+    if (config->exports_only) kept[count++] = temp_broker_descriptor();
     close_all_except(STDERR_FILENO + 1, kept, count);
     recover_agent_link();
 }

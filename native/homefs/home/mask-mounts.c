@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 static const char *const NODE_LOCAL_PATHS[] = {"/sys", "/dev", "/run"};
+static const char PIN_PATH[] = "/sys";
 /* Served although it is under /dev: processes share memory and semaphores through these ordinary files. */
 static const char SHM_PATH[] = "/dev/shm";
 
@@ -58,21 +59,39 @@ static bool mask_path(int mask_source, const char *path, struct stat *mask_stat)
 }
 
 /*
+ * Makes the kernel refuse to rename the ancestors of `path`. Checkpoints and later servers recognize a hidden
+ * file by its path, which such a rename would change. The kernel renames no directory that is a mount point
+ * anywhere in the caller's namespace. The ancestors are therefore stacked on PIN_PATH, where each is the
+ * mount point of the next, and the caller covers the last one.
+ */
+static bool pin_ancestors(char *path) {
+    for (char *slash; (slash = strrchr(path, '/')) > path;) {
+        *slash = '\0';
+        int directory = open_mount_point(AT_FDCWD, path);
+        int pin = directory < 0 ? -1 : clone_mount(directory, "", false);
+        if (pin < 0 || close(directory) != 0 || !attach_mount(pin, open_mount_point(AT_FDCWD, PIN_PATH)))
+            return fail("cannot protect the hidden files in %s: %m", path);
+    }
+    return true;
+}
+
+/*
  * Masks a path, and also registers the path for the check by name that the server makes on each request
  * (hidden-paths.h). The mask disappears when a local process removes or replaces the covered file, and the
  * replacement is just as secret.
  */
-static bool hide_path(int mask_source, const char *path) {
+static bool hide_path(int mask_source, const char *path, bool is_restricted) {
     struct stat mask_stat = {0};
     char found[PATH_MAX];
     if (path[0] != '/') return fail("cannot hide %s: not an absolute path", path);
-    if (resolve_hidden_path(path, found) && !mask_path(mask_source, found, &mask_stat)) return false;
+    if (resolve_hidden_path(path, found) &&
+        !(mask_path(mask_source, found, &mask_stat) && (!is_restricted || pin_ancestors(found))))
+        return false;
     add_hidden_path(path, mask_stat.st_dev);
     return true;
 }
 
-/* Decodes the octal escapes of mountinfo in place; for example, \040 is a space. */
-static void unescape(char *text) {
+void unescape_mount_path(char *text) {
     char *to = text;
     for (; *text != '\0'; text++) {
         if (text[0] == '\\' && strspn(text + 1, "01234567") >= 3) {
@@ -95,7 +114,7 @@ static bool mask_proc_mounts(int mask_source) {
     if (mounts == NULL) return fail("cannot read the mount table: %m");
     while (ok && getline(&line, &size, mounts) > 0) {
         if (strstr(line, " - proc ") == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", path) != 1) continue;
-        unescape(path);
+        unescape_mount_path(path);
         if (strcmp(path, "/proc") != 0) ok = mask_path(mask_source, path, &mask_stat);
     }
     free(line);
@@ -114,19 +133,20 @@ static bool unmask_shm(int shm_mount) {
  * Hides the paths using the user's file system credentials, because a network file system may deny root
  * access to the user's home directory.
  */
-static bool hide_all(int mask_source, char *const *paths, size_t count, const struct user *user) {
+static bool hide_all(int mask_source, char *const *paths, size_t count, const struct user *user,
+                     bool is_restricted) {
     bool ok =
         setgroups(user->group_count, user->groups) == 0 || fail("cannot switch to the user's groups: %m");
     setfsgid(user->gid);
     setfsuid(user->uid);
     init_hidden_paths();
-    for (size_t i = 0; ok && i < count; i++) ok = hide_path(mask_source, paths[i]);
+    for (size_t i = 0; ok && i < count; i++) ok = hide_path(mask_source, paths[i], is_restricted);
     setfsuid(0);
     setfsgid(0);
     return ok;
 }
 
-int mask_files(char *const *paths, size_t count, const struct user *user, int *empty) {
+int mask_files(char *const *paths, size_t count, const struct user *user, bool is_restricted, int *empty) {
     struct stat mask_stat;
     /* Use private propagation. Otherwise a later mount on this node could land on top of a mask. */
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
@@ -138,8 +158,9 @@ int mask_files(char *const *paths, size_t count, const struct user *user, int *e
     bool ok = (mask_source >= 0 && attach_mount(mask_source, mount_point)) || fail("cannot hide /proc: %m");
     for (size_t i = 0; ok && i < sizeof NODE_LOCAL_PATHS / sizeof *NODE_LOCAL_PATHS; i++)
         ok = mask_path(source_copy, NODE_LOCAL_PATHS[i], &mask_stat);
-    ok = ok && (shm_mount < 0 || unmask_shm(shm_mount)) && hide_all(source_copy, paths, count, user) &&
-         mask_proc_mounts(source_copy);
+    ok = ok && (shm_mount < 0 || unmask_shm(shm_mount)) &&
+         hide_all(source_copy, paths, count, user, is_restricted) &&
+         (!is_restricted || mask_path(source_copy, PIN_PATH, &mask_stat)) && mask_proc_mounts(source_copy);
     close(source_copy);
     *empty = make_empty_mount();
     ok = ok && ((*empty >= 0 && restrict_mount(*empty, MOUNT_ATTR_RDONLY, false)) ||

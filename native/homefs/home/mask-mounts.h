@@ -12,6 +12,10 @@
  * Enters a new mount namespace in which /proc, /sys, /dev (except /dev/shm), /run and `paths` are masked.
  * `paths` are resolved with the user's credentials. The working directory becomes the real /proc. Returns an
  * O_PATH descriptor of the namespace's /, or -1 with the reason in failure(). `*empty` receives a descriptor
- * of an empty, read-only directory.
+ * of an empty, read-only directory. For a restricted server, the ancestors of `paths` can no longer be
+ * renamed.
  */
-int mask_files(char *const *paths, size_t count, const struct user *user, int *empty);
+int mask_files(char *const *paths, size_t count, const struct user *user, bool is_restricted, int *empty);
+
+/* Decodes the octal escapes of mountinfo in place; for example, \040 is a space. */
+void unescape_mount_path(char *text);

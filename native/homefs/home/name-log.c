@@ -8,9 +8,11 @@
 
 #include "homefs/home/append-log.h"
 #include "homefs/home/content-log.h"
+#include "homefs/home/exports.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/savepoints.h"
+#include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
 #include "lib/file-btime.h"
 #include "lib/supervisor.h"
@@ -193,12 +195,12 @@ static bool roll_back_creation(const struct change *change, int directory, uint6
     return file.st_ino == change->ino &&
            (!is_last_link ||
             (change->is_monitored && is_changed_only_by(change->tree_pid, &file, departed_ms))) &&
-           unlinkat(directory, name, S_ISDIR(file.st_mode) ? AT_REMOVEDIR : 0) == 0;
+           remove_at(directory, name, S_ISDIR(file.st_mode) ? AT_REMOVEDIR : 0) == 0;
 }
 
-static bool copy_back(int removed, int stage) {
+static bool copy_back(int removed, int directory, const char *name) {
     int from = reopen(removed, O_RDONLY);
-    int to = openat(stage, STAGED_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int to = create_file_at(directory, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     ssize_t count = from >= 0 && to >= 0 ? 1 : -1;
     while (count > 0) count = copy_file_range(from, NULL, to, NULL, MAX_PINNED_BYTES, 0);
     if (from >= 0) close(from);
@@ -206,19 +208,32 @@ static bool copy_back(int removed, int stage) {
     return count == 0;
 }
 
-/* Recreates a removed file in the `stage` directory, with its contents, owner, mode and timestamps. */
-static bool make_copy(int removed, int stage, const struct stat *file) {
+/*
+ * A remote node that is not fenced can put another file under the name at any time. The mode is therefore
+ * limited according to the file that actually gets the mode.
+ */
+static bool restore_mode(int directory, const char *name, mode_t mode) {
+    struct stat copy;
+    int fd = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    bool done = fd >= 0 && fstat(fd, &copy) == 0 && !S_ISLNK(copy.st_mode) &&
+                chmod(proc_path(fd), permitted_mode(mode, S_ISDIR(copy.st_mode))) == 0;
+    if (fd >= 0) close(fd);
+    return done;
+}
+
+/* Recreates a removed file under a new name, with its contents, owner, mode and timestamps. */
+static bool make_copy(int removed, int directory, const char *name, const struct stat *file) {
     char target[PATH_MAX] = "";
     bool done = false;
-    if (S_ISDIR(file->st_mode)) done = mkdirat(stage, STAGED_NAME, 0700) == 0;
+    if (S_ISDIR(file->st_mode)) done = create_node_at(directory, name, S_IFDIR | 0700, 0) == 0;
     if (S_ISLNK(file->st_mode))
-        done = readlinkat(removed, "", target, sizeof target - 1) > 0 &&
-               symlinkat(target, stage, STAGED_NAME) == 0;
-    if (S_ISREG(file->st_mode)) done = copy_back(removed, stage);
-    bool owned = done && fchownat(stage, STAGED_NAME, file->st_uid, file->st_gid, AT_SYMLINK_NOFOLLOW) == 0;
-    if (done && !S_ISLNK(file->st_mode))
-        done = fchmodat(stage, STAGED_NAME, file->st_mode & (owned ? 07777 : 0777), 0) == 0;
-    utimensat(stage, STAGED_NAME, (struct timespec[]){file->st_atim, file->st_mtim}, AT_SYMLINK_NOFOLLOW);
+        done =
+            readlinkat(removed, "", target, sizeof target - 1) > 0 && symlinkat(target, directory, name) == 0;
+    if (S_ISREG(file->st_mode)) done = copy_back(removed, directory, name);
+    if (!done) return false;
+    bool owned = fchownat(directory, name, file->st_uid, file->st_gid, AT_SYMLINK_NOFOLLOW) == 0;
+    if (!S_ISLNK(file->st_mode)) done = restore_mode(directory, name, file->st_mode & (owned ? 07777 : 0777));
+    utimensat(directory, name, (struct timespec[]){file->st_atim, file->st_mtim}, AT_SYMLINK_NOFOLLOW);
     return done;
 }
 
@@ -230,11 +245,12 @@ static bool make_copy(int removed, int stage, const struct stat *file) {
 static bool recreate_file(int removed, int directory, const char *name, const struct stat *file) {
     struct stat stage_stat;
     char path[64];
+    if (is_temp_directory(directory)) return make_copy(removed, directory, name, file); /* never for root */
     snprintf(path, sizeof path, "%s/.krg-undo-XXXXXX", proc_path(directory));
     int stage = mkdtemp(path) != NULL ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
     if (stage < 0) return false;
     bool done = fstat(stage, &stage_stat) == 0 && stage_stat.st_uid == geteuid() &&
-                (stage_stat.st_mode & 0777) == 0700 && make_copy(removed, stage, file) &&
+                (stage_stat.st_mode & 0777) == 0700 && make_copy(removed, stage, STAGED_NAME, file) &&
                 syscall(SYS_renameat2, stage, STAGED_NAME, directory, name, RENAME_NOREPLACE) == 0;
     if (!done) unlinkat(stage, STAGED_NAME, S_ISDIR(file->st_mode) ? AT_REMOVEDIR : 0);
     close(stage);
@@ -278,7 +294,7 @@ static bool roll_back_removal(const struct change *change, int directory) {
     int removed = change->pinned == 0 ? -1 : pin_node(change->pinned);
     bool done = removed >= 0 && fstat(removed, &file) == 0;
     if (done && file.st_nlink > 0 && !S_ISDIR(file.st_mode)) { /* the file still has another hard link */
-        done = linkat(AT_FDCWD, proc_path(removed), directory, name, AT_SYMLINK_FOLLOW) == 0;
+        done = link_at(change->pinned, removed, directory, name) == 0;
     } else if (done) {
         done = recreate_file(removed, directory, name, &file);
         if (done) retarget_changes(change, &file, directory);
@@ -291,9 +307,8 @@ static bool roll_back_rename(const struct change *change, int directory) {
     int to = pin_directory(&change->to);
     struct stat file;
     if (to < 0) return false;
-    bool done =
-        fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_ino == change->ino &&
-        syscall(SYS_renameat2, to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) == 0;
+    bool done = fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_ino == change->ino &&
+                rename_at(to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) == 0;
     unpin_node(change->to.directory);
     return done;
 }

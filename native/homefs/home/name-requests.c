@@ -12,12 +12,12 @@
 #include "homefs/home/inodes.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/temp-directories.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 /*
@@ -79,7 +79,7 @@ int do_symlink(struct request *request) {
 
 static int make_directory(const struct request *request, int directory) {
     const struct fuse_mkdir_in *in = (const void *)request->argument;
-    return mkdirat(directory, request->name, in->mode & 07777);
+    return create_node_at(directory, request->name, S_IFDIR | (in->mode & 07777), 0);
 }
 
 int do_mkdir(struct request *request) {
@@ -88,7 +88,7 @@ int do_mkdir(struct request *request) {
 
 static int make_special(const struct request *request, int directory) {
     const struct fuse_mknod_in *in = (const void *)request->argument;
-    return mknodat(directory, request->name, permitted_mode(in->mode, false), in->rdev);
+    return create_node_at(directory, request->name, permitted_mode(in->mode, false), in->rdev);
 }
 
 int do_mknod(struct request *request) {
@@ -102,7 +102,7 @@ static int make_link(const struct request *request, int directory) {
         errno = -file;
         return -1;
     }
-    int result = linkat(AT_FDCWD, proc_path(file), directory, request->name, AT_SYMLINK_FOLLOW);
+    int result = link_at((uint32_t)in->oldnodeid, file, directory, request->name);
     int error = errno;
     unpin_node(in->oldnodeid);
     errno = error;
@@ -134,7 +134,7 @@ int do_unlink(struct request *request) {
     if (directory < 0) return directory;
     uint32_t pinned = pin_by_name(directory, request->name);
     int flags = request->in.opcode == FUSE_RMDIR ? AT_REMOVEDIR : 0;
-    int result = idempotent_result(request, unlinkat(directory, request->name, flags), ENOENT);
+    int result = idempotent_result(request, remove_at(directory, request->name, flags), ENOENT);
     if (result == 0) log_removal(request->in.pid, (uint32_t)request->in.nodeid, request->name, pinned);
     unpin_after_unlink(pinned, result == 0);
     unpin_node(request->in.nodeid);
@@ -156,7 +156,7 @@ static int exchange_once(const struct request *request, int from, int to) {
         request->in_flight->prior_state != number)
         return 0;
     request->in_flight->prior_state = number;
-    return (int)syscall(SYS_renameat2, from, request->name, to, request->second_name, RENAME_EXCHANGE);
+    return rename_at(from, request->name, to, request->second_name, RENAME_EXCHANGE);
 }
 
 static void update_node_name(int directory, uint32_t id, const char *name) {
@@ -168,9 +168,8 @@ static void update_node_name(int directory, uint32_t id, const char *name) {
 static int rename_between(struct request *request, int from, int to, uint32_t new_parent, uint32_t flags) {
     bool exchanged = (flags & RENAME_EXCHANGE) != 0;
     uint32_t replaced = exchanged ? 0 : pin_by_name(to, request->second_name);
-    int result = exchanged
-                     ? exchange_once(request, from, to)
-                     : (int)syscall(SYS_renameat2, from, request->name, to, request->second_name, flags);
+    int result = exchanged ? exchange_once(request, from, to)
+                           : rename_at(from, request->name, to, request->second_name, flags);
     result = idempotent_result(request, result, ENOENT);
     uint32_t parent = (uint32_t)request->in.nodeid, pid = request->in.pid;
     if (result == 0 && replaced != 0) log_removal(pid, new_parent, request->second_name, replaced);
@@ -208,8 +207,9 @@ int do_create(struct request *request) {
     int flags = home_open_flags(in->flags) | (temporary ? O_TMPFILE : O_CREAT | O_NOFOLLOW | O_NONBLOCK);
     if (!temporary && !request->is_in_doubt) flags |= (int)in->flags & O_EXCL;
     bool is_new = !temporary && inode_at(directory, request->name) == 0;
-    int file =
-        openat(directory, temporary ? "." : request->name, flags, permitted_mode(in->mode & 07777, false));
+    mode_t mode = permitted_mode(in->mode & 07777, false);
+    int file = temporary ? openat(directory, ".", flags, mode)
+                         : create_file_at(directory, request->name, flags, mode);
     int result = file < 0 ? -errno : 0;
     if (file >= 0 && is_new)
         log_creation(request->in.pid, (uint32_t)request->in.nodeid, directory, request->name);

@@ -122,7 +122,9 @@ static void add_run(const struct sandbox_config *sandbox) {
 }
 
 static void collect_layers(const struct sandbox_config *sandbox) {
-    add_layer("/proc", make_mount("proc", NOSUID_NODEV | MOUNT_ATTR_NOEXEC, NULL));
+    /* A tainted tree sees only the processes in its Landlock domain (lib/confine-guest.h). */
+    const char *const proc_options[] = {"hidepid", sandbox->is_confined ? "ptraceable" : "off", NULL};
+    add_layer("/proc", make_mount("proc", NOSUID_NODEV | MOUNT_ATTR_NOEXEC, proc_options));
     int system = clone_mount(AT_FDCWD, "/sys", true);
     if (system >= 0 && !restrict_mount(system, MOUNT_ATTR_RDONLY | NOSUID_NODEV, true)) system = -1;
     add_layer("/sys", system);

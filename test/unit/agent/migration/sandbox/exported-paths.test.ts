@@ -8,7 +8,7 @@ import {
 
 const formatExport = ({ access, inode = '0', path }: ExportedPath): string =>
   `${access.charAt(0).toLowerCase()}:${inode}:${path}`;
-const BASE = ['r:0:/usr', 'w:0:/tmp', 'w:0:/var/tmp', 'w:0:/dev/shm'];
+const BASE = ['r:0:/usr', 'p:0:/tmp', 'p:0:/var/tmp', 'p:0:/dev/shm'];
 const FILES = [
   { path: '/home/anna/bin/solver', use: 'mapped' },
   { path: '/home/anna/log', use: 'appended' },
@@ -19,7 +19,7 @@ const FILES = [
 
 test('requests write access only to working directories and to files that are open for writing', () => {
   expect(requestedExports(['/usr'], FILES, undefined).map(formatExport)).toEqual([
-    ...['r:0:/usr', 'w:0:/tmp', 'r:0:/srv', 'w:0:/var/tmp', 'w:0:/dev/shm', 'w:0:/srv/job'],
+    ...['r:0:/usr', 'p:0:/tmp', 'r:0:/srv', 'p:0:/var/tmp', 'p:0:/dev/shm', 'w:0:/srv/job'],
     ...['w:0:/home/anna/log', 'r:0:/home/anna/input', 'r:0:/home/anna/bin/solver'],
   ]);
 });

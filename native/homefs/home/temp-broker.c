@@ -1,0 +1,258 @@
+/*
+ * The broker for the temporary directories of a restricted homefs file server; see temp-broker.h. The broker
+ * runs in the server's mount namespace, with the user's credentials and CAP_SYS_ADMIN, and with /proc as its
+ * working directory. Functions that carry out a request return 0 or an errno value.
+ */
+#include "homefs/home/temp-broker.h"
+
+#include "homefs/home/exports.h"
+#include "homefs/home/proc-path.h"
+#include "homefs/mounts.h"
+#include "homefs/syscalls.h"
+#include "lib/daemon.h"
+
+#include <ctype.h>
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+const char *const TEMP_DIRECTORIES[TEMP_DIRECTORY_COUNT] = {"/tmp", "/var/tmp", "/dev/shm"};
+
+static const char MARK_NAME[] = "trusted.krg.tree";
+enum { MAX_MARK_BYTES = 64, MAX_ENTRY_PATH = NAME_MAX + 64 };
+
+/* The three forms of one temporary directory, as O_PATH descriptors. */
+struct temp_directory {
+    int real;
+    int shown;        /* in the view: read-only, with the mounts */
+    int mount_points; /* the same directory of the skeleton: writable, without the mounts */
+};
+
+static const char *own_tree_id, *user_name;
+
+static bool is_mark_of(const char *tree_id, const char *mark, ssize_t length) {
+    return length > 0 && (size_t)length == strlen(tree_id) && memcmp(mark, tree_id, (size_t)length) == 0;
+}
+
+bool is_created_by_tree(const char *path, const char *tree_id) {
+    char mark[MAX_MARK_BYTES];
+    return is_mark_of(tree_id, mark, lgetxattr(path, MARK_NAME, mark, sizeof mark));
+}
+
+static bool has_mark(int fd) {
+    char mark[MAX_MARK_BYTES];
+    return is_mark_of(own_tree_id, mark, getxattr(proc_path(fd), MARK_NAME, mark, sizeof mark));
+}
+
+static int add_mark(int fd) {
+    return setxattr(proc_path(fd), MARK_NAME, own_tree_id, strlen(own_tree_id), 0) == 0 ? 0 : errno;
+}
+
+static int open_entry(int directory, const char *name) {
+    return openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+}
+
+static void close_if_open(int fd) {
+    if (fd >= 0) close(fd);
+}
+
+static bool is_same_inode(int left, int right) {
+    struct stat first, second;
+    return fstat(left, &first) == 0 && fstat(right, &second) == 0 && first.st_dev == second.st_dev &&
+           first.st_ino == second.st_ino;
+}
+
+/* Whether an entry of the view is the tree's own, as opposed to a read-only export or an exported directory.
+ */
+static bool is_own_mount(int shown) {
+    struct stat file;
+    return is_on_writable_mount(shown) && fstat(shown, &file) == 0 &&
+           (S_ISREG(file.st_mode) || has_mark(shown));
+}
+
+static void unmount_entry(const struct temp_directory *directory, const char *name) {
+    char path[MAX_ENTRY_PATH];
+    snprintf(path, sizeof path, "%s/%s", proc_path(directory->shown), name);
+    while (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0) continue;
+    if (unlinkat(directory->mount_points, name, 0) != 0)
+        unlinkat(directory->mount_points, name, AT_REMOVEDIR);
+}
+
+static int mount_entry(const struct temp_directory *directory, const char *name, int real) {
+    struct stat file;
+    if (fstat(real, &file) != 0 ||
+        (S_ISDIR(file.st_mode) ? mkdirat(directory->mount_points, name, 0)
+                               : mknodat(directory->mount_points, name, S_IFREG, 0)) != 0)
+        return errno;
+    int mount = clone_mount(real, "", true);
+    if (mount < 0 || !restrict_mount(mount, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV, true)) close_if_open(mount);
+    else if (attach_mount(mount, open_entry(directory->shown, name))) return 0;
+    int error = errno;
+    unmount_entry(directory, name);
+    return error;
+}
+
+/*
+ * Mounts the real entry if the tree has created the entry, and unmounts an entry that has been removed or
+ * replaced. Returns 0 if the name is now the tree's own, ENOENT if the name is free, and otherwise EACCES or
+ * the error of the mount.
+ */
+static int refresh(const struct temp_directory *directory, const char *name) {
+    int real = open_entry(directory->real, name), result = real < 0 && errno == ENOENT ? ENOENT : EACCES;
+    int shown = open_entry(directory->shown, name);
+    if (shown >= 0 && !is_own_mount(shown)) {
+        result = EACCES;
+    } else if (is_same_inode(real, shown)) {
+        result = 0;
+    } else {
+        if (shown >= 0) unmount_entry(directory, name);
+        if (real >= 0 && has_mark(real)) result = mount_entry(directory, name, real);
+    }
+    close_if_open(real);
+    close_if_open(shown);
+    return result;
+}
+
+static bool is_valid_name(const char name[NAME_MAX + 1]) {
+    return memchr(name, '\0', NAME_MAX + 1) != NULL && name[0] != '\0' && strchr(name, '/') == NULL &&
+           strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+}
+
+static int refresh_listed(const struct temp_directory *directory, int listed) {
+    DIR *listing = opendir(proc_path(listed));
+    if (listing == NULL) return errno;
+    for (const struct dirent *entry; (entry = readdir(listing)) != NULL;)
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+            refresh(directory, entry->d_name);
+    closedir(listing);
+    return 0;
+}
+
+static int mark_entry(const struct temp_directory *directory, const char *name) {
+    int real = open_entry(directory->real, name), error = real < 0 ? errno : add_mark(real);
+    close_if_open(real);
+    return error;
+}
+
+/* Whether `name` ends with `word`, and the preceding character does not continue the word. */
+static bool ends_with_word(const char *name, const char *word, int (*continues_word)(int)) {
+    size_t length = strlen(name), size = strlen(word);
+    return size > 0 && size <= length && strcmp(name + length - size, word) == 0 &&
+           (size == length || !continues_word((unsigned char)name[length - size - 1]));
+}
+
+/*
+ * Programs keep per-user state under a name that ends with the user's name or UID, such as krb5cc_1000, and
+ * trust a file that the user owns. The tree must not take such a name before those programs do.
+ */
+static bool is_reserved(const char *name) {
+    char uid[16];
+    snprintf(uid, sizeof uid, "%u", getuid());
+    return ends_with_word(name, uid, isdigit) || ends_with_word(name, user_name, isalnum);
+}
+
+/* A symbolic link is never created: the user's programs would follow the link to a file outside the view. */
+static int create_entry(const struct temp_directory *directory, const char *name, mode_t mode) {
+    bool is_directory = S_ISDIR(mode);
+    if (!is_directory && !S_ISREG(mode) && !S_ISFIFO(mode) && !S_ISSOCK(mode)) return EPERM;
+    /* mkstemp(3) and mkdtemp(3) ask for a private mode, and try another random name after EEXIST. */
+    if (is_reserved(name)) return (mode & 077) == 0 ? EEXIST : EACCES;
+    if ((is_directory ? mkdirat(directory->real, name, mode & 07777)
+                      : mknodat(directory->real, name, mode & (S_IFMT | 0777), 0)) != 0)
+        return errno == EEXIST ? EACCES : errno;
+    int error = mark_entry(directory, name) ?: refresh(directory, name);
+    if (error != 0) unlinkat(directory->real, name, is_directory ? AT_REMOVEDIR : 0);
+    return error;
+}
+
+/* Renames or links an entry that is the tree's own. Replaces only another such entry. */
+static int add_name(const struct temp_directory *directory, const struct temp_request *request) {
+    const char *name = request->name, *new_name = request->new_name;
+    if (!is_valid_name(new_name) || (request->argument & ~(uint32_t)RENAME_NOREPLACE) != 0) return EINVAL;
+    int state = refresh(directory, new_name), real = directory->real;
+    if (state != 0 && state != ENOENT) return state;
+    if (state == ENOENT && is_reserved(new_name)) return EACCES;
+    int error = mark_entry(directory, name); /* an exported file has no mark yet */
+    if (error != 0) return error;
+    unsigned flags = state == ENOENT ? RENAME_NOREPLACE : request->argument;
+    if ((request->operation == TEMP_LINK ? linkat(real, name, real, new_name, 0)
+                                         : syscall(SYS_renameat2, real, name, real, new_name, flags)) != 0)
+        return errno;
+    refresh(directory, name);
+    return refresh(directory, new_name);
+}
+
+static int execute(const struct temp_directory *directory, const struct temp_request *request) {
+    if (request->operation == TEMP_REFRESH_ALL)
+        return refresh_listed(directory, directory->shown) ?: refresh_listed(directory, directory->real);
+    if (!is_valid_name(request->name)) return EINVAL;
+    int state = refresh(directory, request->name);
+    if (request->operation == TEMP_CREATE && state == ENOENT)
+        return create_entry(directory, request->name, request->argument);
+    if (state != 0) return state;
+    switch (request->operation) {
+    case TEMP_REFRESH: return 0;
+    case TEMP_CREATE: return EEXIST;
+    case TEMP_RENAME:
+    case TEMP_LINK: return add_name(directory, request);
+    case TEMP_REMOVE:
+        if (unlinkat(directory->real, request->name, (int)(request->argument & AT_REMOVEDIR)) != 0)
+            return errno;
+        unmount_entry(directory, request->name);
+        return 0;
+    default: return EINVAL;
+    }
+}
+
+static int handle_request(int view, int writable_view, const struct temp_request *request) {
+    if (request->directory >= TEMP_DIRECTORY_COUNT) return EINVAL;
+    const char *path = TEMP_DIRECTORIES[request->directory];
+    struct temp_directory directory = {.real = open_mount_point(AT_FDCWD, path),
+                                       .shown = open_mount_point(view, path + 1),
+                                       .mount_points = open_mount_point(writable_view, path + 1)};
+    bool is_usable = directory.real >= 0 && is_same_inode(directory.shown, directory.mount_points);
+    int error = is_usable ? execute(&directory, request) : EACCES;
+    close_if_open(directory.real);
+    close_if_open(directory.shown);
+    close_if_open(directory.mount_points);
+    return error;
+}
+
+static _Noreturn void run_broker(int server, const struct user *user) {
+    struct temp_request request;
+    prctl(PR_SET_NAME, "krg-temp-broker");
+    close_all_except(STDERR_FILENO + 1, &server, 1);
+    /* Only root may search the skeleton's top directory. A copy of the skeleton's mount has no submounts. */
+    int view = open_mount_point(AT_FDCWD, SKELETON_PATH "/" VIEW_NAME);
+    int writable_view = open_mount_point(clone_mount(AT_FDCWD, SKELETON_PATH, false), VIEW_NAME);
+    if (view < 0 || writable_view < 0 || !switch_credentials(user, 1ULL << CAP_SYS_ADMIN) ||
+        !allow_temp_broker_syscalls())
+        _exit(1);
+    while (read(server, &request, sizeof request) == sizeof request) {
+        struct temp_reply reply = {request.id, handle_request(view, writable_view, &request)};
+        if (write(server, &reply, sizeof reply) != sizeof reply) break;
+    }
+    _exit(0);
+}
+
+int start_temp_broker(const struct user *user, const HomefsListen *config) {
+    int ends[2];
+    const char *tree_id = own_tree_id = config->tree_id;
+    user_name = config->user_name ?: "";
+    errno = EINVAL;
+    if (tree_id == NULL || tree_id[0] == '\0' || strlen(tree_id) > MAX_MARK_BYTES ||
+        socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
+        return -1;
+    pid_t broker = fork();
+    if (broker == 0) run_broker(ends[1], user);
+    close(ends[1]);
+    return broker > 0 ? ends[0] : -1;
+}
