@@ -10,6 +10,7 @@
 
 #include <dirent.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -182,6 +183,14 @@ static char process_state(pid_t process) {
 
 bool is_zombie(pid_t process) {
     return process_state(process) == 'Z';
+}
+
+bool is_killed(pid_t process) {
+    char text[4096];
+    /* The kernel never removes SIGKILL from the set of signals that are pending for the whole process. */
+    const char *field =
+        read_proc(process, "status", text, sizeof text) > 0 ? strstr(text, "\nShdPnd:") : NULL;
+    return field != NULL && (strtoull(field + strlen("\nShdPnd:"), NULL, 16) >> (SIGKILL - 1) & 1) != 0;
 }
 
 bool is_stopped(pid_t process) {

@@ -56,5 +56,8 @@ void write_to_cgroups(const struct plan *plan, const char *file, const char *tex
 /* Returns whether the process has died but has not been reaped, for example by its tracer. */
 bool is_zombie(pid_t process);
 
+/* Returns whether SIGKILL has been sent to the process. True from the moment at which kill(2) returns. */
+bool is_killed(pid_t process);
+
 /* Returns whether the process is stopped by a signal or by its tracer. */
 bool is_stopped(pid_t process);

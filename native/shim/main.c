@@ -331,12 +331,17 @@ static void handle_release(struct shim *shim) {
 }
 
 /*
- * Sends PAUSED again if the guest is still paused. Pending child events are processed first, because the
- * agent needs the current state.
+ * Sends PAUSED again if the guest is still paused, and FAILED otherwise. The home node commits on this
+ * answer, so a killed process counts as dead even if the process has not finished exiting.
  */
 static void confirm_paused(struct shim *shim) {
     reap_children(shim);
-    if (shim->phase == PHASE_PAUSED) shim->phase_sent = false;
+    if (shim->phase != PHASE_PAUSED) return;
+    shim->phase_sent = false;
+    bool is_criu_killed = shim->restore.criu > 0 && monitor_inspect((uint32_t)shim->restore.criu).is_killed;
+    if (!is_criu_killed && !monitor_inspect(shim->plan.root).is_killed) return;
+    monitor_do(MONITOR_KILL_GUEST);
+    fail_restore(shim, -1, is_criu_killed ? "criu was killed" : "the process was killed before it started");
 }
 
 static void handle_detach(struct shim *shim) {

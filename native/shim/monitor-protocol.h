@@ -42,7 +42,8 @@ struct monitor_request {
 struct process_facts {
     bool is_below_root; /* the process is the guest's root process or a descendant of the root */
     bool is_stopped, is_zombie;
-    uid_t user; /* the effective user */
+    bool is_killed; /* the process has received SIGKILL, but may still be exiting */
+    uid_t user;     /* the effective user */
 };
 
 struct monitor_reply {

@@ -87,6 +87,7 @@ static bool inspect_process(const struct plan *plan, uint32_t pid, struct proces
     facts->is_below_root = is_descendant(pid, plan->root);
     facts->is_stopped = is_stopped((pid_t)pid);
     facts->is_zombie = is_zombie((pid_t)pid);
+    facts->is_killed = is_killed((pid_t)pid);
     return true;
 }
 

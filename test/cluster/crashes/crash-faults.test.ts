@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { defaults } from '../../../agent/platform/config/defaults';
 import { CrashLab } from '../../helpers/crash-lab';
 import { attemptMigration } from '../../helpers/crash-attempt';
+import type { JournalFixture } from '../../helpers/crash-fixtures';
 import { expectOutcome } from '../../helpers/crash-matrix';
 import { nodeOf, type MigrationKind, type Outcome, type Role } from '../../helpers/crash-table';
 import { compileFixture, eventually, scratchDirectory } from '../../helpers/migration';
@@ -52,13 +53,13 @@ async function migrateWithFault(
   step: ReplaceableStep,
   environment: string,
   expected: Outcome,
-  extraSetup: () => void = () => undefined,
+  extraSetup: (fixture: JournalFixture) => void = () => undefined,
 ): Promise<void> {
   const node = nodeOf(migration, roleOf(step));
   const observed = await attemptMigration(crashLab, program, scratch.path, {
     migration,
     expected,
-    before: () => (extraSetup(), crashLab.arm(node, step, environment)),
+    before: (fixture) => (extraSetup(fixture), crashLab.arm(node, step, environment)),
     after: () => crashLab.disarm(node, step),
   });
   expectOutcome({ expected }, observed, true);
@@ -148,16 +149,51 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (migrati
   );
 
   // On a busy machine the kill may come late, so a failpoint keeps the home node from committing until the
-  // kill has happened.
+  // kill has happened. If the restore has succeeded by then, the failpoint is released only after the home
+  // node has reached the failpoint, so that the home node always confirms the target's vote.
   test.each([3, 8, 15])('rolls back when criu restore is killed after %d ms', async (afterMs) => {
     const done = join(scratch.path, `${migration}-criu-restore-${afterMs}.done`);
     let killed: Promise<unknown> | undefined;
-    await migrateWithFault(migration, 'criu-restore', killedAfter('criu-restore', afterMs), 'source', () => {
+    const holdCommit = (fixture: JournalFixture): void => {
+      const setupResult = fixture.migrationResult;
+      const hasEnded = (): boolean => ![setupResult, undefined].includes(fixture.migrationResult);
       crashLab.arm('n1', 'home-restored', 'pause');
       killed = eventually(
-        () => Promise.resolve(existsSync(done)),
+        () => Promise.resolve(existsSync(done) && (crashLab.isReached('n1', 'home-restored') || hasEnded())),
         (isTrue) => isTrue,
       ).finally(() => crashLab.disarm('n1', 'home-restored'));
+    };
+    const environment = killedAfter('criu-restore', afterMs);
+    await migrateWithFault(migration, 'criu-restore', environment, 'source', holdCommit);
+    await killed;
+  });
+
+  // A tracer keeps the shim from reaping CRIU, which prolongs the time between a kill and its effect.
+  test('rolls back when criu restore has been killed but has not finished exiting', async () => {
+    const killer = `import ctypes, os, sys
+pid = int(sys.argv[1])
+assert ctypes.CDLL(None).ptrace(0x4206, pid, 0, 0) == 0 # PTRACE_SEIZE
+os.kill(pid, 9)
+print("killed", flush=True)
+sys.stdin.read()`;
+    const line = `exec python3 -c '${killer}' $(pgrep -o -f '[c]riu: restore --rpc')`;
+    const killSlowly = async (fixture: JournalFixture): Promise<void> => {
+      await eventually(
+        () => Promise.resolve(crashLab.isReached('n1', 'home-restored')),
+        (isTrue) => isTrue,
+      );
+      const tracer = crashLab.lab.spawn(nodeOf(migration, 'target'), ['bash', '-c', line]);
+      await tracer.waitForOutput(/killed/).finally(() => crashLab.disarm('n1', 'home-restored'));
+      await eventually(
+        () => Promise.resolve(fixture.migrationResult),
+        (result) => result !== undefined,
+      ).finally(() => tracer.stdin.end());
+    };
+    let killed: Promise<void> | undefined;
+    await migrateWithFault(migration, 'criu-restore', '', 'source', (fixture) => {
+      crashLab.arm('n1', 'home-restored', 'pause');
+      killed = killSlowly(fixture);
+      killed.catch(() => undefined); // a rejection surfaces at `await killed` below
     });
     await killed;
   });
