@@ -26,12 +26,6 @@ export const TASKS_REFUSALS = {
     summary: 'The process that runs the task exited before the task started.',
     remedy: 'Check NODE_OPTIONS and the resource limits, which the task inherits from krgrun.',
   },
-  'task-still-starting': {
-    kind: 'busy',
-    message: () => 'the task has not started yet',
-    summary: 'A task cannot migrate before it runs.',
-    remedy: 'Try again in a moment.',
-  },
   'task-node-timeout': {
     kind: 'unreachable',
     message: ({ node, seconds }: { node: string; seconds: number }) =>

@@ -127,6 +127,34 @@ test('reports why the process of a task exited before the task started', async (
   });
 });
 
+test('migrates a task that is listed but has not started yet', async () => {
+  const [go, end] = [join(cluster.directory, 'go'), join(cluster.directory, 'end-slow')];
+  const preload = `while (process.argv[1].endsWith('runner-main.js') && !require('fs').existsSync('${go}'))
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);`;
+  writeReadableFile(n1!.home, 'slow.cjs', preload);
+  const options = `NODE_OPTIONS=--require=${n1!.home}/slow.cjs`;
+  const task = n1!.spawn(
+    '/usr/bin/env',
+    options,
+    join(__dirname, '../../bin/krgrun'),
+    '--home',
+    '--task',
+    LINES,
+    end,
+  );
+  const pid = String(task.child.pid);
+  await eventually('the task is listed', async () => (await n1!.run('krgps', '-p', pid)).code === 0);
+  const migration = n1!.spawn('migrate', pid, 'n2');
+  await eventually('migrate connects', () =>
+    Promise.resolve(migration.hasEnded || hasConnected(migration.child.pid!)),
+  );
+  await n1!.output('krgps'); // gives the request time to reach the agent
+  writeReadableFile(cluster.directory, 'go', '');
+  expect(await migration.result()).toMatchObject({ code: 0, stderr: '' });
+  writeReadableFile(cluster.directory, 'end-slow', '');
+  expect(await task.result()).toMatchObject({ code: 0, stderr: '' });
+});
+
 test("runs a task in krgrun's working directory on another node", async () => {
   const source =
     "import { defineTask } from 'krg/task'; export default defineTask({ init: () => ({}), run: async () => process.cwd() });";

@@ -164,10 +164,9 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     return nextGeneration;
   }
 
-  /** Migrates the task to `node`. On failure, the task resumes on its current node from the same state. */
+  /** Migrates a started task to `node`. On failure, the task resumes on its current node from the same state. */
   async migrate(node: number, limitRunnable = 0): Promise<Result<TaskMigrationTimes>> {
     if (this.isMigrating) return refuse('migration-in-progress', { pid: this.launch.start.pid });
-    if (this.current === undefined) return refuse('task-still-starting');
     if (node === this.node) return { ok: true, value: { downtimeMs: 0, totalMs: 0 } };
     this.isMigrating = true;
     const startMs = performance.now();

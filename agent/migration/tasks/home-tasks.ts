@@ -51,6 +51,8 @@ interface TaskEntry {
   readonly uid: number;
   readonly file: string;
   readonly args: readonly string[];
+  /** Resolves when the task has started, or with the reason why the task cannot start. */
+  readonly started: Promise<Refusal | undefined>;
 }
 
 /** The process that has connected to launch a task. */
@@ -155,8 +157,12 @@ export class HomeTasks {
     const { start, send } = task.launch;
     const { pid, args } = start;
     const file = basename(start.file);
+    const started = this.placeAndStart(task).catch((error: unknown) =>
+      failure('the task could not be started', error),
+    );
     this.entries.set(pid, {
       task,
+      started,
       outerPid,
       uid,
       file,
@@ -164,9 +170,7 @@ export class HomeTasks {
     });
     task.on('ended', () => this.entries.delete(pid));
     task.on('note', (text) => this.journal.add('note', `${pid} (${file}): ${text}`, { pid }));
-    const refusal = await this.placeAndStart(task).catch((error: unknown) =>
-      failure('the task could not be started', error),
-    );
+    const refusal = await started;
     if (refusal === undefined) return;
     send({ kind: 'refused', refusalKind: refusal.kind, refusalCode: refusal.code, text: refusal.message });
     task.close();
@@ -277,7 +281,9 @@ export class HomeTasks {
     limitRunnable: number,
   ): Promise<MigrateReply> {
     const entry = this.entries.get(pid);
-    if (entry === undefined) return { refusal: toRefusalMessage(refuse('task-not-found', { pid }).error) };
+    // krgps lists a task before the task runs, so a request waits for the start.
+    if (entry === undefined || (await entry.started) !== undefined)
+      return { refusal: toRefusalMessage(refuse('task-not-found', { pid }).error) };
     const source = entry.task.node;
     const result = await entry.task.migrate(target.id, limitRunnable);
     const name = `${pid} (${entry.file})`;
