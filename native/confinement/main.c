@@ -3,11 +3,14 @@
  * agent (krgd) runs this helper as root, with thread IDs of one process. `all` also checks that each thread's
  * only seccomp filter is krgrun's. The exit status is an `enum verdict`.
  *
+ * krg-confinement cgroup PATH AGENT_PATH: detects BPF programs that apply to a cgroup but not to the agent's.
+ *
  * The kernel has no query for Landlock. However, a thread in a Landlock domain fails every ptrace access
  * check against a process outside the domain. This helper therefore creates such a process with the thread's
  * own user and group, and makes the thread call get_robust_list(2) on that process. The call passes null
  * pointers and so changes nothing: the result is EFAULT if access is granted, and EPERM otherwise.
  */
+#include "confinement/cgroup-programs.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/mappings.h"
@@ -33,7 +36,13 @@
 #include <sys/wait.h>
 
 /* Must match agent/platform/native/confinement-probe.ts. VERDICT_UNKNOWN comes with a message. */
-enum verdict { VERDICT_FREE = 0, VERDICT_UNKNOWN = 1, VERDICT_LANDLOCK = 3, VERDICT_FOREIGN_FILTER = 4 };
+enum verdict {
+    VERDICT_FREE = 0,
+    VERDICT_UNKNOWN = 1,
+    VERDICT_LANDLOCK = 3,
+    VERDICT_FOREIGN_FILTER = 4,
+    VERDICT_CGROUP_PROGRAM = 5,
+};
 
 enum {
     THREAD_TIMEOUT_S = 5,
@@ -198,8 +207,12 @@ static pid_t parse_thread(const char *text) {
 
 int main(int argc, char **argv) {
     program_name = "krg-confinement";
+    if (argc == 4 && strcmp(argv[1], "cgroup") == 0)
+        return has_added_cgroup_program(argv[2], argv[3], VERDICT_UNKNOWN) ? VERDICT_CGROUP_PROGRAM
+                                                                           : VERDICT_FREE;
     if (argc < 3 || (strcmp(argv[1], "landlock") != 0 && strcmp(argv[1], "all") != 0))
-        die(EXIT_USAGE, "usage: krg-confinement landlock|all TID... (internal to krgd)");
+        die(EXIT_USAGE,
+            "usage: krg-confinement landlock|all TID... | cgroup PATH AGENT_PATH (internal to krgd)");
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
     alarm(THREAD_TIMEOUT_S);
     pid_t outer_pid, outsider = create_outsider(parse_thread(argv[2]), &outer_pid);

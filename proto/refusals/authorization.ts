@@ -39,8 +39,15 @@ export const AUTHORIZATION_REFUSALS = {
     kind: 'cannot-move',
     message: ({ pid, confinement }: { pid: number; confinement: string }) =>
       `process ${pid} is confined by ${confinement}, which a restored process would not have`,
-    summary: 'The process is confined by Landlock, AppArmor or SELinux.',
+    summary: 'The process is confined by Landlock, AppArmor, SELinux or its cgroup.',
     remedy: 'Start the program on the node where it should run.',
+  },
+  'cgroup-unknown': {
+    kind: 'cannot-move',
+    message: ({ pid, error }: { pid: number; error: string }) =>
+      `cannot check whether process ${pid} is confined by its cgroup: ${error}`,
+    summary: 'The agent could not list the BPF programs of a cgroup.',
+    remedy: 'Try again.',
   },
   'landlock-unknown': {
     kind: 'cannot-move',

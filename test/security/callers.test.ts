@@ -42,6 +42,7 @@ const SANDBOXES = [
   ['seccomp', `${AS_USER} ${CONFINE} seccomp`, 'a seccomp filter'],
   ['Landlock', `${AS_USER} ${CONFINE} landlock`, 'a Landlock domain'],
   ['Landlock without no_new_privs', `${CONFINE} privileged-landlock ${AS_USER}`, 'a Landlock domain'],
+  ['a cgroup without network', `${CONFINE} cgroup ${AS_USER}`, 'a BPF program of its cgroup'],
   ['a mount namespace', `unshare --mount ${AS_USER}`, 'its own mnt namespace'],
   ['a network namespace', `unshare --net ${AS_USER}`, 'its own net namespace'],
   ['an IPC namespace', `unshare --ipc ${AS_USER}`, 'its own ipc namespace'],
@@ -143,9 +144,14 @@ if child == 0:
   });
 
   test.each([
-    ['set no_new_privs', `${AS_USER} ${CONFINE} landlock`, 'process-confined'],
-    ["added krgrun's filter", `${AS_USER} ${CONFINE} landlock krgrun --no-io-uring`, 'seccomp-filter'],
-  ])('is neither migrated nor checkpointed out of Landlock after it %s', async (_name, prefix, code) => {
+    ['its cgroup', `${CONFINE} cgroup ${AS_USER}`, 'process-confined'],
+    ['Landlock with no_new_privs', `${AS_USER} ${CONFINE} landlock`, 'process-confined'],
+    [
+      "Landlock with krgrun's filter",
+      `${AS_USER} ${CONFINE} landlock krgrun --no-io-uring`,
+      'seccomp-filter',
+    ],
+  ])('is neither migrated nor checkpointed out of %s', async (_name, prefix, code) => {
     const { run, pid } = await startSleeper(prefix);
     for (const command of [`migrate ${pid} n2`, `checkpoint ${pid}`])
       expect(await shell(command)).toMatchObject({ code: 1, stderr: expect.stringContaining(`[${code}]`) });

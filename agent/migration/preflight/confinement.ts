@@ -1,5 +1,5 @@
 // Preflight check for confinement that a migration or a restart would drop: a security label, or a Landlock
-// domain that an earlier probe has found (agent/migration/source/landlock-check.ts). Also refuses subordinate
+// domain that an earlier probe has found (agent/migration/source/hidden-confinement.ts). Also refuses subordinate
 // UIDs, which belong to other users on other nodes. tree-facts.ts checks namespaces and seccomp.
 import { refusal, type Refusal } from '../../../proto/errors';
 import { isConfiningLabel, readLabel } from '../../platform/linux/proc/confinement';

@@ -13,7 +13,7 @@ import { toFrozenRef, type FrozenProcess, type FrozenTree, type FrozenTrees } fr
 import { freezeWithoutLocks, type BlockingLockFinder } from './file-locks';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
 import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
-import { checkForLandlock } from './landlock-check';
+import { checkCgroups, checkForLandlock } from './hidden-confinement';
 import { findPrivateResources } from './private-resources';
 import { readPosixLocks } from '../../platform/linux/proc/machine';
 import { hasSocket, listTasks, readArgs, readFdLinks, readStat } from '../../platform/linux/proc/proc';
@@ -146,6 +146,7 @@ export async function freezeTree(
   findLock?: BlockingLockFinder,
 ): Promise<void> {
   if (tree.record.isOriginal) {
+    await checkCgroups(agent, root);
     await gatherInFreezeCgroup(agent, frozen, tree, root);
     stepTimer?.end('cgroup');
   }

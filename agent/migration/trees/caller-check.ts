@@ -16,7 +16,7 @@ import {
 } from '../../platform/linux/proc/confinement';
 import { readProcLink, readStat } from '../../platform/linux/proc/proc';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
-import { probeConfinement } from '../../platform/native/confinement-probe';
+import { probeCgroup, probeConfinement } from '../../platform/native/confinement-probe';
 import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';
 import { namespaceReferenceOf } from './tree-sandbox';
 import { reportedUserName } from '../../platform/linux/user-names';
@@ -141,11 +141,16 @@ export class CallerCheck {
     if ((access === 'list' && !context.hasNoNewPrivs) || this.hasVerifiedFilter(pid, context))
       return undefined;
     const scope = access === 'control' && this.hasAddedFilter(context) ? 'all' : 'landlock';
-    const found = await probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks }, scope);
-    if ('error' in found) return refusal('confinement-unknown', { error: found.error });
-    return found.confinement === undefined
-      ? undefined
-      : refusal('caller-confined', { confinement: found.confinement });
+    const results = await Promise.all([
+      probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks }, scope),
+      ...(access === 'control' ? [probeCgroup(this.agent, pid)] : []),
+    ]);
+    for (const found of results) {
+      if ('error' in found) return refusal('confinement-unknown', { error: found.error });
+      if (found.confinement !== undefined)
+        return refusal('caller-confined', { confinement: found.confinement });
+    }
+    return undefined;
   }
 
   private hasAddedFilter({ seccompFilters }: SecurityContext): boolean {

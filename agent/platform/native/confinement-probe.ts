@@ -1,16 +1,22 @@
 // Runs the helper krg-confinement, which finds the confinement that /proc does not show: a Landlock domain,
-// or a seccomp filter other than krgrun's. The helper stops each thread briefly with ptrace.
+// a seccomp filter other than krgrun's, or a BPF program of a cgroup. For the first two, the helper stops each
+// thread briefly with ptrace.
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Cgroups } from '../linux/cgroups';
 import { execFile, ProgramFailure } from '../linux/child-process';
+import { attempt } from '../linux/proc/proc';
 
 const BACKSTOP_TIMEOUT_MS = 30_000; // the helper itself gives up on a thread after 5 s
 const MAX_REMEMBERED_PROCESSES = 4096;
+const CGROUP_RESULT_TTL_MS = 5_000;
 
 /** The descriptions of the helper's findings, by exit status (native/confinement/main.c). */
 export const LANDLOCK = 'a Landlock domain';
 const FINDINGS: ReadonlyMap<number | null, string> = new Map([
   [3, LANDLOCK],
   [4, 'a seccomp filter'],
+  [5, 'a BPF program of its cgroup, as from IPAddressDeny= or DeviceAllow='],
 ]);
 
 /** A process in the agent's PID namespace. The start time distinguishes successive holders of the PID. */
@@ -24,6 +30,8 @@ export type ProbeResult = { readonly confinement: string | undefined } | { reado
 
 const running = new Map<number, { readonly args: string; readonly result: Promise<ProbeResult> }>();
 const knownLandlocked = new Map<number, number>();
+/** Recent results by the cgroup's inode number, which the kernel never reuses. */
+const cgroupResults = new Map<bigint, Promise<ProbeResult>>();
 
 /** Returns whether an earlier probe found the process in a Landlock domain, which a process cannot leave. */
 export function isKnownLandlocked({ outerPid, startTicks }: ProcessIdentity): boolean {
@@ -55,6 +63,29 @@ export async function probeConfinement(
     return found;
   });
   running.set(outerPid, { args: `${startTicks} ${args.join(' ')}`, result });
+  return result;
+}
+
+/**
+ * Checks whether a process's cgroup has a BPF program that the agent's cgroup lacks. The result may be a few
+ * seconds old. Never rejects.
+ */
+export async function probeCgroup(
+  { cgroups, nativeDirectory }: { readonly cgroups: Cgroups; readonly nativeDirectory: string },
+  outerPid: number,
+): Promise<ProbeResult> {
+  const [path, agentPath] = [cgroups.plainPathOf(outerPid), cgroups.plainPathOf(process.pid)];
+  const inode = path === undefined ? undefined : attempt(() => statSync(path, { bigint: true }).ino);
+  if (path === undefined || agentPath === undefined || inode === undefined)
+    return { error: 'its cgroup no longer exists' };
+  if (path === agentPath) return { confinement: undefined };
+  const recent = cgroupResults.get(inode);
+  if (recent !== undefined) return recent;
+  const result = runHelper(nativeDirectory, ['cgroup', path, agentPath]).then((found) => {
+    setTimeout(() => cgroupResults.delete(inode), 'error' in found ? 0 : CGROUP_RESULT_TTL_MS).unref();
+    return found;
+  });
+  cgroupResults.set(inode, result);
   return result;
 }
 

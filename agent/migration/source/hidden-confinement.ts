@@ -1,4 +1,6 @@
-// Keeps processes in a Landlock domain from being dumped, because CRIU would restore them without the domain.
+// Keeps a tree from being dumped if /proc does not show its confinement, and a restore would drop it: a Landlock
+// domain, or a BPF program of a cgroup.
+//
 // An unprivileged process needs no_new_privs to enter a domain, and krgrun's seccomp filter blocks Landlock.
 // Only a process with no_new_privs and without a filter therefore needs a probe. The preflight refuses all
 // other filters.
@@ -6,14 +8,30 @@ import { refusal, RefusalError } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { listTasks, readStatusText } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { probeConfinement } from '../../platform/native/confinement-probe';
+import { probeCgroup, probeConfinement } from '../../platform/native/confinement-probe';
 import { hasEnded } from '../preflight/tree-facts';
 import { recordRunningWait } from './thread-waits';
 
-type Dependencies = Pick<AgentContext, 'nativeDirectory' | 'sleepTimes' | 'table'>;
+type Dependencies = Pick<AgentContext, 'cgroups' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
 
 /**
- * Probes the running tree, just before the freeze. Returns a function to call after the freeze, which fails if
+ * Probes the cgroups of a tree that has not left them for a freeze cgroup yet.
+ *
+ * @throws {RefusalError} if a cgroup restricts a process, or cannot be probed
+ */
+export async function checkCgroups(agent: Dependencies, root: NodeProcess): Promise<void> {
+  for (const process of agent.table.treeOf(root)) {
+    const { pid, outerPid } = process;
+    const found = await probeCgroup(agent, outerPid);
+    if ('error' in found && !hasEnded(process))
+      throw new RefusalError(refusal('cgroup-unknown', { pid, error: found.error }));
+    if ('confinement' in found && found.confinement !== undefined)
+      throw new RefusalError(refusal('process-confined', { pid, confinement: found.confinement }));
+  }
+}
+
+/**
+ * Probes the running tree for Landlock, just before the freeze. Returns a function to call after the freeze, which fails if
  * a process has come to need a probe in the meantime.
  *
  * @throws {RefusalError} if a process is in a Landlock domain, or cannot be probed
