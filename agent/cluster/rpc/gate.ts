@@ -42,10 +42,12 @@ import { printable } from '../../../proto/printable';
 import { sanitizeMessage, validateMessage } from '../../../proto/validate';
 import { scanMessage } from '../../../proto/wire-scan';
 import { installMessageSplitter } from './grpc-framing';
+import { installStreamGuard } from './grpc-streams';
 import { addServices, type ServiceBinding } from './handlers';
 import { budgetOf, isRestricted, type Sender } from './peer-budget';
 
 installMessageSplitter();
+installStreamGuard();
 
 /** Applies to a call whose caller has set no deadline, unless the call is open-ended. */
 const DEFAULT_TIMEOUT_MS = 60_000;

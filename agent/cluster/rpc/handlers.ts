@@ -109,8 +109,10 @@ function catchEventErrors(handle: Handler): Handler {
   };
 }
 
+// grpc-js throws, where nothing can catch the exception, if the details contain a lone surrogate.
 function toInternalError(error: unknown): CallError {
-  return { code: status.INTERNAL, details: error instanceof Error ? error.message : String(error) };
+  const details = error instanceof Error ? error.message : String(error);
+  return { code: status.INTERNAL, details: details.replace(/\p{Cs}/gu, '?') };
 }
 
 /** Adapts a function to a unary handler. An exception or rejection fails the call with `INTERNAL`. */
