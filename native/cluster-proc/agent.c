@@ -6,10 +6,6 @@
 #include "cluster-proc/agent.h"
 
 #include "lib/agent-socket.h"
-#include "lib/frames.h"
-
-#include <stdio.h>
-#include <sys/socket.h>
 
 /*
  * The agent waits at most 1 s for an unresponsive node, and then replies without fresh data from that node.
@@ -21,9 +17,6 @@ int view_connect(void) {
     return connect_to_agent("view.sock", RESPONSE_TIMEOUT_S);
 }
 
-char *view_request(int connection, const char *request, size_t *size) {
-    char line[512];
-    int count = snprintf(line, sizeof line, "%s\n", request);
-    if (send(connection, line, (size_t)count, MSG_NOSIGNAL) != count) return NULL;
-    return receive_message(connection, MAX_RESPONSE_BYTES, size);
+bool view_request(int connection, enum frame_type type, const void *request, struct frame *reply) {
+    return send_control(connection, type, request) && receive_frame(connection, MAX_RESPONSE_BYTES, reply);
 }

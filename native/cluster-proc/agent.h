@@ -4,13 +4,13 @@
  * agent/api/procfs/server.ts.
  */
 #pragma once
-#include <stddef.h>
+#include "lib/control.h"
 
 /* Connects to the local agent. Returns the socket, or -1 with errno. */
 int view_connect(void);
 
 /*
- * Sends `request`, one line without the newline, and waits for the response. Returns the response, which the
- * caller frees, and stores its length in `size`. Returns NULL with errno on an error or a timeout.
+ * Sends a request, and waits for the reply, which is valid until the next call. Returns false with errno on
+ * an error or a timeout.
  */
-char *view_request(int connection, const char *request, size_t *size);
+bool view_request(int connection, enum frame_type type, const void *request, struct frame *reply);

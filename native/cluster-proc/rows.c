@@ -1,21 +1,21 @@
 /*
  * Parses a "view": the local agent's snapshot of all processes in the cluster, with one row per process or
  * thread. Also looks up rows by PID and formats the /proc/PID files from a row. Used by krg-proc-view and
- * krg-procfs. The wire format is defined in agent/api/procfs/row-format.ts and sections.ts.
+ * krg-procfs. The wire format is defined in proto/native/control.proto and agent/api/procfs/row-format.ts.
  *
  * Rows and file names originate on other nodes, which may be hostile. The parser drops an invalid row or file
  * and keeps the rest, so that one node cannot hide the processes of the others.
  */
 #include "cluster-proc/rows.h"
 
-#include "lib/frames.h"
+#include "lib/control.h"
 
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { SECTION_NODE = 1, SECTION_TEXT = 2 };
+enum { MAX_TEXT_PATH_BYTES = 255 };
 
 /*
  * The read permissions match the kernel's /proc. Mode 0777 marks a symbolic link.
@@ -88,15 +88,20 @@ static bool read_rows(struct view *view, const struct view_node *node, struct re
     return true;
 }
 
-static bool read_node(struct view *view, struct reader *reader, size_t *capacity) {
+static struct slice to_slice(ProtobufCBinaryData bytes) {
+    return (struct slice){bytes.len == 0 ? "" : (const char *)bytes.data, (uint32_t)bytes.len};
+}
+
+static bool read_node(struct view *view, const NodeRows *from, size_t *capacity) {
     if (view->node_count == MAX_NODES) return false;
     struct view_node *node = &view->nodes[view->node_count++];
-    node->id = read_u8(reader);
-    node->unresponsive = read_u8(reader) != 0;
-    node->start_time_offset = read_double(reader);
-    node->cpu_base = read_u32(reader);
-    read_field(reader, node->name, read_u8(reader));
-    return reader->ok && read_rows(view, node, reader, capacity);
+    *node = (struct view_node){.id = from->id,
+                               .unresponsive = from->is_stale,
+                               .start_time_offset = from->shift_ticks,
+                               .cpu_base = from->cpu_base};
+    copy_slice(to_slice(from->name), node->name, sizeof node->name);
+    struct reader reader = make_reader((const unsigned char *)to_slice(from->rows).text, from->rows.len);
+    return read_rows(view, node, &reader, capacity);
 }
 
 /* Removes `prefix` from the start of `slice`. Returns false if the slice does not start with the prefix. */
@@ -118,31 +123,22 @@ static bool skip_node_name(struct slice *path) {
 /* Accepts FILE, local/FILE and nodes/NAME/FILE for the files in agent/platform/linux/proc/view-files.ts. */
 static bool is_valid_text_path(struct slice path) {
     static const char *const FILES[] = {"stat", "meminfo", "loadavg", "uptime", "cpuinfo", "vmstat"};
+    if (path.length > MAX_TEXT_PATH_BYTES) return false;
     if (!skip_prefix(&path, "local/") && skip_prefix(&path, "nodes/") && !skip_node_name(&path)) return false;
     for (size_t i = 0; i < sizeof FILES / sizeof *FILES; i++)
         if (path.length == strlen(FILES[i]) && memcmp(path.text, FILES[i], path.length) == 0) return true;
     return false;
 }
 
-static bool read_text_section(struct view *view, struct reader *reader) {
-    struct slice path = read_slice(reader, read_u8(reader));
-    struct slice text = read_slice(reader, (uint32_t)bytes_left(reader));
-    if (reader->ok && is_valid_text_path(path) && view->text_count < MAX_TEXTS)
-        view->texts[view->text_count++] = (struct view_text){path, text};
-    return reader->ok;
-}
-
-static bool read_sections(struct view *view, size_t size) {
-    struct reader reader = make_reader((const unsigned char *)view->bytes, size);
+static bool read_message(struct view *view, const ProcView *message) {
     size_t capacity = 0;
-    while (reader.ok && bytes_left(&reader) > 0) {
-        uint8_t kind = read_u8(&reader);
-        struct reader section = read_block(&reader, read_u32(&reader));
-        if (!section.ok) return false;
-        if (kind == SECTION_NODE && !read_node(view, &section, &capacity)) return false;
-        if (kind == SECTION_TEXT && !read_text_section(view, &section)) return false;
+    for (size_t i = 0; i < message->n_nodes; i++)
+        if (!read_node(view, message->nodes[i], &capacity)) return false;
+    for (size_t i = 0; i < message->n_files && view->text_count < MAX_TEXTS; i++) {
+        const struct view_text file = {to_slice(message->files[i]->path), to_slice(message->files[i]->text)};
+        if (is_valid_text_path(file.path)) view->texts[view->text_count++] = file;
     }
-    return reader.ok;
+    return true;
 }
 
 /*
@@ -172,10 +168,10 @@ static void drop_duplicates(struct view *view) {
     view->row_count = unique_count;
 }
 
-bool view_parse(struct view *view, char *bytes, size_t size) {
+bool view_parse(struct view *view, const unsigned char *bytes, size_t size) {
     memset(view, 0, sizeof *view);
-    view->bytes = bytes;
-    if (!read_sections(view, size)) {
+    view->message = proc_view__unpack(NULL, size, bytes);
+    if (view->message == NULL || !read_message(view, view->message)) {
         view_free(view);
         return false;
     }
@@ -186,7 +182,7 @@ bool view_parse(struct view *view, char *bytes, size_t size) {
 
 void view_free(struct view *view) {
     free(view->rows);
-    free(view->bytes);
+    free_control(view->message);
     memset(view, 0, sizeof *view);
 }
 

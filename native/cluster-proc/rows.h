@@ -1,9 +1,11 @@
 /*
  * Parses a "view": the local agent's snapshot of all processes in the cluster, with one row per process or
  * thread. Also looks up rows by PID and formats the /proc/PID files from a row. Used by krg-proc-view and
- * krg-procfs. The wire format is defined in agent/api/procfs/row-format.ts and sections.ts.
+ * krg-procfs. The wire format is defined in proto/native/control.proto and agent/api/procfs/row-format.ts.
  */
 #pragma once
+#include "control.pb-c.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -69,7 +71,7 @@ struct view_text {
 };
 
 struct view {
-    char *bytes;
+    ProcView *message; /* holds the bytes of all slices */
     struct view_node nodes[MAX_NODES];
     struct view_row *rows; /* sorted by process, main thread first */
     struct view_text texts[MAX_TEXTS];
@@ -77,10 +79,10 @@ struct view {
 };
 
 /*
- * Parses the agent's response into `view`, which takes ownership of `bytes`. Returns false and leaves the
+ * Parses an encoded ProcView into `view`. Returns false and leaves the
  * view empty if the response is malformed.
  */
-bool view_parse(struct view *view, char *bytes, size_t size);
+bool view_parse(struct view *view, const unsigned char *bytes, size_t size);
 
 void view_free(struct view *view);
 

@@ -23,8 +23,7 @@
 #include <string.h>
 #include <unistd.h>
 
-static const int SEE_LOCAL_PROC_STAT = 9;  /* bit number in proto/capabilities.ts */
-static const char REFUSED[] = "refused: "; /* replaces a view; the reason follows */
+static const int SEE_LOCAL_PROC_STAT = 9; /* bit number in proto/capabilities.ts */
 
 /* A krg command and the standard tool that the command wraps. */
 struct tool {
@@ -58,18 +57,31 @@ static bool sees_local_metrics(void) {
     return ((owner == (unsigned)getpid() ? effective : inherited) >> SEE_LOCAL_PROC_STAT & 1) != 0;
 }
 
-static struct encoded_view fetch_view(const char *request) {
-    size_t size;
+/* Stores the names of the optional data that the tool needs, and returns their number. */
+static size_t list_kinds(const struct needs *needs, char **kinds) {
+    size_t count = 0;
+    if (needs->threads) kinds[count++] = "threads";
+    if (needs->machine) kinds[count++] = "machine";
+    if (needs->wchan) kinds[count++] = "wchan";
+    if (needs->everything && geteuid() == 0) kinds[count++] = "restricted";
+    for (unsigned i = 0; needs->everything && i < PART_COUNT - PART_FILES; i++)
+        kinds[count++] = control_string(view_files[i].name);
+    return count;
+}
+
+static struct encoded_view fetch_view(const struct needs *needs) {
+    char *kinds[4 + PART_COUNT - PART_FILES];
+    struct frame reply;
     int agent = view_connect();
     if (agent < 0 && (errno == ENOENT || errno == ECONNREFUSED))
         die(EXIT_REFUSED, "%s", explain_absent_agent());
     if (agent < 0) die(EXIT_REFUSED, "cannot connect to the agent on this node: %m");
-    char *response = view_request(agent, request, &size);
-    if (response == NULL) die(EXIT_REFUSED, "the agent on this node did not respond: %m");
+    if (!view_request(agent, FRAME_VIEW,
+                      CONTROL(view_request, .n_kinds = list_kinds(needs, kinds), .kinds = kinds), &reply))
+        die(EXIT_REFUSED, "the agent on this node did not respond: %m");
     close(agent);
-    if (size > strlen(REFUSED) && memcmp(response, REFUSED, strlen(REFUSED)) == 0)
-        die(EXIT_REFUSED, "%.*s", (int)(size - strlen(REFUSED)), response + strlen(REFUSED));
-    return (struct encoded_view){response, size};
+    if (reply.type == FRAME_VIEW_REFUSED) die(EXIT_REFUSED, "%s", UNPACK_OR_DIE(failure, &reply)->reason);
+    return (struct encoded_view){reply.payload, reply.size};
 }
 
 /*
@@ -87,16 +99,6 @@ static bool uses_rootless_agent(void) {
     return access(path, F_OK) == 0;
 }
 
-/* Formats the request to the agent, which lists the optional data that the tool needs. */
-static void format_request(char *request, size_t size, const struct needs *needs) {
-    size_t length = (size_t)snprintf(request, size, "view kinds=%s%s%s", needs->threads ? "threads," : "",
-                                     needs->machine ? "machine," : "", needs->wchan ? "wchan," : "");
-    if (needs->everything && geteuid() == 0)
-        length += (size_t)snprintf(request + length, size - length, "restricted,");
-    for (unsigned i = 0; needs->everything && i < PART_COUNT - PART_FILES && length < size; i++)
-        length += (size_t)snprintf(request + length, size - length, "%s,", view_files[i].name);
-}
-
 /* Adds a library from native/build to LD_PRELOAD. Needs /proc/self/exe, so call before /proc is replaced. */
 static void preload(const char *library) {
     char list[12800];
@@ -112,11 +114,9 @@ static void preload_owners(void) {
 }
 
 _Noreturn static void run_with_snapshot(char **command, struct needs needs) {
-    char request[400];
     const struct view_self self = {(uint32_t)getpid(), command[0], command};
     bool local = sees_local_metrics();
-    format_request(request, sizeof request, &needs);
-    struct encoded_view view = fetch_view(request);
+    struct encoded_view view = fetch_view(&needs);
     preload_owners();
     int real_proc;
     write_snapshot(view, enter_empty_view(&real_proc), &self,
@@ -141,7 +141,7 @@ static void preload_steering(void) {
 
 _Noreturn static void run_with_live_view(char **command) {
     bool local = sees_local_metrics();
-    size_t name_length = inspect_nodes(fetch_view("view kinds="));
+    size_t name_length = inspect_nodes(fetch_view(&(struct needs){.threads = false}));
     preload_steering();
     preload_owners();
     enter_live_view(local);

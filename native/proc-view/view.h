@@ -47,7 +47,7 @@ void mount_cpu_directories(void);
 
 /* The agent's response, which contains data from other nodes. */
 struct encoded_view {
-    char *bytes;
+    const unsigned char *bytes;
     size_t size;
 };
 

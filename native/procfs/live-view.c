@@ -35,19 +35,13 @@ static bool is_requested(unsigned kind, long now) {
     return requested_ms[kind] != 0 && now - requested_ms[kind] < KIND_RETENTION_MS;
 }
 
-static void format_request(char *request, size_t size, long now) {
-    size_t length = (size_t)snprintf(request, size, "view kinds=");
-    for (unsigned kind = PART_FILES; kind < KIND_COUNT; kind++)
-        if (is_requested(kind, now) && length < size)
-            length += (size_t)snprintf(request + length, size - length, "%s,", kind_name(kind));
-}
-
-static char *call_agent(const char *request, size_t *size) {
+/* Returns whether the agent has sent a regular reply, which is valid until the next call. */
+static bool call_agent(enum frame_type type, const void *request, struct frame *reply) {
     int agent = connect_through_broker();
-    if (agent < 0) return NULL;
-    char *response = view_request(agent, request, size);
+    if (agent < 0) return false;
+    const bool has_reply = view_request(agent, type, request, reply) && reply->type == type;
     close(agent);
-    return response;
+    return has_reply;
 }
 
 /* Without the agent, only old data is available, so all nodes are marked as unresponsive. */
@@ -57,18 +51,19 @@ static void mark_stale(long now) {
 }
 
 /* Parses directly into `current`. A view cannot be copied: its rows (one per process) point into the view. */
-static bool replace_view(char *response, size_t size) {
+static bool replace_view(const struct frame *reply) {
     view_free(&current);
-    return view_parse(&current, response, size);
+    return view_parse(&current, reply->payload, reply->size);
 }
 
 static void refresh_view(long now) {
-    char request[400];
-    size_t size;
+    char *kinds[KIND_COUNT];
+    ViewRequest *request = CONTROL(view_request, .kinds = kinds);
+    struct frame reply;
     if (now - failed_ms < FAILURE_BACKOFF_MS) return;
-    format_request(request, sizeof request, now);
-    char *response = call_agent(request, &size);
-    if (response == NULL || !replace_view(response, size)) {
+    for (unsigned kind = PART_FILES; kind < KIND_COUNT; kind++)
+        if (is_requested(kind, now)) kinds[request->n_kinds++] = control_string(kind_name(kind));
+    if (!call_agent(FRAME_VIEW, request, &reply) || !replace_view(&reply)) {
         mark_stale(now_ms());
         return;
     }
@@ -109,39 +104,41 @@ bool may_reader_access(uint32_t tid, uint32_t uid, uint32_t machine) {
     long now = now_ms();
     if (cached->tid == tid && cached->uid == uid && cached->machine == machine && now < cached->until_ms)
         return cached->is_allowed;
-    char request[96], *response = NULL;
-    size_t size;
-    uint32_t error = 0;
-    snprintf(request, sizeof request, "reader tid=%u uid=%u node=%u", tid, uid, machine);
-    if (now - failed_ms >= FAILURE_BACKOFF_MS && (response = call_agent(request, &size)) == NULL)
-        mark_stale(now_ms());
-    if (response == NULL)
+    struct frame reply;
+    const bool may_ask = now - failed_ms >= FAILURE_BACKOFF_MS;
+    if (!may_ask || !call_agent(FRAME_VIEW_READER,
+                                CONTROL(view_reader, .tid = tid, .uid = uid, .node = machine), &reply)) {
+        if (may_ask) mark_stale(now_ms());
         return !is_private; /* without the agent, the public part of the last view remains */
-    memcpy(&error, response, size < sizeof error ? 0 : sizeof error);
-    free(response);
-    *cached = (struct verdict){tid, uid, machine, size >= sizeof error && error == 0, now + VERDICT_CACHE_MS};
+    }
+    ReaderVerdict *verdict = UNPACK(reader_verdict, &reply);
+    *cached =
+        (struct verdict){tid, uid, machine, verdict != NULL && verdict->is_allowed, now + VERDICT_CACHE_MS};
+    free_control(verdict);
     return cached->is_allowed;
 }
 
 const char *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid) {
-    static char *response;
+    static ViewFile *file;
+    static char *text;
     static uint32_t pid;
     static long cached_ms;
-    static size_t size;
     long now = now_ms();
-    if (response == NULL || pid != row->pid || now - cached_ms > DESCRIPTOR_CACHE_MS) {
-        char request[128];
-        snprintf(request, sizeof request, "file node=%u pid=%u tid=0 name=fd", row->node->id, row->pid);
-        free(response);
-        response = call_agent(request, &size);
+    if (file == NULL || pid != row->pid || now - cached_ms > DESCRIPTOR_CACHE_MS) {
+        const ViewFileRequest *request =
+            CONTROL(view_file_request, .node = row->node->id, .pid = row->pid, .name = "fd");
+        struct frame reply;
+        free_control(file);
+        free(text);
+        file = call_agent(FRAME_VIEW_FILE, request, &reply) ? UNPACK(view_file, &reply) : NULL;
+        text = file == NULL || file->text.len == 0 ? strdup("")
+                                                   : strndup((char *)file->text.data, file->text.len);
         pid = row->pid;
         cached_ms = now;
     }
-    if (response == NULL || size < 12) return NULL;
-    uint32_t header[3];
-    memcpy(header, response, sizeof header);
-    *uid = header[1];
-    *gid = header[2];
-    errno = (int)header[0];
-    return errno == 0 ? response + 12 : NULL;
+    if (file == NULL) return NULL;
+    *uid = file->uid;
+    *gid = file->gid;
+    errno = (int)file->error;
+    return errno == 0 ? text : NULL;
 }

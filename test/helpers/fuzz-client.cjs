@@ -264,23 +264,25 @@ const frame = fc
     header.writeUInt8(type, 4);
     return Buffer.concat([header, bytes]);
   });
-const token = fc.oneof(
-  text,
-  fc.constantFrom(
-    'map',
-    'view',
-    'file',
-    'pid=1',
-    'pid=131173',
-    'node=2',
-    'node=NaN',
-    'kinds=threads,environ',
-    'name=fd',
-    'tid=0',
-    '99999999999',
-  ),
-);
-const line = fc.array(token, { maxLength: 8 }).map((tokens) => `${tokens.join(' ')}\n`);
+const viewId = fc.constantFrom(0, 1, 2, 131173, 2 ** 32 - 1);
+const viewName = fc.oneof(fc.constantFrom('threads', 'environ', 'fd', '../1/environ'), fc.string());
+const viewFrame = fc
+  .tuple(
+    fc.constantFrom(
+      [FRAME.view, 'ViewRequest'],
+      [FRAME.viewFile, 'ViewFileRequest'],
+      [FRAME.viewReader, 'ViewReader'],
+    ),
+    fc.record({
+      kinds: fc.array(viewName),
+      name: viewName,
+      node: viewId,
+      pid: viewId,
+      tid: viewId,
+      uid: viewId,
+    }),
+  )
+  .map(([[type, name], fields]) => encodeFrame(type, encodeControl(name, fields)));
 
 const nodeText = fc.constantFrom('', '2', 'NaN', 'all', 'n1,n9');
 const FLAGS = ['locked', 'filtered', 'survive', 'holdOutput', 'allowUntrusted', 'nodeFiles', 'nodeNetwork'];
@@ -323,7 +325,7 @@ async function fuzzRaw(open, piece, number) {
     for (const name of ['run.sock', 'view.sock', 'krgd.sock'])
       await fuzzRaw(
         () => net.connect(`/run/krg/${name}`),
-        name === 'run.sock' ? fc.oneof(runFrame, frame) : line,
+        fc.oneof(name === 'run.sock' ? runFrame : viewFrame, frame),
         lines,
       );
   process.stdout.write(`${JSON.stringify(counters)}\n`);

@@ -3,6 +3,7 @@
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
 import type { CommandResult } from '../helpers/running';
+import { fileRequest } from '../helpers/view-requests';
 
 const USERS = { anna: 2101, bob: 2102, carl: 2103, dora: 2104, emil: 2105 };
 const TASK = '/srv/task.mjs';
@@ -121,7 +122,7 @@ describe('a UID that belongs to different users on two nodes', () => {
     const client = `
 import socket
 agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock")
-agent.sendall(b"file node=2 pid=${pid} tid=0 name=environ\\n")
+agent.sendall(${fileRequest(2, pid, 'environ')})
 print(agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), socket.MSG_WAITALL))`;
     const readers = `krgps -p ${pid} eww; cat /run/krg/proc/${pid}/environ; python3 -c '${client}'`;
     expect((await asRoot('n1', readers)).split('SECRET=canary')).toHaveLength(4);

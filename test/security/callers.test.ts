@@ -9,6 +9,7 @@ import { launchClaims, programState } from '../helpers/launch-claims';
 import { startLab, type Lab } from '../helpers/lab';
 import { runFrame } from '../helpers/run-options';
 import type { CommandResult, TestProcess } from '../helpers/running';
+import { viewRequest } from '../helpers/view-requests';
 
 const CONFINE = `python3 ${join(__dirname, '../fixtures/confine.py')}`;
 const AS_USER = setprivFor(ATTACKER).join(' ');
@@ -123,7 +124,7 @@ if os.fork() > 0:
     print(os.getpid(), flush=True)
     os._exit(0)
 os.dup2(os.open("${REPLY}", os.O_WRONLY | os.O_CREAT), 1)
-agent.sendall(b"view kinds=environ\\n")
+agent.sendall(${viewRequest('environ')})
 agent.settimeout(20)
 print(agent.recv(64, socket.MSG_WAITALL) + agent.recv(4096))`;
     const reuse = `
@@ -163,7 +164,7 @@ if child == 0:
     const { pid } = bystander;
     const viewClient = `
 import socket, sys
-agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock"); agent.sendall(b"view kinds=environ\\n")
+agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock"); agent.sendall(${viewRequest('environ')})
 view = agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), socket.MSG_WAITALL)
 print("listed" if b"sleep" in view else "", "canary" if b"SECRET=" + b"canary" in view else "")`;
     const readers = `python3 -c "$0"; cat /run/krg/proc/${pid}/environ; readlink -v /run/krg/proc/${pid}/fd/0`;
@@ -314,7 +315,7 @@ test('gives a user no other UIDs in the namespace of krgps, which still shows ev
   const request = `
 import ctypes, socket
 assert ctypes.CDLL(None).unshare(0x10000000) == 0
-agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock"); agent.sendall(b"map\\n"); agent.recv(99)
+agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock"); agent.sendall(b"map\\n"); agent.shutdown(socket.SHUT_WR); agent.recv(99)
 print(repr(open("/proc/self/uid_map").read()))`;
   expect((await shell(`${AS_USER} python3 -c '${request}'`)).stdout).toBe("''\n");
   const asOther = setprivFor(ATTACKER + 1).join(' ');

@@ -7,6 +7,8 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { encodeRow, type ViewRow } from '../../agent/api/procfs/row-format';
 import { encodeView } from '../../agent/api/procfs/sections';
+import { encodeControl } from '../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
 import { asUser, startAsUser } from '../helpers/attacker';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
@@ -18,7 +20,7 @@ const UID = { router: 65_532, pages: 65_531, clusterProc: 65_530 };
 const FORGED_SOCKET = '/run/forged-view.sock';
 const MARKER = '/run/written-by-another-node';
 const HONEST_PID = 140_001;
-const ACCESS_GRANTED = Buffer.from([4, 0, 0, 0, 0, 0, 0, 0]); // a length, and an errno of 0
+const ACCESS_GRANTED = encodeFrame(FRAME.viewReader, encodeControl('ReaderVerdict', { isAllowed: true }));
 let lab: Lab;
 let forger: Server;
 let forgedView: Buffer;
@@ -28,7 +30,7 @@ beforeAll(async () => {
   forger = createServer((socket) =>
     socket
       .on('error', () => undefined)
-      .once('data', (request) => socket.end(request.includes('reader') ? ACCESS_GRANTED : forgedView)),
+      .once('data', (request) => socket.end(request[4] === FRAME.viewReader ? ACCESS_GRANTED : forgedView)),
   ).listen(fileOf('n1', FORGED_SOCKET));
   await once(forger, 'listening');
 });
@@ -70,7 +72,7 @@ function forge(rows: readonly Buffer[], files: Record<string, string> = {}, name
   const texts = new Map(Object.entries({ meminfo: 'MemTotal: 1024 kB\nMemFree: 1 kB\n', ...files }));
   const node = { id: 2, name, isStale: true, cpus: 1, rows: [rowOf(HONEST_PID), ...rows], texts };
   const view = encodeView([node], 1, { uptimeMs: 1000, nowMs: Date.now() }, () => 0);
-  forgedView = Buffer.concat([Buffer.from(Uint32Array.of(view.length).buffer), view]);
+  forgedView = encodeFrame(FRAME.view, view);
 }
 
 /** Runs a script as root on n1, in a mount namespace in which the forger answers instead of the agent. */

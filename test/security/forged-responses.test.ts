@@ -7,6 +7,7 @@ import { startLab, type Lab } from '../helpers/lab';
 import { migrateTo } from '../helpers/migration';
 import { callAgent, watchOnce } from '../helpers/node-client';
 import type { TestProcess } from '../helpers/running';
+import { viewRequest } from '../helpers/view-requests';
 
 const INVALID_ARGUMENT = 3;
 /** A PID in n2's range that no process has. */
@@ -51,7 +52,7 @@ async function listProcesses(): Promise<{ processes: readonly object[]; unreacha
 /** Returns the bytes that n1's agent gives to the C programs that show the cluster-wide /proc. */
 async function readView(): Promise<Buffer> {
   const client = `import socket
-s = socket.socket(socket.AF_UNIX); s.connect('/run/krg/view.sock'); s.sendall(b'view kinds=\\n')
+s = socket.socket(socket.AF_UNIX); s.connect('/run/krg/view.sock'); s.sendall(${viewRequest()})
 f = s.makefile('rb'); print(f.read(int.from_bytes(f.read(4), 'little')).hex())`;
   return Buffer.from(await lab.output('n1', ['python3', '-c', client]), 'hex');
 }

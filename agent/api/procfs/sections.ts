@@ -1,6 +1,7 @@
 // Encodes the merged cluster-wide /proc (the "view") for the C programs that show the view (decoded in
 // native/cluster-proc/rows.c). The view contains each node's process rows, clock offset and first CPU number,
 // followed by machine-wide files such as meminfo. Pure functions.
+import { encodeControl } from '../../platform/native/control';
 import {
   joinCpuInfo,
   localStat,
@@ -12,9 +13,6 @@ import {
   type ViewClock,
 } from './totals';
 
-const SECTION = { node: 1, text: 2 } as const;
-const NODE_HEADER_BYTES = 15;
-
 /** One node's contribution to the view. */
 export interface NodePart extends NodeSystemFiles {
   readonly id: number;
@@ -25,7 +23,7 @@ export interface NodePart extends NodeSystemFiles {
 }
 
 /**
- * Encodes the view as consecutive sections, each with a type (u8), a length (u32) and the bytes.
+ * Encodes the view as a ProcView message (proto/native/control.proto).
  *
  * @param shiftTicks returns the offset that converts a node's start times to the view's clock
  */
@@ -40,15 +38,17 @@ export function encodeView(
     bootS: Math.round((clockMs.nowMs - clockMs.uptimeMs) / 1000),
   };
   let cpuBase = 0;
-  const nodes = parts.flatMap((part) => {
-    const header = Buffer.alloc(NODE_HEADER_BYTES);
-    header.writeUInt8(part.id, 0);
-    header.writeUInt8(part.isStale ? 1 : 0, 1);
-    header.writeDoubleLE(shiftTicks(part.id), 2);
-    header.writeUInt32LE(cpuBase, 10);
-    header.writeUInt8(part.name.length, 14);
-    cpuBase += part.cpus;
-    return encodeSection(SECTION.node, [header, Buffer.from(part.name, 'latin1'), ...part.rows]);
+  const nodes = parts.map(({ id, name, isStale, rows, cpus }) => {
+    const node = {
+      id,
+      name: latin1(name),
+      isStale,
+      shiftTicks: shiftTicks(id),
+      cpuBase,
+      rows: Buffer.concat(rows),
+    };
+    cpuBase += cpus;
+    return node;
   });
   const texts = [
     ...clusterTexts(parts, clock),
@@ -58,26 +58,12 @@ export function encodeView(
       clock,
     ),
   ];
-  return Buffer.concat([
-    ...nodes,
-    ...texts.flatMap(([path, text]) =>
-      encodeSection(SECTION.text, [
-        Buffer.from([path.length]),
-        Buffer.from(path, 'latin1'),
-        Buffer.from(text, 'latin1'),
-      ]),
-    ),
-  ]);
+  const files = texts.map(([path, text]) => ({ path: latin1(path), text: latin1(text) }));
+  return encodeControl('ProcView', { nodes, files });
 }
 
-function encodeSection(kind: number, contents: readonly Buffer[]): Buffer[] {
-  const header = Buffer.alloc(5);
-  header.writeUInt8(kind, 0);
-  header.writeUInt32LE(
-    contents.reduce((sum, { length }) => sum + length, 0),
-    1,
-  );
-  return [header, ...contents];
+function latin1(text: string): Buffer {
+  return Buffer.from(text, 'latin1');
 }
 
 type VirtualFile = readonly [path: string, text: string];

@@ -21,6 +21,7 @@ import { eventually, scratchDirectory, locateProcess } from '../../helpers/migra
 import type { CommandResult, TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
 import { RUN_HERE_HEX, runFrame } from '../../helpers/run-options';
+import { fileRequest } from '../../helpers/view-requests';
 
 const OWNER = 51_000;
 const OTHER = 51_001;
@@ -188,9 +189,9 @@ describe('a program that a user starts on another node', () => {
       expect((await reported(uid)).match(/SECRET=told|^0$/gm)).toEqual(['SECRET=told', 'SECRET=told', '0']);
     expect((await reported(OTHER)).match(/SECRET|^0$/gm)).toBeNull();
     const probeScript = `python3 -c '
-import socket, struct
-s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/view.sock"); s.sendall(b"file node=2 pid=${remote.pid} tid=0 name=environ\\n")
-print(struct.unpack("<II", s.recv(8))[1])'`;
+import socket
+s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/view.sock"); s.sendall(${fileRequest(2, remote.pid, 'environ')})
+print(s.recv(7, socket.MSG_WAITALL)[6])'`; // the first field of the ViewFile
     expect((await shell('n3', OTHER, probeScript)).stdout).toBe('13\n'); // EACCES
     expect((await shell('n3', OWNER, probeScript)).stdout).toBe('0\n');
   });

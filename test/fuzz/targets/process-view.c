@@ -22,7 +22,7 @@ static void format_row(const struct view_row *row, size_t size) {
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     static struct view view;
     char text[256];
-    if (!view_parse(&view, memcpy(malloc(size), data, size), size)) return 0;
+    if (!view_parse(&view, data, size)) return 0;
     for (size_t i = 0; i < view.row_count; i++) {
         if (view_find(&view, view.rows[i].tgid, view.rows[i].pid) != &view.rows[i]) abort();
         format_row(&view.rows[i], 8);
