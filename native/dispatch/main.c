@@ -132,15 +132,9 @@ static void restart_router(struct dispatcher *dispatcher) {
     start_router(dispatcher);
 }
 
-/*
- * Reads from the agent. The message "release" frees the port for good. Any other message acknowledges the
- * last connection.
- */
-static void read_agent_message(const struct dispatcher *dispatcher) {
-    char text[256] = "";
-    if (read(dispatcher->channel, text, sizeof text - 1) <= 0) exit(0);
-    if (strstr(text, "\"release\"") == NULL) return;
-    kill_router(dispatcher->router);
+static void handle_agent_frame(void *context, const struct frame *frame) {
+    if (frame->type != FRAME_IPC_RELEASE) return;
+    kill_router(((const struct dispatcher *)context)->router);
     exit(0);
 }
 
@@ -150,12 +144,12 @@ static _Noreturn void serve(struct dispatcher *dispatcher) {
                                   {.fd = dispatcher->router, .events = POLLIN},
                                   {.fd = awaits_ack ? -1 : dispatcher->agent_socket, .events = POLLIN}};
         if (poll(events, sizeof events / sizeof *events, -1) < 0) continue;
-        if (events[0].revents != 0) read_agent_message(dispatcher);
-        if (events[0].revents != 0) awaits_ack = false;
+        if (events[0].revents != 0 && receive_ipc_frames(dispatcher->channel, handle_agent_frame, dispatcher))
+            awaits_ack = false;
         if (events[1].revents != 0) restart_router(dispatcher);
         int connection = events[2].revents != 0 ? receive_connection(dispatcher->agent_socket) : -1;
         if (connection < 0) continue;
-        send_socket_to_agent(dispatcher->channel, "\"connection\"", connection);
+        send_ipc_frame(dispatcher->channel, FRAME_IPC_CONNECTION, NULL, connection);
         close(connection);
         awaits_ack = true;
     }
@@ -178,7 +172,6 @@ static int release_port(const char *path) {
 }
 
 int main(int argc, char **argv) {
-    static const char READY[] = "\"ready\"\n";
     union node_address address;
     program_name = "krg-dispatch";
     if (argc == 3 && strcmp(argv[1], "--release") == 0) return release_port(argv[2]);
@@ -199,6 +192,6 @@ int main(int argc, char **argv) {
     raise_priority();
     raise_descriptor_limit(); /* the limit also applies to the descriptors in the endpoints' queues */
     start_router(&dispatcher);
-    if (write(dispatcher.channel, READY, sizeof READY - 1) < 0) return 0;
+    send_ipc_frame(dispatcher.channel, FRAME_IPC_READY, NULL, -1);
     serve(&dispatcher);
 }

@@ -53,13 +53,6 @@ static int listen_public(const char *path) {
     return fd;
 }
 
-static void send_text(int channel, const char *text) {
-    ssize_t sent;
-    do sent = send(channel, text, strlen(text), MSG_NOSIGNAL);
-    while (sent < 0 && errno == EINTR);
-    if (sent != (ssize_t)strlen(text)) exit(0); /* the agent has exited */
-}
-
 #ifndef SO_PEERPIDFD
 #define SO_PEERPIDFD 77
 #endif
@@ -85,10 +78,10 @@ static long long peer_start_ticks(int connection, pid_t pid) {
 
 /* `socket` is the index of the listening socket. */
 static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer) {
-    char json[128];
-    snprintf(json, sizeof json, "{\"socket\":%u,\"uid\":%u,\"gid\":%u,\"pid\":%d,\"startTicks\":%lld}",
-             (unsigned)socket, peer->uid, peer->gid, peer->pid, peer_start_ticks(connection, peer->pid));
-    send_socket_to_agent(channel, json, connection);
+    send_ipc_frame(channel, FRAME_IPC_CONNECTION,
+                   CONTROL(passed_connection, .socket = (uint32_t)socket, .uid = peer->uid, .gid = peer->gid,
+                           .pid = peer->pid, .start_ticks = peer_start_ticks(connection, peer->pid)),
+                   connection);
 }
 
 /*
@@ -114,19 +107,15 @@ static void accept_connection(struct listener *listener, nfds_t socket) {
         listener->awaits_ack = true;
 }
 
-/*
- * Connects to an abstract socket. `text` is either "ADDRESS", or "PID ADDRESS" to connect in the network
- * namespace of that process, because each network namespace has its own abstract addresses.
- */
-static int connect_in_namespace(const char *text) {
+/* Each network namespace has its own abstract addresses. */
+static int connect_in_namespace(const AbstractAddress *address) {
     char path[64];
-    const char *name = strchr(text, ' ');
-    if (name == NULL) return connect_abstract(text);
-    snprintf(path, sizeof path, "/proc/%d/ns/net", atoi(text));
+    if (!address->has_outer_pid) return connect_abstract(address->name);
+    snprintf(path, sizeof path, "/proc/%d/ns/net", address->outer_pid);
     int own_netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC),
         target_netns = open(path, O_RDONLY | O_CLOEXEC);
     int connection =
-        target_netns >= 0 && setns(target_netns, CLONE_NEWNET) == 0 ? connect_abstract(name + 1) : -1;
+        target_netns >= 0 && setns(target_netns, CLONE_NEWNET) == 0 ? connect_abstract(address->name) : -1;
     if (own_netns < 0 || setns(own_netns, CLONE_NEWNET) != 0)
         exit(EXIT_REFUSED); /* the agent starts a new krg-listener */
     close(own_netns);
@@ -134,27 +123,15 @@ static int connect_in_namespace(const char *text) {
     return connection;
 }
 
-static void handle_connect_request(int channel, const char *text) {
-    int connection = connect_in_namespace(text);
+/* The agent sends the next address only after the previous reply. */
+static void handle_agent_frame(void *context, const struct frame *frame) {
+    const int channel = ((const struct listener *)context)->pollfds[0].fd;
+    if (frame->type != FRAME_IPC_CONNECT) return;
+    AbstractAddress *address = UNPACK_OR_DIE(abstract_address, frame);
+    int connection = connect_in_namespace(address);
+    free_control(address);
     if (connection < 0 || !pass_with_credentials(channel, 0, connection))
-        send_text(channel, "{\"socket\":0}\n");
-}
-
-/*
- * Reads lines from the agent. A JSON string is an address to connect to; the agent sends the next address
- * only after the previous reply. Any other line is an acknowledgment of a passed connection, whether or not
- * the agent could accept the connection. A line of either kind clears `awaits_ack`.
- */
-static void read_agent_messages(struct listener *listener) {
-    char buffer[4096], *rest = buffer, *line;
-    int channel = listener->pollfds[0].fd;
-    ssize_t count = read(channel, buffer, sizeof buffer - 1);
-    if (count == 0 || (count < 0 && errno != EINTR && errno != EAGAIN)) exit(0);
-    buffer[count < 0 ? 0 : count] = '\0';
-    while ((line = strsep(&rest, "\n")) != NULL && rest != NULL) {
-        listener->awaits_ack = false;
-        if (line[0] == '"') handle_connect_request(channel, strtok(line, "\""));
-    }
+        send_ipc_frame(channel, FRAME_IPC_CONNECTION, NULL, -1);
 }
 
 /*
@@ -165,7 +142,9 @@ _Noreturn static void serve(struct listener *listener) {
     for (nfds_t next_index = 0;;) {
         nfds_t count = listener->awaits_ack ? 1 : listener->count;
         if (poll(listener->pollfds, count, -1) < 0 && errno != EINTR) die(EXIT_REFUSED, "cannot wait: %m");
-        if (listener->pollfds[0].revents != 0) read_agent_messages(listener);
+        if (listener->pollfds[0].revents != 0 &&
+            receive_ipc_frames(listener->pollfds[0].fd, handle_agent_frame, listener))
+            listener->awaits_ack = false;
         for (nfds_t i = 1; i < count && !listener->awaits_ack; i++) {
             next_index = next_index % (listener->count - 1) + 1;
             if (listener->pollfds[next_index].revents != 0) accept_connection(listener, next_index - 1);
@@ -180,10 +159,9 @@ int main(int argc, char **argv) {
     if (argc > 1 + MAX_SOCKETS || channel == NULL)
         die(EXIT_USAGE, "usage: krg-listener [SOCKET...] (internal to krgd)");
     listener.pollfds[0] = (struct pollfd){.fd = atoi(channel), .events = POLLIN};
-    fcntl(listener.pollfds[0].fd, F_SETFL, 0); /* blocking mode: wait if the channel is full */
     for (int i = 1; i < argc; i++)
         listener.pollfds[i] = (struct pollfd){.fd = listen_public(argv[i]), .events = POLLIN};
     listener.count = (nfds_t)argc;
-    if (argc > 1) send_text(listener.pollfds[0].fd, "{\"ready\":true}\n");
+    if (argc > 1) send_ipc_frame(listener.pollfds[0].fd, FRAME_IPC_READY, NULL, -1);
     serve(&listener);
 }

@@ -7,7 +7,9 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Logger } from '../daemon/log';
 import { captureStderr, spawn } from '../linux/child-process';
+import { FRAME } from './frames';
 import { describeExit, HelperRestarts } from './helper-restarts';
+import { fromIpcMessage, toIpcMessage } from './ipc-frames';
 
 /** Returns the directory in which krg-dispatch finds the sockets of the programs that accept connections. */
 export function endpointDirectory(runDirectory: string): string {
@@ -61,7 +63,7 @@ export class Dispatcher {
       child.on('message', (message, socket) => {
         // The peer can disconnect at any moment, and an unhandled 'error' event would crash the agent.
         if (socket instanceof Socket) accept(socket.on('error', () => socket.destroy()));
-        if (message !== 'ready') return;
+        if (fromIpcMessage(message).type !== FRAME.ipcReady) return;
         isReady = true;
         resolve();
       });
@@ -88,6 +90,6 @@ export class Dispatcher {
   /** Closes the port entirely, for a node that has left its cluster. */
   release(): void {
     this.isClosed = true;
-    if (this.child?.connected === true) this.child.send('release', () => undefined);
+    if (this.child?.connected === true) this.child.send(toIpcMessage(FRAME.ipcRelease), () => undefined);
   }
 }

@@ -10,7 +10,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { tryReadFile, replaceFile } from '../daemon/replace-file';
 import { spawn } from '../linux/child-process';
 import { readProcLink } from '../linux/proc/proc';
+import { decodeControl, encodeControl, type AbstractAddress } from './control';
+import { FRAME } from './frames';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
+import { fromIpcMessage, toIpcMessage } from './ipc-frames';
 import { NativeLink } from './native-link';
 import { isRootPeer, type Caller } from './peer-credentials';
 
@@ -54,11 +57,7 @@ interface ConnectOptions {
   readonly outerPid?: number;
 }
 
-interface ConnectResult {
-  readonly peer: Caller;
-  /** Undefined if no process listens at the address. */
-  readonly socket: Socket | undefined;
-}
+type ConnectResult = { readonly peer: Caller; readonly socket: Socket } | 'not-listening';
 
 /** Derives helper addresses from a secret key, and opens authenticated connections to the helpers. */
 export class NativeSockets {
@@ -103,20 +102,23 @@ export class NativeSockets {
     // undefined if the process has exited
     const network = outerPid === undefined ? undefined : readProcLink(outerPid, 'ns/net');
     const isOtherNamespace = network !== undefined && network !== readProcLink('self', 'ns/net');
-    const namespacePrefix = isOtherNamespace ? `${outerPid} ` : '';
+    const address = { name: this.address(kind, id), outerPid: isOtherNamespace ? outerPid : undefined };
     for (
       let attemptsLeft = tries, pauseMs = 1;
       ;
       attemptsLeft--, pauseMs = Math.min(2 * pauseMs, MAX_RETRY_DELAY_MS)
     ) {
-      const socket = await this.connect(`${namespacePrefix}${this.address(kind, id)}`, isExpectedPeer);
+      const socket = await this.connect(address, isExpectedPeer);
       if (socket !== undefined) return new NativeLink(socket);
       if (attemptsLeft <= 1) throw new Error(`krg-${kind} for ${id} is not listening`);
       await delay(pauseMs);
     }
   }
 
-  private connect(address: string, isExpectedPeer: (peer: Caller) => boolean): Promise<Socket | undefined> {
+  private connect(
+    address: AbstractAddress,
+    isExpectedPeer: (peer: Caller) => boolean,
+  ): Promise<Socket | undefined> {
     const attempt = this.queue.then(async () => {
       // Retry if krg-listener was killed, because its death says nothing about the helper.
       for (
@@ -126,8 +128,8 @@ export class NativeSockets {
       ) {
         const result = await this.requestConnection(address);
         if (result === undefined) continue;
-        if (result.socket !== undefined && isExpectedPeer(result.peer)) return result.socket;
-        return void result.socket?.destroy();
+        if (result === 'not-listening') return undefined;
+        return isExpectedPeer(result.peer) ? result.socket : void result.socket.destroy();
       }
       throw new Error('krg-listener is not responding');
     });
@@ -136,7 +138,7 @@ export class NativeSockets {
   }
 
   // Resolves with undefined if krg-listener exits before replying.
-  private requestConnection(address: string): Promise<ConnectResult | undefined> {
+  private requestConnection(address: AbstractAddress): Promise<ConnectResult | undefined> {
     const connector = (this.connector ??= this.startConnector());
     return new Promise((resolve) => {
       const finish = (result?: ConnectResult): void => {
@@ -144,13 +146,15 @@ export class NativeSockets {
         resolve(result);
       };
       const onExit = (): void => finish();
-      const onMessage = (peer: unknown, socket: unknown): void => {
+      const onMessage = (message: unknown, socket: unknown): void => {
+        if (!(socket instanceof Socket)) return finish('not-listening');
         // The peer can disconnect at any moment, and an unhandled 'error' event would crash the agent.
-        if (socket instanceof Socket) socket.on('error', () => socket.destroy());
-        finish({ peer: peer as Caller, socket: socket instanceof Socket ? socket : undefined });
+        socket.on('error', () => socket.destroy());
+        finish({ peer: decodeControl('PassedConnection', fromIpcMessage(message).payload), socket });
       };
       connector.on('message', onMessage).once('exit', onExit).once('error', onExit);
-      connector.send(address, (error) => (error === null ? undefined : onExit()));
+      const request = toIpcMessage(FRAME.ipcConnect, encodeControl('AbstractAddress', address));
+      connector.send(request, (error) => (error === null ? undefined : onExit()));
     });
   }
 

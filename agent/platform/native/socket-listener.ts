@@ -7,7 +7,10 @@ import { join } from 'node:path';
 import { ConnectionCounter, type LocalCaller, type Peer } from './peer-credentials';
 import { captureStderr, spawn } from '../linux/child-process';
 import type { Logger } from '../daemon/log';
+import { decodeControl, type PassedConnection } from './control';
+import { FRAME } from './frames';
 import { describeExit, HelperRestarts } from './helper-restarts';
+import { fromIpcMessage } from './ipc-frames';
 
 const READY_TIMEOUT_MS = 10_000;
 
@@ -25,15 +28,6 @@ export interface SocketService {
 interface Endpoint {
   readonly path: string;
   readonly service: SocketService;
-}
-
-/**
- * An IPC message from krg-listener. The message either reports readiness, or accompanies a connection with
- * the peer's credentials and the index of the endpoint in `socket`.
- */
-interface ListenerMessage extends Peer {
-  readonly ready?: boolean;
-  readonly socket: number;
 }
 
 /** Runs krg-listener, restarts the helper if it exits, and dispatches connections to the services. */
@@ -66,10 +60,11 @@ export class SocketListener {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => child.kill(), READY_TIMEOUT_MS);
       child.on('message', (message, handle) => {
-        const received = message as unknown as ListenerMessage;
-        if (received.ready === true) resolve();
-        else if (handle instanceof Socket) this.admit(received, handle);
-        if (received.ready === true) clearTimeout(timer);
+        const { type, payload } = fromIpcMessage(message);
+        if (handle instanceof Socket) this.admit(decodeControl('PassedConnection', payload), handle);
+        if (type !== FRAME.ipcReady) return;
+        clearTimeout(timer);
+        resolve();
       });
       child.once('error', (error) => reject(error));
       // Unlike 'exit', 'close' also follows a failed spawn.
@@ -90,7 +85,7 @@ export class SocketListener {
     setTimeout(restart, this.restarts.recordCrash(message)).unref();
   }
 
-  private admit({ socket: number, uid, gid, pid, startTicks }: ListenerMessage, socket: Socket): void {
+  private admit({ socket: number, uid, gid, pid, startTicks }: PassedConnection, socket: Socket): void {
     const caller = this.identify({ uid, gid, pid, startTicks });
     const user = { uid: caller.limitsUid };
     const service = this.endpoints[number]?.service;
