@@ -50,6 +50,8 @@ const ROOTLESS_CLIENT_OPTIONS = { 'grpc.max_receive_message_length': 2 << 20 } a
 const PLACEMENTS_TIMEOUT_MS = 2000;
 // The home nodes get at least this long to confirm a claim, even if the claim arrived at its call's deadline.
 const MIN_CONFIRM_TIMEOUT_MS = 500;
+const MAX_EARLY_RELAYS = 8; // far below the other node's limit on concurrent handshakes
+const EARLY_RELAY_TIMEOUT_MS = 1500; // half the time that the other node waits for JOIN
 const REPLACED_CLIENT_GRACE_MS = 10_000;
 // The kernel can take up to a minute to retransmit a SYN that was lost in a network partition, so
 // reconnecting is faster.
@@ -83,6 +85,8 @@ export class Peers extends EventEmitter<PeersEvents> {
   private readonly replacedClients = new Set<PeerClient>();
   private readonly connectingSinceMs = new Map<number, number>();
   private readonly relays = new Map<RelaySocket, number>();
+  /** The connections from `dialRelayEarly`, by PID. */
+  private readonly earlyRelays = new Map<number, RelaySocket>();
   private readonly undialable = new Set<number>();
   private readonly claims = new ProcessClaims(
     () => this.members,
@@ -340,7 +344,29 @@ export class Peers extends EventEmitter<PeersEvents> {
    * belonged to the cluster.
    */
   relay(id: number, tree: JoinTarget): RelaySocket {
-    const relay = RelaySocket.join(this.requireMember(id), this.tls, tree);
+    const early = this.earlyRelays.get(tree.pid);
+    const isUsable = early !== undefined && !early.closed && this.relays.get(early) === id;
+    if (isUsable) this.earlyRelays.delete(tree.pid);
+    return (isUsable ? early : this.dialRelay(id)).join(tree);
+  }
+
+  /**
+   * Starts the TLS handshake for the relay of the tree `pid`, which is about to start on the node `id`. The
+   * handshake then overlaps with the launch. The connection is closed unless `relay` takes it soon.
+   */
+  dialRelayEarly(id: number, pid: number): void {
+    if (this.earlyRelays.has(pid) || this.earlyRelays.size >= MAX_EARLY_RELAYS) return;
+    const relay = this.dialRelay(id);
+    this.earlyRelays.set(pid, relay);
+    setTimeout(() => {
+      if (this.earlyRelays.get(pid) !== relay) return;
+      this.earlyRelays.delete(pid);
+      relay.close();
+    }, EARLY_RELAY_TIMEOUT_MS).unref();
+  }
+
+  private dialRelay(id: number): RelaySocket {
+    const relay = RelaySocket.dial(this.requireMember(id), this.tls);
     this.relays.set(relay, id);
     relay.once('close', () => this.relays.delete(relay));
     return relay;

@@ -36,6 +36,8 @@ export interface RelayPeer extends NamedMember {
  * socket pauses itself, briefly, while the peer's frames have used up the peer's budget of time.
  */
 export class RelaySocket extends FramedSocket {
+  private isAuthenticated = false;
+  private tree: JoinTarget | undefined;
   private hasReceived = false;
   private isPingPending = false;
   private unsentReplies = 0;
@@ -61,13 +63,13 @@ export class RelaySocket extends FramedSocket {
   }
 
   /**
-   * Connects to a node and requests attachment to the guest `tree` there. The socket then emits a JOINED
-   * frame, a REFUSED frame, or `close`. The server's certificate must name `peer.id`.
+   * Connects to a node, whose certificate must name `peer.id`. The node closes the connection unless `join`
+   * follows soon.
    *
    * The TLS handshake has no timeout: a stopped or busy agent may take as long as its machine keeps the TCP
    * connection alive.
    */
-  static join(peer: RelayPeer, tls: TlsFiles, tree: JoinTarget): RelaySocket {
+  static dial(peer: RelayPeer, tls: TlsFiles): RelaySocket {
     const checkCertificate = certificateCheck(peer.id, tls);
     const socket = connect({
       host: peer.address,
@@ -93,11 +95,22 @@ export class RelaySocket extends FramedSocket {
     });
     socket.once('secureConnect', () => {
       relay.scheduleCheck(PING_AFTER_IDLE_MS);
-      if (socket.alpnProtocol === RELAY_PROTOCOL) relay.send(FRAME.join, encodeJoin(tree));
-      else relay.close();
+      if (socket.alpnProtocol !== RELAY_PROTOCOL) return relay.close();
+      relay.isAuthenticated = true;
+      if (relay.tree !== undefined) relay.join(relay.tree);
     });
     relay.once('close', () => clearTimeout(connectTimer));
     return relay;
+  }
+
+  /**
+   * Requests attachment to the guest `tree`, as soon as `dial` has authenticated the server. The socket then
+   * emits a JOINED frame, a REFUSED frame, or `close`.
+   */
+  join(tree: JoinTarget): this {
+    this.tree = { pid: tree.pid, generation: tree.generation };
+    if (this.isAuthenticated) this.send(FRAME.join, encodeJoin(tree));
+    return this;
   }
 
   protected override receive(chunk: Buffer): void {

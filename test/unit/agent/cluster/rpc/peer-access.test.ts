@@ -504,7 +504,7 @@ test.each<[string, MemberKind]>([
     cert: Buffer.from(own.certPem),
     key: Buffer.from(own.keyPem),
   };
-  const relay = RelaySocket.join({ id: 1, address: '127.0.0.1', port }, tls, {
+  const relay = RelaySocket.dial({ id: 1, address: '127.0.0.1', port }, tls).join({
     pid: (5 << 16) + 100,
     generation: 1,
   });
@@ -524,7 +524,7 @@ test('relays the streams of a process tree only to its home node', async () => {
     cert: Buffer.from(own.certPem),
     key: Buffer.from(own.keyPem),
   };
-  const relay = RelaySocket.join({ id: 1, address: '127.0.0.1', port }, tls, {
+  const relay = RelaySocket.dial({ id: 1, address: '127.0.0.1', port }, tls).join({
     pid: (3 << 16) + 100,
     generation: 1,
   });

@@ -18,6 +18,7 @@ import {
 import { bindPort, listenForPeers, type PeerListener } from '../../../../../agent/cluster/rpc/peer-listener';
 import { RelaySocket } from '../../../../../agent/cluster/rpc/relay-socket';
 import type { TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';
+import { eventually } from '../../../../helpers/eventually';
 
 const now = new Date();
 const TREE_REF = { pid: 65602, generation: 3 };
@@ -67,20 +68,28 @@ describe('over TLS', () => {
   afterAll(() => listener.close());
 
   test('sends the tree reference and delivers the refusal before the relay closes', async () => {
-    const relay = RelaySocket.join({ id: 2, address: '127.0.0.1', port }, home, TREE_REF);
+    const relay = RelaySocket.dial({ id: 2, address: '127.0.0.1', port }, home).join(TREE_REF);
     expect(readRefused(await nextEvent(relay, 'frame'))).toEqual({ permanent: true, message: 'no 65602.3' });
     await nextEvent(relay, 'close');
     expect(kinds).toEqual(['relay']);
   });
 
+  test('sends the tree reference on a connection that was established earlier', async () => {
+    const earlier = accepted;
+    const relay = RelaySocket.dial({ id: 2, address: '127.0.0.1', port }, home);
+    await eventually(() => Promise.resolve(accepted !== earlier), Boolean);
+    kinds.pop(); // the other tests expect a single accepted connection
+    expect(readRefused(await nextEvent(relay.join(TREE_REF), 'frame')).message).toBe('no 65602.3');
+  });
+
   test.each([
     [
       'the client has no certificate of the cluster',
-      () => RelaySocket.join({ id: 2, address: '127.0.0.1', port }, foreignTls, TREE_REF),
+      () => RelaySocket.dial({ id: 2, address: '127.0.0.1', port }, foreignTls).join(TREE_REF),
     ],
     [
       'the server is not the intended node',
-      () => RelaySocket.join({ id: 7, address: '127.0.0.1', port }, home, TREE_REF),
+      () => RelaySocket.dial({ id: 7, address: '127.0.0.1', port }, home).join(TREE_REF),
     ],
   ])('closes without exchanging frames when %s', async (_label, join) => {
     const frames: ReceivedFrame[] = [];
