@@ -53,6 +53,7 @@ export async function identifyFiles(
   reference: number | 'self',
   wanted: readonly TreeFile[],
 ): Promise<FileIdentity[]> {
+  if (wanted.length === 0) return [];
   const found = await lookup(wanted.map(({ procPath }) => procPath));
   const mountView = await readMountView(files, reference);
   const existing = wanted.flatMap((file, index) => {

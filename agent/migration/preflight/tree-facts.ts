@@ -453,10 +453,10 @@ async function findForeignMountFiles(
   descriptors: readonly ProcessFd[],
   { files, reference }: PreflightContext,
 ): Promise<Map<string, FoundFile>> {
+  const named = descriptors.filter(({ fd }) => isRegular(fd) && fd.link.startsWith('/') && fd.mountId >= 0);
+  if (named.length === 0) return new Map();
   const mounts = readMounts(reference);
-  const foreign = descriptors.filter(
-    ({ fd }) => isRegular(fd) && fd.link.startsWith('/') && fd.mountId >= 0 && !mounts.has(fd.mountId),
-  );
+  const foreign = named.filter(({ fd }) => !mounts.has(fd.mountId));
   const paths = foreign.map(({ fd }) => fd.link);
   const found = await files.find(null, rootOf(reference), paths);
   return new Map(

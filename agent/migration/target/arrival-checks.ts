@@ -109,6 +109,7 @@ async function compareWithLocalFiles(
   { files, guestNamespace }: Pick<AgentContext, 'files' | 'guestNamespace'>,
   tree: Pick<TreeDescription__Output, 'criuVersion' | 'files' | 'user'>,
 ): Promise<FileComparison> {
+  if (tree.files.length === 0) return { reason: undefined, rootOpened: [] };
   try {
     const found = await compareFiles(files, guestNamespace.initPid, tree.user, tree.files);
     const restrictedFile =

@@ -66,11 +66,13 @@ export function checkRestoredPids(
  * into the root process's cgroup, so only processes with different capabilities move.
  */
 export function assignCapabilityCgroups(cgroups: Cgroups, tree: RestoredTree): void {
-  const outerPids = readRestoredOuterPids(cgroups, tree);
   const rootName = tree.description.processes[0]?.capabilities ?? '';
-  for (const process of tree.description.processes) {
+  const differing = tree.description.processes.filter(({ capabilities }) => capabilities !== rootName);
+  if (differing.length === 0) return;
+  const outerPids = readRestoredOuterPids(cgroups, tree);
+  for (const process of differing) {
     const outerPid = outerPids.get(process.pid);
-    if (outerPid === undefined || process.capabilities === rootName) continue;
+    if (outerPid === undefined) continue;
     Cgroups.add(cgroups.make(`${guestCgroup(tree)}/${process.capabilities || 'none'}`), outerPid);
   }
 }

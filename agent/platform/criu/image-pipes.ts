@@ -58,6 +58,7 @@ export function renamePipes(directory: string, channels: readonly Channel[]): vo
   // its entry in fifo-data.img is removed entirely.
   const sockets = channels.filter(({ kind, key }) => kind === 'sock' && key.startsWith('file['));
   const pipes = [...channels.filter(({ kind }) => kind === 'pipe'), ...sockets];
+  if (pipes.length === 0) return;
   let emptiedPipes: ReadonlySet<number> = new Set();
   let removedPipes: ReadonlySet<number> = new Set();
   changeImage(directory, FILES, (image) => {

@@ -195,8 +195,11 @@ export class Cgroups {
    */
   limitsAt(cgroup = ''): CgroupLimits | undefined {
     const found: (LimitTexts & { path: string })[] = [];
-    const read = (path: string, controller: Controller): string | undefined =>
-      attempt(() => readFileSync(cgroupFile(path, LIMIT_FILES[controller]), 'latin1'));
+    const read = (path: string, controller: Controller): string | undefined => {
+      const file = cgroupFile(path, LIMIT_FILES[controller]);
+      // Most of the files are missing, and an exception costs far more than the check.
+      return existsSync(file) ? attempt(() => readFileSync(file, 'latin1')) : undefined;
+    };
     for (let path = cgroup; path.startsWith(`${this.mount}/`); path = dirname(path))
       found.push({ path, cpu: read(path, 'cpu'), memory: read(path, 'memory'), pids: read(path, 'pids') });
     return sharedLimits(found);
