@@ -164,6 +164,12 @@ export const CLUSTER_REFUSALS = {
     summary: "The request was not signed with the key of the node's latest certificate.",
     remedy: 'Remove the node with `krgadm nodes del`, and join it again.',
   },
+  'renewal-too-soon': {
+    kind: 'not-permitted',
+    message: ({ node }: { node: string }) => `the certificate of ${node} was renewed less than an hour ago`,
+    summary: 'The CA renews the certificate of a node at most once an hour.',
+    remedy: "Check the node's clock. The node retries automatically.",
+  },
   'invalid-signing-request': {
     kind: 'bad-input',
     message: () => 'invalid certificate signing request',

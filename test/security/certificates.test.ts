@@ -81,6 +81,14 @@ test('an old key cannot renew after the node has renewed', async () => {
   expect(roster.nodes[0]?.certPem).toBe(certificate.toString());
 });
 
+test('a node cannot renew again within an hour', async () => {
+  const { key } = await renewAsNode();
+  const request = signRenewal((await createSigningRequest()).requestPem, key);
+  const renewAfter = (ms: number): Promise<unknown> => authority.renew(2, request, new Date(Date.now() + ms));
+  expect(await renewAfter(2000)).toMatchObject({ error: { code: 'renewal-too-soon' } });
+  expect(await renewAfter(3_601_000)).toMatchObject({ ok: true });
+});
+
 test('concurrent requests with one key yield one certificate', async () => {
   const outcomes = await Promise.all([3, 2, 1].map((days) => renewWithOldKey(daysAgo(days))));
   expect(outcomes.filter((outcome) => outcome === 'renewed')).toHaveLength(1);

@@ -18,6 +18,9 @@ import { chooseNodeId } from './node-ids';
 import { isRenewalSignedBy } from './renewal-signature';
 import type { JoinClaim } from './token-format';
 
+// Every node stores each new certificate on disk. An honest node renews once in eight months.
+const MIN_RENEWAL_INTERVAL_MS = 3_600_000;
+
 type Dependencies = Pick<ClusterContext, 'config' | 'gossip' | 'journal' | 'peers'>;
 
 /** The data that a joining machine or rootless agent supplies about itself. */
@@ -43,6 +46,8 @@ export class Authority {
   readonly tokens: JoinTokens;
   private readonly certPem: string;
   private readonly ids: RecordStore<number>;
+  /** The Unix time of each node's last renewal since this agent started, in milliseconds. */
+  private readonly renewedMs = new Map<number, number>();
   private queue: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -101,6 +106,9 @@ export class Authority {
     if (certifiesKey(member.certPem, request.spki)) return ok(member.certPem);
     if (!isRenewalSignedBy(renewal, member.certPem))
       return refuse('renewal-superseded', { node: member.name });
+    if (Math.abs(now.getTime() - (this.renewedMs.get(node) ?? -Infinity)) < MIN_RENEWAL_INTERVAL_MS)
+      return refuse('renewal-too-soon', { node: member.name });
+    this.renewedMs.set(node, now.getTime());
     const certPem = await certifyNode(
       this.signer(),
       {

@@ -186,7 +186,8 @@ function isShort(row: object): boolean {
 
 /**
  * Filters a SWIM message from an untrusted node or rootless agent. Keeps only the rumors about the sender,
- * and the rumors about this node (`self`), which this node may need to refute.
+ * and the rumors about this node (`self`), which this node may need to refute. An ack counts only for the
+ * sender itself.
  *
  * A suspected node considers itself degraded and stops receiving work. The sender must not be able to cause
  * that state, so an accusation against this node is rewritten to the status `left`.
@@ -205,6 +206,8 @@ export function filterMembershipMessage(
       .map((update) =>
         update.nodeId === from || update.status === 'alive' ? update : { ...update, status: 'left' },
       );
+  if (message.kind === 'ack')
+    return { ...message, onlyTarget: from, updates: filterUpdates(message.updates) };
   return message.kind === 'sync'
     ? { ...message, members: filterUpdates(message.members) }
     : { ...message, updates: filterUpdates(message.updates) };

@@ -41,6 +41,8 @@ export interface PingMessage {
 export interface AckMessage {
   readonly kind: 'ack';
   readonly seq: number;
+  /** Set on receipt if the sender may vouch only for itself: the one target whose probe the ack can complete. */
+  readonly onlyTarget?: number;
   readonly updates: readonly MemberUpdate[];
 }
 

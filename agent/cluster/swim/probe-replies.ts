@@ -35,10 +35,15 @@ export function handlePingRequest(
   sendMessage(context, target, { kind: 'ping', seq, updates: piggyback(context, target) });
 }
 
+/** Returns whether an ack answers a probe, or an indirect probe on another node's behalf. */
+export function isAckOf({ seq, onlyTarget }: AckMessage, ping: { seq: number; target: number }): boolean {
+  return ping.seq === seq && (onlyTarget ?? ping.target) === ping.target;
+}
+
 /** Forwards the target's ack to the node that requested the indirect probe. */
-export function forwardAck(context: StepContext, { seq }: AckMessage): void {
+export function forwardAck(context: StepContext, ack: AckMessage): void {
   const { draft } = context;
-  const relay = draft.relays.find((pending) => pending.seq === seq);
+  const relay = draft.relays.find((pending) => isAckOf(ack, pending));
   if (relay === undefined) return;
   draft.relays = draft.relays.filter((pending) => pending !== relay);
   sendMessage(context, relay.requester, {

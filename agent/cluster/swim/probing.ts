@@ -1,6 +1,7 @@
 // The probing side of the SWIM failure detector. This module chooses the node to ping in each period,
 // requests indirect probes when an ack is late, and suspects the target when a probe fails. In an indirect
 // probe, another node (a helper) pings the target, and replies with a nack if the target is silent.
+import { isAckOf } from './probe-replies';
 import {
   adjustHealthScore,
   isAliveOrSuspect,
@@ -143,12 +144,12 @@ export function pingDead(context: StepContext): void {
  *
  * @returns false if the ack matches none of this node's own probes
  */
-export function receiveAck(context: StepContext, { seq }: AckMessage): boolean {
+export function receiveAck(context: StepContext, ack: AckMessage): boolean {
   const { draft } = context;
-  if (!draft.probes.some((pending) => pending.seq === seq)) return false;
-  for (const { target } of draft.probes.filter((pending) => pending.seq === seq))
-    recordProbeResult(context, target, true);
-  draft.probes = draft.probes.filter((pending) => pending.seq !== seq);
+  const probe = draft.probes.find((pending) => isAckOf(ack, pending));
+  if (probe === undefined) return false;
+  recordProbeResult(context, probe.target, true);
+  draft.probes = draft.probes.filter(({ seq }) => seq !== probe.seq);
   adjustHealthScore(context, -1);
   return true;
 }
