@@ -62,6 +62,8 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'TreeRef.migrationId': migrationId,
   'TransferEnd.migrationId': migrationId,
   'TransferEnd.checkpointToken': identifier,
+  'ProcessDescription.comm': (value) =>
+    /^[^\0]{0,255}$/.test(String(value)) ? undefined : 'is not a process name',
   'Process.state': shortAscii,
   'Process.tty': shortAscii,
   'LogEntry.timeMs': date,

@@ -162,7 +162,7 @@ export async function fetchRemoteCheckpoint(
 }
 
 /** The facts about a remote tree that the home node knows without trusting the remote node. */
-type HomeFacts = RecordedTree & Pick<HomeRecord, 'ppid' | 'fileServer' | 'taint'>;
+type HomeFacts = RecordedTree & Pick<HomeRecord, 'fileServer' | 'taint'>;
 
 function receivedManifest({ manifest }: ManifestReceiver, nodeName: string): TreeManifest {
   if (manifest === undefined) throw new Error(`${nodeName} sent the images without a manifest`);
@@ -323,7 +323,7 @@ function checkDescription(
     const description = home.taint === undefined ? bounded : withHomeSettings(bounded, home.taint);
     // Clear the file list. Any file in the list would be opened by root or exported to the next remote node,
     // and could be truncated by a rollback.
-    return ok(isTrusted ? description : { ...description, ppid: home.ppid, files: [] });
+    return ok(isTrusted ? description : { ...description, files: [] });
   } catch (error) {
     if (error instanceof RefusalError) return refused(error.refusal);
     throw error;

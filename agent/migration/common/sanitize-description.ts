@@ -15,14 +15,20 @@ import { decodeSets } from '../../../proto/capability-cgroup';
 const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create pseudoterminals
 
 /**
- * Returns a copy of `reported` in which the user and all limits are replaced by the home node's own
+ * Returns a copy of `reported` in which the user, the parent and all limits are replaced by the home node's own
  * values, given in the second argument. Also drops privileged scheduling attributes, capability sets that
  * cannot be decoded, pty masters with an unexpected path, any claim to a sandbox, and any reported reason why
  * homefs may not serve the tree.
  */
 export function sanitizeDescription(
   reported: TreeDescription__Output,
-  { user, limits, hardLimits }: Pick<TreeDescription__Output, 'user' | 'limits' | 'hardLimits'>,
+  {
+    user,
+    limits,
+    hardLimits,
+    ppid,
+    shimPid,
+  }: Pick<TreeDescription__Output, 'user' | 'limits' | 'hardLimits' | 'ppid' | 'shimPid'>,
 ): TreeDescription__Output {
   const processes = reported.processes.map((process) => ({
     ...process,
@@ -32,25 +38,33 @@ export function sanitizeDescription(
   const ownTerminals = reported.terminals?.internal.filter(({ path }) => PTY_MASTER_PATTERN.test(path)) ?? [];
   const terminals = reported.terminals && { ...reported.terminals, internal: ownTerminals };
   const privileges = { user, isRoot: false, limits, hardLimits, scheduling: [] };
-  return { ...reported, processes, terminals, ...privileges, sandbox: null, homefsObstacle: '' };
+  return {
+    ...reported,
+    processes,
+    terminals,
+    ...privileges,
+    ppid,
+    shimPid,
+    sandbox: null,
+    homefsObstacle: '',
+  };
 }
 
 /**
  * Checks the PIDs in a description from an untrusted node. Root acts on these processes and their
  * descriptors. The first process must be the tree's root. Every other process must be known to belong to the
- * tree, or have been forked on a node where the tree has run. Descriptors, sockets and terminals must belong
+ * tree, or have been forked on the reporting `node`. Descriptors, sockets and terminals must belong
  * to those processes.
  *
  * @throws {RefusalError} if the description names any other process
  */
 export function assertOwnProcesses(
   { processes, channels, sockets, socketOptions, locks, terminals }: TreeDescription__Output,
-  { pid, pids, visited }: Pick<HomeRecord, 'pid' | 'pids' | 'visited'>,
+  { pid, pids, forkedPids = [], node }: Pick<HomeRecord, 'pid' | 'pids' | 'forkedPids' | 'node'>,
 ): void {
   const members = processes.map((process) => process.pid);
-  const [knownPids, memberSet] = [new Set(pids), new Set(members)];
-  const isPlausible = (member: number): boolean =>
-    knownPids.has(member) || visited.some((node) => isGuestRangePid(member, node));
+  const [knownPids, memberSet] = [new Set([...pids, ...forkedPids]), new Set(members)];
+  const isPlausible = (member: number): boolean => knownPids.has(member) || isGuestRangePid(member, node);
   const holders = [
     ...channels.filter(({ fd }) => fd >= 0),
     ...[
@@ -70,7 +84,10 @@ export function assertOwnProcesses(
 }
 
 /** The part of a home record that bounds what a remote node may claim about the tree. */
-export type RecordedTree = Pick<HomeRecord, 'pid' | 'pids' | 'visited' | 'owner' | 'hardLimits' | 'limits'>;
+export type RecordedTree = Pick<
+  HomeRecord,
+  'pid' | 'ppid' | 'pids' | 'forkedPids' | 'node' | 'owner' | 'hardLimits' | 'limits'
+>;
 
 /**
  * Checks a remote node's description of a tree against the home node's record, and returns the description
@@ -97,5 +114,8 @@ export function applyHomeRecord(
     user: owner.credentials,
     limits: limits as TreeDescription__Output['limits'],
     hardLimits: [...hardLimits],
+    ppid: record.ppid,
+    // A shim that did not get the parent's PID has a PID that its own node assigned.
+    shimPid: isGuestRangePid(reported.shimPid, record.node) ? reported.shimPid : record.ppid,
   });
 }

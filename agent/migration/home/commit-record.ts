@@ -51,7 +51,7 @@ export function buildCommitRecord(
       ? initialFields(agent, tree, after.migrationId)
       : carriedFields(agent, previousRecord)),
     visited: [...(previousRecord?.visited ?? [agent.peers.self.id]), target],
-    ...forkedFields(agent, tree, previousRecord),
+    ...forkedFields(agent, tree, previousRecord, streams !== undefined),
     pid: after.pid,
     comm: tree.processes[0]?.comm ?? '',
     generation: after.generation,
@@ -69,17 +69,19 @@ export function buildCommitRecord(
   };
 }
 
-// An untrusted source can add only the PIDs that the source itself assigned.
+// An untrusted source can add only the PIDs that the source itself assigned. The PIDs in a checkpoint were
+// checked when the checkpoint was stored.
 function forkedFields(
   { peers }: Dependencies,
   { processes }: Pick<DumpReply__Output, 'processes'>,
   previousRecord: HomeRecord | undefined,
+  isFromCheckpoint: boolean,
 ): Pick<HomeRecord, 'forkedPids'> {
   if (previousRecord === undefined) return {};
   const { node: source, forkedPids: earlier } = previousRecord;
   const known = new Set(earlier);
   const isCredible = (pid: number): boolean =>
-    peers.isTrusted(source) || homeNode(pid) === source || known.has(pid);
+    isFromCheckpoint || peers.isTrusted(source) || homeNode(pid) === source || known.has(pid);
   const forkedPids = processes.map(({ pid }) => pid).filter((pid) => isForkedByGuest(pid) && isCredible(pid));
   return forkedPids.length === 0 ? {} : { forkedPids };
 }

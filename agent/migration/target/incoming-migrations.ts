@@ -326,7 +326,7 @@ export class IncomingMigrations {
       assertOwnProcesses(manifest.description, {
         pid: tree.pid,
         pids: tree.processes,
-        visited: [tree.source],
+        node: tree.source,
       });
     const images = await waitForImages(tree, manifest);
     await this.agent.failpoints.trigger('target-arrived');
