@@ -5,12 +5,13 @@ export { printable } from '../../proto/printable';
 
 /** Returns the width of a text in terminal columns, counting every code point as one column. */
 export function widthOf(text: string): number {
-  return [...text].length;
+  return text.replace(/[\u{10000}-\u{10ffff}]/gu, ' ').length;
 }
 
 /** Truncates a text to at most `columns` code points. */
 export function truncate(text: string, columns: number): string {
-  return text.length <= columns ? text : [...text].slice(0, Math.max(0, columns)).join('');
+  const count = Math.max(0, columns);
+  return text.length <= count ? text : [...text.slice(0, 2 * count)].slice(0, count).join('');
 }
 
 const UNITS = ['', 'K', 'M', 'G', 'T', 'P'] as const;

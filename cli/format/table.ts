@@ -1,5 +1,5 @@
-// Lays out plain-text tables for the command-line tools. Each column is as wide as its widest cell, and a
-// left-aligned last column is not padded.
+// Lays out plain-text tables for the command-line tools. Each column is as wide as its widest cell, up to a
+// limit, and a left-aligned last column is not padded.
 import { truncate, printable, widthOf } from './printable';
 
 export interface TableColumn {
@@ -24,6 +24,9 @@ export interface TableOptions {
  */
 const LAST_COLUMN_WIDTH = 24;
 const SHRUNK_WIDTH = 10;
+// Any process or untrusted node can supply a huge cell. A cell beyond the limit shifts the rest of its own line,
+// as in ps(1), instead of widening all lines. The limit falls with the number of rows, which bounds the padding.
+const WIDTH_LIMIT = { min: 32, max: 256, totalPerColumn: 1 << 20 };
 
 /** Returns the lines of the table, without newlines. Each row must have one cell per column. */
 export function layoutTable(
@@ -34,12 +37,13 @@ export function layoutTable(
   const cells = rows.map((row) => row.map(printable));
   const headers = columns.map((column) => column.header);
   const showHeaders = options.headers !== false && headers.some((header) => header !== '');
-  const naturalWidths = columns.map((_, index) =>
-    widest([...(showHeaders ? [headers] : []), ...cells], index),
-  );
+  const allRows = [...(showHeaders ? [headers] : []), ...cells];
+  const { min, max, totalPerColumn } = WIDTH_LIMIT;
+  const limit = Math.max(min, Math.min(max, Math.floor(totalPerColumn / allRows.length)));
+  const naturalWidths = columns.map((_, index) => Math.min(limit, widest(allRows, index)));
   const widths =
     options.maxWidth === undefined ? naturalWidths : shrink(columns, naturalWidths, options.maxWidth);
-  const lines = [...(showHeaders ? [headers] : []), ...cells].map((row) => layoutLine(columns, widths, row));
+  const lines = allRows.map((row) => layoutLine(columns, widths, row, options.maxWidth !== undefined));
   return options.maxWidth === undefined
     ? lines
     : lines.map((line) => truncate(line, options.maxWidth ?? Infinity));
@@ -53,11 +57,15 @@ function layoutLine(
   columns: readonly TableColumn[],
   widths: readonly number[],
   row: readonly string[],
+  mayShrink: boolean,
 ): string {
   const cells = columns.map((column, index) => {
     const width = widths[index] ?? 0;
     const isLast = index === columns.length - 1;
-    const text = isLast ? (row[index] ?? '') : truncate(row[index] ?? '', width);
+    const text =
+      mayShrink && column.shrinks === true && !isLast
+        ? truncate(row[index] ?? '', width)
+        : (row[index] ?? '');
     const padding = ' '.repeat(Math.max(0, width - widthOf(text)));
     if (column.align === 'right') return padding + text;
     return isLast ? text : text + padding;

@@ -2,6 +2,7 @@
 // checkpoint. The node is compromised, and lies about paths, PIDs and credentials.
 import { status } from '@grpc/grpc-js';
 import { formatRefusal } from '../../proto/errors';
+import { guestRange } from '../../proto/pid';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { HostileAgent } from '../helpers/hostile-agent';
 import { startLab, type Lab } from '../helpers/lab';
@@ -104,6 +105,43 @@ test('refuses a checkpoint or a migration that names a process outside the tree'
     expect(await checkpointError()).toMatch(refusalText('foreign-pid-claimed', victim));
   }
   expect(await returnHome()).toMatch(refusalText('foreign-pid-claimed', victim));
+});
+
+test('refuses an unused PID of the home node, and a huge process name', async () => {
+  const unused = guestRange(1).high - 1;
+  const member = `{ ...description.processes[0], pid: ${unused} }`;
+  await lie(`(description) => ({ ...description, processes: [...description.processes, ${member}] })`);
+  expect(await checkpointError()).toMatch(refusalText('foreign-pid-claimed', unused));
+  await lie(
+    `(description) => ({ ...description, processes: [{ ...description.processes[0], comm: 'x'.repeat(999) }] })`,
+  );
+  expect(await checkpointError()).toContain('comm is not a process name');
+});
+
+test("takes a returning tree's parent and the PID of its shim from the home node's record", async () => {
+  const parent = (await lab.output('n1', ['ps', '-o', 'ppid=', '-p', String(pid)])).trim();
+  await lie(`(description) => ({ ...description, ppid: 4242, shimPid: ${pid + 9000} })`);
+  expect(await returnHome()).toBe('migrated');
+  guest.stdin.write('read -ra stat </proc/self/stat; echo parent ${stat[3]}\n');
+  expect((await guest.waitForOutput(/^parent (\d+)$/m))[1]).not.toBe(String(pid + 9000));
+  expect((await lab.output('n1', ['krgps', '-o', 'ppid=', '-p', String(pid)])).trim()).toBe(parent);
+});
+
+test("edits large images outside the agent's main thread", async () => {
+  const agent = await lab.output('n1', ['pgrep', '-ox', 'krgd']);
+  const cpuTicks = async (): Promise<number[]> => {
+    const files = [`/proc/${agent}/task/${agent}/stat`, `/proc/${agent}/stat`];
+    return (await lab.output('n1', ['awk', '{ print $14 + $15 }', ...files])).split('\n').map(Number);
+  };
+  // The image has 150,000 empty entries. CRIU ignores the image of a thread that does not exist.
+  await lie(`(description, images) => {
+    require('fs').writeFileSync(images + '/core-1.img', Buffer.alloc(600_000));
+    return description;
+  }`);
+  const before = await cpuTicks();
+  expect(await returnHome()).toBe('migrated');
+  const [main = 0, total = 0] = (await cpuTicks()).map((ticks, index) => ticks - (before[index] ?? 0));
+  expect(main / total).toBeLessThan(1 / 2);
 });
 
 test("refuses a checkpoint with a file that would pass for the home node's own", async () => {

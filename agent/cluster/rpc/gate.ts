@@ -41,9 +41,10 @@ import {
 import { printable } from '../../../proto/printable';
 import { sanitizeMessage, validateMessage } from '../../../proto/validate';
 import { scanMessage } from '../../../proto/wire-scan';
-import { installMessageSplitter } from './grpc-framing';
+import { runCharged } from './async-charges';
+import { chargeIncompleteRequests, installMessageSplitter, SENDER_OPTION } from './grpc-framing';
 import { installStreamGuard } from './grpc-streams';
-import { addServices, type ServiceBinding } from './handlers';
+import { addServices, afterQueuedResponse, type ServiceBinding } from './handlers';
 import { budgetOf, isRestricted, type Sender } from './peer-budget';
 
 installMessageSplitter();
@@ -153,7 +154,7 @@ const OVER_BUDGET = {
 
 type ServerCall = Parameters<ServerInterceptor>[1];
 type SenderLookup = (call: Pick<ServerCall, 'getPeer'>) => Sender;
-type Handler = (call: Pick<ServerCall, 'getPeer'>, respond?: unknown) => void;
+type Handler = (call: Pick<ServerCall, 'getPeer'>, respond?: (...reply: unknown[]) => void) => void;
 
 /**
  * Creates a server for calls from other machines. `options.interceptors` see only messages that have passed
@@ -176,22 +177,34 @@ export function createGatedServer(
   return server;
 }
 
-// Charges each handler to its caller, up to the handler's first asynchronous step.
+// Charges each handler to its caller. For a restricted caller, the asynchronous steps up to the response count
+// too. Migrate is exempt, because a drain must not delay the node's other messages, and the tree's lock already
+// limits that work.
 function withCharges(
   handlers: ServiceBinding['handlers'],
   senderOf: SenderLookup,
 ): ServiceBinding['handlers'] {
   const charged =
-    (handle: Handler): Handler =>
-    (call, respond) =>
-      budgetOf(senderOf(call)).measure(() => handle(call, respond));
+    (name: string, handle: Handler): Handler =>
+    (call, respond) => {
+      const sender = senderOf(call);
+      if (respond === undefined || !isRestricted(sender) || name === 'Migrate')
+        return budgetOf(sender).measure(() => handle(call, respond));
+      runCharged(budgetOf(sender), (finish) =>
+        handle(call, (...reply) => {
+          respond(...reply);
+          afterQueuedResponse(call, finish);
+        }),
+      );
+    };
   return Object.fromEntries(
-    Object.entries(handlers).map(([name, handle]) => [name, charged(handle as Handler)]),
+    Object.entries(handlers).map(([name, handle]) => [name, charged(name, handle as Handler)]),
   );
 }
 
 function gateRequests(path: string, call: ServerCall, sender: Sender): ServerInterceptingCall {
   const { method } = schemaOf(path);
+  chargeIncompleteRequests(call, sender);
   let isEnded = false;
   const listener = new ServerListenerBuilder()
     .withOnReceiveMetadata((_metadata, pass) => pass(new Metadata()))
@@ -226,7 +239,11 @@ export function createGatedClient<Name extends keyof Clients>(
     clientClasses.get(service) ??
     makeClientConstructor(withoutDecoders(packageDefinition[`krg.${service}`] ?? {}), service);
   clientClasses.set(service, Client);
-  const client = new Client(address, credentials, { ...options, interceptors: [gateResponses(sender)] });
+  const client = new Client(address, credentials, {
+    ...options,
+    [SENDER_OPTION]: sender,
+    interceptors: [gateResponses(sender)],
+  });
   return client as unknown as Clients[Name];
 }
 

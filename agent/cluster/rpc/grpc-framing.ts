@@ -2,11 +2,19 @@
 // peer exhaust the agent's memory before the gate (gate.ts) sees a message, and has no options to prevent it:
 // - grpc-js inflates all compressed messages of a chunk concurrently, each to the maximum message size.
 // - grpc-js keeps an object for every fragment of a message, and a fragment can be a single byte.
+// - grpc-js limits each message, but not the incomplete messages of all calls together.
+import type { EventEmitter } from 'node:events';
 import { StreamDecoder } from '@grpc/grpc-js/build/src/stream-decoder';
+import { Subchannel } from '@grpc/grpc-js/build/src/subchannel';
+import { budgetOf, MAX_OVERDRAFT_MS, type PeerBudget, type Sender } from './peer-budget';
+
+/** The channel option that names the `Sender` of a client's responses. */
+export const SENDER_OPTION = 'krg.sender';
 
 const HEADER_BYTES = 5; // a compression flag and a big-endian u32 length
 // grpc-js queues all messages of a chunk before it applies backpressure. Agents send one message per chunk.
 const MAX_MESSAGES_PER_CHUNK = 1024;
+const FRAGMENT_COST_MS = 0.01; // an estimate for a chunk that completes no message, and so never reaches the gate
 
 /** Reassembles the length-prefixed messages of one stream. */
 export class MessageSplitter {
@@ -15,13 +23,28 @@ export class MessageSplitter {
   private target = this.header;
   private filled = 0;
 
-  /** @param maxBytes the largest message, or -1 for no limit */
-  constructor(private readonly maxBytes: number) {}
+  private reservedBytes = 0;
+
+  /**
+   * @param maxBytes the largest message, or -1 for no limit
+   * @param budget pays for incomplete messages; undefined for a local caller
+   */
+  constructor(
+    private readonly maxBytes: number,
+    private readonly budget?: PeerBudget,
+  ) {}
+
+  /** Drops the incomplete message, and returns its memory to the budget. */
+  reset(): void {
+    this.budget?.release(this.reservedBytes);
+    [this.target, this.filled, this.reservedBytes] = [this.header, 0, 0];
+  }
 
   /**
    * Returns the messages that the chunk completes, each with its header.
    *
-   * @throws if a message is compressed or too large, or the chunk has too many messages
+   * @throws if a message is compressed or too large, the chunk has too many messages, or the budget is
+   *   exhausted
    */
   write(chunk: Buffer): Buffer[] {
     const messages: Buffer[] = [];
@@ -33,9 +56,20 @@ export class MessageSplitter {
       if (this.filled < this.target.length) continue;
       if (messages.push(this.target) > MAX_MESSAGES_PER_CHUNK)
         throw new Error('Received too many messages at once');
-      [this.target, this.filled] = [this.header, 0];
+      this.reset();
     }
+    if (this.filled > 0 && this.budget !== undefined) this.chargeFragment(this.budget);
     return messages;
+  }
+
+  private chargeFragment(budget: PeerBudget): void {
+    const bytes = this.target.length - this.reservedBytes;
+    if (budget.delayMs() > MAX_OVERDRAFT_MS || !budget.reserve(bytes)) {
+      this.reset();
+      throw new Error('the peer has sent more incomplete messages than its budget allows');
+    }
+    this.reservedBytes += bytes;
+    budget.charge(FRAGMENT_COST_MS);
   }
 
   private allocateMessage(): Buffer<ArrayBuffer> {
@@ -54,8 +88,38 @@ interface PatchedDecoder {
   splitter?: MessageSplitter;
 }
 
+function chargeStream(decoder: PatchedDecoder, stream: EventEmitter, sender: Sender): void {
+  const splitter = new MessageSplitter(decoder.maxReadMessageLength, budgetOf(sender));
+  decoder.splitter = splitter;
+  stream.once('close', () => splitter.reset());
+}
+
+/** Charges a call's incomplete requests to `sender`. `call` is the argument of a server's first interceptor. */
+export function chargeIncompleteRequests(call: object, sender: Sender): void {
+  const { decoder, stream } = call as { decoder: PatchedDecoder; stream: EventEmitter };
+  chargeStream(decoder, stream, sender);
+}
+
+// A client's interceptors have no access to the stream, so the subchannel attaches the budget.
+function chargeIncompleteResponses(): void {
+  const createCall = Reflect.get(Subchannel.prototype, 'createCall');
+  Subchannel.prototype.createCall = function (this: Subchannel, ...args) {
+    const call = createCall.apply(this, args);
+    const sender = (this as unknown as { options: Record<string, Sender | undefined> }).options[
+      SENDER_OPTION
+    ];
+    const { decoder, http2Stream } = call as unknown as {
+      decoder: PatchedDecoder;
+      http2Stream: EventEmitter;
+    };
+    if (sender !== undefined) chargeStream(decoder, http2Stream, sender);
+    return call;
+  };
+}
+
 /** Makes all gRPC clients and servers of this process use `MessageSplitter`. */
 export function installMessageSplitter(): void {
+  chargeIncompleteResponses();
   StreamDecoder.prototype.write = function (this: PatchedDecoder, chunk: Buffer): Buffer[] {
     this.splitter ??= new MessageSplitter(this.maxReadMessageLength);
     return this.splitter.write(chunk);

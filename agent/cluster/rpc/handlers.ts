@@ -72,9 +72,16 @@ export function guardHandlers(
   );
 }
 
+const addressOf = (call: Pick<Call, 'getPeer'>): string => call.getPeer().replace(/:\d+$/, '');
+
+/** Runs `work` once the response that a handler has just given to a remote caller has been serialized. */
+export function afterQueuedResponse(call: Pick<Call, 'getPeer'>, work: () => void): void {
+  enqueueFairly(addressOf(call), work);
+}
+
 function withFairQueue(handle: Handler, caller: string | undefined): Handler {
   return (call, respond) => {
-    const callerKey = caller ?? call.getPeer().replace(/:\d+$/, '');
+    const callerKey = caller ?? addressOf(call);
     // Responses go through the queue too, because many responses can become ready together and `respond`
     // serializes each synchronously.
     const queuedRespond =

@@ -9,19 +9,34 @@ export interface BudgetLimits {
   /** The CPU time that an idle peer may use without waiting. */
   readonly burstMs: number;
   readonly maxWaitingBytes: number;
+  /** The total size of the messages that have started to arrive, over all calls. */
+  readonly maxPartialBytes: number;
 }
 
-const TRUSTED: BudgetLimits = { cpuShare: 0.8, burstMs: 10_000, maxWaitingBytes: 256 << 20 };
-const RESTRICTED: BudgetLimits = { cpuShare: 0.25, burstMs: 1000, maxWaitingBytes: 48 << 20 };
+const TRUSTED: BudgetLimits = {
+  cpuShare: 0.8,
+  burstMs: 10_000,
+  maxWaitingBytes: 256 << 20,
+  maxPartialBytes: 1 << 30,
+};
+const RESTRICTED: BudgetLimits = {
+  cpuShare: 0.25,
+  burstMs: 1000,
+  maxWaitingBytes: 48 << 20,
+  maxPartialBytes: 96 << 20,
+};
 // The cost of receiving any message, most of which is spent in grpc-js before the gate can measure.
 const MESSAGE_OVERHEAD = { ms: 0.05, bytes: 1024 };
 const MAX_IDLE_BUDGETS = 1024;
+/** Work that cannot wait for the budget fails while the budget needs longer than this to recover. */
+export const MAX_OVERDRAFT_MS = 10_000;
 
 export class PeerBudget {
   private balanceMs: number;
   private refilledAtMs = performance.now();
   private readonly waiting: { readonly bytes: number; readonly work: () => void }[] = [];
   private waitingBytes = 0;
+  private partialBytes = 0;
 
   constructor(private readonly limits: BudgetLimits) {
     this.balanceMs = limits.burstMs;
@@ -43,6 +58,18 @@ export class PeerBudget {
     this.waitingBytes += bytes;
     if (this.waiting.push({ bytes, work }) === 1) this.scheduleNext();
     return true;
+  }
+
+  /** Reserves memory for a message that has started to arrive. Returns false if the peer has none left. */
+  reserve(bytes: number): boolean {
+    if (this.partialBytes + bytes > this.limits.maxPartialBytes) return false;
+    this.partialBytes += bytes;
+    return true;
+  }
+
+  /** Returns memory from `reserve`. */
+  release(bytes: number): void {
+    this.partialBytes -= bytes;
   }
 
   /** Runs `work` now, and charges its CPU time. Elapsed time would also count other programs on a busy node. */
@@ -72,7 +99,8 @@ export class PeerBudget {
 
   /** True if forgetting the budget would give the peer no advantage. */
   get isIdle(): boolean {
-    return this.waiting.length === 0 && this.delayMs() === 0 && this.balanceMs === this.limits.burstMs;
+    const isEmpty = this.waiting.length === 0 && this.partialBytes === 0;
+    return isEmpty && this.delayMs() === 0 && this.balanceMs === this.limits.burstMs;
   }
 
   // Handles one message per turn of the event loop, so that other peers and timers get their turns.

@@ -18,7 +18,7 @@ import type { ServiceBinding } from './handlers';
 import type { Logger } from '../../platform/daemon/log';
 import { memberOf, type NamedMember } from './member-names';
 import { limitOpenCalls } from './open-calls';
-import { budgetOf, isRestricted, type Sender } from './peer-budget';
+import { budgetOf, isRestricted, MAX_OVERDRAFT_MS, type Sender } from './peer-budget';
 import { every } from '../../platform/daemon/ticker';
 
 const POLL_INTERVAL_MS = 1000;
@@ -36,7 +36,6 @@ const MAX_RESTRICTED_MESSAGE_BYTES = 2 << 20;
 // restricted peer loses its connections while its budget needs longer than `MAX_OVERDRAFT_MS` to recover.
 const CONNECTION_COST_MS = 5;
 const CALL_COST_MS = 0.5;
-const MAX_OVERDRAFT_MS = 10_000;
 const MAX_RESTRICTED_STREAMS = 512; // per connection; bounds the calls that start in one turn of the event loop
 
 // Returns the key for the limit on open calls. Each untrusted node has a separate key, its negated ID,

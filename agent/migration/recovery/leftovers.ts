@@ -1,7 +1,8 @@
 // Cleans up after an agent crash. At startup, before serving requests, the new agent removes the processes,
 // cgroups and images that the previous agent's migrations left behind and that no record mentions.
-import { readdirSync, rmSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { removePrivateDirectory } from '../../platform/daemon/private-directory';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { readArgs } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
@@ -122,14 +123,13 @@ function removeImages({ guests, config }: Dependencies, { frozen }: AdoptedState
     ...frozen.all().map((tree) => tree.directory),
     ...[...guests.recordedNames()].map((name) => join(images, `${name}.in`)),
   ]);
-  for (const path of imagesIn(images))
-    if (!recordedPaths.has(path)) rmSync(path, { recursive: true, force: true });
+  for (const path of imagesIn(images)) if (!recordedPaths.has(path)) removePrivateDirectory(path);
 }
 
 function imagesIn(images: string): string[] {
   try {
     return readdirSync(images)
-      .filter((name) => /\.(in|out)$/.test(name))
+      .filter((name) => /\.(in|out)$|^\.removed-/.test(name))
       .map((name) => join(images, name));
   } catch {
     return []; // The directory does not exist until the node's first migration.

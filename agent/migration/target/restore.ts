@@ -7,9 +7,7 @@ import type { AgentContext } from '../../context';
 import { explainFailure } from '../../platform/criu/criu';
 import type { Cgroups } from '../../platform/linux/cgroups';
 import type { InheritedFile } from '../../platform/criu/image-root-opened';
-import { joinShimSession } from '../../platform/criu/image-sessions';
-import { renameGhosts } from '../../platform/criu/image-ghosts';
-import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
+import { prepareImages } from './prepare-images';
 import { announceLazyMemory, fetchLazyMemory } from './receive-images';
 import { decodeControl } from '../../platform/native/control';
 import { FRAME, type Frame } from '../../platform/native/frames';
@@ -29,14 +27,7 @@ import {
   readRestoredOuterPids,
   assignCapabilityCgroups,
 } from './restored-guest';
-import {
-  planShim,
-  reuseOrStartShim,
-  startLaunch,
-  startPayload,
-  type PlannedShim,
-  type ShimPlan,
-} from './shim';
+import { planShim, reuseOrStartShim, startLaunch, type PlannedShim, type ShimPlan } from './shim';
 import { assertSocketSyntax } from './socket-syntax';
 import { setSocketOptions } from '../common/socket-options';
 import { StepTimer } from '../../platform/daemon/step-timer';
@@ -106,7 +97,7 @@ export async function restorePaused(
   }
   stepTimer.end('shim');
   announceLazyMemory(tree.pages, plan, agent.cgroups.path(`guests/${tree.pid}.${tree.generation}`));
-  const refusal = await runRestore(node, plan, shim);
+  const refusal = await runRestore(node, plan, shim, isAborted);
   stepTimer.end('restore');
   if (refusal !== undefined) return refusal;
   const outerPids = readRestoredOuterPids(agent.cgroups, plan);
@@ -158,20 +149,21 @@ export async function checkStillPaused(node: string, tree: IncomingTree): Promis
 
 // Has the shim restore the tree, or start the program of a remote exec. Resolves with undefined when the tree
 // is paused, or with a refusal if the restore failed. Rejects if the shim dies or times out.
-async function runRestore(node: string, plan: RestorePlan, shim: NativeLink): Promise<Refusal | undefined> {
-  const { pid, description, directory, program, lazy, owner, streams } = plan;
-  const user = owner.kind === 'user' ? owner.credentials : null;
+async function runRestore(
+  node: string,
+  plan: RestorePlan,
+  shim: NativeLink,
+  isAborted: () => boolean,
+): Promise<Refusal | undefined> {
+  const { pid, description, directory, program, lazy, streams } = plan;
   const comm = description.processes[0]?.comm ?? '';
-  const unreadable = program === undefined ? await renameGhosts(directory, user) : undefined;
-  if (unreadable !== undefined) return cannotMigrate(pid, comm, unreadable);
+  const prepared =
+    program === undefined ? await prepareImages({ plan, isLazy: lazy.length > 0 }, isAborted) : undefined;
+  if (prepared !== undefined && 'refusal' in prepared) return cannotMigrate(pid, comm, prepared.refusal);
   if (streams.length > 0) shim.sendEncoded(streams);
   const answer = shim.expect([FRAME.paused, FRAME.failed], RESTORE_TIMEOUT_MS);
-  if (program === undefined) {
-    if (description.shimPid > 0) joinShimSession(directory, description.shimPid);
-    const payload = startPayload(plan, lazy.length > 0);
-    if (user !== null) prepareImagesForUser(directory, user);
-    shim.send(FRAME.start, payload);
-  } else startLaunch(shim, pid, program);
+  if (prepared !== undefined) shim.send(FRAME.start, Buffer.from(prepared.start));
+  if (program !== undefined) startLaunch(shim, pid, program);
   const frame = await answer;
   if (frame.type !== FRAME.failed) return undefined;
   const error = explainRestoreFailure(directory, frame);

@@ -73,6 +73,8 @@ export class HostedTask {
   private runner: TaskRunner | undefined;
   private isClosed = false;
   private isPreparing = false;
+  /** A refusal ends the run. Further replies would only queue up if the home node does not read them. */
+  private isRefused = false;
   /** The beginning of the runner's stderr, which explains a runner that exits before the task starts. */
   private startupError = '';
   /** Reassembles the chunked messages from a home node other than this node. */
@@ -122,7 +124,7 @@ export class HostedTask {
   }
 
   receive(message: TaskMessage): void {
-    if (!this.isClosed) this.commandHandlers[message.kind]?.(message);
+    if (!this.isClosed && !this.isRefused) this.commandHandlers[message.kind]?.(message);
   }
 
   // Starts the runner and evaluates the program before the state arrives, to minimize the downtime.
@@ -227,6 +229,7 @@ export class HostedTask {
   // Applies backpressure. If the task writes faster than the connection to the home node can carry, the agent
   // stops reading both the output and the runner's messages.
   private send(message: TaskMessage): void {
+    this.isRefused ||= message.kind === 'refused';
     if (this.sendToHome(message) === false) this.setOutputPaused('line', true);
   }
 

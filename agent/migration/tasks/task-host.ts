@@ -215,7 +215,10 @@ export function taskHostHandlers(host: TaskHost): TaskHostHandlers {
 
 function serveStream(host: TaskHost, stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>): void {
   const endpoint = host.accept((message) =>
-    sendInChunks((chunk) => !stream.writable || stream.write(chunk), message),
+    // Usage reports have no backpressure, and the next report replaces a dropped report.
+    message.kind === 'figures' && stream.writableNeedDrain
+      ? false
+      : sendInChunks((chunk) => !stream.writable || stream.write(chunk), message),
   );
   stream
     .on('data', (chunk: TaskChunk__Output) => endpoint.receiveChunk(chunk))

@@ -2,12 +2,15 @@
 // Pre-copy transfers memory in rounds while the process tree still runs. Each round has a numbered
 // subdirectory in the tree's image directory, with a `parent` symbolic link to the previous round, as CRIU
 // expects.
-import { mkdirSync, readdirSync, rmSync, symlinkSync, truncateSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, truncateSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { readNames, removePrivateDirectory } from '../daemon/private-directory';
 
 /** The name of CRIU's link to the previous images, which hold the pages that the current images omit. */
 export const PARENT = 'parent';
 const ROUND = /^[1-9]\d?$/;
+const ALL_ROUNDS = Array.from({ length: 99 }, (_, index) => index + 1);
+const MAX_LISTED_NAMES = 512; // another node may have filled the directory
 const PAGES = /^pages-\d+\.img$/;
 
 export function roundDirectory(treeDirectory: string, round: number): string {
@@ -16,7 +19,10 @@ export function roundDirectory(treeDirectory: string, round: number): string {
 
 /** Returns the numbers of the rounds in a tree's image directory, in ascending order. */
 export function roundsIn(treeDirectory: string): number[] {
-  return readdirSync(treeDirectory)
+  const names = readNames(treeDirectory, MAX_LISTED_NAMES);
+  if (names.length === MAX_LISTED_NAMES)
+    return ALL_ROUNDS.filter((round) => existsSync(roundDirectory(treeDirectory, round)));
+  return names
     .filter((name) => ROUND.test(name))
     .map(Number)
     .sort((one, other) => one - other);
@@ -38,7 +44,7 @@ export function previousRound(round: number): string | undefined {
 export function createRoundDirectory(treeDirectory: string, round: number): string {
   if (!ROUND.test(String(round))) throw new Error(`invalid pre-copy round ${round}`);
   const directory = roundDirectory(treeDirectory, round);
-  rmSync(directory, { recursive: true, force: true });
+  removePrivateDirectory(directory, dirname(treeDirectory));
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const previous = previousRound(round);
   if (previous !== undefined) symlinkSync(previous, join(directory, PARENT));
@@ -60,7 +66,7 @@ export function createFinalDirectory(treeDirectory: string, precopyRounds: numbe
 /** Removes the directories of all rounds. */
 export function removeRounds(treeDirectory: string): void {
   for (const round of roundsIn(treeDirectory))
-    rmSync(roundDirectory(treeDirectory, round), { recursive: true, force: true });
+    removePrivateDirectory(roundDirectory(treeDirectory, round), dirname(treeDirectory));
 }
 
 /**

@@ -1,7 +1,21 @@
 // Creates and removes the agent's private directories, and checks their free disk space. The paths must be in
 // locations where only root can replace a path component.
-import { chmodSync, existsSync, mkdirSync, rmSync, statfsSync } from 'node:fs';
-import { join } from 'node:path';
+import { randomUUID } from 'node:crypto';
+import {
+  chmodSync,
+  close,
+  constants,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  opendirSync,
+  openSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+} from 'node:fs';
+import { opendir, rmdir, unlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { formatBytes } from '../../../scheduler/state/format';
 import { replaceFile } from './replace-file';
 
@@ -11,6 +25,8 @@ const MIN_FREE_INODES = 16_384;
 const MIN_FREE_DIVISOR = 16;
 const RESERVE_FILE = 'reserve';
 const RESERVE_BYTES = 256 << 10; // a starting agent writes a few KiB
+const MAX_INLINE_REMOVALS = 512;
+const LARGE_FILE_BYTES = 1 << 20;
 
 /** Creates a directory and any missing parents, accessible only to the owner. */
 export function makePrivateDirectory(path: string): void {
@@ -24,9 +40,73 @@ export function makeTraversable(path: string): void {
   chmodSync(path, 0o711);
 }
 
-/** Removes a directory and its contents, if the directory exists. */
-export function removePrivateDirectory(path: string): void {
-  rmSync(path, { recursive: true, force: true });
+/**
+ * Lists the regular files at or below `path`, with their sizes in bytes. Follows no symbolic links. Stops early
+ * and returns undefined if there are more than `maxEntries` entries of any type.
+ */
+export function listFilesUpTo(
+  path: string,
+  maxEntries: number,
+): { path: string; size: number }[] | undefined {
+  const [entries, files] = [[path], [] as { path: string; size: number }[]];
+  for (const entry of entries) {
+    const stat = lstatSync(entry, { throwIfNoEntry: false });
+    if (stat?.isFile() === true) files.push({ path: entry, size: stat.size });
+    if (stat?.isDirectory() === true)
+      entries.push(...readNames(entry, maxEntries + 1 - entries.length).map((name) => join(entry, name)));
+    if (entries.length > maxEntries) return undefined;
+  }
+  return files;
+}
+
+/** Returns at most `maxCount` of the names in a directory. */
+export function readNames(path: string, maxCount: number): string[] {
+  const [directory, names] = [opendirSync(path), [] as string[]];
+  try {
+    for (let entry; names.length < maxCount && (entry = directory.readSync()) !== null;)
+      names.push(entry.name);
+    return names;
+  } finally {
+    directory.closeSync();
+  }
+}
+
+/**
+ * Removes a directory and its contents, if the directory exists. The path is free when the function returns, but
+ * slow work continues in the background, because another node may have chosen the number and sizes of the files.
+ *
+ * @param trashDirectory holds a directory with many files during the removal; must be on the same file system
+ */
+export function removePrivateDirectory(path: string, trashDirectory = dirname(path)): void {
+  const files = listFilesUpTo(path, MAX_INLINE_REMOVALS);
+  if (files === undefined) {
+    const trash = join(trashDirectory, `.removed-${randomUUID()}`);
+    renameSync(path, trash);
+    // Fails only if somebody else removes the files, such as the cleanup of leftovers.
+    return void removeGradually(trash).catch(() => undefined);
+  }
+  // The kernel frees a file's pages at the last close(2), which runs in the thread pool.
+  const held = files.filter(({ size }) => size > LARGE_FILE_BYTES).flatMap((file) => tryOpen(file.path));
+  try {
+    rmSync(path, { recursive: true, force: true });
+  } finally {
+    for (const descriptor of held) close(descriptor, () => undefined);
+  }
+}
+
+function tryOpen(path: string): number[] {
+  try {
+    return [openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)];
+  } catch {
+    return [];
+  }
+}
+
+// fs.rm() would start the removal of all files at once, in one turn of the event loop.
+async function removeGradually(path: string): Promise<void> {
+  for await (const entry of await opendir(path))
+    await (entry.isDirectory() ? removeGradually : unlink)(join(path, entry.name));
+  await rmdir(path);
 }
 
 /**

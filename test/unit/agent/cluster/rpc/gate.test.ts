@@ -139,7 +139,7 @@ test('reassembles messages from single bytes, and rejects a chunk full of empty 
 });
 
 test('delays the messages of a peer without time left, in order, and drops them beyond the memory limit', async () => {
-  const budget = new PeerBudget({ cpuShare: 1, burstMs: 10, maxWaitingBytes: 25_000 });
+  const budget = new PeerBudget({ cpuShare: 1, burstMs: 10, maxWaitingBytes: 25_000, maxPartialBytes: 0 });
   const handled: number[] = [];
   budget.charge(500);
   const admitted = [1, 2, 3].map((id) => budget.admit(10_000, () => handled.push(id)));

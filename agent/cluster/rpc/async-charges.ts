@@ -1,0 +1,66 @@
+// Charges the asynchronous steps of an RPC handler to the caller's budget (peer-budget.ts). Every promise, timer
+// and I/O request that a handler creates belongs to the handler's account, and so does the CPU time of its
+// callback. Async hooks slow down all promises, so the hooks are enabled only while an account is open.
+import { createHook, executionAsyncResource } from 'node:async_hooks';
+import type { PeerBudget } from './peer-budget';
+
+interface Account {
+  readonly budget: PeerBudget;
+  isOpen: boolean;
+}
+
+const accounts = new WeakMap<object, Account>();
+/** The callbacks in progress, innermost last, each with the account of the code that the callback interrupted. */
+const callbacks: { readonly asyncId: number; readonly outer: Account | undefined }[] = [];
+let current: Account | undefined;
+let currentSinceUs = 0;
+let openCount = 0;
+
+function switchTo(next: Account | undefined): void {
+  if (next === current) return;
+  const { user, system } = process.cpuUsage();
+  current?.budget.charge((user + system - currentSinceUs) / 1000);
+  [current, currentSinceUs] = [next, user + system];
+}
+
+const hook = createHook({
+  init(_asyncId, _type, _triggerId, resource) {
+    if (current !== undefined) accounts.set(resource, current);
+  },
+  before(asyncId) {
+    const account = accounts.get(executionAsyncResource());
+    callbacks.push({ asyncId, outer: current });
+    switchTo(account?.isOpen === true ? account : undefined);
+  },
+  // The callback in which the hooks were enabled has no entry.
+  after(asyncId) {
+    if (callbacks.at(-1)?.asyncId === asyncId) switchTo(callbacks.pop()?.outer);
+  },
+});
+
+function close(account: Account): void {
+  if (!account.isOpen) return;
+  account.isOpen = false;
+  if (--openCount > 0) return;
+  hook.disable();
+  callbacks.length = 0;
+  switchTo(undefined);
+}
+
+/**
+ * Runs `work`, and charges `budget` for the CPU time of `work` and of all callbacks that descend from `work`. The
+ * charges end when `work` throws or calls `finish`, so a timer or socket that outlives the work is not charged.
+ */
+export function runCharged(budget: PeerBudget, work: (finish: () => void) => void): void {
+  const [account, outer] = [{ budget, isOpen: true }, current];
+  if (openCount++ === 0) hook.enable();
+  switchTo(account);
+  try {
+    work(() => close(account));
+  } catch (error) {
+    close(account);
+    throw error;
+  } finally {
+    switchTo(outer?.isOpen === true ? outer : undefined);
+  }
+}

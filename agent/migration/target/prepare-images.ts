@@ -1,0 +1,81 @@
+// Edits a tree's CRIU images for the restore, on the target node. An untrusted node can forge images that take
+// minutes to parse, so the images of a tainted tree are edited in a worker thread unless they are small.
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import type { Refusal } from '../../../proto';
+import { renameGhosts } from '../../platform/criu/image-ghosts';
+import { joinShimSession } from '../../platform/criu/image-sessions';
+import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
+import { listFilesUpTo } from '../../platform/daemon/private-directory';
+import { startPayload, type ShimPlan } from './shim';
+
+// Enough for a tree with dozens of threads. Starting a worker would add to the downtime of such a tree.
+const MAX_INLINE_BYTES = 256 << 10;
+const MAX_INLINE_FILES = 512;
+const PAGES_PATTERN = /\/pages-\d+\.img$/; // never parsed
+const WORKER_TIMEOUT_MS = 60_000;
+const WORKER_HEAP_MIB = 512;
+const ABORT_POLL_INTERVAL_MS = 20;
+
+export interface ImageJob {
+  readonly plan: ShimPlan;
+  /** Whether krg-pages supplies memory that the images omit. */
+  readonly isLazy: boolean;
+}
+
+/** The payload of the shim's START frame, or the reason why the user may not restore the images. */
+export type PreparedImages = { readonly start: Uint8Array } | { readonly refusal: Refusal };
+
+/** Edits the images in the calling thread. Throws if an image is malformed. */
+export async function editImages({ plan, isLazy }: ImageJob): Promise<PreparedImages> {
+  const { description, directory, owner } = plan;
+  const user = owner.kind === 'user' ? owner.credentials : null;
+  const refusal = await renameGhosts(directory, user);
+  if (refusal !== undefined) return { refusal };
+  if (description.shimPid > 0) joinShimSession(directory, description.shimPid);
+  const start = startPayload(plan, isLazy);
+  if (user !== null) prepareImagesForUser(directory, user);
+  return { start };
+}
+
+/**
+ * Edits the images, without blocking the main thread for long if the tree is tainted.
+ *
+ * @param isAborted returns whether the migration has been rolled back, which stops the worker
+ * @throws if an image is malformed, or the worker exceeds its time or memory
+ */
+export function prepareImages(job: ImageJob, isAborted: () => boolean): Promise<PreparedImages> {
+  const { isFromUntrusted = false, directory } = job.plan;
+  return isFromUntrusted && !areImagesSmall(directory) ? editInWorker(job, isAborted) : editImages(job);
+}
+
+function areImagesSmall(directory: string): boolean {
+  const parsed = listFilesUpTo(directory, MAX_INLINE_FILES)?.filter(({ path }) => !PAGES_PATTERN.test(path));
+  return parsed !== undefined && parsed.reduce((sum, { size }) => sum + size, 0) <= MAX_INLINE_BYTES;
+}
+
+async function editInWorker(job: ImageJob, isAborted: () => boolean): Promise<PreparedImages> {
+  const worker = new Worker(join(__dirname, 'prepare-images-main.js'), {
+    workerData: job,
+    execArgv: [],
+    resourceLimits: { maxOldGenerationSizeMb: WORKER_HEAP_MIB },
+  });
+  const deadlineMs = performance.now() + WORKER_TIMEOUT_MS;
+  let timer: NodeJS.Timeout | undefined;
+  const canceled = new Promise<never>((_resolve, reject) => {
+    worker.on('error', reject);
+    timer = setInterval(() => {
+      if (isAborted()) reject(new Error('the migration was aborted'));
+      if (performance.now() > deadlineMs)
+        reject(new Error(`editing the images took more than ${WORKER_TIMEOUT_MS / 1000} s`));
+    }, ABORT_POLL_INTERVAL_MS);
+  });
+  try {
+    const [prepared] = (await Promise.race([canceled, once(worker, 'message')])) as [PreparedImages];
+    return prepared;
+  } finally {
+    clearInterval(timer);
+    await worker.terminate();
+  }
+}

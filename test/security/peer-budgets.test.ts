@@ -1,0 +1,159 @@
+// Tests the limits on what an untrusted node or rootless agent can make the agent spend: the memory and time of
+// its calls over real gRPC connections, the removal of its files, the layout of its rows, and the replies to it.
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { connect, createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { credentials, ServerCredentials, type Server, type ServiceDefinition } from '@grpc/grpc-js';
+import { createGatedClient, createGatedServer } from '../../agent/cluster/rpc/gate';
+import { unary } from '../../agent/cluster/rpc/handlers';
+import { budgetOf, type Sender } from '../../agent/cluster/rpc/peer-budget';
+import { filterMembershipMessage } from '../../agent/cluster/rpc/untrusted-filter';
+import { TaskHost } from '../../agent/migration/tasks/task-host';
+import { TaskMemoryQuota } from '../../agent/migration/tasks/task-memory';
+import { removePrivateDirectory } from '../../agent/platform/daemon/private-directory';
+import { layoutTable } from '../../cli/format/table';
+import { packageDefinition } from '../../proto';
+import { eventually, scratchDirectory } from '../helpers/migration';
+import { callUnary } from '../helpers/peer-server';
+import { DetectorDriver } from '../unit/agent/cluster/swim/fixtures';
+
+const OVER_BUDGET = 'more incomplete messages than its budget allows';
+/** The header of a 16 MB message. An untrusted node's budget has memory for six. */
+const HEADER = Buffer.of(0, 0, 0xf4, 0x24, 0);
+const scratch = scratchDirectory();
+const servers: Server[] = [];
+
+afterAll(() => {
+  for (const server of servers) server.forceShutdown();
+  scratch.remove();
+});
+
+async function serve(sender: Sender, locate: () => Promise<object>): Promise<string> {
+  const service = packageDefinition['krg.Peer'] as unknown as ServiceDefinition;
+  const server = createGatedServer([{ service, handlers: { Locate: unary(locate) } }], () => sender, {
+    'grpc.max_receive_message_length': 16 << 20,
+  });
+  servers.push(server);
+  const port = await new Promise<number>((resolve) =>
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_error, bound) => resolve(bound)),
+  );
+  return `http://127.0.0.1:${port}`;
+}
+
+const untilIdle = (sender: Sender): Promise<boolean> =>
+  eventually(() => Promise.resolve(budgetOf(sender).isIdle), Boolean);
+
+test('limits the incomplete requests of all calls together, until the calls end', async () => {
+  const sender = { id: 11, isUntrusted: true } as const;
+  const session = connect(await serve(sender, () => Promise.resolve({})));
+  const responses = Array.from({ length: 7 }, async () => {
+    const headers = { ':method': 'POST', ':path': '/krg.Peer/Locate', 'content-type': 'application/grpc' };
+    const stream = session.request(headers).on('error', () => undefined);
+    stream.write(HEADER);
+    const [response] = (await once(stream, 'response')) as [Record<string, string>];
+    return decodeURI(response['grpc-message'] ?? '');
+  });
+  expect(await Promise.any(responses)).toContain(OVER_BUDGET);
+  session.destroy();
+  await untilIdle(sender);
+}, 30_000);
+
+test('limits the incomplete responses of all calls together, until the calls end', async () => {
+  const sender = { id: 12, isUntrusted: true } as const;
+  const server = createServer().listen(0, '127.0.0.1');
+  server.on('stream', (stream) => {
+    stream.on('error', () => undefined).respond({ 'content-type': 'application/grpc' });
+    stream.resume().write(HEADER);
+  });
+  await once(server, 'listening');
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const options = { 'grpc.enable_http_proxy': 0, 'grpc.max_receive_message_length': 16 << 20 };
+  const client = createGatedClient('Peer', sender, address, credentials.createInsecure(), options);
+  const calls: { cancel(): void }[] = [];
+  const firstError = await new Promise((resolve) => {
+    while (calls.length < 7) calls.push(client.locate({}, resolve));
+  });
+  expect(String(firstError)).toContain(OVER_BUDGET);
+  for (const call of calls) call.cancel();
+  await untilIdle(sender);
+  client.close();
+  server.close();
+}, 30_000);
+
+test("charges a handler's asynchronous steps, but neither other work nor what outlives the call", async () => {
+  const spin = (ms: number): void => {
+    const usedMs = ({ user, system } = process.cpuUsage()): number => (user + system) / 1000;
+    for (const endMs = usedMs() + ms; usedMs() < endMs;);
+  };
+  const sender = { id: 13, isUntrusted: true } as const;
+  const charge = jest.spyOn(budgetOf(sender), 'charge');
+  let [onWaiting, resume] = [(): void => undefined, (): void => undefined];
+  let leftover = Promise.resolve();
+  const waiting = new Promise<void>((resolve) => (onWaiting = resolve));
+  const url = await serve(sender, async () => {
+    await new Promise<void>((resolve) => ((resume = resolve), onWaiting()));
+    await delay(1);
+    spin(300);
+    leftover = reply.then(() => delay(1)).then(() => spin(300));
+    return {};
+  });
+  const session = connect(url);
+  const reply: Promise<unknown> = callUnary(session, '/krg.Peer/Locate', Buffer.alloc(0));
+  await waiting;
+  spin(300);
+  resume();
+  expect(await reply).toMatchObject({ status: 0 });
+  await leftover;
+  session.destroy();
+  expect(Math.floor(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0) / 300)).toBe(1);
+}, 60_000);
+
+test('removes a directory with many files in the background, and frees its name immediately', async () => {
+  const directory = join(scratch.path, '1.2.in');
+  mkdirSync(join(directory, '1'), { recursive: true });
+  for (let file = 0; file < 600; file++) writeFileSync(join(directory, '1', `${file}.img`), '');
+  removePrivateDirectory(directory);
+  expect([existsSync(directory), readdirSync(scratch.path).length]).toEqual([false, 1]);
+  await eventually(
+    () => Promise.resolve(readdirSync(scratch.path)),
+    (names) => names.length === 0,
+  );
+}, 60_000);
+
+test('pads no row of a table to the width of a huge cell, and keeps that cell whole', () => {
+  const columns = ['ARGS', 'PID'].map((header) => ({ header, align: 'left' }) as const);
+  const huge = 'x'.repeat(100_000);
+  const [, first = '', second = ''] = layoutTable(columns, [
+    [huge, '1'],
+    ['sleep', '2'],
+  ]);
+  expect([first === `${huge} 1`, second.length < 300]).toEqual([true, true]);
+});
+
+test("sends a task's home node one refusal, however many invalid commands follow", () => {
+  const send = jest.fn(() => false);
+  const admission = { admit: () => undefined, recordArrival: () => undefined };
+  const endpoint = new TaskHost(admission as never, new TaskMemoryQuota()).accept(send);
+  for (const kind of ['prepare', 'code', 'prepare', 'code'] as const) endpoint.receive({ kind });
+  expect(send.mock.calls).toEqual([[expect.objectContaining({ kind: 'refused' })]]);
+});
+
+test("accepts an untrusted node's ack only for a ping to that node", () => {
+  const driver = new DetectorDriver(6);
+  const ack = (from: number, seq: number): unknown =>
+    driver.receive(
+      from,
+      filterMembershipMessage(from, { id: 1, epoch: 1 }, { kind: 'ack', seq, updates: [] }),
+    );
+  driver.advance(250);
+  driver.receive(2, { kind: 'ping-req', seq: 99, target: 3, updates: [] });
+  const pings = driver.sent('ping');
+  const openCounts = (): number[] => [driver.state.probes.length, driver.state.relays.length];
+  for (const { to, seq } of pings) ack(to === 4 ? 5 : 4, seq);
+  expect(openCounts()).toEqual([1, 1]);
+  for (const { to, seq } of pings) ack(to, seq);
+  expect(openCounts()).toEqual([0, 0]);
+});
