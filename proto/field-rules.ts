@@ -27,6 +27,8 @@ const maxLength =
 /** An identifier that krg itself chooses. Empty, or safe in a path, a command line and a terminal. */
 const identifier = matches(/^(?!\.)[\w.+~-]{0,128}$/, 'a valid identifier');
 const shortAscii = matches(/^[ -~]{0,128}$/, 'short printable ASCII');
+const processName: Validator = (value) =>
+  String(value).includes('\0') ? 'contains a NUL character' : maxLength(255)(value);
 const date = between(0, MAX_DATE_MS);
 const cpuCount = between(0, 65_536);
 const speed = between(0, 1e6);
@@ -62,8 +64,7 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'TreeRef.migrationId': migrationId,
   'TransferEnd.migrationId': migrationId,
   'TransferEnd.checkpointToken': identifier,
-  'ProcessDescription.comm': (value) =>
-    /^[^\0]{0,255}$/.test(String(value)) ? undefined : 'is not a process name',
+  'ProcessDescription.comm': processName,
   'Process.state': shortAscii,
   'Process.tty': shortAscii,
   'LogEntry.timeMs': date,

@@ -136,7 +136,7 @@ test('pads no row of a table to the width of a huge cell, and keeps that cell wh
 test("sends a task's home node one refusal, however many invalid commands follow", () => {
   const send = jest.fn(() => false);
   const admission = { admit: () => undefined, recordArrival: () => undefined };
-  const endpoint = new TaskHost(admission as never, new TaskMemoryQuota()).accept(send);
+  const endpoint = new TaskHost(admission, new TaskMemoryQuota()).accept(send);
   for (const kind of ['prepare', 'code', 'prepare', 'code'] as const) endpoint.receive({ kind });
   expect(send.mock.calls).toEqual([[expect.objectContaining({ kind: 'refused' })]]);
 });

@@ -115,7 +115,7 @@ test('refuses an unused PID of the home node, and a huge process name', async ()
   await lie(
     `(description) => ({ ...description, processes: [{ ...description.processes[0], comm: 'x'.repeat(999) }] })`,
   );
-  expect(await checkpointError()).toContain('comm is not a process name');
+  expect(await checkpointError()).toContain('comm is too long');
 });
 
 test("takes a returning tree's parent and the PID of its shim from the home node's record", async () => {

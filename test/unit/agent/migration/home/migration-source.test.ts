@@ -28,7 +28,7 @@ function readFromNode(
   changes: Partial<TreeDescription__Output> = {},
 ): TreeDescription__Output {
   const peers = { self: { id: 1 }, isTrusted: (id: number) => id !== 3 };
-  const record = { pid: PID, pids: [PID], visited: [1, 3], owner, limits: LIMITS, hardLimits: [5] };
+  const record = { pid: PID, pids: [PID], node: 3, owner, limits: LIMITS, hardLimits: [5] };
   return readDescription({ peers, remoteTrees: { get: () => ({ record }) } } as never, PID, source, {
     ok: true,
     value: { refusal: null, description: { ...REPORTED_DESCRIPTION, ...changes } },
