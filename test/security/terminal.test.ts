@@ -1,8 +1,10 @@
 // Tests what an untrusted node can do to its guest's terminal on the home node. A fixture plays the shell and the
 // node around a real deputy. forged-responses.test.ts tests that the agent restricts the deputy.
 import { execFileSync } from 'node:child_process';
+import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
-import { FRAME } from '../../agent/platform/native/frames';
+import { RemoteTree } from '../../agent/migration/trees/remote-tree';
+import { encodeFrame, FRAME, ReceivedFrame } from '../../agent/platform/native/frames';
 import { NATIVE_DIRECTORY } from '../helpers/lone-shim';
 
 const FIXTURE = join(__dirname, '../fixtures/hostile-terminal.py');
@@ -26,4 +28,19 @@ test.each([
 ])('an untrusted node %s', (_title, scenario, expected) => {
   const args = [FIXTURE, NATIVE_DIRECTORY, JSON.stringify(FRAME), scenario];
   expect(JSON.parse(execFileSync('python3', args, { encoding: 'utf8', timeout: 60_000 }))).toEqual(expected);
+});
+
+test.each([
+  ['a trusted', undefined, true],
+  ['no untrusted', { node: 'n2' }, false],
+])("lets %s node continue a deputy after the user's SIGSTOP", (_kind, taint, isContinued) => {
+  const relay = Object.assign(new EventEmitter(), { send: () => true });
+  const record = { pid: process.pid, pids: [process.pid], channels: [], generation: 1, taint };
+  const [peers, limits, unused] = [{ relay: () => relay }, { remote_timeout_s: 60 }, {} as never];
+  const tree = new RemoteTree(record as never, unused, unused, peers as never, limits, unused);
+  const payload = Buffer.from(Uint32Array.of(process.pid, 7).buffer);
+  tree.resume();
+  for (const type of [FRAME.joined, FRAME.continued])
+    relay.emit('frame', new ReceivedFrame(type, [encodeFrame(type, payload)]));
+  expect(tree.takeContinued(process.pid, 7)).toBe(isContinued);
 });
