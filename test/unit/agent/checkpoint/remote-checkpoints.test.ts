@@ -24,7 +24,7 @@ const UNTRUSTED_NODE = 3;
 const TEST_USER = { uid: 1000, gid: 1000, groups: [27], bounding: 7 };
 const LIMITS = { cpus: 1, memoryBytes: 4096, pids: 9, shared: [] };
 const HOME_FACTS = {
-  ...{ pid: PID, pids: [PID], visited: [1], owner: { kind: 'user', credentials: TEST_USER } as const },
+  ...{ pid: PID, pids: [PID], node: 1, owner: { kind: 'user', credentials: TEST_USER } as const },
   ppid: 65_540,
   limits: LIMITS,
 };
