@@ -9,7 +9,7 @@ import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { injectSyscall } from '../helpers/inject-syscall';
 import { eventually, scratchDirectory } from '../helpers/migration';
-import { FUSE, RawFuse } from '../helpers/raw-fuse';
+import { FUSE, INVALIDATION, RawFuse } from '../helpers/raw-fuse';
 import { PYTHON, startHome, type StartedHome } from '../helpers/sandbox';
 
 const UID = 1234;
@@ -227,6 +227,17 @@ test('exports a file that is open for reading as read-only, until a process writ
   expect(await open('anna/notes', WRITE)).toBe(0);
 });
 
+test('reports a local change to a file that is exported alone', async () => {
+  await server.exportPaths(exportOf('READ_ONLY', 'anna/notes'));
+  const node = await nodeIdOf('anna/notes');
+  fs.appendFileSync(pathOf('anna/notes'), 'more\n');
+  const isInvalidated = async (): Promise<boolean> => {
+    await nodeIdOf('anna');
+    return fuse.invalidations.some((item) => item.code === INVALIDATION.inode && item.node === node);
+  };
+  expect(await eventually(isInvalidated, Boolean)).toBe(true);
+});
+
 test('serves an export inside a private part of a public directory, and nothing else of that part', async () => {
   createOwned('opt/app/job', 0o755);
   createOwned('opt/app/notes', 0o644, 'hers\n');
@@ -261,16 +272,19 @@ test('rolls back the changes in a temporary directory, and restores no setuid bi
   fuse.pid = tree.pid;
   try {
     expect(await create('/tmp', kept)).toBe(0);
+    fs.writeFileSync(`/tmp/${kept}`, 'before');
     await server.home.request(FRAME.savepoint, encodeControl('TreeSavepoint', tree));
     await nodeIdOf('anna/job/program');
     expect([
       await errnoOf(FUSE.unlink, 'anna/job', names('program')),
+      await setAttributes(`/tmp/${kept}`, SET_SIZE),
       await errnoOf(FUSE.unlink, '/tmp', names(kept)),
       await create('/tmp', added),
-    ]).toEqual([0, 0, 0]);
+    ]).toEqual([0, 0, 0, 0]);
     await server.home.request(FRAME.rollback, encodeControl('Rollback', { trees: [tree] }));
     expect(fs.statSync(pathOf('anna/job/program')).mode & 0o7777).toBe(0o755);
     expect([await open(`/tmp/${kept}`, WRITE), fs.existsSync(`/tmp/${added}`)]).toEqual([0, false]);
+    expect(fs.readFileSync(`/tmp/${kept}`, 'utf8')).toBe('before');
   } finally {
     for (const name of [kept, added]) fs.rmSync(`/tmp/${name}`, { force: true });
   }

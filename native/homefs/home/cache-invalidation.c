@@ -163,6 +163,14 @@ static void invalidate_child(uint32_t directory, const char *name, uint64_t even
     invalidate_inode(id, (event_mask & FAN_MODIFY) != 0);
 }
 
+static void log_foreign_write(uint32_t id) {
+    struct stat file;
+    int fd = pin_node(id);
+    if (fd < 0) return;
+    if (fstat(fd, &file) == 0) log_foreign_change(NO_TREE, &file);
+    unpin_node(id);
+}
+
 static void handle_event(const struct fanotify_event_metadata *event, pid_t self) {
     const char *at = (const char *)(event + 1), *end = (const char *)event + event->event_len;
     const struct fanotify_event_info_fid *info;
@@ -181,6 +189,7 @@ static void handle_event(const struct fanotify_event_metadata *event, pid_t self
         if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_DFID_NAME) {
             invalidate_child(id, (const char *)handle->f_handle + handle->handle_bytes, event->mask);
         } else {
+            if ((event->mask & FAN_MODIFY) != 0) log_foreign_write(id);
             record_change(id);
             invalidate_file(id, (event->mask & FAN_MODIFY) != 0);
         }

@@ -213,7 +213,8 @@ static const struct change *log_file_state(uint32_t tree_pid, const struct stat 
     const struct change *existing = begin_file_change(tree_pid, file);
     if (!is_undo_logged(tree_pid)) return NULL;
     uint64_t size = (uint64_t)file->st_size;
-    bool is_monitored = store_fd >= 0 && file->st_nlink <= 1 && is_watched(parent_of_node(id));
+    bool is_monitored =
+        store_fd >= 0 && file->st_nlink <= 1 && (is_watched(parent_of_node(id)) || is_watched(id));
     bool truncates = to == END_OF_FILE;
     /* Data that other processes have written to a new file needs the same protection as in any other file. */
     bool has_foreign_change =

@@ -75,12 +75,16 @@ static int check_file(int fd, struct stat *file, uint32_t directory, const char 
 }
 
 /*
- * Watches directories and files with several hard links. Called repeatedly, because a directory may have
+ * Watches directories, files with several hard links, and files that are mounted singly in a restricted
+ * server's view, whose real directory has no watch. Called repeatedly, because a directory may have
  * become readable, or a file may have gained a link. Refreshes `file` after adding a watch, so that no change
  * is missed in between.
  */
 static void ensure_watched(uint32_t id, struct stat *file) {
-    bool wanted = (S_ISDIR(file->st_mode) || file->st_nlink > 1) && !is_watched(id);
+    uint64_t parent_dev, parent_ino;
+    identify_node(parent_of_node(id), &parent_dev, &parent_ino);
+    bool wanted =
+        (S_ISDIR(file->st_mode) || file->st_nlink > 1 || is_skeleton_device(parent_dev)) && !is_watched(id);
     int fd = wanted ? pin_node(id) : -1;
     if (fd < 0) return;
     /* The stand-in for a temporary directory gets no events when the real directory changes. */
