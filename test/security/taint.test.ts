@@ -208,8 +208,9 @@ test('hands the file server no descriptor of a lock outside the writable exports
 
 test('exports the working directory of a tree that comes from a trusted remote node', async () => {
   const shell = await startShell('krgrun --allow-untrusted --node n3');
-  await shell.run('cd ../other');
+  await shell.run('cd ../other; exec 7>lock; flock 7');
   await migrateTo(lab, shell.pid, 'n2');
+  expect(await onHome('flock -n /srv/anna/other/lock echo free || echo held')).toBe('held');
   expect(await shell.run('cat private')).toBe('CANARY');
   expect(await shell.run('cat ../private')).not.toContain('CANARY');
 }, 90_000);
