@@ -5,7 +5,7 @@
  *
  *   serve                                      answer queries from standard input (queries.c)
  *   append PID FD                              set O_APPEND, print "appending"; clear the flag on any input
- *   locks TO FROM LOCK...                      hand over the file locks of migrating processes
+ *   locks TO FROM [--writable PATH...] LOCK... hand over the file locks of migrating processes
  *   lock-exclusive DATABASE...                 lock an LMDB database exclusively
  *   lock-shared DATABASE...                    allow other processes into the LMDB database again
  *   clear-robust-lists PID...                  clear the robust futex lists of frozen processes
