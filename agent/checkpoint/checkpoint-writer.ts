@@ -63,6 +63,7 @@ import { isServiceConnection } from '../platform/linux/sockets';
 import { readWaits } from '../migration/source/thread-waits';
 import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
 import { WarmWorkers } from '../platform/criu/warm-workers';
+import { assertTreeOwner } from '../platform/native/may-signal';
 
 type Dependencies = Pick<
   AgentContext,
@@ -154,7 +155,7 @@ export class CheckpointWriter {
    * @returns the reason why the tree cannot be checkpointed, or undefined
    */
   async findObstacle(
-    { pid, generation }: CheckpointRequest__Output,
+    { pid, generation, actor }: CheckpointRequest__Output,
     root: NodeProcess,
   ): Promise<Refusal | undefined> {
     const {
@@ -179,6 +180,7 @@ export class CheckpointWriter {
       ...PREFLIGHT_OPTIONS,
       ignoresLock: (kind) => kind === 'POSIX',
     });
+    if (facts.reason === undefined) assertTreeOwner(actor, pid, facts.user);
     if (foreignSandboxOf(agent, root) !== null)
       return withContext(`${label} cannot be checkpointed`, refusal('checkpoint-foreign-files'));
     return (
@@ -295,6 +297,7 @@ export class CheckpointWriter {
       const dumped = await this.dump(tree, root, paths.version, memory, destination.snapshotFiles);
       if (!dumped.ok) return dumped;
       const { manifest, guestManifest } = dumped.value;
+      assertTreeOwner(request.actor, pid, manifest.user);
       let downtimeMs = 0;
       await completeImages(paths, manifest, () => {
         if (!kill && tree !== undefined) sourceOutcome.rollBack(tree);

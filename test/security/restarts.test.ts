@@ -1,7 +1,8 @@
 // Security test for restarts from a checkpoint. CRIU runs with the user's credentials and reads a temporary
 // copy of the checkpoint, so the user can stop CRIU in the middle of a restart. That must not let the user
-// fill the disk with copies or leave the restart stuck.
-import { chmodSync, rmSync, writeFileSync } from 'node:fs';
+// fill the disk with copies or leave the restart stuck. A user can also prolong a checkpoint, and so delay the
+// requests that wait for that checkpoint.
+import { chmodSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, asUser, setprivFor, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
@@ -64,3 +65,31 @@ test('allows one checkpoint copy per user at a time, and finishes the restart af
   await asUser(lab, 'n1', `kill ${pid}`);
   await restarting.result();
 }, 60_000);
+
+test.each(['checkpoint --kill PID', 'migrate PID n2'])(
+  "`%s` that has waited for a checkpoint leaves root's later process with that PID alone",
+  async (command) => {
+    const failpoint = join('/proc', String(lab.initPid('n1')), 'root/run/krg/failpoints/source-dumped');
+    const run = startAsUser(lab, 'n1', 'echo $$; exec sleep 1000');
+    const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
+    rmSync(`${failpoint}.reached`, { force: true });
+    writeFileSync(failpoint, 'pause');
+    const first = asUser(lab, 'n1', `checkpoint ${pid}`);
+    await eventually(() => Promise.resolve(existsSync(`${failpoint}.reached`)), Boolean);
+    const held = asUser(lab, 'n1', command.replace('PID', pid));
+    // Further requests give the held request the time to pass its first check.
+    await asUser(lab, 'n1', `for i in 1 2 3; do ${command.replace('PID', '1')}; done; kill -9 ${pid}`);
+    await run.result();
+    const takePid = `until echo ${Number(pid) - 1} >/proc/sys/kernel/ns_last_pid; sleep 1000 &>/dev/null </dev/null &
+      [ $! = ${pid} ]; do kill $!; done`;
+    await lab.output('n1', ['bash', '-c', takePid]);
+    rmSync(failpoint);
+    await first;
+    expect(await held).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/process-not-(permitted|found)]/),
+    });
+    expect(await lab.output('n1', ['readlink', `/proc/${pid}/exe`])).toContain('sleep');
+    await lab.output('n1', ['kill', pid]);
+  },
+);

@@ -26,6 +26,7 @@ import { assertTargetServices, prepareTarget } from './prepare-target';
 import type { MigrationSource } from './migration-source';
 import { buildCommitRecord } from './commit-record';
 import { sendResume } from './send-resume';
+import { assertTreeOwner } from '../../platform/native/may-signal';
 
 type Dependencies = Pick<
   AgentContext,
@@ -79,7 +80,8 @@ export class TreeMigration {
     private readonly source: MigrationSource,
     private readonly target: ClusterNode,
     private readonly previousRecord: HomeRecord | undefined,
-    private readonly request: NodeLocalResources & Pick<MigrateRequest__Output, 'limitRunnable' | 'mode'>,
+    private readonly request: NodeLocalResources &
+      Pick<MigrateRequest__Output, 'actor' | 'limitRunnable' | 'mode'>,
   ) {
     this.stepTimer = new StepTimer(agent.peers.self.id);
     this.pid = plan.before.pid;
@@ -147,6 +149,7 @@ export class TreeMigration {
     this.assertUserRestrictions({ processes: [] });
     const description = await this.source.describe();
     this.stepTimer.end('describe', this.source.node);
+    assertTreeOwner(this.request.actor, this.pid, description.user);
     await this.agent.failpoints.trigger('home-described');
     this.assertUserRestrictions(description);
     const taint = this.record?.taint;

@@ -5,7 +5,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Actor__Output, Refusal } from '../../../proto';
 import { execFile } from '../linux/child-process';
-import { failure, refusal } from '../../../proto/errors';
+import { failure, refusal, RefusalError } from '../../../proto/errors';
 
 const CHECK_TIMEOUT_MS = 5_000;
 const { EPERM } = constants.errno;
@@ -52,4 +52,21 @@ export async function checkSignalPermission(
   } catch (error) {
     return failure(`cannot check the permissions of user ${actor.uid}`, error);
   }
+}
+
+/**
+ * Checks that the actor is root or the tree's user. A request may wait after `checkSignalPermission`, while
+ * the PID passes to another process or the process gains privileges. This check therefore applies to the tree
+ * that is finally acted on.
+ *
+ * @param user the credentials of the tree; null for root
+ * @throws {RefusalError} if the actor is another user
+ */
+export function assertTreeOwner(
+  actor: Actor__Output | null,
+  pid: number,
+  user: { readonly uid: number } | null,
+): void {
+  if (actor === null || (actor.uid !== 0 && actor.uid !== user?.uid))
+    throw new RefusalError(refusal('process-not-permitted', { pid }));
 }

@@ -144,6 +144,7 @@ async function runMigration(
     target,
     oldRecord,
     {
+      actor: { uid: 0, gid: 0, pid: 0 },
       limitRunnable: 0,
       mode: '',
       nodeFiles: false,
