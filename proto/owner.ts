@@ -23,6 +23,16 @@ export function ownerOf({ user = null, isRoot }: Partial<OwnerFields>): Owner {
   throw new RefusalError(refusal('owner-not-stated'));
 }
 
+/** Returns the owner's UID, which is 0 for root. */
+export function ownerUid(owner: Owner): number {
+  return owner.kind === 'root' ? 0 : owner.credentials.uid;
+}
+
+/** Whether a tree that was authorized as `expected`'s still has the same user, and no further groups. */
+export function isSameOwner(owner: Owner, expected: Owner): boolean {
+  return owner.kind === expected.kind && isWithinCredentials(owner, expected);
+}
+
 /** Whether `owner` has no user ID and no group that `recorded` lacks. Root has every privilege. */
 export function isWithinCredentials(owner: Owner, recorded: Owner): boolean {
   if (recorded.kind === 'root' || owner.kind === 'root') return recorded.kind === 'root';

@@ -37,7 +37,7 @@ import { toOwner } from '../platform/linux/proc/credentials';
 import { readHardLimits } from '../platform/linux/proc/hard-limits';
 import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
 import { findWrittenByOthers } from '../migration/home/appended-files';
-import { runDump } from '../migration/source/dump';
+import { dumpOwnerReason, runDump } from '../migration/source/dump';
 import type { SourceOutcome } from '../migration/source/source-outcome';
 import {
   beginFreezing,
@@ -64,6 +64,8 @@ import { readWaits } from '../migration/source/thread-waits';
 import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
 import { WarmWorkers } from '../platform/criu/warm-workers';
 import { assertTreeOwner } from '../platform/native/may-signal';
+import { readTreeUser } from '../migration/preflight/confinement';
+import type { OwnedTree } from '../migration/source/track-memory';
 
 type Dependencies = Pick<
   AgentContext,
@@ -288,13 +290,14 @@ export class CheckpointWriter {
         skipFile: this.warmWorkers.skipFilePath(pid),
         previousCheckpoint: baseRound,
       };
-      memory = await precopyMemory(agent, root, precopyPaths, noPrecopyReason === '');
+      const owner = toOwner(readTreeUser([root]).user);
+      memory = await precopyMemory(agent, { root, owner }, precopyPaths, noPrecopyReason === '');
       // start CRIU now, to keep its startup out of the downtime
       this.warmWorkers.prewarm(pid, root.kind === 'guest');
       await memory.copyRound();
       await memory.prepareFreeze();
       const freezeStartMs = performance.now();
-      const dumped = await this.dump(tree, root, paths.version, memory, destination.snapshotFiles);
+      const dumped = await this.dump(tree, { root, owner }, paths.version, memory, destination.snapshotFiles);
       if (!dumped.ok) return dumped;
       const { manifest, guestManifest } = dumped.value;
       assertTreeOwner(request.actor, pid, manifest.user);
@@ -338,7 +341,7 @@ export class CheckpointWriter {
 
   private async dump(
     tree: FrozenTree,
-    root: NodeProcess,
+    { root, owner }: OwnedTree,
     version: number,
     memory: PrecopyHelper,
     snapshotFiles: CheckpointDestination['snapshotFiles'],
@@ -361,7 +364,8 @@ export class CheckpointWriter {
     copied.catch(() => undefined); // awaited before the dump
     const facts = await treeInspector.facts(root, PREFLIGHT_OPTIONS);
     const files = await treeInspector.checkLocalFiles(root, facts);
-    const preflightRefusal = checkCheckpointable(pid, root, facts, files);
+    const preflightRefusal =
+      checkCheckpointable(pid, root, facts, files) ?? dumpOwnerReason(tree, toOwner(facts.user), owner);
     if (preflightRefusal !== undefined) return { ok: false, error: preflightRefusal };
     await disconnectSyslog(agent, facts);
     const streams = tree.record.isOriginal
@@ -437,7 +441,7 @@ export class CheckpointWriter {
       groupNames: reportedGroupNames(user),
       user,
       isRoot: user === null,
-      hardLimits: readHardLimits(processes),
+      hardLimits: readHardLimits(processes, toOwner(user)),
       scheduling: readPrivilegedScheduling(facts, root.kind === 'guest', tree.directory),
       // A session leader in the tree can only control a terminal outside the tree, because a tree that holds
       // a pty master cannot be checkpointed.

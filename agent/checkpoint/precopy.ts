@@ -2,8 +2,7 @@
 // only the recently changed pages must be written while the tree is frozen.
 import { decideNextRound, type Round } from '../migration/policy/precopy-rounds';
 import type { PrecopyHelper, PrecopyOutput } from '../platform/criu/precopy-helper';
-import type { NodeProcess } from '../platform/linux/process-table';
-import { trackMemory } from '../migration/source/track-memory';
+import { trackMemory, type OwnedTree } from '../migration/source/track-memory';
 import type { AgentContext } from '../context';
 
 type Dependencies = Pick<AgentContext, 'failpoints' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
@@ -20,11 +19,11 @@ const PRECOPY_TIMEOUT_MS = 60_000; // the limit for a program that dirties memor
  */
 export async function precopyMemory(
   agent: Dependencies,
-  root: NodeProcess,
+  tree: OwnedTree,
   paths: PrecopyOutput,
   tracksWrites: boolean,
 ): Promise<PrecopyHelper> {
-  const memory = await trackMemory(agent, root, paths, tracksWrites);
+  const memory = await trackMemory(agent, tree, paths, tracksWrites);
   try {
     if (memory.processes.some(({ thread }) => thread !== undefined)) await runRounds(agent, memory);
     return memory;

@@ -18,12 +18,16 @@ const char *read_stat(pid_t pid, char *text, size_t size) {
     return end == NULL || end[1] != ' ' ? NULL : end + 2;
 }
 
-bool has_start_ticks(pid_t pid, long long ticks) {
+long long read_start_ticks(pid_t pid) {
     enum { FIELDS_AFTER_STATE = 19 };
     char text[1024];
     const char *field = read_stat(pid, text, sizeof text);
     for (int i = 0; i < FIELDS_AFTER_STATE && field != NULL; i++) field = strchr(field + 1, ' ');
-    return field != NULL && strtoll(field, NULL, 10) == ticks;
+    return field == NULL ? -1 : strtoll(field, NULL, 10);
+}
+
+bool has_start_ticks(pid_t pid, long long ticks) {
+    return ticks >= 0 && read_start_ticks(pid) == ticks;
 }
 
 bool is_signal_pending(pid_t pid, int signal_number) {

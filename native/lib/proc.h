@@ -17,6 +17,9 @@ long read_proc(pid_t pid, const char *file, char *text, size_t size);
  */
 const char *read_stat(pid_t pid, char *text, size_t size);
 
+/* Returns the start time in clock ticks, or -1 if the process no longer exists. */
+long long read_start_ticks(pid_t pid);
+
 /*
  * Returns whether the process has this start time, in clock ticks as in /proc/PID/stat, and so is not a later
  * holder of the PID.

@@ -6,12 +6,9 @@
  */
 #include "lib/reset-socket.h"
 
-#include "lib/linux-calls.h"
-
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -49,13 +46,4 @@ void reset_socket(int fd) {
     if (connect_in_repair_mode(fd)) connect(fd, &UNSPEC_ADDRESS, sizeof UNSPEC_ADDRESS);
     shutdown(fd, SHUT_RDWR);
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, sizeof reuse_address);
-}
-
-void reset_process_socket(const char *text) {
-    int pid, target_fd;
-    int pidfd = sscanf(text, "%d:%d", &pid, &target_fd) == 2 ? pidfd_open(pid) : -1;
-    int fd = pidfd < 0 ? -1 : pidfd_getfd(pidfd, target_fd);
-    if (fd >= 0) reset_socket(fd);
-    if (fd >= 0) close(fd);
-    if (pidfd >= 0) close(pidfd);
 }

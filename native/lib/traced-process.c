@@ -133,6 +133,15 @@ static bool seize_pass(struct tracee *tracee, int *new_threads) {
     return ok;
 }
 
+bool seize_verified(struct tracee *tracee, struct process_ref ref) {
+    struct process_handle process;
+    *tracee = (struct tracee){.pid = ref.pid};
+    if (!open_process(&process, ref)) return false;
+    bool ok = seize_all(tracee, ref.pid) && verify_process(&process);
+    close_process(&process);
+    return ok;
+}
+
 bool set_trace_options(pid_t tid, long extra_options) {
     if (trace(PTRACE_SETOPTIONS, tid, 0,
               (void *)(TRACE_OPTIONS | PTRACE_O_SUSPEND_SECCOMP | extra_options)) == 0)

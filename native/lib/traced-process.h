@@ -4,6 +4,8 @@
  * process execute the deputy, the small relay program that stays on the home node.
  */
 #pragma once
+#include "lib/process-handle.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -34,6 +36,9 @@ struct tracee {
  * the threads seized so far.
  */
 bool seize_all(struct tracee *tracee, pid_t pid);
+
+/* Like seize_all(), but fails unless the stopped process is the expected one (lib/process-handle.h). */
+bool seize_verified(struct tracee *tracee, struct process_ref ref);
 
 /* Sets the module's default ptrace options plus `extra_options` (PTRACE_O_ flags) on a stopped thread. */
 bool set_trace_options(pid_t tid, long extra_options);

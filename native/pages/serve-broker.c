@@ -9,6 +9,7 @@
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/passed-descriptor.h"
+#include "lib/process-handle.h"
 #include "lib/root-socket.h"
 #include "pages/link.h"
 #include "transport/dialer.h"
@@ -156,20 +157,28 @@ static void handle_images(struct broker *broker, const struct frame *frame) {
     free_control(request);
 }
 
-static void pass_proc_file(struct broker *broker, enum order_kind kind, const MemorySource *process) {
-    char path[48];
-    snprintf(path, sizeof path, "/proc/%u/%s", process->outer_pid, kind == ORDER_MEMORY ? "mem" : "pagemap");
-    pass_file(broker, (struct order){.kind = kind, .number = process->pid}, open(path, O_RDONLY | O_CLOEXEC),
-              path);
+static void pass_memory_file(struct broker *broker, struct order order,
+                             const struct process_handle *process) {
+    const char *name = order.kind == ORDER_MEMORY ? "mem" : "pagemap";
+    int fd = open_process_memory(process, name, O_RDONLY);
+    if (fd < 0) exit_with_error(broker);
+    pass_file(broker, order, fd, name);
+}
+
+static void pass_memory(struct broker *broker, const MemorySource *source) {
+    struct process_handle process;
+    if (!open_process(&process,
+                      (struct process_ref){(pid_t)source->outer_pid, source->start_ticks, source->uid}))
+        exit_with_error(broker);
+    pass_memory_file(broker, (struct order){.kind = ORDER_PAGEMAP, .number = source->pid}, &process);
+    pass_memory_file(broker, (struct order){.kind = ORDER_MEMORY, .number = source->pid}, &process);
+    close_process(&process);
 }
 
 static void handle_memory(struct broker *broker, const struct frame *frame) {
     PagesMemory *request = UNPACK(pages_memory, frame);
     if (request == NULL) exit_with_error(broker);
-    for (size_t i = 0; i < request->n_processes; i++) {
-        pass_proc_file(broker, ORDER_PAGEMAP, request->processes[i]);
-        pass_proc_file(broker, ORDER_MEMORY, request->processes[i]);
-    }
+    for (size_t i = 0; i < request->n_processes; i++) pass_memory(broker, request->processes[i]);
     send_order(broker, (struct order){.kind = ORDER_OPENED}, -1);
     free_control(request);
 }

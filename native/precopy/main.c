@@ -50,6 +50,7 @@ static bool drop_if_exited(int index) {
     struct tracked_process *process = &processes[index];
     if (kill(process->outer_pid, 0) == 0 || errno != ESRCH) return false;
     if (process->tracker >= 0) close(process->tracker);
+    if (process->tracker >= 0) close(process->memory);
     if (process->maps >= 0) close(process->maps);
     *process = processes[--process_count];
     return true;
@@ -63,7 +64,8 @@ static bool add_process(const PrecopyProcess *request) {
     struct tracked_process *process = &processes[process_count++];
     *process = (struct tracked_process){.pid = pid, .outer_pid = outer_pid, .tracker = -1, .maps = -1};
     hashes_read(&process->previous, dir_fd, round_count, pid);
-    if (tid != 0) process->tracker = tracker_open(outer_pid, tid, request->asleep_ms);
+    const struct process_ref ref = {outer_pid, request->start_ticks, request->uid};
+    if (tid != 0) process->tracker = tracker_open(ref, tid, request->asleep_ms, &process->memory);
     if (process->tracker >= 0) open_maps(process);
     return tid == 0 || process->tracker >= 0 || drop_if_exited(process_count - 1);
 }

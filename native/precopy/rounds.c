@@ -19,10 +19,9 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
-enum { CHUNK_BYTES = 1 << 20, MIN_MAPPING_BYTES = 1 << 20, REGIONS = 1024, PIECES = 1024 };
+enum { CHUNK_BYTES = 1 << 20, MIN_MAPPING_BYTES = 1 << 20, REGIONS = 1024 };
 /*
  * Pages per call when scanning or removing write protection. The kernel holds the process's memory lock
  * during the call, about 0.4 ms for this many pages, and the process may be waiting for the lock.
@@ -144,25 +143,15 @@ static bool write_sparse(const struct round *round, const char *pages, size_t si
 }
 
 /*
- * Ranges that one process_vm_readv(2) call reads. One call for many ranges is much cheaper than one call for
- * each range.
- */
-struct batch {
-    struct iovec pieces[PIECES];
-    size_t count, size;
-};
-
-/*
  * Records the file offsets of the pages in `round->written`, and packs the pages that must be written at
- * `to`. For an incremental checkpoint, a page is not packed if its hash matches the previous checkpoint's
- * hash in `process->previous`. Returns the number of bytes packed.
+ * the start of `pages`. For an incremental checkpoint, a page is not packed if its hash matches the previous
+ * checkpoint's hash in `process->previous`. Returns the number of bytes packed.
  */
 static size_t record_pages(const struct tracked_process *process, struct round *round, uint64_t file_offset,
-                           uint64_t start, const char *pages, size_t size, char *to) {
+                           uint64_t start, char *pages, size_t size) {
     const struct hashes *previous = &process->previous;
     size_t kept_bytes = 0;
     if (previous->pages.count == 0) {
-        if (to != pages) memmove(to, pages, size);
         if (size > 0) ranges_append(&round->written, start, start + size, file_offset);
         return size;
     }
@@ -171,58 +160,38 @@ static size_t record_pages(const struct tracked_process *process, struct round *
         ranges_append(&round->written, start + at, start + at + KRG_PAGE_BYTES,
                       same ? UNCHANGED_PAGE | (start + at) : file_offset + kept_bytes);
         if (same) continue;
-        if (to + kept_bytes != pages + at) memcpy(to + kept_bytes, pages + at, KRG_PAGE_BYTES);
+        if (kept_bytes != at) memcpy(pages + kept_bytes, pages + at, KRG_PAGE_BYTES);
         kept_bytes += KRG_PAGE_BYTES;
     }
     return kept_bytes;
 }
 
 /*
- * Copies a batch into the round's file. An unreadable page has been unmapped and is skipped: at the freeze,
- * the page will be either absent or part of a new mapping.
+ * Copies the ranges into the round's file. The descriptor of the memory is bound to the tracked address
+ * space, whereas process_vm_readv(2) would follow the PID into a setuid program. An unreadable page has been
+ * unmapped and is skipped: at the freeze, the page will be either absent or part of a new mapping.
  */
-static bool copy_batch(const struct tracked_process *process, struct round *round, struct batch *batch) {
-    static _Alignas(KRG_PAGE_BYTES) char buffer[CHUNK_BYTES];
-    for (size_t first = 0; first < batch->count;) {
-        struct iovec into = {buffer, CHUNK_BYTES};
-        ssize_t count =
-            process_vm_readv(process->outer_pid, &into, 1, batch->pieces + first, batch->count - first, 0);
-        size_t left = count < 0 ? 0 : (size_t)count & ~(KRG_PAGE_BYTES - 1), kept_bytes = 0;
-        for (const char *pages = buffer; first < batch->count; first++) {
-            struct iovec *piece = &batch->pieces[first];
-            uint64_t start = (uintptr_t)piece->iov_base;
-            size_t size = piece->iov_len < left ? piece->iov_len : left;
-            kept_bytes += record_pages(process, round, round->bytes + kept_bytes, start, pages, size,
-                                       buffer + kept_bytes);
-            pages += size;
-            left -= size;
-            if (size == piece->iov_len) continue;
-            size += KRG_PAGE_BYTES; /* skip the unreadable page */
-            *piece = (struct iovec){(char *)piece->iov_base + size, piece->iov_len - size};
-            if (piece->iov_len == 0) first++;
-            break;
-        }
-        if (!write_sparse(round, buffer, kept_bytes)) return false;
-        round->bytes += kept_bytes;
-    }
-    *batch = (struct batch){.count = 0};
-    return true;
-}
-
 static bool copy_ranges(const struct tracked_process *process, struct round *round,
                         const struct ranges *ranges) {
-    static struct batch batch;
-    batch = (struct batch){.count = 0};
-    for (size_t i = 0; i < ranges->count; i++)
-        for (uint64_t at = ranges->items[i].start, end = ranges->items[i].end; at < end;) {
-            size_t space = CHUNK_BYTES - batch.size, size = end - at < space ? (size_t)(end - at) : space;
-            batch.pieces[batch.count++] = (struct iovec){(void *)(uintptr_t)at, size};
-            batch.size += size;
-            at += size;
-            if ((batch.size == CHUNK_BYTES || batch.count == PIECES) && !copy_batch(process, round, &batch))
-                return false;
+    static _Alignas(KRG_PAGE_BYTES) char buffer[CHUNK_BYTES];
+    size_t kept_bytes = 0;
+    ssize_t count = -1; /* 0: the address space no longer exists */
+    for (size_t i = 0; i < ranges->count && count != 0; i++)
+        for (uint64_t at = ranges->items[i].start, end = ranges->items[i].end; at < end && count != 0;) {
+            char *pages = buffer + kept_bytes;
+            size_t space = CHUNK_BYTES - kept_bytes;
+            count = pread(process->memory, pages, end - at < space ? (size_t)(end - at) : space, (off_t)at);
+            size_t size = count < 0 ? 0 : (size_t)count & ~(KRG_PAGE_BYTES - 1);
+            kept_bytes += record_pages(process, round, round->bytes + kept_bytes, at, pages, size);
+            at += size > 0 ? size : KRG_PAGE_BYTES;
+            if (kept_bytes < CHUNK_BYTES / 2) continue;
+            if (!write_sparse(round, buffer, kept_bytes)) return false;
+            round->bytes += kept_bytes;
+            kept_bytes = 0;
         }
-    return copy_batch(process, round, &batch);
+    bool ok = write_sparse(round, buffer, kept_bytes);
+    round->bytes += kept_bytes;
+    return ok;
 }
 
 bool for_each_part(const struct tracked_process *process, int round, uint64_t start, uint64_t end,

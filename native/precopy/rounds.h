@@ -26,6 +26,7 @@ struct tracked_process {
     uint32_t pid; /* PID in CRIU's images */
     pid_t outer_pid;
     int tracker; /* userfaultfd; -1: not tracked, CRIU dumps all memory */
+    int memory;  /* /proc/PID/mem of the tracked address space */
     int maps;    /* /proc/PID/maps of a tracked process, for stop_tracking() after the loss of /proc */
     struct hashes previous;
     bool keeps_first_round; /* the first round is not merged into the images, but stays as their parent */

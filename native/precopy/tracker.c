@@ -10,15 +10,16 @@
 #include "lib/linux-calls.h"
 #include "lib/mappings.h"
 #include "lib/page-flags.h"
-#include "lib/traced-process.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/ptrace.h>
+#include <sys/user.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -282,22 +283,37 @@ bool tracker_check(void) {
     return tracker < 0 ? fail("userfaultfd is unavailable: %m") : enable_async_wp(tracker);
 }
 
-int tracker_open(pid_t pid, pid_t tid, long asleep_ms) {
+/*
+ * Opens the memory once the thread is stopped. From then on, the process cannot execute another program
+ * without killing the thread.
+ */
+static bool open_stopped_memory(struct seized_thread *seized, const struct process_handle *process) {
+    char thread[32];
+    snprintf(thread, sizeof thread, "task/%d", seized->tid);
+    if (faccessat(process->directory, thread, F_OK, 0) != 0) return fail("thread %d exited", seized->tid);
+    return (seized->memory = open_process_memory(process, "mem", O_RDWR)) >= 0;
+}
+
+int tracker_open(struct process_ref ref, pid_t tid, long asleep_ms, int *memory) {
     struct sigaction alarm_action = {.sa_handler = on_alarm};
-    struct seized_thread seized = {.pid = pid, .tid = tid, .memory = open_memory(pid)};
+    struct seized_thread seized = {.pid = ref.pid, .tid = tid, .memory = -1};
+    struct process_handle process;
     size_t size = (size_t)(track_end - track_start) + sizeof(struct saved_context);
     int tracker = -1;
-    if (seized.memory < 0 || size > MAX_STUB_BYTES) return -1;
+    if (size > MAX_STUB_BYTES || !open_process(&process, ref)) return -1;
     sigaction(SIGALRM, &alarm_action, NULL);
     alarm(INJECT_TIMEOUT_S);
-    if (seize_thread(&seized, asleep_ms) && find_stub_address(&seized, size))
+    if (seize_thread(&seized, asleep_ms) && open_stopped_memory(&seized, &process) &&
+        find_stub_address(&seized, size))
         tracker = run_stub(&seized, size);
     ptrace(PTRACE_DETACH, tid, NULL, NULL);
     alarm(0);
-    if (seized.stop_pending) kill(pid, SIGSTOP);
-    close(seized.memory);
-    if (tracker < 0 || enable_async_wp(tracker)) return tracker;
-    close(tracker);
+    if (seized.stop_pending) syscall(SYS_pidfd_send_signal, process.pidfd, SIGSTOP, NULL, 0);
+    close_process(&process);
+    *memory = seized.memory;
+    if (tracker >= 0 && enable_async_wp(tracker)) return tracker;
+    if (tracker >= 0) close(tracker);
+    if (seized.memory >= 0) close(seized.memory);
     return -1;
 }
 

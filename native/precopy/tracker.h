@@ -4,18 +4,21 @@
  * write, and PAGEMAP_SCAN reports such pages (Linux 6.7). Tracking ends when the descriptor is closed.
  */
 #pragma once
+#include "lib/process-handle.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
 /*
- * Makes thread `tid` of process `pid` create a tracker. `asleep_ms` is how long the thread has been in its
+ * Makes thread `tid` of the process create a tracker. `asleep_ms` is how long the thread has been in its
  * current system call; an interrupted epoll wait restarts with that much less timeout. The process keeps no
  * extra descriptor, and is not harmed if the caller is killed during this function.
  *
+ * @param memory receives /proc/PID/mem of the tracked address space, which the process's user may read
  * @returns the userfaultfd, or -1 with the reason in failure()
  */
-int tracker_open(pid_t pid, pid_t tid, long asleep_ms);
+int tracker_open(struct process_ref ref, pid_t tid, long asleep_ms, int *memory);
 
 /* Returns true if the kernel supports write tracking. Otherwise the reason is in failure(). */
 bool tracker_check(void);

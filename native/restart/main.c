@@ -22,6 +22,7 @@
 #include "lib/linux-calls.h"
 #include "lib/pairs.h"
 #include "lib/proc.h"
+#include "lib/process-handle.h"
 #include "lib/reset-socket.h"
 #include "lib/root-opened-file.h"
 #include "lib/status-line.h"
@@ -399,10 +400,26 @@ static bool is_restored(pid_t pid) {
     return false;
 }
 
-/* Calls `apply` for each entry that starts with the ID of a restored process or thread. */
-static void apply_to_restored(const char *const *entries, int count, void (*apply)(const char *)) {
-    for (int i = 0; i < count; i++)
-        if (is_restored(atoi(entries[i]))) apply(entries[i]);
+/* Resets the socket PID:DESCRIPTOR if the process belongs to the restore and has only its user's privileges.
+ */
+static void reset_lost_socket(const struct plan *plan, const char *text) {
+    struct process_handle process;
+    struct process_ref ref = {.uid = plan->user.is_root ? 0 : (uid_t)strtoul(plan->user.user, NULL, 10)};
+    int number;
+    if (sscanf(text, "%d:%d", &ref.pid, &number) != 2) return;
+    ref.start_ticks = read_start_ticks(ref.pid);
+    if (!is_restored(ref.pid) || !open_process(&process, ref)) return;
+    int fd = copy_process_descriptor(&process, number);
+    if (fd >= 0) reset_socket(fd);
+    if (fd >= 0) close(fd);
+    close_process(&process);
+}
+
+/* Performs the steps of the restore that need root. */
+static void finish_as_root(const struct plan *plan) {
+    for (int i = 0; i < plan->sched_attribute_count; i++)
+        if (is_restored(atoi(plan->sched_attributes[i]))) apply_sched_attributes(plan->sched_attributes[i]);
+    for (int i = 0; i < plan->lost_socket_count; i++) reset_lost_socket(plan, plan->lost_sockets[i]);
 }
 
 /* Answers CRIU's notifications until the restore ends. Returns true if CRIU reports success. */
@@ -425,8 +442,7 @@ static bool drive_criu(int socket, const struct criu_reader *reader, const struc
             if (is_paused || !is_restored((pid_t)plan->pid)) return false;
             is_paused = true;
             roll_back_files(plan);
-            apply_to_restored(plan->sched_attributes, plan->sched_attribute_count, apply_sched_attributes);
-            apply_to_restored(plan->lost_sockets, plan->lost_socket_count, reset_process_socket);
+            finish_as_root(plan);
             give_terminal_to((pid_t)plan->pid);
             /* Leave the program's directory, or CRIU, which shares our cwd, writes its statistics there. */
             if (plan->directory > 0 && chdir("/") != 0)

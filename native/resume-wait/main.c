@@ -3,14 +3,13 @@
  * program on the source node when it rolls back a migration, because CRIU's dump leaves some blocking system
  * calls about to return EINTR.
  *
- *   krg-resume-wait PID < LINES
+ *   krg-resume-wait PID@START_TICKS/UID < LINES
  *
  * Each line is "TID CALL NEWCALL ARG1 ARG2 ARG3 ARG4", in decimal. If thread TID is about to return EINTR
  * from system call CALL, the thread will instead execute NEWCALL with the given arguments. Other threads are
  * not changed, and the process stays frozen.
  */
 #include "lib/errors.h"
-#include "lib/text-files.h"
 #include "lib/traced-process.h"
 
 #include <errno.h>
@@ -61,13 +60,13 @@ static void read_requests(struct tracee *tracee) {
 int main(int argc, char **argv) {
     struct sigaction alarm_action = {.sa_handler = on_alarm};
     struct tracee tracee;
-    long pid;
+    struct process_ref ref;
     program_name = "krg-resume-wait";
-    if (argc != 2 || !parse_number(argv[1], 2, 4194304, &pid))
-        die(EXIT_USAGE, "usage: krg-resume-wait PID < LINES");
+    if (argc != 2 || !parse_process_ref(atoi(argv[1]), argv[1], &ref))
+        die(EXIT_USAGE, "usage: krg-resume-wait PID@START_TICKS/UID < LINES");
     sigaction(SIGALRM, &alarm_action, NULL);
     alarm(TIMEOUT_S);
-    bool ok = seize_all(&tracee, (pid_t)pid);
+    bool ok = seize_verified(&tracee, ref);
     if (ok) read_requests(&tracee);
     ok = restore_threads(&tracee) && ok;
     detach_all(&tracee);

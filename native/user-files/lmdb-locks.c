@@ -33,7 +33,8 @@ static const unsigned char FCNTL_CODE[] = {0x0f, 0x05, 0x48, 0x89, 0xc3, 0xb8, S
 
 struct lmdb_descriptor {
     pid_t pid, outer_pid; /* the PID that the process sees, and the PID in this namespace */
-    int number, fd;       /* the process's descriptor number, and a local copy */
+    struct process_ref process;
+    int number, fd; /* the process's descriptor number, and a local copy */
 };
 
 static void on_alarm(int signal_number) {
@@ -79,7 +80,7 @@ static bool set_process_lock(const struct lmdb_descriptor *descriptor, short typ
     const struct flock range = byte_at(type, offset);
     struct tracee tracee;
     alarm(DEADLINE_SECONDS);
-    bool ok = seize_all(&tracee, descriptor->outer_pid) && block_signals(&tracee);
+    bool ok = seize_verified(&tracee, descriptor->process) && block_signals(&tracee);
     int memory = ok ? open_memory(descriptor->outer_pid) : -1;
     ok = memory >= 0 && inject_fcntl(&tracee, memory, descriptor, &range);
     if (memory >= 0) close(memory);
@@ -125,9 +126,10 @@ void set_lmdb_exclusive(bool exclusive, char *const *args) {
     int count = 0;
     for (; *args != NULL && count < MAX_ENVIRONMENTS; args++, count++) {
         struct lmdb_descriptor *descriptor = &descriptors[count];
-        if (sscanf(*args, "%d:%d:%d", &descriptor->pid, &descriptor->outer_pid, &descriptor->number) != 3)
-            die(EXIT_USAGE, "%s: expected PID:OUTER_PID:FD", *args);
-        descriptor->fd = copy_descriptor(descriptor->outer_pid, descriptor->number);
+        if (sscanf(*args, "%d:%d:%d", &descriptor->pid, &descriptor->outer_pid, &descriptor->number) != 3 ||
+            !parse_process_ref(descriptor->outer_pid, *args, &descriptor->process))
+            die(EXIT_USAGE, "%s: expected PID:OUTER_PID:FD@START_TICKS/UID", *args);
+        descriptor->fd = copy_verified_descriptor(descriptor->outer_pid, descriptor->number, *args);
         if (descriptor->fd < 0) die(EXIT_REFUSED, "the database's lock file is closed");
     }
     /*

@@ -108,7 +108,7 @@ void hand_over_locks(const char *to, const char *from, char *const *locks) {
         uint32_t pid = lock.pid;
         lock.id = (uint32_t)number;
         int fd =
-            source < 0 ? copy_descriptor_of_original(holder, number, *locks) : fetch_lock_copy(source, &lock);
+            source < 0 ? copy_verified_descriptor(holder, number, *locks) : fetch_lock_copy(source, &lock);
         lock.pid = pid;
         if (fd < 0) continue;
         bool is_wanted =

@@ -4,7 +4,7 @@
  * argument formats. USER is UID:GID:GROUP,... and TREE is the root PID of a process tree.
  *
  *   serve                                      answer queries from standard input (queries.c)
- *   append PID FD                              set O_APPEND, print "appending"; clear the flag on any input
+ *   append PID:FD                              set O_APPEND, print "appending"; clear the flag on any input
  *   locks TO FROM [--writable PATH...] LOCK... hand over the file locks of migrating processes
  *   lock-exclusive DATABASE...                 lock an LMDB database exclusively
  *   lock-shared DATABASE...                    allow other processes into the LMDB database again
@@ -36,19 +36,12 @@
 #include <string.h>
 #include <unistd.h>
 
-static int copy_descriptor_or_die(const char *pid_text, const char *number_text) {
-    long pid, number;
-    if (!parse_number(pid_text, 1, 4194304, &pid) || !parse_number(number_text, 0, INT32_MAX, &number))
-        die(EXIT_USAGE, "expected a PID and a descriptor");
-    int fd = copy_descriptor(pid, number);
-    if (fd < 0)
-        die(EXIT_REFUSED, "cannot get descriptor %ld of process %ld: %s", number, pid, strerror(errno));
-    return fd;
-}
-
-static void force_append_mode(const char *pid, const char *number) {
+static void force_append_mode(const char *argument) {
     char byte;
-    int fd = copy_descriptor_or_die(pid, number);
+    long pid, number;
+    if (sscanf(argument, "%ld:%ld", &pid, &number) != 2) die(EXIT_USAGE, "expected a PID and a descriptor");
+    int fd = copy_verified_descriptor(pid, number, argument);
+    if (fd < 0) die(EXIT_REFUSED, "%s", failure());
     confine_command(OPEN_DESCRIPTORS);
     if (!set_append(fd, true)) die(EXIT_REFUSED, "cannot change the file's flags: %s", strerror(errno));
     if (puts("appending") < 0 || fflush(stdout) != 0) die(EXIT_REFUSED, "cannot write to stdout");
@@ -76,8 +69,8 @@ static uint32_t parse_tree_pid(const char *text) {
 static void run_command(int argc, char **argv) {
     if (argc == 2 && strcmp(argv[1], "serve") == 0) {
         serve_queries(run_command);
-    } else if (argc == 4 && strcmp(argv[1], "append") == 0) {
-        force_append_mode(argv[2], argv[3]);
+    } else if (argc == 3 && strcmp(argv[1], "append") == 0) {
+        force_append_mode(argv[2]);
     } else if (argc > 4 && strcmp(argv[1], "locks") == 0) {
         hand_over_locks(argv[2], argv[3], argv + 4);
     } else if (argc > 2 && (strcmp(argv[1], "lock-exclusive") == 0 || strcmp(argv[1], "lock-shared") == 0)) {

@@ -4,8 +4,9 @@
  * different object. The agent does not read the memory itself, because the memory may map a file whose file
  * system hangs.
  */
+#include "lib/errors.h"
 #include "lib/linux-calls.h"
-#include "lib/proc.h"
+#include "lib/process-handle.h"
 #include "streams/terminal-settings.h"
 #include "user-files/user-files.h"
 
@@ -35,13 +36,24 @@ int copy_descriptor(long pid, long number) {
     return pidfd < 0 ? -1 : pidfd_getfd(pidfd, (int)number);
 }
 
-int copy_descriptor_of_original(long pid, long number, const char *argument) {
-    const char *start = strchr(argument, '@');
-    int fd = copy_descriptor(pid, number);
-    if (fd < 0 || start == NULL || has_start_ticks((pid_t)pid, atoll(start + 1))) return fd;
-    close(fd);
-    errno = ESRCH;
-    return -1;
+/* Caches the handle, because callers often copy a thousand descriptors of one process in a row. */
+int copy_verified_descriptor(long pid, long number, const char *argument) {
+    static struct process_handle process = {.pidfd = -1, .directory = -1};
+    struct process_ref ref;
+    if (!parse_process_ref((pid_t)pid, argument, &ref))
+        die(EXIT_USAGE, "%s: expected the suffix @START_TICKS/UID", argument);
+    bool is_cached = process.pidfd >= 0 && process.ref.pid == ref.pid &&
+                     process.ref.start_ticks == ref.start_ticks && process.ref.uid == ref.uid;
+    if (!is_cached) close_process(&process);
+    return is_cached || open_process(&process, ref) ? copy_process_descriptor(&process, (int)number) : -1;
+}
+
+int copy_socket(const char *argument) {
+    long pid, number;
+    if (sscanf(argument, "%ld:%ld", &pid, &number) != 2) die(EXIT_USAGE, "invalid socket %s", argument);
+    int fd = copy_verified_descriptor(pid, number, argument);
+    if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", argument);
+    return fd;
 }
 
 void query_terminal(const DescriptorRef *query) {

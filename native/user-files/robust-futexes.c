@@ -4,13 +4,12 @@
  * (set_robust_list(2)). That must not happen when a migration kills the old copy of a process that continues
  * elsewhere.
  */
-#include "lib/text-files.h"
+#include "lib/process-handle.h"
 #include "user-files/user-files.h"
 
 #include <dirent.h>
 #include <fcntl.h>
 #include <linux/futex.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -26,17 +25,21 @@ static void clear_robust_list(int memory, long tid) {
     if (pwrite(memory, &empty, sizeof empty, at) < 0) return; /* best effort */
 }
 
+static void clear_lists_of(const struct process_handle *process) {
+    int memory = open_process_memory(process, "mem", O_RDWR);
+    if (memory < 0) return;
+    DIR *tasks = fdopendir(openat(process->directory, "task", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    for (struct dirent *task; tasks != NULL && (task = readdir(tasks)) != NULL;)
+        if (atol(task->d_name) > 0) clear_robust_list(memory, atol(task->d_name));
+    if (tasks != NULL) closedir(tasks);
+    close(memory);
+}
+
 void clear_robust_lists(char *const *processes) {
-    for (long pid; *processes != NULL; processes++) {
-        char path[64];
-        if (!parse_number(*processes, 1, 4194304, &pid)) continue;
-        snprintf(path, sizeof path, "/proc/%ld/mem", pid);
-        int memory = open(path, O_RDWR | O_CLOEXEC);
-        snprintf(path, sizeof path, "/proc/%ld/task", pid);
-        DIR *tasks = memory < 0 ? NULL : opendir(path);
-        for (struct dirent *task; tasks != NULL && (task = readdir(tasks)) != NULL;)
-            if (atol(task->d_name) > 0) clear_robust_list(memory, atol(task->d_name));
-        if (tasks != NULL) closedir(tasks);
-        if (memory >= 0) close(memory);
+    struct process_ref ref;
+    for (struct process_handle process; *processes != NULL; processes++) {
+        if (!parse_process_ref(atoi(*processes), *processes, &ref) || !open_process(&process, ref)) continue;
+        clear_lists_of(&process);
+        close_process(&process);
     }
 }

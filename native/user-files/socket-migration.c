@@ -34,14 +34,6 @@ static int connect_proxy(const char *address) {
     return fd;
 }
 
-static int copy_socket(const char *text) {
-    long pid, number;
-    int fd =
-        sscanf(text, "%ld:%ld", &pid, &number) == 2 ? copy_descriptor_of_original(pid, number, text) : -1;
-    if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", text);
-    return fd;
-}
-
 int *copy_sockets(char *const *args, size_t count, size_t stride) {
     int *sockets = calloc(count / stride + 1, sizeof *sockets);
     if (sockets == NULL) die(EXIT_REFUSED, "out of memory");

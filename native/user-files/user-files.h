@@ -1,6 +1,8 @@
 /*
  * Internal declarations of krg-user-files, the helper that accesses users' files and processes on behalf of
  * the agent (krgd). See main.c for the command line. Commands report a failure by exiting with a message.
+ *
+ * Every command argument that names a local process ends with "@START_TICKS/UID" (lib/process-handle.h).
  */
 #pragma once
 #include "lib/control.h"
@@ -154,14 +156,20 @@ void restore_temp_files(char *user, const char *archive, const char *images);
  */
 void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid);
 
-/* Duplicates descriptor `number` of process `pid`. Returns -1 with errno on failure. */
+/*
+ * Duplicates descriptor `number` of the current holder of `pid`, for a query that only reads. Returns -1 with
+ * errno on failure.
+ */
 int copy_descriptor(long pid, long number);
 
 /*
- * Like copy_descriptor(), for a descriptor that may be passed to a user's helper. If `argument` ends with
- * "@START_TICKS", fails with ESRCH unless the descriptor comes from the process with that start time.
+ * Like copy_descriptor(), for a descriptor that root changes or passes on. `argument` ends with
+ * "@START_TICKS/UID", by which the process is verified (lib/process-handle.h).
  */
-int copy_descriptor_of_original(long pid, long number, const char *argument);
+int copy_verified_descriptor(long pid, long number, const char *argument);
+
+/* Calls copy_verified_descriptor() for an argument that starts with PID:DESCRIPTOR. Exits on failure. */
+int copy_socket(const char *argument);
 
 /*
  * Description of a socket.

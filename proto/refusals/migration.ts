@@ -351,6 +351,14 @@ export const MIGRATION_REFUSALS = {
     summary: 'The process has gained credentials, for example through a setuid program.',
     remedy: 'Retry when the setuid program has exited.',
   },
+  'freezer-lent': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `root cannot dump process ${pid}, because an earlier dump on this node ran with the user's credentials`,
+    summary:
+      "The user may still control the tree's freezer after an earlier dump with the user's credentials.",
+    remedy: 'Migrate the process to another node first.',
+  },
   'foreign-pid-claimed': {
     kind: 'not-permitted',
     message: ({ pid, claimedPid }: { pid: number; claimedPid: number }) =>

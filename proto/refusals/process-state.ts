@@ -408,8 +408,9 @@ export const PROCESS_STATE_REFUSALS = {
   'setuid-program': {
     kind: 'cannot-move',
     message: ({ pid, comm }: { pid: number; comm: string }) =>
-      `process ${pid} (${comm}) is a setuid or setgid program, whose memory its user may not read`,
-    summary: 'A process is a setuid or setgid program that has dropped its privileges.',
+      `process ${pid} (${comm}) has memory that its user may not read: root started the program, or the program is setuid, setgid, unreadable or has file capabilities`,
+    summary:
+      'The kernel hides the memory of a process from its user, as for a setuid program or an sshd session.',
     remedy: 'Retry after the program exits, or start the program outside the process tree.',
   },
   'extra-linux-capabilities': {

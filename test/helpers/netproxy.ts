@@ -12,6 +12,7 @@ import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from './cluster-port';
 import { loopback, SandboxEndpoint } from './sandbox';
+import { readStat } from '../../agent/platform/linux/proc/proc';
 
 export const UID = 1234; // assumed to be unused on this machine
 export const TREE_PID = 4242;
@@ -150,6 +151,10 @@ export async function startConnected(address = '127.0.0.1'): Promise<ConnectedPr
   };
 }
 
+/** Formats a descriptor of one of root's programs as an argument of krg-user-files. */
+export const socketArg = ({ pid }: Program, fd: string): string =>
+  `${pid}:${fd}@${readStat(Number(pid))?.startTicks}/0`;
+
 /**
  * Hands the program's socket `it` to the home end of `network`, which keeps the real connection open while
  * the program runs in that network.
@@ -159,7 +164,7 @@ export const shareSocket = async (program: Program, network: ProxiedNetwork): Pr
     'hand-over-local',
     network.homeSockets,
     String(TREE_PID),
-    `${program.pid}:${await program.evaluate('it.fileno()')}`,
+    socketArg(program, await program.evaluate('it.fileno()')),
   );
 /**
  * Detaches the program's socket `it` from the network `from`, so that a program elsewhere can take over the
@@ -170,7 +175,7 @@ export const detachSocket = async (
   from: ProxiedNetwork,
   to?: ProxiedNetwork,
 ): Promise<void> => {
-  const socket = `${program.pid}:${await program.evaluate('it.fileno()')}`;
+  const socket = socketArg(program, await program.evaluate('it.fileno()'));
   await runUserFiles('hand-over-remote', from.remoteSockets, String(TREE_PID), socket);
   if (to !== undefined) await runUserFiles('forward', from.homeSockets, to.homeSockets, String(TREE_PID));
 };
@@ -189,8 +194,8 @@ export async function takeOverSocket(
   await next.evaluate(
     `it = socket.socket(socket.${family}); it.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)`,
   );
-  const socketArg = `${next.pid}:${await next.evaluate('it.fileno()')}${state}`;
-  await runUserFiles('connect', socketArg, ...addresses);
+  const socket = socketArg(next, `${await next.evaluate('it.fileno()')}${state}`);
+  await runUserFiles('connect', socket, ...addresses);
   previous.end();
   return next;
 }

@@ -13,6 +13,7 @@ import type { Lab } from './lab';
 import { waitForFileLine, eventually } from './migration';
 import type { NodeShell } from './node-shell';
 import type { TestProcess } from './running';
+import { readStat } from '../../agent/platform/linux/proc/proc';
 
 const ROOT = join(__dirname, '../..');
 const NATIVE = join(ROOT, 'native/build');
@@ -200,7 +201,11 @@ export class Transfer {
     writeFileSync(join(this.directory, 'skip'), ranges.map((range) => `${this.pid} ${range}\n`).join(''));
     this.serve.send(
       FRAME.memory,
-      encodeControl('PagesMemory', { processes: [{ pid: this.pid, outerPid: this.pid }] }),
+      encodeControl('PagesMemory', {
+        processes: [
+          { pid: this.pid, outerPid: this.pid, startTicks: readStat(this.pid)?.startTicks ?? 0, uid: 0 },
+        ],
+      }),
     );
     await this.serve.waitForFrame(FRAME.opened);
     this.serve.send(FRAME.images, encodeControl('PagesImages', { directory: this.images, isFinal: false }));

@@ -351,7 +351,7 @@ test('hands over the locks of a migrating process only after the server has ackn
     home.pids().forEach((pid) => process.kill(Number(pid), name));
   signal('SIGSTOP');
   const taken = locks.takeFromLocal(
-    [{ pid: 70_001, outerPid: process.pid, stat: { startTicks: 0 } }],
+    new Map([[70_001, { outerPid: process.pid, startTicks: 0, uid: 0 }]]),
     [],
     ['70001:1'],
   );

@@ -25,6 +25,7 @@ import {
   UID,
   TREE_PID,
   type ConnectedProgram,
+  socketArg,
 } from '../helpers/netproxy';
 import { eventually } from '../helpers/eventually';
 import {
@@ -155,8 +156,8 @@ withTun('loses no client of a server that listens on several SO_REUSEPORT socket
     await server.evaluate(`all[0].bind(('127.0.0.1', ${port})); all[1].bind(all[0].getsockname())`);
     await server.evaluate('for s in all: s.listen()');
     return [
-      `${server.pid}:${await server.evaluate('all[0].fileno()')}`,
-      `${server.pid}:${await server.evaluate('all[1].fileno()')}`,
+      socketArg(server, await server.evaluate('all[0].fileno()')),
+      socketArg(server, await server.evaluate('all[1].fileno()')),
     ];
   };
   const first = await Program.start();
@@ -240,7 +241,7 @@ withTun('resumes a connection immediately when the migration is refused halfway'
     'hand-over-remote',
     firstNode.remoteSockets,
     String(TREE_PID),
-    ...sockets.map((fd) => `${second.pid}:${fd}`),
+    ...sockets.map((fd) => socketArg(second, fd)),
   );
   await expect(leaving).rejects.toThrow('disconnected, or connected to another process');
   const received = once(peerSocket, 'data');

@@ -17,6 +17,7 @@ import {
   ProxiedNetwork,
   Program,
   runUserFiles,
+  socketArg,
 } from '../helpers/netproxy';
 import { withTun } from '../helpers/tun';
 
@@ -131,7 +132,7 @@ withTun('loses no data when a migration is rolled back', async () => {
   const abortMigration = async (last: Program, place: ProxiedNetwork): Promise<void> => {
     const next = await Program.start(place);
     await next.evaluate('it = socket.socket()');
-    await runUserFiles('connect', `${next.pid}:${await next.evaluate('it.fileno()')}`, ...addresses);
+    await runUserFiles('connect', socketArg(next, await next.evaluate('it.fileno()')), ...addresses);
     place.settle(false);
     next.end();
     await last.evaluate("it.sendall(b'here ')");

@@ -9,6 +9,7 @@ import { once } from 'node:events';
 import { encodeControl } from '../../agent/platform/native/control';
 import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
 import { eventually } from '../helpers/eventually';
+import { readStat } from '../../agent/platform/linux/proc/proc';
 
 const PRECOPY = join(__dirname, '../../native/build/krg-precopy');
 const KILLS = 25;
@@ -36,7 +37,14 @@ test.each(Object.entries(PROGRAMS))(
       const snapshot = (): string =>
         JSON.stringify({ status: status()?.slice(1), descriptors: readdirSync(`/proc/${pid}/fd`) });
       const before = snapshot();
-      const request = encodeControl('PrecopyProcess', { pid, outerPid: pid, tid: pid, asleepMs: 0 });
+      const request = encodeControl('PrecopyProcess', {
+        pid,
+        outerPid: pid,
+        tid: pid,
+        asleepMs: 0,
+        startTicks: readStat(pid)?.startTicks ?? 0,
+        uid: 0,
+      });
       const done = encodeFrame(FRAME.precopyDone, encodeControl('PrecopyDone', { bytes: 0 }));
       for (let kill = 0; kill <= KILLS; kill++) {
         const precopy = spawn(PRECOPY, [directory, join(directory, 'skip')], {

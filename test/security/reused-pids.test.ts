@@ -1,13 +1,19 @@
 // Security tests for the moments between root's inspection of a user's process and root's action on that
 // process. The user may have given the PID to another process, or changed the credentials. Needs no lab.
-import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ViewSource } from '../../agent/api/procfs/node-view';
 import { lmdbHandoverArgs } from '../../agent/migration/source/lmdb-locks';
 import { RemoteTrees } from '../../agent/migration/trees/remote-trees';
+import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
+import { Cgroups } from '../../agent/platform/linux/cgroups';
+import { readHardLimits } from '../../agent/platform/linux/proc/hard-limits';
 import { isDeputy, readStat } from '../../agent/platform/linux/proc/proc';
+import { isUnchanged, refSuffix, type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
+import { PreExecMigrations } from '../../agent/scheduling/remote-exec/pre-exec-migrations';
 import { RemoteExec } from '../../agent/scheduling/remote-exec/remote-exec';
 import { ATTACKER } from '../helpers/attacker';
 import { scratchDirectory } from '../helpers/migration';
@@ -50,20 +56,125 @@ test('krg-inject leaves alone a process with another start time or other credent
   expect(isDeputy(pid)).toBe(true);
 });
 
-test('krg-user-files takes no socket from a process with another start time', () => {
-  const disconnect = (start: number): string =>
-    spawnSync(join(native, 'krg-user-files'), ['disconnect', `${pid}:9@${start}`]).stderr.toString();
-  expect(disconnect(startTicks - 1)).toContain('No such process');
-  expect(disconnect(startTicks)).toBe('');
+test.each([
+  ['krg-user-files', ['disconnect', 'PID:9REF']],
+  ['krg-user-files', ['options', 'PID:9REF', '']],
+  ['krg-user-files', ['connect', 'PID:9:rREF', '', '']],
+  ['krg-user-files', ['append', 'PID:9REF']],
+  ['krg-user-files', ['lock-shared', 'PID:PID:9REF']],
+  ['krg-resume-wait', ['PIDREF']],
+])('%s %j rejects another start time or other credentials', (program, args) => {
+  const run = (start: number, uid: number): number | null =>
+    spawnSync(
+      join(native, program),
+      args.map((arg) => arg.replaceAll('PID', String(pid)).replace('REF', `@${start}/${uid}`)),
+    ).status;
+  expect([run(startTicks - 1, 0), run(startTicks, ATTACKER), run(startTicks, 0)]).toEqual([1, 1, 0]);
 });
 
 test('hands over no LMDB lock of a process that left the tree before the freeze', () => {
-  const holders = [7, 8].map((id) => ({ pid: id, outerPid: id, fd: { fd: 3, inode: id } }));
-  const frozen = [{ pid: 8, outerPid: 8, stat: { startTicks: 55 } }];
-  expect(lmdbHandoverArgs(holders as never, frozen as never)).toEqual(['8:3:8:2@55']);
+  const holders = [7, 8].map((id) => ({
+    pid: id,
+    outerPid: id,
+    startTicks: 55,
+    uid: 9,
+    fd: { fd: 3, inode: id },
+  }));
+  const frozen = new Map([[8, { outerPid: 8, startTicks: 55, uid: 9 }]]);
+  expect(lmdbHandoverArgs(holders as never, frozen)).toEqual(['8:3:8:2@55/9']);
 });
 
-test("neither kills a later holder of a deputy's PID nor launches it into the deputy's record", async () => {
+test('leaves a later holder of the PID in its own cgroup, even if the PID changes hands during the move', () => {
+  const cgroups = new Cgroups();
+  const origin = cgroups.pathOf(pid) ?? '';
+  const freezer = join(origin, `krg-test-${pid}`);
+  mkdirSync(freezer);
+  try {
+    for (const starts of [[startTicks - 1], [startTicks, startTicks - 1]]) {
+      const expected = {
+        outerPid: pid,
+        get startTicks() {
+          return starts.shift() ?? 0;
+        },
+      };
+      expect(Cgroups.tryAdd(freezer, expected)).toBe(false);
+      expect(cgroups.pathOf(pid)).toBe(origin);
+    }
+    expect(Cgroups.tryAdd(freezer, { outerPid: pid, startTicks })).toBe(true);
+    expect(Cgroups.membersOf(freezer)).toEqual([{ outerPid: pid, startTicks }]);
+  } finally {
+    Cgroups.add(origin, pid);
+    Cgroups.remove(freezer);
+  }
+});
+
+test("records no hard limits of a process that is not the user's", () => {
+  const processes = [{ outerPid: pid, stat: { startTicks } }];
+  const credentials = { uid: ATTACKER, gid: ATTACKER, groups: [], bounding: 0 };
+  expect(new Set(readHardLimits(processes, { kind: 'user', credentials }))).toEqual(new Set([0]));
+  expect(new Set(readHardLimits(processes, { kind: 'root' })).size).toBeGreaterThan(1);
+});
+
+describe('a process that executes a setuid program', () => {
+  // Fills 64 MiB at a fixed address with the first argument, and executes the remaining arguments on request.
+  const FILL = `import ctypes, os, sys; os.setresuid(*[os.getuid()] * 3); at = ctypes.c_void_p(1 << 45)
+ctypes.CDLL(None).mmap(at, 64 << 20, 3, 0x32, -1, 0); ctypes.memmove(at, sys.argv[1].encode() * (8 << 20), 64 << 20)
+print(flush=True); input(); os.execv(sys.argv[2], sys.argv[2:])`;
+  const scratch = scratchDirectory();
+  const output = { directory: scratch.path, skipFile: join(scratch.path, 'skip') };
+  let ref: ProcessRef & { pid: number };
+  const startPrecopy = (): Promise<PrecopyHelper> =>
+    PrecopyHelper.start(
+      { nativeDirectory: native },
+      [{ ...ref, thread: { tid: ref.pid, asleepMs: 0 } }],
+      output,
+    );
+  const execute = (): Promise<unknown> => {
+    victim.stdin?.write('\n');
+    return nextLine();
+  };
+
+  beforeEach(async () => {
+    const python = join(scratch.path, `python-${pid}`);
+    chmodSync(scratch.path, 0o755);
+    copyFileSync('/usr/bin/python3', python);
+    chmodSync(python, 0o4755);
+    victim.kill('SIGKILL');
+    const args = ['-c', FILL, 'harmless', python, '-c', FILL, 'A SECRET'];
+    victim = spawn('/usr/bin/python3', args, { uid: ATTACKER, gid: ATTACKER, cwd: '/', env: {} });
+    await nextLine();
+    pid = victim.pid ?? 0;
+    ref = { pid, outerPid: pid, startTicks: readStat(pid)?.startTicks ?? 0, uid: ATTACKER };
+  });
+  afterAll(() => scratch.remove());
+
+  test("during a pre-copy round adds none of that program's memory to the round", async () => {
+    const precopy = await startPrecopy();
+    const helperPid = Number(execFileSync('pgrep', ['-f', `krg-precopy ${scratch.path} `]));
+    const pages = join(scratch.path, '1', `pages-${pid}.img`);
+    const round = precopy.copyRound();
+    while (!existsSync(pages) || statSync(pages).size === 0) await nextTurn();
+    process.kill(helperPid, 'SIGSTOP');
+    await execute();
+    process.kill(helperPid, 'SIGCONT');
+    await round.finally(() => precopy.stop());
+    const copied = readFileSync(pages);
+    expect([copied.includes('harmless'), copied.includes('A SECRET')]).toEqual([true, false]);
+  });
+
+  test('gives root neither its memory nor its descriptors, even after dropping the privileges', async () => {
+    await execute();
+    await expect(startPrecopy()).rejects.toThrow('has changed its credentials');
+    const append = spawnSync(join(native, 'krg-user-files'), ['append', `${pid}:1${refSuffix(ref)}`]);
+    expect(append.stderr.toString()).toContain('has changed its credentials');
+    expect(isUnchanged(ref)).toBe(false);
+  });
+});
+
+test.each([
+  ["a later holder of a deputy's PID", 1, { kind: 'root' }],
+  ['a deputy that has become root', 0, { kind: 'user', credentials: { uid: ATTACKER } }],
+])("neither kills %s nor launches it into the deputy's record", async (_title, ticksEarlier, owner) => {
   const scratch = scratchDirectory();
   const peers = { name: () => 'n2', call: () => new Promise(() => undefined) };
   const remoteTrees = new RemoteTrees(
@@ -78,7 +189,13 @@ test("neither kills a later holder of a deputy's PID nor launches it into the de
     () => false,
   );
   try {
-    const record = { pid, pids: [pid], channels: [], startTicks: { [pid]: startTicks - 1 } };
+    const record = {
+      pid,
+      pids: [pid],
+      channels: [],
+      owner,
+      startTicks: { [pid]: startTicks - ticksEarlier },
+    };
     const tree = remoteTrees.commit(record as never);
     const program = { facts: { process: { pid } }, program: {} };
     const launch = new RemoteExec({ remoteTrees } as never).launch(
@@ -93,6 +210,23 @@ test("neither kills a later holder of a deputy's PID nor launches it into the de
   } finally {
     scratch.remove();
   }
+});
+
+test('applies the --lock of a migrated krgrun to no other program', async () => {
+  const scratch = scratchDirectory();
+  const changeCapabilities = jest.fn(() => Promise.resolve({}));
+  const migrations = new PreExecMigrations(
+    { config: { paths: { state: scratch.path } } } as never,
+    { migrateAs: () => Promise.resolve(undefined) },
+    { changeCapabilities },
+    () => false,
+  );
+  const client = { onceClosed: (callback: () => void) => callback(), end: () => undefined };
+  const request = { pid, locked: true, caller: { uid: ATTACKER, gid: ATTACKER } };
+  migrations.start(client as never, request as never, { outerPid: pid, stat: { startTicks } } as never, 'n2');
+  await nextTurn();
+  scratch.remove();
+  expect(changeCapabilities).not.toHaveBeenCalled();
 });
 
 test("serves no environment of root's to the user who owns the process after the read", async () => {

@@ -3,7 +3,7 @@
 // docs/design/unprivileged-criu.md.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
 import { identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
@@ -174,21 +174,89 @@ test("survives a malformed response from a user's CRIU", async () => {
   run.kill();
 });
 
-test.each([
-  ['refuses a setuid program that has dropped its privileges', 0o4755, refusalText('setuid-program')],
-  ['refuses a setgid program that has dropped its privileges', 0o2755, refusalText('setuid-program')],
-  ['migrates a program that has merely made itself non-dumpable', 0o755, /^migrated$/],
-])('%s', async (_title, mode, expected) => {
-  const python = join(scratch.path, `python-${mode}`);
-  chmodSync(scratch.path, 0o755);
-  copyFileSync('/usr/bin/python3', python);
-  chmodSync(python, mode);
-  const program = `import ctypes, os; os.setresgid(*[os.getgid()] * 3); os.setresuid(*[os.getuid()] * 3)
-ctypes.CDLL(None).prctl(4, 0, 0, 0, 0); print(os.getpid(), flush=True); input()`;
-  const run = lab.spawn('n1', [...setprivFor(ATTACKER), python, '-c', program], { cwd: '/' });
-  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
-  expect(await migrationError(pid, 'n2')).toMatch(expected);
-  run.kill();
+describe('memory that the kernel hides from the user', () => {
+  const HIDDEN = refusalText('setuid-program');
+  const BECOME_USER = `os.setgroups([]); os.setgid(${ATTACKER}); os.setuid(${ATTACKER})`;
+
+  function copyPython(mode: number): string {
+    const python = join(scratch.path, `python-${(commandCount += 1)}`);
+    chmodSync(scratch.path, 0o755);
+    copyFileSync('/usr/bin/python3', python);
+    chmodSync(python, mode);
+    return python;
+  }
+
+  async function migratePython(command: readonly string[], statements: string): Promise<string> {
+    const program = `import ctypes, os, threading; libc = ctypes.CDLL(None)\n${statements}
+print(os.getpid(), flush=True); input()`;
+    const run = lab.spawn('n1', [...command, '-c', program], { cwd: '/' });
+    const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+    return migrationError(pid, 'n2').finally(() => run.kill());
+  }
+
+  // env(1) gives up the capabilities with which setpriv could read any program.
+  test.each([
+    ['refuses a setuid program that has dropped its privileges', 0o4755, HIDDEN],
+    ['refuses a setgid program that has dropped its privileges', 0o2755, HIDDEN],
+    ['refuses a program that the user cannot read', 0o711, HIDDEN],
+    ['migrates a program that has merely made itself non-dumpable', 0o755, /^migrated$/],
+  ])('%s', async (_title, mode, expected) => {
+    const drop =
+      'os.setresgid(*[os.getgid()] * 3); os.setresuid(*[os.getuid()] * 3); libc.prctl(4, 0, 0, 0, 0)';
+    expect(await migratePython([...setprivFor(ATTACKER), 'env', copyPython(mode)], drop)).toMatch(expected);
+  });
+
+  test('refuses a program that has dropped its file capabilities', async () => {
+    const python = copyPython(0o755);
+    const grant = `import os, struct; os.setxattr("${python}", "security.capability", struct.pack("5I", 0x2000001, 1 << 13, 0, 0, 0))`;
+    expect(spawnSync('/usr/bin/python3', ['-c', grant]).status).toBe(0);
+    const drop = 'libc.capset((ctypes.c_uint * 2)(0x20080522, 0), bytes(24))';
+    expect(await migratePython([...setprivFor(ATTACKER), 'env', python], drop)).toMatch(HIDDEN);
+  });
+
+  test('refuses a process that root started, like an sshd session', async () => {
+    expect(await migratePython(['/usr/bin/python3'], BECOME_USER)).toMatch(HIDDEN);
+  });
+
+  test('refuses a process in which another thread is still root', async () => {
+    const mainThreadOnly = `threading.Thread(target=libc.pause, daemon=True).start()
+for call in 119, 117: libc.syscall(call, *[${ATTACKER}] * 3)
+libc.prctl(4, 1, 0, 0, 0)`;
+    expect(await migratePython(['/usr/bin/python3'], mainThreadOnly)).toMatch(
+      refusalText('mixed-credentials'),
+    );
+  });
+
+  test('dumps no process that has become root since the migration was authorized', async () => {
+    const { run, pid } = await startShell();
+    const failpoint = pathOn('n2', '/run/krg/failpoints/target-prepared');
+    writeFileSync(failpoint, 'pause');
+    const migrating = migrationError(pid, 'n2');
+    await eventually(() => Promise.resolve(existsSync(`${failpoint}.reached`)), Boolean);
+    run.stdin.write(
+      `exec ${copyPython(0o4755)} -c 'import os; os.setuid(0); print("root", flush=True); input()'\n`,
+    );
+    await run.waitForOutput(/^root$/m);
+    rmSync(failpoint);
+    expect(await migrating).toMatch(refusalText('credentials-changed'));
+    run.kill();
+  });
+
+  test('never dumps as root a tree whose freezer the user may still control', async () => {
+    const { run, pid } = await startGuest();
+    await migrateTo(lab, pid, 'n1');
+    // The state after a failed dump with the user's credentials.
+    const lend = `const { Cgroups } = require('${join(__dirname, '../../dist/agent/platform/linux/cgroups')}');
+      const cgroups = new Cgroups();
+      const path = cgroups.path('guests/' + cgroups.childNames('guests').find((name) => name.startsWith('${pid}.')));
+      Cgroups.lendFreezer(path, ${ATTACKER}); Cgroups.reclaimFreezer(path);`;
+    await lab.output('n1', [process.execPath, '-e', lend]);
+    expect((await asUser(lab, 'n1', `checkpoint ${pid}`)).stderr).toMatch(refusalText('freezer-lent'));
+    controlCriu('n1', 'dump', 'id -u >$NOTES');
+    await migrateTo(lab, pid, 'n2');
+    expect(notesOn('n1')).toBe(`${ATTACKER}\n`);
+    run.kill();
+  });
 });
 
 describe("a user's restore", () => {

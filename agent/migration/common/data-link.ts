@@ -6,6 +6,7 @@ import { describeDialFailure, dialAddress, type DataRoute } from '../../cluster/
 import { encodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import { PagesLink } from '../../platform/native/pages-link';
+import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<AgentContext, 'nativeDirectory' | 'nativeSockets' | 'peers'>;
 
@@ -70,7 +71,7 @@ export async function connectSender(agent: Dependencies, link: DataLink): Promis
  */
 export async function openMemory(
   pages: PagesLink,
-  processes: readonly { readonly pid: number; readonly outerPid: number }[],
+  processes: readonly (ProcessRef & { readonly pid: number })[],
 ): Promise<void> {
   pages.isOpened = false;
   pages.send(FRAME.memory, encodeControl('PagesMemory', { processes }));

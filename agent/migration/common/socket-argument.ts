@@ -2,18 +2,23 @@
 // process's sockets. The real socket stays on the process's home node.
 import type { NetworkSocket } from '../../platform/linux/proc/proc';
 import { isServiceConnection } from '../../platform/linux/sockets';
+import { NO_PROCESS, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 
 interface Socket extends Pick<NetworkSocket, 'local' | 'remote'> {
   readonly fd: number;
 }
 
 /**
- * Returns `OUTER_PID:FD`, followed by `:REMOTE` for a connection to a Unix socket service.
+ * Returns `OUTER_PID:FD`, followed by `detail` and by the suffix that makes the helper verify the holder.
  *
- * @param outerPid the owning process's PID in the agent's namespace; undefined (formatted as 0) if the
- *   process has exited
+ * @param holder undefined if the process has exited
  */
-export function formatSocketArg(outerPid: number | undefined, { fd, local, remote }: Socket): string {
-  const arg = `${outerPid ?? 0}:${fd}`;
-  return isServiceConnection({ local }) ? `${arg}:${remote}` : arg;
+export function formatDescriptorArg(holder: ProcessRef | undefined, fd: number, detail = ''): string {
+  const ref = holder ?? NO_PROCESS;
+  return `${ref.outerPid}:${fd}${detail}${refSuffix(ref)}`;
+}
+
+/** Like `formatDescriptorArg`. The detail is `:REMOTE` for a connection to a Unix socket service. */
+export function formatSocketArg(holder: ProcessRef | undefined, { fd, local, remote }: Socket): string {
+  return formatDescriptorArg(holder, fd, isServiceConnection({ local }) ? `:${remote}` : '');
 }

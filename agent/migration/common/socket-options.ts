@@ -3,6 +3,8 @@
 import type { TreeDescription__Output } from '../../../proto';
 import type { TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
+import type { ProcessRef } from '../../platform/linux/proc/process-ref';
+import { formatDescriptorArg } from './socket-argument';
 
 type SocketOptions = TreeDescription__Output['socketOptions'];
 
@@ -26,13 +28,16 @@ export async function readSocketOptions(
 /**
  * Sets the options on the sockets of a restored tree.
  *
- * @param outerPids maps each process's cluster-wide PID to its PID in the agent's namespace
+ * @param holders the restored processes by cluster-wide PID
  */
 export async function setSocketOptions(
   { files }: Pick<AgentContext, 'files'>,
   socketOptions: SocketOptions,
-  outerPids: ReadonlyMap<number, number>,
+  holders: ReadonlyMap<number, ProcessRef>,
 ): Promise<void> {
-  const args = socketOptions.flatMap(({ pid, fd, options }) => [`${outerPids.get(pid) ?? 0}:${fd}`, options]);
+  const args = socketOptions.flatMap(({ pid, fd, options }) => [
+    formatDescriptorArg(holders.get(pid), fd),
+    options,
+  ]);
   if (args.length > 0) await files.run(['options', ...args]);
 }

@@ -17,6 +17,7 @@ import { applyHomeRecord } from '../common/sanitize-description';
 import type { AgentContext } from '../../context';
 import { guestUserName } from '../../platform/linux/visiting-users';
 import { isGuestRangePid } from '../../../proto/pid';
+import type { OwnerFields } from '../../../proto/owner';
 
 const RPC_TIMEOUT_MS = 5_000;
 // Describe inspects every resource of the tree, possibly on a busy node that other trees are leaving at the
@@ -79,6 +80,8 @@ export function readDescription(
 /** A migration source for a running tree. Forwards each operation to the node where the tree runs. */
 export class RunningTreeSource implements MigrationSource {
   readonly node: number;
+  /** The owner according to `describe`. The source dumps the tree only with these credentials. */
+  private owner: Partial<OwnerFields> = {};
 
   constructor(
     private readonly agent: Pick<AgentContext, 'config' | 'remoteTrees' | 'journal' | 'peers'>,
@@ -98,7 +101,9 @@ export class RunningTreeSource implements MigrationSource {
       await new Promise((resolve) => setTimeout(resolve, POSTCOPY_POLL_INTERVAL_MS));
       reply = await peers.call(this.node, 'Describe', before, DESCRIBE_TIMEOUT_MS);
     }
-    return readDescription(this.agent, before.pid, this.node, reply);
+    const description = readDescription(this.agent, before.pid, this.node, reply);
+    this.owner = { user: description.user, isRoot: description.isRoot };
+    return description;
   }
 
   expectDump(): void {
@@ -112,7 +117,9 @@ export class RunningTreeSource implements MigrationSource {
   ): Promise<DumpReply__Output> {
     const { before, after } = this.plan;
     const request = { tree: before, target, generation: after.generation, mode, data, files, homeNetwork };
-    return unwrapReply(await this.agent.peers.call(this.node, 'Dump', request, DUMP_TIMEOUT_MS));
+    return unwrapReply(
+      await this.agent.peers.call(this.node, 'Dump', { ...request, ...this.owner }, DUMP_TIMEOUT_MS),
+    );
   }
 
   async thaw(): Promise<void> {

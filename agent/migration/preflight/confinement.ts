@@ -3,11 +3,15 @@
 // UIDs, which belong to other users on other nodes. tree-facts.ts checks namespaces and seccomp.
 import { refusal, type Refusal } from '../../../proto/errors';
 import { isConfiningLabel, readLabel } from '../../platform/linux/proc/confinement';
-import { isNonDumpable, runsSetuidProgram } from '../../platform/linux/proc/proc';
-import type { TreeUser } from '../../platform/linux/proc/credentials';
+import { isNonDumpable, readProcLink, readThreadStatuses } from '../../platform/linux/proc/proc';
+import { treeUser, type TreeUser } from '../../platform/linux/proc/credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { isKnownLandlocked, LANDLOCK } from '../../platform/native/confinement-probe';
+import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
+import type { FoundFile, UserFiles } from '../../platform/native/user-files';
+
+const READABLE_BY_ALL = 0o444;
 
 let agentLabel: string | undefined;
 
@@ -24,17 +28,35 @@ export function confinementReason({ pid, outerPid, uid, kind, stat }: NodeProces
     : undefined;
 }
 
+/** Determines the user of a tree from all threads, because each thread has its own credentials. */
+export function readTreeUser(processes: readonly NodeProcess[]): TreeUser {
+  return treeUser(processes.flatMap(({ outerPid }) => readThreadStatuses(outerPid)));
+}
+
 /**
- * Returns why the tree's credentials prevent a dump. The user can read the images, so no process may be a
- * setuid or setgid program whose memory the kernel hides from the user.
+ * Like `readTreeUser`, and also refuses a tree with memory that the kernel hides from the user, who can read
+ * the images. A program that has merely made itself non-dumpable has nothing that its user could not get.
  */
-export function credentialsReason(
+export async function readTreeCredentials(
+  files: Pick<UserFiles, 'follow'>,
   processes: readonly NodeProcess[],
-  { user, reason }: TreeUser,
-): Refusal | undefined {
-  if (reason !== undefined || user === null) return reason;
-  const hidden = processes.find(
-    ({ outerPid }) => isNonDumpable(outerPid, user.uid) && runsSetuidProgram(outerPid),
+): Promise<TreeUser> {
+  const found = readTreeUser(processes);
+  const { user } = found;
+  if (found.reason !== undefined || user === null) return found;
+  const nonDumpable = processes.filter(({ outerPid }) => isNonDumpable(outerPid, user.uid));
+  const programs = await files.follow(nonDumpable.map(({ outerPid }) => `/proc/${outerPid}/exe`));
+  // An exiting process has no memory left, and so counts as non-dumpable.
+  const hidden = nonDumpable.find(
+    ({ outerPid }, index) =>
+      !(wasStartedByUser(outerPid, user.uid) && isReadableBy(user.uid, programs[index])) &&
+      readProcLink(outerPid, 'exe') !== undefined,
   );
-  return hidden && refusal('setuid-program', { pid: hidden.pid, comm: hidden.stat.comm });
+  return hidden === undefined
+    ? found
+    : { user, reason: refusal('setuid-program', { pid: hidden.pid, comm: hidden.stat.comm }) };
+}
+
+function isReadableBy(uid: number, file: FoundFile | undefined): boolean {
+  return file !== undefined && (file.uid === uid || (file.mode & READABLE_BY_ALL) === READABLE_BY_ALL);
 }

@@ -42,7 +42,6 @@ import {
   readProcLink,
   readStat,
   readStatus,
-  readStatusText,
   readEpollTargets,
   readWorkingDirectory,
   rootOf,
@@ -50,8 +49,8 @@ import {
   type ProcFd,
   type ProcMap,
 } from '../../platform/linux/proc/proc';
-import { treeUser, type FileUser } from '../../platform/linux/proc/credentials';
-import { confinementReason, credentialsReason } from './confinement';
+import type { FileUser } from '../../platform/linux/proc/credentials';
+import { confinementReason, readTreeCredentials } from './confinement';
 import { findRestrictedFiles, findRenamedStreams } from './restricted-files';
 import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
@@ -221,7 +220,7 @@ async function gatherFacts(
 ): Promise<TreeFacts> {
   const { table, index, reference } = context;
   const processes = table.treeOf(root);
-  const credentials = treeUser(processes.flatMap((proc) => readStatusText(proc.outerPid) ?? []));
+  const credentials = await readTreeCredentials(context.files, processes);
   const { user } = credentials;
   const blockedFacts = (reason: Refusal): TreeFacts => ({
     processes,
@@ -243,7 +242,7 @@ async function gatherFacts(
     user,
     reason,
   });
-  const processReason = processesReason(processes, context) ?? credentialsReason(processes, credentials);
+  const processReason = processesReason(processes, context) ?? credentials.reason;
   if (processReason !== undefined) return blockedFacts(processReason);
   const found = await context.files.descriptors(processes.map(({ outerPid }) => outerPid));
   if ('reason' in found) return blockedFacts(found.reason);
@@ -659,10 +658,9 @@ function statusReason(proc: NodeProcess, table: ProcessTable, filtered: boolean)
       tracer: tracer?.pid ?? status.tracerPid,
       comm: tracer?.stat.comm ?? 'in another PID namespace',
     });
-  if (status.seccomp.strict) return refusal('seccomp-strict', { pid: proc.pid });
-  return status.seccomp.filters > (filtered ? 1 : 0)
-    ? refusal('seccomp-filter', { pid: proc.pid })
-    : undefined;
+  const { seccomp } = status;
+  if (seccomp.strict) return refusal('seccomp-strict', { pid: proc.pid });
+  return seccomp.filters > (filtered ? 1 : 0) ? refusal('seccomp-filter', { pid: proc.pid }) : undefined;
 }
 
 function namespaceReason(proc: NodeProcess, reference: number | 'self'): Refusal | undefined {

@@ -8,6 +8,7 @@ import { readArgs } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import type { FrozenTrees } from '../source/frozen-trees';
 import type { PostcopyServer } from '../source/postcopy-server';
+import { identifyProcesses } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<
   AgentContext,
@@ -33,7 +34,7 @@ export async function removeLeftovers(agent: Dependencies, adopted: AdoptedState
   for (const name of agent.cgroups.childNames('guests')) {
     const [pid = 0, generation = 0] = name.split('.').map(Number);
     if (recordedGuests.has(name)) continue;
-    await agent.files.clearRobustLists(agent.guests.outerPidsOf({ pid, generation }));
+    await agent.files.clearRobustLists(identifyProcesses(agent.guests.outerPidsOf({ pid, generation })));
     await agent.guests.erase(pid, generation);
   }
   killStrayHelpers(agent, recordedGuests, adopted);
@@ -106,7 +107,7 @@ function thawUnrecordedCgroups(
   for (const name of cgroups.childNames('freeze')) {
     const path = cgroups.path(`freeze/${name}`);
     if (recordedPaths.has(path)) continue;
-    for (const outerPid of Cgroups.pidsIn(path)) Cgroups.tryAdd(cgroups.path(''), outerPid);
+    for (const member of Cgroups.membersOf(path)) Cgroups.tryAdd(cgroups.path(''), member);
     Cgroups.remove(path);
   }
   for (const guest of guests.all()) {

@@ -3,22 +3,20 @@
 // migrates again, the locks pass to the server for the new node.
 import type { FileLock, Refusal } from '../../../proto';
 import type { Peers } from '../../cluster/rpc/peers';
-import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import { refusal } from '../../../proto/errors';
 import { decodeControl, encodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { NativeSockets } from '../../platform/native/native-sockets';
-import { holderSuffix, type UserFiles } from '../../platform/native/user-files';
+import type { UserFiles } from '../../platform/native/user-files';
 import type { FileServers, RunningServer } from './file-servers';
 import { sendArrivalOutcome } from './endpoint';
+import { NO_PROCESS, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 
 const LOCKS_TIMEOUT_MS = 2000;
 
 /** A process of a migrating tree. */
-type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid'> & { readonly stat: { readonly startTicks: number } };
-
 type Server = Pick<RunningServer, 'exportedPaths' | 'id' | 'number' | 'link'>;
 
 /** The subset of FileServers that the lock handover needs. */
@@ -56,24 +54,23 @@ export class HomeLocks {
   /**
    * Hands the locks of a frozen tree on this node to the file server for the tree's target.
    *
+   * @param holders the tree's processes by PID
    * @param extraArgs further locks, as arguments for `krg-user-files locks`
    */
   async takeFromLocal(
-    processes: readonly TreeProcess[],
+    holders: ReadonlyMap<number, ProcessRef>,
     descriptors: readonly ProcessFd[],
     extraArgs: readonly string[],
   ): Promise<void> {
-    const holders = new Map(processes.map((process) => [process.pid, process]));
     // Skip POSIX locks, which belong to a process and cannot be passed on. Two processes can hold the same
     // read lock, so the guest can acquire its own.
     const wanted = descriptors
       .filter(({ fd }) => fd.locks.some((kind) => kind !== 'POSIX'))
       .map(({ pid, fd }) => {
-        const holder = holders.get(pid);
-        return `${pid}:${fd.fd}:${holder?.outerPid}:${Number(fd.locks.includes('FLOCK'))}${holderSuffix(holder)}`;
+        const holder = holders.get(pid) ?? NO_PROCESS;
+        return `${pid}:${fd.fd}:${holder.outerPid}:${Number(fd.locks.includes('FLOCK'))}${refSuffix(holder)}`;
       });
-    const pids = processes.map(({ pid }) => pid);
-    await this.handOver(pids, undefined, [...wanted, ...extraArgs]);
+    await this.handOver([...holders.keys()], undefined, [...wanted, ...extraArgs]);
   }
 
   /**

@@ -1,6 +1,6 @@
 // Dumps a frozen process tree on the source node. Runs CRIU, and then edits the images to fix the state that
 // CRIU cannot carry over. See docs/design/criu-workarounds.md.
-import { isWithinCredentials, type Owner, type Refusal } from '../../../proto';
+import { isSameOwner, type Owner, type Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import {
   dumpRequest,
@@ -83,9 +83,10 @@ export async function runDump(
 ): Promise<Refusal | undefined> {
   const { isOriginal, channels, processes, pid } = tree.record;
   const isGuest = root.kind === 'guest';
-  if (!isWorkerOf(owner, criu)) {
+  const obstacle = workerReason(tree, owner, criu);
+  if (obstacle !== undefined) {
     criu.stop();
-    return refusal('credentials-changed', { pid });
+    return obstacle;
   }
   const dumping = requestDump(frozen, criu, tree, {
     pid: isGuest ? root.pid : root.outerPid,
@@ -131,10 +132,24 @@ export async function runDump(
 // A worker for a sandbox was started before the freeze, and the tree may have changed its credentials since.
 // A user's images must never be restored with more privileges, and root's CRIU must not enter a user's
 // sandbox.
-function isWorkerOf(owner: Owner, { sandbox }: CriuWorker): boolean {
+function workerReason(tree: FrozenTree, owner: Owner, { sandbox }: CriuWorker): Refusal | undefined {
   return (
-    sandbox === undefined || (owner.kind === sandbox.owner.kind && isWithinCredentials(owner, sandbox.owner))
+    (sandbox && dumpOwnerReason(tree, owner, sandbox.owner)) ??
+    (sandbox?.owner.kind === 'user' ? undefined : lentFreezerReason(tree))
   );
+}
+
+/** Returns a refusal unless the frozen tree's `owner` is the one for whom the dump was prepared. */
+export function dumpOwnerReason({ record }: FrozenTree, owner: Owner, expected: Owner): Refusal | undefined {
+  return isSameOwner(owner, expected) ? undefined : refusal('credentials-changed', { pid: record.pid });
+}
+
+/**
+ * Returns a refusal if root's CRIU must not dump the tree, because the user may have kept a descriptor of the
+ * tree's freezer. The user could thaw the tree after the checks, and have root dump a setuid program.
+ */
+export function lentFreezerReason({ record, freezeCgroup }: FrozenTree): Refusal | undefined {
+  return Cgroups.wasFreezerLent(freezeCgroup) ? refusal('freezer-lent', { pid: record.pid }) : undefined;
 }
 
 // Sends the dump request, and resolves with CRIU's exit status once the images are in the tree's directory.
@@ -160,12 +175,12 @@ async function requestDump(
     freezeCgroup: SANDBOX_FREEZER_PATH,
     isUnprivileged: runsAsUser,
   });
-  if (runsAsUser) Cgroups.chownFreezer(freezeCgroup, sandbox.owner.credentials.uid);
+  if (runsAsUser) Cgroups.lendFreezer(freezeCgroup, sandbox.owner.credentials.uid);
   criu.setImageDirectory(directory);
   try {
     return await criu.request(request, DUMP_TIMEOUT_MS);
   } finally {
-    if (runsAsUser) Cgroups.chownFreezer(freezeCgroup, 0);
+    if (runsAsUser) Cgroups.reclaimFreezer(freezeCgroup);
   }
 }
 

@@ -27,6 +27,8 @@ import { lmdbHandoverArgs, lmdbImageLocks, type LmdbLockHolder } from './lmdb-lo
 import type { IgnoredLocks, TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 import { foreignSandboxOf, hasHomeFiles, sandboxRefOf } from '../trees/tree-sandbox';
+import { toOwner } from '../../platform/linux/proc/credentials';
+import { processRefs } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'files' | 'guests' | 'homeLocks' | 'peers' | 'table'>;
 
@@ -248,7 +250,7 @@ export async function handOverLocks(
 async function handOverLocalLocks(
   agent: Dependencies,
   root: NodeProcess,
-  { processes, transferredLocks, ownLocked }: TreeFacts,
+  { processes, user, transferredLocks, ownLocked }: TreeFacts,
   lmdbLocks: readonly LmdbLockHolder[],
 ): Promise<void> {
   const writer = findLocalPosixLock(agent, root, 'WRITE');
@@ -267,7 +269,8 @@ async function handOverLocalLocks(
   const otherLocks = transferredLocks.filter(
     ({ pid, fd }) => !lmdbLocks.some((item) => item.pid === pid && item.fd.fd === fd.fd),
   );
-  await agent.homeLocks.takeFromLocal(processes, otherLocks, lmdbHandoverArgs(lmdbLocks, processes));
+  const holders = processRefs(processes, toOwner(user));
+  await agent.homeLocks.takeFromLocal(holders, otherLocks, lmdbHandoverArgs(lmdbLocks, holders));
 }
 
 // Refuses to migrate a tree that holds a lock in the sandbox of another home node. The tree's own home node

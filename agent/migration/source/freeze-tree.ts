@@ -180,8 +180,9 @@ async function gatherInFreezeCgroup(
     if (missing.length === 0) return;
     frozen.update(tree, { origins: { ...readOriginCgroups(agent, missing), ...tree.record.origins } });
     // Failures are ignored: a process that has exited is absent from the next round's process table.
-    for (const { outerPid } of missing)
-      if (tree.record.origins[outerPid] !== undefined) Cgroups.tryAdd(tree.freezeCgroup, outerPid);
+    for (const { outerPid, stat } of missing)
+      if (tree.record.origins[outerPid] !== undefined)
+        Cgroups.tryAdd(tree.freezeCgroup, { outerPid, startTicks: stat.startTicks });
   }
   throw new Error('the process tree forks faster than it can be frozen');
 }
@@ -316,7 +317,7 @@ export function describeFrozenProcesses(
       pid,
       outerPid,
       startTicks: stat.startTicks,
-      ...(user === null ? {} : { owner: { uid: user.uid, gid: user.gid } }),
+      owner: user === null ? { uid: 0, gid: 0 } : { uid: user.uid, gid: user.gid },
       comm: stat.comm,
       args: readArgs(outerPid),
       dumpedSignals: [],

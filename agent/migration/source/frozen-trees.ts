@@ -13,6 +13,7 @@ import type { PagesLink } from '../../platform/native/pages-link';
 import { isDeputy, readStat } from '../../platform/linux/proc/proc';
 import { RecordStore } from '../../platform/daemon/record-store';
 import type { DumpedWaits } from './thread-waits';
+import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 
 const QUERY_HOME_AFTER_MS = 2000; // The home node normally sends its decision much sooner.
 
@@ -20,8 +21,8 @@ export interface FrozenProcess {
   readonly pid: number;
   readonly outerPid: number;
   readonly startTicks: number;
-  /** The user and group at the freeze. Undefined for a tree of root's. */
-  readonly owner?: { readonly uid: number; readonly gid: number };
+  /** The user and group at the freeze. Both are 0 for a tree of root's. */
+  readonly owner: { readonly uid: number; readonly gid: number };
   readonly comm: string;
   readonly args: readonly string[];
   /**
@@ -54,10 +55,8 @@ export interface FrozenProcess {
  * A frozen process that keeps an address space alive for post-copy. On the home node, this is the krg-holder
  * left behind by a process that became a deputy. On a remote node, this is the frozen guest process itself.
  */
-export interface MemoryHolder {
+export interface MemoryHolder extends ProcessRef {
   readonly pid: number;
-  readonly outerPid: number;
-  readonly startTicks: number;
 }
 
 /**
@@ -233,7 +232,7 @@ export class FrozenTrees {
   private gatherInRelocatedFreezer(tree: FrozenTree): void {
     const nestedFreezer = this.nestedFreezerPath(tree);
     Cgroups.copyFreezeState(this.cgroups.make(freezeCgroupName(tree.record)), nestedFreezer);
-    for (const outerPid of Cgroups.pidsIn(nestedFreezer)) Cgroups.tryAdd(tree.freezeCgroup, outerPid);
+    for (const member of Cgroups.membersOf(nestedFreezer)) Cgroups.tryAdd(tree.freezeCgroup, member);
     Cgroups.remove(nestedFreezer);
   }
 
@@ -312,6 +311,16 @@ export class FrozenTrees {
     removePrivateDirectory(tree.directory);
     if (tree.record.isOriginal) Cgroups.remove(tree.freezeCgroup);
   }
+}
+
+/** Returns the reference by which root verifies a frozen process, with the process's cluster-wide PID. */
+export function refOfFrozen({
+  pid,
+  outerPid,
+  startTicks,
+  owner,
+}: FrozenProcess): ProcessRef & { readonly pid: number } {
+  return { pid, outerPid, startTicks, uid: owner.uid };
 }
 
 /** Returns the input for the decision functions in agent/migration/protocol. */

@@ -88,7 +88,7 @@ export function injectArguments(
     String(process.outerPid),
     '--start',
     String(process.startTicks),
-    ...(owner === undefined ? [] : ['--owner', `${owner.uid}:${owner.gid}`]),
+    ...(owner.uid === 0 ? [] : ['--owner', `${owner.uid}:${owner.gid}`]),
     '--procs',
     procs,
     ...(finalProcs === undefined ? [] : ['--stay', finalProcs]),
@@ -179,6 +179,7 @@ async function runInjector(
       pid: process.pid,
       outerPid: holderOuterPid,
       startTicks: readStat(holderOuterPid)?.startTicks ?? 0,
+      uid: process.owner.uid,
     };
     if (holderOuterPid > 0)
       frozen.update(tree, { memoryHolders: [...(record.memoryHolders ?? []), memoryHolder] });

@@ -3,7 +3,8 @@
 // home node may therefore have the database open, or open the database while the tree is remote.
 import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import type { ImageLock } from '../../platform/criu/image-locks';
-import { holderSuffix } from '../../platform/native/user-files';
+import type { Owner } from '../../../proto';
+import { processRef, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { hasLockAt, type ProcFd } from '../../platform/linux/proc/proc';
 import { isLmdbLockFile } from '../preflight/databases';
@@ -15,7 +16,8 @@ import type { FrozenTree, FrozenTrees } from './frozen-trees';
 type Dependencies = Pick<AgentContext, 'cgroups' | 'files' | 'guests' | 'log' | 'table'>;
 
 /** A process that has an LMDB database open, and its descriptor of the database's lock file. */
-export interface LmdbLockHolder extends Pick<NodeProcess, 'pid' | 'outerPid'> {
+export interface LmdbLockHolder extends ProcessRef {
+  readonly pid: number;
   readonly fd: Pick<ProcFd, 'fd' | 'link' | 'inode'>;
 }
 
@@ -29,20 +31,20 @@ export async function lockLmdbExclusively(
   agent: Dependencies,
   frozen: FrozenTrees,
   tree: FrozenTree,
-  root: NodeProcess,
+  { root, owner }: { readonly root: NodeProcess; readonly owner: Owner },
   isTransferable: IgnoredLocks,
 ): Promise<LmdbLockHolder[]> {
   if (hasHomeFiles(agent, root)) return [];
   const processes = agent.table.treeOf(root);
   const found = await agent.files.descriptors(processes.map(({ outerPid }) => outerPid));
   if ('reason' in found) return []; // The preflight check after the freeze reports this error.
-  const holders = processes.flatMap(({ pid, outerPid }, index) =>
+  const holders = processes.flatMap(({ pid, outerPid, stat }, index) =>
     (found.open[index] ?? [])
       .filter(
         (fd) =>
           isLmdbLockFile(fd) && isTransferable('POSIX', fd.link) && hasLockAt(outerPid, fd.fd, 'READ', 0),
       )
-      .map((fd) => ({ pid, outerPid, fd })),
+      .map((fd) => ({ ...processRef({ outerPid, stat }, owner), pid, fd })),
   );
   if (holders.length === 0) return [];
   // Record first, so that a restarted agent can release the locks after a crash.
@@ -83,13 +85,12 @@ export async function restoreSharedLmdbLocks(
  */
 export function lmdbHandoverArgs(
   holders: readonly LmdbLockHolder[],
-  frozen: readonly NodeProcess[],
+  frozen: ReadonlyMap<number, ProcessRef>,
 ): string[] {
   const LOCK_KIND_SANDBOX = 2; // LOCK_KIND_SANDBOX in native/lib/lock-copies.h
-  const processes = new Map(frozen.map((process) => [process.outerPid, process]));
-  return groupByDatabase(holders.filter(({ outerPid }) => processes.has(outerPid))).flatMap((group) => {
+  return groupByDatabase(holders.filter(({ pid }) => frozen.has(pid))).flatMap((group) => {
     const [{ fd, outerPid }] = group;
-    const source = `${fd.fd}:${outerPid}:${LOCK_KIND_SANDBOX}${holderSuffix(processes.get(outerPid))}`;
+    const source = `${fd.fd}:${outerPid}:${LOCK_KIND_SANDBOX}${refSuffix(group[0])}`;
     return group.map(({ pid }) => `${pid}:${source}`);
   });
 }
@@ -119,6 +120,6 @@ function groupByDatabase(holders: readonly LmdbLockHolder[]): [LmdbLockHolder, .
   return [...groups.values()];
 }
 
-function formatHolderArg({ pid, outerPid, fd }: LmdbLockHolder): string {
-  return `${pid}:${outerPid}:${fd.fd}`;
+function formatHolderArg(holder: LmdbLockHolder): string {
+  return `${holder.pid}:${holder.outerPid}:${holder.fd.fd}${refSuffix(holder)}`;
 }

@@ -3,7 +3,9 @@
 // handles the frozen tree after the home node's decision.
 import { setTimeout as pause } from 'node:timers/promises';
 import {
+  ownerOf,
   parseRequestedMode,
+  type OwnerFields,
   ok,
   type DataEndpoint__Output,
   type TerminateRequest__Output,
@@ -25,10 +27,10 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
 import { connectSender } from '../common/data-link';
-import { runDump } from './dump';
+import { dumpOwnerReason, runDump } from './dump';
 import { lockLmdbExclusively } from './lmdb-locks';
 import type { SourceOutcome } from './source-outcome';
-import { markInDoubt, type FrozenTree, type FrozenTrees } from './frozen-trees';
+import { markInDoubt, refOfFrozen, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { beginFreezing, freezeTree, describeFrozenProcesses, checkCanFreeze } from './freeze-tree';
 import { chooseModeFor, chooseFallbackMode, type MigrationCandidate } from '../common/choose-mode';
 import { pagesId } from '../../platform/native/native-link';
@@ -57,6 +59,8 @@ import { clocksOf } from '../../platform/linux/proc/clocks';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { WarmWorkers } from '../../platform/criu/warm-workers';
 import { readWaits } from './thread-waits';
+import { Cgroups } from '../../platform/linux/cgroups';
+import type { OwnedTree } from './track-memory';
 
 type Dependencies = Pick<
   AgentContext,
@@ -98,7 +102,7 @@ export interface DumpResult {
 }
 
 /** The destination and options of a migration, as requested by the home node. */
-export interface OutgoingMigration {
+export interface OutgoingMigration extends OwnerFields {
   readonly target: number;
   /** The generation that the tree will have on the target. */
   readonly generation: number;
@@ -112,6 +116,8 @@ export interface OutgoingMigration {
   /** Whether the tree will have the home node's network on the target, through the network proxy. */
   readonly homeNetwork: boolean;
 }
+
+type OwnedCandidate = MigrationCandidate & OwnedTree;
 
 /** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
@@ -155,8 +161,9 @@ export class OutgoingMigrations {
    */
   async dump(
     ref: TreeRef__Output,
-    { target, generation, mode, data, files, homeNetwork }: OutgoingMigration,
+    { target, generation, mode, data, files, homeNetwork, user, isRoot }: OutgoingMigration,
   ): Promise<Result<DumpResult>> {
+    const owner = ownerOf({ user, isRoot });
     const hasRestrictedFiles = await this.checkRestrictedFiles(ref.pid);
     const stepTimer = new StepTimer(this.agent.peers.self.id);
     this.agent.table.refreshChanged();
@@ -167,8 +174,9 @@ export class OutgoingMigrations {
     const wanted = parseRequestedMode(mode);
     if (!wanted.ok) return wanted;
     const processes = this.agent.table.treeOf(root);
-    const candidate: MigrationCandidate = {
+    const candidate: OwnedCandidate = {
       root,
+      owner,
       processes,
       target,
       wanted: wanted.value,
@@ -224,13 +232,16 @@ export class OutgoingMigrations {
   }
 
   // Returns whether the tree has open files that root cannot access. Skipped in a sandbox, where CRIU runs
-  // with the credentials of the tree's user anyway.
+  // with the credentials of the tree's user anyway. Also true for a guest that such a CRIU has dumped before,
+  // which root must not dump (see `lentFreezerReason`).
   private checkRestrictedFiles(pid: number): Promise<boolean> {
-    const { files, table } = this.agent;
+    const { files, guests, table } = this.agent;
     table.refreshChanged();
     const root = table.byPid(pid);
-    return root === undefined || sandboxOf(this.agent, root) !== undefined
-      ? Promise.resolve(false)
+    if (root === undefined || sandboxOf(this.agent, root) !== undefined) return Promise.resolve(false);
+    const guest = guests.get(pid)?.record;
+    return guest !== undefined && Cgroups.wasFreezerLent(guests.cgroupOf(guest))
+      ? Promise.resolve(true)
       : anyFileDeniedToRoot(files, table.treeOf(root));
   }
 
@@ -238,16 +249,17 @@ export class OutgoingMigrations {
   // worthwhile, falls back to another mode. The attempt does not harm the tree.
   private async prepareMemory(
     tree: FrozenTree,
-    candidate: MigrationCandidate,
+    candidate: OwnedCandidate,
     targetRef: TreeRef,
     chosen: ModeChoice,
     stepTimer: StepTimer,
   ): Promise<ModeChoice> {
-    const { root } = candidate;
+    const { root, owner } = candidate;
     const context = {
       frozen: this.frozen,
       tree,
       root,
+      owner,
       targetRef,
       skipFile: this.warmWorkers.skipFilePath(root.pid),
     };
@@ -263,7 +275,7 @@ export class OutgoingMigrations {
 
   private async dumpFrozen(
     tree: FrozenTree,
-    { root, noPostcopyReason, target, hasRestrictedFiles }: MigrationCandidate,
+    { root, owner, noPostcopyReason, target, hasRestrictedFiles }: OwnedCandidate,
     ref: TreeRef__Output,
     { files, homeNetwork }: Pick<OutgoingMigration, 'files' | 'homeNetwork'>,
     mode: MigrationMode,
@@ -273,7 +285,7 @@ export class OutgoingMigrations {
       this.agent,
       this.frozen,
       tree,
-      root,
+      { root, owner },
       transferableLockFilter(files),
     );
     const homeLockQuery = new HomeLockQuery(this.agent, root);
@@ -291,7 +303,7 @@ export class OutgoingMigrations {
       isServed: files !== null,
       keepsNetwork: homeNetwork,
     });
-    const obstacle = this.findObstacle(root, facts, target);
+    const obstacle = this.findObstacle(tree, { root, owner }, facts, target);
     if (obstacle !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, obstacle));
     await disconnectSyslog(this.agent, facts);
     const locks = await handOverLocks(
@@ -318,7 +330,11 @@ export class OutgoingMigrations {
     });
     const { remoteTrees, nativeDirectory } = this.agent;
     if (tree.record.isOriginal)
-      await remoteTrees.appended.acquire(nativeDirectory, tree.record, tree.appendReleases);
+      await remoteTrees.appended.acquire(
+        nativeDirectory,
+        { processes: tree.record.processes.map(refOfFrozen), channels: facts.channels },
+        tree.appendReleases,
+      );
     stepTimer.end('inspect');
     const streams = await draining;
     if (!tree.record.isOriginal) stepTimer.end('streams');
@@ -369,13 +385,19 @@ export class OutgoingMigrations {
     return sendRefusal === undefined ? ok(description) : { ok: false, error: sendRefusal };
   }
 
-  // Repeats the home node's check of local connections for the frozen tree, before any socket is handed over.
+  // Repeats the home node's checks of the owner and of local connections for the frozen tree, before any socket is handed over.
   // An untrusted target can delay the freeze until the tree has such a connection. A tainted tree is exempt.
-  private findObstacle(root: NodeProcess, facts: TreeFacts, target: number): Refusal | undefined {
+  private findObstacle(
+    frozen: FrozenTree,
+    { root, owner }: OwnedTree,
+    facts: TreeFacts,
+    target: number,
+  ): Refusal | undefined {
     const { guests, peers } = this.agent;
     const isTainted =
       peers.self.isUntrusted === true || guests.get(root.pid)?.record.sandbox?.isConfined === true;
-    if (facts.reason !== undefined || isTainted || peers.isTrusted(target)) return facts.reason;
+    const reason = facts.reason ?? dumpOwnerReason(frozen, toOwner(facts.user), owner);
+    if (reason !== undefined || isTainted || peers.isTrusted(target)) return reason;
     const tree = { channels: [...facts.channels], sockets: [...facts.sockets] };
     return localConnectionRefusal(tree, peers.name(target));
   }

@@ -235,7 +235,7 @@ export class PostcopyServer {
     if (completion !== undefined) this.agent.bandwidth.record(data.target, completion.bytes, completion.ms);
     pages?.end();
     try {
-      await this.agent.files.clearRobustLists(memoryHolders.map(({ outerPid }) => outerPid));
+      await this.agent.files.clearRobustLists(memoryHolders);
       await this.agent.cgroups.killAndRemove(cgroup);
       if (!isOriginal)
         await this.agent.guests.dismissShim({ pid, generation, migrationId: arrivalMigrationId });

@@ -18,7 +18,7 @@ import {
 import { DIRTY_TRACKING } from '../../platform/criu/features';
 import type { PrecopyHelper } from '../../platform/criu/precopy-helper';
 import { CriuWorker } from '../../platform/criu/worker';
-import { trackMemory } from './track-memory';
+import { trackMemory, type OwnedTree } from './track-memory';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 import {
   truncatePages,
@@ -28,13 +28,16 @@ import {
 } from '../../platform/criu/pre-dump-rounds';
 import { wouldFailWithEintr } from '../../platform/criu/syscall-restart';
 import { readThreadSyscall } from '../../platform/linux/proc/threads';
-import type { NodeProcess } from '../../platform/linux/process-table';
 import { withFreezerLink } from './freezer-link';
 import { estimateMemory } from '../common/choose-mode';
 import { sandboxOf } from '../trees/tree-sandbox';
 import { freezeTree } from './freeze-tree';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { imageBytes, sendRound } from '../common/round-transfer';
+import { RefusalError } from '../../../proto/errors';
+import { toOwner } from '../../platform/linux/proc/credentials';
+import { readTreeCredentials } from '../preflight/confinement';
+import { dumpOwnerReason, lentFreezerReason } from './dump';
 
 type Dependencies = Pick<
   AgentContext,
@@ -60,10 +63,9 @@ const RETRY_DELAY_MS = 2; // multiplied by the attempt number
 const POLL_INTERVAL_MS = 20; // fallback for inotify while waiting for CRIU to detach
 
 /** The tree whose memory is being pre-copied. */
-export interface PrecopyContext {
+export interface PrecopyContext extends OwnedTree {
   readonly frozen: FrozenTrees;
   readonly tree: FrozenTree;
-  readonly root: NodeProcess;
   /** The tree's reference on the target, with the new generation. */
   readonly targetRef: TreeRef;
   /** The file that lists the address ranges that krg-skip.so hides from CRIU's dump. */
@@ -119,7 +121,7 @@ export async function prescanMappings(
   const { lazyBytes } = estimateMemory(agent.table.treeOf(root));
   if (lazyBytes < MIN_PRESCAN_BYTES || sandboxOf(agent, root) !== undefined) return;
   try {
-    tree.precopyTracker = await trackMemory(agent, root, { directory: tree.directory, skipFile }, false);
+    tree.precopyTracker = await trackMemory(agent, context, { directory: tree.directory, skipFile }, false);
     await tree.precopyTracker.prepareFreeze();
   } catch {
     stopPrecopy(tree);
@@ -157,11 +159,11 @@ async function runRounds(
   context: PrecopyContext,
   stepTimer: StepTimer,
 ): Promise<PrecopyOutcome & { rounds: readonly Round[] }> {
-  const { tree, root, skipFile } = context;
+  const { tree, skipFile } = context;
   const startMs = performance.now();
   const rounds: Round[] = [];
   if (!agent.criuFeatures.has(DIRTY_TRACKING))
-    tree.precopyTracker = await trackMemory(agent, root, { directory: tree.directory, skipFile });
+    tree.precopyTracker = await trackMemory(agent, context, { directory: tree.directory, skipFile });
   let releasedAtMs = startMs;
   for (;;) {
     const input = {
@@ -211,6 +213,7 @@ async function runPreDumpRound(
   let releasedAtMs: number;
   try {
     await freezeOutsideTimedWait(agent, context);
+    await assertMayPreDump(agent, context);
     releasedAtMs = await preDump(context, worker, round, directory);
   } catch (error) {
     worker.stop();
@@ -222,6 +225,16 @@ async function runPreDumpRound(
   if (bytes === undefined) throw new Error('CRIU wrote no statistics for the round');
   await transferRound(agent, context, round, directory);
   return { bytes, releasedAtMs };
+}
+
+// Each round sends memory of the frozen tree, which may have executed a setuid program since the last round.
+async function assertMayPreDump(
+  { files, table }: Dependencies,
+  { tree, root, owner }: PrecopyContext,
+): Promise<void> {
+  const { user, reason } = await readTreeCredentials(files, table.treeOf(root));
+  const obstacle = reason ?? dumpOwnerReason(tree, toOwner(user), owner) ?? lentFreezerReason(tree);
+  if (obstacle !== undefined) throw new RefusalError(obstacle);
 }
 
 // Freezes the tree at a moment when no main thread is in a timed wait. CRIU runs code in each main thread,
@@ -248,7 +261,7 @@ async function freezeOutsideTimedWait(
 // Runs CRIU's pre-dump, and resolves when the images are complete. Thaws the tree as soon as CRIU has
 // detached, which happens before CRIU reads the pages. Returns the time of the thaw.
 async function preDump(
-  { frozen, tree, root }: PrecopyContext,
+  { frozen, tree, root, owner }: PrecopyContext,
   worker: CriuWorker,
   round: number,
   directory: string,
@@ -261,7 +274,7 @@ async function preDump(
     Cgroups.thaw(tree.freezeCgroup);
   });
   const status = await withFreezerLink(frozen, tree, (freezeCgroup) =>
-    worker.request(preDumpRequest({ pid, directory, freezeCgroup, previous }), ROUND_TIMEOUT_MS),
+    worker.request(preDumpRequest({ pid, directory, freezeCgroup, previous, owner }), ROUND_TIMEOUT_MS),
   ).finally(stop);
   if (status !== 0)
     throw new Error(

@@ -5,13 +5,20 @@ import type { MigrationMode, Refusal, TreeDescription } from '../../../proto';
 import { refusal, withContext } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { openMemory, openSender } from '../common/data-link';
-import type { FrozenRecord, FrozenTree, FrozenTrees } from './frozen-trees';
+import {
+  refOfFrozen,
+  type FrozenRecord,
+  type FrozenTree,
+  type FrozenTrees,
+  type MemoryHolder,
+} from './frozen-trees';
 import { readLazyProcesses, type LazyProcess } from '../../platform/criu/lazy-pages';
 import { estimateMemory } from '../common/choose-mode';
 import type { PagesLink } from '../../platform/native/pages-link';
-import { readStatus } from '../../platform/linux/proc/proc';
+import { isNonDumpable, readStatus } from '../../platform/linux/proc/proc';
 import { sendManifest, type TreeManifest } from '../common/tree-manifest';
 import type { TreeFacts } from '../preflight/tree-facts';
+import type { NodeProcess } from '../../platform/linux/process-table';
 
 type Dependencies = Pick<
   AgentContext,
@@ -25,16 +32,22 @@ const MIN_LAZY_BYTES = 4 << 20;
 
 /**
  * Selects the lazy memory: the ranges that the images omit and that krg-pages sends separately. Selects
- * nothing after pre-copy, which has already sent most pages, or for a small tree in copy mode.
+ * nothing after pre-copy, which has already sent most pages, or for a small tree in copy mode. krg-pages
+ * opens no memory that the tree's user may not read, so a non-dumpable process is omitted.
  */
 export function selectLazyProcesses(
-  { processes }: Pick<TreeFacts, 'processes'>,
+  { processes, user }: Pick<TreeFacts, 'processes' | 'user'>,
   mode: MigrationMode,
 ): LazyProcess[] {
   const isWorthwhile =
     mode === 'postcopy' || (mode === 'copy' && estimateMemory(processes).lazyBytes >= MIN_LAZY_BYTES);
+  const readable = ({ outerPid }: NodeProcess): boolean =>
+    user === null || !isNonDumpable(outerPid, user.uid);
   return isWorthwhile
-    ? readLazyProcesses(processes, (outerPid) => (readStatus(outerPid)?.lockedBytes ?? 0) > 0)
+    ? readLazyProcesses(
+        processes.filter(readable),
+        (outerPid) => (readStatus(outerPid)?.lockedBytes ?? 0) > 0,
+      )
     : [];
 }
 
@@ -49,8 +62,8 @@ export async function beginSending({ record, pages, directory }: FrozenTree): Pr
   pages.sendImages(directory, false);
 }
 
-function lazyProcessesOf({ processes }: FrozenRecord): { pid: number; outerPid: number }[] {
-  return processes.filter(({ isLazy }) => isLazy).map(({ pid, outerPid }) => ({ pid, outerPid }));
+function lazyProcessesOf({ processes }: FrozenRecord): MemoryHolder[] {
+  return processes.filter(({ isLazy }) => isLazy).map(refOfFrozen);
 }
 
 /**

@@ -7,8 +7,9 @@ import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
-import { formatSocketArg } from '../common/socket-argument';
-import { holderSuffix } from '../../platform/native/user-files';
+import { formatDescriptorArg, formatSocketArg } from '../common/socket-argument';
+import { toOwner } from '../../platform/linux/proc/credentials';
+import { processRefs } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<AgentContext, 'guests' | 'homeSockets' | 'peers' | 'sandboxes'>;
 
@@ -20,12 +21,10 @@ const HANDOVER_TIMEOUT_MS = 12_000;
  */
 export async function disconnectSyslog(
   { files }: Pick<AgentContext, 'files'>,
-  { processes, syslogSockets }: Pick<TreeFacts, 'processes' | 'syslogSockets'>,
+  { processes, user, syslogSockets }: Pick<TreeFacts, 'processes' | 'user' | 'syslogSockets'>,
 ): Promise<void> {
-  const holders = new Map(processes.map((process) => [process.pid, process]));
-  const args = syslogSockets.map(
-    ({ pid, fd }) => `${holders.get(pid)?.outerPid}:${fd.fd}${holderSuffix(holders.get(pid))}`,
-  );
+  const holders = processRefs(processes, toOwner(user));
+  const args = syslogSockets.map(({ pid, fd }) => formatDescriptorArg(holders.get(pid), fd.fd));
   if (args.length > 0) await files.run(['disconnect', ...args]);
 }
 
@@ -40,17 +39,14 @@ export async function handOverSockets(
   facts: TreeFacts,
   tree: TreeRef,
 ): Promise<void> {
-  const { processes } = facts;
+  const { processes, user } = facts;
   const sockets = facts.sockets.filter(({ state }) => state !== 'ping');
   if (sockets.length === 0) return;
-  const holders = new Map(processes.map((process) => [process.pid, process]));
+  const holders = processRefs(processes, toOwner(user));
   const argsFor = (isOwn: boolean): string[] =>
     sockets
       .filter((socket) => socket.isDirect === isOwn)
-      .map((socket) => {
-        const holder = holders.get(socket.pid);
-        return formatSocketArg(holder?.outerPid, socket) + holderSuffix(holder);
-      });
+      .map((socket) => formatSocketArg(holders.get(socket.pid), socket));
   const directSockets = argsFor(true);
   const proxiedSockets = argsFor(false);
   const sandbox = agent.guests.get(root.pid)?.record.sandbox;

@@ -9,6 +9,7 @@ import { Cgroups } from '../../platform/linux/cgroups';
 import { restoreSharedLmdbLocks } from './lmdb-locks';
 import type { PostcopyServer } from './postcopy-server';
 import {
+  refOfFrozen,
   toFrozenRef,
   isMemoryNeeded,
   isStillOriginal,
@@ -80,10 +81,10 @@ export class SourceOutcome {
     const { isOriginal, origins, pid } = tree.record;
     this.restoreInterruptedWaits(tree);
     if (isOriginal) {
-      for (const outerPid of Cgroups.pidsIn(tree.freezeCgroup)) {
-        const origin = origins[outerPid] ?? Object.values(origins)[0] ?? this.agent.cgroups.path('');
+      for (const member of Cgroups.membersOf(tree.freezeCgroup)) {
+        const origin = origins[member.outerPid] ?? Object.values(origins)[0] ?? this.agent.cgroups.path('');
         Cgroups.ensure(origin);
-        Cgroups.tryAdd(origin, outerPid);
+        Cgroups.tryAdd(origin, member);
       }
     }
     Cgroups.thaw(tree.freezeCgroup);
@@ -92,9 +93,10 @@ export class SourceOutcome {
   }
 
   // Errors are only logged, because a wait that ends early is better than a program that stays frozen.
-  private restoreInterruptedWaits({ record: { pid }, waits }: FrozenTree): void {
+  private restoreInterruptedWaits({ record: { pid, processes }, waits }: FrozenTree): void {
     try {
-      if (waits !== undefined) resumeWaitsLocally(this.agent.nativeDirectory, waits);
+      if (waits !== undefined)
+        resumeWaitsLocally(this.agent.nativeDirectory, waits, processes.map(refOfFrozen));
     } catch (error) {
       this.agent.log.warn({ pid, error: String(error) }, 'a timed wait of the process may return early');
     }
@@ -172,7 +174,7 @@ export class SourceOutcome {
       this.agent.guests.leaveBehind({ pid, generation }, outerPids);
       const keepsMemory = isMemoryNeeded(tree); // If so, the guest stays frozen for post-copy.
       if (!keepsMemory) {
-        await this.agent.files.clearRobustLists(outerPids);
+        await this.agent.files.clearRobustLists(tree.record.processes);
         await Cgroups.kill(tree.freezeCgroup);
       }
       await this.agent.failpoints.trigger('source-ended');
@@ -207,7 +209,5 @@ export class SourceOutcome {
 // Returns the memory holders: the processes from which post-copy reads the memory that the target lacks. A
 // frozen guest needs no separate holders, because its own processes keep the memory.
 function guestMemoryHolders({ record: { processes } }: FrozenTree): MemoryHolder[] {
-  return processes
-    .filter(({ isLazy }) => isLazy)
-    .map(({ pid, outerPid, startTicks }) => ({ pid, outerPid, startTicks }));
+  return processes.filter(({ isLazy }) => isLazy).map(refOfFrozen);
 }

@@ -19,6 +19,7 @@ import {
 } from '../../platform/linux/proc/threads';
 import type { SleepTimes } from '../../platform/linux/sleep-times';
 import type { UserFiles } from '../../platform/native/user-files';
+import { refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 
 const NANOSLEEP = 35;
 const CLOCK_NANOSLEEP = 230;
@@ -180,7 +181,11 @@ export interface DumpedWaits {
  *
  * @throws if the helper fails
  */
-export function resumeWaitsLocally(nativeDirectory: string, { threads, atMs }: DumpedWaits): void {
+export function resumeWaitsLocally(
+  nativeDirectory: string,
+  { threads, atMs }: DumpedWaits,
+  processes: readonly ProcessRef[],
+): void {
   const elapsedMs = performance.now() - atMs;
   const lines = new Map<number, string>();
   for (const thread of threads.values()) {
@@ -195,9 +200,9 @@ export function resumeWaitsLocally(nativeDirectory: string, { threads, atMs }: D
         `${lines.get(outerPid) ?? ''}${[tid, call?.number, restartedCall.number, ...restartedCall.args].join(' ')}\n`,
       );
   }
-  for (const [outerPid, input] of lines)
-    execFileSync(join(nativeDirectory, 'krg-resume-wait'), [String(outerPid)], {
-      input,
+  for (const process of processes.filter(({ outerPid }) => lines.has(outerPid)))
+    execFileSync(join(nativeDirectory, 'krg-resume-wait'), [`${process.outerPid}${refSuffix(process)}`], {
+      input: lines.get(process.outerPid),
       timeout: RESUME_WAITS_TIMEOUT_MS,
       stdio: ['pipe', 'ignore', 'pipe'],
     });

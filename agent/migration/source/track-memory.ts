@@ -1,22 +1,26 @@
 // Starts the helper krg-precopy, which tracks and copies the memory of a running process tree for a pre-copy
 // migration or a checkpoint.
-import {
-  PrecopyHelper,
-  PrecopyHelperError,
-  type PrecopyProcess,
-  type PrecopyOutput,
-} from '../../platform/criu/precopy-helper';
+import { PrecopyHelper, type PrecopyProcess, type PrecopyOutput } from '../../platform/criu/precopy-helper';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { readStatus, runsSetuidProgram } from '../../platform/linux/proc/proc';
+import { isNonDumpable, readStatus } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { pickThreadToInterrupt } from './thread-waits';
+import type { Owner } from '../../../proto';
+import { processRef } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<AgentContext, 'nativeDirectory' | 'sleepTimes' | 'table'>;
 
 const MIN_TRACKED_BYTES = 8 << 20; // Per process. Dumping less memory is faster than tracking the writes.
 
+/** A running tree, and the owner for whom a migration or a checkpoint was authorized. */
+export interface OwnedTree {
+  readonly root: NodeProcess;
+  readonly owner: Owner;
+}
+
 /**
- * Starts krg-precopy for all processes of a tree.
+ * Starts krg-precopy for all processes of a tree. The owner can read the rounds, so the helper copies only
+ * memory that the owner may read.
  *
  * @param tracksWrites false if the helper should only read the memory mappings (smaps) before the freeze,
  *   without tracking writes
@@ -24,23 +28,22 @@ const MIN_TRACKED_BYTES = 8 << 20; // Per process. Dumping less memory is faster
  */
 export async function trackMemory(
   agent: Dependencies,
-  root: NodeProcess,
+  { root, owner }: OwnedTree,
   location: PrecopyOutput,
   tracksWrites = true,
 ): Promise<PrecopyHelper> {
-  const processes = agent.table.treeOf(root).map(({ pid, outerPid }): PrecopyProcess => {
-    const shouldTrack = tracksWrites && (readStatus(outerPid)?.anonymousBytes ?? 0) >= MIN_TRACKED_BYTES;
+  const processes = agent.table.treeOf(root).map((process): PrecopyProcess => {
+    const ref = processRef(process, owner);
+    const { outerPid, uid } = ref;
+    const shouldTrack =
+      tracksWrites &&
+      (readStatus(outerPid)?.anonymousBytes ?? 0) >= MIN_TRACKED_BYTES &&
+      (uid === 0 || !isNonDumpable(outerPid, uid));
     return {
-      pid: root.kind === 'guest' ? pid : outerPid,
-      outerPid,
+      ...ref,
+      pid: root.kind === 'guest' ? process.pid : outerPid,
       thread: shouldTrack ? pickThreadToInterrupt(agent.sleepTimes, outerPid) : undefined,
     };
   });
-  const helper = await PrecopyHelper.start(agent, processes, location);
-  // The tree has been running since the preflight, and its user can read the rounds. Tracking does not follow
-  // a later execve(2).
-  if (!processes.some(({ outerPid, thread }) => thread !== undefined && runsSetuidProgram(outerPid)))
-    return helper;
-  helper.stop();
-  throw new PrecopyHelperError('a process has executed a setuid or setgid program');
+  return PrecopyHelper.start(agent, processes, location);
 }

@@ -59,6 +59,7 @@ import {
   type PreflightContext,
   type TreeFacts,
 } from '../preflight/tree-facts';
+import { toOwner } from '../../platform/linux/proc/credentials';
 
 type Dependencies = Pick<
   AgentContext,
@@ -432,7 +433,7 @@ export class TreeInspector {
       relations: processRelationsOf(this.agent, root),
       user: facts.user,
       isRoot: facts.user === null,
-      hardLimits: readHardLimits(facts.processes),
+      hardLimits: readHardLimits(facts.processes, toOwner(facts.user)),
       homefsObstacle: whyRootCannotUseHomefs(
         facts.processes.map(({ outerPid }) => outerPid),
         facts.user,

@@ -5,7 +5,8 @@ import type { TreeDescription__Output } from '../../../proto';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
-import { formatSocketArg } from '../common/socket-argument';
+import { formatDescriptorArg, formatSocketArg } from '../common/socket-argument';
+import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 
 // The suffix for each socket state in the arguments of krg-user-files.
 const STATE_SUFFIXES: Readonly<Record<string, string>> = {
@@ -18,28 +19,28 @@ const STATE_SUFFIXES: Readonly<Record<string, string>> = {
 /**
  * Reconnects the tree's network sockets and its connections to Unix socket services.
  *
- * @param outerPids maps each process's cluster-wide PID to its PID in the agent's namespace
+ * @param holders the restored processes by cluster-wide PID
  * @throws if a socket cannot be reconnected
  */
 export async function connectSockets(
   agent: Pick<AgentContext, 'files' | 'sandboxes'>,
   sandbox: SandboxRecord,
   { sockets, tree }: Pick<TreeDescription__Output, 'sockets' | 'tree'>,
-  outerPids: ReadonlyMap<number, number>,
+  holders: ReadonlyMap<number, ProcessRef>,
 ): Promise<void> {
   const services = sockets.filter(isServiceConnection);
   if (services.length > 0)
     await agent.sandboxes.attachSockets(
       sandbox,
       tree?.pid ?? 0,
-      services.map((socket) => formatSocketArg(outerPids.get(socket.pid), socket)),
+      services.map((socket) => formatSocketArg(holders.get(socket.pid), socket)),
     );
   const args = sockets
     .filter(
       ({ local, remote, state }) => (remote !== '' || state === 'ping') && !isServiceConnection({ local }),
     )
     .flatMap(({ pid, fd, local, remote, state }) => [
-      `${outerPids.get(pid) ?? 0}:${fd}${STATE_SUFFIXES[state] ?? ''}`,
+      formatDescriptorArg(holders.get(pid), fd, STATE_SUFFIXES[state]),
       local,
       remote,
     ]);

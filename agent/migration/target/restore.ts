@@ -24,7 +24,7 @@ import { connectSockets } from './connect-sockets';
 import {
   channelsAfterRestore,
   checkRestoredPids,
-  readRestoredOuterPids,
+  readRestoredProcesses,
   assignCapabilityCgroups,
 } from './restored-guest';
 import { planShim, reuseOrStartShim, startLaunch, type PlannedShim, type ShimPlan } from './shim';
@@ -100,18 +100,18 @@ export async function restorePaused(
   const refusal = await runRestore(node, plan, shim, isAborted);
   stepTimer.end('restore');
   if (refusal !== undefined) return refusal;
-  const outerPids = readRestoredOuterPids(agent.cgroups, plan);
-  const pidRefusal = checkRestoredPids(plan, outerPids, agent.peers.self.id);
+  const restored = readRestoredProcesses(agent.cgroups, plan);
+  const pidRefusal = checkRestoredPids(plan, restored, agent.peers.self.id);
   if (pidRefusal !== undefined) return pidRefusal;
   await fetchLazyMemory(tree.pages, plan);
   if (plan.lazy.length > 0 && plan.mode !== 'postcopy') stepTimer.end('memory');
   assertSocketSyntax(plan.description);
-  await setSocketOptions(agent, plan.description.socketOptions, outerPids);
+  await setSocketOptions(agent, plan.description.socketOptions, restored);
   if (plan.sandbox?.hasNetwork === true)
-    await connectSockets(agent, plan.sandbox, plan.description, outerPids);
-  const channels = await channelsAfterRestore(agent, plan);
+    await connectSockets(agent, plan.sandbox, plan.description, restored);
+  const channels = await channelsAfterRestore(agent, plan, restored);
   if (isAborted()) return notPausedRefusal(node, tree.pid);
-  assignCapabilityCgroups(agent.cgroups, plan);
+  assignCapabilityCgroups(agent.cgroups, plan, restored);
   applyGuestLimits(agent.cgroups, plan);
   const record = buildGuestRecord(tree, plan, channels);
   agent.guests.writePaused(record);

@@ -2,6 +2,7 @@
 // the processes' outer PIDs, assigns their cgroups, and identifies their channels (relayed descriptors).
 import {
   isGuestRangePid,
+  ownerUid,
   refusal,
   type Owner,
   type Refusal,
@@ -14,29 +15,28 @@ import { readStatus, type ProcFd } from '../../platform/linux/proc/proc';
 import type { ChannelRecord } from '../../platform/daemon/record-store';
 import type { UserFiles } from '../../platform/native/user-files';
 import type { AgentContext } from '../../context';
+import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 
 interface RestoredTree {
   readonly pid: number;
   readonly generation: number;
   readonly description: TreeDescription__Output;
+  readonly owner: Owner;
 }
+
+type RestoredProcesses = ReadonlyMap<number, ProcessRef>;
 
 function guestCgroup(tree: RestoredTree): string {
   return `guests/${tree.pid}.${tree.generation}`;
 }
 
-/**
- * Maps each process's cluster-wide PID to its outer PID (the PID in the agent's namespace), by reading the
- * cgroup into which CRIU restored the tree.
- */
-export function readRestoredOuterPids(cgroups: Cgroups, tree: RestoredTree): Map<number, number> {
-  const found = new Map<number, number>();
-  for (const name of cgroups.childNames(guestCgroup(tree))) {
-    for (const outerPid of Cgroups.pidsIn(cgroups.path(`${guestCgroup(tree)}/${name}`))) {
-      found.set(readStatus(outerPid)?.nsPids[1] ?? 0, outerPid);
-    }
-  }
-  return found;
+/** Maps the cluster-wide PIDs to the processes in the cgroup into which CRIU restored the tree. */
+export function readRestoredProcesses(cgroups: Cgroups, tree: RestoredTree): Map<number, ProcessRef> {
+  const uid = ownerUid(tree.owner);
+  const members = cgroups
+    .childNames(guestCgroup(tree))
+    .flatMap((name) => Cgroups.membersOf(cgroups.path(`${guestCgroup(tree)}/${name}`)));
+  return new Map(members.map((member) => [readStatus(member.outerPid)?.nsPids[1] ?? 0, { ...member, uid }]));
 }
 
 /**
@@ -44,12 +44,12 @@ export function readRestoredOuterPids(cgroups: Cgroups, tree: RestoredTree): Map
  * root will signal the described PIDs. Any further process, such as CRIU itself, must have a PID that this
  * node has assigned, so that the process takes no PID away from another tree. Pure.
  *
- * @param restored the result of `readRestoredOuterPids`
+ * @param restored the result of `readRestoredProcesses`
  * @param node this node's ID
  */
 export function checkRestoredPids(
-  { pid, description, owner }: RestoredTree & { readonly owner: Owner },
-  restored: ReadonlyMap<number, number>,
+  { pid, description, owner }: RestoredTree,
+  restored: RestoredProcesses,
   node: number,
 ): Refusal | undefined {
   if (owner.kind === 'root') return undefined;
@@ -65,15 +65,16 @@ export function checkRestoredPids(
  * Moves each process into the cgroup that encodes its Kerrighed capabilities. CRIU restores all processes
  * into the root process's cgroup, so only processes with different capabilities move.
  */
-export function assignCapabilityCgroups(cgroups: Cgroups, tree: RestoredTree): void {
+export function assignCapabilityCgroups(
+  cgroups: Cgroups,
+  tree: RestoredTree,
+  restored: RestoredProcesses,
+): void {
   const rootName = tree.description.processes[0]?.capabilities ?? '';
-  const differing = tree.description.processes.filter(({ capabilities }) => capabilities !== rootName);
-  if (differing.length === 0) return;
-  const outerPids = readRestoredOuterPids(cgroups, tree);
-  for (const process of differing) {
-    const outerPid = outerPids.get(process.pid);
-    if (outerPid === undefined) continue;
-    Cgroups.add(cgroups.make(`${guestCgroup(tree)}/${process.capabilities || 'none'}`), outerPid);
+  for (const process of tree.description.processes) {
+    const member = restored.get(process.pid);
+    if (member === undefined || process.capabilities === rootName) continue;
+    Cgroups.tryAdd(cgroups.make(`${guestCgroup(tree)}/${process.capabilities || 'none'}`), member);
   }
 }
 
@@ -82,16 +83,21 @@ export function assignCapabilityCgroups(cgroups: Cgroups, tree: RestoredTree): v
  * terminal or file (see `channelKey`). The keys change because the shim has created new pipes and terminals.
  */
 export async function channelsAfterRestore(
-  { cgroups, files }: Pick<AgentContext, 'cgroups' | 'files'>,
+  { files }: Pick<AgentContext, 'files'>,
   tree: RestoredTree,
+  restored: RestoredProcesses,
 ): Promise<ChannelRecord[]> {
   const { channels } = tree.description;
   if (channels.length === 0) return [];
-  const outerPids = readRestoredOuterPids(cgroups, tree);
-  const descriptors = await readDescriptors(files, [...outerPids.values()]);
+  const descriptors = await readDescriptors(
+    files,
+    [...restored.values()].map(({ outerPid }) => outerPid),
+  );
   return channels.map((channel) => {
     const { id, kind, direction, fd, pid, path, shared } = channel;
-    const descriptor = descriptors.get(outerPids.get(pid) ?? 0)?.find((candidate) => candidate.fd === fd);
+    const descriptor = descriptors
+      .get(restored.get(pid)?.outerPid ?? 0)
+      ?.find((candidate) => candidate.fd === fd);
     return {
       id,
       kind,

@@ -6,6 +6,7 @@ import type { AgentContext } from '../../context';
 import { FRAME } from '../../platform/native/frames';
 import { waitForClose, type NativeLink } from '../../platform/native/native-link';
 import type { ExpectedPhase, PausedPhase, IncomingTree, RestoringPhase } from './incoming-tree';
+import { identifyProcesses } from '../../platform/linux/proc/process-ref';
 
 const RESTORE_EXIT_TIMEOUT_MS = 2000; // how long to wait for a restore after aborting its shim
 
@@ -23,7 +24,8 @@ export async function rollBackArrival(
   phase: ExpectedPhase | RestoringPhase | PausedPhase,
   isReplaced: () => boolean,
 ): Promise<void> {
-  const clearRobustLists = (): Promise<void> => agent.files.clearRobustLists(agent.guests.outerPidsOf(tree));
+  const clearRobustLists = (): Promise<void> =>
+    agent.files.clearRobustLists(identifyProcesses(agent.guests.outerPidsOf(tree)));
   // krg-pages kills a paused post-copy guest as soon as the page transfer ends.
   if (phase.name === 'paused') await clearRobustLists();
   tree.pages?.end();

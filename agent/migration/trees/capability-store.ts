@@ -187,7 +187,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   private assign(process: NodeProcess, sets: CapabilitySets, flags: Partial<RecordFlags>): void {
     const { locked, filtered, nodes } = { ...this.flagsOf(process), ...flags };
     const name = encodeSets(process.pid, sets, locked, ++this.serial, filtered, nodes);
-    this.cgroups.assignRecord(name, process.outerPid);
+    this.cgroups.assignRecord(name, { outerPid: process.outerPid, startTicks: process.stat.startTicks });
     this.emit('changed', process);
   }
 
@@ -209,7 +209,9 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     const heirs = descendants.filter((process) => cgroupOf(process) === before);
     this.makeMigratable(root, flags, extraCapabilities);
     const record = cgroupOf(root);
-    if (record !== undefined) for (const { outerPid } of heirs) Cgroups.tryAdd(record, outerPid);
+    if (record !== undefined)
+      for (const { outerPid, stat } of heirs)
+        Cgroups.tryAdd(record, { outerPid, startTicks: stat.startTicks });
     return true;
   }
 

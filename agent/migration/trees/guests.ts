@@ -16,6 +16,7 @@ import { pagesId, waitForClose, type NativeLink } from '../../platform/native/na
 import type { NativeSockets } from '../../platform/native/native-sockets';
 import type { TreeRef } from '../protocol/types';
 import { RecordStore, type GuestRecord } from '../../platform/daemon/record-store';
+import { identifyProcesses } from '../../platform/linux/proc/process-ref';
 
 const EMPTY_POLL_INTERVAL_MS = 100; // how often to check whether a guest's last process has exited
 const PID_SPACE_SIZE = 2 ** 22; // record keys for left-behind processes lie above all PIDs
@@ -181,17 +182,20 @@ export class Guests extends EventEmitter<GuestsEvents> {
   ): void {
     const name = `guests/${pid}.${generation}`;
     const guest = this.guests.get(pid);
-    const strays = this.cgroups.pidsBelow(name).filter((outerPid) => !migratedPids.includes(outerPid));
+    const strays = identifyProcesses(
+      this.cgroups.pidsBelow(name).filter((outerPid) => !migratedPids.includes(outerPid)),
+    );
     if (strays.length === 0 || migratedPids.length === 0 || guest === undefined) return;
     const { isSuspended: _isSuspended, postcopySource: _memory, ...record } = guest.record;
     const leftRecord = { ...record, generation: -generation };
     this.recordStore.write(keyOf(leftRecord), leftRecord); // write the record before populating the cgroup
     if (leftRecord.limits !== undefined)
       this.cgroups.enableAccounting(`guests/${pid}.${-generation}`, leftRecord.limits);
-    for (const outerPid of strays) {
-      // the suffix encodes the process's capabilities
-      const suffix = this.cgroups.nameOf(outerPid)?.slice(name.length) ?? '';
-      Cgroups.tryAdd(this.cgroups.make(`guests/${pid}.${-generation}${suffix}`), outerPid);
+    for (const stray of strays) {
+      const current = this.cgroups.nameOf(stray.outerPid) ?? '';
+      if (!`${current}/`.startsWith(`${name}/`)) continue;
+      const suffix = current.slice(name.length); // encodes the process's capabilities
+      Cgroups.tryAdd(this.cgroups.make(`guests/${pid}.${-generation}${suffix}`), stray);
     }
     if (leftRecord.limits !== undefined)
       this.cgroups.applyLimits(`guests/${pid}.${-generation}`, leftRecord.limits);

@@ -18,7 +18,7 @@ import { hasCapability } from '../../../proto/capabilities';
 import { effectiveSetsFor } from '../../../proto/capability-cgroup';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Cgroups } from '../../platform/linux/cgroups';
-import { readStat } from '../../platform/linux/proc/proc';
+import { readStat, readStatus } from '../../platform/linux/proc/proc';
 import { RecordStore, type HomeRecord, type CheckpointRecord } from '../../platform/daemon/record-store';
 
 const END_TIMEOUT_MS = 5000;
@@ -373,11 +373,7 @@ export class RemoteTrees {
         `${tree.record.pid} (${tree.record.comm}) was lost on ${this.peers.name(tree.record.node)}: ${reason}`,
       );
     for (const pid of tree.record.pids) {
-      try {
-        process.kill(tree.outerPid(pid), 'SIGKILL');
-      } catch {
-        // The deputy has already exited.
-      }
+      killDeputy(tree, pid);
       tree.endUnlinked(pid);
     }
     if (tree.record.pids.length === 0) this.forget(tree);
@@ -392,6 +388,18 @@ export class RemoteTrees {
 
   close(): void {
     for (const tree of this.trees.values()) tree.close();
+  }
+}
+
+// Spares a deputy that its user has made execute a setuid program, which that user could not kill.
+function killDeputy(tree: RemoteTree, pid: number): void {
+  const { owner } = tree.record;
+  const outerPid = tree.outerPid(pid);
+  if (owner?.kind === 'user' && readStatus(outerPid)?.uid !== owner.credentials.uid) return;
+  try {
+    process.kill(outerPid, 'SIGKILL');
+  } catch {
+    // The deputy has already exited.
   }
 }
 

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { startProgram, type Program } from '../linux/child-process';
 import { decodeControl, encodeControl } from '../native/control';
 import { encodeFrame, FRAME, FrameReader, type Frame } from '../native/frames';
+import type { ProcessRef } from '../linux/proc/process-ref';
 
 const REPLY_TIMEOUT_MS = 600_000; // generous: the disk may be slow, and the processes keep running
 
@@ -13,10 +14,9 @@ const REPLY_TIMEOUT_MS = 600_000; // generous: the disk may be slow, and the pro
  * A process whose memory is pre-copied. krg-precopy briefly stops `thread` with ptrace and makes the thread
  * run the system calls that set up write tracking. `thread` is undefined if tracking is not worthwhile.
  */
-export interface PrecopyProcess {
-  /** The PID in CRIU's images. `outerPid` is the PID in the agent's namespace. */
+export interface PrecopyProcess extends ProcessRef {
+  /** The PID in CRIU's images. */
   readonly pid: number;
-  readonly outerPid: number;
   readonly thread?: { readonly tid: number; readonly asleepMs: number } | undefined;
 }
 
@@ -75,12 +75,11 @@ export class PrecopyHelper {
     });
     const helper = new PrecopyHelper(program, skipFile, processes);
     try {
-      for (const { pid, outerPid, thread = { tid: 0, asleepMs: 0 } } of processes)
+      for (const { thread = { tid: 0, asleepMs: 0 }, ...process } of processes)
         await helper.request(
           FRAME.precopyProcess,
           encodeControl('PrecopyProcess', {
-            pid,
-            outerPid,
+            ...process,
             tid: thread.tid,
             asleepMs: Math.round(thread.asleepMs),
           }),

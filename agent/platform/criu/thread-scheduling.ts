@@ -7,6 +7,7 @@ import { readProcFile } from '../linux/proc/read-text';
 import { readSignals } from '../linux/proc/threads';
 import { bytesIn, numberIn } from './image-format';
 import { coreOf } from './image-signals';
+import { isUnchanged, type ListedProcess } from '../linux/proc/process-ref';
 
 const STAT = { first: 3, nice: 19, priority: 40, policy: 41 } as const; // field numbers of proc_pid_stat(5)
 const CORE_THREAD = 5; // core_entry and thread_core_entry of CRIU's images/core.proto
@@ -26,17 +27,17 @@ export function readPrivilegedScheduling(
   {
     processes,
     user,
-  }: { readonly processes: readonly { readonly outerPid: number }[]; readonly user: object | null },
+  }: { readonly processes: readonly ListedProcess[]; readonly user: { readonly uid: number } | null },
   isGuest: boolean,
   directory: string,
 ): ThreadScheduling__Output[] {
   if (user === null) return []; // root's CRIU restores the attributes itself
-  return processes.flatMap(({ outerPid }) => {
+  return processes.flatMap(({ outerPid, stat: { startTicks } }) => {
     const oomScore = Number(attempt(() => readProcFile(`/proc/${outerPid}/oom_score_adj`)) ?? 0);
     return listTasks(outerPid).flatMap((outerTid) => {
       const stat = attempt(() => readProcFile(`/proc/${outerPid}/task/${outerTid}/stat`));
       const attributes = stat === undefined ? undefined : privilegedSchedulingIn(stat, oomScore);
-      if (attributes === undefined) return [];
+      if (attributes === undefined || !isUnchanged({ outerPid, startTicks, uid: user.uid })) return [];
       const tid = isGuest ? (readSignals(outerPid, outerTid)?.innerTid ?? 0) : outerTid;
       return [{ ...attributes, tid, policy: attributes.policy | resetFlagIn(directory, tid) }];
     });

@@ -29,10 +29,12 @@ import {
   sharedLimits,
   type LimitTexts,
 } from './cgroup-limits';
-import { attempt, findCgroup2Mount, readCgroupPath } from './proc/proc';
+import { attempt, findCgroup2Mount, readCgroupPath, readStat } from './proc/proc';
+import { hasPid, identifyProcesses, type StartedProcess } from './proc/process-ref';
 
 // A thread in uninterruptible sleep can delay a freeze. A freeze or a kill fails after this timeout.
 const FREEZE_TIMEOUT_MS = 5000;
+const LENT_FREEZER_GID = 65_534; // nogroup; the group has no write access to cgroup.freeze
 
 // The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
 // node. All guests from that cgroup are placed in the shared level, so that they share its limits.
@@ -133,15 +135,18 @@ export class Cgroups {
    * (EBUSY, EOPNOTSUPP, or limits that a user has set), the next ancestor is tried. The last resort is a
    * cgroup below MOUNT/krg.
    */
-  assignRecord(name: string, pid: number): void {
+  assignRecord(name: string, process: StartedProcess): void {
+    const pid = process.outerPid;
     const guest = /^guests\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
-    const entered = this.foreignAncestorsOf(pid).find((parent) => createAndEnter(join(parent, name), pid));
+    const entered = this.foreignAncestorsOf(pid).find((parent) =>
+      createAndEnter(join(parent, name), process),
+    );
     if (entered !== undefined) return void this.externalRecordPaths.add(join(entered, name));
     const path = this.make(`${guest ?? 'cap'}/${name}`);
     const previousPath = this.pathOf(pid);
     // The shim may have frozen the previous cgroup when the guest's lease expired (native/shim/lease.c).
     if (guest !== undefined && previousPath !== undefined) Cgroups.copyFreezeState(path, previousPath);
-    Cgroups.add(path, pid);
+    Cgroups.tryAdd(path, process);
   }
 
   /**
@@ -169,9 +174,7 @@ export class Cgroups {
    * @returns the name relative to MOUNT/krg, or undefined if there is no such cgroup outside MOUNT/krg
    */
   freezerParentOf(pid: number): string | undefined {
-    const found = this.foreignAncestorsOf(pid).find(
-      (path) => isDomain(path) && attempt(() => statSync(cgroupFile(path)).uid) === 0,
-    );
+    const found = this.foreignAncestorsOf(pid).find((path) => isDomain(path) && !this.isUserControlled(path));
     return found === undefined ? undefined : relative(this.path(''), found);
   }
 
@@ -338,15 +341,26 @@ export class Cgroups {
     writeFileSync(cgroupFile(path, 'cgroup.procs'), String(pid));
   }
 
-  /** Moves a process into a cgroup. Returns false if the process has exited. */
-  static tryAdd(path: string, pid: number): boolean {
-    try {
-      Cgroups.add(path, pid);
-      return true;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
-      throw error;
-    }
+  /**
+   * Moves a process into a cgroup. Returns false if the process has exited.
+   *
+   * cgroup.procs accepts only a PID, and the write can wait for milliseconds before the kernel looks up the
+   * PID. A process that has taken the PID meanwhile is new, and so returns to the cgroup of its parent.
+   */
+  static tryAdd(path: string, process: StartedProcess): boolean {
+    if (!hasPid(process) || !addIfAlive(path, process.outerPid)) return false;
+    if (hasPid(process)) return true;
+    const parentCgroup = readCgroupPath(readStat(process.outerPid)?.ppid ?? 0);
+    if (parentCgroup !== undefined && Cgroups.pidsIn(path).includes(process.outerPid))
+      evict(path, process.outerPid, join(findCgroup2Mount() ?? '', parentCgroup));
+    return false;
+  }
+
+  /** Returns the processes in a cgroup. The second listing proves that the start times are the members'. */
+  static membersOf(path: string): StartedProcess[] {
+    const listed = identifyProcesses(Cgroups.pidsIn(path));
+    const remaining = new Set(Cgroups.pidsIn(path));
+    return listed.filter(({ outerPid }) => remaining.has(outerPid));
   }
 
   static pidsIn(path: string): number[] {
@@ -404,11 +418,21 @@ export class Cgroups {
   }
 
   /**
-   * Gives cgroup.freeze to a user, so that a CRIU with that user's credentials can use the freezer. A `uid`
-   * of 0 returns the file to root.
+   * Gives cgroup.freeze to a user, so that a CRIU with that user's credentials can use the freezer. The user
+   * can keep a descriptor of the file for as long as the cgroup exists. The file's group records that fact.
    */
-  static chownFreezer(path: string, uid: number): void {
-    chownSync(cgroupFile(path, 'cgroup.freeze'), uid, -1);
+  static lendFreezer(path: string, uid: number): void {
+    chownSync(cgroupFile(path, 'cgroup.freeze'), uid, LENT_FREEZER_GID);
+  }
+
+  /** Keeps the user from opening cgroup.freeze again. */
+  static reclaimFreezer(path: string): void {
+    chownSync(cgroupFile(path, 'cgroup.freeze'), 0, -1);
+  }
+
+  /** Whether `lendFreezer` was ever called for the cgroup, so that a user may be able to thaw the cgroup. */
+  static wasFreezerLent(path: string): boolean {
+    return attempt(() => statSync(cgroupFile(path, 'cgroup.freeze')).gid) === LENT_FREEZER_GID;
   }
 
   /** Thaws a cgroup. A missing cgroup is not an error, because its processes were killed. */
@@ -436,6 +460,22 @@ export class Cgroups {
       return false; // still populated, or already gone
     }
   }
+}
+
+function addIfAlive(path: string, pid: number): boolean {
+  try {
+    Cgroups.add(path, pid);
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
+    throw error;
+  }
+}
+
+// Moves a process, and the descendants that it has forked in the cgroup `from`, to the cgroup `to`.
+function evict(from: string, pid: number, to: string): void {
+  attempt(() => Cgroups.add(to, pid));
+  for (const child of Cgroups.pidsIn(from)) if (readStat(child)?.ppid === pid) evict(from, child, to);
 }
 
 function cgroupFile(path: string, file = ''): Buffer {
@@ -475,15 +515,15 @@ function isDomain(path: string): boolean {
 }
 
 // Creates a cgroup and moves the process into it. On failure, removes the cgroup again and returns false.
-function createAndEnter(path: string, pid: number): boolean {
+function createAndEnter(path: string, process: StartedProcess): boolean {
   try {
     mkdirSync(cgroupFile(path));
-    Cgroups.add(path, pid);
-    return true;
+    if (Cgroups.tryAdd(path, process)) return true;
   } catch {
-    Cgroups.remove(path);
-    return false;
+    // The caller tries the next ancestor.
   }
+  Cgroups.remove(path);
+  return false;
 }
 
 /**

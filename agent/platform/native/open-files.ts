@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { captureStderr, spawn } from '../linux/child-process';
 import type { ChannelPlan } from './channel';
 import type { UserFiles } from './user-files';
+import { refSuffix, type ProcessRef } from '../linux/proc/process-ref';
 
 /** A descriptor of a process. `outerPid` is the PID in the agent's namespace. */
 export interface DescriptorRef {
@@ -30,7 +31,7 @@ export function compareOpenFiles(
 type Writer = Pick<ChannelPlan, 'kind' | 'shared' | 'pid' | 'fd' | 'key'>;
 
 interface FrozenChannels {
-  readonly processes: readonly { readonly pid: number; readonly outerPid: number }[];
+  readonly processes: readonly (ProcessRef & { readonly pid: number })[];
   readonly channels: readonly Writer[];
 }
 
@@ -69,14 +70,14 @@ export class AppendedFiles {
    */
   async acquire(nativeDirectory: string, tree: FrozenChannels, releases: (() => void)[]): Promise<void> {
     for (const { kind, shared, pid, fd, key } of tree.channels) {
-      const outerPid = tree.processes.find((member) => member.pid === pid)?.outerPid;
-      if (kind !== 'file' || !shared || outerPid === undefined) continue;
+      const holder = tree.processes.find((member) => member.pid === pid);
+      if (kind !== 'file' || !shared || holder === undefined) continue;
       this.referenceCounts.set(key, (this.referenceCounts.get(key) ?? 0) + 1);
       releases.push(() => this.referenceCounts.set(key, (this.referenceCounts.get(key) ?? 0) - 1));
       // Prevent a race in which another writer's cleanup clears the flag after this call has set it.
       for (const tree of this.remoteWriters()) tree.leaveAppended(key);
       await Promise.all(this.pendingReleases);
-      const end = await enableAppend(nativeDirectory, { outerPid, fd });
+      const end = await enableAppend(nativeDirectory, holder, fd);
       releases.push(() => {
         const ended = end(!this.has(key)).then(() => void this.pendingReleases.delete(ended));
         this.pendingReleases.add(ended);
@@ -89,11 +90,12 @@ export class AppendedFiles {
 // ends the child, optionally clearing the flag, and resolves when the child has exited.
 function enableAppend(
   nativeDirectory: string,
-  descriptor: DescriptorRef,
+  holder: ProcessRef,
+  fd: number,
 ): Promise<(shouldClearFlag: boolean) => Promise<void>> {
   const child = spawn(
     join(nativeDirectory, 'krg-user-files'),
-    ['append', String(descriptor.outerPid), String(descriptor.fd)],
+    ['append', `${holder.outerPid}:${fd}${refSuffix(holder)}`],
     { stdio: 'pipe' },
   );
   return new Promise((resolve, reject) => {

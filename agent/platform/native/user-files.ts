@@ -25,6 +25,7 @@ import { ProcMemoryReader, type MemoryFile } from './proc-memory-reader';
 import { readStat, type ProcFd } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
+import { refSuffix, type StartedProcess } from '../linux/proc/process-ref';
 
 // Per query. Most queries take less than a millisecond, and the command-line tools wait only 3 s for the
 // agent.
@@ -254,9 +255,10 @@ export class UserFiles {
    * copies elsewhere. Otherwise, other processes would get EOWNERDEAD for the mutexes that these processes
    * hold in shared memory. Errors are ignored.
    */
-  async clearRobustLists(outerPids: readonly number[]): Promise<void> {
-    if (outerPids.length > 0)
-      await this.run(['clear-robust-lists', ...outerPids.map(String)]).catch(() => undefined);
+  async clearRobustLists(processes: readonly StartedProcess[]): Promise<void> {
+    // The processes are killed next, whichever credentials they have by now.
+    const args = processes.map((process) => `${process.outerPid}${refSuffix({ ...process, uid: 0 })}`);
+    if (args.length > 0) await this.run(['clear-robust-lists', ...args]).catch(() => undefined);
   }
 
   /**
@@ -452,12 +454,4 @@ function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFil
     });
   }
   return { open: processes };
-}
-
-/**
- * Returns the suffix of a socket or lock argument that makes krg-user-files verify the holder's start time.
- * The user can kill a frozen process, and let another process take the PID.
- */
-export function holderSuffix(holder: { readonly stat: { readonly startTicks: number } } | undefined): string {
-  return `@${holder?.stat.startTicks ?? -1}`;
 }

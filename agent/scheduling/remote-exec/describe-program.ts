@@ -34,7 +34,7 @@ import {
   TICK_MS,
   type ProcFd,
 } from '../../platform/linux/proc/proc';
-import { treeUser, type FileUser } from '../../platform/linux/proc/credentials';
+import { toOwner, treeUser, type FileUser } from '../../platform/linux/proc/credentials';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { callerMismatchReason } from '../../platform/native/program-credentials';
@@ -237,7 +237,7 @@ export async function describeLaunch(
     ],
     user: facts.user,
     isRoot: facts.user === null,
-    hardLimits: readHardLimits([process]),
+    hardLimits: readHardLimits([process], toOwner(facts.user)),
     homefsObstacle: whyRootCannotUseHomefs([outerPid], facts.user),
     rssBytes: stat.rssBytes,
     hugePagesBytes: 0,

@@ -9,7 +9,6 @@ import { refuse } from '../../../proto/errors';
 import { RecordStore, type NodeLocalResources } from '../../platform/daemon/record-store';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readProcLink, readStat } from '../../platform/linux/proc/proc';
-import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
 import type { Caller } from '../../platform/native/peer-credentials';
 import type { CapabilityChanger, Migrator } from '../../migration/common/operations';
 import type { AgentContext } from '../../context';
@@ -28,6 +27,8 @@ interface WaitingRecord {
   readonly outerPid: number;
   readonly startTicks: number;
   readonly locked: boolean;
+  /** The caller, whose permissions apply: the process may execute a program that the caller may not control. */
+  readonly actor: { readonly uid: number; readonly gid: number; readonly pid: number };
 }
 
 /** The parts of krgrun's request that the migration needs. */
@@ -83,33 +84,26 @@ export class PreExecMigrations {
     { outerPid, stat }: NodeProcess,
     node: string,
   ): void {
-    const record = { pid, outerPid, startTicks: stat.startTicks, locked };
+    const actor = { uid: caller.uid, gid: caller.gid, pid: 0 };
+    const record = { pid, outerPid, startTicks: stat.startTicks, locked, actor };
     this.waitingStore.write(pid, record);
-    client.onceClosed(() => void this.migrate(record, node, caller, { nodeFiles, nodeNetwork }));
+    client.onceClosed(() => void this.migrate(record, node, { nodeFiles, nodeNetwork }));
     client.end(encodeFrame(FRAME.runWait));
   }
 
-  // Migrates with the caller's permissions, because the process may since have executed a program that the
-  // caller may not control.
-  private async migrate(
-    record: WaitingRecord,
-    node: string,
-    { uid, gid }: Caller,
-    nodeOptions: NodeLocalResources,
-  ): Promise<void> {
-    const actor = { uid, gid, pid: 0 };
-    const refusal = await this.migrations.migrateAs(actor, record.pid, node, 'krgrun', nodeOptions);
+  private async migrate(record: WaitingRecord, node: string, nodeOptions: NodeLocalResources): Promise<void> {
+    const refusal = await this.migrations.migrateAs(record.actor, record.pid, node, 'krgrun', nodeOptions);
     await this.lockAndNotify(record, refusal);
   }
 
   // Applies `--lock` only after the migration, because a locked process cannot migrate. An undefined `reason`
   // means success.
   private async lockAndNotify(record: WaitingRecord, reason: Refusal | undefined): Promise<void> {
-    if (reason !== undefined || !record.locked) return this.notify(record, reason);
+    if (reason !== undefined || !record.locked || !isWaiting(record)) return this.notify(record, reason);
     const locked = await this.processes.changeCapabilities({
       pid: record.pid,
       changes: [{ set: 'lock', spec: 'on' }],
-      actor: SYSTEM_ACTOR,
+      actor: record.actor,
     });
     this.notify(record, refusalIn(locked));
   }

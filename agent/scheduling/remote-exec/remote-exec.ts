@@ -24,6 +24,8 @@ import { failure, refuse } from '../../../proto/errors';
 import { encodeControl } from '../../platform/native/control';
 import { encodeFrame, FRAME } from '../../platform/native/frames';
 import type { RunClient } from './run-client';
+import { toOwner } from '../../platform/linux/proc/credentials';
+import { processRef } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<
   AgentContext,
@@ -159,10 +161,11 @@ export class RemoteExec {
     appendReleases: (() => void)[],
     fileServer: BorrowedServer | undefined,
   ): Promise<Refusal | undefined> {
-    const { process, channels } = launch.facts;
+    const { process, user, channels } = launch.facts;
     await this.agent.failpoints.trigger('launch-prepared');
     const { remoteTrees, nativeDirectory } = this.agent;
-    await remoteTrees.appended.acquire(nativeDirectory, { processes: [process], channels }, appendReleases);
+    const launcher = { ...processRef(process, toOwner(user)), pid: process.pid };
+    await remoteTrees.appended.acquire(nativeDirectory, { processes: [launcher], channels }, appendReleases);
     const refusal = await this.callTarget(launch, 'AwaitPaused', AWAIT_PAUSED_TIMEOUT_MS);
     const pausedAtMs = performance.now();
     if (refusal !== undefined) return refusal;

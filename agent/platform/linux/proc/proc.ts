@@ -195,6 +195,17 @@ export function readStatusText(pid: number): string | undefined {
   return attempt(() => readStatusFile(`/proc/${pid}`));
 }
 
+/** Returns the text of the status file of each thread. The list is empty if the process has exited. */
+export function readThreadStatuses(pid: number): string[] {
+  const main = readStatusText(pid);
+  if (main === undefined) return [];
+  const others = /^Threads:\t1$/m.test(main) ? [] : listTasks(pid).filter((tid) => tid !== pid);
+  return [
+    main,
+    ...others.flatMap((tid) => attempt(() => readProcFile(`/proc/${pid}/task/${tid}/status`)) ?? []),
+  ];
+}
+
 export function readStatus(pid: number): ProcStatus | undefined {
   return attempt(() => {
     const text = readStatusFile(`/proc/${pid}`);
@@ -207,7 +218,10 @@ export function readStatus(pid: number): ProcStatus | undefined {
       nsPids: field('NSpid').split(/\s+/).map(Number),
       tracerPid: Number(field('TracerPid')),
       uid: Number(field('Uid').split(/\s+/)[0]),
-      seccomp: readSeccomp(pid, text),
+      // Reads every thread, which most callers do not need.
+      get seccomp() {
+        return readSeccomp(pid, text);
+      },
       hugePagesBytes: bytes('HugetlbPages'),
       anonymousBytes: bytes('RssAnon') + bytes('VmSwap'),
       sharedBytes: bytes('RssShmem'),
@@ -263,19 +277,6 @@ export function readLoginUser(pid: number): number | undefined {
 export function isNonDumpable(pid: number, uid: number): boolean {
   const owner = attempt(() => lstatSync(`/proc/${pid}/status`).uid);
   return owner !== undefined && owner !== uid;
-}
-
-/**
- * Whether the process has executed a setuid or setgid program, even if the program has dropped those
- * privileges since. The auxiliary vector records the IDs at the time of execve(2).
- */
-export function runsSetuidProgram(pid: number): boolean {
-  const [AT_UID, AT_EUID, AT_GID, AT_EGID, ENTRY_BYTES] = [11, 12, 13, 14, 16];
-  const vector = attempt(() => readFileSync(`/proc/${pid}/auxv`)) ?? Buffer.alloc(0);
-  const values = new Map<number, number>();
-  for (let at = 0; at + ENTRY_BYTES <= vector.length; at += ENTRY_BYTES)
-    values.set(vector.readUInt32LE(at), vector.readUInt32LE(at + ENTRY_BYTES / 2));
-  return values.get(AT_UID) !== values.get(AT_EUID) || values.get(AT_GID) !== values.get(AT_EGID);
 }
 
 /** Returns the process group ID in the process's own PID namespace, or 0 if the process has exited. */

@@ -96,7 +96,13 @@ test('records the memory holder of a process so that a restarted agent finds the
     } as unknown as Cgroups;
     const paths = { run: scratch, state: scratch };
     const frozen = new FrozenTrees(paths, cgroups);
-    const member = { pid: 7, outerPid, startTicks: readStat(outerPid)?.startTicks ?? 0, comm: 'sleep' };
+    const member = {
+      pid: 7,
+      outerPid,
+      startTicks: readStat(outerPid)?.startTicks ?? 0,
+      comm: 'sleep',
+      owner: { uid: 0, gid: 0 },
+    };
     const tree = frozen.register({
       pid: 7,
       comm: 'sleep',
@@ -119,7 +125,9 @@ test('records the memory holder of a process so that a restarted agent finds the
     const restarted = new FrozenTrees(paths, cgroups);
     restarted.adopt();
     const startTicks = readStat(process.pid)?.startTicks;
-    expect(restarted.get(7)?.record.memoryHolders).toEqual([{ pid: 7, outerPid: process.pid, startTicks }]);
+    expect(restarted.get(7)?.record.memoryHolders).toEqual([
+      { pid: 7, outerPid: process.pid, startTicks, uid: 0 },
+    ]);
   } finally {
     original.kill('SIGKILL');
     rmSync(scratch, { recursive: true });

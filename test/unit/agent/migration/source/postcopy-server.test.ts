@@ -65,6 +65,7 @@ test('releases the memory after three failed attempts to start krg-pages', async
     { mode: 0o755 },
   );
   const memoryHolder = {
+    uid: 0,
     pid: PID,
     outerPid: process.pid,
     startTicks: readStat(process.pid)?.startTicks ?? 0,

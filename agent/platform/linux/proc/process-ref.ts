@@ -1,0 +1,89 @@
+// Names a user's process for an action by root. At any moment, even while the process is frozen, the user can
+// kill the process and let another process take the PID, or have the process execute a setuid program. A
+// reference therefore includes the start time and the user, and root verifies both after each acquisition.
+// native/lib/process-handle.h is the counterpart for the helpers.
+import { readFileSync } from 'node:fs';
+import { ownerUid, type Owner } from '../../../../proto';
+import { treeUser } from './credentials';
+import { attempt, isNonDumpable, readStat, readStatusText } from './proc';
+
+/** A process, as opposed to a later holder of its PID. `outerPid` is the PID in the agent's namespace. */
+export interface StartedProcess {
+  readonly outerPid: number;
+  readonly startTicks: number;
+}
+
+/** A process that must still have only the credentials of `uid`. A process of root's may have any. */
+export interface ProcessRef extends StartedProcess {
+  readonly uid: number;
+}
+
+/** An entry of the process table, as far as a reference needs the entry. */
+export interface ListedProcess {
+  readonly outerPid: number;
+  readonly stat: { readonly startTicks: number };
+}
+
+/** A reference that matches no process. */
+export const NO_PROCESS: ProcessRef = { outerPid: 0, startTicks: -1, uid: 0 };
+
+/** Returns the reference to a process of a tree that belongs to `owner`. */
+export function processRef({ outerPid, stat }: ListedProcess, owner: Owner): ProcessRef {
+  return { outerPid, startTicks: stat.startTicks, uid: ownerUid(owner) };
+}
+
+/** Returns the references to a tree's processes by cluster-wide PID. */
+export function processRefs(
+  processes: readonly (ListedProcess & { readonly pid: number })[],
+  owner: Owner,
+): Map<number, ProcessRef> {
+  return new Map(processes.map((process) => [process.pid, processRef(process, owner)]));
+}
+
+/** Reads the start times of the current holders of the PIDs, and omits the processes that have exited. */
+export function identifyProcesses(outerPids: readonly number[]): StartedProcess[] {
+  return outerPids.flatMap((outerPid) => {
+    const stat = readStat(outerPid);
+    return stat === undefined ? [] : [{ outerPid, startTicks: stat.startTicks }];
+  });
+}
+
+/** Returns the suffix of a helper's argument that makes the helper verify the process. */
+export function refSuffix({ startTicks, uid }: ProcessRef): string {
+  return `@${startTicks}/${uid}`;
+}
+
+/** Whether the process still has its PID. */
+export function hasPid({ outerPid, startTicks }: StartedProcess): boolean {
+  return readStat(outerPid)?.startTicks === startTicks;
+}
+
+/**
+ * Whether the process still has its PID and only its user's privileges. Call after reading from /proc/PID, and
+ * discard the data if the result is false.
+ */
+export function isUnchanged(ref: ProcessRef): boolean {
+  const { outerPid, uid } = ref;
+  if (uid === 0) return hasPid(ref);
+  const { user, reason } = treeUser([readStatusText(outerPid) ?? '']);
+  return (
+    reason === undefined &&
+    user?.uid === uid &&
+    (!isNonDumpable(outerPid, uid) || wasStartedByUser(outerPid, uid)) &&
+    hasPid(ref)
+  );
+}
+
+/**
+ * Whether the user executed the process's current program, and gained no privileges by that. The auxiliary
+ * vector records the state at the time of execve(2), even if the program has dropped its privileges since.
+ * AT_SECURE is set for setuid, setgid and file capabilities.
+ */
+export function wasStartedByUser(outerPid: number, uid: number): boolean {
+  const [AT_EUID, AT_SECURE, ENTRY_BYTES] = [12, 23, 16];
+  const vector = attempt(() => readFileSync(`/proc/${outerPid}/auxv`)) ?? Buffer.alloc(0);
+  const values = new Map<number, number>();
+  for (let at = 0; at + ENTRY_BYTES <= vector.length; at += ENTRY_BYTES)
+    values.set(vector.readUInt32LE(at), vector.readUInt32LE(at + ENTRY_BYTES / 2));
+  return values.get(AT_EUID) === uid && values.get(AT_SECURE) === 0;
+}
