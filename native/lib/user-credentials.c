@@ -59,7 +59,10 @@ bool parse_user_credentials(const char *text, struct user_credentials *credentia
     if (!read_id(&text, &credentials->gid) || *text++ != ':') return false;
     char *end;
     credentials->bounding = strtoull(text, &end, 16);
-    if (end == text || *end != ':') return false;
+    if (end == text) return false;
+    credentials->no_new_privs = *end == 'n';
+    end += credentials->no_new_privs;
+    if (*end != ':') return false;
     text = end + 1;
     while (*text != '\0') {
         if (credentials->group_count == MAX_GROUPS) return false;
@@ -82,25 +85,58 @@ static bool drop_bounding_set(uint64_t kept_mask) {
 }
 
 /*
- * Raises all hard limits to the maximum. An unprivileged CRIU can then lower them to the program's values.
- * Errors are ignored, because root in a container cannot raise hard limits.
- *
- * The limits on priority get the program's own values instead, or 0 for a dump. A priority that CRIU took
- * under a higher limit would outlast that limit.
+ * The least that CRIU itself needs, whatever the program's limits. The user can keep these values by evading
+ * the guard, so they are small and do not depend on the program.
  */
-static void set_hard_limits(const char *program_limits) {
-    char max_files[32] = "";
+static const struct hard_limits CRIU_MIN_LIMITS = {{
+    [RLIMIT_CPU] = 60,
+    [RLIMIT_FSIZE] = 256 << 20,
+    [RLIMIT_DATA] = 256 << 20,
+    [RLIMIT_STACK] = 8 << 20,
+    [RLIMIT_NOFILE] = 16384,
+    [RLIMIT_AS] = 256 << 20,
+}};
+
+/*
+ * Gives a restore the program's hard limits, which an unprivileged CRIU could only lower. Errors are ignored,
+ * because root in a container cannot raise hard limits.
+ */
+static void set_restore_limits(const char *program_limits) {
     struct rlimit limit;
     struct hard_limits program = {{0}};
-    if (program_limits != NULL) parse_hard_limits(program_limits, &program); /* see guard_user_restore() */
-    read_text("/proc/sys/fs/nr_open", max_files, sizeof max_files);
+    parse_hard_limits(program_limits, &program); /* validated by guard_user_restore() */
     for (int i = 0; i < RLIM_NLIMITS; i++) {
         if (getrlimit(i, &limit) != 0) continue;
-        limit.rlim_max = i == RLIMIT_NOFILE ? strtoul(max_files, NULL, 10) : RLIM_INFINITY;
-        if (i == RLIMIT_NICE || i == RLIMIT_RTPRIO) limit.rlim_max = program.values[i];
+        rlim_t least = CRIU_MIN_LIMITS.values[i];
+        limit.rlim_max = program.values[i] > least ? program.values[i] : least;
         if (limit.rlim_cur > limit.rlim_max) limit.rlim_cur = limit.rlim_max;
         setrlimit(i, &limit);
     }
+}
+
+/*
+ * A dump leaves no process behind and keeps root's limits, except for the limits on priority. CRIU puts its
+ * own descriptors just below the soft limit, and cannot raise that limit itself.
+ */
+static void set_limits(const char *program_limits) {
+    const struct rlimit none = {0, 0};
+    struct rlimit files;
+    if (program_limits != NULL) {
+        set_restore_limits(program_limits);
+    } else {
+        setrlimit(RLIMIT_NICE, &none);
+        setrlimit(RLIMIT_RTPRIO, &none);
+    }
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0)
+        setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
+}
+
+bool open_criu_log(const struct criu_context *criu, int ends[2]) {
+    enum { LOG_BYTES = 1 << 20 };
+    if (pipe2(ends, O_CLOEXEC) != 0) return false;
+    fcntl(ends[0], F_SETFL, O_NONBLOCK);
+    fcntl(ends[0], F_SETPIPE_SZ, LOG_BYTES); /* the default size suffices for all but the largest trees */
+    return fchown(ends[1], (uid_t)strtoul(criu->user, NULL, 10), (gid_t)-1) == 0;
 }
 
 void apply_sched_attributes(const char *text) {
@@ -218,7 +254,7 @@ static const char *prepare_user(const struct criu_context *criu) {
     set_criu_environment();
     /* Unset the login UID, which an unprivileged CRIU can set only once. The file may not exist. */
     write_text("/proc/self/loginuid", "4294967295");
-    set_hard_limits(criu->hard_limits);
+    set_limits(criu->hard_limits);
     setpriority(PRIO_PROCESS, 0, 0); /* an unprivileged CRIU cannot lower the nice value */
     if (criu->is_confined) return confine_guest(criu->sandbox_pid);
     if (criu->seccomp_filter) install_seccomp_filter();
@@ -238,6 +274,8 @@ const char *enter_criu_context(const struct criu_context *criu) {
     if (criu->is_root) return NULL;
     const char *problem = prepare_user(criu);
     if (problem != NULL) return problem;
+    if (credentials.no_new_privs && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
+        return "cannot set no_new_privs";
     return switch_to_criu_user(&credentials, criu->sandbox_pid != NULL)
                ? NULL
                : "cannot switch to the user's credentials";

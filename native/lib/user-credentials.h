@@ -15,13 +15,14 @@ struct user_credentials {
     uid_t uid;
     gid_t gid;
     uint64_t bounding; /* capability bounding set */
+    bool no_new_privs;
     gid_t groups[MAX_GROUPS];
     size_t group_count;
 };
 
 /*
- * Parses "UID:GID:BOUNDING:GROUP,GROUP...", with BOUNDING in hexadecimal. Returns false if `text` is
- * malformed or the UID is 0.
+ * Parses "UID:GID:BOUNDING:GROUP,GROUP...", with BOUNDING in hexadecimal and followed by "n" for
+ * no_new_privs. Returns false if `text` is malformed or the UID is 0.
  */
 bool parse_user_credentials(const char *text, struct user_credentials *credentials);
 
@@ -79,6 +80,13 @@ static inline bool has_criu_owner(const struct criu_context *criu) {
  * that belongs to the program. Does nothing for root. The result is as for enter_criu_context().
  */
 const char *guard_user_restore(const struct criu_context *criu, int timeout_ms);
+
+/*
+ * Creates the log of a user's restore: a pipe, so that the user cannot fill a file system. `ends[1]` must
+ * become CRIU's standard error, to which restore.log is a link. `ends[0]` does not block. Returns false with
+ * errno.
+ */
+bool open_criu_log(const struct criu_context *criu, int ends[2]);
 
 /*
  * Applies `criu` to the calling process, which is about to execute CRIU. Returns NULL on success, or a

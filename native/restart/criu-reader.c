@@ -87,14 +87,12 @@ static void parse_log(int input, int output) {
     }
 }
 
-void read_criu_error(const char *path, char text[CRIU_ERROR_BYTES]) {
+void read_criu_error(int log, char text[CRIU_ERROR_BYTES]) {
     bool has_error = false;
-    int log = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (log >= 0) {
         const struct criu_reader reader = start_reader(log, parse_log);
         has_error = receive_result(&reader, text, CRIU_ERROR_BYTES);
         stop_criu_reader(&reader);
-        close(log);
     }
     if (!has_error) strcpy(text, "CRIU logged no error");
     text[CRIU_ERROR_BYTES - 1] = '\0';

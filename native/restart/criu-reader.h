@@ -26,8 +26,8 @@ bool receive_criu_response(const struct criu_reader *reader, struct criu_respons
 void stop_criu_reader(const struct criu_reader *reader);
 
 /*
- * Starts another reader to extract the first relevant error message from the log at `path`, without the
- * source location that precedes the message. Replaces control characters, because the text may go to root's
- * terminal.
+ * Starts another reader to extract the first relevant error message from the descriptor `log` (-1: none),
+ * without the source location that precedes the message. Replaces control characters, because the text may go
+ * to root's terminal.
  */
-void read_criu_error(const char *path, char text[CRIU_ERROR_BYTES]);
+void read_criu_error(int log, char text[CRIU_ERROR_BYTES]);

@@ -309,8 +309,12 @@ static void join_caller_cgroup(const struct plan *plan) {
         warn("cannot join %s: %m", plan->caller_cgroup);
 }
 
-static pid_t start_criu(const struct plan *plan, int *parent_end) {
-    int child_end;
+/* `log` receives the log of a user's CRIU. Root's CRIU writes to a file. */
+static pid_t start_criu(const struct plan *plan, int *parent_end, int *log) {
+    int child_end, log_ends[2] = {-1, -1};
+    if (!plan->user.is_root && !open_criu_log(&plan->user, log_ends))
+        die(EXIT_REFUSED, "cannot create the log: %m");
+    *log = log_ends[0];
     if (!swrk_pair(parent_end, &child_end)) die(EXIT_REFUSED, "cannot create a socket: %m");
     pid_t criu = plan->directory > 0 ? fork_sharing_cwd() : fork();
     if (criu < 0) die(EXIT_REFUSED, "cannot fork: %m");
@@ -326,12 +330,14 @@ static pid_t start_criu(const struct plan *plan, int *parent_end) {
         if (problem == NULL) problem = enter_criu_credentials(plan);
         if (problem != NULL) warn("%s: %m", problem);
         if (problem == NULL && place_streams(plan)) {
+            if (log_ends[1] >= 0) dup2(log_ends[1], STDERR_FILENO);
             reset_signals();
             swrk_exec(plan->criu, child_end);
         }
         _exit(127);
     }
     close(child_end);
+    if (log_ends[1] >= 0) close(log_ends[1]);
     join_caller_cgroup(plan);
     return criu;
 }
@@ -463,13 +469,13 @@ static void set_pid_max(long limit) {
 }
 
 static void restore(const struct plan *plan) {
-    char error[CRIU_ERROR_BYTES], log[PATH_MAX];
-    int socket;
+    char error[CRIU_ERROR_BYTES], path[PATH_MAX];
+    int socket, log;
     struct winsize size;
     int terminal = find_terminal_fd();
     bool has_size = terminal >= 0 && ioctl(terminal, TIOCGWINSZ, &size) == 0;
     set_pid_max(plan->pid_limit);
-    pid_t criu = start_criu(plan, &socket);
+    pid_t criu = start_criu(plan, &socket, &log);
     const struct criu_reader reader = start_criu_reader(socket);
     bool is_running =
         swrk_send(socket, plan->request, plan->request_size) && drive_criu(socket, &reader, plan);
@@ -480,8 +486,10 @@ static void restore(const struct plan *plan) {
     set_pid_max(plan->normal_pid_limit);
     /* CRIU has set the window size of the checkpoint, so put the terminal's actual size back. */
     if (has_size) ioctl(terminal, TIOCSWINSZ, &size);
-    snprintf(log, sizeof log, "%s/restore.log", plan->images);
+    snprintf(path, sizeof path, "%s/restore.log", plan->images);
+    if (plan->user.is_root) log = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (!is_running) read_criu_error(log, error);
+    if (log >= 0) close(log);
     remove_images(plan->images);
     if (!is_running) die(EXIT_REFUSED, "cannot restart process %ld: %s", plan->pid, error);
 }

@@ -177,11 +177,10 @@ void internal_ptys_close(struct internal_ptys *ptys) {
  * Sets up CRIU's standard streams. If the tree has no session of its own (--shell-job), CRIU takes the
  * terminal from its standard input.
  */
-static bool open_streams(const struct plan *plan, const struct ends *ends) {
+static bool open_streams(const struct ends *ends, int out) {
     int in = ends->pty.channel == NULL ? -1 : pty_open_slave(&ends->pty, O_RDWR);
     if (in < 0) in = open("/dev/null", O_RDONLY);
     else fcntl(in, F_SETFL, O_RDWR);
-    int out = open(plan->log == NULL ? "/dev/null" : plan->log, O_WRONLY | O_CREAT | O_APPEND, 0600);
     return in >= 0 && out >= 0 && dup2(in, 0) == 0 && dup2(out, 1) == 1 && dup2(out, 2) == 2;
 }
 
@@ -193,7 +192,7 @@ static void keep_guest_ends(const struct ends *ends) {
 }
 
 static const char *prepare_criu(const struct plan *plan, const struct ends *ends,
-                                const struct internal_ptys *ptys) {
+                                const struct internal_ptys *ptys, int log) {
     /*
      * Use a new process group whose parent is in the same session. Such a group is not orphaned, so job
      * control works for the guest.
@@ -201,7 +200,7 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     setpgid(0, 0);
     join_new_keyring();
     umask(022);
-    if (!open_streams(plan, ends)) return "cannot open the log";
+    if (!open_streams(ends, log)) return "cannot open the log";
     const char *problem = guard_user_restore(&plan->criu, -1);
     if (problem != NULL) return problem;
     if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
@@ -217,8 +216,8 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
 }
 
 _Noreturn static void exec_criu(const struct plan *plan, const struct ends *ends,
-                                const struct internal_ptys *ptys, int socket) {
-    const char *problem = prepare_criu(plan, ends, ptys);
+                                const struct internal_ptys *ptys, int socket, int log) {
+    const char *problem = prepare_criu(plan, ends, ptys, log);
     if (problem == NULL) {
         swrk_exec(plan->arguments, socket);
         problem = "cannot execute CRIU";
@@ -254,17 +253,30 @@ void leave_restricted_directory(struct restore *restore) {
     umask(077);
 }
 
+/* Opens the log for reading, and returns a descriptor for CRIU's output, or -1. */
+static int open_log(struct restore *restore, const struct plan *plan) {
+    int ends[2];
+    if (plan->criu.user != NULL) {
+        if (!open_criu_log(&plan->criu, ends)) return -1;
+        restore->log = ends[0];
+        return ends[1];
+    }
+    if (plan->log != NULL) restore->log = open(plan->log, O_RDONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    return open(plan->log == NULL ? "/dev/null" : plan->log, O_WRONLY | O_APPEND | O_CLOEXEC);
+}
+
 bool start_criu(struct restore *restore, const struct plan *plan, struct ends *ends,
                 struct internal_ptys *ptys) {
     int child_end;
     if (plan->criu.user != NULL && !prepare_user_criu(plan, ends, ptys)) return false;
     if (!swrk_pair(&restore->socket, &child_end)) return fail("cannot create a socket: %s", strerror(errno));
-    /* Open the log now, because the guest's user can replace files in its directory after START. */
-    if (plan->log != NULL) restore->log = open(plan->log, O_RDONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int log = open_log(restore, plan);
+    if (log < 0) return fail("cannot open the log: %s", strerror(errno));
     restore->directory = restricted_cwd_fd(plan, ends);
     restore->criu = restore->directory > 0 ? fork_sharing_cwd() : fork();
     if (restore->criu < 0) return fail("cannot fork: %s", strerror(errno));
-    if (restore->criu == 0) exec_criu(plan, ends, ptys, child_end);
+    if (restore->criu == 0) exec_criu(plan, ends, ptys, child_end, log);
+    close(log);
     setpgid(restore->criu, restore->criu);
     close(child_end);
     ends->pty.guest_group = restore->criu;
@@ -335,7 +347,7 @@ void abort_restore(struct restore *restore) {
     restore->socket = -1;
 }
 
-/* Selects the last line that contains "Error", or else the last line. */
+/* Selects the first error that is not harmless (see agent/platform/criu/criu.ts), or else the last line. */
 void read_log_error(struct restore *restore, char *text, size_t size) {
     enum { MAX_LOG_LINES = 1000 }; /* a user's CRIU can make the log arbitrarily large */
     char line[512];
@@ -344,10 +356,10 @@ void read_log_error(struct restore *restore, char *text, size_t size) {
     text[0] = '\0';
     if (log == NULL) return;
     restore->log = -1;
-    for (int i = 0; i < MAX_LOG_LINES && fgets(line, sizeof line, log) != NULL; i++) {
+    for (int i = 0; i < MAX_LOG_LINES && !is_error && fgets(line, sizeof line, log) != NULL; i++) {
         bool error = strstr(line, "Error") != NULL;
         line[strcspn(line, "\n")] = '\0';
-        if (line[0] == '\0' || (is_error && !error)) continue;
+        if (line[0] == '\0' || strstr(line, "RLIMIT_NOFILE for self") != NULL) continue;
         snprintf(text, size, "%s", line);
         is_error = error;
     }

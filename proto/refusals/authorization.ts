@@ -56,6 +56,13 @@ export const AUTHORIZATION_REFUSALS = {
     summary: 'The agent could not check a process with `no_new_privs` for Landlock.',
     remedy: 'Try again, or start the program with `krgrun --no-io-uring`.',
   },
+  'subordinate-gid': {
+    kind: 'not-permitted',
+    message: ({ gid }: { gid: number }) =>
+      `group ${gid} is a subordinate GID (/etc/subgid), which belongs to another user on other nodes`,
+    summary: 'The process has a subordinate GID that has no name.',
+    remedy: 'Start the program without that group.',
+  },
   'subordinate-uid': {
     kind: 'not-permitted',
     message: ({ uid }: { uid: number }) =>

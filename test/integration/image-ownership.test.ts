@@ -1,11 +1,11 @@
 // Tests the ownership of CRIU's image files when CRIU restores with a user's credentials. The user must be
 // able to read the images, but never to change or replace a file that root uses later.
-import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readlinkSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { prepareImagesForUser } from '../../agent/platform/criu/unprivileged-images';
 
-test("keeps all files and directories root's, and lets the user write only to the log", () => {
+test("keeps all files and directories root's, and lets the user write to none", () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-images-'));
   try {
     mkdirSync(join(directory, '1'));
@@ -19,10 +19,8 @@ test("keeps all files and directories root's, and lets the user write only to th
       [0, 0, 0o755],
       [0, 0, 0o755],
     ]);
-    expect([ownerAndMode('restore.log'), ownerAndMode('1/pages-1.img')]).toEqual([
-      [0, 4712, 0o660],
-      [0, 4712, 0o640],
-    ]);
+    expect(ownerAndMode('1/pages-1.img')).toEqual([0, 4712, 0o640]);
+    expect(readlinkSync(join(directory, 'restore.log'))).toBe('/proc/self/fd/2');
   } finally {
     rmSync(directory, { recursive: true });
   }

@@ -5,11 +5,13 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, copyFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Writer } from 'protobufjs/minimal';
 import { identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
 import { listTreeFiles, provenAccess } from '../../agent/migration/preflight/tree-files';
 import { entriesOf, imageOf } from '../../agent/platform/criu/image-format';
 import { withInheritedFiles, type InheritedFile } from '../../agent/platform/criu/image-root-opened';
+import { subordinateGroupReason } from '../../agent/platform/linux/subordinate-ids';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { formatRefusal } from '../../proto/errors';
 import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
@@ -124,6 +126,17 @@ input(); f.write(b"damaged" * 9); print("written", flush=True)`;
     await keeper.waitForOutput(/written/);
     rmSync(failpoint);
     expect(await migrating).toBe('migrated');
+    run.kill();
+  });
+
+  test("with a malformed image fails without harm to the target's agent", async () => {
+    const { run, pid } = await startGuest();
+    const agentPid = (): Promise<string> => lab.output('n1', ['pgrep', '-x', 'krgd']);
+    const before = await agentPid();
+    controlCriu('n2', 'dump', 'printf 123456789 >core-1.img');
+    expect(await migrationError(pid, 'n1')).not.toBe('migrated');
+    expect(await outputOf(run, 'id -u')).toBe(String(ATTACKER));
+    expect(await agentPid()).toBe(before);
     run.kill();
   });
 
@@ -264,9 +277,11 @@ describe("a user's restore", () => {
   const KEEP_PRIVILEGES = `setsid -f prlimit --nofile=500 sleep 702
     setsid -f setpriv --ambient-caps=-all --inh-caps=-all sleep 703
     until [ $(pgrep -fxc 'sleep 70[23]') = 2 ]; do sleep 0.02; done
-    for file in *.img; do [ -w $file ] && echo $file is writable; done >$NOTES`;
+    exec 3>&2 >$NOTES
+    for file in * /proc/self/fd/3; do [ -f $file -a -w $file ] && echo $file is writable; done
+    [ -f /proc/self/fd/3 ] && echo the log is a file`;
 
-  test('cannot write to the images, and ends every process that keeps a capability or a limit', async () => {
+  test('cannot write to the images or to a log file, and ends every process that keeps a capability or a limit', async () => {
     const { run, pid } = await startGuest();
     controlCriu('n1', 'restore', KEEP_PRIVILEGES);
     await migrateTo(lab, pid, 'n1');
@@ -288,6 +303,26 @@ describe("a user's restore", () => {
     expect(await outputOf(restarted, 'ulimit -Hn')).toBe('500');
     restarted.stdin.end();
     await restarted.result();
+  });
+
+  test("gives CRIU the program's own hard limits and no_new_privs, and reports CRIU's error", async () => {
+    const limited = [
+      'prlimit',
+      '--nproc=4000',
+      '--memlock=65536',
+      '--as=1073741824',
+      'setpriv',
+      '--no-new-privs',
+    ];
+    const run = lab.spawn('n1', [...setprivFor(ATTACKER), ...limited, 'bash', '-c', SHELL], { cwd: '/' });
+    const pid = Number((await run.waitForOutput(/^(\d+) started$/m))[1]);
+    await migrateTo(lab, pid, 'n2');
+    const report =
+      'echo $(ulimit -Hu) $(ulimit -Hl) $(ulimit -Hv) $(grep NoNewPrivs /proc/self/status) >$NOTES';
+    controlCriu('n1', 'restore', `${report}; echo 'Error (a.c:1): the first error' >>restore.log; kill $$`);
+    expect(await migrationError(pid, 'n1')).toMatch(refusalText('criu-restore-failed', 'the first error'));
+    expect(notesOn('n1')).toBe('4000 64 1048576 NoNewPrivs: 1\n');
+    run.kill();
   });
 
   test("is refused if it takes a PID from another node's range", async () => {
@@ -386,6 +421,27 @@ while True:
 
 test("rejects an image whose empty entries would exhaust the agent's memory", () => {
   expect(() => entriesOf(Buffer.alloc(5 << 20)).length).toThrow('more than 1048576 entries');
+});
+
+test('bounds the work on many images that are each within the limits', async () => {
+  const image = Buffer.alloc(8 + 4 * 10_000); // empty entries
+  const parse = (count: number): void => {
+    for (let index = 0; index < count; index++) entriesOf(image);
+  };
+  expect(() => parse(300)).toThrow('too many entries and fields');
+  await nextTurn();
+  expect(() => parse(10)).not.toThrow();
+});
+
+test('keeps a subordinate GID without a name on its node', () => {
+  const ranges = [{ owner: 'mallory', first: 500_000, count: 65_536 }];
+  const reasonFor = (gid: number, groups: number[]): string | undefined =>
+    subordinateGroupReason({ uid: ATTACKER, gid, groups }, ranges)?.code;
+  expect([reasonFor(500_001, []), reasonFor(100, [565_535]), reasonFor(100, [565_536])]).toEqual([
+    'subordinate-gid',
+    'subordinate-gid',
+    undefined,
+  ]);
 });
 
 test.each([

@@ -6,7 +6,7 @@ import { isConfiningLabel, readLabel } from '../../platform/linux/proc/confineme
 import { isNonDumpable, readProcLink, readThreadStatuses } from '../../platform/linux/proc/proc';
 import { treeUser, type TreeUser } from '../../platform/linux/proc/credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+import { subordinateGroupReason, subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { isKnownLandlocked, LANDLOCK } from '../../platform/native/confinement-probe';
 import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
@@ -44,6 +44,8 @@ export async function readTreeCredentials(
   const found = readTreeUser(processes);
   const { user } = found;
   if (found.reason !== undefined || user === null) return found;
+  const groupReason = processes[0]?.kind === 'local' ? subordinateGroupReason(user) : undefined;
+  if (groupReason !== undefined) return { user, reason: groupReason };
   const nonDumpable = processes.filter(({ outerPid }) => isNonDumpable(outerPid, user.uid));
   const programs = await files.follow(nonDumpable.map(({ outerPid }) => `/proc/${outerPid}/exe`));
   // An exiting process has no memory left, and so counts as non-dumpable.

@@ -1,7 +1,7 @@
 // Builds the RPC requests for CRIU's dump and restore of a process tree, and extracts error messages from
 // CRIU's logs. The agent uses this module for migrations and checkpoints. See
 // docs/design/criu-workarounds.md.
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
@@ -147,8 +147,8 @@ function inheritKey(kind: string, key: string): string {
 export function firstError(log: string): string | undefined {
   const line = log.split('\n').find((text) => /Error \(/.test(text) && !HARMLESS_ERROR.test(text));
   return line
-    ?.replace(/^\(\d+\.\d+\)\s*/, '')
-    .replace(/^\s*\d+:\s*/, '')
+    ?.slice(0, 2 * MAX_QUOTED_CHARACTERS)
+    .replace(/\(\d+\.\d+\)\s*(\d+:\s*)?(?=Error \()|^\s*\d+:\s*/, '')
     .replace(/Error \([^)]*\):\s*/, '')
     .slice(0, MAX_QUOTED_CHARACTERS)
     .replace(/\p{Cc}/gu, '?'); // the text may go to root's terminal
@@ -167,7 +167,10 @@ export function incompleteDumpRefusal(pid: number, directory: string): Refusal |
 
 function readLog(directory: string, step: 'dump' | 'restore'): string {
   try {
-    const file = openSync(join(directory, step === 'dump' ? DUMP_LOG : RESTORE_LOG), 'r');
+    const file = openSync(
+      join(directory, step === 'dump' ? DUMP_LOG : RESTORE_LOG),
+      constants.O_RDONLY | constants.O_NOFOLLOW,
+    );
     try {
       const head = Buffer.allocUnsafe(Math.min(fstatSync(file).size, MAX_LOG_BYTES));
       return head.toString('latin1', 0, readSync(file, head));
@@ -175,7 +178,7 @@ function readLog(directory: string, step: 'dump' | 'restore'): string {
       closeSync(file);
     }
   } catch {
-    return ''; // CRIU failed before opening its log
+    return ''; // CRIU failed before opening its log, or the log is a link to a pipe
   }
 }
 

@@ -14,6 +14,20 @@ const MAX_IMAGE_BYTES = 16 << 20; // the size limit of one message between nodes
 // two bytes that suffice to encode it.
 const MAX_ITEMS = 1 << 20;
 
+// Limits the work on all images in one turn of the event loop, because a user's CRIU can write many images
+// that are each within the limits above. The unit is the cost of decoding one field.
+const MAX_WORK_PER_TURN = 4 << 20;
+const WORK = { decodedField: 1, skippedField: 1 / 16, entry: 2, file: 64, byte: 1 / 256 } as const;
+
+let workInTurn = 0;
+
+function charge(work: number): void {
+  if (workInTurn === 0) setImmediate(() => (workInTurn = 0));
+  workInTurn += work;
+  if (workInTurn > MAX_WORK_PER_TURN)
+    throw new Error('the CRIU images have too many entries and fields to edit');
+}
+
 /**
  * Reads a metadata image, as opposed to an image with memory pages.
  *
@@ -21,7 +35,9 @@ const MAX_ITEMS = 1 << 20;
  *   whole file synchronously.
  */
 export function readImage(file: string, maxBytes = MAX_IMAGE_BYTES): Buffer {
-  if (statSync(file).size > maxBytes) throw new Error(`${file} exceeds the size limit of ${maxBytes} bytes`);
+  const { size } = statSync(file);
+  if (size > maxBytes) throw new Error(`${file} exceeds the size limit of ${maxBytes} bytes`);
+  charge(WORK.file + size * WORK.byte);
   return readFileSync(file);
 }
 
@@ -42,6 +58,7 @@ export function fieldsOf(message: Buffer): Field[] {
   while (reader.pos < reader.len) {
     if (fields.length === MAX_ITEMS)
       throw new Error(`a CRIU image has an entry with more than ${MAX_ITEMS} fields`);
+    charge(WORK.decodedField);
     const from = reader.pos;
     const tag = reader.uint32();
     const value = readValue(reader, tag & 7);
@@ -64,6 +81,7 @@ function valueIn(message: Buffer, fieldNumber: number): Field['value'] {
   while (reader.pos < reader.len) {
     const tag = reader.uint32();
     if (tag >>> 3 === fieldNumber) return readValue(reader, tag & 7);
+    charge(WORK.skippedField);
     reader.skipType(tag & 7);
   }
   return undefined;
@@ -148,6 +166,7 @@ export function entriesOf(
   const entries: { message: Buffer; raw: Buffer }[] = [];
   for (let at = HEADER_BYTES; at < image.length;) {
     if (entries.length === MAX_ITEMS) throw new Error(`a CRIU image has more than ${MAX_ITEMS} entries`);
+    charge(WORK.entry);
     const end = at + 4 + image.readUInt32LE(at);
     const message = image.subarray(at + 4, end);
     at = end + rawBytes(message);

@@ -2,7 +2,7 @@
 // checks that user's permissions. Edits the images to remove settings that only root can apply, builds the
 // arguments with which root applies those settings, and gives the unprivileged CRIU access to the images. See
 // docs/design/unprivileged-criu.md.
-import { chmodSync, chownSync, copyFileSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, copyFileSync, existsSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Owner, UserCredentials__Output } from '../../../proto';
 import { decodeSets } from '../../../proto/capability-cgroup';
@@ -29,8 +29,8 @@ export const NO_CONFIG_ARGUMENT = '--no-default-config';
 /** Formats an owner for the native helpers (native/lib/user-credentials.h). */
 export function formatOwner(owner: Owner): string {
   if (owner.kind === 'root') return 'root';
-  const { uid, gid, groups, bounding } = owner.credentials;
-  return `${uid}:${gid}:${bounding.toString(16)}:${groups.join(',')}`;
+  const { uid, gid, groups, bounding, noNewPrivs = false } = owner.credentials;
+  return `${uid}:${gid}:${bounding.toString(16)}${noNewPrivs ? 'n' : ''}:${groups.join(',')}`;
 }
 
 /** The state that root gives an unprivileged CRIU, for the restored processes to inherit or not to exceed. */
@@ -67,7 +67,7 @@ export function ownerPlanLines(owner: Owner, state: InheritedState): string[] {
  *
  * The image directory is below a directory that the user cannot enter, and CRIU changes into the image
  * directory before dropping privileges. The user can still reach the directory through the CRIU process,
- * however. Every file and directory therefore remains root's, and only the log is writable. The user can
+ * however. Every file and directory therefore remains root's, and none is writable. The user can
  * neither swap a path that root later removes, nor change a checkpoint through its hard-linked memory images.
  */
 export function prepareImagesForUser(
@@ -83,9 +83,10 @@ export function prepareImagesForUser(
     );
   const kernelCache = join('/run', KERNEL_CACHE_FILE);
   if (existsSync(kernelCache)) copyFileSync(kernelCache, join(directory, KERNEL_CACHE_FILE));
-  writeFileSync(join(directory, RESTORE_LOG), ''); // the unprivileged CRIU cannot create files here
+  rmSync(join(directory, RESTORE_LOG), { force: true });
   letGroupRead(directory, gid);
-  chmodSync(join(directory, RESTORE_LOG), 0o660);
+  // CRIU's standard error is a pipe to the helper that runs CRIU, so the user cannot fill this file system.
+  symlinkSync('/proc/self/fd/2', join(directory, RESTORE_LOG));
 }
 
 // Follows no symbolic links.

@@ -1,9 +1,13 @@
 // Recognizes subordinate UIDs: the ranges in /etc/subuid that a user may assume with newuidmap(1). One user
 // has tens of thousands of these UIDs, so the agent counts them as that user, and runs nothing under them.
+// Subordinate GIDs (/etc/subgid) do not leave their node either.
 import { readFileSync, statSync } from 'node:fs';
-import { userNames } from './user-names';
+import { refusal, type Refusal } from '../../../proto/errors';
+import type { FileUser } from './proc/credentials';
+import { groupNames, userNames } from './user-names';
 
 const SUBUID = '/etc/subuid';
+const SUBGID = '/etc/subgid';
 
 /** A line of subuid(5). `owner` is a user name or a UID. */
 export interface SubordinateRange {
@@ -12,7 +16,7 @@ export interface SubordinateRange {
   readonly count: number;
 }
 
-let cache: { readonly changedMs: number; readonly ranges: readonly SubordinateRange[] } | undefined;
+const cache = new Map<string, { readonly changedMs: number; readonly ranges: readonly SubordinateRange[] }>();
 
 /** Parses the text of subuid(5), and skips malformed lines. Pure. */
 export function parseSubordinateRanges(text: string): SubordinateRange[] {
@@ -46,11 +50,28 @@ export function findSubordinateOwner(
 
 /** Applies `findSubordinateOwner` to this node's files, which are cached until they change. */
 export function subordinateOwnerOf(uid: number): number | undefined {
-  const changedMs = statSync(SUBUID, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  if (cache?.changedMs !== changedMs)
-    cache = {
-      changedMs,
-      ranges: changedMs === 0 ? [] : parseSubordinateRanges(readFileSync(SUBUID, 'utf8')),
-    };
-  return findSubordinateOwner(uid, cache.ranges, userNames());
+  return findSubordinateOwner(uid, rangesIn(SUBUID), userNames());
+}
+
+/**
+ * Returns a refusal if one of the groups is a subordinate GID without a name. Such a GID belongs to another
+ * user on other nodes, and no name reveals the difference.
+ */
+export function subordinateGroupReason(
+  { gid, groups }: FileUser,
+  ranges = rangesIn(SUBGID),
+): Refusal | undefined {
+  const found = [gid, ...groups].find(
+    (id) => ranges.some(({ first, count }) => id >= first && id - first < count) && !groupNames().has(id),
+  );
+  return found === undefined ? undefined : refusal('subordinate-gid', { gid: found });
+}
+
+function rangesIn(file: string): readonly SubordinateRange[] {
+  const changedMs = statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  const cached = cache.get(file);
+  if (cached?.changedMs === changedMs) return cached.ranges;
+  const ranges = changedMs === 0 ? [] : parseSubordinateRanges(readFileSync(file, 'utf8'));
+  cache.set(file, { changedMs, ranges });
+  return ranges;
 }

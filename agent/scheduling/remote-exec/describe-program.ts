@@ -43,6 +43,7 @@ import { readHardLimits } from '../../platform/linux/proc/hard-limits';
 import { reportedUserName } from '../../platform/linux/user-names';
 import { processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
 import { listTreeFiles } from '../../migration/preflight/tree-files';
+import { subordinateGroupReason } from '../../platform/linux/subordinate-ids';
 
 /** The state that the program inherits from the krgrun process. */
 export interface LaunchFacts extends LaunchPlan {
@@ -114,8 +115,10 @@ export async function gatherLaunchFacts(
 function readCallerUser({ pid, outerPid }: NodeProcess, caller: Caller): Result<LaunchFacts['user']> {
   const status = readProcessSnapshot(outerPid)?.status;
   if (status === undefined) return refuse('launch-canceled', { pid });
-  const mismatch = callerMismatchReason(status, caller);
-  return mismatch === undefined ? ok(treeUser([status]).user) : refused(mismatch);
+  const { user } = treeUser([status]);
+  const obstacle =
+    callerMismatchReason(status, caller) ?? (user === null ? undefined : subordinateGroupReason(user));
+  return obstacle === undefined ? ok(user) : refused(obstacle);
 }
 
 /** Returns the credentials with which the agent looks up the files of a program. */

@@ -28,7 +28,9 @@ export function treeUser(statuses: readonly string[]): TreeUser {
   const [user, ...others] = statuses.map(credentialsOf);
   if (user === undefined || others.some((other) => JSON.stringify(other) !== JSON.stringify(user)))
     return { user: null, reason: refusal('mixed-credentials') };
-  return statuses.some(hasCapabilities) ? { user, reason: refusal('extra-linux-capabilities') } : { user };
+  if (statuses.some(hasCapabilities)) return { user, reason: refusal('extra-linux-capabilities') };
+  const noNewPrivs = statuses.every((status) => statusField(status, 'NoNewPrivs') === '1');
+  return { user: noNewPrivs ? { ...user, noNewPrivs } : user };
 }
 
 /** Converts the `user` that this node has read from its own kernel. Use `ownerOf` for any other source. */
