@@ -23,7 +23,7 @@ static int skip_call(long first, ...) {
 
 #define syscall skip_call
 #define prctl skip_call
-#define personality skip_call
+#define personality(persona) skip_call(persona)
 #define setitimer skip_call
 #define setpriority skip_call
 #define setrlimit skip_call
