@@ -89,7 +89,7 @@ function callDiagnose(socket: TLSSocket): Promise<PeerAnswer | CallFailure> {
     timer = setTimeout(() => resolve('no-answer'), CALL_TIMEOUT_MS);
     let brokenAs: CallFailure = 'rejected';
     const onBroken = (): void => resolve(brokenAs);
-    const session = connect('https://krg', { createConnection: () => socket });
+    const session = connect('https://krg', { createConnection: () => socket, maxReservedRemoteStreams: 0 });
     session.on('error', onBroken).on('close', onBroken);
     session.once('remoteSettings', () => (brokenAs = 'no-answer'));
     const sentMs = Date.now();

@@ -1,7 +1,8 @@
-// Keeps a client from crashing the agent with a broken HTTP/2 stream. grpc-js rejects a request for an unknown
-// method, or with another content type, before any interceptor or handler runs. That rejection throws if the
-// client has reset the stream in the meantime, and nothing in grpc-js catches the exception.
-import type { ServerHttp2Stream } from 'node:http2';
+// Keeps a peer from crashing the agent with an HTTP/2 stream that grpc-js does not expect:
+// - A server rejects a request for an unknown method, or with another content type, before any interceptor
+//   runs. That rejection throws if the client has reset the stream in the meantime.
+// - A client accepts pushed streams, but does not listen for their errors.
+import http2, { type ClientSessionOptions, type ServerHttp2Stream } from 'node:http2';
 import { Server } from '@grpc/grpc-js';
 
 type StreamHandler = (interceptors: unknown, stream: ServerHttp2Stream, headers: unknown) => void;
@@ -10,11 +11,25 @@ type StreamHandler = (interceptors: unknown, stream: ServerHttp2Stream, headers:
 const STREAM_HANDLERS = ['_streamHandler', '_channelzHandler'] as const;
 
 /**
- * Makes all gRPC servers of this process destroy a new stream whose handling throws.
+ * Makes all gRPC servers of this process destroy a new stream whose handling throws, and all HTTP/2 clients
+ * refuse pushed streams.
  *
  * @throws if the installed grpc-js lacks the methods to wrap
  */
 export function installStreamGuard(): void {
+  guardServers();
+  guardClients();
+}
+
+// grpc-js passes no option for server push to its sessions. A push needs a reserved stream, so a limit of 0 also
+// stops a server that ignores the setting ENABLE_PUSH.
+function guardClients(): void {
+  const { connect } = http2;
+  http2.connect = ((authority: string, options?: ClientSessionOptions) =>
+    connect(authority, { ...options, maxReservedRemoteStreams: 0 })) as typeof connect;
+}
+
+function guardServers(): void {
   const methods = Server.prototype as unknown as Record<string, StreamHandler | undefined>;
   for (const name of STREAM_HANDLERS) {
     const handle = methods[name];
