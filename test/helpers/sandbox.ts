@@ -273,15 +273,24 @@ export class Sandbox {
     readonly holderPid: number,
   ) {}
 
-  static async open(options: SandboxOptions): Promise<Sandbox> {
+  /** `remotePrefix` is a command that starts the remote end, and `sharedPaths` bypass the file server. */
+  static async open({
+    remotePrefix,
+    sharedPaths,
+    ...options
+  }: SandboxOptions & { remotePrefix?: string[]; sharedPaths?: string[] }): Promise<Sandbox> {
     const { home, port, token } = await startHome(options);
-    const [remote, proxy] = await Promise.all([SandboxEndpoint.start('remote'), TcpProxy.to(port)]);
+    const [remote, proxy] = await Promise.all([
+      SandboxEndpoint.start('remote', 'krg-homefs', remotePrefix),
+      TcpProxy.to(port),
+    ]);
     const reply = await remote.request(
       FRAME.connect,
       encodeControl('HomefsConnect', {
         transport: { address: loopback(proxy.port), token },
         user: { uid: options.uid, gid: options.uid },
         name: 'elsewhere',
+        sharedPaths,
       }),
       FRAME.sandbox,
     );

@@ -28,8 +28,6 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-enum { MAX_SHARED = 256 };
-
 /* The configuration from the agent's FRAME_CONNECT. */
 static struct config {
     bool is_set;
@@ -47,7 +45,6 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     if (frame->type != FRAME_CONNECT || config.is_set) return;
     HomefsConnect *request = UNPACK_OR_EXIT(homefs_connect, frame); /* never freed: `config` points into it */
     if (!read_user(request->user, &config.user)) report_fatal(failure());
-    if (request->n_shared_paths > MAX_SHARED) report_fatal("too many shared file systems");
     config.transport = request->transport;
     config.sandbox.name = request->name;
     config.sandbox.has_network = request->has_network;

@@ -29,9 +29,9 @@
 #include <unistd.h>
 
 /*
- * A local mount to attach on top of the home's files; layers are attached in order. The mounts are collected
- * while the holder is still root and can reach their sources. They are attached later, because only the user
- * may access the FUSE mount.
+ * A local mount to attach on top of the home's files; layers are attached in order. The node's own mounts are
+ * collected while the holder is still root and can reach their sources. They are attached later, because only
+ * the user may access the FUSE mount.
  */
 struct layer {
     char path[4096];
@@ -130,8 +130,20 @@ static void collect_layers(const struct sandbox_config *sandbox) {
     add_layer("/sys", system);
     add_devices(sandbox);
     add_run(sandbox);
+}
+
+/*
+ * Must run with the user's credentials, because users can create FUSE mounts and then change the paths that
+ * lead to them. A file system that the user cannot reach here is left to the file server.
+ */
+static void collect_shared_layers(const struct sandbox_config *sandbox) {
     for (size_t i = 0; i < sandbox->shared_count && layer_count < MAX_LAYERS; i++) {
-        add_bind_layer(sandbox->shared[i], sandbox->shared[i], NOSUID_NODEV);
+        int source = open_mount_point(AT_FDCWD, sandbox->shared[i]);
+        if (source < 0) continue;
+        int mount = clone_mount(source, "", false);
+        close(source);
+        if (mount < 0 || !restrict_mount(mount, NOSUID_NODEV, false)) continue;
+        add_layer(sandbox->shared[i], mount);
         layers[layer_count - 1].is_shared = true;
     }
 }
@@ -257,6 +269,7 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
     collect_layers(sandbox);
     if (!switch_credentials(sandbox->user, setup_capabilities))
         die(EXIT_REFUSED, "cannot switch to the sandbox's user: %m");
+    collect_shared_layers(sandbox);
     pivot_to_home(mount, read_ahead);
     hold_sandbox(lifeline_fd, supervisor_fd, abort);
 }
