@@ -5,6 +5,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readStat } from '../../agent/platform/linux/proc/proc';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { scratchDirectory } from '../helpers/scratch';
@@ -16,10 +17,11 @@ const PROXY = `krg-test-proxy-${process.pid}`.padEnd(107, '.');
 // Holds a UDP socket as descriptor 3 and a TCP socket as 4, and hangs up on every connection to PROXY.
 const HOLDER = `import os, socket
 udp, tcp, proxy = socket.socket(type=socket.SOCK_DGRAM), socket.socket(), socket.socket(socket.AF_UNIX)
-os.setegid(${CONTROL_GID}); proxy.bind('\\0${PROXY}'); proxy.listen(); print(flush=True)
+os.setegid(${CONTROL_GID}); proxy.bind('\\0${PROXY}'); proxy.listen(); os.setegid(0); print(flush=True)
 while True: proxy.accept()[0].close()`;
 const holder = spawn('python3', ['-c', HOLDER]);
-const [udp, tcp] = [`${holder.pid}:3`, `${holder.pid}:4`];
+const identity = `@${readStat(holder.pid ?? 0)?.startTicks}/0`;
+const [udp, tcp] = [`${holder.pid}:3${identity}`, `${holder.pid}:4:r${identity}`];
 
 beforeAll(async () => {
   writeFileSync(file, 'contents');
@@ -62,8 +64,8 @@ const [FILES, REPAIR] = ['DAC_OVERRIDE|FOWNER', 'NET_BIND_SERVICE|NET_ADMIN'];
 test.each([
   ['options', [udp, '1.29=1'], '0', 'SO_TIMESTAMP'],
   ['disconnect', [udp], '0', 'AF_UNSPEC'],
-  ['append', udp.split(':'), '0', 'O_APPEND'],
-  ['connect', [`${tcp}:r`, '', ''], REPAIR, 'TCP_REPAIR'],
+  ['append', [udp], '0', 'O_APPEND'],
+  ['connect', [tcp, '', ''], REPAIR, 'TCP_REPAIR'],
   ['hand-over-local', [PROXY, '1', udp], 'SYS_PTRACE', 'sendmsg('],
   ['forward', [PROXY, PROXY, '1'], 'SYS_PTRACE', 'sendmsg('],
   ['locks', ['', PROXY, '1:1'], 'SYS_PTRACE', 'sendmsg('],
