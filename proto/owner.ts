@@ -23,6 +23,17 @@ export function ownerOf({ user = null, isRoot }: Partial<OwnerFields>): Owner {
   throw new RefusalError(refusal('owner-not-stated'));
 }
 
+/** Like `ownerOf`, in the form that the agent's functions take. */
+export function userOf(fields: Partial<OwnerFields>): UserCredentials__Output | 'root' {
+  const owner = ownerOf(fields);
+  return owner.kind === 'root' ? 'root' : owner.credentials;
+}
+
+/** The inverse of `userOf`. */
+export function toOwnerFields(user: UserCredentials__Output | 'root'): OwnerFields {
+  return user === 'root' ? { user: null, isRoot: true } : { user, isRoot: false };
+}
+
 /** Returns the owner's UID, which is 0 for root. */
 export function ownerUid(owner: Owner): number {
   return owner.kind === 'root' ? 0 : owner.credentials.uid;

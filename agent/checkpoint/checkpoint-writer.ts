@@ -3,6 +3,8 @@
 // Called by checkpoints.ts, which chooses the destination.
 import { dirname } from 'node:path';
 import {
+  toOwnerFields,
+  userOf,
   ok,
   type CheckpointReply,
   type CheckpointRequest__Output,
@@ -220,8 +222,8 @@ export class CheckpointWriter {
     );
     return {
       ...this.localDisk,
-      snapshotFiles: async ({ user }) =>
-        copies.takeSnapshot(user, await collectJobFileNames(agent, root, paths.images)),
+      snapshotFiles: async (manifest) =>
+        copies.takeSnapshot(userOf(manifest), await collectJobFileNames(agent, root, paths.images)),
       commit: async () => {
         await copies.addToCheckpoint();
         await commitCheckpoint(paths);
@@ -300,7 +302,7 @@ export class CheckpointWriter {
       const dumped = await this.dump(tree, { root, owner }, paths.version, memory, destination.snapshotFiles);
       if (!dumped.ok) return dumped;
       const { manifest, guestManifest } = dumped.value;
-      assertTreeOwner(request.actor, pid, manifest.user);
+      assertTreeOwner(request.actor, pid, userOf(manifest));
       let downtimeMs = 0;
       await completeImages(paths, manifest, () => {
         if (!kill && tree !== undefined) sourceOutcome.rollBack(tree);
@@ -438,9 +440,8 @@ export class CheckpointWriter {
       node: peers.self.name,
       uid,
       userName: reportedUserName(uid),
-      groupNames: reportedGroupNames(user),
-      user,
-      isRoot: user === null,
+      groupNames: reportedGroupNames(toOwnerFields(user).user),
+      ...toOwnerFields(user),
       hardLimits: readHardLimits(processes, toOwner(user)),
       scheduling: readPrivilegedScheduling(facts, root.kind === 'guest', tree.directory),
       // A session leader in the tree can only control a terminal outside the tree, because a tree that holds

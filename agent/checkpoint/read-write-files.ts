@@ -134,20 +134,20 @@ export class JobFileSnapshotter {
    * Copies the read-write files and temporary files of a frozen job, replacing any earlier copies. Rejects if
    * a file system does not respond.
    *
-   * @param user null for a job with root's credentials; nothing is copied, because such a job is not
+   * @param user 'root' for a job with root's credentials; nothing is copied, because such a job is not
    *   restarted automatically
    * @param mayWrite whether the job could have a given path open; used to validate paths that a remote node
    *   reports
    */
   async takeSnapshot(
-    user: FileUser | null,
+    user: FileUser | 'root',
     { rewritten: paths, variables }: JobFileNames,
     mayWrite: (path: string) => boolean = () => true,
   ): Promise<void> {
     if (this.isClosed || this.pendingSnapshot !== undefined)
       throw new Error('cannot snapshot the files: the snapshotter is closed or already running');
     this.snapshot = undefined;
-    if (user === null) return;
+    if (user === 'root') return;
     this.pendingSnapshot = this.temporary
       .takeSnapshot(user, selectTemporaryVariables(variables, mayWrite))
       .then(

@@ -3,6 +3,7 @@
 // then sends the images. The home node trusts the received data only as far as it would in a migration. This
 // module contains both nodes' parts.
 import {
+  userOf,
   homeNode,
   ok,
   refuse,
@@ -188,7 +189,7 @@ async function copyReadWriteFiles(
   names: JobFileNames,
 ): Promise<void> {
   const { owner, fileServer } = homeFacts ?? {};
-  const user = owner?.kind === 'user' ? owner.credentials : null; // nothing is copied for null
+  const user = owner?.kind === 'user' ? owner.credentials : 'root'; // nothing is copied for root
   const hasNoNames = names.rewritten.length + names.variables.length === 0;
   if (hasNoNames || usesHomeFilesDirectly(agent, node, fileServer)) return copies.takeSnapshot(user, names);
   if (fileServer !== undefined)
@@ -231,8 +232,8 @@ export async function acceptCheckpoint(
   });
   await copies?.addToCheckpoint();
   const missingFileReason = await (usesHomeFilesDirectly(agent, node, homeFacts.fileServer)
-    ? backUpOpenFiles(agent, paths.complete, description.user)
-    : backUpServedFiles(agent, paths.complete, description.user, homeFacts.fileServer));
+    ? backUpOpenFiles(agent, paths.complete, userOf(description))
+    : backUpServedFiles(agent, paths.complete, userOf(description), homeFacts.fileServer));
   // With `kill`, keep the checkpoint anyway, because no other copy of the tree's state remains.
   if (missingFileReason !== undefined && !kill)
     return refuse('open-file-backup-failed', { error: missingFileReason });

@@ -18,13 +18,13 @@ const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
  */
 export async function copyImages(
   directory: string,
-  user: UserCredentials__Output | null,
+  user: UserCredentials__Output | 'root',
 ): Promise<Result<string>> {
   const images = await makeDecompressedCopy(directory);
   const refusal = await removeCopyOnError(images, async () => {
     changeImage(images, 'pstree.img', renumberExternalLeaders);
     const failureReason = await renameGhosts(images, user);
-    if (failureReason === undefined && user !== null) prepareImagesForUser(images, user);
+    if (failureReason === undefined && user !== 'root') prepareImagesForUser(images, user);
     return failureReason;
   });
   if (refusal === undefined) return ok(images);

@@ -30,7 +30,7 @@ export function checkStatusMayRestart(
   status: string,
 ): Refusal | undefined {
   const caller = treeUser([status]);
-  if (user === null || caller.user === null || caller.reason !== undefined || caller.user.uid !== user.uid)
+  if (user === null || caller.user === 'root' || caller.reason !== undefined || caller.user.uid !== user.uid)
     return refusal('checkpoint-not-owned', { pid, comm });
   const extraPrivilege = findExtraPrivilege(user, caller.user);
   if (extraPrivilege !== undefined)

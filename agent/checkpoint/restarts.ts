@@ -4,6 +4,7 @@
 import { release } from 'node:os';
 import { join } from 'node:path';
 import {
+  userOf,
   homeNode,
   localRange,
   ok,
@@ -215,7 +216,7 @@ export class Restarts {
       return refuse('checkpoint-damaged', { damage: describeDamage(directory, damaged) });
     const rootOpened = await verifyRootOpenedFiles(this.agent.files, manifest.rootOpened ?? []);
     if (!rootOpened.ok) return rootOpened;
-    const copy = await copyImages(directory, manifest.user);
+    const copy = await copyImages(directory, userOf(manifest));
     if (!copy.ok) return copy;
     const images = copy.value;
     const args = await removeCopyOnError(images, () =>

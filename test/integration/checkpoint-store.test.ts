@@ -108,7 +108,7 @@ test('removes an unfinished checkpoint, also after a power failure', async () =>
 
 test('keeps the copy that a restart is using during the next checkpoint, but removes a stale copy', async () => {
   const { directory } = await writeCheckpoint(65_700);
-  const copy = await copyImages(directory, null);
+  const copy = await copyImages(directory, 'root');
   const privateDir = copy.ok ? dirname(copy.value) : '';
   await writeCheckpoint(65_700);
   expect(existsSync(join(privateDir, 'images', 'checkpoint.json'))).toBe(true);
@@ -120,7 +120,7 @@ test('keeps the copy that a restart is using during the next checkpoint, but rem
   await nextLocation(65_700);
   expect(existsSync(privateDir)).toBe(false);
   createStaleCopy();
-  await copyImages(directory, null);
+  await copyImages(directory, 'root');
   expect(existsSync(privateDir)).toBe(false);
 });
 

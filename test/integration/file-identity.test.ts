@@ -48,7 +48,7 @@ async function compareOnTarget(
   use: FileUse,
   path = '/f',
   changes: Partial<FileIdentity__Output> = {},
-  user: FileUser | null = null,
+  user: FileUser | 'root' = 'root',
 ): Promise<Refusal | string | undefined> {
   const procPath = join(sourceRoot, path);
   const lookUp: FileLookup = (names, withBeginning) => files.follow(names, withBeginning);

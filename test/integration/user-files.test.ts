@@ -43,12 +43,12 @@ test("looks up a path with the user's credentials, confined to the given root di
   const found = await files.find(OTHER_USER, directory, names, true);
   const tool = { path: join(directory, 'tool'), isExecutable: true, head: Buffer.from('#!/bin/sh\n') };
   expect(found).toMatchObject([undefined, tool, tool, undefined]);
-  expect((await files.find(null, directory, ['/private/file']))[0]).toMatchObject({ sizeBytes: 1 });
+  expect((await files.find('root', directory, ['/private/file']))[0]).toMatchObject({ sizeBytes: 1 });
 });
 
 test('does not block on a FIFO without a writer', async () => {
   execFileSync('mkfifo', [join(directory, 'fifo')]);
-  const [fifo] = await files.find(null, '/', [join(directory, 'fifo')], true);
+  const [fifo] = await files.find('root', '/', [join(directory, 'fifo')], true);
   expect(fifo?.head).toHaveLength(0);
 });
 

@@ -1,7 +1,7 @@
 // Takes one periodic checkpoint of a job (a process tree with the capability SURVIVE) on the job's home node:
 // enforces the user's disk quota, records the files that the job appends to, and then takes an ordinary
 // checkpoint. Called by jobs.ts.
-import { ok, refuse, type Refusal, type Result } from '../../../proto';
+import { userOf, ok, refuse, type Refusal, type Result } from '../../../proto';
 import type { Checkpoints } from '../checkpoints';
 import { backUpOpenFiles } from '../../migration/home/open-file-backups';
 import { readFileSnapshot } from '../read-write-files';
@@ -115,7 +115,7 @@ async function preserveOpenFiles(
   if (agent.remoteTrees.findByProcess(pid) !== undefined) return undefined;
   const found = await findCheckpointAt(directory, 0);
   const missingFileReason = found.ok
-    ? await backUpOpenFiles(agent, directory, found.value.manifest.user)
+    ? await backUpOpenFiles(agent, directory, userOf(found.value.manifest))
     : found.error.message;
   if (missingFileReason !== undefined && found.ok) await deleteCheckpoint(directory);
   return missingFileReason;

@@ -11,6 +11,7 @@ import { compareFiles } from '../preflight/file-identity';
 import type { AgentContext } from '../../context';
 import { readStoredDescription } from '../common/tree-manifest';
 import { createWriteCheck, formatUserArg } from './open-file-backups';
+import { userOf } from '../../../proto/owner';
 
 const MAX_FILES = 256; // The images come from a remote node, which could list any number of files.
 
@@ -50,8 +51,8 @@ export async function truncateAppendedFiles(
   return warnings;
 }
 
-function readImageUser(directory: string): FileUser | null {
-  return readStoredDescription(directory).user;
+function readImageUser(directory: string): FileUser | 'root' {
+  return userOf(readStoredDescription(directory));
 }
 
 /**

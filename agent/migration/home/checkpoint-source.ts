@@ -20,6 +20,7 @@ import { readStoredDescription, readStoredManifest, sendManifest } from '../comm
 import { truncateAppendedFiles } from './appended-files';
 import type { MigrationSource } from './migration-source';
 import { isBackupName, recreateOpenFiles } from './open-file-backups';
+import { userOf } from '../../../proto/owner';
 
 type Dependencies = Pick<
   AgentContext,
@@ -104,7 +105,7 @@ export class CheckpointSource implements MigrationSource {
     const { fileServer } = this.agent.remoteTrees.get(before.pid)?.record ?? {};
     for (const warning of fileServer === undefined ? await truncateAppendedFiles(this.agent, directory) : [])
       this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
-    await recreateOpenFiles(this.agent, directory, description.user);
+    await recreateOpenFiles(this.agent, directory, userOf(description));
     const images = await makeDecompressedCopy(directory, isBackupName);
     try {
       await this.sendImages(images, target, data);

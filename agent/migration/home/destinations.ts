@@ -1,6 +1,11 @@
 // Lists the nodes to which a process tree could migrate. Runs on the tree's home node. Performs the checks
 // that a migration makes before the freeze, against all nodes concurrently and without side effects.
-import type { Destination, DestinationsReply, TreeDescription__Output } from '../../../proto';
+import {
+  userOf,
+  type Destination,
+  type DestinationsReply,
+  type TreeDescription__Output,
+} from '../../../proto';
 import { failure, formatRefusal, RefusalError } from '../../../proto/errors';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { checkUserRestrictions } from '../preflight/node-affinity';
@@ -43,13 +48,12 @@ async function checkDestination(
   source: number,
   description: TreeDescription__Output,
 ): Promise<Destination> {
-  const { user } = description;
   const record = agent.remoteTrees.get(pid)?.record;
   const { generation = 0, nodeFiles = false, nodeNetwork = false, taint } = record ?? {};
   try {
     const refusal = checkUserRestrictions(record, description, target, (id) => agent.peers.name(id));
     if (refusal !== undefined) throw new RefusalError(refusal);
-    const subject = { pid, user, nodeFiles, nodeNetwork, taint };
+    const subject = { pid, user: userOf(description), nodeFiles, nodeNetwork, taint };
     const request = { description, generation: generation + 1, source };
     assertTargetServices(target, description, await considerTarget(agent, target, subject, request));
     return { node: target.id, message: '' };

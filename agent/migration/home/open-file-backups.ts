@@ -2,7 +2,7 @@
 // delete such a file, and CRIU cannot restore the tree without the file. The home node therefore stores
 // copies with the checkpoint, and recreates missing files before a restart.
 import { writtenFiles } from '../../platform/criu/images';
-import type { FileUser } from '../../platform/linux/proc/credentials';
+import { idsOf, type FileUser } from '../../platform/linux/proc/credentials';
 import type { AgentContext } from '../../context';
 
 const MAX_FILES = 64; // must match native/user-files/file-backups.c
@@ -21,7 +21,7 @@ const NOT_CANONICAL = /\/\.{0,2}(\/|$)/;
 export async function backUpOpenFiles(
   { files }: Pick<AgentContext, 'files'>,
   directory: string,
-  user: FileUser | null,
+  user: FileUser | 'root',
 ): Promise<string | undefined> {
   const paths = listWritableFiles(directory).map(({ path }) => path);
   if (paths.length === 0) return undefined;
@@ -41,7 +41,7 @@ export async function backUpOpenFiles(
 export async function backUpServedFiles(
   agent: Pick<AgentContext, 'files' | 'fileServers'>,
   directory: string,
-  user: FileUser | null,
+  user: FileUser | 'root',
   fileServer: number | undefined,
 ): Promise<string | undefined> {
   if (fileServer === undefined) return undefined;
@@ -59,10 +59,10 @@ export async function backUpServedFiles(
  */
 export async function createWriteCheck(
   { files, fileServers }: Pick<AgentContext, 'files' | 'fileServers'>,
-  user: FileUser | null,
+  user: FileUser | 'root',
   fileServer: number,
 ): Promise<(path: string) => boolean> {
-  const found = await files.find(null, '', await fileServers.hidden(user));
+  const found = await files.find('root', '', await fileServers.hidden(user));
   const hidden = found.flatMap((file) => file?.path ?? []);
   const isServed = await fileServers.createWriteCheck(fileServer);
   return (path) =>
@@ -79,7 +79,7 @@ export async function createWriteCheck(
 export async function recreateOpenFiles(
   { files }: Pick<AgentContext, 'files'>,
   directory: string,
-  user: FileUser | null,
+  user: FileUser | 'root',
 ): Promise<void> {
   const wanted = listWritableFiles(directory).map(
     ({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`,
@@ -111,7 +111,7 @@ export function isOnDisk(path: string): boolean {
  * Formats the credentials that the helper krg-user-files assumes, as `UID:GID:GROUP,...`. A null user means
  * root.
  */
-export function formatUserArg(user: FileUser | null): string {
-  const { uid, gid, groups } = user ?? { uid: 0, gid: 0, groups: [] };
+export function formatUserArg(user: FileUser | 'root'): string {
+  const { uid, gid, groups } = idsOf(user);
   return `${uid}:${gid}:${groups.join(',')}`;
 }

@@ -47,8 +47,7 @@ export interface PreparedTarget {
  */
 export interface MigrationSubject extends NodeLocalResources {
   readonly pid: number;
-  /** null means root. */
-  readonly user: FileUser | null;
+  readonly user: FileUser | 'root';
   /** From the home record. Undefined if the tree has never run on an untrusted node. */
   readonly taint: Taint | undefined;
 }
@@ -114,7 +113,7 @@ async function assertTrustRules(
     untrustedTargetRefusal(
       peers,
       target,
-      user === null ? { kind: 'root' } : { kind: 'user', pid, hasOptIn },
+      user === 'root' ? { kind: 'root' } : { kind: 'user', pid, hasOptIn },
     ) ??
     (subject.taint !== undefined || (target.isUntrusted === true && target.id !== peers.self.id)
       ? (whyNotConfinable(target, subject, description) ?? whyStillConnected(target, subject, description))
@@ -129,7 +128,7 @@ async function isOptedIn(
 ): Promise<boolean> {
   const { choice } = taint ?? userSettingsOf(description?.processes ?? []);
   return choice === 'undecided'
-    ? user !== null && isUserListed(listedUsers, user.uid)
+    ? user !== 'root' && isUserListed(listedUsers, user.uid)
     : choice === 'opted-in';
 }
 
@@ -301,11 +300,11 @@ async function withExportedFiles(
 function whyRootFilesNotServed(
   { config, peers }: Pick<AgentContext, 'config' | 'peers'>,
   target: ClusterNode,
-  user: FileUser | null,
+  user: FileUser | 'root',
   { description }: PrepareRequest,
 ): Refusal | undefined {
   const unservedReason = description?.homefsObstacle ?? '';
-  if (user !== null || (config.sandbox.allow_root && unservedReason === '')) return undefined;
+  if (user !== 'root' || (config.sandbox.allow_root && unservedReason === '')) return undefined;
   return config.sandbox.allow_root
     ? refusal('credentials-not-servable', { node: target.name, cause: unservedReason })
     : refusal('root-files-not-exported', { node: target.name, homeName: peers.self.name });
@@ -317,7 +316,7 @@ function whyRootFilesNotServed(
 // served at all.
 async function assertFilesOpenable(
   { files, peers }: Pick<AgentContext, 'files' | 'peers'>,
-  user: FileUser | null,
+  user: FileUser | 'root',
   { description, source = 0 }: PrepareRequest,
   hidden: readonly string[],
 ): Promise<void> {

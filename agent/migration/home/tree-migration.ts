@@ -8,7 +8,7 @@ import type {
   TreeDescription__Output,
 } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
-import { ownerOf } from '../../../proto/owner';
+import { userOf, ownerOf } from '../../../proto/owner';
 import { sourceCleanupKind, type MigrationPlan } from '../protocol/home-record';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { unwrapReply } from '../../cluster/rpc/peer-client';
@@ -149,7 +149,7 @@ export class TreeMigration {
     this.assertUserRestrictions({ processes: [] });
     const description = await this.source.describe();
     this.stepTimer.end('describe', this.source.node);
-    assertTreeOwner(this.request.actor, this.pid, description.user);
+    assertTreeOwner(this.request.actor, this.pid, userOf(description));
     await this.agent.failpoints.trigger('home-described');
     this.assertUserRestrictions(description);
     const taint = this.record?.taint;
@@ -168,7 +168,12 @@ export class TreeMigration {
       limitRunnable: this.request.limitRunnable,
       source: this.source.node,
     };
-    const subject = { pid: this.pid, user: description.user, ...this.nodeOptions, taint: this.record?.taint };
+    const subject = {
+      pid: this.pid,
+      user: userOf(description),
+      ...this.nodeOptions,
+      taint: this.record?.taint,
+    };
     const preparing = prepareTarget(this.agent, this.target, subject, request);
     this.source.expectDump();
     const { reply, files: fileServer } = await preparing;

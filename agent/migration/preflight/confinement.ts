@@ -43,7 +43,7 @@ export async function readTreeCredentials(
 ): Promise<TreeUser> {
   const found = readTreeUser(processes);
   const { user } = found;
-  if (found.reason !== undefined || user === null) return found;
+  if (found.reason !== undefined || user === 'root') return found;
   const groupReason = processes[0]?.kind === 'local' ? subordinateGroupReason(user) : undefined;
   if (groupReason !== undefined) return { user, reason: groupReason };
   const nonDumpable = processes.filter(({ outerPid }) => isNonDumpable(outerPid, user.uid));

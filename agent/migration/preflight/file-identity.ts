@@ -101,12 +101,12 @@ interface LookedUpFile {
  * must open on the user's behalf. Rejects if a file system does not respond.
  *
  * @param reference a process in the mount namespace that the tree will have
- * @param user the credentials for the lookups; null for root
+ * @param user the credentials for the lookups
  */
 export async function compareFiles(
   files: UserFiles,
   reference: number | 'self',
-  user: FileUser | null,
+  user: FileUser | 'root',
   wanted: readonly FileIdentity__Output[],
 ): Promise<FileComparison> {
   const found = await findAll(files, rootOf(reference), user, wanted);
@@ -141,12 +141,12 @@ export async function compareFiles(
 }
 
 /**
- * Returns the first of these local files that `user` (null for root) may not open. Ignores any other change
+ * Returns the first of these local files that `user` may not open. Ignores any other change
  * since the files were identified. Rejects if a file system does not respond.
  */
 export async function findRestrictedFile(
   files: UserFiles,
-  user: FileUser | null,
+  user: FileUser | 'root',
   wanted: readonly FileIdentity__Output[],
 ): Promise<FileIdentity__Output | undefined> {
   const found = await findAll(files, rootOf('self'), user, wanted);
@@ -156,7 +156,7 @@ export async function findRestrictedFile(
 async function findAll(
   files: UserFiles,
   root: string,
-  user: FileUser | null,
+  user: FileUser | 'root',
   wanted: readonly FileIdentity__Output[],
 ): Promise<LookedUpFile[]> {
   const byUser = await files.find(
@@ -164,7 +164,7 @@ async function findAll(
     root,
     wanted.map(({ path }) => path),
   );
-  const restricted = wanted.filter((file, index) => user !== null && !mayOpen(file, byUser[index], user));
+  const restricted = wanted.filter((file, index) => user !== 'root' && !mayOpen(file, byUser[index], user));
   const byRoot = await files.findForRoot(
     root,
     restricted.map(({ path }) => path),
@@ -179,10 +179,10 @@ async function findAll(
 function mismatchReason(
   { file, stat, isRestricted }: LookedUpFile,
   mountView: MountView,
-  user: FileUser | null,
+  user: FileUser | 'root',
 ): Refusal | undefined {
   if (stat === undefined) return refusal('file-missing', { file: describeFile(file) });
-  const needsRootOpen = isRestricted && user !== null;
+  const needsRootOpen = isRestricted && user !== 'root';
   const reason =
     metadataMismatchReason(file, stat) ??
     (needsRootOpen ? restrictedFileReason(file, stat, mountView, user) : undefined);

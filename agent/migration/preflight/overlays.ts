@@ -34,7 +34,7 @@ export async function overlayReason(
     return file === undefined || mounts.has(file.mountId) ? [] : [{ path, file }];
   });
   const names = hidden.map(({ path }) => path);
-  const named = names.length === 0 ? [] : await files.find(null, rootOf(reference), names);
+  const named = names.length === 0 ? [] : await files.find('root', rootOf(reference), names);
   const unreachable = hidden.find(({ file }, index) => !isSame(file, named[index]));
   return unreachable && refusal('nested-overlay-file', { path: unreachable.path });
 }

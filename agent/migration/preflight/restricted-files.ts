@@ -49,18 +49,18 @@ export function findRenamedStreams(descriptors: readonly ProcessFd[]): ReadonlyS
 }
 
 /**
- * Returns the descriptors ("pid:fd") whose files `user` (null for root) could not reopen by name with the
+ * Returns the descriptors ("pid:fd") whose files `user` could not reopen by name with the
  * same access mode.
  */
 export async function findRestrictedFiles(
   files: Pick<UserFiles, 'find'>,
-  user: FileUser | null,
+  user: FileUser | 'root',
   descriptors: readonly ProcessFd[],
 ): Promise<ReadonlySet<string>> {
   const named = descriptors.filter(
     ({ fd }) => isRegular(fd) && REGULAR_PATH_PATTERN.test(fd.link) && fd.linkCount > 0,
   );
-  if (user === null || named.length === 0) return new Set(named.filter(isRenamed).map(descriptorKey));
+  if (user === 'root' || named.length === 0) return new Set(named.filter(isRenamed).map(descriptorKey));
   const found = await files.find(
     user,
     '',

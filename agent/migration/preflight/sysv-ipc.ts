@@ -10,8 +10,8 @@ import { readIpcUsers } from '../../platform/linux/proc/sysvipc';
 interface TreeIpc {
   readonly processes: readonly NodeProcess[];
   readonly maps: readonly ProcMap[];
-  /** The tree's credentials; null for root. */
-  readonly user: UserCredentials | null;
+  /** The tree's credentials. */
+  readonly user: UserCredentials | 'root';
 }
 
 /**
@@ -33,7 +33,7 @@ export function ipcReason(
   const [namespace = nodeNamespace] = namespaces;
   if (namespaces.size > 1) return refusal('mixed-ipc-namespaces');
   if (namespace === nodeNamespace) return nodeIpcReason(tree);
-  return tree.user === null
+  return tree.user === 'root'
     ? sharedNamespaceReason(tree, namespace, table)
     : refusal('ipc-namespace-needs-root');
 }

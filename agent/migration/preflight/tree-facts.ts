@@ -97,8 +97,8 @@ export interface TreeFacts {
   readonly terminals: Terminals | null;
   /** The highest open descriptor number in the tree. */
   readonly highestDescriptor: number;
-  /** The credentials that all processes of the tree have; null for root. */
-  readonly user: UserCredentials__Output | null;
+  /** The credentials that all processes of the tree have. */
+  readonly user: UserCredentials__Output | 'root';
   /** Why the tree cannot migrate; undefined if the tree can migrate. */
   readonly reason: Refusal | undefined;
   /** True if `reason` is a file lock. */
@@ -215,7 +215,11 @@ export async function readMaps(
 async function gatherFacts(
   root: NodeProcess,
   context: PreflightContext,
-  sharingOf: (tree: TreeResources, user: FileUser | null, sockets: UnixSockets) => Sharing | Promise<Sharing>,
+  sharingOf: (
+    tree: TreeResources,
+    user: FileUser | 'root',
+    sockets: UnixSockets,
+  ) => Sharing | Promise<Sharing>,
   channelKeys?: ReadonlySet<string>,
 ): Promise<TreeFacts> {
   const { table, index, reference } = context;
@@ -457,7 +461,7 @@ async function findForeignMountFiles(
   const mounts = readMounts(reference);
   const foreign = named.filter(({ fd }) => !mounts.has(fd.mountId));
   const paths = foreign.map(({ fd }) => fd.link);
-  const found = await files.find(null, rootOf(reference), paths);
+  const found = await files.find('root', rootOf(reference), paths);
   return new Map(
     foreign.flatMap(({ fd }, index): [string, FoundFile][] => {
       const file = found[index];

@@ -11,16 +11,16 @@ import type { Refusal } from '../../../proto/errors';
 const UNLINKED_PATTERN = /^\/(?!memfd:|dev\/zero |SYSV).* \(deleted\)$/;
 
 /**
- * Returns a refusal if `user` (null for root) may not read one of the tree's deleted files, and undefined
+ * Returns a refusal if `user` may not read one of the tree's deleted files, and undefined
  * otherwise. Rejects if a file system does not respond.
  */
 export async function unreadableUnlinkedFileReason(
   files: Pick<UserFiles, 'follow'>,
-  user: FileUser | null,
+  user: FileUser | 'root',
   descriptors: readonly ProcessFd[],
   maps: readonly ProcMap[],
 ): Promise<Refusal | undefined> {
-  if (user === null) return undefined;
+  if (user === 'root') return undefined;
   const all = [...descriptors.map(({ fd: { link, procPath } }) => ({ path: link, procPath })), ...maps];
   const unlinked = [
     ...new Map(

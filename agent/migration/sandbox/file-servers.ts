@@ -119,8 +119,8 @@ export interface RunningServer extends FileServerRecord {
 export interface Borrower {
   readonly pid: number;
   readonly target: number;
-  /** The tree's credentials; null for root. */
-  readonly user: FileUser | null;
+  /** The tree's credentials. */
+  readonly user: FileUser | 'root';
   /** True if the tree uses the target node's own network. */
   readonly nodeNetwork: boolean;
   /**
@@ -313,7 +313,7 @@ export class FileServers {
   ): Promise<Result<{ files: HomeFiles; userName: string }>> {
     const sourceServer = await this.findServer(({ id }) => id === sandboxId);
     if (sourceServer === undefined) return refuse('file-server-gone');
-    if (sourceServer.user === formatUserArg(null) && !this.home.config.sandbox.allow_root)
+    if (sourceServer.user === formatUserArg('root') && !this.home.config.sandbox.allow_root)
       return refuse('root-files-withdrawn');
     if (this.isUntrusted(target) || sourceServer.exportedPaths !== undefined)
       return refuse('files-not-exported-to-untrusted');
@@ -544,7 +544,7 @@ export class FileServers {
   }
 
   /** Returns the configured paths (`sandbox.hidden`) that a new server hides from this user's guests. */
-  hidden(user: FileUser | null): Promise<string[]> {
+  hidden(user: FileUser | 'root'): Promise<string[]> {
     return this.hiddenPathsFor(formatUserArg(user));
   }
 
@@ -806,8 +806,8 @@ function isReusable({ exportedPaths, mounts }: FileServerRecord): boolean {
   return exportedPaths === undefined && mounts === mountTableDigest();
 }
 
-function formatUserArg(user: FileUser | null): string {
-  return user === null ? '0:0:' : `${user.uid}:${user.gid}:${user.groups.join(',')}`;
+function formatUserArg(user: FileUser | 'root'): string {
+  return user === 'root' ? '0:0:' : `${user.uid}:${user.gid}:${user.groups.join(',')}`;
 }
 
 // The inverse of formatUserArg(). An invalid ID becomes NaN, which encodeControl() rejects.

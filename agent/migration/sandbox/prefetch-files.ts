@@ -6,6 +6,7 @@ import type { FileRange__Output, UserCredentials__Output } from '../../../proto'
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { startProgram } from '../../platform/linux/child-process';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
+import { idsOf } from '../../platform/linux/proc/credentials';
 
 // Well within the caller's PREPARE_TIMEOUT_MS. The process still runs on the source in the meantime.
 const PREFETCH_TIMEOUT_MS = 1000;
@@ -22,11 +23,12 @@ interface PrefetchContext {
 export async function prefetchFiles(
   { guestNamespace, nativeDirectory }: PrefetchContext,
   sandbox: SandboxRecord,
-  user: UserCredentials__Output | null,
+  user: UserCredentials__Output | 'root',
   ranges: readonly FileRange__Output[],
 ): Promise<void> {
   if (ranges.length === 0) return;
-  const ids = [sandbox.holderPid, user?.uid ?? 0, user?.gid ?? 0].map(String);
+  const { uid, gid } = idsOf(user);
+  const ids = [sandbox.holderPid, uid, gid].map(String);
   const [program = '', ...rest] = [
     ...guestNamespace.commandPrefix,
     join(nativeDirectory, 'krg-user-files'),

@@ -14,6 +14,7 @@ import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
 import { sandboxIdFromToken } from './file-servers';
 import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
+import { idsOf } from '../../platform/linux/proc/credentials';
 
 interface Sandbox {
   readonly record: SandboxRecord;
@@ -70,13 +71,13 @@ export class Sandboxes {
    * creation fails.
    *
    * @param route leads from this node to the home node
-   * @param user the guests' credentials; null for root
+   * @param user the guests' credentials
    * @param shared mount points of the file systems that this node has too, which bypass the file server
    */
   async open(
     route: DataRoute,
     files: HomeFiles__Output,
-    user: UserCredentials__Output | null,
+    user: UserCredentials__Output | 'root',
     shared: readonly string[],
   ): Promise<SandboxRecord> {
     const id = sandboxIdFromToken(files.token);
@@ -92,7 +93,7 @@ export class Sandboxes {
     id: string,
     route: DataRoute,
     files: HomeFiles__Output,
-    user: UserCredentials__Output | null,
+    user: UserCredentials__Output | 'root',
     shared: readonly string[],
   ): Promise<Sandbox> {
     const { commandPrefix } = this.context.guestNamespace;
@@ -101,7 +102,7 @@ export class Sandboxes {
       type: FRAME.connect,
       payload: encodeControl('HomefsConnect', {
         transport: await transportTo(route, files.token),
-        user: { uid: user?.uid ?? 0, gid: user?.gid ?? 0 },
+        user: { uid: idsOf(user).uid, gid: idsOf(user).gid },
         name: files.hostName,
         hasNetwork,
         sharedPaths: shared,

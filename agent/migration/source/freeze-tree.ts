@@ -317,7 +317,7 @@ export function describeFrozenProcesses(
       pid,
       outerPid,
       startTicks: stat.startTicks,
-      owner: user === null ? { uid: 0, gid: 0 } : { uid: user.uid, gid: user.gid },
+      owner: user === 'root' ? { uid: 0, gid: 0 } : { uid: user.uid, gid: user.gid },
       comm: stat.comm,
       args: readArgs(outerPid),
       dumpedSignals: [],

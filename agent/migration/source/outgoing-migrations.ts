@@ -339,7 +339,7 @@ export class OutgoingMigrations {
     const streams = await draining;
     if (!tree.record.isOriginal) stepTimer.end('streams');
     await this.agent.failpoints.trigger('source-frozen');
-    const criu = this.takeCriuWorker(tree, root, hasRestrictedFiles ? facts.user : null);
+    const criu = this.takeCriuWorker(tree, root, hasRestrictedFiles ? facts.user : 'root');
     await beginSending(tree);
     tree.waits = { threads: waits, atMs: performance.now() };
     const areSameFiles = files !== null || sandboxOf(this.agent, root) !== undefined;
@@ -410,18 +410,18 @@ export class OutgoingMigrations {
     return this.frozen.isFrozenExternally(tree) ? refused(frozenExternallyRefusal(pid, comm)) : undefined;
   }
 
-  // Returns the CRIU worker for the dump. `user` is set if root cannot access the tree's files, and CRIU then
+  // Returns the CRIU worker for the dump. `user` is an ordinary user if root cannot access the tree's files, and CRIU then
   // runs with that user's credentials.
   private takeCriuWorker(
     { record, freezeCgroup: freezer }: FrozenTree,
     root: NodeProcess,
-    user: UserCredentials__Output | null,
+    user: UserCredentials__Output | 'root',
   ): CriuWorker {
     const isGuest = root.kind === 'guest';
     // A tree that a guest forked in a sandbox (`isOriginal`: never migrated) is frozen in its own
     // cgroup, not in the guest's cgroup. Such a tree needs a new worker that is given that cgroup.
     const sandbox = record.isOriginal ? sandboxOf(this.agent, root) : undefined;
-    if (user === null && sandbox === undefined) return this.warmWorkers.take(record.pid, isGuest);
+    if (user === 'root' && sandbox === undefined) return this.warmWorkers.take(record.pid, isGuest);
     return this.warmWorkers.takeUnprivileged(record.pid, isGuest, {
       owner: toOwner(user),
       ...sandbox,

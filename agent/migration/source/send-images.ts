@@ -42,7 +42,7 @@ export function selectLazyProcesses(
   const isWorthwhile =
     mode === 'postcopy' || (mode === 'copy' && estimateMemory(processes).lazyBytes >= MIN_LAZY_BYTES);
   const readable = ({ outerPid }: NodeProcess): boolean =>
-    user === null || !isNonDumpable(outerPid, user.uid);
+    user === 'root' || !isNonDumpable(outerPid, user.uid);
   return isWorthwhile
     ? readLazyProcesses(
         processes.filter(readable),

@@ -1,6 +1,7 @@
 // Inspects the process trees on this node for migration. Runs the preflight checks that decide whether a tree
 // can migrate, and builds the `TreeDescription` that the source node sends to the home node and the target.
 import {
+  toOwnerFields,
   homeNode,
   ok,
   type FileIdentity__Output,
@@ -270,7 +271,7 @@ export class TreeInspector {
   ): Promise<Refusal | undefined> {
     return reason !== undefined ||
       root.kind !== 'local' ||
-      user === null ||
+      user === 'root' ||
       this.frozen.get(root.pid) !== undefined
       ? reason
       : whyNotListed(this.agent.config, user.uid);
@@ -431,8 +432,7 @@ export class TreeInspector {
         guest?.startTimeMs ?? Math.round(Date.now() - readUptimeMs() + root.stat.startTicks * TICK_MS),
       ppid: guest?.ppid ?? table.byOuterPid(root.parentOuterPid)?.pid ?? 0,
       relations: processRelationsOf(this.agent, root),
-      user: facts.user,
-      isRoot: facts.user === null,
+      ...toOwnerFields(facts.user),
       hardLimits: readHardLimits(facts.processes, toOwner(facts.user)),
       homefsObstacle: whyRootCannotUseHomefs(
         facts.processes.map(({ outerPid }) => outerPid),
@@ -450,7 +450,7 @@ export class TreeInspector {
    * would require. The check always succeeds for root.
    */
   async checkLocalFiles(root: NodeProcess, { files: wanted, user }: TreeFacts): Promise<FileComparison> {
-    if (user === null) return { reason: undefined, rootOpened: [] };
+    if (user === 'root') return { reason: undefined, rootOpened: [] };
     const { files } = this.agent;
     const reference = namespaceReferenceOf(this.agent, root);
     const lookup: FileLookup = (names, withHeader) => files.follow(names, withHeader);
@@ -527,7 +527,7 @@ export class TreeInspector {
   ): (process: NodeProcess) => string {
     const effectiveCapabilityName = (process: NodeProcess): string => this.capabilityName(rootPid, process);
     const isFiltered =
-      user !== null &&
+      user !== 'root' &&
       processes.some((process) => decodeSets(effectiveCapabilityName(process))?.filtered === true);
     return isFiltered
       ? (process) => withFilter(effectiveCapabilityName(process), rootPid)

@@ -2,6 +2,7 @@
 // features, users, memory, disk space and files. Most checks run during the Prepare RPC, before the source
 // freezes the tree.
 import {
+  userOf,
   isWithinCredentials,
   ok,
   ownerOf,
@@ -107,11 +108,11 @@ function userMismatchRefusal({ processes }: TreeDescription__Output): Refusal | 
 // one root-opened working directory, because all restored processes start in the same directory.
 async function compareWithLocalFiles(
   { files, guestNamespace }: Pick<AgentContext, 'files' | 'guestNamespace'>,
-  tree: Pick<TreeDescription__Output, 'criuVersion' | 'files' | 'user'>,
+  tree: Pick<TreeDescription__Output, 'criuVersion' | 'files' | 'isRoot' | 'user'>,
 ): Promise<FileComparison> {
   if (tree.files.length === 0) return { reason: undefined, rootOpened: [] };
   try {
-    const found = await compareFiles(files, guestNamespace.initPid, tree.user, tree.files);
+    const found = await compareFiles(files, guestNamespace.initPid, userOf(tree), tree.files);
     const restrictedFile =
       tree.criuVersion === '' ? found.rootOpened[0] : found.rootOpened.filter(({ use }) => use === 'cwd')[1];
     return restrictedFile === undefined

@@ -4,6 +4,7 @@
 // network gets a sandbox without homefs.
 import { release } from 'node:os';
 import {
+  userOf,
   ok,
   type Refusal,
   type HomeFiles__Output,
@@ -116,8 +117,8 @@ async function openFileSandbox(
   // and CRIU cannot probe from inside a sandbox.
   await agent.criuFeatures.probed;
   const sandbox = await openSandboxWith(agent, tree, offered, async (route) => {
-    const opened = await agent.sandboxes.open(route, offered, tree.user, shared);
-    await prefetchFiles(agent, opened, tree.user, tree.residentRanges);
+    const opened = await agent.sandboxes.open(route, offered, userOf(tree), shared);
+    await prefetchFiles(agent, opened, userOf(tree), tree.residentRanges);
     return opened;
   });
   return sandbox.ok ? ok({ sandbox: sandbox.value, shared, rootOpened: [] }) : sandbox;

@@ -30,12 +30,12 @@ export type PreparedImages = { readonly start: Uint8Array } | { readonly refusal
 /** Edits the images in the calling thread. Throws if an image is malformed. */
 export async function editImages({ plan, isLazy }: ImageJob): Promise<PreparedImages> {
   const { description, directory, owner } = plan;
-  const user = owner.kind === 'user' ? owner.credentials : null;
+  const user = owner.kind === 'user' ? owner.credentials : 'root';
   const refusal = await renameGhosts(directory, user);
   if (refusal !== undefined) return { refusal };
   if (description.shimPid > 0) joinShimSession(directory, description.shimPid);
   const start = startPayload(plan, isLazy);
-  if (user !== null) prepareImagesForUser(directory, user);
+  if (user !== 'root') prepareImagesForUser(directory, user);
   return { start };
 }
 

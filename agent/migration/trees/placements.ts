@@ -2,6 +2,7 @@
 // verify the reports of untrusted nodes (agent/cluster/rpc/process-claims.ts).
 import type { Placement } from '../../../proto';
 import type { AgentContext } from '../../context';
+import { idsOf } from '../../platform/linux/proc/credentials';
 
 /** Lists the processes of this node's trees that run on untrusted nodes. */
 export function treePlacements({
@@ -13,7 +14,7 @@ export function treePlacements({
     const node = remoteTrees.liveNodeOf(treeRoot);
     const user = node === undefined || peers.isTrusted(node) ? undefined : tree.user;
     if (user === undefined) return [];
-    const { uid, gid } = user ?? { uid: 0, gid: 0 };
+    const { uid, gid } = idsOf(user);
     return [...pids, ...forkedPids].map((pid) => ({ pid, node, uid, gid, treeRoot, nmigs }));
   });
 }

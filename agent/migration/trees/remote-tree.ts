@@ -141,10 +141,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return this.record.outerPids?.[pid] ?? pid;
   }
 
-  /** The tree's credentials according to the record. Null for root; undefined if the record has no owner. */
-  get user(): UserCredentials__Output | null | undefined {
+  /** The tree's credentials according to the record. Undefined if the record has no owner. */
+  get user(): UserCredentials__Output | 'root' | undefined {
     const { owner } = this.record;
-    return owner?.kind === 'root' ? null : owner?.credentials;
+    return owner?.kind === 'root' ? 'root' : owner?.credentials;
   }
 
   /**

@@ -80,10 +80,10 @@ export function foreignSandboxOf(
 
 /**
  * Returns why these processes of root cannot use a file server from another node. Returns an empty string if
- * they can, or if `user` is an ordinary user. A null `user` means root.
+ * they can, or if `user` is an ordinary user.
  */
-export function whyRootCannotUseHomefs(outerPids: readonly number[], user: FileUser | null): string {
-  const statuses = user === null ? outerPids.flatMap((outerPid) => readStatusText(outerPid) ?? []) : [];
+export function whyRootCannotUseHomefs(outerPids: readonly number[], user: FileUser | 'root'): string {
+  const statuses = user === 'root' ? outerPids.flatMap((outerPid) => readStatusText(outerPid) ?? []) : [];
   return rootHomefsRefusalReason(statuses, readStatusText(process.pid) ?? '') ?? '';
 }
 

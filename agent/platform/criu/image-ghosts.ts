@@ -46,12 +46,12 @@ const FALLBACK_DIRECTORY = '/var/tmp/';
  * @returns a refusal if the user may not read a ghost's contents. An open descriptor does not prove read
  *   access, because any user can open any file with O_PATH.
  */
-export async function renameGhosts(directory: string, user: FileUser | null): Promise<Refusal | undefined> {
+export async function renameGhosts(directory: string, user: FileUser | 'root'): Promise<Refusal | undefined> {
   const remaps = join(directory, REMAPS);
   const ghosts = existsSync(remaps) ? ghostsIn(readImage(remaps)) : new Map<number, number>();
   if (ghosts.size === 0) return undefined;
   for (const [file, ghost] of ghosts)
-    if (user !== null && !(await chownGhost(user, join(directory, `ghost-file-${ghost.toString(16)}.img`))))
+    if (user !== 'root' && !(await chownGhost(user, join(directory, `ghost-file-${ghost.toString(16)}.img`))))
       return unreadableReason(nameOf(file, readImage(join(directory, FILES))));
   const nonce = randomBytes(8).toString('hex');
   changeImage(directory, FILES, (image) => withNewNames(image, ghosts, nonce));

@@ -27,11 +27,11 @@ export function readPrivilegedScheduling(
   {
     processes,
     user,
-  }: { readonly processes: readonly ListedProcess[]; readonly user: { readonly uid: number } | null },
+  }: { readonly processes: readonly ListedProcess[]; readonly user: { readonly uid: number } | 'root' },
   isGuest: boolean,
   directory: string,
 ): ThreadScheduling__Output[] {
-  if (user === null) return []; // root's CRIU restores the attributes itself
+  if (user === 'root') return []; // root's CRIU restores the attributes itself
   return processes.flatMap(({ outerPid, stat: { startTicks } }) => {
     const oomScore = Number(attempt(() => readProcFile(`/proc/${outerPid}/oom_score_adj`)) ?? 0);
     return listTasks(outerPid).flatMap((outerTid) => {

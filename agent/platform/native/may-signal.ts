@@ -59,14 +59,14 @@ export async function checkSignalPermission(
  * the PID passes to another process or the process gains privileges. This check therefore applies to the tree
  * that is finally acted on.
  *
- * @param user the credentials of the tree; null for root
+ * @param user the credentials of the tree
  * @throws {RefusalError} if the actor is another user
  */
 export function assertTreeOwner(
   actor: Actor__Output | null,
   pid: number,
-  user: { readonly uid: number } | null,
+  user: { readonly uid: number } | 'root',
 ): void {
-  if (actor === null || (actor.uid !== 0 && actor.uid !== user?.uid))
+  if (actor === null || (actor.uid !== 0 && (user === 'root' || actor.uid !== user.uid)))
     throw new RefusalError(refusal('process-not-permitted', { pid }));
 }

@@ -126,17 +126,17 @@ export class UserFiles {
   }
 
   /**
-   * Looks up paths with the credentials of `user` (null for root). The directory `root` acts as /, and
+   * Looks up paths with the credentials of `user`. The directory `root` acts as /, and
    * symbolic links cannot escape from that directory. An entry is undefined if the lookup fails. Rejects if a
    * file system does not respond.
    */
   find(
-    user: FileUser | null,
+    user: FileUser | 'root',
     root: string,
     paths: readonly string[],
     withHead = false,
   ): Promise<(FoundFile | undefined)[]> {
-    return this.lookUp({ user: user ?? ROOT, root: root || '/', paths, withHead });
+    return this.lookUp({ user: user === 'root' ? ROOT : user, root: root || '/', paths, withHead });
   }
 
   /**

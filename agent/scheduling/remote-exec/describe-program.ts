@@ -2,6 +2,7 @@
 // on the home node, and inspects the krgrun process that is about to execute the program. Only state that
 // survives `execve` matters, so krgrun's memory and its close-on-exec descriptor are ignored.
 import {
+  toOwnerFields,
   ok,
   refusal,
   refuse,
@@ -49,10 +50,10 @@ import { subordinateGroupReason } from '../../platform/linux/subordinate-ids';
 export interface LaunchFacts extends LaunchPlan {
   readonly process: NodeProcess;
   /**
-   * The user's credentials, or null for root. They are read once and compared with the caller's, because the
+   * The user's credentials. They are read once and compared with the caller's, because the
    * process can execute a setuid program at any time while another process holds the connection.
    */
-  readonly user: UserCredentials__Output | null;
+  readonly user: UserCredentials__Output | 'root';
   /** The descriptors that hold file locks, which stay open on the home node. */
   readonly keptFds: readonly number[];
 }
@@ -117,13 +118,13 @@ function readCallerUser({ pid, outerPid }: NodeProcess, caller: Caller): Result<
   if (status === undefined) return refuse('launch-canceled', { pid });
   const { user } = treeUser([status]);
   const obstacle =
-    callerMismatchReason(status, caller) ?? (user === null ? undefined : subordinateGroupReason(user));
+    callerMismatchReason(status, caller) ?? (user === 'root' ? undefined : subordinateGroupReason(user));
   return obstacle === undefined ? ok(user) : refused(obstacle);
 }
 
 /** Returns the credentials with which the agent looks up the files of a program. */
 export function fileUserOf({ user, process }: LaunchFacts): FileUser {
-  return user ?? readFileCredentials(process.outerPid);
+  return user === 'root' ? readFileCredentials(process.outerPid) : user;
 }
 
 // Any child, even a zombie, prevents remote exec, because the child would have to move too.
@@ -238,8 +239,7 @@ export async function describeLaunch(
         executed.map((path) => ({ path, use: 'executed', procPath: path })),
       )),
     ],
-    user: facts.user,
-    isRoot: facts.user === null,
+    ...toOwnerFields(facts.user),
     hardLimits: readHardLimits([process], toOwner(facts.user)),
     homefsObstacle: whyRootCannotUseHomefs([outerPid], facts.user),
     rssBytes: stat.rssBytes,

@@ -12,9 +12,16 @@ export const HARMLESS_CAPABILITIES = 1n << 35n;
 /** The credentials that determine file access. */
 export type FileUser = Omit<UserCredentials__Output, 'bounding'>;
 
+const NOBODY = { uid: 65_534, gid: 65_534, groups: [], bounding: 0 };
+
+/** Returns the IDs with which a helper acts for `user`. */
+export function idsOf(user: FileUser | 'root'): FileUser {
+  return user === 'root' ? { uid: 0, gid: 0, groups: [] } : user;
+}
+
 export interface TreeUser {
-  /** The credentials that all processes of the tree share. Null for root, or if the credentials differ. */
-  readonly user: UserCredentials__Output | null;
+  /** The credentials that all processes of the tree share. Those of nobody if the credentials differ. */
+  readonly user: UserCredentials__Output | 'root';
   /**
    * Set if the tree does not have the plain credentials of one user, for example because a shell has started
    * a setuid program.
@@ -24,10 +31,10 @@ export interface TreeUser {
 
 /** Determines the user of a process tree from the /proc/PID/status texts of its processes. */
 export function treeUser(statuses: readonly string[]): TreeUser {
-  if (statuses.every((status) => statusNumbers(status, 'Uid')[0] === 0)) return { user: null };
+  if (statuses.every((status) => statusNumbers(status, 'Uid')[0] === 0)) return { user: 'root' };
   const [user, ...others] = statuses.map(credentialsOf);
   if (user === undefined || others.some((other) => JSON.stringify(other) !== JSON.stringify(user)))
-    return { user: null, reason: refusal('mixed-credentials') };
+    return { user: NOBODY, reason: refusal('mixed-credentials') };
   if (statuses.some(hasCapabilities)) return { user, reason: refusal('extra-linux-capabilities') };
   const noNewPrivs = statuses.every((status) => statusField(status, 'NoNewPrivs') === '1');
   return { user: noNewPrivs ? { ...user, noNewPrivs } : user };
@@ -35,7 +42,7 @@ export function treeUser(statuses: readonly string[]): TreeUser {
 
 /** Converts the `user` that this node has read from its own kernel. Use `ownerOf` for any other source. */
 export function toOwner(user: TreeUser['user']): Owner {
-  return user === null ? { kind: 'root' } : { kind: 'user', credentials: user };
+  return user === 'root' ? { kind: 'root' } : { kind: 'user', credentials: user };
 }
 
 /** Returns the capability bounding set in the text of /proc/PID/status. */

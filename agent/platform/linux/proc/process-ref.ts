@@ -68,7 +68,8 @@ export function isUnchanged(ref: ProcessRef): boolean {
   const { user, reason } = treeUser([readStatusText(outerPid) ?? '']);
   return (
     reason === undefined &&
-    user?.uid === uid &&
+    user !== 'root' &&
+    user.uid === uid &&
     (!isNonDumpable(outerPid, uid) || wasStartedByUser(outerPid, uid)) &&
     hasPid(ref)
   );

@@ -17,7 +17,7 @@ beforeEach(() => {
 afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
 
 test('creates the copy in a root-only directory, hard-links the memory and copies the other images', async () => {
-  const copy = await copyImages(checkpointDir, null);
+  const copy = await copyImages(checkpointDir, 'root');
   if (!copy.ok) throw new Error(copy.error.message);
   expect(statSync(dirname(copy.value)).mode & 0o777).toBe(0o700);
   const inodes = (name: string): number[] =>
@@ -29,6 +29,6 @@ test('creates the copy in a root-only directory, hard-links the memory and copie
 
 test('removes a partial copy after a failure', async () => {
   writeFileSync(join(checkpointDir, 'remap-fpath.img'), 'this is no image');
-  await expect(copyImages(checkpointDir, null)).rejects.toThrow();
+  await expect(copyImages(checkpointDir, 'root')).rejects.toThrow();
   expect(readdirSync(tempDir)).toEqual(['v1']);
 });

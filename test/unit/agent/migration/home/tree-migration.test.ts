@@ -26,7 +26,11 @@ const DUMP_REPLY: DumpReply__Output = {
 const REPLIES: Readonly<Record<string, object>> = {
   Describe: {
     refusal: null,
-    description: { processes: MEMBERS, sockets: [], isRoot: true } as unknown as TreeDescription__Output,
+    description: {
+      processes: MEMBERS,
+      sockets: [],
+      user: { uid: 1000, gid: 1000, groups: [] },
+    } as unknown as TreeDescription__Output,
   },
   Prepare: { refusal: null, data: null },
   Dump: DUMP_REPLY,

@@ -56,7 +56,7 @@ test('treats a file as restricted if the user lacks the access for which root op
     openFd(5, '/own', WRITE),
   ];
   expect([...(await findRestrictedFiles(files, user, open))]).toEqual(['7:1', '7:4']);
-  expect([...(await findRestrictedFiles(files, null, open))]).toEqual([]);
+  expect([...(await findRestrictedFiles(files, 'root', open))]).toEqual([]);
   const renamed = openFd(0, '/var/spool/job (deleted)', READ);
-  expect([...(await findRestrictedFiles(files, null, [...open, renamed]))]).toEqual(['7:0']);
+  expect([...(await findRestrictedFiles(files, 'root', [...open, renamed]))]).toEqual(['7:0']);
 });

@@ -73,7 +73,7 @@ const readGhost = (id: string): Buffer => readFileSync(join(directory, `ghost-fi
 
 test('gives each ghost an unpredictable name in a directory where other users cannot replace it', async () => {
   writeImages(['/home/a/kept', '/home/a/dir', '/dev/shm/x', '/tmp/a/b'], [0, 0, 0o040777]);
-  expect(await renameGhosts(directory, null)).toBeUndefined();
+  expect(await renameGhosts(directory, 'root')).toBeUndefined();
   const first = readNames();
   expect(first).toEqual([
     '/home/a/kept',
@@ -81,7 +81,7 @@ test('gives each ghost an unpredictable name in a directory where other users ca
     expect.stringMatching(/^\/dev\/shm\/krg-[0-9a-f]{16}-17$/),
     expect.stringMatching(/^\/tmp\/krg-[0-9a-f]{16}-18$/),
   ]);
-  await renameGhosts(directory, null);
+  await renameGhosts(directory, 'root');
   expect(readNames()[1]).not.toBe(first[1]); // the same images can be restored again
 });
 

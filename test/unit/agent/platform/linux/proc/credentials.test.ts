@@ -23,7 +23,10 @@ const procStatus = ({
     '',
   ].join('\n');
 };
-const MIXED_CREDENTIALS = { user: null, reason: refusalLike('mixed-credentials') };
+const MIXED_CREDENTIALS = {
+  user: { uid: 65_534, gid: 65_534, groups: [], bounding: 0 },
+  reason: refusalLike('mixed-credentials'),
+};
 const FULL_BOUNDING_SET = 0x1ffffffffff;
 const EXTRA_CAPABILITIES_REASON = refusalLike('extra-linux-capabilities');
 
@@ -38,7 +41,7 @@ test('returns the user and groups if all processes have the same credentials', (
 
 test("treats a tree as root's if every process has the real UID 0, and refuses mixed credentials", () => {
   const root = procStatus({ uid: '0 0 0 0', gid: '0 0 0 0', capabilities: 0x1ffffffffffn });
-  expect(treeUser([root, procStatus({ uid: '0 1000 0 1000' })])).toEqual({ user: null });
+  expect(treeUser([root, procStatus({ uid: '0 1000 0 1000' })])).toEqual({ user: 'root' });
   expect(treeUser([procStatus(), root])).toEqual(MIXED_CREDENTIALS);
   expect(treeUser([procStatus({ uid: '1000 0 0 0' })])).toEqual(MIXED_CREDENTIALS); // a setuid program
   expect(treeUser([procStatus({ gid: '100 43 43 43' })])).toEqual(MIXED_CREDENTIALS);
