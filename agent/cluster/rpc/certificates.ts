@@ -41,6 +41,13 @@ const AUTHORITY_VALIDITY_DAYS = 3653;
 /** Limits the usefulness of a leaked key to one year. */
 const NODE_VALIDITY_DAYS = 365;
 
+/**
+ * The X.509 library must see no other text from a peer: its pattern for PEM headers takes exponential time, and
+ * its ASN.1 parser takes quadratic time. krg's requests have about 300 characters.
+ */
+const SIGNING_REQUEST_PEM =
+  /^-----BEGIN CERTIFICATE REQUEST-----\n[A-Za-z0-9+/=\n]{1,2048}-----END CERTIFICATE REQUEST-----\n?$/;
+
 const KEY_ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256' } as const;
 const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' } as const;
 
@@ -121,6 +128,7 @@ export async function certifyNode(
 export async function parseSigningRequest(
   requestPem: string,
 ): Promise<{ readonly key: webcrypto.CryptoKey; readonly spki: Buffer } | undefined> {
+  if (!SIGNING_REQUEST_PEM.test(requestPem)) return undefined;
   try {
     const request = new x509.Pkcs10CertificateRequest(requestPem);
     if (!(await request.verify(webcrypto))) return undefined;
