@@ -166,11 +166,13 @@ export function incompleteDumpRefusal(pid: number, directory: string): Refusal |
 }
 
 function readLog(directory: string, step: 'dump' | 'restore'): string {
+  return readLogFile(join(directory, step === 'dump' ? DUMP_LOG : RESTORE_LOG));
+}
+
+/** Returns at most `MAX_LOG_BYTES` from the start of a CRIU log, or an empty string if the log is missing. */
+export function readLogFile(path: string): string {
   try {
-    const file = openSync(
-      join(directory, step === 'dump' ? DUMP_LOG : RESTORE_LOG),
-      constants.O_RDONLY | constants.O_NOFOLLOW,
-    );
+    const file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW);
     try {
       const head = Buffer.allocUnsafe(Math.min(fstatSync(file).size, MAX_LOG_BYTES));
       return head.toString('latin1', 0, readSync(file, head));

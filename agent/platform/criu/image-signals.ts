@@ -10,6 +10,7 @@ const THREAD = 5; // core_entry.thread_core
 const SHARED_SIGNALS = [PROCESS, 10, 1, 1]; // signals_s.signals.siginfo
 const THREAD_SIGNALS = [THREAD, 9, 1, 1]; // signals_p.signals.siginfo
 const ACTIONS = [PROCESS, 15]; // one entry per signal, except SIGKILL and SIGSTOP
+const MAX_SIGNAL = 64;
 const UNCATCHABLE_SIGNALS = [9, 19];
 const ACTION_HANDLER = 1;
 const ACTION_FLAGS = 2;
@@ -64,7 +65,17 @@ export function pendingSignals(core: Buffer): number[] {
 
 // si_signo is the first field of a siginfo.
 function signalNumbersAt(core: Buffer, path: readonly number[]): number[] {
-  return messagesAt(core, path).map((siginfo) => siginfo.readInt32LE(0));
+  return messagesAt(core, path)
+    .map((siginfo) => siginfo.readInt32LE(0))
+    .filter(isSignalNumber);
+}
+
+/**
+ * Whether a number from an image names a signal. Check before shifting a signal mask by the number, because
+ * a large shift would create a `bigint` of up to 128 MiB.
+ */
+export function isSignalNumber(number: number): boolean {
+  return number >= 1 && number <= MAX_SIGNAL;
 }
 
 /**

@@ -2,6 +2,7 @@
 // and timers that send signals (timer.proto).
 import { constants } from 'node:os';
 import { changeEntries, changeField, changeImage, messagesAt, numberIn, withFields } from './image-format';
+import { isSignalNumber } from './image-signals';
 
 const FILES = 'files.img';
 const TIMER = 12; // field of file_entry
@@ -60,6 +61,7 @@ export function rearmTimers(directory: string, tid: number, lateSignals: bigint)
 export function withDueTimers(image: Buffer, lateSignals: bigint): Buffer {
   let unmatched = lateSignals;
   const makeDue = (timer: Buffer, signal: number, parts: readonly number[]): Buffer => {
+    if (!isSignalNumber(signal)) return timer; // the kernel accepts any number with SIGEV_NONE
     const bit = 1n << BigInt(signal - 1);
     if ((unmatched & bit) === 0n || parts.some((part) => numberIn(timer, part) !== 0)) return timer;
     unmatched &= ~bit;

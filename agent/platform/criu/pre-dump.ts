@@ -1,7 +1,7 @@
 // Builds the request for CRIU's pre-dump and reads the results. A pre-dump is one round of pre-copy: CRIU
 // copies the memory of a process tree that continues to run, to shorten the downtime of the migration. See
 // docs/design/memory-transfer.md.
-import { existsSync, readFileSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   CGROUPS_IGNORED,
@@ -11,7 +11,8 @@ import {
   PRE_DUMP_MODE_READ,
   PRE_DUMP_MODE_SPLICE,
 } from './rpc';
-import { bytesIn, entriesOf, numberIn } from './image-format';
+import { readLogFile } from './criu';
+import { bytesIn, entriesOf, numberIn, readImage } from './image-format';
 import type { Owner } from '../../../proto';
 
 const PREDUMP_LOG = 'pre-dump.log';
@@ -65,8 +66,7 @@ export function preDumpRequest({ pid, directory, freezeCgroup, previous, owner }
 
 /** Returns CRIU's log of a round, or an empty string if CRIU did not create the log. */
 export function preDumpLog(directory: string): string {
-  const file = join(directory, PREDUMP_LOG);
-  return existsSync(file) ? readFileSync(file, 'latin1') : '';
+  return readLogFile(join(directory, PREDUMP_LOG));
 }
 
 /**
@@ -83,7 +83,7 @@ export function hasReleasedProcesses(directory: string): boolean {
  */
 export function readDumpedBytes(directory: string): number | undefined {
   const file = join(directory, STATS);
-  return existsSync(file) ? dumpedBytesOf(readFileSync(file)) : undefined;
+  return existsSync(file) ? dumpedBytesOf(readImage(file)) : undefined;
 }
 
 /** Returns the bytes of private and shared memory written, given the contents of CRIU's stats-dump image. */
