@@ -4,29 +4,47 @@
 
 const REPLACEMENT_CHARACTER = '\ufffd'; // Node.js decodes invalid bytes to this character
 const ESCAPED_BYTE = /[\udc80-\udcff]/u;
-const ESCAPED_BYTE_CAPTURE = /([\udc80-\udcff])/u;
-const CONTINUATION_BYTE = '[\\x80-\\xbf]';
-// Matches a run of valid multi-byte UTF-8 sequences (RFC 3629, section 4), or else a single invalid byte.
-const NON_ASCII_RUN = new RegExp(
-  [
-    `(?:[\\xc2-\\xdf]${CONTINUATION_BYTE}|\\xe0[\\xa0-\\xbf]${CONTINUATION_BYTE}|[\\xe1-\\xec\\xee\\xef]${CONTINUATION_BYTE}{2}|\\xed[\\x80-\\x9f]${CONTINUATION_BYTE}`,
-    `\\xf0[\\x90-\\xbf]${CONTINUATION_BYTE}{2}|[\\xf1-\\xf3]${CONTINUATION_BYTE}{3}|\\xf4[\\x80-\\x8f]${CONTINUATION_BYTE}{2})+`,
-    '[\\x80-\\xff]',
-  ].join('|'),
-  'g',
-);
+const ESCAPE_BASE = 0xdc00;
 
-/** Decodes UTF-8, escaping each invalid byte as a lone surrogate. */
+function sequenceLength(codePoint: number): number {
+  if (codePoint < 0x800) return codePoint < 0x80 ? 1 : 2;
+  return codePoint < 0x10000 ? 3 : 4;
+}
+
+// Decodes the UTF-8 sequence at `offset` (RFC 3629, section 3). Returns -1 if the sequence is invalid.
+function codePointAt(bytes: Buffer, offset: number): number {
+  const lead = bytes[offset] ?? 0;
+  if (lead < 0x80) return lead;
+  const length = Math.clz32(~lead << 24); // the number of leading one bits
+  if (length < 2 || length > 4) return -1;
+  let codePoint = lead & (0x7f >> length);
+  for (let index = 1; index < length; index++) {
+    const next = bytes[offset + index] ?? 0;
+    if (next >> 6 !== 2) return -1;
+    codePoint = (codePoint << 6) | (next & 0x3f);
+  }
+  const isSurrogate = codePoint >> 11 === 0xd800 >> 11;
+  return codePoint > 0x10ffff || isSurrogate || sequenceLength(codePoint) !== length ? -1 : codePoint;
+}
+
+/**
+ * Decodes UTF-8, escaping each invalid byte as a lone surrogate. Creates no object per invalid byte, because
+ * another node can send millions of those bytes in one message.
+ */
 export function textOf(bytes: Buffer): string {
   const text = bytes.toString('utf8');
   if (!text.includes(REPLACEMENT_CHARACTER)) return text;
-  return bytes
-    .toString('latin1')
-    .replace(NON_ASCII_RUN, (part) =>
-      part.length > 1
-        ? Buffer.from(part, 'latin1').toString('utf8')
-        : String.fromCharCode(0xdc00 + part.charCodeAt(0)),
-    );
+  const units = new Uint16Array(bytes.length);
+  let count = 0;
+  for (let offset = 0; offset < bytes.length;) {
+    const codePoint = codePointAt(bytes, offset);
+    if (codePoint > 0xffff) {
+      units[count++] = 0xd800 + ((codePoint - 0x10000) >> 10);
+      units[count++] = 0xdc00 + (codePoint & 0x3ff);
+    } else units[count++] = codePoint < 0 ? ESCAPE_BASE + (bytes[offset] ?? 0) : codePoint;
+    offset += codePoint < 0 ? 1 : sequenceLength(codePoint);
+  }
+  return Buffer.from(units.buffer, 0, 2 * count).toString('utf16le');
 }
 
 /** Returns true if the text contains no escaped bytes, and so can be passed to any program or message. */
@@ -36,11 +54,17 @@ export function isValidUtf8(text: string): boolean {
 
 /** Encodes a text as UTF-8, turning escaped bytes back into the original bytes. The inverse of `textOf`. */
 export function bytesOf(text: string): Buffer {
-  if (isValidUtf8(text)) return Buffer.from(text);
-  const parts = text.split(ESCAPED_BYTE_CAPTURE);
-  return Buffer.concat(
-    parts.map((part, index) =>
-      index % 2 === 0 ? Buffer.from(part) : Buffer.of(part.charCodeAt(0) - 0xdc00),
-    ),
-  );
+  const bytes = Buffer.from(text);
+  if (isValidUtf8(text)) return bytes;
+  // Node.js has encoded each lone surrogate as three bytes. Compacts the buffer in place.
+  let [from, to] = [0, 0];
+  for (let index = 0; index < text.length; index++) {
+    const codePoint = text.codePointAt(index) ?? 0;
+    const end = from + sequenceLength(codePoint);
+    if (codePoint >> 7 === (ESCAPE_BASE + 0x80) >> 7) bytes[to++] = codePoint - ESCAPE_BASE;
+    else while (from < end) bytes[to++] = bytes[from++] ?? 0;
+    from = end;
+    if (codePoint > 0xffff) index++;
+  }
+  return bytes.subarray(0, to);
 }
