@@ -69,7 +69,7 @@ const unsigned char *ring_span(const struct ring *ring, size_t offset, size_t *s
     if (at >= ring->capacity) at -= ring->capacity;
     size_t contiguous = ring->capacity - at;
     *size = rest < contiguous ? rest : contiguous;
-    return ring->data + at;
+    return ring->data == NULL ? NULL : ring->data + at; /* C forbids adding even 0 to a null pointer */
 }
 
 void ring_append(struct ring *ring, const void *data, size_t size) {

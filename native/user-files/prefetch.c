@@ -25,15 +25,15 @@ enum { READERS = 16, CHUNK_BYTES = 1 << 20 };
 static int root_fd;
 static pthread_mutex_t input_lock = PTHREAD_MUTEX_INITIALIZER;
 
-static void prefetch_range(const char *path, off_t at, off_t end, char *buffer) {
+static void prefetch_range(const char *path, off_t at, off_t length, char *buffer) {
     struct open_how how = {.flags = O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
                            .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
     struct stat file_stat;
     int file = (int)syscall(SYS_openat2, root_fd, path, &how, sizeof how);
     if (file < 0) return;
-    if (fstat(file, &file_stat) != 0 || !S_ISREG(file_stat.st_mode)) end = at;
-    for (ssize_t count; at < end; at += count) {
-        size_t wanted = end - at < CHUNK_BYTES ? (size_t)(end - at) : CHUNK_BYTES;
+    if (fstat(file, &file_stat) != 0 || !S_ISREG(file_stat.st_mode)) length = 0;
+    for (ssize_t count; length > 0; at += count, length -= count) {
+        size_t wanted = length < CHUNK_BYTES ? (size_t)length : CHUNK_BYTES;
         if ((count = pread(file, buffer, wanted, at)) <= 0) break;
     }
     close(file);
@@ -52,7 +52,7 @@ static void *run_prefetch_thread(void *unused) {
                          : NULL;
         pthread_mutex_unlock(&input_lock);
         if (path == NULL) break;
-        prefetch_range(path, at, at + length, buffer);
+        prefetch_range(path, at, length, buffer);
         free(path);
     }
     free(buffer);
