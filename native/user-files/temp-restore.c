@@ -51,6 +51,7 @@ static bool next_file(struct span *span, struct file *file) {
     size_t name_bytes = file->entry.name_bytes;
     const char *name = span->at + sizeof file->entry;
     if (name_bytes >= PATH_MAX || name_bytes > left || file->entry.bytes > left - name_bytes ||
+        memchr(name, '\0', name_bytes) != NULL ||
         (file->name = strndup(name, name_bytes)) == NULL) /* never freed; this process is short-lived */
         die(EXIT_REFUSED, "the archive of temporary files is corrupt");
     file->contents = (struct span){name + name_bytes, name + name_bytes + file->entry.bytes};
