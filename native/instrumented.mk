@@ -14,7 +14,7 @@ sanitized: all
 	$(MAKE) BUILD=build/sanitized VARIANT=sanitized sanitized-programs fuzz-targets
 	cp -a $(UNSANITIZED_FILES) build/sanitized/
 fuzzers:
-	$(MAKE) BUILD=build/fuzzers VARIANT=fuzzers CC=clang fuzz-targets
+	$(MAKE) BUILD=build/fuzzers VARIANT=fuzzers CC=clang fuzz-targets build/fuzzers/node-bridge
 sanitized-programs: $(foreach p,$(filter-out $(UNSANITIZED_PROGRAMS),$(PROGRAMS)),$(call name,$(p)))
 .PHONY: sanitized fuzzers sanitized-programs fuzz-targets
 
@@ -33,6 +33,9 @@ FUZZ_MAIN := $(BUILD)/test/replay.o $(BUILD)/test/sanitizer-reports.o
 else
 CFLAGS += -fsanitize=fuzzer-no-link -fprofile-instr-generate -fcoverage-mapping
 LDFLAGS += -fsanitize=fuzzer
+$(BUILD)/node-bridge: $(FUZZ)/node-bridge.c
+	@mkdir -p $(@D)
+	$(CC) -D_GNU_SOURCE -O1 -fsanitize=fuzzer -o $@ $<
 endif
 
 $(BUILD)/test/%.o: $(FUZZ)/%.c Makefile instrumented.mk | $(BUILD)/control.pb-c.h

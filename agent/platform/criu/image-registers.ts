@@ -40,7 +40,9 @@ export function withRegisters(image: Buffer, change: RegisterPatch): Buffer {
 }
 
 function changeRegisters(entry: Buffer, change: RegisterPatch): Buffer {
-  const values = new Map(fieldsOf(entry).map((field) => [field.number, field.value]));
+  const values = new Map(
+    fieldsOf(entry).map(({ number, value }) => [number, typeof value === 'bigint' ? value : 0n]),
+  );
   const registers = Object.fromEntries(
     NAMES.map(([name, number]) => [name, values.get(number) ?? 0n]),
   ) as unknown as Registers;

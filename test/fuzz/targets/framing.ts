@@ -1,0 +1,79 @@
+// Fuzzes the splitting of byte streams into gRPC messages and relay frames, and the routing of relay frames.
+// The result must not depend on how the stream is divided into chunks. A frame that passes the check for a
+// shim or a deputy must be safe to route, and must name only the sender's own process.
+//
+// Covers: agent/cluster/rpc/grpc-framing.ts agent/platform/native/frames.ts
+// Explores: agent/migration/trees/relay-window.ts
+import assert from 'node:assert/strict';
+import { MessageSplitter } from '../../../agent/cluster/rpc/grpc-framing';
+import { isAllowedFromShim } from '../../../agent/migration/trees/relay-window';
+import {
+  encodeFrame,
+  FRAME,
+  FrameReader,
+  isAllowedFromDeputy,
+  isEndToEnd,
+  readExit,
+  readJoin,
+  readRefused,
+  routeOf,
+  type ReceivedFrame,
+} from '../../../agent/platform/native/frames';
+import { FuzzInput, unlessRejected, type FuzzTarget } from '../input';
+
+const [PID, CHANNEL] = [1, 1];
+const MAX_MESSAGE_BYTES = 1000;
+const TRUNCATED = /^RangeError.*(out of range|outside buffer)/; // the relay's socket then closes
+
+function chunksOf(stream: Buffer, size: number): Buffer[] {
+  return Array.from({ length: Math.ceil(stream.length / size) }, (_, index) =>
+    stream.subarray(index * size, (index + 1) * size),
+  );
+}
+
+function splitMessages(chunks: readonly Buffer[]): Buffer[] | undefined {
+  const splitter = new MessageSplitter(MAX_MESSAGE_BYTES);
+  return unlessRejected(/^Error: Received/, () => chunks.flatMap((chunk) => splitter.write(chunk)));
+}
+
+function playMessages(input: FuzzInput, chunkBytes: number): void {
+  const stream = input.rest();
+  const messages = splitMessages(chunksOf(stream, chunkBytes));
+  assert.deepEqual(messages, splitMessages([stream]));
+  for (const message of messages ?? []) assert(message[0] === 0 && message.length <= 5 + MAX_MESSAGE_BYTES);
+  const joined = Buffer.concat(messages ?? []);
+  assert(joined.equals(stream.subarray(0, joined.length)));
+}
+
+function splitFrames(chunks: readonly Buffer[]): ReceivedFrame[] | undefined {
+  const reader = new FrameReader();
+  return unlessRejected(/has invalid length/, () => chunks.flatMap((chunk) => reader.push(chunk)));
+}
+
+function checkFrame(frame: ReceivedFrame): void {
+  const { type, payload, routingPrefix } = frame;
+  if (isEndToEnd(frame) && isAllowedFromShim(routingPrefix, [PID])) {
+    const route = routeOf(routingPrefix);
+    assert.deepEqual(route, routeOf(frame));
+    if (route !== 'all' && 'pid' in route) assert.equal(readExit(frame).pid, PID);
+  }
+  if (isAllowedFromDeputy(frame, PID, (channel) => channel === CHANNEL) && type !== FRAME.hello)
+    assert(isEndToEnd(frame) && (payload.readUInt16LE(0) === CHANNEL || payload.readUInt32LE(4) === PID));
+  unlessRejected(TRUNCATED, () => [readRefused(frame), readJoin(frame)]);
+}
+
+function playFrames(input: FuzzInput, chunkBytes: number): void {
+  const stream = Buffer.concat([...input.list(() => encodeFrame(input.byte(), input.bytes())), input.rest()]);
+  const encode = (frames: readonly ReceivedFrame[] | undefined): Buffer | undefined =>
+    frames && Buffer.concat(frames.map(({ type, payload }) => encodeFrame(type, payload)));
+  const frames = splitFrames(chunksOf(stream, chunkBytes));
+  const joined = encode(frames);
+  assert.deepEqual(joined, encode(splitFrames([stream])));
+  assert(joined?.equals(stream.subarray(0, joined.length)) ?? true);
+  frames?.forEach(checkFrame);
+}
+
+export const fuzz: FuzzTarget = (data) => {
+  const input = new FuzzInput(data, ['\x01\0', '\x01\0\0\0', '\0\0', 'x'.repeat(300)]);
+  input.pick([playMessages, playFrames])(input, 1 + input.byte());
+};
