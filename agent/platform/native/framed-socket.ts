@@ -2,16 +2,13 @@
 // forwarded without copying.
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import { encodeFrame, FrameReader, type ReceivedFrame } from './frames';
+import { encodeFrame, FRAME, FrameReader, type ReceivedFrame } from './frames';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 // `send` signals backpressure above this many buffered bytes. The value is far above the socket's own
 // high-water mark, so that a sender is not paused and resumed for every frame.
 const HIGH_WATER_BYTES = 1 << 18;
-// A frame of this size is probably followed by more. Such frames are sent together, at the end of the current
-// turn of the event loop or with the next smaller frame, so that the receiver wakes up less often.
-const MIN_BATCHED_BYTES = 1 << 15;
 
 interface FramedEvents {
   frame: [ReceivedFrame];
@@ -47,20 +44,19 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   }
 
   /**
-   * Sends a received frame unchanged. Returns false if the caller should wait for 'drain'.
+   * Sends a received frame unchanged. Returns false if the caller should wait for 'drain'. DATA frames are
+   * sent together, at the end of this turn of the event loop or with the next other frame, so that the receiver
+   * wakes up less often.
    *
    * @param onSent called when the frame has left this process's memory, unless the socket is already closed
    */
-  forward({ pieces }: ReceivedFrame, onSent?: () => void): boolean {
+  forward({ type, pieces }: ReceivedFrame, onSent?: () => void): boolean {
     if (!this.socket.writable) return true; // a closed socket would never emit 'drain'
     if (this.socket.writableCorked === 0) this.socket.cork(); // one system call for all pieces
-    let bytes = 0;
-    for (const [index, piece] of pieces.entries()) {
-      bytes += piece.length;
+    for (const [index, piece] of pieces.entries())
       this.socket.write(piece, index === pieces.length - 1 ? onSent : undefined);
-    }
-    if (bytes < MIN_BATCHED_BYTES) this.flush();
-    else this.batchEnd ??= setImmediate(() => this.flush());
+    if (type === FRAME.data) this.batchEnd ??= setImmediate(() => this.flush());
+    else this.flush();
     return this.isBelowHighWater;
   }
 
