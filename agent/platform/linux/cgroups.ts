@@ -16,7 +16,9 @@ import {
   watch,
   writeFileSync,
 } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { bytesOf, isValidUtf8 } from '../../../proto/byte-text';
 import { homeNode } from '../../../proto/pid';
@@ -32,6 +34,7 @@ import {
 import { attempt, findCgroup2Mount, readCgroupPath, readStat } from './proc/proc';
 import { hasPid, identifyProcesses, type StartedProcess } from './proc/process-ref';
 
+const WARM_UP_TIMEOUT_MS = 50; // Node.js's thread pool may be busy with a slow disk
 // A thread in uninterruptible sleep can delay a freeze. A freeze or a kill fails after this timeout.
 const FREEZE_TIMEOUT_MS = 5000;
 const LENT_FREEZER_GID = 65_534; // nogroup; the group has no write access to cgroup.freeze
@@ -46,6 +49,7 @@ const SHARED_LEVELS_PATTERN = /(?<=\/)@[^/]*\//g;
  * absolute directory.
  */
 export class Cgroups {
+  private warmingUp: Promise<void> | undefined;
   private readonly mount: string;
   /**
    * The known capability record cgroups outside MOUNT/krg. A path is added when the agent creates the cgroup
@@ -147,6 +151,20 @@ export class Cgroups {
     // The shim may have frozen the previous cgroup when the guest's lease expired (native/shim/lease.c).
     if (guest !== undefined && previousPath !== undefined) Cgroups.copyFreezeState(path, previousPath);
     Cgroups.tryAdd(path, process);
+  }
+
+  /**
+   * Makes the next move of a process fast, if that move follows immediately. Of several moves in quick
+   * succession, only the first waits for an RCU grace period, which takes about 10 ms. This method takes that
+   * wait off the main thread, by moving the agent into the agent's own cgroup. Never rejects.
+   */
+  warmUp(): Promise<void> {
+    const path = this.warmingUp === undefined ? this.pathOf(process.pid) : undefined;
+    if (path !== undefined)
+      this.warmingUp = writeFile(cgroupFile(path, 'cgroup.procs'), String(process.pid))
+        .catch(() => undefined)
+        .finally(() => (this.warmingUp = undefined));
+    return Promise.race([this.warmingUp, pause(WARM_UP_TIMEOUT_MS, undefined, { ref: false })]);
   }
 
   /**

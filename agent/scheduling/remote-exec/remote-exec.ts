@@ -147,7 +147,6 @@ export class RemoteExec {
     appendReleases: (() => void)[],
   ): Promise<Refusal | undefined> {
     if (!launch.client.isConnected) return clientGoneRefusal(launch);
-    this.agent.peers.dialRelayEarly(launch.target.id, launch.tree.pid);
     const files = await this.prepare(launch);
     try {
       return await this.awaitPausedAndCommit(launch, appendReleases, files);

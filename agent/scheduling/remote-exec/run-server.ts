@@ -28,7 +28,7 @@ import { receiveProgram } from './receive-program';
 import { findLeastLoadedNode } from '../balancing/balancer';
 import { applyUntrustedRestrictions, untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import { readProcLink, readStatus } from '../../platform/linux/proc/proc';
+import { readProcLink, readStat, readStatus } from '../../platform/linux/proc/proc';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
@@ -132,6 +132,7 @@ export class RunServer {
   private async handleRequest(client: RunClient, caller: LocalCaller): Promise<void> {
     const frame = await client.readFrame(REQUEST_TIMEOUT_MS);
     if (frame === undefined) return client.end(answerOf(refuse('invalid-krgrun-request').error));
+    const warmedUp = this.warmUpCgroups(frame);
     const denial = await caller.whyDenied('control');
     if (denial !== undefined) return client.end(this.answerDenied(frame, denial));
     this.agent.table.refreshChanged();
@@ -160,7 +161,14 @@ export class RunServer {
         caller,
       },
       process,
+      warmedUp,
     );
+  }
+
+  // `grantCapabilities` will move the caller to another cgroup, except for `DISTANT_FORK`.
+  private warmUpCgroups(frame: Frame): Promise<void> | undefined {
+    const isMoving = frame.type === FRAME.run && readRunRequest(frame).placement !== 'distant';
+    return isMoving ? this.agent.cgroups.warmUp() : undefined;
   }
 
   // Lets a confined krgrun execute its command here, without any capabilities, unless an option needs the
@@ -199,13 +207,21 @@ export class RunServer {
     return isAdopted ? RUN_HERE : Buffer.alloc(0);
   }
 
-  private async run(client: RunClient, runRequest: CallerRunRequest, process: NodeProcess): Promise<void> {
+  private async run(
+    client: RunClient,
+    runRequest: CallerRunRequest,
+    process: NodeProcess,
+    cgroupsWarmedUp: Promise<void> | undefined,
+  ): Promise<void> {
     const { self, nodes } = this.agent.peers;
     const sets = requestedNodeSets(runRequest, this.capabilities.nodeSets(process), nodes);
     if (!sets.ok) return client.end(answerOf(sets.error));
     const placement = await this.resolvePlacement(runRequest, sets.value, process);
     if (!placement.ok) return client.end(answerOf(placement.error));
     const isHere = placement.value.node.id === self.id;
+    if (!isHere) this.agent.peers.dialRelayEarly(placement.value.node.id, process.pid);
+    await cgroupsWarmedUp;
+    if (isPidReused(process)) return client.end(answerOf(refuse('caller-not-on-node').error));
     const allowed = this.grantCapabilities(runRequest, process, runRequest.locked && isHere, sets.value);
     if (!allowed.ok) return client.end(answerOf(allowed.error));
     await this.registerJobAtHome(runRequest, process);
@@ -404,6 +420,10 @@ export class RunServer {
     );
     client.end(allowed.ok ? RUN_HERE : answerOf(allowed.error));
   }
+}
+
+function isPidReused({ outerPid, stat }: NodeProcess): boolean {
+  return (readStat(outerPid)?.startTicks ?? stat.startTicks) !== stat.startTicks;
 }
 
 // The PID may belong to another user by now, if the connection was passed to a different process.

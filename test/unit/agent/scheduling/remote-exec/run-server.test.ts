@@ -59,7 +59,8 @@ async function sendRunRequest(
     config: { paths: { state } },
     nativeDirectory: state,
     files: { procMemory: { arguments: () => Promise.resolve([['krgrun', 'sleep']]) } },
-    peers: { self: nodes[0], nodes, name: (id: number) => `n${id}` },
+    peers: { self: nodes[0], nodes, name: (id: number) => `n${id}`, dialRelayEarly: () => undefined },
+    cgroups: { warmUp: () => Promise.resolve() },
     table: {
       refreshChanged: () => undefined,
       byOuterPid: () => process,
