@@ -48,7 +48,7 @@ const untilIdle = (sender: Sender): Promise<boolean> =>
 
 test('limits the incomplete requests of all calls together, until the calls end', async () => {
   const sender = { id: 11, isUntrusted: true } as const;
-  const session = connect(await serve(sender, () => Promise.resolve({})));
+  const session = connect(await serve(sender, () => Promise.resolve({}))).on('error', () => undefined);
   const responses = Array.from({ length: 7 }, async () => {
     const headers = { ':method': 'POST', ':path': '/krg.Peer/Locate', 'content-type': 'application/grpc' };
     const stream = session.request(headers).on('error', () => undefined);
@@ -100,7 +100,7 @@ test("charges a handler's asynchronous steps, but neither other work nor what ou
     leftover = reply.then(() => delay(1)).then(() => spin(300));
     return {};
   });
-  const session = connect(url);
+  const session = connect(url).on('error', () => undefined);
   const reply: Promise<unknown> = callUnary(session, '/krg.Peer/Locate', Buffer.alloc(0));
   await waiting;
   spin(300);
