@@ -32,7 +32,7 @@ beforeEach(async () => {
   } as unknown as Logger);
   listener = createServer((connection) => {
     socket = connection;
-    rpcServer.accept(connection as TLSSocket, sender);
+    rpcServer.accept(Object.assign(connection, { getPeerCertificate: () => ({}) }) as TLSSocket, sender);
   }).listen(0, '127.0.0.1');
   await once(listener, 'listening');
   client = new krg.Peer(

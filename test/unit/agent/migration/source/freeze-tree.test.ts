@@ -12,7 +12,11 @@ const OWN_START_TICKS = readStat(process.pid)?.startTicks ?? 0;
 function freeze(startTicks: number, members: () => readonly NodeProcess[]): Promise<void> {
   const root = { pid: 65_602, outerPid: process.pid, stat: { startTicks } } as NodeProcess;
   const table = { refreshChanged: () => undefined, treeOf: members };
-  const agent = { table, guests: new Map(), cgroups: { pathOf: () => undefined } } as unknown as AgentContext;
+  const agent = {
+    table,
+    guests: new Map(),
+    cgroups: { pathOf: () => undefined, plainPathOf: () => '/' },
+  } as unknown as AgentContext;
   const tree = {
     record: { isOriginal: true, origins: {} },
     freezeCgroup: '/nowhere',
