@@ -45,10 +45,12 @@ import { runCharged } from './async-charges';
 import { chargeIncompleteRequests, installMessageSplitter, SENDER_OPTION } from './grpc-framing';
 import { installStreamGuard } from './grpc-streams';
 import { addServices, afterQueuedResponse, type ServiceBinding } from './handlers';
+import { installHeaderFilter } from './http2-floods';
 import { budgetOf, isRestricted, type Sender } from './peer-budget';
 
 installMessageSplitter();
 installStreamGuard();
+installHeaderFilter();
 
 /** Applies to a call whose caller has set no deadline, unless the call is open-ended. */
 const DEFAULT_TIMEOUT_MS = 60_000;

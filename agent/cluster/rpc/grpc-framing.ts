@@ -3,9 +3,10 @@
 // - grpc-js inflates all compressed messages of a chunk concurrently, each to the maximum message size.
 // - grpc-js keeps an object for every fragment of a message, and a fragment can be a single byte.
 // - grpc-js limits each message, but not the incomplete messages of all calls together.
-import type { EventEmitter } from 'node:events';
+import type { Http2Stream } from 'node:http2';
 import { StreamDecoder } from '@grpc/grpc-js/build/src/stream-decoder';
 import { Subchannel } from '@grpc/grpc-js/build/src/subchannel';
+import { guardAgainstFloods, limitFragments } from './http2-floods';
 import { budgetOf, MAX_OVERDRAFT_MS, type PeerBudget, type Sender } from './peer-budget';
 
 /** The channel option that names the `Sender` of a client's responses. */
@@ -86,17 +87,20 @@ export class MessageSplitter {
 interface PatchedDecoder {
   readonly maxReadMessageLength: number;
   splitter?: MessageSplitter;
+  countChunk?: ReturnType<typeof limitFragments>;
 }
 
-function chargeStream(decoder: PatchedDecoder, stream: EventEmitter, sender: Sender): void {
+function chargeStream(decoder: PatchedDecoder, stream: Http2Stream, sender: Sender): void {
   const splitter = new MessageSplitter(decoder.maxReadMessageLength, budgetOf(sender));
   decoder.splitter = splitter;
+  decoder.countChunk = limitFragments(stream);
+  guardAgainstFloods(stream);
   stream.once('close', () => splitter.reset());
 }
 
 /** Charges a call's incomplete requests to `sender`. `call` is the argument of a server's first interceptor. */
 export function chargeIncompleteRequests(call: object, sender: Sender): void {
-  const { decoder, stream } = call as { decoder: PatchedDecoder; stream: EventEmitter };
+  const { decoder, stream } = call as { decoder: PatchedDecoder; stream: Http2Stream };
   chargeStream(decoder, stream, sender);
 }
 
@@ -110,7 +114,7 @@ function chargeIncompleteResponses(): void {
     ];
     const { decoder, http2Stream } = call as unknown as {
       decoder: PatchedDecoder;
-      http2Stream: EventEmitter;
+      http2Stream: Http2Stream;
     };
     if (sender !== undefined) chargeStream(decoder, http2Stream, sender);
     return call;
@@ -122,6 +126,13 @@ export function installMessageSplitter(): void {
   chargeIncompleteResponses();
   StreamDecoder.prototype.write = function (this: PatchedDecoder, chunk: Buffer): Buffer[] {
     this.splitter ??= new MessageSplitter(this.maxReadMessageLength);
-    return this.splitter.write(chunk);
+    let messages: Buffer[] = [];
+    try {
+      messages = this.splitter.write(chunk);
+      return messages;
+    } finally {
+      // grpc-js keeps passing the chunks of a stream that has failed.
+      this.countChunk?.(chunk.length, messages.length);
+    }
   };
 }
