@@ -46,6 +46,7 @@ static bool handle_message(void *context, const struct message *message, const u
         if (!store_write(&fetch->store, message, payload)) fetch_abort(fetch, failure());
         return true;
     case MESSAGE_END_IMAGES:
+        if (fetch->store.complete) return true; /* repetitions must not keep the agent busy */
         store_end(&fetch->store);
         if (fetch->store.quota_bytes != 0) /* with a quota, the images are only stored; no memory follows */
             fetch->fill_allowed = fetch->ranges_known = true;

@@ -116,10 +116,11 @@ static bool handle_message(void *context, const struct message *message, const u
     struct serve *serve = context;
     switch (message->type) {
     case MESSAGE_WELCOME:
+        /* A peer can repeat any message, and must not keep the agent busy with reports. */
+        if (!serve->welcome) agent_queue(&serve->agent, FRAME_CONNECTED, NULL);
         serve->welcome = true;
         images_rewind(&serve->images, message->index == 1);
         source_reset(&serve->source);
-        agent_queue(&serve->agent, FRAME_CONNECTED, NULL);
         return true;
     case MESSAGE_REQUEST:
         return source_request(&serve->source, message->image_pid,
@@ -128,6 +129,7 @@ static bool handle_message(void *context, const struct message *message, const u
     case MESSAGE_URGENT: return source_request_urgent(&serve->source, message->image_pid, message->address);
     case MESSAGE_ACK: source_acknowledge(&serve->source, message->length); return true;
     case MESSAGE_COMPLETE:
+        if (serve->complete) return true;
         serve->outcome = (uint8_t)message->index;
         serve->complete = true;
         serve->deadline_ms = now_ms() + LINGER_TIMEOUT_MS;

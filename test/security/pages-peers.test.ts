@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { linkSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
@@ -14,13 +15,15 @@ import { findCgroup2Mount } from '../../agent/platform/linux/proc/proc';
 import { clusterPort, dialEndpoint, NATIVE_DIRECTORY, PREAMBLE_BYTES } from '../helpers/cluster-port';
 import { scratchDirectory } from '../helpers/migration';
 
-const MESSAGE = { hello: 1, welcome: 2, file: 3, request: 5, urgent: 6, complete: 9 };
+const MESSAGE = { hello: 1, welcome: 2, file: 3, endImages: 4, request: 5, urgent: 6, complete: 9 };
 const PAGE = 4096n;
 const TIMEOUT_MS = 20_000;
 const scratch = scratchDirectory();
 const nativeSockets = new NativeSockets(NATIVE_DIRECTORY, scratch.path);
 let transferCount = 0;
 let pages: PagesLink;
+/** The number of frames that krg-pages has sent to the agent. */
+let frameCount = 0;
 
 afterEach(() => pages.end());
 
@@ -32,6 +35,8 @@ afterAll(() => {
 async function startPages(role: PagesRole): Promise<void> {
   const id = `${process.pid}.1.${++transferCount}`;
   pages = await PagesLink.start({ nativeDirectory: NATIVE_DIRECTORY, nativeSockets }, role, id);
+  frameCount = 0;
+  pages.link.on('frame', () => frameCount++);
 }
 
 /** Encodes a message of native/pages/messages.h. */
@@ -100,6 +105,12 @@ describe('the sender', () => {
   ])('disconnects a target that sends %s', async (_attack, messages) => {
     expect(await accepts(messages())).toBe(false);
   });
+
+  test.each(['welcome', 'complete'] as const)('does not pass a flood of %s on to the agent', async (type) => {
+    await accepts(times(20_000, () => message(MESSAGE[type])));
+    await pause(300);
+    expect(frameCount).toBeLessThan(10);
+  });
 });
 
 describe('the receiver', () => {
@@ -123,6 +134,16 @@ describe('the receiver', () => {
     expect(pages.isConnected).toBe(false);
     (await dial()).on('error', () => undefined).write(message(MESSAGE.hello, 0, token));
     await pages.until(() => pages.isConnected, TIMEOUT_MS, 'the real peer was not accepted');
+  });
+
+  test('does not pass a flood of the end of the images on to the agent', async () => {
+    const flood = times(20_000, () => message(MESSAGE.endImages));
+    (await dial())
+      .on('error', () => undefined)
+      .write(Buffer.concat([message(MESSAGE.hello, 0, token), ...flood]));
+    await pages.until(() => pages.hasReceivedImages, TIMEOUT_MS, 'the images did not end');
+    await pause(300);
+    expect(frameCount).toBeLessThan(10);
   });
 
   test('does not write through a hard link among the images', async () => {
