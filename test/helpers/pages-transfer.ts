@@ -13,7 +13,6 @@ import type { Lab } from './lab';
 import { waitForFileLine, eventually } from './migration';
 import type { NodeShell } from './node-shell';
 import type { TestProcess } from './running';
-import { readStat } from '../../agent/platform/linux/proc/proc';
 
 const ROOT = join(__dirname, '../..');
 const NATIVE = join(ROOT, 'native/build');
@@ -199,12 +198,11 @@ export class Transfer {
       )
       .map(([, start = '', end = '']) => `${start}-${end}`);
     writeFileSync(join(this.directory, 'skip'), ranges.map((range) => `${this.pid} ${range}\n`).join(''));
+    const startTicks = Number(await this.source.run(`cut -d' ' -f22 /proc/${this.pid}/stat`));
     this.serve.send(
       FRAME.memory,
       encodeControl('PagesMemory', {
-        processes: [
-          { pid: this.pid, outerPid: this.pid, startTicks: readStat(this.pid)?.startTicks ?? 0, uid: 0 },
-        ],
+        processes: [{ pid: this.pid, outerPid: this.pid, startTicks, uid: 0 }],
       }),
     );
     await this.serve.waitForFrame(FRAME.opened);

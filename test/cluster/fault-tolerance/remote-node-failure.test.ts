@@ -111,7 +111,7 @@ test('finishes a job correctly when its remote nodes lose power at arbitrary tim
 // Each of these file operations can succeed only once. Without a rollback, the restarted program would die on
 // a name that already exists or is already gone.
 const CHANGES = `
-  use Fcntl; $| = 1; $SIG{USR1} = sub { $heard++ };
+  use Fcntl; $| = 1; $SIG{USR1} = sub { print "signal\\n" if ++$heard == 1 };
   while (<STDIN>) {
     chomp; last if $_ eq "end"; print "$_\\n"; next unless $_ eq "go";
     mkdir "new" or die "mkdir: $!"; sysopen my $file, "new/file", O_CREAT | O_EXCL | O_WRONLY or die "create: $!";
@@ -137,6 +137,7 @@ test('rolls file names back to the checkpoint and replays the signals sent since
   await run.waitForOutput(/first/);
   const pid = await pidOf(lab, 'perl');
   await lab.output('n1', ['kill', '-USR1', String(pid)]);
+  await run.waitForOutput(/signal/); // two signals that are replayed together may be merged
   await lab.output('n1', ['checkpoint', String(pid)]);
   await lab.output('n1', ['kill', '-USR1', String(pid)]);
   run.stdin.write('go\n');
@@ -151,7 +152,7 @@ test('rolls file names back to the checkpoint and replays the signals sent since
   run.stdin.write('end\n');
   expect(await run.result()).toMatchObject({
     code: 3,
-    stdout: 'first\ngo\ndone\nkept\nheard 2\n',
+    stdout: 'first\nsignal\ngo\ndone\nkept\nheard 2\n',
     stderr: '',
   });
   expect(readdirSync(directory).sort()).toEqual(['kept', 'link', 'new', 'replaced']);
