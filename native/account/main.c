@@ -9,6 +9,9 @@
  *   member GID       for each group of the account
  *   denied MESSAGE   if PAM rejects the account
  *   group GID NAME   for each given GID that has a name
+ *
+ * krg-account --names UID skips PAM, and prints only the "user" line and a "group" line for each of the
+ * account's groups.
  */
 #include "lib/errors.h"
 #include "lib/text-files.h"
@@ -18,6 +21,7 @@
 #include <limits.h>
 #include <pwd.h>
 #include <security/pam_appl.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -58,7 +62,14 @@ static void require_absence(const char *kind, long id) {
         die(EXIT_REFUSED, "cannot look up %s %ld: %m", kind, id);
 }
 
-static void print_account(long uid) {
+static void print_group(long gid) {
+    errno = 0;
+    const struct group *group = getgrgid((gid_t)gid);
+    if (group == NULL) require_absence("GID", gid);
+    else printf("group %ld %s\n", gid, group->gr_name);
+}
+
+static void print_account(long uid, bool names_only) {
     static gid_t groups[NGROUPS_MAX];
     char name[LOGIN_NAME_MAX];
     int count = NGROUPS_MAX;
@@ -72,15 +83,11 @@ static void print_account(long uid) {
     printf("user %s\n", name);
     if (getgrouplist(name, account->pw_gid, groups, &count) < 0)
         die(EXIT_REFUSED, "%s has too many groups", name);
-    for (int i = 0; i < count; i++) printf("member %u\n", groups[i]);
-    check_account(name);
-}
-
-static void print_group(long gid) {
-    errno = 0;
-    const struct group *group = getgrgid((gid_t)gid);
-    if (group == NULL) require_absence("GID", gid);
-    else printf("group %ld %s\n", gid, group->gr_name);
+    for (int i = 0; i < count; i++) {
+        if (names_only) print_group(groups[i]);
+        else printf("member %u\n", groups[i]);
+    }
+    if (!names_only) check_account(name);
 }
 
 static long parse_id(const char *text) {
@@ -91,8 +98,10 @@ static long parse_id(const char *text) {
 
 int main(int argc, char **argv) {
     program_name = "krg-account";
-    if (argc < 2) die(EXIT_USAGE, "usage: krg-account UID [GID...] (internal to krgd)");
-    print_account(parse_id(argv[1]));
-    for (int i = 2; i < argc; i++) print_group(parse_id(argv[i]));
+    if (argc < 2) die(EXIT_USAGE, "usage: krg-account UID [GID...] | --names UID (internal to krgd)");
+    bool names_only = argc == 3 && strcmp(argv[1], "--names") == 0;
+    int uid_index = names_only ? 2 : 1;
+    print_account(parse_id(argv[uid_index]), names_only);
+    for (int i = uid_index + 1; i < argc; i++) print_group(parse_id(argv[i]));
     return fflush(stdout) == 0 ? 0 : EXIT_REFUSED;
 }

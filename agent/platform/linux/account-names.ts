@@ -1,13 +1,18 @@
 // Looks up the user name and group names of a UID through the name service switch, so that accounts in LDAP
-// count too. A child process does the lookup, because a directory service can be slow. Results are cached
-// briefly.
+// count too. The helper krg-account does the lookup, because a directory service can be slow, and because a
+// minimal node has no id(1) or getent(1). Results are cached briefly.
+import { join } from 'node:path';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { Config } from '../config/config';
 import { isInAccountList, EVERYBODY, type AccountNames } from '../config/account-list';
 import { execFile, ProgramFailure } from './child-process';
 
 const CACHE_TTL_MS = 10_000;
-const LOOKUP_TIMEOUT_MS = 5_000;
+const FAILURE_TTL_MS = 1_000;
+// Ends a lookup in a directory service that hangs. A busy machine can take seconds just to start the helper.
+const LOOKUP_TIMEOUT_MS = 20_000;
+const PACKAGE_DIRECTORY = join(__dirname, '../../..').replace(/\/dist$/, '');
+const HELPER = join(PACKAGE_DIRECTORY, 'native/build/krg-account');
 
 const lookups = new Map<number, { readonly untilMs: number; readonly names: Promise<AccountNames> }>();
 const lastKnown = new Map<number, AccountNames>();
@@ -17,10 +22,17 @@ export function lookUpAccountNames(uid: number): Promise<AccountNames> {
   const cached = lookups.get(uid);
   if (cached !== undefined && performance.now() < cached.untilMs) return cached.names;
   const names = queryNames(uid);
-  lookups.set(uid, { untilMs: performance.now() + CACHE_TTL_MS, names });
+  const expiresMs = performance.now() + CACHE_TTL_MS;
+  lookups.set(uid, { untilMs: Infinity, names });
   names.then(
-    (found) => lastKnown.set(uid, found),
-    () => lastKnown.delete(uid),
+    (found) => {
+      lookups.set(uid, { untilMs: expiresMs, names });
+      lastKnown.set(uid, found);
+    },
+    () => {
+      lookups.set(uid, { untilMs: performance.now() + FAILURE_TTL_MS, names });
+      lastKnown.delete(uid);
+    },
   );
   return names;
 }
@@ -56,16 +68,14 @@ function unnamed(uid: number): AccountNames {
   return { uid, name: undefined, groups: [] };
 }
 
-// id(1) prints "uid=1042(alice) gid=100(users) groups=100(users),50(staff)", and fails for an unknown UID.
 async function queryNames(uid: number): Promise<AccountNames> {
   try {
-    const { stdout } = await execFile('id', [`+${uid}`], { timeout: LOOKUP_TIMEOUT_MS });
-    const [name, ...groups] = [...stdout.matchAll(/[=,]\d+\((.*?)\)(?=[, \n])/g)].map(
-      ([, found = '']) => found,
-    );
-    return { uid, name, groups };
+    const options = { timeout: LOOKUP_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
+    const { stdout } = await execFile(HELPER, ['--names', String(uid)], options);
+    const groups = [...stdout.matchAll(/^group \d+ (.*)$/gm)].map(([, name = '']) => name);
+    return { uid, name: /^user (.*)/.exec(stdout)?.[1], groups };
   } catch (error) {
-    if (error instanceof ProgramFailure && !error.killed) return unnamed(uid);
-    throw new Error(`cannot look up the account of UID ${uid}: id failed or timed out`, { cause: error });
+    const reason = error instanceof ProgramFailure ? error.stderr.trim() || 'timed out' : String(error);
+    throw new Error(`cannot look up the account of UID ${uid}: ${reason}`, { cause: error });
   }
 }
