@@ -144,7 +144,8 @@ test('keeps the export list and the network filter on every later node, and acro
 
 test('gives a tree its own temporary files on every node, and no others', async () => {
   await asUser(lab, 'n1', 'echo CANARY | tee /tmp/ticket /var/tmp/ticket /dev/shm/ticket');
-  const shell = await startShell('krgrun --home --allow-untrusted', '/tmp');
+  // The test runner's own TMPDIR is an existing directory, which no restricted server exports.
+  const shell = await startShell('env -u TMPDIR krgrun --home --allow-untrusted', '/tmp');
   await shell.run('exec 7>/tmp/early');
   await migrateTo(lab, shell.pid, 'n2');
   expect(await shell.run('cat ticket /var/tmp/ticket /dev/shm/ticket')).toMatch(
