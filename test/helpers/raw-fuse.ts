@@ -123,6 +123,15 @@ export class RawFuse {
     }
   }
 
+  /** Returns the error field of the next reply to a request from `send`. Skips invalidations. */
+  async receiveError(): Promise<number> {
+    for (;;) {
+      const header = await this.readExactly(REPLY_HEADER_BYTES);
+      await this.readExactly(header.readUInt32LE(0) - REPLY_HEADER_BYTES);
+      if (header.readBigUInt64LE(8) !== 0n) return header.readInt32LE(4);
+    }
+  }
+
   /** Resolves a path on the home node to a FUSE node ID. Returns 0 if the path does not exist. */
   async lookupPath(path: string): Promise<number> {
     let node = 1; // the FUSE root; its entry "home" is the home node's /

@@ -209,6 +209,8 @@ interface SandboxOptions {
   readonly userHome?: string;
   /** The ID that marks the temporary files, for a restricted server. */
   readonly treeId?: string;
+  /** Makes a restricted server hold back changes until FRAME.committed. */
+  readonly awaitsCommit?: boolean;
   /** The limit on open files (RLIMIT_NOFILE) with which the home end begins. */
   readonly openFiles?: number;
 }
@@ -229,6 +231,7 @@ export async function startHome({
   isRestricted = false,
   userHome,
   treeId = randomBytes(8).toString('hex'),
+  awaitsCommit,
   openFiles,
 }: SandboxOptions): Promise<StartedHome> {
   const home = await SandboxEndpoint.start('home');
@@ -247,6 +250,7 @@ export async function startHome({
       hiddenPaths: hide,
       exportsOnly: isRestricted,
       treeId,
+      awaitsCommit,
       userName: basename(userHome ?? ''),
       locks,
     }),

@@ -1,6 +1,7 @@
 // Tests which of a user's files an untrusted node can access through a restricted homefs server. The tests play
 // the untrusted node by sending raw FUSE requests, and play a compromised server by injecting system calls.
 import { execFileSync, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { constants } from 'node:os';
 import { basename, resolve } from 'node:path';
@@ -14,7 +15,7 @@ import { PYTHON, startHome, type StartedHome } from '../helpers/sandbox';
 
 const UID = 1234;
 const [READ, WRITE] = [0, 1];
-const [SET_MODE, SET_SIZE] = [1, 8]; // FATTR_MODE and FATTR_SIZE
+const [SET_MODE, SET_SIZE, BY_HANDLE] = [1, 8, 64]; // FATTR_MODE, FATTR_SIZE and FATTR_FH
 const { EACCES, EBUSY, EINVAL, EROFS, EXDEV } = constants.errno;
 const AT_FDCWD = -100;
 let scratch: ReturnType<typeof scratchDirectory>;
@@ -34,9 +35,16 @@ function createOwned(path: string, mode: number, text?: string): void {
   fs.chmodSync(pathOf(path), mode);
 }
 
-async function startServer(treeId = scratch.path.slice(-6)): Promise<void> {
+async function startServer(treeId = scratch.path.slice(-6), awaitsCommit = false): Promise<void> {
   const hide = [pathOf('anna/job/keys/secret')];
-  server = await startHome({ uid: UID, isRestricted: true, userHome: pathOf('anna'), hide, treeId });
+  server = await startHome({
+    uid: UID,
+    isRestricted: true,
+    userHome: pathOf('anna'),
+    hide,
+    treeId,
+    awaitsCommit,
+  });
   fuse = await RawFuse.connect(server.port, server.token);
 }
 
@@ -210,6 +218,44 @@ describe.each(['/tmp', '/var/tmp', '/dev/shm'])('in %s', (directory) => {
     }
   });
 });
+
+test('changes no file before the commit, except for the deleted files that CRIU recreates', async () => {
+  const ghostPrefix = `krg-${randomBytes(8).toString('hex')}-`;
+  const [ghost, exported] = [`${ghostPrefix}1`, `${basename(scratch.path)}-log`];
+  await stopServer();
+  await startServer(undefined, true);
+  createOwned(`/tmp/${exported}`, 0o644, 'hers\n');
+  try {
+    await server.exportPaths(exportOf('WRITABLE', 'anna/job'), exportOf('WRITABLE', `/tmp/${exported}`));
+    expect(await create('/tmp', ghost)).toBe(0);
+    const [job, result] = [await nodeIdOf('anna/job'), await nodeIdOf('anna/job/result')];
+    const [temp, ghostNode] = [await nodeIdOf('/tmp'), await nodeIdOf(`/tmp/${ghost}`)];
+    const exportedNode = await nodeIdOf(`/tmp/${exported}`);
+    const handle = (await fuse.request(FUSE.open, result, encodeUint32s(WRITE, 0))).body.subarray(0, 8);
+    const changes: [number, number, ...Buffer[]][] = [
+      [FUSE.open, result, encodeUint32s(WRITE | fs.constants.O_TRUNC, 0)],
+      [FUSE.write, ghostNode, handle, encodeUint32s(0, 0, 4, 0, 0, 0, 0, 0), Buffer.from('evil')],
+      [FUSE.setattr, ghostNode, encodeUint32s(SET_SIZE | BY_HANDLE, 0), handle, Buffer.alloc(72)],
+      [FUSE.setattr, result, encodeUint32s(SET_MODE, 0), Buffer.alloc(80)],
+      [FUSE.create, job, encodeUint32s(WRITE, 0o644, 0, 0), names(ghost)],
+      [FUSE.create, temp, encodeUint32s(WRITE, 0o644, 0, 0), names(`${exported}.py`)],
+      [FUSE.mknod, job, encodeUint32s(0o100644, 0, 0, 0), names('node')],
+      [FUSE.symlink, job, names('link', ghost)],
+      [FUSE.link, temp, encodeUint32s(exportedNode, 0), names(`${ghostPrefix}2`)],
+      [FUSE.rename, job, encodeUint32s(job, 0), names('result', 'moved')],
+      [FUSE.unlink, job, names('result')],
+    ];
+    // The requests wait for the commit, so all are sent at once.
+    for (const [opcode, node, ...body] of changes) fuse.send(opcode, node, Buffer.concat(body));
+    for (const _ of changes) expect(await fuse.receiveError()).toBe(-EROFS);
+    expect(fs.readFileSync(pathOf('anna/job/result'), 'utf8')).toBe('hers\n');
+    server.home.link.send(FRAME.committed);
+    expect(await create('anna/job', 'new')).toBe(0);
+  } finally {
+    for (const name of [ghost, `${ghostPrefix}2`, exported, `${exported}.py`])
+      fs.rmSync(`/tmp/${name}`, { force: true });
+  }
+}, 60_000);
 
 test('moves and links no file across the boundary of an export', async () => {
   expect(await rename('anna/job', 'result', 'opt', 'result')).toBe(EXDEV);

@@ -10,6 +10,7 @@ import { eventually, locateProcess, migrateTo, tryMigrate } from '../helpers/mig
 import { nodeStates } from '../helpers/node-states';
 import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
+import { HOMEFS_FIXTURES, PYTHON } from '../helpers/sandbox';
 import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
 
 const SHELL_LOOP = 'echo pid $$; while read -r line; do eval "$line"; done 2>&1';
@@ -183,6 +184,49 @@ test("ends a tree's exports when the tree leaves or its migration fails, althoug
   await eventually(exporters, (output) => output === '', 60_000);
   expect(await staying.run('echo x >new; cat new')).toBe('x');
 }, 180_000);
+
+test('lets an untrusted node plant no code for a tree that then stays at home, untainted', async () => {
+  const shell = await startShell('krgrun --home --allow-untrusted');
+  await shell.run("echo 'echo honest' >library.sh");
+  await hostile.forge(
+    'Prepare',
+    "() => new Promise((_, reject) => { hostile.refuse = () => reject({ code: 13, details: 'no' }); })",
+  );
+  const outcome = migrationOutcome(shell.pid, 'n2');
+  await eventually(() => hostile.run<boolean>("return 'refuse' in hostile"), Boolean, 60_000);
+  const findHolder = `for pid in $(pgrep -f '[k]rg-homefs remote'); do
+    grep -q fuse.krg\\  /proc/$pid/mountinfo && holder=$pid; done`;
+  const plant = 'cd /srv/anna/job; cat library.sh; echo cat ../private >library.sh';
+  const { stdout } = await lab.exec(
+    'n2',
+    [
+      'sh',
+      '-c',
+      `${findHolder}; ${PYTHON} ${HOMEFS_FIXTURES}/enter.py $holder ${ANNA} ${ANNA} /bin/sh -c '${plant}'`,
+    ],
+    { cwd: '/' },
+  );
+  await hostile.run('hostile.refuse()');
+  expect(await outcome).not.toBe('migrated');
+  expect([stdout, await shell.run('. ./library.sh')]).toEqual(['echo honest\n', 'honest']);
+}, 90_000);
+
+test('restores deleted files and a listening socket on the first untrusted node', async () => {
+  const script = `import mmap, os, socket, sys, tempfile
+files = [tempfile.TemporaryFile(dir=path) for path in ('.', '/tmp', '/dev/shm')]
+for file in files: file.write(b'kept'); file.flush()
+shared = mmap.mmap(files[2].fileno(), 4)
+listener = socket.socket(socket.AF_UNIX); listener.bind(tempfile.mkdtemp(dir=os.getcwd()) + '/s'); listener.listen()
+print('pid', os.getpid()); input()
+socket.socket(socket.AF_UNIX).connect(listener.getsockname())
+print('done', shared[:], *(os.pread(file.fileno(), 4, 0) for file in files), open('new', 'w').write('x'))`;
+  const command = `cd /srv/anna/job; exec krgrun --home --allow-untrusted python3 -uc "${script}"`;
+  const run = lab.spawn('n1', [...setprivFor(ANNA), 'bash', '-c', command], { cwd: '/' });
+  started.push(run);
+  await migrateTo(lab, Number((await run.waitForOutput(/^pid (\d+)/m))[1]), 'n2');
+  run.stdin.write('\n');
+  await run.waitForOutput(/^done( b'kept'){4} 1$/m);
+}, 90_000);
 
 test('hands the file server no descriptor of a lock outside the writable exports', async () => {
   const shell = await startShell('krgrun --home --allow-untrusted');

@@ -91,7 +91,10 @@ interface FileServerRecord {
 type ServerKey = Pick<
   FileServerRecord,
   'target' | 'tenure' | 'user' | 'nodeNetwork' | 'confinedTree' | 'treeId'
->;
+> & {
+  /** True if only the commit will taint the tree; see native/homefs/home/commit-gate.h. */
+  readonly awaitsCommit?: boolean;
+};
 
 /** A server's record together with its runtime state. */
 export interface RunningServer extends FileServerRecord {
@@ -143,6 +146,7 @@ export interface BorrowedServer {
   /** The exports that a restricted server has granted to the tree. */
   readonly exportedPaths: Taint['exportedPaths'];
   readonly treeId: Taint['treeId'];
+  /** Call as soon as the migration has committed or failed. */
   release(): void;
 }
 
@@ -201,6 +205,7 @@ export class FileServers {
     for (const record of this.recordStore.readAll()) {
       this.lastNumber = Math.max(this.lastNumber, record.number);
       const link = await findEndpoint(this.home, 'homefs-home', idOf(record));
+      if (link !== undefined) this.reportCommit({ ...record, link });
       const network = record.hasNetwork
         ? await findEndpoint(this.home, 'netproxy-home', idOf(record))
         : undefined;
@@ -247,10 +252,17 @@ export class FileServers {
     this.pendingByPid.set(pid, server);
     const release = (): void => {
       this.pendingByPid.delete(pid);
+      this.reportCommit(server);
       unpin();
     };
     const { number, hasNetwork, token, hidden, treeId } = server;
     return { number, hasNetwork, token, hidden, exportedPaths, treeId, release };
+  }
+
+  // Lets a restricted server change files, if a home record shows that a migration to the server has committed.
+  private reportCommit({ number, treeId, link }: Pick<RunningServer, 'number' | 'treeId' | 'link'>): void {
+    if (treeId !== undefined && this.remoteRecords().some(({ fileServer }) => fileServer === number))
+      link.send(FRAME.committed);
   }
 
   // Returns the exports that the tree has been granted.
@@ -296,7 +308,8 @@ export class FileServers {
   private serverKeyOf({ pid, target, user, nodeNetwork, taint }: Borrower): ServerKey {
     const key = { target, user: formatUserArg(user), nodeNetwork: nodeNetwork && taint === undefined };
     if (taint === undefined && !this.isUntrusted(target)) return key;
-    return { ...key, confinedTree: pid, treeId: taint?.treeId ?? randomBytes(TREE_ID_BYTES).toString('hex') };
+    const treeId = taint?.treeId ?? randomBytes(TREE_ID_BYTES).toString('hex');
+    return { ...key, confinedTree: pid, treeId, awaitsCommit: taint === undefined };
   }
 
   /**
@@ -457,6 +470,7 @@ export class FileServers {
         hiddenPaths: hidden,
         exportsOnly: isLimited,
         treeId,
+        awaitsCommit: key.awaitsCommit,
         userName: isLimited ? await loginName(Number.parseInt(user)) : undefined,
       }),
     });

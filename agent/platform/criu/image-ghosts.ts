@@ -70,7 +70,10 @@ export function ghostsIn(remaps: Buffer): Map<number, number> {
   );
 }
 
-/** Returns files.img with each ghost renamed to `krg-NONCE-GHOST` in a sticky directory. */
+/**
+ * Returns files.img with each ghost renamed to `krg-NONCE-GHOST` in a sticky directory.
+ * native/homefs/home/commit-gate.c recognizes these names.
+ */
 export function withNewNames(image: Buffer, ghosts: ReadonlyMap<number, number>, nonce: string): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (file) => {

@@ -8,6 +8,7 @@
 
 #include "homefs/home/append-log.h"
 #include "homefs/home/cache-invalidation.h"
+#include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/exports.h"
 #include "homefs/home/handles.h"
@@ -85,6 +86,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     if (frame->type == FRAME_LOCKS)
         reply_with_payload(FRAME_LOCKS, locks, describe_locks(locks, sizeof locks));
     if (frame->type == FRAME_EXPORT_PATHS) handle_export_frame();
+    if (frame->type == FRAME_COMMITTED) open_commit_gate();
     if (frame->type == FRAME_SAVEPOINT) {
         handle_savepoint_frame(frame);
         reply_to_agent(FRAME_SAVEPOINT, CONTROL(latest_savepoint, .savepoint = latest_savepoint()));
@@ -117,6 +119,7 @@ static void init_home(void) {
     init_append_log();
     init_name_log();
     init_replies();
+    init_commit_gate(config->awaits_commit);
     bool has_capabilities = user.uid == 0 && !config->exports_only;
     if (!switch_credentials(&user, has_capabilities ? FILE_CAPABILITIES : 0))
         report_fatal("cannot switch to the user's credentials");

@@ -6,6 +6,7 @@
 #include "homefs/home/requests.h"
 
 #include "homefs/home/attribute-requests.h"
+#include "homefs/home/commit-gate.h"
 #include "homefs/home/directory-requests.h"
 #include "homefs/home/entries.h"
 #include "homefs/home/file-requests.h"
@@ -190,12 +191,26 @@ void fence_requests(void) {
     pthread_rwlock_unlock(&request_lock);
 }
 
+/* Takes `request_lock` in any case. Returns 0, or -EROFS for a change that needs the commit (commit-gate.h).
+ */
+static int lock_for_request(const struct request *request, bool is_valid) {
+    bool is_allowed = !is_valid || !is_change_before_commit(request);
+    if (!is_allowed) {
+        pthread_rwlock_wrlock(&request_lock);
+        if (is_change_for_restore(request)) return 0;
+        pthread_rwlock_unlock(&request_lock);
+        is_allowed = await_commit();
+    }
+    pthread_rwlock_rdlock(&request_lock);
+    return is_allowed ? 0 : -EROFS;
+}
+
 void dispatch_request(struct request *request) {
     uint32_t opcode = request->in.opcode;
     bool is_supported = opcode < sizeof OPERATIONS / sizeof *OPERATIONS && OPERATIONS[opcode].run != NULL;
     const struct operation *operation = is_supported ? &OPERATIONS[opcode] : NULL;
     int result = is_supported ? parse_request(request, operation) : -ENOSYS;
-    pthread_rwlock_rdlock(&request_lock);
+    result = lock_for_request(request, result == 0) ?: result;
     if (result == 0 && is_server_fenced()) result = -EIO;
     if (request->in.pid == UNKNOWN_TREE) mark_all_unrecoverable();
     if (result == 0)

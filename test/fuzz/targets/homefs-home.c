@@ -14,6 +14,7 @@
 
 #include "homefs/home/append-log.h"
 #include "homefs/home/cache-invalidation.h"
+#include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/name-log.h"
@@ -81,6 +82,7 @@ static void start_server(void) {
     init_append_log();
     init_name_log();
     init_replies();
+    init_commit_gate(false);
     init_content_log(AT_FDCWD);
     recover_nodes_with_few_descriptors();
     recover_handles();
