@@ -2,12 +2,15 @@
 // the untrusted node by sending raw FUSE requests, and play a compromised server by injecting system calls.
 import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { constants } from 'node:os';
 import { basename, resolve } from 'node:path';
+import { addExports } from '../../agent/migration/sandbox/export-command';
 import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
+import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { injectSyscall } from '../helpers/inject-syscall';
 import { eventually, scratchDirectory } from '../helpers/migration';
 import { FUSE, INVALIDATION, RawFuse } from '../helpers/raw-fuse';
@@ -256,6 +259,26 @@ test('changes no file before the commit, except for the deleted files that CRIU 
       fs.rmSync(`/tmp/${name}`, { force: true });
   }
 }, 60_000);
+
+test("enters no mount namespace of a user's process that has taken the server's PID", async () => {
+  // The socket has root's credentials, and names a process whose mounts any user could have created.
+  const script = `import ctypes, os, socket, sys
+os.setegid(${CONTROL_GID})
+listener = socket.socket(socket.AF_UNIX); listener.bind('\\0' + sys.argv[1].ljust(107, '\\0')); listener.listen()
+os.setegid(0); os.set_inheritable(listener.fileno(), True)
+os.execvp('unshare', ['unshare', '-rm', 'sh', '-c', 'mount -t tmpfs none /proc; mkdir /proc/view; echo; exec sleep 600'])`;
+  const locks = `krg-test-locks-${randomBytes(8).toString('hex')}`;
+  const impostor = spawn(PYTHON, ['-c', script, locks], { stdio: ['ignore', 'pipe', 'inherit'] });
+  try {
+    await once(impostor.stdout, 'data');
+    const request = { locks, user: { uid: UID, gid: UID }, wanted: [] };
+    await expect(addExports(resolve(__dirname, '../../native/build'), request)).rejects.toThrow(
+      'the file server has exited',
+    );
+  } finally {
+    impostor.kill();
+  }
+});
 
 test('moves and links no file across the boundary of an export', async () => {
   expect(await rename('anna/job', 'result', 'opt', 'result')).toBe(EXDEV);

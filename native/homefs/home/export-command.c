@@ -20,12 +20,14 @@
 #include <grp.h>
 #include <limits.h>
 #include <linux/magic.h>
+#include <linux/nsfs.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/fsuid.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/statfs.h>
 #include <unistd.h>
@@ -50,6 +52,23 @@ static _Noreturn void die_exporting(const char *path) {
     die(EXIT_REFUSED, "cannot export %s: %m", path);
 }
 
+static bool is_same_file(const struct stat *left, const struct stat *right) {
+    return left->st_dev == right->st_dev && left->st_ino == right->st_ino;
+}
+
+/*
+ * The user can kill the server at any time, and let a process with mounts of the user's making take the PID.
+ * Such a mount namespace belongs to another user namespace.
+ */
+static bool is_created_by_root(int namespace) {
+    struct stat owner, own;
+    int fd = ioctl(namespace, NS_GET_USERNS);
+    bool is_own = fd >= 0 && fstat(fd, &owner) == 0 && stat("/proc/self/ns/user", &own) == 0 &&
+                  is_same_file(&owner, &own);
+    if (fd >= 0) close(fd);
+    return is_own;
+}
+
 /* The server listened on `address` as root, so no user can impersonate the server. */
 static void join_server(const char *address) {
     struct ucred server;
@@ -63,6 +82,7 @@ static void join_server(const char *address) {
     close(connection);
     snprintf(path, sizeof path, "/proc/%d/ns/mnt", server.pid);
     int namespace = open(path, O_RDONLY | O_CLOEXEC);
+    if (namespace >= 0 && !is_created_by_root(namespace)) die(EXIT_REFUSED, "the file server has exited");
     /* The lock serializes the commands for one server, and lasts until this process exits. */
     if (namespace < 0 || flock(namespace, LOCK_EX) != 0 || setns(namespace, CLONE_NEWNS) != 0)
         die(EXIT_REFUSED, "cannot enter the file server's mount namespace: %m");
@@ -157,10 +177,6 @@ static int create_path(const char *path, bool is_ancestor) {
     }
     if (real >= 0) close(real);
     return at;
-}
-
-static bool is_same_file(const struct stat *left, const struct stat *right) {
-    return left->st_dev == right->st_dev && left->st_ino == right->st_ino;
 }
 
 static bool is_public(const struct stat *file, Export__Access access) {
