@@ -103,7 +103,10 @@ export async function fetchRemoteCheckpoint(
   );
   const takeSavepoint = async (names: JobFileNames): Promise<void> => {
     await agent.failpoints.trigger('home-savepoint');
-    if (isJobCheckpoint(request)) await copyReadWriteFiles(agent, copies, node, homeFacts, names);
+    // The copies serve a restart on this node, which a tainted tree never gets. They also include the user's
+    // other temporary files, which a failover could recreate inside a directory of the tainted tree.
+    if (isJobCheckpoint(request) && homeFacts?.taint === undefined)
+      await copyReadWriteFiles(agent, copies, node, homeFacts, names);
     fileSavepoints = await agent.fileServers.setSavepoint(homeFacts?.fileServer, pid);
   };
   try {

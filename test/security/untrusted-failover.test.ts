@@ -38,7 +38,7 @@ test('restarts a job on another untrusted node, in the same directory, after a p
   await runOnHome(`useradd -m anna; mkdir -m 700 /srv/job; chown anna /srv/job
     for each in 1 2 3; do (while :; do :; done) >/dev/null 2>&1 & done`); // The busy loops load n1, so that the scheduler prefers n3 for the restart.
   const job =
-    'cd /srv/job; krgrun --allow-untrusted --node n2 --survive sh -c "while sleep 0.1; do echo on >>log; done" >/srv/job/out 2>&1 &';
+    'cd /srv/job; krgrun --allow-untrusted --node n2 --survive sh -c "while sleep 0.1; do echo on >>log; done" >/srv/job/out 2>&1 & echo CANARY >/tmp/ticket';
   await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', job], { cwd: '/' });
   const jobs = async (): Promise<{ node: number; checkpointAgeMs: number }[]> =>
     JSON.parse(await runOnHome('krgadm jobs --json')) as { node: number; checkpointAgeMs: number }[];
@@ -55,6 +55,8 @@ test('restarts a job on another untrusted node, in the same directory, after a p
   // The backups of open files stay at home, because an older checkpoint can have files that are not exported.
   const findImages = (directory: string): string => `find ${directory} -name 'open-*' -o -name files.img`;
   expect(await runOnHome(findImages('/var/lib/krg'))).toContain('open-0');
+  // The home node would recreate a missing file from an archive of the user's temporary files.
+  expect(await runOnHome('grep -rl CANARY /var/lib/krg --include=files; :')).toBe('');
   expect(await onNext(`${findImages('/run/krg/images')}; rm ${FAILPOINT}`)).toMatch(/^\S+files\.img$/);
   await eventually(jobs, ([first]) => first?.node === 3, 60_000);
   const logSize = (): Promise<string> => runOnHome('stat -c %s /srv/job/log');
