@@ -4,8 +4,10 @@
 #include "lib/errors.h"
 #include "lib/seccomp-filter.h"
 #include "lib/text-files.h"
+#include "lib/trusted-links.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/capability.h>
 #include <linux/securebits.h>
 #include <signal.h>
@@ -41,8 +43,19 @@ const ProgramState *decode_program(const unsigned char *bytes, size_t size) {
     return is_valid ? program : NULL;
 }
 
+static bool change_directory(const char *path) {
+    int directory = (int)open_via_trusted_links(AT_FDCWD, path, O_PATH | O_DIRECTORY | O_CLOEXEC, 0);
+    if (directory < 0) {
+        errno = -directory;
+        return false;
+    }
+    bool is_changed = fchdir(directory) == 0;
+    close(directory);
+    return is_changed;
+}
+
 bool apply_cwd_and_umask(const ProgramState *program) {
-    for (size_t i = 0; i < program->n_directories && chdir(program->directories[i]) != 0; i++)
+    for (size_t i = 0; i < program->n_directories && !change_directory(program->directories[i]); i++)
         if (i + 1 == program->n_directories)
             return fail("cannot change to %s: %s", program->directories[0], strerror(errno));
     umask(program->umask);

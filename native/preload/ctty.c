@@ -11,6 +11,7 @@
  *
  * The library links no C library, because it is also loaded into the shell and the ld.so that start CRIU.
  */
+#include "lib/trusted-links.h"
 #include "preload/no-libc.h"
 #include "preload/unprivileged.h"
 
@@ -158,7 +159,7 @@ static long open_at(int directory, const char *path, int flags, long mode) {
     long holder;
     long master = is_ptmx(path) && (flags & O_PATH) == 0 ? next_master(&holder) : -1;
     if (master >= 0) return copy_master(holder, master, flags);
-    long fd = preload_syscall(SYS_openat, directory, (long)path, flags, mode);
+    long fd = open_via_trusted_links(directory, path, flags, mode);
     if ((flags & (O_CREAT | O_PATH)) != 0) return fd;
     return fd == -EACCES  ? open_after_eacces(directory, path, flags)
            : fd == -ENXIO ? open_after_enxio(path, flags)

@@ -10,6 +10,7 @@
  */
 #include "preload/unprivileged.h"
 
+#include "lib/trusted-links.h"
 #include "preload/no-libc.h"
 
 #include <errno.h>
@@ -68,7 +69,7 @@ static long parse_fd_suffix(const char *prefix, const char *path) {
 static long open_own_file(int directory, const char *path, int flags) {
     struct stat status;
     char name[PRELOAD_PATH_BYTES];
-    long fd = preload_syscall(SYS_openat, directory, (long)path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0);
+    long fd = open_via_trusted_links(directory, path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0);
     long result = -EACCES;
     if (fd < 0) return result;
     preload_fd_path(name, (int)fd);

@@ -17,6 +17,7 @@
 #include "lib/linux-calls.h"
 #include "lib/sandbox.h"
 #include "lib/text-files.h"
+#include "lib/trusted-links.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -193,8 +194,9 @@ static bool add_channel_end(struct placement *placement, int fd, const LaunchDes
 }
 
 static bool add_file(struct placement *placement, const LaunchDescriptor *wanted) {
-    int fd = open(wanted->path, ((int)wanted->flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC, 0);
-    if (fd < 0) return fail("cannot open %s: %s", wanted->path, strerror(errno));
+    int flags = ((int)wanted->flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC;
+    int fd = (int)open_via_trusted_links(AT_FDCWD, wanted->path, flags, 0);
+    if (fd < 0) return fail("cannot open %s: %s", wanted->path, strerror(-fd));
     if (wanted->offset > 0) lseek(fd, wanted->offset, SEEK_SET); /* fails harmlessly on a device */
     bool ok = stage_fd(placement, wanted->fd, fd);
     close(fd);

@@ -3,11 +3,11 @@
 // additional privileges.
 import {
   chmodSync,
+  linkSync,
   mkdtempSync,
   readFileSync,
   readdirSync,
   renameSync,
-  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
@@ -233,7 +233,7 @@ test("lets only a user who may signal a program checkpoint and restart it, and r
   const secret = join(scratch.path, 'secret');
   writeFileSync(secret, 'root\n', { mode: 0o644 }); // the journal's mode, because CRIU compares the modes
   renameSync(journal, `${journal}.kept`);
-  symlinkSync(secret, journal);
+  linkSync(secret, journal);
   expect(await lab.exec('n1', ['restart', String(pid)])).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(
