@@ -10,15 +10,20 @@
 __attribute__((visibility("default"))) extern int *__errno_location(void);
 __attribute__((visibility("default"))) extern char **environ;
 
-/* Makes a system call with up to four arguments. Returns -errno on failure. */
-static inline long preload_syscall(long number, long a, long b, long c, long d) {
+/* Makes a system call with up to five arguments. Returns -errno on failure. */
+static inline long preload_syscall5(long number, long a, long b, long c, long d, long e) {
     long result;
     register long fourth __asm__("r10") = d;
+    register long fifth __asm__("r8") = e;
     __asm__ volatile("syscall"
                      : "=a"(result)
-                     : "a"(number), "D"(a), "S"(b), "d"(c), "r"(fourth)
+                     : "a"(number), "D"(a), "S"(b), "d"(c), "r"(fourth), "r"(fifth)
                      : "rcx", "r11", "memory");
     return result;
+}
+
+static inline long preload_syscall(long number, long a, long b, long c, long d) {
+    return preload_syscall5(number, a, b, c, d, 0);
 }
 
 /* Converts a raw system call result to the C library's convention: -errno becomes -1 with errno set. */
