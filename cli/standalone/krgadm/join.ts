@@ -210,11 +210,18 @@ async function awaitPeers(name: string, terminal: Terminal): Promise<number> {
   return 1;
 }
 
-// Copies the automatic migration modes from an existing node, so that the new node follows the same rules.
+// Copies the automatic migration modes from a trusted node, so that the new node follows the same rules.
 async function copyAutomaticSettings(name: string, terminal: Terminal): Promise<number> {
   const done = await withAgent(async (agent) => {
-    const current = await agent.scheduler({ node: '', settings: [] });
-    const peer = current.ok ? current.value.nodes.find((node) => node.name !== name) : undefined;
+    const [current, members] = await Promise.all([
+      agent.scheduler({ node: '', settings: [] }),
+      agent.nodes(),
+    ]);
+    if (!members.ok) return members;
+    const trustedIds = members.value.nodes.flatMap((node) =>
+      node.untrusted || node.name === name ? [] : [node.id],
+    );
+    const peer = current.ok ? current.value.nodes.find(({ id }) => trustedIds.includes(id)) : undefined;
     const settings = (peer?.knobs ?? []).filter((knob) => isAutomaticName(knob.name));
     return current.ok ? agent.scheduler({ node: name, settings }) : current;
   });
