@@ -223,13 +223,13 @@ test('does not automatically migrate a busy process on a raw-mode terminal, or t
   const shell = crashLab.shell('n1');
   const login = 'echo 1234 > /proc/self/loginuid; exec setpriv --reuid 1234 --regid 1234 --clear-groups';
   await shell.run(
-    `krgadm scheduler automatic sessions; mkdir /tmp/kept; cd /tmp/kept; cp /usr/bin/sleep keeper; chmod 711 keeper
+    `krgadm scheduler automatic sessions; mkdir /tmp/kept; cd /tmp/kept; cp /usr/bin/perl keeper
 cat > editor <<'END'
 [ $1 = keys ] && stty raw
 exec awk 'BEGIN { while (1) n++ }'
 END
 cat > secrets <<'END'
-/tmp/kept/keeper 1000 &
+/tmp/kept/keeper -e 'syscall 157, 4, 0; sleep 1000' & # prctl(PR_SET_DUMPABLE, 0)
 while :; do :; done
 END
 for how in keys lines; do
