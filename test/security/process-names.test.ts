@@ -11,10 +11,13 @@ import { readViewText } from '../../agent/platform/linux/proc/view-files';
 import { kernelCredentials } from '../../agent/platform/native/program-credentials';
 import { ownerOf } from '../../agent/api/procfs/rewrite';
 
-// Sets no_new_privs, and then takes each line of its input as its name.
-const PROGRAM = `import ctypes, sys
+// Sets no_new_privs, and then takes each line of its input as the name of both its threads.
+const PROGRAM = `import ctypes, sys, threading, time
 libc = ctypes.CDLL(None); libc.prctl(38, 1, 0, 0, 0)
-while name := sys.stdin.buffer.readline(): libc.prctl(15, name[:-1]); print(flush=True)`;
+other = threading.Thread(target=time.sleep, args=[600]); other.start()
+while name := sys.stdin.buffer.readline():
+    open(f'/proc/self/task/{other.native_id}/comm', 'wb', 0).write(name[:-1])
+    libc.prctl(15, name[:-1]); print(flush=True)`;
 
 let child: ChildProcess;
 
@@ -32,6 +35,7 @@ async function factsUnderName(name: string): Promise<unknown> {
     { uid, nsPids, tracerPid },
     snapshot && kernelCredentials(snapshot, { uid: 0, gid: 0, pid }),
     treeUser([proc.readStatusText(pid) ?? '']),
+    treeUser(proc.readThreadStatuses(pid)),
     proc.readFileCredentials(pid),
     proc.readTracer(pid),
     proc.readThreadGroup('self', pid),

@@ -202,7 +202,7 @@ export function readThreadStatuses(pid: number): string[] {
   const others = /^Threads:\t1$/m.test(main) ? [] : listTasks(pid).filter((tid) => tid !== pid);
   return [
     main,
-    ...others.flatMap((tid) => attempt(() => readProcFile(`/proc/${pid}/task/${tid}/status`)) ?? []),
+    ...others.flatMap((tid) => attempt(() => readStatusFile(`/proc/${pid}/task/${tid}`)) ?? []),
   ];
 }
 
