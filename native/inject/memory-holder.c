@@ -27,7 +27,7 @@ static const char TIMED_OUT[] = "timed out";
 static enum stop run_stub(pid_t tid, int *status, bool *stop_pending) {
     for (;;) {
         struct user_regs_struct registers;
-        if (ptrace(PTRACE_SYSCALL, tid, NULL, NULL) != 0 || waitpid(tid, status, __WALL) != tid) {
+        if (control_thread(PTRACE_SYSCALL, tid, NULL) != 0 || waitpid(tid, status, __WALL) != tid) {
             fail("thread %d did not finish the injected code: %s", tid,
                  errno == EINTR ? TIMED_OUT : strerror(errno));
             return STOP_LOST;

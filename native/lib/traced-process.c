@@ -37,6 +37,14 @@ static long trace(int request, pid_t tid, unsigned long address, const void *dat
     return ptrace(request, tid, (void *)address, (void *)data);
 }
 
+long control_thread(int request, pid_t tid, const void *data) {
+    siginfo_t stop;
+    if (trace(PTRACE_GETSIGINFO, tid, 0, &stop) != 0) return -1;
+    if (stop.si_code != (SIGTRAP | PTRACE_EVENT_EXEC << 8)) return trace(request, tid, 0, data);
+    errno = ESRCH;
+    return -1;
+}
+
 static bool is_event(int status, int event) {
     return WIFSTOPPED(status) && status >> 16 == event;
 }
@@ -75,7 +83,7 @@ static bool wait_for_stop(pid_t pid, pid_t tid, uint64_t *mask, bool *stopped) {
         if (trace(PTRACE_SETSIGMASK, tid, sizeof ALL_SIGNALS, &ALL_SIGNALS) != 0)
             return fail("cannot block signals in thread %d: %m", tid);
         if (WSTOPSIG(status) != SIGTRAP) requeue_signal(pid, tid, WSTOPSIG(status));
-        if (trace(PTRACE_CONT, tid, 0, NULL) != 0) return fail("cannot continue thread %d: %m", tid);
+        if (control_thread(PTRACE_CONT, tid, NULL) != 0) return fail("cannot continue thread %d: %m", tid);
     }
 }
 
@@ -170,12 +178,12 @@ bool block_signals(const struct tracee *tracee) {
 }
 
 bool set_registers(pid_t tid, const struct user_regs_struct *registers) {
-    if (trace(PTRACE_SETREGS, tid, 0, registers) == 0) return true;
+    if (control_thread(PTRACE_SETREGS, tid, registers) == 0) return true;
     return fail("cannot set the registers of thread %d: %m", tid);
 }
 
 bool stop_again(pid_t pid, pid_t tid) {
-    if (trace(PTRACE_INTERRUPT, tid, 0, NULL) != 0 || trace(PTRACE_CONT, tid, 0, NULL) != 0)
+    if (trace(PTRACE_INTERRUPT, tid, 0, NULL) != 0 || control_thread(PTRACE_CONT, tid, NULL) != 0)
         return fail("cannot stop thread %d again: %m", tid);
     bool ignored;
     return wait_for_stop(pid, tid, NULL, &ignored);
@@ -190,7 +198,7 @@ enum outcome run_leader(const struct tracee *tracee, bool *stop_pending) {
     pid_t pid = tracee->pid;
     for (;;) {
         int status;
-        if (trace(PTRACE_SYSCALL, pid, 0, NULL) != 0) {
+        if (control_thread(PTRACE_SYSCALL, pid, NULL) != 0) {
             fail("process %d no longer exists: %m", pid);
             return OUTCOME_LOST;
         }
@@ -231,8 +239,8 @@ bool restore_threads(const struct tracee *tracee) {
         const struct thread *thread = &tracee->threads[i];
         /* the registers were never read, so the thread is unchanged */
         if (thread->registers.cs == 0) continue;
-        ok &= set_registers(thread->tid, &thread->registers);
-        ok &= trace(PTRACE_SETSIGMASK, thread->tid, sizeof thread->mask, &thread->mask) == 0;
+        ok &= set_registers(thread->tid, &thread->registers) &&
+              trace(PTRACE_SETSIGMASK, thread->tid, sizeof thread->mask, &thread->mask) == 0;
     }
     return ok;
 }

@@ -27,6 +27,16 @@ struct tracee {
 };
 
 /*
+ * Like ptrace(2), for every request that resumes a thread or sets its registers. Fails with ESRCH if the
+ * thread has executed another program, which only PTRACE_DETACH then starts. Needs PTRACE_O_TRACEEXEC.
+ *
+ * The user can replace injected code with the execution of a setuid program, which gets its privileges
+ * because the tracer is root. Restoring the user's registers would then give the user control of that
+ * program.
+ */
+long control_thread(int request, pid_t tid, const void *data);
+
+/*
  * Unless noted otherwise, these functions return false after recording a reason with fail(). To bound their
  * waits, the caller must arrange for SIGALRM to interrupt system calls; EINTR is reported as a timeout.
  */
@@ -63,7 +73,8 @@ enum outcome run_leader(const struct tracee *tracee, bool *stop_pending);
 
 /*
  * Runs the leader, which has executed a new program, until it enters ppoll(2) and has therefore finished
- * initializing. Gives up silently after a bounded number of system calls.
+ * initializing. Gives up silently after a bounded number of system calls. Afterwards the caller must
+ * only detach, because control_thread() no longer recognizes the new program.
  */
 void run_until_ppoll(const struct tracee *tracee, bool *stop_pending);
 

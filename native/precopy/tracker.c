@@ -10,6 +10,7 @@
 #include "lib/linux-calls.h"
 #include "lib/mappings.h"
 #include "lib/page-flags.h"
+#include "lib/traced-process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -86,7 +87,7 @@ struct saved_context {
  */
 enum { RESTART_FIRST = 512, RESTART_NOHAND = 514, RESTART_BLOCK = 516 };
 enum { CALL_SEMOP = 65, CALL_RESTART = 219, CALL_EPOLL_WAIT = 232, CALL_EPOLL_PWAIT = 281 };
-static const long TRACE_OPTIONS = PTRACE_O_TRACESYSGOOD;
+static const long TRACE_OPTIONS = PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACEEXEC;
 static const unsigned INJECT_TIMEOUT_S = 3;
 
 struct seized_thread {
@@ -116,12 +117,12 @@ static bool wait_for_stop(const struct seized_thread *seized, int *status) {
 static bool interrupt(const struct seized_thread *seized, bool is_stopped) {
     int status;
     if (ptrace(PTRACE_INTERRUPT, seized->tid, NULL, NULL) != 0 ||
-        (is_stopped && ptrace(PTRACE_CONT, seized->tid, NULL, NULL) != 0))
+        (is_stopped && control_thread(PTRACE_CONT, seized->tid, NULL) != 0))
         return fail("cannot stop thread %d: %m", seized->tid);
     while (wait_for_stop(seized, &status)) {
         if (status >> 16 == PTRACE_EVENT_STOP)
             return WSTOPSIG(status) == SIGTRAP || fail("process %d is stopped", seized->pid);
-        if (ptrace(PTRACE_CONT, seized->tid, NULL, (void *)(long)WSTOPSIG(status)) != 0)
+        if (control_thread(PTRACE_CONT, seized->tid, (void *)(long)WSTOPSIG(status)) != 0)
             return fail("cannot continue thread %d: %m", seized->tid);
     }
     return false;
@@ -214,7 +215,7 @@ static bool find_stub_address(struct seized_thread *seized, size_t size) {
 static bool run_syscall(struct seized_thread *seized, long *result) {
     struct user_regs_struct registers;
     for (int stops = 0, status; stops < 2;) {
-        if (ptrace(PTRACE_SYSCALL, seized->tid, NULL, NULL) != 0)
+        if (control_thread(PTRACE_SYSCALL, seized->tid, NULL) != 0)
             return fail("cannot continue thread %d: %m", seized->tid);
         if (!wait_for_stop(seized, &status)) return false;
         if (WSTOPSIG(status) == (SIGTRAP | 0x80)) stops++;
@@ -237,7 +238,7 @@ static bool enter_stub(struct seized_thread *seized, size_t size) {
         return fail("cannot write into the program's memory: %m");
     registers.orig_rax = ~0ULL; /* prevents a system call restart */
     registers.rip = seized->code;
-    if (ptrace(PTRACE_SETREGS, seized->tid, NULL, &registers) != 0)
+    if (control_thread(PTRACE_SETREGS, seized->tid, &registers) != 0)
         return fail("cannot set the registers of thread %d: %m", seized->tid);
     /*
      * Block signals only after the registers point at the stub, which restores the mask even if this process
@@ -266,7 +267,8 @@ static int run_stub(struct seized_thread *seized, size_t size) {
      * Restore the registers in a PTRACE_INTERRUPT stop. From that kind of stop, the kernel itself restarts
      * the interrupted system call and delivers pending signals.
      */
-    if (ok && interrupt(seized, true) && ptrace(PTRACE_SETREGS, seized->tid, NULL, &seized->registers) == 0) {
+    if (ok && interrupt(seized, true) &&
+        control_thread(PTRACE_SETREGS, seized->tid, &seized->registers) == 0) {
         static const char ZEROS[MAX_STUB_BYTES];
         if (pwrite(seized->memory, ZEROS, size, (off_t)seized->code) != (ssize_t)size) ok = false;
     }

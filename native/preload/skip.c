@@ -4,7 +4,8 @@
  * lists those ranges.
  *
  * This file also lets an unprivileged CRIU read resource limits and seccomp filters, and keeps CRIU from
- * stopping a process that has received SIGCONT during the dump. See docs/design/criu-workarounds.md.
+ * stopping a process that has received SIGCONT during the dump, and from controlling a program that the
+ * process executes during the dump. See docs/design/criu-workarounds.md.
  *
  * The library links no C library, because it is also loaded into the shell and the ld.so that start CRIU.
  * errno comes from the C library of the program that loads this library (no-libc.h).
@@ -198,11 +199,30 @@ EXPORTED long ptrace(long request, ...);
 /* Constants from linux/ptrace.h, which conflicts with sys/types.h here. */
 enum {
     LAST_PEEK = 3, /* requests 1 to 3 (PTRACE_PEEK*) return the word that they read */
+    ATTACH = 16,
+    DETACH = 17,
     SET_OPTIONS = 0x4200,
+    GET_SIGNAL_INFO = 0x4202,
+    SEIZE = 0x4206,
+    INTERRUPT = 0x4207,
     GET_FILTER = 0x420c,
     GET_FILTER_FLAGS = 0x420d,
-    SUSPEND_SECCOMP = 1 << 21
+    TRACE_EXEC = 1 << 4,
+    SUSPEND_SECCOMP = 1 << 21,
+    EXEC_STOP = SIGTRAP | 4 << 8
 };
+
+/*
+ * Whether a request must fail, because the thread is not stopped or has executed another program. The user
+ * can replace CRIU's parasite code; see control_thread() in lib/traced-process.h.
+ */
+static bool is_out_of_reach(long request, long tid) {
+    siginfo_t stop;
+    if (request == 0 || request == ATTACH || request == DETACH || request == SEIZE || request == INTERRUPT)
+        return false;
+    long result = preload_syscall(SYS_ptrace, GET_SIGNAL_INFO, tid, 0, (long)&stop);
+    return result == -ESRCH || (result == 0 && stop.si_code == EXEC_STOP);
+}
 
 static long fake_allow_filter(long index, struct sock_filter *found) {
     if (index > 0) return -ENOENT;
@@ -216,6 +236,8 @@ long ptrace(long request, ...) {
     va_start(arguments, request);
     for (int i = 0; i < 3; i++) a[i] = va_arg(arguments, long);
     va_end(arguments);
+    if (is_out_of_reach(request, a[0])) return preload_set_errno(-ESRCH);
+    if (request == SEIZE || request == SET_OPTIONS) a[2] |= TRACE_EXEC;
     bool peeks = request >= 1 && request <= LAST_PEEK;
     long result = preload_syscall(SYS_ptrace, request, a[0], a[1], peeks ? (long)&peeked : a[2]);
     if (peeks && result >= 0) {

@@ -118,7 +118,7 @@ async function dump(
     nativeDirectory,
     commandPrefix: [join(nativeDirectory, 'krg-nsenter'), String(outerPid)],
     command: [command],
-    environment: [`LD_PRELOAD=${join(nativeDirectory, 'krg-skip.so')}`, `KRG_SKIP=${skipFile}`],
+    environment: [`KRG_SKIP=${skipFile}`],
   });
   const request = dumpRequest({ pid, directory: images, freezeCgroup, channels: [], hasFileLocks: false });
   const status = await worker.request(request, STEP_TIMEOUT_MS);

@@ -117,13 +117,12 @@ export class WarmWorkers {
     const file = skipFileOf(config.paths.run, pid);
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
     removeSkipFiles(file); // left over if an agent was killed during a dump
-    const environment = [`LD_PRELOAD=${join(nativeDirectory, 'krg-skip.so')}`, skipVariable(file)];
     return new CriuWorker({
       sandbox,
       nativeDirectory,
       commandPrefix: isGuest ? this.context.guestNamespace.commandPrefix : [],
       command: failpoints.command('criu-dump', config.criu.command),
-      environment,
+      environment: [skipVariable(file)],
       timeNamespacePid: pid,
     });
   }

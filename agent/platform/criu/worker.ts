@@ -17,7 +17,7 @@ export interface WorkerOptions {
   readonly commandPrefix: readonly string[];
   /** The command line that starts CRIU. */
   readonly command: readonly string[];
-  /** Environment variables for CRIU, as NAME=VALUE. */
+  /** Environment variables for CRIU, as NAME=VALUE. CRIU always gets the library krg-skip.so. */
   readonly environment?: readonly string[];
   /**
    * A process whose time namespace CRIU joins. CRIU would treat a tree in a different time namespace as a
@@ -66,6 +66,7 @@ export class CriuWorker {
     const [program = '', ...args] = [
       ...commandPrefix,
       join(nativeDirectory, 'krg-criu-worker'),
+      ...['--env', `LD_PRELOAD=${join(nativeDirectory, 'krg-skip.so')}`],
       ...environment.flatMap((variable) => ['--env', variable]),
       ...(timeNamespacePid === undefined ? [] : ['--clocks-of', String(timeNamespacePid)]),
       ...['--user', formatOwner(sandbox?.owner ?? { kind: 'root' })],

@@ -1,0 +1,101 @@
+// Security tests for the code that root runs inside a user's process with ptrace. The user can replace that
+// code and execute a setuid program, which gets its privileges because the tracer is root. Root must not then
+// load the user's registers into that program. Needs no lab.
+import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { defaults } from '../../agent/platform/config/defaults';
+import { Cgroups } from '../../agent/platform/linux/cgroups';
+import { readProcLink, readStat } from '../../agent/platform/linux/proc/proc';
+import { refSuffix, type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
+import { encodeControl } from '../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+import { ATTACKER } from '../helpers/attacker';
+import { eventually } from '../helpers/eventually';
+import { compileFixture, scratchDirectory } from '../helpers/migration';
+
+const native = join(__dirname, '../../native/build');
+const scratch = scratchDirectory();
+const library = join(scratch.path, 'swap-stub.so');
+// Holds a read lock as descriptor 9, like an LMDB database, and has no other descriptor.
+const VICTIM = `import fcntl, os, time
+os.dup2(os.open('/etc/passwd', os.O_RDONLY), 9); fcntl.lockf(9, fcntl.LOCK_SH, 1)
+os.closerange(2, 9); os.close(0); os.close(1); time.sleep(600)`;
+let program: string;
+let victim: ChildProcess;
+let ref: ProcessRef;
+
+beforeAll(() => {
+  program = compileFixture('swap-stub', scratch.path);
+  execFileSync('gcc', ['-shared', '-fPIC', '-o', library, join(__dirname, '../fixtures/swap-stub.c')]);
+  chmodSync(scratch.path, 0o755);
+  chmodSync(program, 0o4755);
+});
+afterAll(() => scratch.remove());
+
+beforeEach(async () => {
+  for (const mark of ['swapped', 'hijacked']) rmSync(`${program}.${mark}`, { force: true });
+  const options = { uid: ATTACKER, gid: ATTACKER, cwd: '/', env: {}, detached: true };
+  victim = spawn('/usr/bin/python3', ['-c', VICTIM], options);
+  await once(victim.stdout?.resume() as NodeJS.ReadableStream, 'end');
+  const outerPid = victim.pid ?? 0;
+  ref = { outerPid, startTicks: readStat(outerPid)?.startTicks ?? 0, uid: ATTACKER };
+});
+afterEach(() => void victim.kill('SIGKILL'));
+
+function run(
+  command: string,
+  args: readonly string[],
+  { input = '', preload = '' }: { input?: Buffer | string; preload?: string } = {},
+): void {
+  const swap = { LD_PRELOAD: `${library} ${preload}`, SWAP_PROGRAM: program, SWAP_PID: String(ref.outerPid) };
+  spawnSync(command, args, {
+    input,
+    timeout: 20_000,
+    killSignal: 'SIGKILL',
+    env: { ...process.env, ...swap },
+  });
+}
+
+const TRACERS: Record<string, (pid: number) => void> = {
+  'krg-precopy': (pid) => {
+    const request = encodeControl('PrecopyProcess', { ...ref, pid, tid: pid, asleepMs: 0 });
+    const input = encodeFrame(FRAME.precopyProcess, request);
+    run(join(native, 'krg-precopy'), [scratch.path, join(scratch.path, 'skip')], { input });
+  },
+  'krg-inject': (pid) =>
+    run(join(native, 'krg-inject'), [
+      ...['--pid', String(pid), '--owner', `${ATTACKER}:${ATTACKER}`],
+      ...['--procs', join(new Cgroups().pathOf(pid) ?? '', 'cgroup.procs')],
+      ...['--exec', join(native, 'krg-deputy'), '--', 'victim'],
+    ]),
+  'krg-user-files': (pid) =>
+    run(join(native, 'krg-user-files'), ['lock-exclusive', `${pid}:${pid}:9${refSuffix(ref)}`]),
+  CRIU: (pid) =>
+    run(
+      defaults.criu.command,
+      [
+        'dump',
+        '--tree',
+        String(pid),
+        '--file-locks',
+        '--images-dir',
+        mkdtempSync(join(scratch.path, 'images-')),
+      ],
+      { preload: join(native, 'krg-skip.so') },
+    ),
+};
+
+test.each(Object.keys(TRACERS))(
+  '%s changes no register of a program that the injected code has executed',
+  async (tracer) => {
+    TRACERS[tracer]?.(ref.outerPid);
+    expect(['swapped', 'hijacked'].filter((mark) => existsSync(`${program}.${mark}`))).toEqual(['swapped']);
+    await eventually(
+      () => Promise.resolve(readProcLink(ref.outerPid, 'exe')),
+      (executable) => executable === program,
+    );
+  },
+  60_000,
+);
