@@ -54,6 +54,11 @@ describe.each(sample(HELPER_KILLED, 5))(
         runScenario(crashLab, program, scratch.path, {
           migration,
           cells,
+          // A target that waits for two seconds learns of the commit by polling, and CRIU would then finish.
+          prepare: () => {
+            if (killTarget === "target's criu") crashLab.arm(nodeOf(migration, 'target'), 'target-resuming');
+            return Promise.resolve();
+          },
           event: async (paused) => {
             await kill(migration, killTarget, paused);
             crashLab.releaseAll();
