@@ -12,6 +12,7 @@ import {
   type Refusal,
   type Result,
   type TreeDescription,
+  type Owner,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
 import { refusal, withContext, refuse } from '../../proto/errors';
@@ -105,7 +106,7 @@ export interface CheckpointDestination {
    * Links the previous checkpoint into the new images directory, as the base of an incremental checkpoint.
    * Resolves with the round number of the base, or 0 if there is no base.
    */
-  readonly linkBaseCheckpoint: (paths: CheckpointPaths) => Promise<number>;
+  readonly linkBaseCheckpoint: (paths: CheckpointPaths, owner: Owner) => Promise<number>;
   /**
    * Called after the dump, while the tree is still frozen. The tree does not resume before the promise
    * resolves.
@@ -142,7 +143,8 @@ export class CheckpointWriter {
   >();
   private readonly localDisk: CheckpointDestination = {
     allowSeparateBase: true,
-    linkBaseCheckpoint: async (paths) => (await linkBaseCheckpoint(paths, this.agent.peers.self.name)).round,
+    linkBaseCheckpoint: async (paths, owner) =>
+      (await linkBaseCheckpoint(paths, { node: this.agent.peers.self.name, owner })).round,
     commit: commitCheckpoint,
   };
 
@@ -286,13 +288,13 @@ export class CheckpointWriter {
         { ...NO_DATA_ENDPOINT, target: agent.peers.self.id },
         paths.images,
       );
-      const baseRound = noPrecopyReason === '' ? await destination.linkBaseCheckpoint(paths) : 0;
+      const owner = toOwner(readTreeUser([root]).user);
+      const baseRound = noPrecopyReason === '' ? await destination.linkBaseCheckpoint(paths, owner) : 0;
       const precopyPaths = {
         directory: paths.images,
         skipFile: this.warmWorkers.skipFilePath(pid),
         previousCheckpoint: baseRound,
       };
-      const owner = toOwner(readTreeUser([root]).user);
       memory = await precopyMemory(agent, { root, owner }, precopyPaths, noPrecopyReason === '');
       // start CRIU now, to keep its startup out of the downtime
       this.warmWorkers.prewarm(pid, root.kind === 'guest');

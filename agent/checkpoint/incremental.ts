@@ -3,6 +3,7 @@
 // numbered subdirectories, in the same layout as the pre-copy rounds of a migration.
 import { link, lstat, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { isSameOwner, ownerOf, type Owner } from '../../proto/owner';
 import { mayExtendChain } from './policy/incremental-chain';
 import { copyChecksums } from '../platform/criu/checksums';
 import { pagesFileOf } from '../platform/criu/image-pagemaps';
@@ -14,7 +15,7 @@ import {
   roundDirectory,
   roundsIn,
 } from '../platform/criu/pre-dump-rounds';
-import { findCheckpointAt, type StoredCheckpoint, type CheckpointPaths } from './store';
+import { findCheckpointAt, type Manifest, type StoredCheckpoint, type CheckpointPaths } from './store';
 
 const HASH_FILE_PATTERN = /^hashes-(\d+)$/; // page hashes that krg-precopy writes for each process
 
@@ -32,22 +33,24 @@ export interface BaseCheckpoint {
   readonly transferToken: string;
 }
 
+/** The node that writes a checkpoint, and the owner and taint of the tree. */
+export interface CheckpointOrigin extends Pick<Manifest, 'node' | 'taintedBy'> {
+  readonly owner: Owner | undefined;
+}
+
 const NO_BASE: BaseCheckpoint = { round: 0, transferToken: '' };
 
 /**
  * Hard-links the previous checkpoint into the new images directory, if the previous checkpoint can serve as a
  * base.
- *
- * @param node the name of the node that writes the new checkpoint. A node's page hashes are valid only for
- *   checkpoints written by the same node.
  */
 export async function linkBaseCheckpoint(
   { version, directory, images }: CheckpointPaths,
-  node: string,
+  origin: CheckpointOrigin,
 ): Promise<BaseCheckpoint> {
   const previousDirectory = join(dirname(directory), `v${version - 1}`);
   const found = version > 1 ? await findCheckpointAt(previousDirectory, 0) : undefined;
-  if (found?.ok !== true || found.value.manifest.node !== node) return NO_BASE;
+  if (found?.ok !== true || !hasOrigin(found.value.manifest, origin)) return NO_BASE;
   try {
     const rounds = roundsIn(previousDirectory).map((round) => roundDirectory(previousDirectory, round));
     if (!mayExtendChain(await Promise.all([...rounds, previousDirectory].map(memoryBytes)))) return NO_BASE;
@@ -62,6 +65,17 @@ export async function linkBaseCheckpoint(
   }
   removeRounds(images);
   return NO_BASE;
+}
+
+// A node's page hashes are valid only for checkpoints written by the same node. The base may belong to an
+// earlier holder of the PID, and whoever restores the new checkpoint can read all of the base's memory.
+function hasOrigin(base: Manifest, { node, owner, taintedBy }: CheckpointOrigin): boolean {
+  return (
+    base.node === node &&
+    base.taintedBy === taintedBy &&
+    owner !== undefined &&
+    isSameOwner(ownerOf(base), owner)
+  );
 }
 
 /**

@@ -41,7 +41,7 @@ import { pagesId } from '../platform/native/native-link';
 import { readStreamPositions } from '../platform/native/stream-positions';
 import type { AgentContext } from '../context';
 import type { DiskCapacity } from './disk-capacity';
-import { linkBaseCheckpoint, type BaseCheckpoint } from './incremental';
+import { linkBaseCheckpoint, type BaseCheckpoint, type CheckpointOrigin } from './incremental';
 import { JobFileSnapshotter, isJobCheckpoint, type JobFileNames } from './read-write-files';
 import {
   completeImages,
@@ -116,7 +116,7 @@ export async function fetchRemoteCheckpoint(
     remoteTrees.savepointCallbacks.set(token, takeSavepoint);
     remoteTrees.checkpointManifests.set(token, receiver);
     try {
-      const baseCheckpoint = await linkBaseCheckpoint(paths, agent.peers.name(node));
+      const baseCheckpoint = await linkBaseCheckpoint(paths, originOf(agent.peers.name(node), homeFacts));
       const remoteRequest = { ...request, token, previousToken: baseCheckpoint.transferToken };
       const reply = await agent.peers.call(node, 'WriteCheckpoint', remoteRequest, CHECKPOINT_TIMEOUT_MS);
       const refusal = refusalOfResult(reply);
@@ -167,6 +167,10 @@ export async function fetchRemoteCheckpoint(
 
 /** The facts about a remote tree that the home node knows without trusting the remote node. */
 type HomeFacts = RecordedTree & Pick<HomeRecord, 'fileServer' | 'taint'>;
+
+function originOf(node: string, homeFacts: HomeFacts | undefined): CheckpointOrigin {
+  return { node, owner: homeFacts?.owner, taintedBy: homeFacts?.taint?.node };
+}
 
 function receivedManifest({ manifest }: ManifestReceiver, nodeName: string): TreeManifest {
   if (manifest === undefined) throw new Error(`${nodeName} sent the images without a manifest`);

@@ -1,7 +1,7 @@
 // Security test for restarts from a checkpoint. CRIU runs with the user's credentials and reads a temporary
 // copy of the checkpoint, so the user can stop CRIU in the middle of a restart. That must not let the user
 // fill the disk with copies or leave the restart stuck. A user can also prolong a checkpoint, and so delay the
-// requests that wait for that checkpoint.
+// requests that wait for that checkpoint, or take the PID of a process that has a checkpoint.
 import { chmodSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, asUser, setprivFor, startAsUser } from '../helpers/attacker';
@@ -93,3 +93,25 @@ test.each(['checkpoint --kill PID', 'migrate PID n2'])(
     await lab.output('n1', ['kill', pid]);
   },
 );
+
+test("a checkpoint shares no memory with the checkpoint of root's earlier process with that PID", async () => {
+  // Without address randomization, both programs have equal pages at equal addresses.
+  const program = `setarch -R python3 -c 'import os, time; data = b"x" * (10 << 20); print(os.getpid(), flush=True); time.sleep(1000)'`;
+  const victim = lab.spawn('n1', ['bash', '-c', `exec ${program}`], { stdin: '', cwd: '/' });
+  const [, pid = ''] = await victim.waitForOutput(/^(\d+)$/m);
+  await lab.output('n1', ['checkpoint', '--kill', pid]);
+  await victim.result();
+  const takePid = `until echo ${Number(pid) - 1} >/proc/sys/kernel/ns_last_pid
+    ([ $BASHPID = ${pid} ] || exit 99; exec ${setprivFor(ATTACKER).join(' ')} ${program}); [ $? != 99 ]; do :; done`;
+  const attacker = lab.spawn('n1', ['bash', '-c', takePid], { stdin: '', cwd: '/' });
+  await attacker.waitForOutput(/^(\d+)$/m);
+  const checkpointAndListSharedFiles = async (version: number): Promise<string> => {
+    await lab.output('n1', ['checkpoint', pid]);
+    const directory = `/run/krg/lib/checkpoints/${pid}/v${version}`;
+    return lab.output('n1', ['find', directory, '-type', 'f', '-links', '+1']);
+  };
+  expect(await checkpointAndListSharedFiles(2)).toBe('');
+  expect(await checkpointAndListSharedFiles(3)).toContain('pages-');
+  await lab.output('n1', ['kill', pid]);
+  await attacker.result();
+}, 120_000);
