@@ -2,13 +2,14 @@
 // its calls over real gRPC connections, the removal of its files, the layout of its rows, and the replies to it.
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { connect, createServer } from 'node:http2';
+import { connect, constants, createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { credentials, ServerCredentials, type Server, type ServiceDefinition } from '@grpc/grpc-js';
+import { credentials, ServerCredentials, status, type Server, type ServiceDefinition } from '@grpc/grpc-js';
 import { createGatedClient, createGatedServer } from '../../agent/cluster/rpc/gate';
 import { unary } from '../../agent/cluster/rpc/handlers';
+import { MAX_OPEN_CALLS } from '../../agent/cluster/rpc/open-calls';
 import { budgetOf, type Sender } from '../../agent/cluster/rpc/peer-budget';
 import { filterMembershipMessage } from '../../agent/cluster/rpc/untrusted-filter';
 import { TaskHost } from '../../agent/migration/tasks/task-host';
@@ -109,6 +110,27 @@ test("charges a handler's asynchronous steps, but neither other work nor what ou
   await leftover;
   session.destroy();
   expect(Math.floor(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0) / 300)).toBe(1);
+}, 60_000);
+
+test('limits the handlers that still run for canceled calls, until the handlers respond', async () => {
+  const sender = { id: 14, isUntrusted: true } as const;
+  let [onStarted, respond] = [(): void => undefined, (): void => undefined];
+  const responded = new Promise<object>((resolve) => (respond = () => resolve({})));
+  const url = await serve(sender, () => (onStarted(), responded));
+  const session = connect(url).on('error', () => undefined);
+  const headers = { ':method': 'POST', ':path': '/krg.Peer/Locate', 'content-type': 'application/grpc' };
+  for (let count = 0; count < MAX_OPEN_CALLS; count++) {
+    const stream = session.request(headers).on('error', () => undefined);
+    await new Promise<void>((resolve) => ((onStarted = resolve), stream.end(Buffer.alloc(5))));
+    stream.close(constants.NGHTTP2_CANCEL);
+  }
+  const call = (): Promise<unknown> => callUnary(session, '/krg.Peer/Locate', Buffer.alloc(0));
+  onStarted = respond;
+  expect(await call()).toMatchObject({ status: status.RESOURCE_EXHAUSTED });
+  respond();
+  expect(await call()).toMatchObject({ status: status.OK });
+  session.destroy();
+  await untilIdle(sender);
 }, 60_000);
 
 test('removes a directory with many files in the background, and frees its name immediately', async () => {

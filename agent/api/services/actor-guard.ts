@@ -1,6 +1,6 @@
 // Guards the calls that another node makes on behalf of a user, the *actor*. The handlers check permissions
 // by UID, so the UID must denote the same user here as on the user's own node.
-import type { handleUnaryCall } from '@grpc/grpc-js';
+import { status, type handleUnaryCall } from '@grpc/grpc-js';
 import type { Actor__Output, PeerHandlers } from '../../../proto';
 import { failure, formatRefusal, withContext, type Refusal } from '../../../proto/errors';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
@@ -30,8 +30,11 @@ export function guardActors(
           null,
           refusalReply(request, withContext(`${agent.peers.self.name} refuses the request`, reason)),
         );
+      // The gate counts a handler as running until the handler responds, even for a canceled call.
+      const proceed = (): void =>
+        call.cancelled ? respond({ code: status.CANCELLED }) : handle(call, respond);
       whyOtherUser(agent.config, uid, userName)
-        .then((reason) => (reason === undefined ? call.cancelled || handle(call, respond) : refuse(reason)))
+        .then((reason) => (reason === undefined ? proceed() : refuse(reason)))
         .catch((error: unknown) => refuse(failure(`cannot handle a request of user ${uid}`, error)));
     };
   const guarded = Object.entries(handlers).map(([method, handle]) => [method, guard(handle as Handler)]);

@@ -46,6 +46,7 @@ import { chargeIncompleteRequests, installMessageSplitter, SENDER_OPTION } from 
 import { installStreamGuard } from './grpc-streams';
 import { addServices, afterQueuedResponse, type ServiceBinding } from './handlers';
 import { installHeaderFilter } from './http2-floods';
+import { MAX_OPEN_CALLS } from './open-calls';
 import { budgetOf, isRestricted, type Sender } from './peer-budget';
 
 installMessageSplitter();
@@ -173,10 +174,48 @@ export function createGatedServer(
     server,
     bindings.map(({ service, handlers }) => ({
       service: withoutDecoders(service),
-      handlers: withCharges(handlers, senderOf),
+      handlers: withCharges(withHandlerLimit({ service, handlers }, senderOf), senderOf),
     })),
   );
   return server;
+}
+
+// Canceling a call frees its place in the limit on open calls, but the handler keeps running and keeps the
+// request in memory. A restricted caller can make a handler wait for minutes, for that caller's own reply. The
+// handlers of streams and of open-ended calls end with their calls.
+function withHandlerLimit(
+  { service, handlers }: ServiceBinding,
+  senderOf: SenderLookup,
+): ServiceBinding['handlers'] {
+  const limited =
+    (handle: Handler): Handler =>
+    (call, respond) => {
+      const sender = senderOf(call);
+      if (respond === undefined || !isRestricted(sender)) return handle(call, respond);
+      const budget = budgetOf(sender);
+      if (budget.runningHandlers >= MAX_OPEN_CALLS) return respond(OVER_BUDGET);
+      let isRunning = true;
+      const finish = (): void => {
+        if (isRunning) budget.runningHandlers--;
+        isRunning = false;
+      };
+      budget.runningHandlers++;
+      try {
+        handle(call, (...reply) => {
+          finish();
+          respond(...reply);
+        });
+      } catch (error) {
+        finish();
+        throw error;
+      }
+    };
+  return Object.fromEntries(
+    Object.entries(handlers).map(([name, handle]) => {
+      const { path = '', requestStream = true } = service[name] ?? {};
+      return [name, requestStream || schemaOf(path).isOpenEnded ? handle : limited(handle as Handler)];
+    }),
+  );
 }
 
 // Charges each handler to its caller. For a restricted caller, the asynchronous steps up to the response count

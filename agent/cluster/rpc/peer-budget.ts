@@ -37,6 +37,8 @@ export class PeerBudget {
   private readonly waiting: { readonly bytes: number; readonly work: () => void }[] = [];
   private waitingBytes = 0;
   private partialBytes = 0;
+  /** The handlers that have not responded yet, including those of canceled calls. Counted by gate.ts. */
+  runningHandlers = 0;
 
   constructor(private readonly limits: BudgetLimits) {
     this.balanceMs = limits.burstMs;
@@ -99,7 +101,7 @@ export class PeerBudget {
 
   /** True if forgetting the budget would give the peer no advantage. */
   get isIdle(): boolean {
-    const isEmpty = this.waiting.length === 0 && this.partialBytes === 0;
+    const isEmpty = this.waiting.length === 0 && this.partialBytes === 0 && this.runningHandlers === 0;
     return isEmpty && this.delayMs() === 0 && this.balanceMs === this.limits.burstMs;
   }
 
