@@ -30,6 +30,7 @@ const shortAscii = matches(/^[ -~]{0,128}$/, 'short printable ASCII');
 const processName: Validator = (value) =>
   String(value).includes('\0') ? 'contains a NUL character' : maxLength(255)(value);
 const date = between(0, MAX_DATE_MS);
+const duration = between(0, MAX_UPTIME_MS);
 const cpuCount = between(0, 65_536);
 const speed = between(0, 1e6);
 const migrationId: Validator = (value) =>
@@ -74,6 +75,10 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'MigrateReply.mode': identifier,
   'DumpReply.mode': identifier,
   'Step.name': shortAscii,
+  // The receiver derives values from these three for its own log and /proc rows, which must stay valid.
+  'Step.ms': duration,
+  'Step.overlapMs': duration,
+  'TreeDescription.startTimeMs': date,
   'Channel.kind': identifier,
   'Channel.direction': identifier,
   'FileLock.kind': identifier,
@@ -81,7 +86,7 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'DataEndpoint.token': identifier,
   'HomeFiles.token': identifier,
   'ImageChunk.file': identifier,
-  'ProcViewReply.uptimeMs': between(0, MAX_UPTIME_MS),
+  'ProcViewReply.uptimeMs': duration,
   'ProcViewReply.machine': machineFile,
   'ProcFileReply.error': between(0, MAX_ERRNO),
   'ControlResult.errno': between(0, MAX_ERRNO),

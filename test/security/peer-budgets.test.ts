@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { credentials, ServerCredentials, status, type Server, type ServiceDefinition } from '@grpc/grpc-js';
-import { createGatedClient, createGatedServer } from '../../agent/cluster/rpc/gate';
+import { createGatedClient, createGatedServer, decodeMessage } from '../../agent/cluster/rpc/gate';
 import { unary } from '../../agent/cluster/rpc/handlers';
 import { MAX_OPEN_CALLS } from '../../agent/cluster/rpc/open-calls';
 import { budgetOf, type Sender } from '../../agent/cluster/rpc/peer-budget';
@@ -179,3 +179,18 @@ test("accepts an untrusted node's ack only for a ping to that node", () => {
   for (const { to, seq } of pings) ack(to, seq);
   expect(openCounts()).toEqual([0, 0]);
 });
+
+// A trusted node repeats these times in its /proc rows and its log, which other nodes accept only as a whole.
+test.each([
+  ['Describe', { description: { startTimeMs: 2 ** 63 } }, 'startTimeMs'],
+  ['Dump', { steps: [{ ms: 2 ** 64 }, { ms: 2 ** 64 }] }, 'ms'],
+  ['Dump', { steps: [{ overlapMs: 2 ** 64 }, { overlapMs: 2 ** 64 }] }, 'overlapMs'],
+])(
+  "rejects a time in a reply to %s that would invalidate the receiver's own replies",
+  (method, reply, field) => {
+    const bytes = packageDefinition['krg.Peer']?.[method]?.responseSerialize(reply) ?? Buffer.alloc(0);
+    expect(decodeMessage(`/krg.Peer/${method}`, 'response', bytes, { id: 15, isUntrusted: true })).toEqual({
+      problem: expect.stringContaining(`.${field} is not between`),
+    });
+  },
+);
