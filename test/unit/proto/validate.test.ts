@@ -52,7 +52,7 @@ test.each<[string, object, string | undefined]>([
   ['LogEntry', { timeMs: 2 ** 60 }, 'timeMs is not between 0 and 8640000000000000'],
   ['ImageChunk', { file: '..' }, 'file is not a valid identifier'],
   ['ProcViewReply', { machine: [{ name: '../stat', text: [] }] }, 'machine names an unknown file'],
-  ['Step', { ms: 1e308 }, 'ms is too large'],
+  ['Process', { load: 1e308 }, 'load is too large'],
   ['ClusterChange', { processes: [{ demand: NaN }] }, 'processes.demand is not a finite number'],
   ['Empty', {}, undefined],
 ])('validates %s %j with the result %j', (type, message, expectedError) => {
