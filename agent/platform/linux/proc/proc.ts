@@ -200,10 +200,7 @@ export function readThreadStatuses(pid: number): string[] {
   const main = readStatusText(pid);
   if (main === undefined) return [];
   const others = /^Threads:\t1$/m.test(main) ? [] : listTasks(pid).filter((tid) => tid !== pid);
-  return [
-    main,
-    ...others.flatMap((tid) => attempt(() => readStatusFile(`/proc/${pid}/task/${tid}`)) ?? []),
-  ];
+  return [main, ...others.flatMap((tid) => attempt(() => readStatusFile(`/proc/${pid}/task/${tid}`)) ?? [])];
 }
 
 export function readStatus(pid: number): ProcStatus | undefined {
