@@ -22,6 +22,8 @@ import { makeRootOwnedDirectory, resolveRootOwnedDirectory } from './root-owned-
 const MANIFEST_FILE = 'checkpoint.json';
 // The files that another node may send: CRIU's output, and the page hashes of krg-precopy.
 const RECEIVED_FILE_PATTERN = /^([a-z][a-z0-9-]*\.img|stats-dump|hashes-\d+)$/;
+/** CRIU writes one image per thread and about ten per process. Each file costs the agent's main thread time. */
+const MAX_RECEIVED_FILES = 16_384;
 const UNFINISHED_PATTERN = /^\.v\d+(\.images|\.copies|\.temporary)?$/;
 /** The subdirectory of a job's checkpoint with copies of its read-write files (read-write-files.ts). */
 export const READ_WRITE_DIRECTORY = 'rewritten';
@@ -140,6 +142,8 @@ export async function completeImages(
  */
 export async function assertOnlyCriuImages(images: string): Promise<void> {
   const entries = await readdir(images, { withFileTypes: true });
+  if (entries.length > MAX_RECEIVED_FILES)
+    throw new Error(`the checkpoint has ${entries.length} files, but the limit is ${MAX_RECEIVED_FILES}`);
   const unexpected = entries.find((entry) => !entry.isDirectory() && !RECEIVED_FILE_PATTERN.test(entry.name));
   if (unexpected !== undefined) throw new Error(`${JSON.stringify(unexpected.name)} is not a CRIU image`);
 }

@@ -3,10 +3,21 @@
 // docs/design/unprivileged-criu.md.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, copyFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  linkSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Writer } from 'protobufjs/minimal';
+import { assertOnlyCriuImages } from '../../agent/checkpoint/store';
 import { identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
 import { listTreeFiles, provenAccess } from '../../agent/migration/preflight/tree-files';
 import { entriesOf, imageOf } from '../../agent/platform/criu/image-format';
@@ -417,6 +428,35 @@ while True:
     files.close();
   }
   expect([...accesses]).toEqual([0]);
+});
+
+test('sends no unreadable deleted file whose descriptor is in flight in a socket', async () => {
+  const program = `import os, socket, sys
+ends = socket.socketpair(); fd = os.open("/tmp/old-shadow", os.O_PATH)
+socket.send_fds(ends[0], [b"x"], [fd]); os.close(fd)
+print(os.getpid(), flush=True); print(sys.stdin.readline(), end="")`;
+  writeFileSync(pathOn('n1', '/tmp/old-shadow'), 'canary', { mode: 0o600 });
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', program], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+)\n/))[1]);
+  rmSync(pathOn('n1', '/tmp/old-shadow'));
+  // The target has the same check, but an untrusted target would skip the check.
+  const failpoint = pathOn('n1', '/run/krg/failpoints/source-sent');
+  writeFileSync(failpoint, 'fail');
+  const result = await lab.exec('n1', ['migrate', String(pid), 'n2']).finally(() => rmSync(failpoint));
+  expect(result).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/old-shadow.*\[deleted-file-unreadable\]/) as string,
+  });
+  run.stdin.end('alive\n');
+  expect(await run.result()).toMatchObject({ code: 0, stdout: `${pid}\nalive\n` });
+});
+
+test('rejects a received checkpoint with so many files that the agent would stall', async () => {
+  const images = mkdtempSync(join(scratch.path, 'images-'));
+  writeFileSync(join(images, 'hashes-0'), '');
+  for (let index = 1; index <= 16_384; index++)
+    linkSync(join(images, 'hashes-0'), join(images, `hashes-${index}`));
+  await expect(assertOnlyCriuImages(images)).rejects.toThrow('16385 files');
 });
 
 test("rejects an image whose empty entries would exhaust the agent's memory", () => {

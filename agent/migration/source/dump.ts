@@ -8,6 +8,7 @@ import {
   incompleteDumpRefusal,
   type DumpOptions,
 } from '../../platform/criu/criu';
+import { unreadableGhostReason } from '../../platform/criu/image-ghosts';
 import { renamePipes } from '../../platform/criu/image-pipes';
 import { changeFileLocks, type ImageLock } from '../../platform/criu/image-locks';
 import { disconnectServices, clearAcceptedSocketNames } from '../../platform/criu/image-sockets';
@@ -126,7 +127,14 @@ export async function runDump(
   makeTimersRelative(tree.directory);
   for (const { outerPid } of processes)
     rearmDueTimers(tree.directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
-  return rejection ?? incompleteDumpRefusal(pid, tree.directory);
+  return rejection ?? imagesReason(tree, owner);
+}
+
+async function imagesReason({ record, directory }: FrozenTree, owner: Owner): Promise<Refusal | undefined> {
+  return (
+    incompleteDumpRefusal(record.pid, directory) ??
+    (owner.kind === 'user' ? unreadableGhostReason(directory, owner.credentials) : undefined)
+  );
 }
 
 // A worker for a sandbox was started before the freeze, and the tree may have changed its credentials since.

@@ -30,7 +30,8 @@ export async function writeChecksums(directory: string): Promise<void> {
  */
 export async function copyChecksums(from: string, to: string, names: readonly string[]): Promise<boolean> {
   const recorded = await readFile(join(from, CHECKSUM_FILE), 'utf8');
-  const lines = recorded.split('\n').filter((line) => names.includes(nameIn(line)));
+  const wanted = new Set(names);
+  const lines = recorded.split('\n').filter((line) => wanted.has(nameIn(line)));
   await writeFile(join(to, CHECKSUM_FILE), lines.join('\n'), { mode: 0o600 });
   return lines.length === names.length;
 }

@@ -3,7 +3,7 @@
 // placed a symbolic link since. This module therefore gives each ghost an unpredictable new path.
 import { randomBytes } from 'node:crypto';
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
-import { open, rename, writeFile } from 'node:fs/promises';
+import { open, readdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { FileUser } from '../linux/proc/credentials';
@@ -55,6 +55,23 @@ export async function renameGhosts(directory: string, user: FileUser | 'root'): 
       return unreadableReason(nameOf(file, readImage(join(directory, FILES))));
   const nonce = randomBytes(8).toString('hex');
   changeImage(directory, FILES, (image) => withNewNames(image, ghosts, nonce));
+  return undefined;
+}
+
+/**
+ * Checks a finished dump before its ghosts leave the source. The preflight cannot see a descriptor that is in
+ * flight in a Unix socket, and root's CRIU copies the file behind such a descriptor too.
+ *
+ * @returns a refusal if `user` may not read the contents of a ghost
+ */
+export async function unreadableGhostReason(directory: string, user: FileUser): Promise<Refusal | undefined> {
+  for (const name of await readdir(directory)) {
+    const id = /^ghost-file-([0-9a-f]+)\.img$/.exec(name)?.[1];
+    if (id === undefined || mayOwnGhost(user, (await readGhost(join(directory, name))).file)) continue;
+    const ghosts = [...ghostsIn(readImage(join(directory, REMAPS)))];
+    const [file = 0] = ghosts.find(([, ghost]) => ghost === Number.parseInt(id, 16)) ?? [];
+    return unreadableReason(nameOf(file, readImage(join(directory, FILES))));
+  }
   return undefined;
 }
 
@@ -117,12 +134,9 @@ export function mayOwnGhost(
 // Changes the owner in a ghost image to `user`, because an unprivileged CRIU can create only that user's
 // files. Returns false if the user may not read the contents.
 async function chownGhost(user: FileUser, path: string): Promise<boolean> {
-  const head = await readHead(path);
-  const entry = head.subarray(ENTRY_OFFSET, ENTRY_OFFSET + head.readUInt32LE(HEADER_BYTES));
-  const [uid, gid] = [numberIn(entry, GHOST.uid) ?? 0, numberIn(entry, GHOST.gid) ?? 0];
-  const mode = numberIn(entry, GHOST.mode) ?? 0;
-  if (uid === user.uid && isInGroup(user, gid)) return true;
-  if (!mayOwnGhost(user, { uid, gid, mode })) return false;
+  const { head, entry, file } = await readGhost(path);
+  if (file.uid === user.uid && isInGroup(user, file.gid)) return true;
+  if (!mayOwnGhost(user, file)) return false;
   const owner = [
     [GHOST.uid, user.uid],
     [GHOST.gid, user.gid],
@@ -136,6 +150,15 @@ async function chownGhost(user: FileUser, path: string): Promise<boolean> {
   await pipeline(contents, createWriteStream(copy, { flags: 'a' }));
   await rename(copy, path);
   return true;
+}
+
+async function readGhost(
+  path: string,
+): Promise<{ head: Buffer; entry: Buffer; file: Pick<FoundFile, 'uid' | 'gid' | 'mode'> }> {
+  const head = await readHead(path);
+  const entry = head.subarray(ENTRY_OFFSET, ENTRY_OFFSET + head.readUInt32LE(HEADER_BYTES));
+  const field = (name: keyof typeof GHOST): number => numberIn(entry, GHOST[name]) ?? 0;
+  return { head, entry, file: { uid: field('uid'), gid: field('gid'), mode: field('mode') } };
 }
 
 async function readHead(path: string): Promise<Buffer> {
