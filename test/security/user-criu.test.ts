@@ -19,9 +19,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Writer } from 'protobufjs/minimal';
 import { assertOnlyCriuImages } from '../../agent/checkpoint/store';
 import { identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
+import { listVerifiedFiles } from '../../agent/migration/preflight/tree-facts';
 import { listTreeFiles, provenAccess } from '../../agent/migration/preflight/tree-files';
+import { confirmedRootOpened } from '../../agent/migration/target/arrival-checks';
 import { entriesOf, imageOf } from '../../agent/platform/criu/image-format';
 import { withInheritedFiles, type InheritedFile } from '../../agent/platform/criu/image-root-opened';
+import { readStat } from '../../agent/platform/linux/proc/proc';
 import { subordinateGroupReason } from '../../agent/platform/linux/subordinate-ids';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { formatRefusal } from '../../proto/errors';
@@ -428,6 +431,25 @@ while True:
     files.close();
   }
   expect([...accesses]).toEqual([0]);
+});
+
+test("credits a user's tree with no file of the process that has taken a member's PID", () => {
+  const processes = [{ pid: 1, outerPid: process.pid, stat: readStat(process.pid) }];
+  const fd = { link: '/etc/passwd', mode: 0o100644, flags: 2, procPath: `/proc/${process.pid}/fd/9` };
+  const maps = [{ path: '/etc/shadow', perms: 'r--p', procPath: `/proc/${process.pid}/map_files/1-2` }];
+  const tree = { processes, descriptors: [{ pid: 1, fd }], maps } as never;
+  expect(listVerifiedFiles(tree, 'root')).toHaveLength(3); // with the working directory
+  expect(listVerifiedFiles(tree, { uid: ATTACKER, gid: ATTACKER, groups: [] })).toEqual([]);
+});
+
+test('lets root open only those announced files that the frozen tree still has', () => {
+  const files = [
+    { path: '/var/log/kept', access: 2 },
+    { path: '/etc/passwd', access: 2 },
+    { path: '/etc/shadow', access: 1 },
+  ];
+  const frozen = [files[0], { path: '/etc/passwd', access: 1 }];
+  expect(confirmedRootOpened(files, { files } as never, { files: frozen } as never)).toEqual([files[0]]);
 });
 
 test('sends no unreadable deleted file whose descriptor is in flight in a socket', async () => {

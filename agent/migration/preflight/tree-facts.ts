@@ -50,6 +50,7 @@ import {
   type ProcMap,
 } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
+import { isUnchanged } from '../../platform/linux/proc/process-ref';
 import { confinementReason, readTreeCredentials } from './confinement';
 import { findRestrictedFiles, findRenamedStreams } from './restricted-files';
 import { terminalsReason, describeTerminals } from './tree-terminals';
@@ -281,14 +282,13 @@ async function gatherFacts(
     ipcReason({ processes, maps, user }, table, reference) ??
     (await sharedResourceReason({ processes, descriptors: migratingFds, maps }, index.sharedResources)) ??
     (await unreadableUnlinkedFileReason(context.files, user, migratingFds, maps));
-  const workingDirectories = processes.flatMap((proc) => readWorkingDirectory(proc.outerPid) ?? []);
   const transferredLocks = all.filter(
     ({ fd }, index) => fd.locks.length > (descriptors[index]?.fd.locks.length ?? 0),
   );
   return {
     processes,
     channels: plan.channels,
-    files: listTreeFiles(descriptors, maps, workingDirectories),
+    files: listVerifiedFiles({ processes, descriptors, maps }, user),
     maps,
     locked: descriptors.filter(({ fd }) => fd.locks.length > 0),
     transferredLocks,
@@ -306,6 +306,28 @@ async function gatherFacts(
     reason,
     isLocked: plan.isLock === true,
   };
+}
+
+/**
+ * Lists the files of those processes that are still the user's. Root may reopen a listed file for the user, so
+ * the files of a setuid program or of a later holder of a PID must not count.
+ */
+export function listVerifiedFiles(
+  { processes, descriptors, maps }: TreeResources,
+  user: FileUser | 'root',
+): TreeFile[] {
+  const directories = processes.flatMap(({ outerPid }) => readWorkingDirectory(outerPid) ?? []);
+  const changed = processes.filter(
+    ({ outerPid, stat }) =>
+      user !== 'root' && !isUnchanged({ outerPid, startTicks: stat.startTicks, uid: user.uid }),
+  );
+  const isVerified = ({ procPath }: { readonly procPath: string }): boolean =>
+    !changed.some(({ outerPid }) => procPath.startsWith(`/proc/${outerPid}/`));
+  return listTreeFiles(
+    descriptors.filter(({ fd }) => isVerified(fd)),
+    maps.filter(isVerified),
+    directories.filter(isVerified),
+  );
 }
 
 async function mappingReason(

@@ -142,8 +142,6 @@ export async function checkFrozenTree(
   frozen: TreeDescription__Output,
   usesLocalFiles: boolean,
 ): Promise<Result<readonly RootOpenedFile[]>> {
-  const keyOf = ({ path, use, access, mode, uid, gid, inode, fileSystem }: FileIdentity__Output): string =>
-    [path, use, access, mode, uid, gid, inode, fileSystem].join('\0');
   const announcedKeys = new Set(announced.files.map(keyOf));
   const files = frozen.files.filter((file) => !announcedKeys.has(keyOf(file)));
   const users = new Set(announced.processes.map(({ uid }) => uid));
@@ -159,6 +157,26 @@ export async function checkFrozenTree(
   return reason === undefined
     ? ok(rootOpened)
     : refused(cannotAccept(agent.peers.self.name, frozen.tree?.pid ?? 0, reason));
+}
+
+/**
+ * Returns those of the announced root-opened files that the frozen tree still has in the same way. A running
+ * tree can change while it is inspected, so its description alone proves no access. Pure.
+ */
+export function confirmedRootOpened<File extends Pick<RootOpenedFile, 'path'>>(
+  rootOpened: readonly File[],
+  announced: Pick<TreeDescription__Output, 'files'>,
+  frozen: Pick<TreeDescription__Output, 'files'>,
+): File[] {
+  const frozenKeys = new Set(frozen.files.map(keyOf));
+  const paths = new Set(
+    announced.files.filter((file) => frozenKeys.has(keyOf(file))).map(({ path }) => path),
+  );
+  return rootOpened.filter(({ path }) => paths.has(path));
+}
+
+function keyOf({ path, use, access, mode, uid, gid, inode, fileSystem }: FileIdentity__Output): string {
+  return [path, use, access, mode, uid, gid, inode, fileSystem].join('\0');
 }
 
 function ownerChangeReason(

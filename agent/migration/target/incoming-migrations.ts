@@ -36,7 +36,7 @@ import { PagesLink } from '../../platform/native/pages-link';
 import { confineDescription } from '../trees/taint';
 import type { AgentContext } from '../../context';
 import type { PostcopyClient } from './postcopy-client';
-import { checkFrozenTree } from './arrival-checks';
+import { checkFrozenTree, confirmedRootOpened } from './arrival-checks';
 import { resolveArrivalFiles, type ArrivalFiles } from './arrival-files';
 import { IncomingMemory } from './incoming-memory';
 import { queryHomeForVerdict } from './query-home';
@@ -373,7 +373,7 @@ export class IncomingMigrations {
       const frozen = restoring.plan.description;
       const frozenCheck = await checkFrozenTree(this.agent, plan.description, frozen, usesLocalFiles);
       if (!frozenCheck.ok) return frozenCheck.error;
-      const opened = [...rootOpened, ...frozenCheck.value];
+      const opened = [...confirmedRootOpened(rootOpened, plan.description, frozen), ...frozenCheck.value];
       const inheritedLocks = plan.sandbox?.isConfined === true ? [] : frozen.locks; // real open files
       const handedFiles = [
         ...prepareInheritedFiles(tree.directory, opened),
