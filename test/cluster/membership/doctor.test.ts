@@ -180,7 +180,11 @@ test('join reports a blocked port and mismatched accounts, and a migration names
 });
 
 test('an ordinary user gets the reason for each skipped check, and no accounts', async () => {
-  const findings = await doctor('n1', AS_USER);
+  // A user gets the agent's view of n2, which lags behind the removal of the firewall rule.
+  const findings = await eventually(
+    () => doctor('n1', AS_USER),
+    (lines) => !lines.some((line) => line.includes('not online')),
+  );
   expect(findings.filter((line) => !line.startsWith('skipped'))).toEqual([]);
   expect(findings).toContainEqual(like(/^skipped config: only root can read/));
   expect(findings).toContainEqual(like(/^skipped users: only root/));
