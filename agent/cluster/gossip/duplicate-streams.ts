@@ -6,6 +6,8 @@
 export interface ExistingStream {
   /** True once the peer's hello (first message) has arrived. Always true if the peer opened the stream. */
   readonly open: boolean;
+  /** True once the stream's connection is established. Until then, the peer has not seen the stream. */
+  readonly isConnected: boolean;
   /** The epoch (run number) of the peer's agent, from the hello; 0 before the hello. */
   readonly epoch: number;
   /** The total number of streams that the peer had dialed when sending the hello; 0 before the hello. */
@@ -21,8 +23,9 @@ export interface StreamHello {
 /**
  * Returns true to keep the existing stream and close the incoming stream.
  *
- * If both nodes dialed simultaneously, the stream dialed by the node with the smaller ID wins. Otherwise the
- * stream with the later hello wins, because a peer dials again only after losing its previous stream.
+ * If both nodes dialed simultaneously, the stream dialed by the node with the smaller ID wins. A dial that
+ * has not connected always loses, because a firewall may block that direction. Otherwise the stream with the
+ * later hello wins, because a peer dials again only after losing its previous stream.
  */
 export function shouldKeepExisting(
   existing: ExistingStream,
@@ -30,7 +33,7 @@ export function shouldKeepExisting(
   peerId: number,
   incoming: StreamHello,
 ): boolean {
-  if (!existing.open) return selfId < peerId;
+  if (!existing.open) return existing.isConnected && selfId < peerId;
   if (existing.epoch !== incoming.epoch) return existing.epoch > incoming.epoch;
   return existing.dial >= incoming.dial;
 }

@@ -24,13 +24,17 @@ const { requestSerialize: encode, requestDeserialize: decode } = (
   }
 ).Gossip;
 
-const dialing: ExistingStream = { open: false, epoch: 0, dial: 0 };
-const open: ExistingStream = { open: true, epoch: 7, dial: 3 };
+const dialing: ExistingStream = { open: false, isConnected: true, epoch: 0, dial: 0 };
+const open: ExistingStream = { open: true, isConnected: true, epoch: 7, dial: 3 };
 
 describe('choosing between two streams', () => {
   test('keeps the stream from the lower node ID at both ends after simultaneous dials', () => {
     expect(shouldKeepExisting(dialing, 1, 2, { epoch: 7, dial: 4 })).toBe(true);
     expect(shouldKeepExisting(dialing, 2, 1, { epoch: 7, dial: 4 })).toBe(false);
+  });
+
+  test('gives up a dial that has not connected, because a firewall may block that direction', () => {
+    expect(shouldKeepExisting({ ...dialing, isConnected: false }, 1, 2, { epoch: 7, dial: 4 })).toBe(false);
   });
 
   test('replaces an open stream with a later dial, but not with a delayed earlier dial', () => {
