@@ -27,7 +27,7 @@ const ProgramState *decode_program(const unsigned char *bytes, size_t size);
 
 bool apply_cwd_and_umask(const ProgramState *program);
 
-/* Sets the exact resource limits, which may leave no room for further descriptors or memory. */
+/* Sets the exact resource limits, which may allow no further descriptors or memory. */
 bool apply_limits(const ResourceSettings *resources);
 
 /* Ignores the signals in the mask, and resets all others to their default actions. */

@@ -17,7 +17,7 @@
 
 /* A restored process has these until CRIU releases the process. Neither gives access to anything secret. */
 static const unsigned long long CRIU_CAPABILITIES = 1ULL << CAP_CHECKPOINT_RESTORE | 1ULL << CAP_WAKE_ALARM;
-enum { MAX_STATUS_BYTES = 16384, MAX_AUXV_ENTRIES = 64 }; /* the status has room for 1024 groups */
+enum { MAX_STATUS_BYTES = 16384, MAX_AUXV_ENTRIES = 64 }; /* enough for a status with 1024 groups */
 
 bool parse_process_ref(pid_t pid, const char *argument, struct process_ref *ref) {
     const char *suffix = strchr(argument, '@');

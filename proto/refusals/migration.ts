@@ -351,7 +351,7 @@ export const MIGRATION_REFUSALS = {
     summary: 'The process has gained credentials, for example through a setuid program.',
     remedy: 'Retry when the setuid program has exited.',
   },
-  'freezer-lent': {
+  'freezer-delegated': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>
       `root cannot dump process ${pid}, because an earlier dump on this node ran with the user's credentials`,

@@ -3,8 +3,8 @@
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
 
-// Sends requests for an unknown method, and resets the last one. While the server writes its first replies, it
-// postpones the remaining frames, and then processes the last request together with its reset.
+// Sends requests for an unknown method, and resets the last one. While writing the first replies, the
+// server postpones the remaining frames, and then processes the last request together with the reset.
 const CLIENT = `import socket, ssl, struct, sys, time
 frame = lambda kind, flags, stream, data: struct.pack('>I', len(data))[1:] + struct.pack('>BBI', kind, flags, stream) + data
 fields = [(b':method', b'POST'), (b':scheme', b'https'), (b':path', b'/unknown'), (b':authority', b'n1'), (b'content-type', b'application/grpc')]

@@ -1,4 +1,4 @@
-// Security test for the socket on which a dumping CRIU talks to the code that it has injected into a process.
+// Security test for the socket on which a dumping CRIU talks to the parasite code in the dumped process.
 // The socket is abstract, so every user can connect. CRIU must not mistake such a peer for the process.
 import { startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';

@@ -1,5 +1,5 @@
 // Tests the limits on what an untrusted node or rootless agent can make the agent spend: the memory and time of
-// its calls over real gRPC connections, the removal of its files, the layout of its rows, and the replies to it.
+// calls over real gRPC connections, the removal of files, the layout of rows, and queued replies.
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { connect, constants, createServer } from 'node:http2';

@@ -273,12 +273,12 @@ libc.prctl(4, 1, 0, 0, 0)`;
     const { run, pid } = await startGuest();
     await migrateTo(lab, pid, 'n1');
     // The state after a failed dump with the user's credentials.
-    const lend = `const { Cgroups } = require('${join(__dirname, '../../dist/agent/platform/linux/cgroups')}');
+    const delegation = `const { Cgroups } = require('${join(__dirname, '../../dist/agent/platform/linux/cgroups')}');
       const cgroups = new Cgroups();
       const path = cgroups.path('guests/' + cgroups.childNames('guests').find((name) => name.startsWith('${pid}.')));
-      Cgroups.lendFreezer(path, ${ATTACKER}); Cgroups.reclaimFreezer(path);`;
-    await lab.output('n1', [process.execPath, '-e', lend]);
-    expect((await asUser(lab, 'n1', `checkpoint ${pid}`)).stderr).toMatch(refusalText('freezer-lent'));
+      Cgroups.delegateFreezer(path, ${ATTACKER}); Cgroups.reclaimFreezer(path);`;
+    await lab.output('n1', [process.execPath, '-e', delegation]);
+    expect((await asUser(lab, 'n1', `checkpoint ${pid}`)).stderr).toMatch(refusalText('freezer-delegated'));
     controlCriu('n1', 'dump', 'id -u >$NOTES');
     await migrateTo(lab, pid, 'n2');
     expect(notesOn('n1')).toBe(`${ATTACKER}\n`);

@@ -143,7 +143,7 @@ async function imagesReason({ record, directory }: FrozenTree, owner: Owner): Pr
 function workerReason(tree: FrozenTree, owner: Owner, { sandbox }: CriuWorker): Refusal | undefined {
   return (
     (sandbox && dumpOwnerReason(tree, owner, sandbox.owner)) ??
-    (sandbox?.owner.kind === 'user' ? undefined : lentFreezerReason(tree))
+    (sandbox?.owner.kind === 'user' ? undefined : delegatedFreezerReason(tree))
   );
 }
 
@@ -156,8 +156,10 @@ export function dumpOwnerReason({ record }: FrozenTree, owner: Owner, expected: 
  * Returns a refusal if root's CRIU must not dump the tree, because the user may have kept a descriptor of the
  * tree's freezer. The user could thaw the tree after the checks, and have root dump a setuid program.
  */
-export function lentFreezerReason({ record, freezeCgroup }: FrozenTree): Refusal | undefined {
-  return Cgroups.wasFreezerLent(freezeCgroup) ? refusal('freezer-lent', { pid: record.pid }) : undefined;
+export function delegatedFreezerReason({ record, freezeCgroup }: FrozenTree): Refusal | undefined {
+  return Cgroups.wasFreezerDelegated(freezeCgroup)
+    ? refusal('freezer-delegated', { pid: record.pid })
+    : undefined;
 }
 
 // Sends the dump request, and resolves with CRIU's exit status once the images are in the tree's directory.
@@ -183,7 +185,7 @@ async function requestDump(
     freezeCgroup: SANDBOX_FREEZER_PATH,
     isUnprivileged: runsAsUser,
   });
-  if (runsAsUser) Cgroups.lendFreezer(freezeCgroup, sandbox.owner.credentials.uid);
+  if (runsAsUser) Cgroups.delegateFreezer(freezeCgroup, sandbox.owner.credentials.uid);
   criu.setImageDirectory(directory);
   try {
     return await criu.request(request, DUMP_TIMEOUT_MS);

@@ -233,14 +233,14 @@ export class OutgoingMigrations {
 
   // Returns whether the tree has open files that root cannot access. Skipped in a sandbox, where CRIU runs
   // with the credentials of the tree's user anyway. Also true for a guest that such a CRIU has dumped before,
-  // which root must not dump (see `lentFreezerReason`).
+  // which root must not dump (see `delegatedFreezerReason`).
   private checkRestrictedFiles(pid: number): Promise<boolean> {
     const { files, guests, table } = this.agent;
     table.refreshChanged();
     const root = table.byPid(pid);
     if (root === undefined || sandboxOf(this.agent, root) !== undefined) return Promise.resolve(false);
     const guest = guests.get(pid)?.record;
-    return guest !== undefined && Cgroups.wasFreezerLent(guests.cgroupOf(guest))
+    return guest !== undefined && Cgroups.wasFreezerDelegated(guests.cgroupOf(guest))
       ? Promise.resolve(true)
       : anyFileDeniedToRoot(files, table.treeOf(root));
   }

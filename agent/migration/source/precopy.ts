@@ -37,7 +37,7 @@ import { imageBytes, sendRound } from '../common/round-transfer';
 import { RefusalError } from '../../../proto/errors';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { readTreeCredentials } from '../preflight/confinement';
-import { dumpOwnerReason, lentFreezerReason } from './dump';
+import { dumpOwnerReason, delegatedFreezerReason } from './dump';
 
 type Dependencies = Pick<
   AgentContext,
@@ -233,7 +233,7 @@ async function assertMayPreDump(
   { tree, root, owner }: PrecopyContext,
 ): Promise<void> {
   const { user, reason } = await readTreeCredentials(files, table.treeOf(root));
-  const obstacle = reason ?? dumpOwnerReason(tree, toOwner(user), owner) ?? lentFreezerReason(tree);
+  const obstacle = reason ?? dumpOwnerReason(tree, toOwner(user), owner) ?? delegatedFreezerReason(tree);
   if (obstacle !== undefined) throw new RefusalError(obstacle);
 }
 

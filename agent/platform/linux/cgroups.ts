@@ -37,7 +37,7 @@ import { hasPid, identifyProcesses, type StartedProcess } from './proc/process-r
 const WARM_UP_TIMEOUT_MS = 50; // Node.js's thread pool may be busy with a slow disk
 // A thread in uninterruptible sleep can delay a freeze. A freeze or a kill fails after this timeout.
 const FREEZE_TIMEOUT_MS = 5000;
-const LENT_FREEZER_GID = 65_534; // nogroup; the group has no write access to cgroup.freeze
+const DELEGATED_FREEZER_GID = 65_534; // nogroup; the group has no write access to cgroup.freeze
 
 // The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
 // node. All guests from that cgroup are placed in the shared level, so that they share its limits.
@@ -439,8 +439,8 @@ export class Cgroups {
    * Gives cgroup.freeze to a user, so that a CRIU with that user's credentials can use the freezer. The user
    * can keep a descriptor of the file for as long as the cgroup exists. The file's group records that fact.
    */
-  static lendFreezer(path: string, uid: number): void {
-    chownSync(cgroupFile(path, 'cgroup.freeze'), uid, LENT_FREEZER_GID);
+  static delegateFreezer(path: string, uid: number): void {
+    chownSync(cgroupFile(path, 'cgroup.freeze'), uid, DELEGATED_FREEZER_GID);
   }
 
   /** Keeps the user from opening cgroup.freeze again. */
@@ -448,9 +448,9 @@ export class Cgroups {
     chownSync(cgroupFile(path, 'cgroup.freeze'), 0, -1);
   }
 
-  /** Whether `lendFreezer` was ever called for the cgroup, so that a user may be able to thaw the cgroup. */
-  static wasFreezerLent(path: string): boolean {
-    return attempt(() => statSync(cgroupFile(path, 'cgroup.freeze')).gid) === LENT_FREEZER_GID;
+  /** Whether `delegateFreezer` was ever called for the cgroup, so that a user may be able to thaw the cgroup. */
+  static wasFreezerDelegated(path: string): boolean {
+    return attempt(() => statSync(cgroupFile(path, 'cgroup.freeze')).gid) === DELEGATED_FREEZER_GID;
   }
 
   /** Thaws a cgroup. A missing cgroup is not an error, because its processes were killed. */

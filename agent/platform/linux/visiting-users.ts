@@ -12,7 +12,7 @@ import { attempt } from './proc/proc';
 import type { ProcessTable } from './process-table';
 import { UNKNOWN_USER_NAME, userMismatchReason, userNames } from './user-names';
 
-// A visitor keeps the UID for this long after an arrival has begun, even without a process here. Exceeds the
+// A visitor keeps the UID for this long after an arrival has started, even without a process here. Exceeds the
 // timeout of a migration.
 const ARRIVAL_GRACE_MS = 900_000;
 

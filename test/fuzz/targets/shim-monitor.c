@@ -18,8 +18,8 @@
 #include <sys/syscall.h>
 #include <sys/uio.h>
 
-/* The orphan is in the guest's cgroup. The stranger has the guest's user and process group. */
-enum { MONITOR_PID = 10, ROOT_PID, ORPHAN_PID, STRANGER_PID, GROUP = 1 };
+/* The orphan is in the guest's cgroup. The outsider has the guest's user and process group. */
+enum { MONITOR_PID = 10, ROOT_PID, ORPHAN_PID, OUTSIDER_PID, GROUP = 1 };
 enum event {
     EVENT_SYSCALL = 100, /* u16 number and six i16 arguments */
     EVENT_MEMORY,        /* the bytes from address 0 */
@@ -60,7 +60,7 @@ int __wrap_stat(const char *path, struct stat *status) {
 long __wrap_read_text(const char *path, char *text, size_t size) {
     int pid;
     char file[16];
-    if (sscanf(path, "/proc/%d/%15s", &pid, file) != 2 || pid < MONITOR_PID || pid > STRANGER_PID) return -1;
+    if (sscanf(path, "/proc/%d/%15s", &pid, file) != 2 || pid < MONITOR_PID || pid > OUTSIDER_PID) return -1;
     if (strcmp(file, "syscall") == 0) return snprintf(text, size, "%s", current_syscall);
     if (strcmp(file, "stat") == 0) return snprintf(text, size, "%d (x) S 1", pid);
     if (strcmp(file, "schedstat") == 0) return snprintf(text, size, "1 1 1");
