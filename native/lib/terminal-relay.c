@@ -8,6 +8,7 @@
 #include "lib/errors.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <pty.h>
 #include <signal.h>
@@ -36,7 +37,8 @@ static const int FOREGROUND_POLL_INTERVAL_MS = 500;
 /* The original settings of the outer terminal, saved before switching to raw mode. */
 
 static struct termios outer_settings;
-static bool outer_saved;
+/* A copy of standard input, which the relay may close before the settings are restored. -1: nothing saved. */
+static int outer_fd = -1;
 
 static void copy_window_size(int master) {
     struct winsize size;
@@ -65,20 +67,21 @@ void open_pty(int *master, int *slave) {
  * foreground.
  */
 static bool is_in_foreground(void) {
-    pid_t owner = tcgetpgrp(0);
+    pid_t owner = tcgetpgrp(outer_fd >= 0 ? outer_fd : 0);
     return owner < 0 || owner == getpgrp();
 }
 
 void restore_terminal(void) {
-    if (outer_saved && is_in_foreground()) tcsetattr(0, TCSADRAIN, &outer_settings);
+    if (outer_fd >= 0 && is_in_foreground()) tcsetattr(outer_fd, TCSADRAIN, &outer_settings);
 }
 
 static void make_terminal_raw(void) {
     struct termios raw;
     if (tcgetattr(0, &raw) != 0) return;
-    if (!outer_saved) {
+    if (outer_fd < 0) {
         outer_settings = raw;
-        outer_saved = true;
+        outer_fd = fcntl(0, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+        if (outer_fd < 0) return;
         atexit(restore_terminal);
     }
     cfmakeraw(&raw);

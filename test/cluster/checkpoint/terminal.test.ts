@@ -27,9 +27,9 @@ afterAll(async () => {
 });
 
 /** Starts an interactive shell as USER on a new terminal on n1. Writes to `stdin` arrive as keystrokes. */
-function terminal(): TestProcess {
+function terminal(owner = USER): TestProcess {
   const user = ['--reuid', '--regid'].map((option) => `${option} ${USER}`).join(' ');
-  const shell = `chown ${USER} $(tty); cd /; PS1='ready ' exec setpriv ${user} --clear-groups bash --norc -i`;
+  const shell = `chown ${owner} $(tty); cd /; PS1='ready ' exec setpriv ${user} --clear-groups bash --norc -i`;
   return lab.spawn('n1', ['script', '-qc', shell, '/dev/null']);
 }
 
@@ -81,3 +81,18 @@ test.each([
   },
   120_000,
 );
+
+// After su(1), the terminal still belongs to the previous user, so the restart cannot reopen the terminal.
+test("restores the settings of another user's terminal when the restarted program exits", async () => {
+  const pid = await startAndCheckpoint('sh');
+  const shell = terminal(0);
+  await typeAndExpect(
+    shell,
+    `restart ${pid}; echo "output: $(stty -a | grep -o -e '-*opost')"\none\n`,
+    /^got one/m,
+  );
+  const [, mode] = await typeAndExpect(shell, 'end\n', /output: (-?opost)/);
+  expect(mode).toBe('opost');
+  shell.stdin.end('exit\n');
+  await shell.result();
+});
