@@ -62,6 +62,7 @@ export interface FrozenOriginals {
 
 /** The steps of one migration attempt and their rollback. Start reading at `run`. */
 export class TreeMigration {
+  private readonly startMs = performance.now();
   private readonly stepTimer: StepTimer;
   private readonly pid: number;
   /** A `performance.now()` timestamp. */
@@ -97,7 +98,6 @@ export class TreeMigration {
    * @throws the reason why the tree stays on the source, usually a `RefusalError`
    */
   async run(): Promise<MigrationResult> {
-    const startMs = performance.now();
     // Nothing is frozen yet, but Thaw also cancels the source's preparations for the dump.
     let rollBack = (): Promise<void> => this.source.thaw();
     let dumped: DumpReply__Output, remoteTree: RemoteTree;
@@ -136,7 +136,7 @@ export class TreeMigration {
     return {
       node: this.target.id,
       downtimeMs: this.resumedAtMs - this.frozenAtMs - msBefore('freeze', steps),
-      totalMs: performance.now() - startMs,
+      totalMs: performance.now() - this.startMs,
       note: this.note,
       steps: this.stepTimer.steps,
       mode,

@@ -8,9 +8,11 @@ import type { Step } from '../../../proto';
  */
 export function msBefore(name: string, steps: readonly Required<Step>[]): number {
   const at = steps.findIndex((step) => step.name === name);
-  return steps
-    .slice(0, at < 0 ? steps.length : at)
-    .reduce((sum, step) => sum + Number(step.ms) - Number(step.overlapMs), 0);
+  return countedMs(at < 0 ? steps : steps.slice(0, at));
+}
+
+function countedMs(steps: readonly Required<Step>[]): number {
+  return steps.reduce((sum, step) => sum + Number(step.ms) - Number(step.overlapMs), 0);
 }
 
 /** Collects the steps of one migration on one node. The first step starts at construction. */
@@ -38,10 +40,20 @@ export class StepTimer {
   /**
    * Appends steps that another node measured. The remaining time since the previous step, such as the network
    * round trip, is not attributed to any step.
+   *
+   * The other node may have begun before the previous step ended: the target restores as soon as the images
+   * arrive, while the source still awaits the acknowledgment. Time that does not fit after the previous step is
+   * recorded as overlap, so that the steps never add up to more than the elapsed time.
    */
   addRemoteSteps(steps: readonly Required<Step>[]): void {
-    this.steps.push(...steps);
-    this.sinceMs = this.now();
+    const nowMs = this.now();
+    let excessMs = Math.max(0, countedMs(steps) - (nowMs - this.sinceMs));
+    for (const step of steps) {
+      const earlyMs = Math.min(excessMs, countedMs([step]));
+      this.steps.push({ ...step, overlapMs: Number(step.overlapMs) + earlyMs });
+      excessMs -= earlyMs;
+    }
+    this.sinceMs = nowMs;
   }
 
   /**

@@ -28,6 +28,16 @@ test('includes the steps measured by another node, and charges the network time 
   ]);
 });
 
+test('records an overlap if another node began its steps before the previous step ended', () => {
+  const stepTimer = new StepTimer(1, clock(100, 150, 160));
+  stepTimer.end('send');
+  stepTimer.addRemoteSteps([
+    { name: 'shim', node: 2, ms: 4, overlapMs: 0 },
+    { name: 'restore', node: 2, ms: 30, overlapMs: 0 },
+  ]);
+  expect(stepTimer.steps.map(({ overlapMs }) => overlapMs)).toEqual([0, 4, 20]);
+});
+
 test.each([
   [10, 4, 4],
   [4, 10, 4],
