@@ -277,6 +277,7 @@ export class CheckpointWriter {
     } = this;
     const { pid, generation, kill } = request;
     let tree: FrozenTree | undefined;
+    let resuming: Promise<void> | undefined;
     let memory: PrecopyHelper | undefined;
     this.active.set(pid, { paths, root });
     try {
@@ -307,7 +308,7 @@ export class CheckpointWriter {
       assertTreeOwner(request.actor, pid, userOf(manifest));
       let downtimeMs = 0;
       await completeImages(paths, manifest, () => {
-        if (!kill && tree !== undefined) sourceOutcome.rollBack(tree);
+        if (!kill && tree !== undefined) resuming = sourceOutcome.rollBack(tree);
         if (!kill) tree = undefined;
         downtimeMs = performance.now() - freezeStartMs;
       });
@@ -335,8 +336,8 @@ export class CheckpointWriter {
         noPrecopyReason,
       });
     } finally {
+      await (tree === undefined ? resuming : sourceOutcome.rollBack(tree));
       this.active.delete(pid);
-      if (tree !== undefined) sourceOutcome.rollBack(tree);
       this.warmWorkers.drop(pid);
       if (memory !== undefined) memory.stop();
       await removeUnfinished(paths);

@@ -225,7 +225,7 @@ function createPeerHandlers({
     ),
     Thaw: outcomeHandler((ref) => {
       outgoingMigrations.cancelExpectedDump(ref.pid);
-      sourceOutcome.thaw(ref);
+      return sourceOutcome.thaw(ref);
     }),
     Discard: outcomeHandler(({ pid, generation }) => sourceOutcome.discard(pid, generation)),
     Prepare: resultHandler(

@@ -103,7 +103,7 @@ export class InDoubtResolver {
         `${pid} (${comm}) resumed on ${peers.self.name}: the migration to ${peers.name(target)} was not committed`,
         tree.record,
       );
-      this.sourceOutcome.rollBack(tree);
+      await this.sourceOutcome.rollBack(tree);
     } else if (verdict === 'end' && isOriginal) {
       await this.sourceOutcome.becomeDeputiesAndConnect(pid);
     } else if (verdict === 'end') {

@@ -211,7 +211,7 @@ export class OutgoingMigrations {
         stepTimer,
       );
       if (dumped.ok) markInDoubt(tree);
-      else this.sourceOutcome.rollBack(tree);
+      else await this.sourceOutcome.rollBack(tree);
       return dumped.ok
         ? ok({
             description: dumped.value,
@@ -221,7 +221,7 @@ export class OutgoingMigrations {
           })
         : dumped;
     } catch (error) {
-      if (tree !== undefined) this.sourceOutcome.rollBack(tree);
+      if (tree !== undefined) await this.sourceOutcome.rollBack(tree);
       return { ok: false, error: failure(`freezing or dumping ${ref.pid} failed`, error) };
     } finally {
       // Finish passing the tree's sockets to the network proxy before replying. Sockets that arrive after the

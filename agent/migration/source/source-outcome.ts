@@ -52,29 +52,32 @@ export class SourceOutcome {
    * Handles the home node's Thaw request: the tree resumes here as if no migration had been attempted.
    * Ignores a request that belongs to another migration attempt.
    */
-  thaw(ref: TreeRef__Output): void {
+  async thaw(ref: TreeRef__Output): Promise<void> {
     const tree = this.frozen.get(ref.pid);
-    if (tree !== undefined && acceptsThaw(toFrozenRef(tree), ref)) this.rollBack(tree);
+    if (tree !== undefined && acceptsThaw(toFrozenRef(tree), ref)) await this.rollBack(tree);
   }
 
   /**
    * Resumes a frozen tree on this node. The caller must know that the migration is not committed and never
-   * will be.
+   * will be. Resolves once the tree runs, so that a reply sent afterward lets the next migration begin. A tree
+   * without socket files and LMDB locks resumes before this method returns.
+   *
+   * Never rejects: after a failure, the in-doubt resolver retries.
    */
-  rollBack(tree: FrozenTree): void {
-    markInDoubt(tree); // If the rest fails, the in-doubt resolver retries.
-    const { sockets, lmdbLocks } = tree.record;
-    if (sockets === undefined && lmdbLocks === undefined) return this.resumeLocally(tree);
-    tree.phase = 'ending';
-    settleSocketFiles(this.agent, tree, 'restore')
-      .then(() => restoreSharedLmdbLocks(this.agent, tree))
-      .then(() => {
-        markInDoubt(tree);
-        this.resumeLocally(tree);
-      })
-      .catch((error: unknown) =>
-        this.agent.log.error({ error: String(error) }, 'cannot resume a process tree'),
-      );
+  async rollBack(tree: FrozenTree): Promise<void> {
+    const { pid, sockets, lmdbLocks } = tree.record;
+    try {
+      if (sockets !== undefined || lmdbLocks !== undefined) {
+        tree.phase = 'ending';
+        await settleSocketFiles(this.agent, tree, 'restore');
+        await restoreSharedLmdbLocks(this.agent, tree);
+      }
+      this.resumeLocally(tree);
+    } catch (error) {
+      this.agent.log.error({ pid, error: String(error) }, 'cannot resume a process tree');
+    } finally {
+      markInDoubt(tree);
+    }
   }
 
   private resumeLocally(tree: FrozenTree): void {
