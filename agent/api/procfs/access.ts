@@ -17,9 +17,12 @@ const PRIVATE_PARTS: ReadonlySet<number> = new Set(PRIVATE_FILES.map((name) => p
 const UID_OFFSET = 12; // within a row; see row-format.ts
 const GID_OFFSET = 16;
 
-/** Removes empty names, and the kinds that this reader may not request. */
+/**
+ * Removes malformed names, and the kinds that this reader may not request. Caches are keyed by the
+ * comma-separated kinds, so a name with a comma would select the cache of another request.
+ */
 export function permittedKinds({ uid }: Reader, kinds: readonly string[]): string[] {
-  return kinds.filter((kind) => kind !== '' && (kind !== RESTRICTED_KIND || uid === 0));
+  return kinds.filter((kind) => /^[^,]+$/.test(kind) && (kind !== RESTRICTED_KIND || uid === 0));
 }
 
 /** Returns true if any of the kinds is a file that only the process's owner and root may read. */

@@ -82,8 +82,7 @@ export class ClusterView {
     const pendingParts = new Map(
       nodes.filter(({ id }) => id !== self.id).map((node) => [node.id, this.fetchPart(node, kinds)]),
     );
-    const hasPrivateFiles = includesPrivateFiles(kinds);
-    const pendingReaders = (hasPrivateFiles ? nodes : []).map(
+    const pendingReaders = (includesPrivateFiles(kinds) ? nodes : []).map(
       async ({ id }) => [id, (await this.isSameUserOn(id, reader)) ? reader : NO_READER] as const,
     );
     await breathe(); // send the calls first, so that all nodes read in parallel
@@ -97,12 +96,11 @@ export class ClusterView {
       new Set(untrustedIds),
     );
     const readers = new Map(await Promise.all(pendingReaders));
-    const redacted = hasPrivateFiles
-      ? parts.map((part) => ({
-          ...part,
-          rows: part.rows.map((row) => redactRow(readers.get(part.id) ?? NO_READER, row)),
-        }))
-      : parts;
+    // Cached rows were fetched for an earlier reader, possibly root, so every reply is redacted.
+    const redacted = parts.map((part) => {
+      const partReader = part.isStale && reader.uid !== 0 ? NO_READER : (readers.get(part.id) ?? NO_READER);
+      return { ...part, rows: part.rows.map((row) => redactRow(partReader, row)) };
+    });
     return encodeView(
       redacted,
       self.id,

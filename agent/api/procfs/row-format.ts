@@ -117,6 +117,7 @@ export function decodeRow(row: Buffer): ViewRow {
 
 /** Returns a copy of the row without the given parts. */
 export function withoutParts(row: Buffer, partNumbers: ReadonlySet<number>): Buffer {
+  if (!hasAnyPart(row, partNumbers)) return row;
   const retained = [row.subarray(0, FIXED_BYTES)];
   for (let offset = FIXED_BYTES; offset < row.length;) {
     const end = offset + PART_HEADER_BYTES + row.readUInt32LE(offset + 1);
@@ -126,6 +127,16 @@ export function withoutParts(row: Buffer, partNumbers: ReadonlySet<number>): Buf
   const filtered = Buffer.concat(retained);
   filtered.writeUInt32LE(filtered.length, 0);
   return filtered;
+}
+
+function hasAnyPart(row: Buffer, partNumbers: ReadonlySet<number>): boolean {
+  for (
+    let offset = FIXED_BYTES;
+    offset < row.length;
+    offset += PART_HEADER_BYTES + row.readUInt32LE(offset + 1)
+  )
+    if (partNumbers.has(row.readUInt8(offset))) return true;
+  return false;
 }
 
 /**
