@@ -359,6 +359,13 @@ export const MIGRATION_REFUSALS = {
       "The user may still control the tree's freezer after an earlier dump with the user's credentials.",
     remedy: 'Migrate the process to another node first.',
   },
+  'unchecked-child': {
+    kind: 'cannot-move',
+    message: ({ pid, comm }: { pid: number; comm: string }) =>
+      `process ${pid} has a descendant (${comm}) that krg cannot migrate with it`,
+    summary: "A descendant runs one of krg's helper programs, or is not an ordinary member of the tree.",
+    remedy: 'Retry after that descendant has exited.',
+  },
   'foreign-pid-claimed': {
     kind: 'not-permitted',
     message: ({ pid, claimedPid }: { pid: number; claimedPid: number }) =>

@@ -269,6 +269,24 @@ libc.prctl(4, 1, 0, 0, 0)`;
     run.kill();
   });
 
+  test("never dumps a setuid program that hides below one of krg's helpers", async () => {
+    const { run, pid } = await startGuest();
+    await migrateTo(lab, pid, 'n1');
+    await lab.output('n1', ['install', '-m', '4755', '/bin/sleep', '/var/tmp/setuid-sleep']);
+    const helper = join(__dirname, '../../native/build/krg-user-files');
+    const hidden = `/var/tmp/setuid-sleep 706 & exec ${helper} serve < <(exec sleep 705)`;
+    run.stdin.write(`(${hidden}) </dev/null >/dev/null 2>&1 &\n`);
+    const parentName = "ps -o comm= -p $(ps -o ppid= -p $(pgrep -fx '/var/tmp/setuid-sleep 706'))";
+    await eventually(
+      () => lab.exec('n1', ['sh', '-c', `pgrep -fx 'sleep 705' && ${parentName}`]),
+      ({ stdout }) => stdout.includes('krg-user-files'),
+    );
+    const { stderr } = await asUser(lab, 'n1', `checkpoint ${pid}`);
+    await lab.output('n1', ['sh', '-c', "rm /var/tmp/setuid-sleep; kill $(pgrep -f '^[^ ]*sleep 70[56]$')"]);
+    expect(stderr).toMatch(refusalText('unchecked-child'));
+    run.kill();
+  });
+
   test('never dumps as root a tree whose freezer the user may still control', async () => {
     const { run, pid } = await startGuest();
     await migrateTo(lab, pid, 'n1');

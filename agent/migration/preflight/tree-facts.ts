@@ -36,6 +36,7 @@ import {
   type UnixSockets,
 } from '../../platform/linux/sockets';
 import {
+  PF_EXITING,
   holdsLocks,
   parseMaps,
   readMounts,
@@ -61,7 +62,6 @@ import { unsupportedObjectReason } from './unsupported';
 import { unlinkedFileReason, listTreeFiles, type TreeFile } from './tree-files';
 
 const PF_KTHREAD = 0x00200000;
-const PF_EXITING = 0x00000004;
 const MAX_MAPS_BYTES = 16 << 20; // per process; the kernel allows about 65,000 mappings
 const NAMESPACES = ['mnt', 'net', 'uts', 'user', 'pid', 'cgroup'] as const;
 

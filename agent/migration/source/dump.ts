@@ -26,6 +26,7 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { patchWaitsInImages, type ThreadWait } from './thread-waits';
+import { uncheckedChildReason } from './unchecked-children';
 
 const DUMP_TIMEOUT_MS = 120_000; // A dump that takes longer is considered stuck, and the tree is thawed.
 // Per process. The numbers of the pending signals are passed to the deputy (the relay that replaces the
@@ -84,7 +85,7 @@ export async function runDump(
 ): Promise<Refusal | undefined> {
   const { isOriginal, channels, processes, pid } = tree.record;
   const isGuest = root.kind === 'guest';
-  const obstacle = workerReason(tree, owner, criu);
+  const obstacle = workerReason(tree, owner, criu) ?? uncheckedChildReason(pid, processes);
   if (obstacle !== undefined) {
     criu.stop();
     return obstacle;

@@ -38,6 +38,7 @@ import { RefusalError } from '../../../proto/errors';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { readTreeCredentials } from '../preflight/confinement';
 import { dumpOwnerReason, delegatedFreezerReason } from './dump';
+import { uncheckedChildReason } from './unchecked-children';
 
 type Dependencies = Pick<
   AgentContext,
@@ -232,8 +233,13 @@ async function assertMayPreDump(
   { files, table }: Dependencies,
   { tree, root, owner }: PrecopyContext,
 ): Promise<void> {
-  const { user, reason } = await readTreeCredentials(files, table.treeOf(root));
-  const obstacle = reason ?? dumpOwnerReason(tree, toOwner(user), owner) ?? delegatedFreezerReason(tree);
+  const processes = table.treeOf(root);
+  const { user, reason } = await readTreeCredentials(files, processes);
+  const obstacle =
+    reason ??
+    dumpOwnerReason(tree, toOwner(user), owner) ??
+    delegatedFreezerReason(tree) ??
+    uncheckedChildReason(root.pid, processes);
   if (obstacle !== undefined) throw new RefusalError(obstacle);
 }
 
