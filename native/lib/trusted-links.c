@@ -1,10 +1,11 @@
 /*
  * A restore and a remote exec reopen a process's files by their paths. Another user who may write to a
  * directory in such a path could insert a symbolic link in the meantime, and so redirect the process's reads
- * and writes to any file that the process may open.
+ * and writes to any file that the process may open. An untrusted node can do the same in an exported
+ * directory, and its links belong to the process's own user.
  *
- * The paths come from the kernel, and so contained no links. Links of root and of the process's own user are
- * still followed: CRIU uses /proc/self, and the nodes may arrange their directories differently.
+ * The paths come from the kernel, and so contained no links. Root's links are still followed, because the
+ * nodes may arrange their directories differently. So are the kernel's links in /proc/self, which CRIU uses.
  *
  * This file is also part of krg-ctty.so, and therefore calls no function of the C library.
  */
@@ -15,10 +16,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/limits.h>
+#include <linux/magic.h>
 #include <linux/openat2.h>
 #include <stdbool.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/vfs.h>
 
 /* Unlike openat(2), openat2(2) rejects the flags and the mode that do not apply. */
 static const int PATH_FLAGS = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
@@ -33,18 +36,27 @@ static long open_without_links(long directory, const char *path, int flags, long
     return preload_syscall(SYS_openat2, directory, (long)path, (long)&how, sizeof how);
 }
 
-static bool has_trusted_owner(const struct stat *file) {
-    return file->st_uid == 0 || file->st_uid == (uid_t)preload_syscall(SYS_geteuid, 0, 0, 0, 0);
+static bool is_in_proc(long directory) {
+    struct statfs file_system;
+    long result = directory == AT_FDCWD ? preload_syscall(SYS_statfs, (long)".", (long)&file_system, 0, 0)
+                                        : preload_syscall(SYS_fstatfs, directory, (long)&file_system, 0, 0);
+    return result == 0 && file_system.f_type == PROC_SUPER_MAGIC;
 }
 
-/* Returns whether `name` is a symbolic link that no other user has created or can replace. */
+/* `file` is `directory` or one of its entries. */
+static bool has_trusted_owner(const struct stat *file, long directory) {
+    return file->st_uid == 0 ||
+           (file->st_uid == (uid_t)preload_syscall(SYS_geteuid, 0, 0, 0, 0) && is_in_proc(directory));
+}
+
+/* Returns whether `name` is a symbolic link that no user has created or can replace. */
 static bool is_trusted_link(long directory, const char *name) {
     struct stat parent, link;
     return preload_syscall(SYS_newfstatat, directory, (long)"", (long)&parent, AT_EMPTY_PATH) == 0 &&
-           has_trusted_owner(&parent) &&
+           has_trusted_owner(&parent, directory) &&
            ((parent.st_mode & (S_IWGRP | S_IWOTH)) == 0 || (parent.st_mode & S_ISVTX) != 0) &&
            preload_syscall(SYS_newfstatat, directory, (long)name, (long)&link, AT_SYMLINK_NOFOLLOW) == 0 &&
-           S_ISLNK(link.st_mode) && has_trusted_owner(&link);
+           S_ISLNK(link.st_mode) && has_trusted_owner(&link, directory);
 }
 
 static long open_component(long directory, const char *name, int flags, long mode) {

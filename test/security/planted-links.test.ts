@@ -1,6 +1,6 @@
 // Security test for the files of a process that is restored or started remotely. They are reopened by their
 // paths, and another user who owns a directory in such a path must not redirect the process to another file.
-import { ATTACKER, asUser } from '../helpers/attacker';
+import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { sharedLab } from '../helpers/shared-lab';
 
@@ -67,4 +67,20 @@ test("a user's link does not redirect the working directory of root's remote com
   const run = await lab.spawn('n1', ['sh', '-c', command]).result();
   expect(run.stdout).toBe('');
   expect(run.stderr).toMatch(/symbolic links/);
+});
+
+// An untrusted node creates links as the user, in every directory that the user's guests may write.
+test("a link that belongs to the user does not redirect the user's restored process", async () => {
+  const base = '/tmp/planted-as-user';
+  await createFiles('n1', base);
+  await asRoot(`chown -R ${ATTACKER} ${base}`);
+  const script = `exec 3<>${base}/open/data/file; echo $$; until [ -e ${base}/go ]; do :; done; echo edited >&3`;
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
+  await asRoot(`checkpoint --kill ${pid}; touch ${base}/go`);
+  await run.result();
+  await asUser(lab, 'n1', `ln -sf ${base}/secret/file ${base}/open/data/file`);
+  const restart = await lab.spawn('n1', [...setprivFor(ATTACKER), 'restart', pid], { cwd: '/' }).result();
+  expect(await asRoot(`cat ${base}/secret/file`)).toBe('secret');
+  expect(restart.stderr).toMatch(/symbolic links/);
 });
