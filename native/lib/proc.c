@@ -18,12 +18,20 @@ const char *read_stat(pid_t pid, char *text, size_t size) {
     return end == NULL || end[1] != ' ' ? NULL : end + 2;
 }
 
-long long read_start_ticks(pid_t pid) {
-    enum { FIELDS_AFTER_STATE = 19 };
+/* `number` counts as in proc(5), where the state is field 3. */
+static long long read_stat_field(pid_t pid, int number) {
     char text[1024];
     const char *field = read_stat(pid, text, sizeof text);
-    for (int i = 0; i < FIELDS_AFTER_STATE && field != NULL; i++) field = strchr(field + 1, ' ');
+    for (int i = 3; i < number && field != NULL; i++) field = strchr(field + 1, ' ');
     return field == NULL ? -1 : strtoll(field, NULL, 10);
+}
+
+long long read_start_ticks(pid_t pid) {
+    return read_stat_field(pid, 22);
+}
+
+long long read_code_address(pid_t pid) {
+    return read_stat_field(pid, 26);
 }
 
 bool has_start_ticks(pid_t pid, long long ticks) {

@@ -20,6 +20,10 @@ const char *read_stat(pid_t pid, char *text, size_t size);
 /* Returns the start time in clock ticks, or -1 if the process no longer exists. */
 long long read_start_ticks(pid_t pid);
 
+/* Returns the address of the code of the file that the process executed, or -1 if the process no longer
+ * exists. */
+long long read_code_address(pid_t pid);
+
 /*
  * Returns whether the process has this start time, in clock ticks as in /proc/PID/stat, and so is not a later
  * holder of the PID.

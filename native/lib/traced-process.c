@@ -7,6 +7,7 @@
 
 #include "lib/errors.h"
 #include "lib/mappings.h"
+#include "lib/proc.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -296,20 +297,22 @@ static bool patch_first_mapping(int memory, pid_t pid, mapping_filter *filter, c
     return done;
 }
 
+static unsigned long executable_code; /* the argument of is_executable_code() */
+
 /*
  * File-backed code is the preferred place for a patch, because a concurrent transfer of the process's private
- * memory never reads those pages.
+ * memory never reads those pages. Only the executed file qualifies, which the kernel keeps from being
+ * written. Whoever may write a library, such as an untrusted node, can discard a patch by truncating the
+ * library, and then supply other code.
  */
-static bool is_file_code(const struct mapping *mapping) {
-    return mapping->inode != 0 && strcmp(mapping->permissions, "r-xp") == 0 && mapping->name[0] != '[';
+static bool is_executable_code(const struct mapping *mapping) {
+    return strcmp(mapping->permissions, "r-xp") == 0 && mapping->start <= executable_code &&
+           executable_code < mapping->end;
 }
 
-static bool is_code(const struct mapping *mapping) {
-    return strcmp(mapping->permissions, "r-xp") == 0 && mapping->name[0] != '[';
-}
-
-static bool is_any_code(const struct mapping *mapping) {
-    return mapping->permissions[2] == 'x' && mapping->permissions[3] == 'p' &&
+/* Includes the vDSO. */
+static bool is_anonymous_code(const struct mapping *mapping) {
+    return mapping->permissions[2] == 'x' && mapping->permissions[3] == 'p' && mapping->inode == 0 &&
            strcmp(mapping->name, "[vsyscall]") != 0;
 }
 
@@ -330,7 +333,8 @@ static bool is_writable(const struct mapping *mapping) {
 }
 
 bool patch_code(int memory, pid_t pid, const unsigned char *code, size_t size, struct memory_patch *patch) {
-    static mapping_filter *const preferred[] = {is_file_code, is_code, is_any_code};
+    static mapping_filter *const preferred[] = {is_executable_code, is_anonymous_code};
+    executable_code = (unsigned long)read_code_address(pid);
     for (size_t i = 0; i < sizeof preferred / sizeof *preferred; i++)
         if (patch_first_mapping(memory, pid, preferred[i], code, size, patch)) return true;
     return fail("process %d has no private executable mapping for code injection", pid);

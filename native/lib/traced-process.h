@@ -102,8 +102,8 @@ struct memory_patch {
 int open_memory(pid_t pid);
 
 /*
- * Writes `size` bytes of `code` into one of the process's private executable mappings, and saves the original
- * bytes in `patch`.
+ * Writes `size` bytes of `code` into a private executable mapping that no other process can change, and saves
+ * the original bytes in `patch`.
  */
 bool patch_code(int memory, pid_t pid, const unsigned char *code, size_t size, struct memory_patch *patch);
 

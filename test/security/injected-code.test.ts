@@ -3,7 +3,7 @@
 // load the user's registers into that program. Needs no lab.
 import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { defaults } from '../../agent/platform/config/defaults';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
@@ -99,3 +99,23 @@ test.each(Object.keys(TRACERS))(
   },
   60_000,
 );
+
+// An untrusted node may truncate an exported library, which discards the stub, and then write its own code there.
+// The kernel protects only the executed file, which is ld.so in this case.
+test('krg-inject puts its code into the executed file, and into no library', async () => {
+  const loader = realpathSync('/lib64/ld-linux-x86-64.so.2');
+  victim.kill('SIGKILL');
+  victim = spawn(loader, ['/bin/sh', '-c', 'echo; read -r line']);
+  await once(victim.stdout as NodeJS.ReadableStream, 'data');
+  const pid = victim.pid ?? 0;
+  const { stderr } = spawnSync(join(native, 'krg-inject'), [
+    ...['--pid', String(pid), '--procs', join(new Cgroups().pathOf(pid) ?? '', 'cgroup.procs')],
+    ...['--exec', '/missing', '--', 'missing'],
+  ]);
+  expect(String(stderr)).toContain('cannot execute /missing');
+  // The rollback leaves a private copy of the patched page.
+  const code = readFileSync(`/proc/${pid}/smaps`, 'utf8').matchAll(
+    / r-xp .* (\S+)$[^]*?^Anonymous: +(\d+)/gm,
+  );
+  expect([...code].filter(([, , size]) => size !== '0').map(([, path]) => path)).toEqual([loader]);
+});
