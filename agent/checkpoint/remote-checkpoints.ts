@@ -78,6 +78,7 @@ const SAVEPOINT_TIMEOUT_MS = 5000; // short, because the tree is frozen meanwhil
 const FILE_COPY_TIMEOUT_MS = 15_000;
 const SEND_TIMEOUT_MS = 500_000;
 const QUOTA_ERROR_CODE = 'EDQUOT';
+const DENIED_FILE_PATTERN = /^cannot write ([ -~]+): Operation not permitted$/; // native/pages/fetch-broker.c
 
 /**
  * Runs on the home node: has `node` checkpoint the tree and send the images, and resolves when the checkpoint
@@ -248,13 +249,15 @@ export async function acceptCheckpoint(
   return ok({ description, manifest });
 }
 
-// Replaces the remote node's error if the real cause was a lack of space here. The remote node sees only a
-// broken connection.
+// Replaces the remote node's error if the real cause was a lack of space here, or a file that krg-pages may not
+// store. The remote node sees only a broken connection.
 function explainCheckpointFailure(
   refusal: Refusal,
   failure: string | undefined,
   { limitReason }: DiskCapacity,
 ): Refusal {
+  const name = DENIED_FILE_PATTERN.exec(failure ?? '')?.[1];
+  if (name !== undefined) return refuse('checkpoint-file-not-allowed', { name: JSON.stringify(name) }).error;
   return failure?.includes(QUOTA_ERROR_CODE) === true
     ? refuse('checkpoint-transfer-over-quota', { quota: limitReason }).error
     : refusal;

@@ -54,10 +54,24 @@ static int deny(int fd) {
     return -1;
 }
 
+static bool is_checkpoint; /* the directory becomes a checkpoint */
+
+/*
+ * The agent adds files that root trusts to a checkpoint's directory, such as the manifest, possibly while the
+ * worker still runs. None of those files has one of these names (agent/checkpoint/store.ts).
+ */
+static bool is_criu_image_name(const char *name) {
+    const char *suffix = strrchr(name, '.');
+    return suffix != NULL
+               ? strcmp(suffix, ".img") == 0
+               : strcmp(name, "stats-dump") == 0 || strncmp(name, "hashes-", strlen("hashes-")) == 0;
+}
+
 /* The directory may belong to a user by now, so an existing file must be one that root has created. */
 static int open_image(int directory, const char *name, bool truncate) {
     struct stat status;
-    if (!is_safe_image_name(name, strlen(name))) return deny(-1);
+    if (!is_safe_image_name(name, strlen(name)) || (is_checkpoint && !is_criu_image_name(name)))
+        return deny(-1);
     int fd = openat(directory, name, O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
     if (fd < 0) return -1;
     if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode) || status.st_uid != 0 || status.st_nlink != 1 ||
@@ -139,8 +153,9 @@ static _Noreturn void run_broker(int worker, int directory, const char *id) {
 
 static int broker = -1;
 
-bool start_fetch_broker(int directory, const char *id) {
+bool start_fetch_broker(int directory, const char *id, bool stores_checkpoint) {
     int ends[2];
+    is_checkpoint = stores_checkpoint;
     pid_t child = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0 ? fork() : -1;
     if (child < 0) return fail("cannot start the broker: %m");
     if (child == 0) run_broker(ends[1], directory, id);

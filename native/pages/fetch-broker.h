@@ -10,9 +10,10 @@
 
 /*
  * Forks the broker, and closes `directory` in the caller. `id` is the transfer's ID from the command line,
- * PID.GENERATION.MIGRATION. The broker exits when the worker and its guard have exited.
+ * PID.GENERATION.MIGRATION. The broker exits when the worker and its guard have exited. With
+ * `stores_checkpoint`, the broker opens only the names of CRIU's images.
  */
-bool start_fetch_broker(int directory, const char *id);
+bool start_fetch_broker(int directory, const char *id, bool stores_checkpoint);
 
 /* Opens an image file in the directory for writing, and creates the file if necessary. Returns -1 on error.
  */

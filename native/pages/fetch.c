@@ -244,7 +244,7 @@ static bool open_resources(struct fetch *fetch, const char *path) {
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return fail("cannot open %s: %m", path);
     return (fetch->store.quota_bytes != 0 || criu_listen(&fetch->criu, directory)) &&
-           start_fetch_broker(directory, fetch->id) &&
+           start_fetch_broker(directory, fetch->id, fetch->store.quota_bytes != 0) &&
            acceptor_open(&fetch->acceptor, fetch->settings, PAGES_SERVICE);
 }
 

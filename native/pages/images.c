@@ -106,15 +106,18 @@ static bool switch_file(struct store *store, const char *name, size_t length, bo
 
 /*
  * Charges a FILE message to the quota, and returns false if the message must be rejected. Each file costs one
- * extra block, even if it is empty. The offset is limited too, so that a sparse file cannot appear larger
- * than the data received.
+ * extra block, even if it is empty.
  */
 static bool charge_quota(struct store *store, const struct message *message) {
     static const uint64_t BLOCK = 4096;
-    if (store->quota_bytes == 0) return true;
     store->used_bytes += message->size + (message->address == 0 ? BLOCK : 0);
-    return !store->complete && store->used_bytes <= store->quota_bytes &&
-           message->address <= store->used_bytes;
+    return store->quota_bytes == 0 || store->used_bytes <= store->quota_bytes;
+}
+
+/* A hole costs the sender nothing, but takes space and time wherever the file is copied or read. */
+static bool would_leave_hole(int file, uint64_t offset) {
+    off_t size = lseek(file, 0, SEEK_END);
+    return size < 0 || offset > (uint64_t)size;
 }
 
 /*
@@ -137,8 +140,11 @@ bool store_write(struct store *store, const struct message *message, const unsig
     const char *name = (const char *)payload + sizeof length;
     if (message->size < sizeof length + (size_t)length || !is_safe_image_name(name, length))
         return fail("invalid image file name");
+    if (store->complete) return fail("received image data after the end of the images");
     if (!charge_quota(store, message)) return fail("EDQUOT: the images exceed the size limit");
     if (!switch_file(store, name, length, message->address == 0)) return false;
+    if (would_leave_hole(store->file, message->address))
+        return fail("received image data beyond the end of the file");
     if (!has_disk_reserve(store->file)) return fail("not enough disk space for the images");
     const unsigned char *bytes = payload + sizeof length + length;
     size_t size = message->size - sizeof length - length;

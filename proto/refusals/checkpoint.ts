@@ -87,6 +87,15 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The job has the credentials of root or of several users.',
     remedy: 'Restart the job as root with `restart`.',
   },
+  'job-tainted': {
+    kind: 'not-permitted',
+    message: ({ node }: { node: string; directory: string }) =>
+      `the job ran on the untrusted node ${node} after its checkpoint, and would use the files that the node has changed without a sandbox`,
+    advice: ({ directory }: { directory: string }) =>
+      `Check the job's files first. To restart the job anyway, run \`restart ${directory}\` as root.`,
+    summary: 'A job that has run on an untrusted node is not restarted automatically after a reboot.',
+    remedy: "Check the job's files, and restart the job as root with `restart`.",
+  },
   'job-has-write-ahead-log': {
     kind: 'cannot-move',
     message: ({ obstacle }: { obstacle: string; directory: string }) => obstacle,
@@ -258,6 +267,13 @@ export const CHECKPOINT_REFUSALS = {
       `the received checkpoint does not have the PID or credentials of process ${pid}`,
     summary: "The remote node's checkpoint contradicts the home node's record.",
     remedy: "Check the agent's log on the remote node.",
+  },
+  'checkpoint-file-not-allowed': {
+    kind: 'failed',
+    message: ({ name }: { name: string }) => `the checkpoint was rejected: ${name} is not a CRIU image`,
+    summary: "The remote node sent a file that could pass for one of the home node's own.",
+    remedy:
+      'Check that both nodes run the same version of krg. Otherwise the remote node may be compromised.',
   },
   'checkpoint-transfer-over-quota': {
     kind: 'no-room',

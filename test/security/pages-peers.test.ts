@@ -117,13 +117,18 @@ describe('the receiver', () => {
   let token: Buffer;
   let directory: string;
 
-  beforeEach(async () => {
+  async function listen(quotaBytes?: number): Promise<void> {
     [token, directory] = [randomBytes(32), mkdtempSync(join(scratch.path, 'images-'))];
     const { endpoints } = await clusterPort();
     await startPages('fetch');
-    pages.send(FRAME.listen, encodeControl('PagesListen', { transport: { token, endpoints }, directory }));
+    pages.send(
+      FRAME.listen,
+      encodeControl('PagesListen', { transport: { token, endpoints }, directory, quotaBytes }),
+    );
     await pages.until(() => pages.isListening, TIMEOUT_MS, 'not listening');
-  });
+  }
+
+  beforeEach(() => listen());
 
   const dial = async (key = token): Promise<TLSSocket> =>
     dialEndpoint((await clusterPort()).port, 'pages', token, key);
@@ -156,6 +161,35 @@ describe('the receiver', () => {
       .write(Buffer.concat([message(MESSAGE.hello, 0, token), file]));
     await expect(failure()).rejects.toThrow('cannot write pages-1.img: Operation not permitted');
     expect(readFileSync(outside, 'utf8')).toBe('unchanged');
+  });
+
+  const block = (name: string, text: string, offset = 0n): Buffer =>
+    message(MESSAGE.file, 0, Buffer.from(`${String.fromCharCode(name.length)}\0${name}${text}`), offset);
+  const sendAll = async (...messages: Buffer[]): Promise<void> =>
+    void (await dial())
+      .on('error', () => undefined)
+      .write(Buffer.concat([message(MESSAGE.hello, 0, token), ...messages]));
+
+  test.each([
+    ['after the end of the images', [message(MESSAGE.endImages), block('files.img', 'more', 5n)]],
+    ['beyond the end of the file', [block('files.img', 'more', 1n << 31n)]],
+  ])('writes nothing %s', async (where, messages) => {
+    await sendAll(block('files.img', 'first'), ...messages);
+    await expect(failure()).rejects.toThrow(`image data ${where}`);
+    expect(readFileSync(join(directory, 'files.img'), 'utf8')).toBe('first');
+  });
+
+  // The worker passes every name on to the broker, as a compromised worker would.
+  test("cannot open a checkpoint's manifest", async () => {
+    pages.end();
+    await listen(1 << 20);
+    writeFileSync(join(directory, 'checkpoint.json'), 'unchanged');
+    await sendAll(block('files.img', 'image'), block('checkpoint.json', 'forged'));
+    await expect(failure()).rejects.toThrow('cannot write checkpoint.json: Operation not permitted');
+    const contents = ['files.img', 'checkpoint.json'].map((name) =>
+      readFileSync(join(directory, name), 'utf8'),
+    );
+    expect(contents).toEqual(['image', 'unchanged']);
   });
 
   test("gets no access to a cgroup other than its own guest's", async () => {
