@@ -185,6 +185,13 @@ export const MIGRATION_REFUSALS = {
     summary: 'Tasks do not run on untrusted nodes.',
     remedy: 'Choose a trusted node, or run an ordinary program with `krgrun --allow-untrusted`.',
   },
+  'home-directory-unknown': {
+    kind: 'cannot-move',
+    message: ({ uid }: { uid: number }) =>
+      `the home node finds no account for user ${uid}, and so cannot keep the user's home directory from an untrusted node`,
+    summary: 'Only users with an account on the home node can use untrusted nodes.',
+    remedy: 'Create the account, or repair the directory service. Check with `getent passwd UID`.',
+  },
   'tainted-node-files': {
     kind: 'cannot-move',
     message: ({ node }: { node: string }) =>

@@ -1,10 +1,15 @@
 // Sets the administrator's opt-in to untrusted nodes on a node of a bare lab.
+import { ATTACKER } from './attacker';
 import { eventually } from './eventually';
 import type { Lab } from './lab';
 
-/** Sets `untrusted.users` in the node's krg.toml, and resolves when the agent has reloaded the file. */
+/**
+ * Sets `untrusted.users` in the node's krg.toml, and resolves when the agent has reloaded the file. Also gives
+ * the attacker an account, without which no process goes to an untrusted node.
+ */
 export async function setUntrustedUsers(lab: Lab, node: string, users: readonly string[]): Promise<void> {
   const script = `sed -i '/^\\[untrusted]/,/^$/s/^\\(# \\)\\?users = .*/users = ${JSON.stringify(users)}/' /etc/krg/krg.toml
+    getent passwd ${ATTACKER} || useradd --uid ${ATTACKER} anna
     kill -HUP $(fuser /run/krg/krgd.lock 2>/dev/null)`;
   await lab.output(node, ['sh', '-c', script], { cwd: '/' });
   await eventually(

@@ -11,7 +11,7 @@ import { hostname, networkInterfaces } from 'node:os';
 import { once } from 'node:events';
 import { basename, join } from 'node:path';
 import { ok, type HomeFiles, type Result } from '../../../proto';
-import { refuse } from '../../../proto/errors';
+import { refusal, RefusalError, refuse } from '../../../proto/errors';
 import { isSameHolder, tenureOf } from '../../cluster/rpc/member-names';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Config } from '../../platform/config/config';
@@ -298,7 +298,7 @@ export class FileServers {
       ...request,
       locks: this.home.nativeSockets.address('homefs-locks', id),
       user: parseUserArg(user),
-      home: await homeDirectory(Number.parseInt(user)),
+      home: request.wanted?.length === 0 ? undefined : await requireHomeDirectory(Number.parseInt(user)),
     });
   }
 
@@ -442,8 +442,8 @@ export class FileServers {
   private async start(key: ServerKey): Promise<RunningServer> {
     const { target, tenure = 0, user, nodeNetwork, confinedTree, treeId } = key;
     const token = randomBytes(TOKEN_BYTES).toString('hex');
-    const hidden = await this.hiddenPathsFor(user);
     const isLimited = confinedTree !== undefined;
+    const hidden = await this.hiddenPathsFor(user, isLimited ? requireHomeDirectory : homeDirectory);
     const record = {
       ...{
         number: ++this.lastNumber,
@@ -562,9 +562,9 @@ export class FileServers {
     return this.hiddenPathsFor(formatUserArg(user));
   }
 
-  private async hiddenPathsFor(user: string): Promise<string[]> {
+  private async hiddenPathsFor(user: string, findHome = homeDirectory): Promise<string[]> {
     const { hidden } = this.home.config.sandbox;
-    const home = hidden.some(isInHome) ? await homeDirectory(Number.parseInt(user)) : undefined;
+    const home = hidden.some(isInHome) ? await findHome(Number.parseInt(user)) : undefined;
     return hidden.flatMap((path) =>
       !isInHome(path) ? path : home === undefined ? [] : join(home, path.slice(1)),
     );
@@ -782,7 +782,15 @@ function localAddresses(): string[] {
 
 // For an account in a directory service, the name of the home directory stands in for the user's name.
 async function loginName(uid: number): Promise<string> {
-  return userNames().get(uid) ?? basename((await homeDirectory(uid)) ?? '');
+  return userNames().get(uid) ?? basename(await requireHomeDirectory(uid));
+}
+
+// A restricted server must withhold the home directory. A directory service that is down can report that the
+// account does not exist, so a missing account does not mean that there is nothing to withhold.
+async function requireHomeDirectory(uid: number): Promise<string> {
+  const home = await homeDirectory(uid);
+  if (home === undefined) throw new RefusalError(refusal('home-directory-unknown', { uid }));
+  return home;
 }
 
 function isInHome(path: string): boolean {
