@@ -2,12 +2,14 @@
 // The tests check which RPCs the node's certificate permits, and which processes and files the node receives.
 import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { HostileAgent } from '../helpers/hostile-agent';
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually, migrateTo, tryMigrate, locateProcess } from '../helpers/migration';
 import { methodsOf } from '../helpers/peer-server';
 import type { TestProcess } from '../helpers/running';
 import { refusalText } from '../helpers/refusal-matchers';
 import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
+import type { Job } from '../../proto';
 import { formatRefusal } from '../../proto/errors';
 
 const EVERY_CALL = join(__dirname, '../helpers/every-call.cjs');
@@ -188,3 +190,53 @@ test('denies an untrusted node all RPCs except those in ALLOWED_CALLS', async ()
   await run.waitForOutput(/^heard on$/m);
   run.kill();
 });
+
+// An outage of the directory service looks the same. The home directory would then be exported like any other.
+test('exports nothing for a user whose account the home node cannot find', async () => {
+  const uid = 54_321;
+  await setUntrustedUsers(lab, 'n1', ['*']);
+  const { run, pid } = await start('n1', uid);
+  expect(await migrationRefusal(pid, 'n2')).toMatch(refusalText('home-directory-unknown', uid));
+  run.kill();
+});
+
+// Must be the last test, because n1 loses power.
+test('does not restart a job from a checkpoint that precedes its taint after the home node reboots', async () => {
+  const onHome = (script: string): Promise<string> => lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
+  const jobOf = async (pid: number): Promise<Job | undefined> =>
+    (JSON.parse((await lab.exec('n1', ['krgadm', 'jobs', '--json'])).stdout || '[]') as Job[]).find(
+      (job) => job.pid === pid,
+    );
+  // The untrusted node sends no checkpoint, which would be tainted.
+  await (
+    await HostileAgent.replace(lab, 'n2')
+  ).run(
+    `patch('agent/checkpoint/remote-checkpoints', 'sendCheckpoint', () => () => Promise.reject(new Error('no')))`,
+  );
+  await onHome(`sed -i 's/^# interval = .*/interval = "2s"/' /etc/krg/krg.toml
+    kill -HUP $(fuser /run/krg/krgd.lock 2>/dev/null)`);
+  const command = ['krgrun', '--home', '--survive', 'bash', '-c', 'echo $$; exec sleep 600'];
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), ...command], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  await eventually(
+    () => jobOf(pid),
+    (job) => Number(job?.checkpointAgeMs) > 0,
+    60_000,
+  );
+  await eventually(
+    () => migrationRefusal(pid, 'n2'),
+    (outcome) => outcome === 'moved',
+    60_000,
+  );
+  await lab.kill('n1');
+  await lab.boot('n1');
+  const job = await eventually(
+    () => jobOf(pid),
+    (found) => found !== undefined && (found.state !== 'pending' || /untrusted/.test(found.reason ?? '')),
+    120_000,
+  );
+  expect(job).toMatchObject({
+    state: 'pending',
+    reason: expect.stringMatching(refusalText('job-tainted', 'n2')) as string,
+  });
+}, 240_000);

@@ -1,17 +1,20 @@
 // Stores jobs (periodically checkpointed process trees) on disk, so that they can be restarted after a
 // reboot. Each job has a directory named after the boot ID, the job's start time and its PID, because PIDs
 // alone are reused. The directory holds job.json and the job's checkpoints, in the layout of ../store.ts.
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findLastIndependent } from '../incremental';
 import { listAllCheckpoints, bytesOnDisk, deleteCheckpoint, type StoredCheckpoint } from '../store';
 import { makeRootOwnedDirectory } from '../root-owned-directory';
-import { replaceFile } from '../../platform/daemon/replace-file';
+import type { HomeRecord } from '../../platform/daemon/record-store';
+import { replaceFile, syncDirectory } from '../../platform/daemon/replace-file';
 import { attempt } from '../../platform/linux/proc/proc';
 import type { AppendedFile } from './appended-files';
 
 const RECORD_FILE = 'job.json';
+const TAINT_FILE = 'taint.json';
+const VERSION_PATTERN = /^\.?v(\d+)/; // includes a checkpoint that is being written
 const RETAINED_CHECKPOINTS = 2; // the newest may fail to restore
 const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
 
@@ -40,6 +43,12 @@ export interface JobRecord {
   readonly appended: Readonly<Record<number, readonly AppendedFile[]>>;
 }
 
+/** States that a process ran on the untrusted `node` after the job's checkpoints up to `version` were taken. */
+interface TaintRecord {
+  readonly node: string;
+  readonly version: number;
+}
+
 export class JobStore {
   constructor(private readonly baseDirectory: string) {}
 
@@ -61,13 +70,51 @@ export class JobStore {
   /** Returns the PIDs and thread IDs that must stay free so that jobs from earlier boots can be restarted. */
   neededPids(bootId: string): number[] {
     const deadJobs = this.readAll().filter((record) => record.bootId !== bootId);
-    return deadJobs.flatMap(({ id, pid }) => {
-      const checkpointsDirectory = join(this.baseDirectory, id, String(pid));
-      const names = (attempt(() => readdirSync(checkpointsDirectory)) ?? []).flatMap(
-        (checkpoint) => attempt(() => readdirSync(join(checkpointsDirectory, checkpoint))) ?? [],
+    return deadJobs.flatMap((record) => this.checkpointedPids(record));
+  }
+
+  private checkpointedPids(record: JobRecord): number[] {
+    const { pid } = record;
+    const names = this.checkpointNames(record).flatMap(
+      (checkpoint) =>
+        attempt(() => readdirSync(join(this.directoryOf(record), String(pid), checkpoint))) ?? [],
+    );
+    return [...new Set([pid, ...names.map((name) => Number(THREAD_IMAGE_PATTERN.exec(name)?.[1] ?? pid))])];
+  }
+
+  private checkpointNames(record: JobRecord): string[] {
+    return attempt(() => readdirSync(join(this.directoryOf(record), String(record.pid)))) ?? [];
+  }
+
+  /**
+   * Durably marks the checkpoints of every job that contains a process of a tree which is about to be tainted.
+   * The home record does not survive a reboot, and the untrusted node can withhold all later checkpoints.
+   *
+   * @throws on a disk error
+   */
+  recordTaint({ pids, owner, taint }: Pick<HomeRecord, 'pids' | 'owner' | 'taint'>): void {
+    if (taint === undefined || owner?.kind !== 'user') return;
+    for (const record of this.readAll().filter(({ uid }) => uid === owner.credentials.uid)) {
+      if (!this.checkpointedPids(record).some((pid) => pids.includes(pid))) continue;
+      const versions = this.checkpointNames(record).map((name) =>
+        Number(VERSION_PATTERN.exec(name)?.[1] ?? 0),
       );
-      return [...new Set([pid, ...names.map((name) => Number(THREAD_IMAGE_PATTERN.exec(name)?.[1] ?? pid))])];
-    });
+      const mark: TaintRecord = { node: taint.node, version: Math.max(0, ...versions) };
+      replaceFile(join(this.directoryOf(record), TAINT_FILE), JSON.stringify(mark), { sync: true });
+      syncDirectory(this.directoryOf(record));
+    }
+  }
+
+  /**
+   * Returns the name of the untrusted node on which one of a job's processes has run since the checkpoint
+   * `version`, or undefined.
+   *
+   * @throws if the mark of `recordTaint` is unreadable
+   */
+  taintSince(record: Pick<JobRecord, 'id'>, version: number): string | undefined {
+    const file = join(this.directoryOf(record), TAINT_FILE);
+    const mark = existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as TaintRecord) : undefined;
+    return mark !== undefined && version <= mark.version ? mark.node : undefined;
   }
 
   /** Writes a job's record durably. Rejects on a disk error. */

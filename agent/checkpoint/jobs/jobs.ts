@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseDuration } from '../../../cli/format/time';
 import { hasCapability } from '../../../proto/capabilities';
 import type { Job as ShownJob, JobList } from '../../../proto';
-import { formatRefusal, RefusalError, type Refusal } from '../../../proto/errors';
+import { formatRefusal, refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import { checkpointIntervalMs } from '../policy/checkpoint-interval';
 import {
   pickNextJob,
@@ -121,6 +121,7 @@ export class Jobs {
       deps.requests,
     );
     agent.remoteTrees.requestCheckpoint = (pid) => this.checkpointSoon(pid);
+    agent.remoteTrees.beforeTaint = (record) => this.store.recordTaint(record);
   }
 
   /**
@@ -374,6 +375,9 @@ export class Jobs {
     const { diedByMs = bootTimeMs() } = record;
     for (const checkpoint of checkpoints.reverse()) {
       const { version, timeMs } = checkpoint.manifest;
+      const node = this.store.taintSince(record, version);
+      if (node !== undefined)
+        return this.recordFailure(job, refusal('job-tainted', { node, directory: checkpoint.directory }));
       const appended = record.appended[version] ?? [];
       const restarted = await restartJob(this.agent, this.deps.restarts, checkpoint, {
         appended,

@@ -57,6 +57,11 @@ export class RemoteTrees {
    * Requests an immediate checkpoint of a tree whose replay buffers are full. Set by the checkpoint module.
    */
   requestCheckpoint: (pid: number) => void = () => undefined;
+  /**
+   * Called with the record that is about to taint a tree. An exception prevents the commit. Set by the checkpoint
+   * module.
+   */
+  beforeTaint: (record: HomeRecord) => void = () => undefined;
   /** The number of frames dropped because a deputy sent them on behalf of another process. */
   foreignFrames = 0;
 
@@ -160,6 +165,7 @@ export class RemoteTrees {
     const previous = this.trees.get(record.pid)?.record;
     if (!mayCommit(previous, plan))
       throw new Error(`the record of ${record.pid} changed during the migration`);
+    if (record.taint !== undefined && previous?.taint === undefined) this.beforeTaint(record);
     return this.commit({ ...record, startTicks: previous?.startTicks ?? readStartTicks(record) });
   }
 
