@@ -3,6 +3,13 @@
 
 /*
  * Makes a socket that CRIU restored report a connection reset, as if the peer's machine had rebooted. Sockets
- * other than TCP are left unchanged.
+ * other than TCP are left unchanged. Uses no privilege, so the socket may be any socket that a user shares.
  */
 void reset_socket(int fd);
+
+/*
+ * Like reset_socket(), but sends no packet, which the sandbox's proxy would relay to the home node. Uses
+ * TCP_REPAIR, with which a user who shares the socket can bind to any port that is in use. The caller must
+ * therefore have verified that the socket belongs to the network namespace of the user's own sandbox.
+ */
+void reset_sandbox_socket(int fd);

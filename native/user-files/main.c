@@ -13,7 +13,7 @@
  *   hand-over-remote TO TREE SOCKET...         hand over the sockets of a tree that leaves a remote node
  *   forward FROM TO TREE                       move a tree's sockets from one krg-netproxy to the next
  *   hand-over-services TO TREE SOCKET...       reconnect restored sockets to services in /run
- *   connect SOCKET LOCAL REMOTE...             reconnect restored network sockets
+ *   connect NETNS SOCKET LOCAL REMOTE...       reconnect restored network sockets
  *   options SOCKET OPTIONS...                  set the socket options that CRIU does not restore
  *   disconnect SOCKET...                       disconnect syslog sockets
  *   truncate USER INODE:SIZE:FILE...           truncate files
@@ -86,8 +86,8 @@ static void run_command(int argc, char **argv) {
         forward_sockets(argv[2], argv[3], parse_tree_pid(argv[4]));
     } else if (argc > 2 && strcmp(argv[1], "disconnect") == 0) {
         disconnect_sockets(argv + 2, (size_t)argc - 2);
-    } else if (argc > 4 && strcmp(argv[1], "connect") == 0) {
-        reconnect_sockets(argv + 2, (size_t)argc - 2);
+    } else if (argc > 5 && strcmp(argv[1], "connect") == 0) {
+        reconnect_sockets(argv[2], argv + 3, (size_t)argc - 3);
     } else if (argc > 3 && strcmp(argv[1], "options") == 0) {
         set_socket_options(argv + 2, (size_t)argc - 2);
     } else if (argc > 3 && strcmp(argv[1], "truncate") == 0) {

@@ -17,12 +17,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/sockios.h>
 #include <linux/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { HANDOVER_TIMEOUT_MS = 5000, BUFFER_BYTES = 65536, MAX_OUTSTANDING = 64 };
@@ -227,11 +230,12 @@ static bool bind_in_repair_mode(int fd, const struct sockaddr_storage *socket_ad
     /* TCP_REPAIR resets SO_REUSEADDR, so that option is saved first and restored last. */
     int on = TCP_REPAIR_ON, off = TCP_REPAIR_OFF_NO_WP, reuse_address = 0;
     socklen_t reuse_address_size = sizeof reuse_address;
-    return getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, &reuse_address_size) == 0 &&
-           setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &on, sizeof on) == 0 &&
-           bind(fd, (const void *)socket_address, size) == 0 &&
-           setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &off, sizeof off) == 0 &&
-           setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, sizeof reuse_address) == 0;
+    if (getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, &reuse_address_size) != 0 ||
+        setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &on, sizeof on) != 0)
+        return false;
+    bool is_bound = bind(fd, (const void *)socket_address, size) == 0;
+    return setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &off, sizeof off) == 0 &&
+           setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, sizeof reuse_address) == 0 && is_bound;
 }
 
 /*
@@ -302,16 +306,33 @@ static void finish_connection(const struct restored_connection *connection, long
     close(connection->fd);
 }
 
-void reconnect_sockets(char *const *args, size_t count) {
+/*
+ * The user's CRIU chooses the sockets, and the user can keep copies. Outside the user's own sandbox, a socket
+ * in repair mode or with a privileged port would let the user take over the port of another user's service.
+ */
+static void require_network_namespace(const char *path, const int *sockets, size_t count) {
+    struct stat expected, actual;
+    if (stat(path, &expected) != 0) die(EXIT_REFUSED, "cannot find the sandbox's network at %s: %m", path);
+    for (size_t i = 0; i < count; i++) {
+        int network = ioctl(sockets[i], SIOCGSKNS);
+        if (network < 0 || fstat(network, &actual) != 0 || actual.st_dev != expected.st_dev ||
+            actual.st_ino != expected.st_ino)
+            die(EXIT_REFUSED, "a restored socket does not belong to the sandbox's network");
+        close(network);
+    }
+}
+
+void reconnect_sockets(const char *network, char *const *args, size_t count) {
     struct restored_connection *connections = calloc(count / 3 + 1, sizeof *connections);
     long long deadline_ms = now_ms() + HANDOVER_TIMEOUT_MS;
     size_t connecting = 0;
     if (connections == NULL) die(EXIT_REFUSED, "out of memory");
     int *sockets = copy_sockets(args, count, 3);
+    require_network_namespace(network, sockets, count / 3);
     confine_command(SOCKET_REPAIR);
     for (int *fd = sockets; count >= 3; fd++, args += 3, count -= 3) {
         if (strstr(args[0], ":p") != NULL) restore_ping(*fd, args);
-        else if (strstr(args[0], ":r") != NULL) reset_socket(*fd);
+        else if (strstr(args[0], ":r") != NULL) reset_sandbox_socket(*fd);
         else connections[connecting++] = start_connection(*fd, args);
     }
     free(sockets);

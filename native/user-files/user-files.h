@@ -89,8 +89,10 @@ int *copy_sockets(char *const *args, size_t count, size_t stride);
  * - ":c": the connection was not yet established
  * - ":r": the peer was left behind, so the connection is reset
  * - ":p": a ping socket, whose port is the ICMP identifier
+ *
+ * Fails unless all sockets belong to the network namespace with the path `network`.
  */
-void reconnect_sockets(char *const *args, size_t count);
+void reconnect_sockets(const char *network, char *const *args, size_t count);
 
 /*
  * Sets the options that CRIU does not restore on recreated sockets. Each socket takes two arguments:

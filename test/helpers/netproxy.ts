@@ -195,7 +195,7 @@ export async function takeOverSocket(
     `it = socket.socket(socket.${family}); it.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)`,
   );
   const socket = socketArg(next, `${await next.evaluate('it.fileno()')}${state}`);
-  await runUserFiles('connect', socket, ...addresses);
+  await runUserFiles('connect', `/proc/${next.pid}/ns/net`, socket, ...addresses);
   previous.end();
   return next;
 }

@@ -132,7 +132,8 @@ withTun('loses no data when a migration is rolled back', async () => {
   const abortMigration = async (last: Program, place: ProxiedNetwork): Promise<void> => {
     const next = await Program.start(place);
     await next.evaluate('it = socket.socket()');
-    await runUserFiles('connect', socketArg(next, await next.evaluate('it.fileno()')), ...addresses);
+    const socket = socketArg(next, await next.evaluate('it.fileno()'));
+    await runUserFiles('connect', `/proc/${next.pid}/ns/net`, socket, ...addresses);
     place.settle(false);
     next.end();
     await last.evaluate("it.sendall(b'here ')");

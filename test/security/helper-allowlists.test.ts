@@ -65,7 +65,7 @@ test.each([
   ['options', [udp, '1.29=1'], '0', 'SO_TIMESTAMP'],
   ['disconnect', [udp], '0', 'AF_UNSPEC'],
   ['append', [udp], '0', 'O_APPEND'],
-  ['connect', [tcp, '', ''], REPAIR, 'TCP_REPAIR'],
+  ['connect', ['/proc/self/ns/net', tcp, '', ''], REPAIR, 'TCP_REPAIR'],
   ['hand-over-local', [PROXY, '1', udp], 'SYS_PTRACE', 'sendmsg('],
   ['forward', [PROXY, PROXY, '1'], 'SYS_PTRACE', 'sendmsg('],
   ['locks', ['', PROXY, '1:1'], 'SYS_PTRACE', 'sendmsg('],

@@ -59,7 +59,7 @@ test('krg-inject leaves alone a process with another start time or other credent
 test.each([
   ['krg-user-files', ['disconnect', 'PID:9REF']],
   ['krg-user-files', ['options', 'PID:9REF', '']],
-  ['krg-user-files', ['connect', 'PID:9:rREF', '', '']],
+  ['krg-user-files', ['connect', '/proc/self/ns/net', 'PID:9:rREF', '', '']],
   ['krg-user-files', ['append', 'PID:9REF']],
   ['krg-user-files', ['lock-shared', 'PID:PID:9REF']],
   ['krg-resume-wait', ['PIDREF']],

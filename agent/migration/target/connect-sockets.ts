@@ -23,7 +23,7 @@ const STATE_SUFFIXES: Readonly<Record<string, string>> = {
  * @throws if a socket cannot be reconnected
  */
 export async function connectSockets(
-  agent: Pick<AgentContext, 'files' | 'sandboxes'>,
+  agent: Pick<AgentContext, 'files' | 'guestNamespace' | 'sandboxes'>,
   sandbox: SandboxRecord,
   { sockets, tree }: Pick<TreeDescription__Output, 'sockets' | 'tree'>,
   holders: ReadonlyMap<number, ProcessRef>,
@@ -44,5 +44,6 @@ export async function connectSockets(
       local,
       remote,
     ]);
-  if (args.length > 0) await agent.files.run(['connect', ...args]);
+  const network = `/proc/${agent.guestNamespace.initPid}/root/proc/${sandbox.holderPid}/ns/net`;
+  if (args.length > 0) await agent.files.run(['connect', network, ...args]);
 }
