@@ -189,6 +189,7 @@ enum { MAX_PENDING = 128 };
 
 struct pending_exec {
     pid_t pid;
+    int pidfd; /* shows whether the process still has the PID */
     int event; /* fanotify event descriptor; identifies the event in the response */
     bool is_script;
     char name[NAME_BYTES];
@@ -196,7 +197,7 @@ struct pending_exec {
 
 /*
  * Sends a placement query to the agent. Returns false if the execve should continue immediately, because the
- * agent timed out recently or too many queries are pending.
+ * agent timed out recently or too many queries are pending. Otherwise, takes over `exec->pidfd`.
  */
 bool request_placement(const struct pending_exec *exec);
 
@@ -220,7 +221,7 @@ void init_tracers(const char *krgrun);
 
 /*
  * Starts a thread that redirects the process and calls `allow_exec` for the event. Returns false if no thread
- * is available; the caller must then allow the execve.
+ * is available; the caller must then allow the execve. Otherwise, takes over `exec->pidfd`.
  */
 bool start_tracer(const struct pending_exec *exec, void (*allow_exec)(int event));
 

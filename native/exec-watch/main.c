@@ -9,6 +9,7 @@
 #include "exec-watch/exec-watch.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -91,9 +92,11 @@ static bool handle_exec_event(pid_t pid, int event) {
     if (strcmp(exec.name, "krgrun") == 0) return false; /* krgrun decides the placement itself */
     if (is_krgrun(pid)) return handle_exec_from_krgrun(pid, exec.name), false;
     exec.is_script = kind == KIND_SCRIPT;
-    if (!cancel_redirect(pid) && can_run_remotely(user, pid, kind, exec.name) &&
+    exec.pidfd = pidfd_open(pid);
+    if (!cancel_redirect(pid) && exec.pidfd >= 0 && can_run_remotely(user, pid, kind, exec.name) &&
         should_query_agent(exec.name) && request_placement(&exec))
         return true;
+    if (exec.pidfd >= 0) close(exec.pidfd);
     track_process(epoll_fd, PROCESS_EXIT_TAG, pid, exec.name, false);
     return false;
 }
@@ -167,8 +170,12 @@ int main(int argc, char **argv) {
     start_memory_reader();
     raise_priority();
     open_agent_pipe();
-    fanotify =
-        fanotify_init(FAN_CLASS_CONTENT | FAN_CLOEXEC | FAN_NONBLOCK, O_RDONLY | O_LARGEFILE | O_CLOEXEC);
+    /*
+     * Reading an event opens the file. Without O_NONBLOCK, that would wait for any user who holds a write
+     * lease on the file (F_SETLEASE). With the flag, the kernel denies that one execve, and drops the event.
+     */
+    fanotify = fanotify_init(FAN_CLASS_CONTENT | FAN_CLOEXEC | FAN_NONBLOCK,
+                             O_RDONLY | O_NONBLOCK | O_LARGEFILE | O_CLOEXEC);
     if (fanotify < 0) die(EXIT_REFUSED, "fanotify_init: %m");
     epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     int children = watch_children(), mounts = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);

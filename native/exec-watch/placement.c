@@ -8,6 +8,7 @@
 #include "lib/clock.h"
 
 #include <stddef.h>
+#include <unistd.h>
 
 /*
  * The agent normally answers within milliseconds, including the round trip to another node. After a timeout,
@@ -51,7 +52,10 @@ bool has_pending_execs(void) {
 static void release_exec(struct placement_request *request, bool runs_remotely, void (*allow_exec)(int event),
                          void (*start_tracking)(pid_t pid, const char *name)) {
     start_tracking(request->exec.pid, request->exec.name);
-    if (!runs_remotely || !start_tracer(&request->exec, allow_exec)) allow_exec(request->exec.event);
+    if (!runs_remotely || !start_tracer(&request->exec, allow_exec)) {
+        allow_exec(request->exec.event);
+        close(request->exec.pidfd);
+    }
     request->id = 0;
 }
 

@@ -8,6 +8,7 @@
 #include "lib/errors.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -24,7 +25,7 @@ static const int TIMEOUT_SIGNAL = SIGUSR1;
 
 static struct tracer {
     struct redirect redirect; /* the PID is 0 if the slot is free */
-    int event;
+    int pidfd, event;
     void (*allow_exec)(int event);
     pthread_t thread;
     long long deadline_ms;
@@ -50,6 +51,21 @@ void init_tracers(const char *krgrun_path) {
     sigaction(TIMEOUT_SIGNAL, &(struct sigaction){.sa_handler = ignore_signal}, NULL);
 }
 
+static bool has_exited(const struct tracer *tracer) {
+    return poll(&(struct pollfd){.fd = tracer->pidfd, .events = POLLIN}, 1, 0) != 0;
+}
+
+/*
+ * Returns 0 or an errno. The process may have been killed during the placement query, and any process may
+ * have the PID by now. If such a process gets attached, the kernel detaches the process when this thread
+ * exits.
+ */
+static int attach(const struct tracer *tracer) {
+    if (has_exited(tracer)) return ESRCH;
+    if (ptrace(PTRACE_SEIZE, tracer->redirect.pid, NULL, (void *)PTRACE_OPTIONS) != 0) return errno;
+    return has_exited(tracer) ? ESRCH : 0;
+}
+
 /*
  * Attaches to the process and allows its execve. Returns 0, or the errno of the failed attach.
  *
@@ -62,7 +78,7 @@ void init_tracers(const char *krgrun_path) {
 static int attach_and_allow(const struct tracer *tracer) {
     pid_t pid = tracer->redirect.pid;
     if (!can_attach_before_exec) tracer->allow_exec(tracer->event);
-    int error = ptrace(PTRACE_SEIZE, pid, NULL, (void *)PTRACE_OPTIONS) == 0 ? 0 : errno;
+    int error = attach(tracer);
     if (can_attach_before_exec) tracer->allow_exec(tracer->event);
     else if (error == 0) ptrace(PTRACE_INTERRUPT, pid, NULL, NULL);
     return error;
@@ -101,6 +117,7 @@ bool start_tracer(const struct pending_exec *exec, void (*allow_exec)(int event)
     for (struct tracer *tracer = tracers; tracer < tracers + MAX_PENDING; tracer++) {
         if (tracer->redirect.pid != 0) continue;
         *tracer = (struct tracer){.redirect = {.pid = exec->pid, .is_script = exec->is_script},
+                                  .pidfd = exec->pidfd,
                                   .event = exec->event,
                                   .allow_exec = allow_exec,
                                   .deadline_ms = now_ms() + EXEC_TIMEOUT_MS};
@@ -139,6 +156,7 @@ void poll_tracers(void) {
             continue;
         }
         pthread_join(tracer->thread, NULL);
+        close(tracer->pidfd);
         if (*tracer->reason != '\0')
             send_to_agent(FRAME_EXEC_STAYED,
                           CONTROL(exec_stayed, .pid = tracer->redirect.pid, .reason = tracer->reason));
