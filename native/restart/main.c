@@ -233,10 +233,14 @@ static void remove_images(const char *images) {
     rmdir(dirname(parent_dir));
 }
 
+/* A user may pass any terminal, but gets only the terminal of this process's own session (caller.c). */
+static bool may_take_terminal(const struct plan *plan, int terminal) {
+    return plan->caller == 0 || tcgetsid(terminal) == getsid(0);
+}
+
 static void check_terminal(const struct plan *plan) {
     int terminal = find_terminal_fd();
-    /* Never take a terminal away from the session of a user's shell. */
-    if (plan->leader && plan->caller > 0 && terminal >= 0 && tcgetsid(terminal) != getsid(0)) {
+    if (plan->leader && terminal >= 0 && !may_take_terminal(plan, terminal)) {
         remove_images(plan->images);
         die(EXIT_REFUSED,
             "process %ld was the session leader of its terminal: restart it in the foreground of a terminal, not in a pipeline",
@@ -276,13 +280,18 @@ static bool place_streams(const struct plan *plan) {
 /*
  * Detaches the terminal from its current session. CRIU running as root can steal a terminal for the program's
  * session, but CRIU running as a user can acquire only a terminal that has no session.
+ *
+ * The descriptor may differ from that of check_terminal(), because the user can hang up a terminal at any
+ * time.
  */
-static void release_terminal(void) {
+static void release_terminal(const struct plan *plan) {
+    int terminal = find_terminal_fd();
+    if (terminal < 0 || !may_take_terminal(plan, terminal)) return;
     pid_t child = fork();
     if (child == 0) {
         setsid();
-        ioctl(find_terminal_fd(), TIOCSCTTY, 1);
-        ioctl(find_terminal_fd(), TIOCNOTTY);
+        ioctl(terminal, TIOCSCTTY, 1);
+        ioctl(terminal, TIOCNOTTY);
         _exit(0);
     }
     while (waitpid(child, NULL, 0) < 0 && errno == EINTR) continue;
@@ -292,7 +301,7 @@ static const char *enter_criu_credentials(const struct plan *plan) {
     if (plan->preload == NULL || setenv("LD_PRELOAD", plan->preload, 1) != 0)
         return "cannot load krg-ctty.so";
     if (plan->user.user == NULL) return NULL;
-    if (plan->leader && find_terminal_fd() >= 0) release_terminal();
+    if (plan->leader) release_terminal(plan);
     return enter_criu_context(&plan->user);
 }
 
