@@ -92,7 +92,9 @@ static void handle_lock_request(struct locked_file *file) {
     } else if (request.command == 0) {
         send_lock_list(file, &request);
     } else {
-        request.error = apply_lock(file, request.command, &request.range);
+        /* The file server may be compromised, and other commands would change the program's open file. */
+        bool is_allowed = request.command == F_SETLK || request.command == F_GETLK;
+        request.error = is_allowed ? apply_lock(file, request.command, &request.range) : EINVAL;
         send(file->homefs_fd, &request, sizeof request, MSG_NOSIGNAL | MSG_DONTWAIT);
     }
 }
