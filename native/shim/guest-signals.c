@@ -15,6 +15,7 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -80,8 +81,35 @@ static bool send_queued(uint32_t pid, const struct delivered_signal *delivered) 
     return syscall(SYS_rt_sigqueueinfo, pid, delivered->number, &info) == 0;
 }
 
-void deliver_signal(uint32_t pid, const struct delivered_signal *delivered) {
+/* The kernel sends the signals of terminal keys (such as Ctrl-C) with SI_KERNEL. */
+static bool is_keyboard_signal(const struct delivered_signal *delivered) {
+    return delivered->code == SI_KERNEL &&
+           (delivered->number == SIGINT || delivered->number == SIGQUIT || delivered->number == SIGTSTP);
+}
+
+static bool has_terminal(const struct plan *plan) {
+    for (int i = 0; i < plan->channel_count; i++)
+        if (plan->channels[i].kind == KIND_TTY) return true;
+    return false;
+}
+
+/*
+ * The guest's user controls the deputies, and can forge any sender. A guest that has become another user
+ * through a setuid program therefore gets only the signals that the user could cause locally: SIGCONT, and
+ * those of a terminal's keys and hangup.
+ */
+static bool may_deliver(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered) {
+    bool is_hangup = delivered->code == SI_KERNEL && delivered->number == SIGHUP;
+    if (plan->criu.is_root || delivered->number == SIGCONT) return true;
+    if ((is_keyboard_signal(delivered) || is_hangup) && has_terminal(plan)) return true;
+    uid_t user = plan->is_launch ? plan->privileged->credentials->uids->real
+                                 : (uid_t)strtoul(plan->criu.user, NULL, 10);
+    return may_user_signal(user, (pid_t)pid);
+}
+
+void deliver_signal(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered) {
     bool plain = delivered->code == SI_USER || delivered->code == SI_TKILL;
+    if (!may_deliver(plan, pid, delivered)) return;
     if (plain && send_as_sender(pid, delivered)) return;
     if (!plain && delivered->code < 0 && send_queued(pid, delivered)) return;
     kill((pid_t)pid, (int)delivered->number);
@@ -95,6 +123,7 @@ void deliver_signal(uint32_t pid, const struct delivered_signal *delivered) {
 
 struct group_delivery {
     const struct guest *guest;
+    const struct plan *plan;
     const struct group_recipients *recipients;
     const struct delivered_signal *delivered;
 };
@@ -113,20 +142,15 @@ static bool signal_if_recipient(void *context, const struct thread *thread) {
         thread->id == thread->process && getpgid(thread->process) == recipients->group &&
         !has_deputy(delivery, thread->process) &&
         (recipients->from_terminal != 0 || may_user_signal(recipients->user, thread->process));
-    if (is_recipient) deliver_signal((uint32_t)thread->process, delivery->delivered);
+    if (is_recipient) deliver_signal(delivery->plan, (uint32_t)thread->process, delivery->delivered);
     return false;
 }
 
 void deliver_to_group(const struct guest *guest, const struct plan *plan,
                       const struct group_recipients *recipients, const struct delivered_signal *delivered) {
-    struct group_delivery delivery = {.guest = guest, .recipients = recipients, .delivered = delivered};
+    struct group_delivery delivery = {
+        .guest = guest, .plan = plan, .recipients = recipients, .delivered = delivered};
     if (recipients->group > 0) visit_threads(plan, signal_if_recipient, &delivery);
-}
-
-/* The kernel sends the signals of terminal keys (such as Ctrl-C) with SI_KERNEL. */
-static bool is_keyboard_signal(const struct delivered_signal *delivered) {
-    return delivered->code == SI_KERNEL &&
-           (delivered->number == SIGINT || delivered->number == SIGQUIT || delivered->number == SIGTSTP);
 }
 
 static pid_t foreground_group(const struct pty *pty) {

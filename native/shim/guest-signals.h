@@ -22,9 +22,10 @@ struct delivered_signal {
 
 /*
  * Sends the signal to process `pid` in this PID namespace. If the original sender cannot be reproduced, the
- * signal comes from the shim through a plain kill(2). Call in the monitor (monitor.h).
+ * signal comes from the shim through a plain kill(2). Drops a signal that the plan's user could not cause
+ * locally. Call in the monitor (monitor.h).
  */
-void deliver_signal(uint32_t pid, const struct delivered_signal *delivered);
+void deliver_signal(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered);
 
 /* Selects processes of the guest. The relay sends this structure to the monitor, so every value is valid. */
 struct group_recipients {

@@ -98,7 +98,7 @@ static bool send_signal(const struct shim *shim, const struct monitor_request *r
         return true;
     }
     if (!is_guest_process(&shim->plan, request->pid)) return false;
-    deliver_signal(request->pid, &request->signal);
+    deliver_signal(&shim->plan, request->pid, &request->signal);
     return true;
 }
 

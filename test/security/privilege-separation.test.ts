@@ -3,6 +3,8 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
+  chmodSync,
+  copyFileSync,
   existsSync,
   mkdirSync,
   readFileSync,
@@ -272,6 +274,22 @@ describe('a shim without an agent', () => {
     shim.link.send(FRAME.stop, u32(BYSTANDER_PID, 1, 0));
     await sendSignal(1, BYSTANDER_PID, SIGSTOP);
     expectUnsignaled(bystander);
+  });
+
+  test('does not signal a guest that has become root through a setuid program', async () => {
+    const python = join(scratch.path, 'setuid-python');
+    copyFileSync('/usr/bin/python3', python);
+    chmodSync(scratch.path, 0o755);
+    chmodSync(python, 0o4755);
+    await shim.run([python, '-c', 'import os; os.setresuid(0, 0, 0); os.execv("/bin/cat", ["cat"])']);
+    const guest = await eventually(() => Promise.resolve(shim.outerPidOf('cat')), Boolean);
+    await eventually(
+      () => Promise.resolve(statusOf(guest)['State']),
+      (state) => state === 'S (sleeping)',
+    );
+    shim.link.send(FRAME.stop, u32(GUEST_PID, 1, 0));
+    await sendSignal(1, GUEST_PID, SIGSTOP);
+    expectUnsignaled(guest);
   });
 
   test('freezes the guest when the lease has expired, and thaws the guest on a renewal', async () => {
