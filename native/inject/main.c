@@ -10,9 +10,8 @@
  *              [--start TICKS] [--owner UID:GID]
  *              [--wake] [--stopped] --exec PATH [--env NAME=VALUE]... -- ARGV...
  *
- * The user can kill the frozen process at any time, and start a setuid program under the same PID. --start
- * and
- * --owner identify the process, and are verified once ptrace holds the process.
+ * The user can kill the frozen process at any time, and start a privileged program under the same PID.
+ * --start and --owner identify the process, and are verified once ptrace holds the process.
  *
  * With --holder, krg-inject first creates a process that keeps the old memory alive for post-copy, and prints
  * that process's PID. The exit status is 1 after a rollback, or 3 if the memory holder could not be created.
@@ -190,13 +189,19 @@ static void add_variable(struct inject_options *options, char *variable) {
 static bool is_expected_process(const struct inject_options *options) {
     char status[4096], ids[256];
     const long uid = options->uid, gid = options->gid;
-    if (options->start_ticks >= 0 && !has_start_ticks(options->pid, options->start_ticks))
-        return fail("process %d has exited", options->pid);
+    struct process_handle process;
+    const struct process_ref ref = {.pid = options->pid,
+                                    .start_ticks = options->start_ticks >= 0 ? options->start_ticks
+                                                                             : read_start_ticks(options->pid),
+                                    .uid = uid < 0 ? 0 : (uid_t)uid};
+    /* The IDs alone do not reveal file capabilities, or a setuid program that has dropped its privileges. */
+    if (!open_process(&process, ref)) return false;
+    close_process(&process);
     snprintf(ids, sizeof ids, "\nUid:\t%ld\t%ld\t%ld\t%ld\nGid:\t%ld\t%ld\t%ld\t%ld\n", uid, uid, uid, uid,
              gid, gid, gid, gid);
     return uid < 0 ||
            (read_proc(options->pid, "status", status, sizeof status) > 0 && strstr(status, ids) != NULL) ||
-           fail("the credentials of process %d have changed", options->pid);
+           fail("process %d has changed its credentials", options->pid);
 }
 
 static bool inject(struct injection *injection) {

@@ -22,8 +22,8 @@
 #include <unistd.h>
 
 /*
- * PTRACE_O_SUSPEND_SECCOMP is added to these options where possible, so that the program's seccomp filter
- * cannot block an injected execve. That option needs root; without root, the filter stays in force.
+ * Seccomp stays in force, because any process that shares the tracee's memory can replace the injected code.
+ * The filters with which a process may migrate allow the injected system calls.
  */
 static const long TRACE_OPTIONS = PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
 static const uint64_t ALL_SIGNALS = ~0ULL;
@@ -101,14 +101,9 @@ static struct thread *add_thread(struct tracee *tracee, pid_t tid) {
     return thread;
 }
 
-static bool attach(pid_t tid) {
-    if (trace(PTRACE_SEIZE, tid, 0, (void *)(TRACE_OPTIONS | PTRACE_O_SUSPEND_SECCOMP)) == 0) return true;
-    if (errno != EPERM && errno != EINVAL) return false;
-    return trace(PTRACE_SEIZE, tid, 0, (void *)TRACE_OPTIONS) == 0;
-}
-
 static bool seize_thread(struct tracee *tracee, pid_t tid) {
-    if (!attach(tid)) return fail("cannot trace thread %d of process %d: %m", tid, tracee->pid);
+    if (trace(PTRACE_SEIZE, tid, 0, (void *)TRACE_OPTIONS) != 0)
+        return fail("cannot trace thread %d of process %d: %m", tid, tracee->pid);
     struct thread *thread = add_thread(tracee, tid);
     if (thread == NULL) return fail("out of memory");
     if (trace(PTRACE_INTERRUPT, tid, 0, NULL) != 0) return fail("cannot stop thread %d: %m", tid);
@@ -152,9 +147,6 @@ bool seize_verified(struct tracee *tracee, struct process_ref ref) {
 }
 
 bool set_trace_options(pid_t tid, long extra_options) {
-    if (trace(PTRACE_SETOPTIONS, tid, 0,
-              (void *)(TRACE_OPTIONS | PTRACE_O_SUSPEND_SECCOMP | extra_options)) == 0)
-        return true;
     return trace(PTRACE_SETOPTIONS, tid, 0, (void *)(TRACE_OPTIONS | extra_options)) == 0 ||
            fail("cannot trace thread %d: %m", tid);
 }

@@ -8,6 +8,8 @@
  * therefore converted to open file description (OFD) locks, which can be passed on by copying the descriptor.
  */
 #include "lib/errors.h"
+#include "lib/proc.h"
+#include "lib/seccomp-filter.h"
 #include "lib/traced-process.h"
 #include "user-files/user-files.h"
 
@@ -15,6 +17,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ptrace.h>
 #include <sys/syscall.h>
@@ -72,6 +75,24 @@ static bool inject_fcntl(const struct tracee *tracee, int memory, const struct l
     return ok;
 }
 
+/* Returns the number of seccomp filters, or -1 for strict mode or a process that has exited. */
+static long count_seccomp_filters(pid_t pid) {
+    static char status[16384];
+    if (read_proc(pid, "status", status, sizeof status) <= 0 || strstr(status, "\nSeccomp:\t1") != NULL)
+        return -1;
+    const char *line = strstr(status, "\nSeccomp_filters:");
+    return line == NULL ? 0 : atol(line + strlen("\nSeccomp_filters:"));
+}
+
+/*
+ * A process can join the tree or install a filter after the preflight. Such a filter stays in force, and
+ * could kill the process for an injected call.
+ */
+static bool allows_injected_calls(pid_t pid) {
+    return count_seccomp_filters(pid) == count_seccomp_filters(getpid()) || has_only_krgrun_filter(pid) ||
+           fail("process %d has a seccomp filter", pid);
+}
+
 /*
  * Only a process itself can change its POSIX locks, so this stops the process with ptrace and injects the
  * fcntl call.
@@ -80,7 +101,8 @@ static bool set_process_lock(const struct lmdb_descriptor *descriptor, short typ
     const struct flock range = byte_at(type, offset);
     struct tracee tracee;
     alarm(DEADLINE_SECONDS);
-    bool ok = seize_verified(&tracee, descriptor->process) && block_signals(&tracee);
+    bool ok = seize_verified(&tracee, descriptor->process) && allows_injected_calls(descriptor->outer_pid) &&
+              block_signals(&tracee);
     int memory = ok ? open_memory(descriptor->outer_pid) : -1;
     ok = memory >= 0 && inject_fcntl(&tracee, memory, descriptor, &range);
     if (memory >= 0) close(memory);
