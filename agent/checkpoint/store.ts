@@ -265,7 +265,10 @@ export async function findCheckpointAt(
     : findCheckpoint(dirname(directory), basename(directory), version);
 }
 
-/** Finds the checkpoint with the given version, or the newest checkpoint for version 0. */
+/**
+ * Finds the checkpoint with the given version, or the newest checkpoint for version 0. Refuses version 0 if the
+ * checkpoints have different owners, because any user can take a free PID and add the newest checkpoint.
+ */
 export async function findCheckpoint(
   base: string,
   pid: string,
@@ -273,6 +276,13 @@ export async function findCheckpoint(
 ): Promise<Result<StoredCheckpoint>> {
   const parent = join(base, pid);
   const versions = await listVersions(parent);
+  const manifests = version === 0 ? (await listCheckpointsOfPid(parent)).map(({ manifest }) => manifest) : [];
+  const uidOf = ({ user }: Manifest): number => user?.uid ?? 0;
+  if (new Set(manifests.map(uidOf)).size > 1) {
+    const newest = new Map(manifests.map((manifest) => [uidOf(manifest), manifest.version]));
+    const owners = [...newest].map(([uid, last]) => `version ${last}: UID ${uid}`);
+    return refuse('checkpoint-owner-ambiguous', { name: pid, versions: owners.join(', ') });
+  }
   const wantedVersion = version === 0 ? Math.max(0, ...versions) : version;
   if (versions.includes(wantedVersion)) return readCheckpoint(join(parent, `v${wantedVersion}`));
   return versions.length === 0

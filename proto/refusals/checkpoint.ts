@@ -240,6 +240,14 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The checkpoint version does not exist.',
     remedy: 'List the checkpoints with `restart --list`.',
   },
+  'checkpoint-owner-ambiguous': {
+    kind: 'not-permitted',
+    message: ({ name, versions }: { name: string; versions: string }) =>
+      `the checkpoints of ${name} belong to different users (${versions}); specify the version`,
+    summary:
+      'Processes of several users have had the PID, so the newest checkpoint may be of another program.',
+    remedy: 'List the checkpoints with `restart --list`, and specify the version.',
+  },
   'checkpoint-format-unsupported': {
     kind: 'failed',
     message: ({ directory }: { directory: string }) =>

@@ -94,7 +94,7 @@ test.each(['checkpoint --kill PID', 'migrate PID n2'])(
   },
 );
 
-test("a checkpoint shares no memory with the checkpoint of root's earlier process with that PID", async () => {
+test("a checkpoint neither shares memory with nor replaces that of root's earlier process with that PID", async () => {
   // Without address randomization, both programs have equal pages at equal addresses.
   const program = `setarch -R python3 -c 'import os, time; data = b"x" * (10 << 20); print(os.getpid(), flush=True); time.sleep(1000)'`;
   const victim = lab.spawn('n1', ['bash', '-c', `exec ${program}`], { stdin: '', cwd: '/' });
@@ -114,4 +114,9 @@ test("a checkpoint shares no memory with the checkpoint of root's earlier proces
   expect(await checkpointAndListSharedFiles(3)).toContain('pages-');
   await lab.output('n1', ['kill', pid]);
   await attacker.result();
+  // Root would otherwise run the attacker's program on root's own terminal.
+  for (const checkpoint of [pid, `/run/krg/lib/checkpoints/${pid}`])
+    expect((await lab.exec('n1', ['timeout', '-s', 'KILL', '20', 'restart', checkpoint])).stderr).toMatch(
+      refusalStderr('restart', 'checkpoint-owner-ambiguous'),
+    );
 }, 120_000);
