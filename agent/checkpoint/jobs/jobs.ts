@@ -21,7 +21,8 @@ import { awakeMs } from '../../platform/daemon/awake-clock';
 import { every } from '../../platform/daemon/ticker';
 import { bootTimeMs, startedMs } from '../../platform/linux/proc/clocks';
 import { readBootId } from '../../platform/linux/proc/machine';
-import { readStat } from '../../platform/linux/proc/proc';
+import { readStat, readStatus } from '../../platform/linux/proc/proc';
+import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { CapabilityChanger } from '../../migration/common/operations';
@@ -72,6 +73,8 @@ interface Job {
   sizeBytes: number;
   command: string;
   members: readonly number[];
+  /** The UID at the last checkpoint. The process may have changed its UID since the job was discovered. */
+  checkpointUid: number;
   /** True if the root process was missing at the previous poll. */
   wasMissing: boolean;
   /** Whether the job is running, is being checkpointed, or is waiting to be restarted. */
@@ -91,6 +94,13 @@ interface JobsDeps {
 /** Opens the job store below the agent's persistent state directory. */
 export function openJobStore({ lib }: { readonly lib: string }): JobStore {
   return new JobStore(join(lib, 'jobs'));
+}
+
+// Returns the start time of the PID's holder if that process is the user's. A setuid program such as sudo can
+// give itself root's real UID.
+function startTicksIfOwnedBy(pid: number, uid: number): number | undefined {
+  const startTicks = readStat(pid)?.startTicks; // first, so that a reused PID yields an outdated start time
+  return readStatus(pid)?.uid === uid && (uid !== 0 || wasStartedByUser(pid, 0)) ? startTicks : undefined;
 }
 
 export class Jobs {
@@ -174,6 +184,7 @@ export class Jobs {
       record,
       plan: { dueMs: performance.now() + Math.min(firstDelayMs, this.intervalMs(record)), failures: 0 },
       ...{ lastCheckpointMs: 0, sizeBytes: 0, command: record.comm, members: [record.pid] },
+      checkpointUid: record.uid,
       ...{ checkpointNode: this.currentNodeName(record), wasMissing: false, state: 'running', reason: '' },
     });
   }
@@ -198,8 +209,8 @@ export class Jobs {
     const last = (await this.store.listCheckpoints(record)).at(-1)?.manifest;
     const job = this.jobs.get(record.pid);
     if (job === undefined || last === undefined) return;
-    const { timeMs: lastCheckpointMs, node: checkpointNode, command, members } = last;
-    Object.assign(job, { sizeBytes, lastCheckpointMs, checkpointNode, command, members });
+    const { timeMs: lastCheckpointMs, node: checkpointNode, command, members, uid: checkpointUid } = last;
+    Object.assign(job, { sizeBytes, lastCheckpointMs, checkpointNode, command, members, checkpointUid });
   }
 
   /** Checkpoints every running job once more before the node shuts down, within a time limit. */
@@ -298,13 +309,15 @@ export class Jobs {
       this.agent.journal.add('note', `${record.pid} (${record.comm}) exited: checkpoints removed`);
   }
 
-  // Detects that somebody has restarted a pending job with the `restart` command. A process with the job's
-  // PID must be the job, because the PID is reserved.
+  // Detects that somebody has restarted a pending job with the `restart` command. Another user can take the
+  // job's PID, and must neither end the job nor add checkpoints to the job.
   private async detectManualRestart(job: Job): Promise<void> {
     const isUserBusy = this.lastServedMs.get(job.record.uid) === Infinity;
     const process = isUserBusy ? undefined : this.agent.table.byPid(job.record.pid);
-    if (process !== undefined && hasCapability(this.deps.capabilities.sets(process).effective, 'SURVIVE'))
-      await this.markRunning(job);
+    if (process === undefined || !hasCapability(this.deps.capabilities.sets(process).effective, 'SURVIVE'))
+      return;
+    const startTicks = startTicksIfOwnedBy(job.record.pid, job.checkpointUid);
+    if (startTicks === process.stat.startTicks) await this.markRunning(job, startTicks);
   }
 
   private async takeCheckpoint(job: Job): Promise<void> {
@@ -390,15 +403,14 @@ export class Jobs {
           restarted.value,
         ];
         this.agent.journal.add('note', `${record.pid} (${record.comm}) ${notes.filter(Boolean).join('; ')}`);
-        return this.markRunning(job);
+        return this.markRunning(job, startTicksIfOwnedBy(record.pid, checkpoint.manifest.uid) ?? 0);
       }
       this.recordFailure(job, restarted.error);
       if (restarted.error.kind !== 'failed') return;
     }
   }
 
-  private async markRunning(job: Job): Promise<void> {
-    const startTicks = readStat(job.record.pid)?.startTicks ?? 0;
+  private async markRunning(job: Job, startTicks: number): Promise<void> {
     job.record = { ...job.record, bootId: this.bootId, startTicks, diedByMs: undefined };
     job.state = 'running';
     this.reschedule(job, 'saved', '');
