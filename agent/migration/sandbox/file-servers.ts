@@ -439,6 +439,16 @@ export class FileServers {
     return { transport: { endpoints, token: Buffer.from(token, 'hex') }, user: parseUserArg(user) };
   }
 
+  // A tree's record can name a server that died before this agent started. Another user's server must not get
+  // that number.
+  private allocateNumber(): number {
+    for (const { fileServer = 0, checkpoint } of this.remoteRecords()) {
+      const servers = checkpoint?.savepoints.map(({ server }) => server) ?? [];
+      this.lastNumber = Math.max(this.lastNumber, fileServer, ...servers);
+    }
+    return ++this.lastNumber;
+  }
+
   private async start(key: ServerKey): Promise<RunningServer> {
     const { target, tenure = 0, user, nodeNetwork, confinedTree, treeId } = key;
     const token = randomBytes(TOKEN_BYTES).toString('hex');
@@ -446,7 +456,7 @@ export class FileServers {
     const hidden = await this.hiddenPathsFor(user, isLimited ? requireHomeDirectory : homeDirectory);
     const record = {
       ...{
-        number: ++this.lastNumber,
+        number: this.allocateNumber(),
         target,
         tenure,
         user,
