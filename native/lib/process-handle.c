@@ -38,6 +38,12 @@ static ssize_t read_file(const struct process_handle *process, const char *name,
     return length;
 }
 
+bool read_process_text(const struct process_handle *process, const char *name, char *text, size_t size) {
+    ssize_t length = read_file(process, name, text, size - 1);
+    text[length > 0 ? length : 0] = '\0';
+    return length > 0;
+}
+
 /* Whether the status has this line with four equal IDs. The ID is stored in `id`. */
 static bool has_single_id(const char *status, const char *title, unsigned *id) {
     unsigned others[3];
@@ -78,9 +84,7 @@ static bool was_started_by_user(const struct process_handle *process) {
 
 bool verify_process(const struct process_handle *process) {
     char status[MAX_STATUS_BYTES];
-    ssize_t length = read_file(process, "status", status, sizeof status - 1);
-    if (length <= 0) return reject(process, ESRCH);
-    status[length] = '\0';
+    if (!read_process_text(process, "status", status, sizeof status)) return reject(process, ESRCH);
     return process->ref.uid == 0 ||
            (has_plain_credentials(status, process->ref.uid) &&
             (is_dumpable_by_user(process) || was_started_by_user(process))) ||

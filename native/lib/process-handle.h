@@ -26,6 +26,10 @@ struct process_handle {
  */
 bool parse_process_ref(pid_t pid, const char *argument, struct process_ref *ref);
 
+/* Reads the start of a file in the process's /proc directory as a string. Returns false if nothing was read.
+ */
+bool read_process_text(const struct process_handle *process, const char *name, char *text, size_t size);
+
 /*
  * The following functions fail with errno and fail(). ESRCH means that the process has exited, and EPERM that
  * the process has gained privileges.

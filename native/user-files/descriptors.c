@@ -2,10 +2,13 @@
  * The `descriptors` query of krg-user-files, with which the agent lists the open files of processes, for
  * example before a migration. Most data comes from /proc, which never blocks. The rest comes from stat(2),
  * which can hang on an unresponsive file system.
+ *
+ * Root may reopen a listed file for the user. Every read therefore goes through the /proc directory of a
+ * verified process (lib/process-handle.h), and never through a PID.
  */
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
-#include "lib/proc.h"
+#include "lib/process-handle.h"
 #include "user-files/user-files.h"
 
 #include <dirent.h>
@@ -13,6 +16,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/capability.h>
+#include <linux/kcmp.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -100,18 +104,16 @@ bool become_owner(const struct stat *process) {
 }
 
 /*
- * Runs stat(2) with the credentials of the owner of `pid`. Uses a short-lived child, because the user can
+ * Runs stat(2) with the credentials of the process's owner. Uses a short-lived child, because the user can
  * signal a process with those credentials. Returns 0 or an errno.
  */
-static int stat_as_owner(long pid, const char *path, struct stat *file_stat) {
-    char proc_path[64];
+static int stat_as_owner(int directory, const char *path, struct stat *file_stat) {
     struct stat process;
     int pipe_fds[2], status;
-    snprintf(proc_path, sizeof proc_path, "/proc/%ld", pid);
-    if (stat(proc_path, &process) != 0 || pipe(pipe_fds) != 0) return errno;
+    if (fstat(directory, &process) != 0 || pipe(pipe_fds) != 0) return errno;
     pid_t child = fork();
     if (child == 0) {
-        int found = open(path, O_PATH | O_CLOEXEC); /* before dropping root, which the path may require */
+        int found = openat(directory, path, O_PATH | O_CLOEXEC); /* the path may require root */
         int error = found < 0                                           ? errno
                     : !become_owner(&process)                           ? EACCES
                     : fstatat(found, "", file_stat, AT_EMPTY_PATH) != 0 ? errno
@@ -159,72 +161,75 @@ static bool is_same_file(int fd, const struct stat *file) {
            makedev(device.stx_dev_major, device.stx_dev_minor) == file->st_dev;
 }
 
+enum access_check { ACCESS_VERIFIED, ACCESS_UNVERIFIED, DESCRIPTOR_REPLACED };
+
 /*
- * Whether the access mode in `flags` really belongs to the file. The mode and the file come from separate
- * reads of /proc, between which the descriptor can be replaced, even in a frozen process that shares its
- * descriptor table. Root may later open another user's file with that mode. A copy of the descriptor cannot
- * change, but closing the copy flushes the file, so the process's own files are not checked.
+ * Checks that the user really has the file with the access mode in `flags`. The mode and the file come from
+ * separate reads of /proc, between which the descriptor can be replaced, even in a frozen process that shares
+ * its descriptor table. The process can also execute a setuid program, which opens the file and later
+ * executes a program of the user again. A copy of the descriptor cannot change. If the process has that open
+ * file both before and after a moment in which the process is the user's, the open file is the user's too.
+ *
+ * Closing a copy flushes the file, so no copy is made of the user's own files, whose mode the user can change
+ * anyway, or in a sandbox, where root reopens nothing.
  */
-static bool has_access_mode(long pid, int process, const char *name, const struct stat *file, long flags) {
-    char path[32];
-    struct stat found;
-    snprintf(path, sizeof path, "/proc/%ld", pid);
-    if (!(S_ISREG(file->st_mode) || S_ISDIR(file->st_mode)) || (flags & O_PATH) != 0 || geteuid() != 0 ||
-        (stat(path, &found) == 0 && found.st_uid == file->st_uid))
-        return true;
-    int copy = pidfd_getfd(process, atoi(name));
-    if (copy < 0) return errno == EPERM || errno == EACCES; /* forbidden by a security module */
-    bool is_same = is_same_file(copy, file) && ((fcntl(copy, F_GETFL) ^ flags) & (O_ACCMODE | O_PATH)) == 0;
+static enum access_check check_access(const struct process_handle *process, int number,
+                                      const struct stat *file, long flags) {
+    if (!(S_ISREG(file->st_mode) || S_ISDIR(file->st_mode)) || (flags & O_PATH) != 0)
+        return ACCESS_UNVERIFIED;
+    if (file->st_uid == process->ref.uid) return ACCESS_VERIFIED;
+    if (process->ref.uid == 0 || geteuid() != 0) return ACCESS_UNVERIFIED;
+    int copy = copy_process_descriptor(process, number);
+    if (copy < 0) return errno == EBADF ? DESCRIPTOR_REPLACED : ACCESS_UNVERIFIED;
+    bool is_same = syscall(SYS_kcmp, getpid(), process->ref.pid, KCMP_FILE, copy, number) == 0 &&
+                   is_same_file(copy, file) && ((fcntl(copy, F_GETFL) ^ flags) & (O_ACCMODE | O_PATH)) == 0;
     close(copy);
-    return is_same;
+    return is_same ? ACCESS_VERIFIED : DESCRIPTOR_REPLACED;
 }
 
-static void print_descriptor(long pid, int process, const char *name, const struct mount_set *unresponsive,
-                             struct mount_set *announced) {
-    char path[64], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
+static void print_descriptor(const struct process_handle *process, const char *name,
+                             const struct mount_set *unresponsive, struct mount_set *announced) {
+    char path[32], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
     struct stat file_stat = {0};
-    snprintf(path, sizeof path, "/proc/%ld/fd/%.12s", pid, name);
+    snprintf(path, sizeof path, "fd/%.12s", name);
     snprintf(file, sizeof file, "fdinfo/%.12s", name);
-    ssize_t length = readlink(path, link, sizeof link - 1);
+    ssize_t length = readlinkat(process->directory, path, link, sizeof link - 1);
     if (length < 0) return; /* closed in the meantime */
     link[length] = '\0';
-    if (strncmp(link, "socket:", strlen("socket:")) == 0 && print_socket(process, name, link)) return;
-    if (read_proc((pid_t)pid, file, info, sizeof info) < 0) return;
+    if (strncmp(link, "socket:", strlen("socket:")) == 0 && print_socket(process->pidfd, name, link)) return;
+    if (!read_process_text(process, file, info, sizeof info)) return;
     long mount = read_fdinfo_number(info, "mnt_id:", 10);
     int error = 0; /* links without a leading "/" are kernel objects such as pipes, and cannot block */
     if (link[0] == '/' && !announce_mount(unresponsive, announced, mount)) error = ETIMEDOUT;
-    else if (stat(path, &file_stat) != 0) error = errno;
+    else if (fstatat(process->directory, path, &file_stat, 0) != 0) error = errno;
     /* Some file systems admit only the user, such as NFS with root_squash. */
-    if (error == EACCES && geteuid() == 0) error = stat_as_owner(pid, path, &file_stat);
+    if (error == EACCES && geteuid() == 0) error = stat_as_owner(process->directory, path, &file_stat);
     if (error == ENOENT || error == ESRCH) return;
     /* The /proc entries of an exiting process already belong to root, so the user can no longer read them. */
-    if (error == EACCES && readlink(path, info, 1) < 0) return;
+    if (error == EACCES && readlinkat(process->directory, path, info, 1) < 0) return;
     /*
      * Read the offset after the size. Otherwise a process that is appending would appear to write into the
      * middle of the file.
      */
-    if (S_ISREG(file_stat.st_mode) && read_proc((pid_t)pid, file, info, sizeof info) < 0) return;
+    if (S_ISREG(file_stat.st_mode) && !read_process_text(process, file, info, sizeof info)) return;
     long flags = read_fdinfo_number(info, "flags:", 8);
-    if (link[0] == '/' && !has_access_mode(pid, process, name, &file_stat, flags))
-        return; /* replaced in the meantime */
+    enum access_check access =
+        link[0] == '/' ? check_access(process, atoi(name), &file_stat, flags) : ACCESS_UNVERIFIED;
+    if (access == DESCRIPTOR_REPLACED) return;
     OpenDescriptor *open =
         CONTROL(open_descriptor, .error = error, .link = link, .pos = read_fdinfo_number(info, "pos:", 10),
                 .flags = flags, .mount_id = mount, .tty_index = read_fdinfo_number(info, "tty-index:", 10),
-                .size = file_stat.st_size);
+                .size = file_stat.st_size, .is_access_verified = access == ACCESS_VERIFIED);
     open->locks = read_lock_kinds(info, &open->n_locks);
     print_open(open, name, &file_stat);
 }
 
-static DIR *open_descriptors(long pid) {
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%ld/fd", pid);
-    return opendir(path);
-}
-
 /* Counts the process's descriptors, but stops at `max`, because a process with more is not inspected. */
 static long count_descriptors(long pid, long max) {
+    char path[64];
     long count = 0;
-    DIR *descriptors = open_descriptors(pid);
+    snprintf(path, sizeof path, "/proc/%ld/fd", pid);
+    DIR *descriptors = opendir(path);
     for (struct dirent *entry; count < max && descriptors != NULL && (entry = readdir(descriptors)) != NULL;)
         count += entry->d_name[0] != '.';
     if (descriptors != NULL) closedir(descriptors);
@@ -236,37 +241,45 @@ static long count_descriptors(long pid, long max) {
  * even root. Returns false while the user may not inspect the process, as before its program has started;
  * root then inspects the process anyway.
  */
-static bool is_in_private_sandbox(long pid, struct stat *process) {
-    char path[64];
+static bool is_in_private_sandbox(int directory, struct stat *process) {
     struct stat found;
-    snprintf(path, sizeof path, "/proc/%ld", pid);
-    if (stat(path, process) != 0) return false;
-    snprintf(path, sizeof path, "/proc/%ld/fd", pid);
-    if (stat(path, &found) != 0 || found.st_uid != process->st_uid) return false;
-    snprintf(path, sizeof path, "/proc/%ld/root", pid);
-    return stat(path, &found) != 0 && errno == EACCES;
+    return fstat(directory, process) == 0 && fstatat(directory, "fd", &found, 0) == 0 &&
+           found.st_uid == process->st_uid && fstatat(directory, "root", &found, 0) != 0 && errno == EACCES;
 }
 
-static void print_process(long pid, const struct mount_set *unresponsive, struct mount_set *announced) {
-    DIR *descriptors = open_descriptors(pid);
-    int process = pidfd_open((pid_t)pid);
-    print_result(CONTROL(descriptors_result, .has_outer_pid = true, .outer_pid = (pid_t)pid));
+static void print_descriptors(const struct process_handle *process, const struct mount_set *unresponsive,
+                              struct mount_set *announced) {
+    int fd = openat(process->directory, "fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *descriptors = fd < 0 ? NULL : fdopendir(fd);
     for (struct dirent *entry; descriptors != NULL && (entry = readdir(descriptors)) != NULL;)
-        if (entry->d_name[0] != '.') print_descriptor(pid, process, entry->d_name, unresponsive, announced);
+        if (entry->d_name[0] != '.') print_descriptor(process, entry->d_name, unresponsive, announced);
     if (descriptors != NULL) closedir(descriptors);
-    if (process >= 0) close(process);
+    else if (fd >= 0) close(fd);
 }
 
-static void print_process_as_owner(long pid, const struct mount_set *unresponsive,
-                                   struct mount_set *announced) {
-    struct stat process;
+static void print_descriptors_as_owner(const struct process_handle *process,
+                                       const struct mount_set *unresponsive, struct mount_set *announced) {
+    struct stat owner;
     int status;
-    if (!is_in_private_sandbox(pid, &process)) return print_process(pid, unresponsive, announced);
+    if (!is_in_private_sandbox(process->directory, &owner))
+        return print_descriptors(process, unresponsive, announced);
     if (fork_and_wait(&status)) {
-        if (become_owner(&process)) print_process(pid, unresponsive, announced);
+        if (become_owner(&owner)) print_descriptors(process, unresponsive, announced);
         exit(0);
     }
-    if (status != 0) die(EXIT_REFUSED, "the listing of the open files of process %ld was interrupted", pid);
+    if (status != 0)
+        die(EXIT_REFUSED, "the listing of the open files of process %d was interrupted", process->ref.pid);
+}
+
+static void print_process(const ExpectedProcess *expected, const struct mount_set *unresponsive,
+                          struct mount_set *announced) {
+    struct process_handle process;
+    print_result(CONTROL(descriptors_result, .has_outer_pid = true, .outer_pid = expected->outer_pid));
+    bool is_open = open_expected_process(&process, expected);
+    if (is_open) print_descriptors_as_owner(&process, unresponsive, announced);
+    if (!is_open || !verify_process(&process))
+        print_result(CONTROL(descriptors_result, .has_is_rejected = true, .is_rejected = true));
+    close_process(&process);
 }
 
 void query_descriptors(const DescriptorsQuery *query) {
@@ -274,10 +287,10 @@ void query_descriptors(const DescriptorsQuery *query) {
     long left = (long)query->max_descriptors + 1;
     for (size_t i = 0; i < query->n_unresponsive_mounts; i++)
         add_mount(&unresponsive, query->unresponsive_mounts[i]);
-    for (size_t i = 0; i < query->n_outer_pids && left > 0; i++)
-        left -= count_descriptors(query->outer_pids[i], left);
+    for (size_t i = 0; i < query->n_processes && left > 0; i++)
+        left -= count_descriptors(query->processes[i]->outer_pid, left);
     if (left <= 0)
         return print_result(CONTROL(descriptors_result, .has_is_too_many = true, .is_too_many = true));
-    for (size_t i = 0; i < query->n_outer_pids; i++)
-        print_process_as_owner(query->outer_pids[i], &unresponsive, &announced);
+    for (size_t i = 0; i < query->n_processes; i++)
+        print_process(query->processes[i], &unresponsive, &announced);
 }

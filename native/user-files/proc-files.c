@@ -33,10 +33,9 @@ static void append_output(struct output *output, const char *bytes, size_t size)
     }
 }
 
-static void print_file(struct output *output, const char *path, size_t max_bytes) {
+static void print_file(struct output *output, int file, size_t max_bytes) {
     char bytes[16384];
     ssize_t count = 0;
-    int file = open(path, O_RDONLY | O_CLOEXEC);
     while (file >= 0 && max_bytes > 0 &&
            (count = read(file, bytes, max_bytes < sizeof bytes ? max_bytes : sizeof bytes)) > 0) {
         append_output(output, bytes, (size_t)count);
@@ -46,14 +45,14 @@ static void print_file(struct output *output, const char *path, size_t max_bytes
 }
 
 /* Prints the lines of maps that have an inode or a path. If `shared` is set, prints only shared mappings. */
-static void print_mappings(struct output *output, const char *path, size_t max_bytes, bool shared) {
+static void print_mappings(struct output *output, int fd, size_t max_bytes, bool shared) {
     static char *line;
     static size_t size;
     ssize_t length;
     char mode[5];
     unsigned long inode;
     int name = 0;
-    FILE *file = fopen(path, "re");
+    FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
     while (file != NULL && (length = getline(&line, &size, file)) > 0 && (size_t)length <= max_bytes) {
         if (sscanf(line, "%*s %4s %*s %*s %lu %n", mode, &inode, &name) != 2) continue;
         if (inode == 0 && line[name] != '/') continue; /* a System V segment may have only a path */
@@ -62,18 +61,36 @@ static void print_mappings(struct output *output, const char *path, size_t max_b
         max_bytes -= (size_t)length;
     }
     if (file != NULL) fclose(file);
+    else if (fd >= 0) close(fd);
+}
+
+/*
+ * Opens the file of the query's process number `index`, or returns -1. An open maps file stays bound to one
+ * address space, so the verification after the open also holds for every later read.
+ */
+static int open_proc_file(const ProcFilesQuery *query, size_t index, const char *name) {
+    char path[64];
+    struct process_handle process;
+    snprintf(path, sizeof path, "/proc/%d/%s", query->outer_pids[index], name);
+    if (query->n_expected == 0) return open(path, O_RDONLY | O_CLOEXEC);
+    if (index >= query->n_expected || !open_expected_process(&process, query->expected[index])) return -1;
+    int fd = openat(process.directory, name, O_RDONLY | O_CLOEXEC);
+    if (fd >= 0 && !verify_process(&process)) {
+        close(fd);
+        fd = -1;
+    }
+    close_process(&process);
+    return fd;
 }
 
 void query_proc_files(const ProcFilesQuery *query) {
     static struct output output;
-    char path[64];
     bool shared = strcmp(query->name, "shared") == 0;
+    const char *name = shared ? "maps" : query->name;
     for (output.index = 0; output.index < query->n_outer_pids; output.index++) {
-        snprintf(path, sizeof path, "/proc/%d/%s", query->outer_pids[output.index],
-                 shared ? "maps" : query->name);
-        if (shared || strcmp(query->name, "maps") == 0)
-            print_mappings(&output, path, query->max_bytes, shared);
-        else print_file(&output, path, query->max_bytes);
+        int fd = open_proc_file(query, output.index, name);
+        if (strcmp(name, "maps") == 0) print_mappings(&output, fd, query->max_bytes, shared);
+        else print_file(&output, fd, query->max_bytes);
         flush_output(&output);
     }
 }

@@ -1,5 +1,6 @@
 /*
- * Helpers for the query handlers of krg-user-files: print a result, and run a handler in a child process.
+ * Helpers for the query handlers of krg-user-files: open a process, print a result, and run a handler in a
+ * child process.
  */
 #include "user-files/user-files.h"
 
@@ -10,6 +11,12 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+bool open_expected_process(struct process_handle *process, const ExpectedProcess *expected) {
+    return open_process(process, (struct process_ref){.pid = expected->outer_pid,
+                                                      .start_ticks = expected->start_ticks,
+                                                      .uid = expected->uid});
+}
 
 void print_result(const void *message) {
     size_t size;

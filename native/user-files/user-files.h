@@ -6,6 +6,7 @@
  */
 #pragma once
 #include "lib/control.h"
+#include "lib/process-handle.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -194,6 +195,9 @@ void inspect_socket(int fd, struct socket_summary *summary);
  * process can be inspected by its own user. `process` is the stat(2) result of /proc/PID.
  */
 bool become_owner(const struct stat *process);
+
+/* Calls open_process() for a process that a query names. */
+bool open_expected_process(struct process_handle *process, const ExpectedProcess *expected);
 
 /* Appends a result of the current query to the buffer of standard output. */
 void print_result(const void *message);

@@ -6,16 +6,24 @@ import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, statSync 
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ViewSource } from '../../agent/api/procfs/node-view';
+import { Jobs } from '../../agent/checkpoint/jobs/jobs';
+import { identifyFiles } from '../../agent/migration/preflight/file-identity';
+import { readMaps, verifiedLookup } from '../../agent/migration/preflight/tree-facts';
+import { listTreeFiles, type TreeFile } from '../../agent/migration/preflight/tree-files';
+import { FileServers } from '../../agent/migration/sandbox/file-servers';
 import { lmdbHandoverArgs } from '../../agent/migration/source/lmdb-locks';
 import { RemoteTrees } from '../../agent/migration/trees/remote-trees';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { readHardLimits } from '../../agent/platform/linux/proc/hard-limits';
-import { isDeputy, readStat } from '../../agent/platform/linux/proc/proc';
+import { isDeputy, readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
 import { isUnchanged, refSuffix, type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
+import type { NodeProcess } from '../../agent/platform/linux/process-table';
+import type { ProcessFd } from '../../agent/platform/native/channel';
+import { UserFiles } from '../../agent/platform/native/user-files';
 import { PreExecMigrations } from '../../agent/scheduling/remote-exec/pre-exec-migrations';
 import { RemoteExec } from '../../agent/scheduling/remote-exec/remote-exec';
-import { ATTACKER } from '../helpers/attacker';
+import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { scratchDirectory } from '../helpers/migration';
 
 const native = join(__dirname, '../../native/build');
@@ -39,21 +47,179 @@ beforeEach(async () => {
 
 afterEach(() => void victim.kill('SIGKILL'));
 
+// Returns the error message of krg-inject.
+function inject(start: number, owner: string): string {
+  const procs = join(new Cgroups().pathOf(pid) ?? '', 'cgroup.procs');
+  return spawnSync(join(native, 'krg-inject'), [
+    ...['--pid', String(pid), '--start', String(start), '--owner', owner],
+    ...['--procs', procs, '--exec', join(native, 'krg-deputy')],
+    ...['--env', `KRG_DEPUTY=${pid}`, '--env', `KRG_ADDRESS=krg-test-${pid}`, '--', 'victim'],
+  ]).stderr.toString();
+}
+
+// Replaces the victim with a command that prints a line when it is ready.
+async function replaceVictim([command = '', ...args]: readonly string[]): Promise<ProcessRef> {
+  victim.kill('SIGKILL');
+  victim = spawn(command, args, { cwd: '/' });
+  await nextLine();
+  pid = victim.pid ?? 0;
+  startTicks = readStat(pid)?.startTicks ?? 0;
+  return { outerPid: pid, startTicks, uid: ATTACKER };
+}
+
 test('krg-inject leaves alone a process with another start time or other credentials', () => {
-  const group = /^0::(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1] ?? '';
-  const mount = /^\S+ (\S+) cgroup2 /m.exec(readFileSync('/proc/mounts', 'utf8'))?.[1] ?? '';
-  const inject = (start: number, owner: string): string =>
-    spawnSync(join(native, 'krg-inject'), [
-      ...['--pid', String(pid), '--start', String(start), '--owner', owner],
-      ...['--procs', join(mount, group, 'cgroup.procs'), '--exec', join(native, 'krg-deputy')],
-      ...['--env', `KRG_DEPUTY=${pid}`, '--env', `KRG_ADDRESS=krg-test-${pid}`, '--', 'victim'],
-    ]).stderr.toString();
   expect(inject(startTicks - 1, '0:0')).toContain('has exited');
-  expect(inject(startTicks, `${ATTACKER}:0`)).toContain('have changed');
-  expect(inject(startTicks, `0:${ATTACKER}`)).toContain('have changed');
+  expect(inject(startTicks, `${ATTACKER}:0`)).toContain('has changed its credentials');
+  expect(inject(startTicks, `0:${ATTACKER}`)).toContain('has changed its credentials');
   expect(isDeputy(pid)).toBe(false);
   expect(inject(startTicks, '0:0')).toBe('');
   expect(isDeputy(pid)).toBe(true);
+});
+
+test('root runs no code outside the seccomp filter of a process that the preflight has not seen', async () => {
+  const program = `import ctypes, os, struct; libc = ctypes.CDLL(None)
+os.dup2(os.open('/etc/passwd', os.O_RDONLY), 9)
+deny_execve = [(0x20, 0, 0, 0), (0x15, 0, 1, 59), (6, 0, 0, 0x50001), (6, 0, 0, 0x7FFF0000)]
+code = ctypes.create_string_buffer(b''.join(struct.pack('HBBI', *line) for line in deny_execve))
+assert libc.prctl(22, 2, struct.pack('HP', 4, ctypes.addressof(code)), 0, 0) == 0
+print(flush=True); input()`;
+  await replaceVictim(['/usr/bin/python3', '-c', program]);
+  const lmdb = spawnSync(join(native, 'krg-user-files'), [
+    'lock-exclusive',
+    `${pid}:${pid}:9@${startTicks}/0`,
+  ]);
+  expect(inject(startTicks, '0:0')).toMatch(/cannot execute .*: Operation not permitted/);
+  expect(lmdb.stderr.toString()).toContain('has a seccomp filter');
+});
+
+test("krg-inject leaves alone a process with the user's IDs and a capability", async () => {
+  const capability = ['--inh-caps=+net_raw', '--ambient-caps=+net_raw'];
+  await replaceVictim([...setprivFor(ATTACKER).slice(0, -1), ...capability, 'sh', '-c', 'echo; read line']);
+  expect(inject(startTicks, `${ATTACKER}:${ATTACKER}`)).toContain('has changed its credentials');
+  expect(isDeputy(pid)).toBe(false);
+});
+
+describe('the listing that justifies a root-opened file', () => {
+  const files = new UserFiles(native);
+  const scratch = scratchDirectory();
+  const user = { uid: ATTACKER, gid: ATTACKER, groups: [] } as never;
+  afterAll(() => {
+    files.close();
+    scratch.remove();
+  });
+  const listed = (ref: ProcessRef): NodeProcess[] =>
+    [{ ...ref, stat: { startTicks: ref.startTicks } }] as never;
+  const listMaps = async (ref: ProcessRef): Promise<readonly ProcMap[]> =>
+    (await readMaps(files, listed(ref), { kind: 'user', credentials: user })).maps;
+  const listFds = async (ref: ProcessRef): Promise<ProcessFd[]> => {
+    const found = await files.descriptors([ref]);
+    return 'open' in found ? found.open.flat().map((fd) => ({ pid, fd })) : [];
+  };
+  const accessTo = async (path: string, ref: ProcessRef, wanted: readonly TreeFile[]): Promise<unknown> => {
+    const lookup = verifiedLookup(files, { processes: listed(ref), user });
+    const file = wanted.filter((candidate) => candidate.path === path);
+    return (await identifyFiles(files, lookup, 'self', file))[0]?.access;
+  };
+  const asAttacker = (program: string, ...args: string[]): Promise<ProcessRef> =>
+    replaceVictim([...setprivFor(ATTACKER), '/usr/bin/python3', '-c', program, ...args]);
+  const resume = (): Promise<unknown> => {
+    victim.stdin?.write('\n');
+    return nextLine();
+  };
+
+  test('has nothing of a later holder of the PID, or of a process that has executed a setuid program', async () => {
+    const python = join(scratch.path, 'python');
+    chmodSync(scratch.path, 0o755);
+    copyFileSync('/usr/bin/python3', python);
+    chmodSync(python, 0o4755);
+    const dropper = `import os; file = open('/etc/shadow'); os.setresuid(*[os.getuid()] * 3); print(flush=True); input()`;
+    const ref = await asAttacker(
+      `import os, sys; file = open('/etc/passwd'); print(flush=True); input(); os.execv(sys.argv[1], sys.argv[1:])`,
+      ...[python, '-c', dropper],
+    );
+    const wanted = listTreeFiles(await listFds(ref), await listMaps(ref), [
+      { path: '/', procPath: `/proc/${pid}/cwd` },
+    ]);
+    expect([await accessTo('/etc/passwd', ref, wanted), await accessTo('/', ref, wanted)]).toEqual([1, 0]);
+    const expectNothing = async (expected: ProcessRef): Promise<void> => {
+      expect(await files.descriptors([expected])).toEqual({ open: [[]], rejected: [pid] });
+      expect(await listMaps(expected)).toEqual([]);
+      expect(await accessTo('/', expected, wanted)).toBeUndefined();
+    };
+    await expectNothing({ ...ref, startTicks: startTicks - 1 });
+    await resume();
+    await expectNothing(ref);
+  });
+
+  test('credits no file with the read access of a mapping that was at the same address', async () => {
+    const ref = await asAttacker(`import ctypes, os
+for name in '/etc/passwd', '/etc/group':
+  ctypes.CDLL(None).mmap(ctypes.c_void_p(1 << 45), 4096, 1, 0x12, os.open(name, os.O_RDONLY), 0)
+  print(flush=True); input()`);
+    const wanted = listTreeFiles([], await listMaps(ref), []);
+    expect(await accessTo('/etc/passwd', ref, wanted)).toBe(1);
+    await resume();
+    // In a file system of the user's own, the first file can have the path or the inode number of the second.
+    const [first] = wanted.filter(({ path }) => path === '/etc/passwd') as [TreeFile];
+    const inode = statSync('/etc/group').ino;
+    for (const mapping of [first.mapping, { dev: '00:00', inode }])
+      expect(await accessTo('/etc/group', ref, [{ ...first, path: '/etc/group', mapping }])).toBe(0);
+  });
+
+  test("credits no access mode that the helper has read with the user's credentials", async () => {
+    // The helper switches to the user if root may not stat the process's root directory, as on the user's FUSE
+    // file system. setns(2) enters the new root without a request to the server, which does not exist.
+    const program = `import ctypes, os; libc = ctypes.CDLL(None); file = open('/etc/passwd')
+server = os.open('/dev/fuse', os.O_RDWR); namespace = os.open('/proc/self/ns/mnt', os.O_RDONLY)
+options = f'fd={server},rootmode=40000,user_id=${ATTACKER},group_id=${ATTACKER}'
+assert libc.mount(b'test', b'/', b'fuse', 0, options.encode()) == 0
+os.close(server); assert libc.setns(namespace, 0) == 0
+os.setgid(${ATTACKER}); os.setuid(${ATTACKER}); libc.prctl(4, 1); print(flush=True); input()`;
+    const ref = await replaceVictim(['unshare', '--mount', '/usr/bin/python3', '-c', program]);
+    expect(await accessTo('/etc/passwd', ref, listTreeFiles(await listFds(ref), [], []))).toBe(0);
+  });
+});
+
+test("a job that awaits its restart adopts only a process of the job's own user", async () => {
+  const scratch = scratchDirectory();
+  const python = join(scratch.path, 'python');
+  chmodSync(scratch.path, 0o755);
+  copyFileSync('/usr/bin/python3', python);
+  chmodSync(python, 0o4755);
+  const isAdopted = async (uid: number): Promise<boolean> => {
+    const agent = {
+      config: { paths: { lib: scratch.path }, survive: { interval: '1h' } },
+      remoteTrees: { findByProcess: () => undefined },
+      peers: { name: () => 'n1', self: { id: 1 } },
+      table: { byPid: () => ({ pid, stat: { startTicks } }) },
+    };
+    const jobs = new Jobs(agent as never, { capabilities: { sets: () => ({ effective: -1 }) } } as never);
+    jobs['add']({ id: 'job', pid, uid, bootId: 'earlier', appended: {} } as never);
+    const job = Object.assign(jobs['jobs'].get(pid) ?? {}, { state: 'pending' });
+    await jobs['detectManualRestart'](job as never);
+    return job.state === 'running';
+  };
+  try {
+    expect([await isAdopted(0), await isAdopted(ATTACKER)]).toEqual([true, false]);
+    await replaceVictim([...setprivFor(ATTACKER), 'sh', '-c', 'echo; read line']);
+    expect([await isAdopted(0), await isAdopted(ATTACKER)]).toEqual([false, true]);
+    const likeSudo = 'import os; os.setuid(0); print(flush=True); input()';
+    await replaceVictim([...setprivFor(ATTACKER), python, '-c', likeSudo]);
+    expect(await isAdopted(0)).toBe(false);
+  } finally {
+    scratch.remove();
+  }
+});
+
+test("gives no file server the number of a dead server that a tree's record still names", () => {
+  const scratch = scratchDirectory();
+  const firstNumber = (record: object): number =>
+    new FileServers({ config: { paths: { state: scratch.path } } } as never, () => [record as never])[
+      'allocateNumber'
+    ]();
+  expect(firstNumber({ fileServer: 7 })).toBe(8);
+  expect(firstNumber({ fileServer: 2, checkpoint: { savepoints: [{ server: 5 }] } })).toBe(6);
+  scratch.remove();
 });
 
 test.each([

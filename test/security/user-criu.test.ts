@@ -19,7 +19,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Writer } from 'protobufjs/minimal';
 import { assertOnlyCriuImages } from '../../agent/checkpoint/store';
 import { identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
-import { listVerifiedFiles } from '../../agent/migration/preflight/tree-facts';
 import { listTreeFiles, provenAccess } from '../../agent/migration/preflight/tree-files';
 import { confirmedRootOpened } from '../../agent/migration/target/arrival-checks';
 import { entriesOf, imageOf } from '../../agent/platform/criu/image-format';
@@ -403,7 +402,14 @@ test("makes root act on no process that a user's CRIU has not created", async ()
 test('lets root open a file with no more access than the process had, whatever the images say', () => {
   const [O_LARGEFILE, O_PATH] = [0o100000, 0o10000000];
   const isOpenedByRoot = (realFlags: number, forgedFlags: number): boolean => {
-    const fd = { link: '/etc/shadow', mode: 0o100640, flags: realFlags, dev: 1, inode: 2 };
+    const fd = {
+      link: '/etc/shadow',
+      mode: 0o100640,
+      flags: realFlags,
+      dev: 1,
+      inode: 2,
+      isAccessVerified: true,
+    };
     const [file] = listTreeFiles([{ pid: 1, fd }] as never, [], []);
     const entry = Writer.create().uint32(16).uint32(forgedFlags).uint32(50).string(fd.link).finish();
     const message = Buffer.from(Writer.create().uint32(26).bytes(entry).finish());
@@ -438,8 +444,10 @@ while True:
   const accesses = new Set<number | undefined>();
   try {
     await once(child.stdout, 'data');
+    const outerPid = child.pid ?? 0;
+    const startTicks = readStat(outerPid)?.startTicks ?? 0;
     for (let round = 0; round < 200; round++) {
-      const listed = await files.descriptors([child.pid ?? 0]);
+      const listed = await files.descriptors([{ outerPid, startTicks, uid: ATTACKER }]);
       const descriptors = 'open' in listed ? listed.open.flat().map((fd) => ({ pid: 1, fd })) : [];
       for (const file of await identifyFiles(files, lookup, 'self', listTreeFiles(descriptors, [], [])))
         if (file.inode === statSync('/etc/shadow').ino) accesses.add(file.access);
@@ -449,15 +457,6 @@ while True:
     files.close();
   }
   expect([...accesses]).toEqual([0]);
-});
-
-test("credits a user's tree with no file of the process that has taken a member's PID", () => {
-  const processes = [{ pid: 1, outerPid: process.pid, stat: readStat(process.pid) }];
-  const fd = { link: '/etc/passwd', mode: 0o100644, flags: 2, procPath: `/proc/${process.pid}/fd/9` };
-  const maps = [{ path: '/etc/shadow', perms: 'r--p', procPath: `/proc/${process.pid}/map_files/1-2` }];
-  const tree = { processes, descriptors: [{ pid: 1, fd }], maps } as never;
-  expect(listVerifiedFiles(tree, 'root')).toHaveLength(3); // with the working directory
-  expect(listVerifiedFiles(tree, { uid: ATTACKER, gid: ATTACKER, groups: [] })).toEqual([]);
 });
 
 test('lets root open only those announced files that the frozen tree still has', () => {

@@ -5,6 +5,7 @@ import { appendedFiles, isAppendMode } from '../../platform/criu/images';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readAppendedLengths, findOpenForWriting } from '../../migration/home/appended-files';
 import type { AgentContext } from '../../context';
+import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
 const MAX_FILES = 256; // the same limit as in krg-restart
@@ -31,7 +32,7 @@ export async function findAppendedFiles(
   { files, table }: Pick<AgentContext, 'files' | 'table'>,
   tree: readonly NodeProcess[],
 ): Promise<AppendedFile[]> {
-  const descriptors = await files.descriptors(tree.map(({ outerPid }) => outerPid));
+  const descriptors = await files.descriptors(tree.map(anyUserRef));
   if (!('open' in descriptors)) return []; // the checkpoint itself will report the error
   const opened = new Map(
     descriptors.open

@@ -58,8 +58,8 @@ export async function identifyFiles(
   const mountView = await readMountView(files, reference);
   const existing = wanted.flatMap((file, index) => {
     const stat = found[index];
-    const isSameAsListed = stat !== undefined && (stat.path === file.path || stat.inode === file.inode);
-    return isSameAsListed ? [{ ...file, stat, access: provenAccess(file, stat) }] : [];
+    if (stat === undefined || (stat.path !== file.path && stat.inode !== file.inode)) return [];
+    return [{ ...file, stat, access: provenAccess(file, stat, mountView.mounts.get(stat.mountId)?.device) }];
   });
   const isCompared = ({ use, stat }: (typeof existing)[number]): boolean =>
     isRegular(stat.mode) && !isWritten(use);

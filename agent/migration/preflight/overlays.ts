@@ -2,7 +2,7 @@
 // overlayfs. The kernel reports such a mapping as a file of the lower overlay, with the path inside that
 // overlay. CRIU can find the file only if that path also leads to the same file in the process's mount
 // namespace.
-import { readMounts, rootOf, type ProcMap } from '../../platform/linux/proc/proc';
+import { deviceToDecimal, readMounts, rootOf, type ProcMap } from '../../platform/linux/proc/proc';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { refusal, type Refusal } from '../../../proto/errors';
 
@@ -37,14 +37,6 @@ export async function overlayReason(
   const named = names.length === 0 ? [] : await files.find('root', rootOf(reference), names);
   const unreachable = hidden.find(({ file }, index) => !isSame(file, named[index]));
   return unreachable && refusal('nested-overlay-file', { path: unreachable.path });
-}
-
-// Converts a device number from the format of /proc/PID/maps ("fd:0a") to that of mountinfo ("253:10").
-function deviceToDecimal(device: string): string {
-  return device
-    .split(':')
-    .map((number) => Number.parseInt(number, 16))
-    .join(':');
 }
 
 function isSame(file: FoundFile, named: FoundFile | undefined): boolean {

@@ -15,6 +15,7 @@ import {
   type ProcFd,
   type ProcMap,
 } from '../../platform/linux/proc/proc';
+import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
 const PF_KTHREAD = 0x00200000; // a kernel thread has no memory map and no files
 const MAPS_BATCH_SIZE = 200; // processes per request to krg-user-files
@@ -94,7 +95,7 @@ export class SharedResources {
     );
     const found: (readonly [NodeProcess, ProcFd])[] = [];
     for (const [holder] of holders.filter(([, holds]) => holds)) {
-      const files = await this.files.descriptors([holder.outerPid]);
+      const files = await this.files.descriptors([anyUserRef(holder)]);
       const fds = 'open' in files ? files.open.flat() : [];
       found.push(...fds.filter(({ link }) => UNLINKED_PATTERN.test(link)).map((fd) => [holder, fd] as const));
     }

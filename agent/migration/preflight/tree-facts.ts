@@ -5,7 +5,7 @@
 // and may run in a sandbox: namespaces that give the guest the home node's files and network. A deputy
 // replaces each migrated process on the home node, and relays the channels, which are the descriptors that
 // lead outside the tree.
-import type { Terminals, UserCredentials__Output } from '../../../proto';
+import type { Owner, Terminals, UserCredentials__Output } from '../../../proto';
 import type { CapabilityRecord } from '../../../proto/capability-cgroup';
 import { textOf } from '../../../proto/byte-text';
 import { refusal, withContext, type Refusal } from '../../../proto/errors';
@@ -21,7 +21,7 @@ import {
   type OutsideFacts,
 } from './plan-descriptors';
 import { type ChannelPlan, type ProcessFd } from '../../platform/native/channel';
-import type { FoundFile, UserFiles } from '../../platform/native/user-files';
+import type { FoundFile, OpenFiles, UserFiles } from '../../platform/native/user-files';
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findListeners, findPrivateListeners } from './private-listeners';
 import { ipcReason } from './sysv-ipc';
@@ -50,9 +50,10 @@ import {
   type ProcFd,
   type ProcMap,
 } from '../../platform/linux/proc/proc';
-import type { FileUser } from '../../platform/linux/proc/credentials';
-import { isUnchanged } from '../../platform/linux/proc/process-ref';
+import { toOwner, type FileUser } from '../../platform/linux/proc/credentials';
+import { isUnchanged, processRef } from '../../platform/linux/proc/process-ref';
 import { confinementReason, readTreeCredentials } from './confinement';
+import type { FileLookup } from './file-identity';
 import { findRestrictedFiles, findRenamedStreams } from './restricted-files';
 import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
@@ -199,12 +200,19 @@ export function gatherGuestFacts(
 
 /**
  * Reads the memory mappings of the processes. `isComplete` is false if some process's maps were unreadable.
+ * A process that has other credentials than those of `owner` has no mappings.
  */
 export async function readMaps(
   files: Pick<UserFiles, 'procMemory'>,
   processes: readonly NodeProcess[],
+  owner: Owner,
 ): Promise<{ readonly maps: readonly ProcMap[]; readonly isComplete: boolean }> {
-  const texts = await files.procMemory.read('maps', processes, MAX_MAPS_BYTES);
+  const wanted = processes.map((proc) => ({
+    outerPid: proc.outerPid,
+    uid: proc.uid,
+    expected: processRef(proc, owner),
+  }));
+  const texts = await files.procMemory.read('maps', wanted, MAX_MAPS_BYTES);
   return {
     maps: processes.flatMap(({ outerPid }, index) =>
       parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), outerPid),
@@ -249,14 +257,15 @@ async function gatherFacts(
   });
   const processReason = processesReason(processes, context) ?? credentials.reason;
   if (processReason !== undefined) return blockedFacts(processReason);
-  const found = await context.files.descriptors(processes.map(({ outerPid }) => outerPid));
+  const owner = toOwner(user);
+  const found = await listDescriptors(context.files, processes, owner);
   if ('reason' in found) return blockedFacts(found.reason);
   const all = pairWithPids(processes, found.open);
   const foreignMountFiles = await findForeignMountFiles(all, context);
   const descriptors = all.map((item) =>
     withoutLocks(withLocalMountId(item, foreignMountFiles), context.ignoresLock),
   );
-  const { maps, isComplete } = await readMaps(context.files, processes);
+  const { maps, isComplete } = await readMaps(context.files, processes, owner);
   const sockets = await index.unixSockets(root.outerPid, descriptors);
   const sharing = await sharingOf({ processes, descriptors, maps }, user, sockets);
   const services = findServiceSockets(descriptors, context, sockets, channelKeys);
@@ -282,13 +291,14 @@ async function gatherFacts(
     ipcReason({ processes, maps, user }, table, reference) ??
     (await sharedResourceReason({ processes, descriptors: migratingFds, maps }, index.sharedResources)) ??
     (await unreadableUnlinkedFileReason(context.files, user, migratingFds, maps));
+  const workingDirectories = processes.flatMap((proc) => readWorkingDirectory(proc.outerPid) ?? []);
   const transferredLocks = all.filter(
     ({ fd }, index) => fd.locks.length > (descriptors[index]?.fd.locks.length ?? 0),
   );
   return {
     processes,
     channels: plan.channels,
-    files: listVerifiedFiles({ processes, descriptors, maps }, user),
+    files: listTreeFiles(descriptors, maps, workingDirectories),
     maps,
     locked: descriptors.filter(({ fd }) => fd.locks.length > 0),
     transferredLocks,
@@ -308,26 +318,38 @@ async function gatherFacts(
   };
 }
 
+// Refuses a tree in which a process has gained privileges since the check of the credentials.
+async function listDescriptors(
+  files: UserFiles,
+  processes: readonly NodeProcess[],
+  owner: Owner,
+): Promise<OpenFiles> {
+  const found = await files.descriptors(processes.map((proc) => processRef(proc, owner)));
+  if ('reason' in found) return found;
+  const changed = processes.find((proc) => found.rejected.includes(proc.outerPid) && !hasEnded(proc));
+  return changed === undefined
+    ? found
+    : { reason: refusal('setuid-program', { pid: changed.pid, comm: changed.stat.comm }) };
+}
+
 /**
- * Lists the files of those processes that are still the user's. Root may reopen a listed file for the user, so
- * the files of a setuid program or of a later holder of a PID must not count.
+ * Returns a lookup for the `procPath` of a tree's files. These paths name a process by PID, so the lookup finds
+ * nothing in a process that has gained privileges or lost its PID by the end of the lookup.
  */
-export function listVerifiedFiles(
-  { processes, descriptors, maps }: TreeResources,
-  user: FileUser | 'root',
-): TreeFile[] {
-  const directories = processes.flatMap(({ outerPid }) => readWorkingDirectory(outerPid) ?? []);
-  const changed = processes.filter(
-    ({ outerPid, stat }) =>
-      user !== 'root' && !isUnchanged({ outerPid, startTicks: stat.startTicks, uid: user.uid }),
-  );
-  const isVerified = ({ procPath }: { readonly procPath: string }): boolean =>
-    !changed.some(({ outerPid }) => procPath.startsWith(`/proc/${outerPid}/`));
-  return listTreeFiles(
-    descriptors.filter(({ fd }) => isVerified(fd)),
-    maps.filter(isVerified),
-    directories.filter(isVerified),
-  );
+export function verifiedLookup(
+  files: Pick<UserFiles, 'follow'>,
+  { processes, user }: Pick<TreeFacts, 'processes' | 'user'>,
+): FileLookup {
+  return async (paths, withHeader) => {
+    const found = await files.follow(paths, withHeader);
+    if (user === 'root' || paths.length === 0) return found;
+    const verified = new Set(
+      processes
+        .filter((proc) => isUnchanged(processRef(proc, toOwner(user))))
+        .map(({ outerPid }) => outerPid),
+    );
+    return found.map((file, index) => (verified.has(Number(paths[index]?.split('/')[2])) ? file : undefined));
+  };
 }
 
 async function mappingReason(

@@ -5,7 +5,7 @@ import { constants } from 'node:fs';
 import { deletedFileReason } from '../../platform/criu/criu';
 import { ACCESS, accessOf } from '../../platform/criu/image-root-opened';
 import type { ProcessFd } from '../../platform/native/channel';
-import type { ProcFd, ProcMap } from '../../platform/linux/proc/proc';
+import { deviceToDecimal, type ProcFd, type ProcMap } from '../../platform/linux/proc/proc';
 import { directionOf, isRegular } from './plan-descriptors';
 import type { Refusal } from '../../../proto/errors';
 
@@ -28,21 +28,32 @@ export interface TreeFile {
   readonly procPath: string;
   readonly inode?: number;
   /** The descriptors that had this path in the listing. */
-  readonly descriptors?: readonly Pick<ProcFd, 'dev' | 'inode' | 'flags'>[];
+  readonly descriptors?: readonly Pick<ProcFd, 'dev' | 'inode' | 'flags' | 'isAccessVerified'>[];
+  /** The mapping that `procPath` named in the listing. */
+  readonly mapping?: Pick<ProcMap, 'dev' | 'inode'>;
 }
 
 /**
  * Returns what the tree's descriptors and mappings permit on the file that `procPath` has led to, as a mask
- * of `ACCESS`. A descriptor counts only for its own inode, because the user can replace a descriptor between
- * the listing and the lookup.
+ * of `ACCESS`. A descriptor or mapping counts only for its own inode, because the user can replace either one
+ * between the listing and the lookup.
+ *
+ * @param mountDevice the `Mount.device` of the found file. /proc/PID/maps shows that number, which on Btrfs
+ *   differs from the number that stat(2) reports.
  */
 export function provenAccess(
-  { use, descriptors = [] }: TreeFile,
+  { use, descriptors = [], mapping }: TreeFile,
   found: Pick<ProcFd, 'dev' | 'inode'>,
+  mountDevice?: string,
 ): number {
+  const isMapped =
+    use === 'mapped' && mapping?.inode === found.inode && deviceToDecimal(mapping.dev) === mountDevice;
   return descriptors
-    .filter(({ dev, inode }) => dev === found.dev && inode === found.inode)
-    .reduce((mask, { flags }) => mask | accessOf(flags), use === 'mapped' ? ACCESS.read : 0);
+    .filter(
+      ({ dev, inode, isAccessVerified }) =>
+        isAccessVerified === true && dev === found.dev && inode === found.inode,
+    )
+    .reduce((mask, { flags }) => mask | accessOf(flags), isMapped ? ACCESS.read : 0);
 }
 
 const STRICTEST_FIRST: readonly FileUse[] = [
@@ -73,6 +84,7 @@ export function listTreeFiles(
         use: useOfMap(map),
         procPath: map.procPath,
         inode: map.inode,
+        mapping: map,
       })),
     ...descriptors.flatMap(({ fd }) => treeFileOfFd(fd, workingDirectories)),
     ...workingDirectories.map(({ path, procPath }): TreeFile => ({ path, use: 'cwd', procPath })),

@@ -28,7 +28,7 @@ import type { IgnoredLocks, TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 import { foreignSandboxOf, hasHomeFiles, sandboxRefOf } from '../trees/tree-sandbox';
 import { toOwner } from '../../platform/linux/proc/credentials';
-import { processRefs } from '../../platform/linux/proc/process-ref';
+import { anyUserRef, processRefs } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'files' | 'guests' | 'homeLocks' | 'peers' | 'table'>;
 
@@ -342,7 +342,7 @@ async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise
     throw new RefusalError(
       withContext(`${root.pid} (${root.stat.comm}) cannot migrate`, refusal('lock-transfer-in-progress')),
     );
-  const found = await agent.files.descriptors(processes.map(({ outerPid }) => outerPid));
+  const found = await agent.files.descriptors(processes.map(anyUserRef));
   if ('reason' in found) throw new RefusalError(found.reason);
   const inodes = new Set(locks.map(({ inode }) => inode));
   const openFiles = processes.flatMap(({ pid, outerPid }, index) =>

@@ -4,7 +4,7 @@
 import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import type { ImageLock } from '../../platform/criu/image-locks';
 import type { Owner } from '../../../proto';
-import { processRef, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
+import { anyUserRef, processRef, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { hasLockAt, type ProcFd } from '../../platform/linux/proc/proc';
 import { isLmdbLockFile } from '../preflight/databases';
@@ -36,7 +36,7 @@ export async function lockLmdbExclusively(
 ): Promise<LmdbLockHolder[]> {
   if (hasHomeFiles(agent, root)) return [];
   const processes = agent.table.treeOf(root);
-  const found = await agent.files.descriptors(processes.map(({ outerPid }) => outerPid));
+  const found = await agent.files.descriptors(processes.map(anyUserRef));
   if ('reason' in found) return []; // The preflight check after the freeze reports this error.
   const holders = processes.flatMap(({ pid, outerPid, stat }, index) =>
     (found.open[index] ?? [])

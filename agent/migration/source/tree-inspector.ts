@@ -25,12 +25,7 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
-import {
-  compareFiles,
-  identifyFiles,
-  type FileComparison,
-  type FileLookup,
-} from '../preflight/file-identity';
+import { compareFiles, identifyFiles, type FileComparison } from '../preflight/file-identity';
 import { transferableLockFilter, classifyPersistentLocks, canLeaveLocksAtHome } from './file-locks';
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
@@ -54,6 +49,7 @@ import { findDatabaseSharer, isSqliteShm, isLmdbLockFile } from '../preflight/da
 import { DescriptorIndex } from '../preflight/descriptor-index';
 
 import {
+  verifiedLookup,
   gatherGuestFacts,
   gatherLocalFacts,
   type IgnoredLocks,
@@ -449,12 +445,12 @@ export class TreeInspector {
    * Checks whether the tree's user could reopen the tree's files on this node, as a restart from a checkpoint
    * would require. The check always succeeds for root.
    */
-  async checkLocalFiles(root: NodeProcess, { files: wanted, user }: TreeFacts): Promise<FileComparison> {
+  async checkLocalFiles(root: NodeProcess, facts: TreeFacts): Promise<FileComparison> {
+    const { user } = facts;
     if (user === 'root') return { reason: undefined, rootOpened: [] };
     const { files } = this.agent;
     const reference = namespaceReferenceOf(this.agent, root);
-    const lookup: FileLookup = (names, withHeader) => files.follow(names, withHeader);
-    const identities = await identifyFiles(files, lookup, reference, wanted);
+    const identities = await identifyFiles(files, verifiedLookup(files, facts), reference, facts.files);
     return compareFiles(files, reference, user, identities as FileIdentity__Output[]);
   }
 
@@ -466,7 +462,7 @@ export class TreeInspector {
     Pick<TreeDescription, 'files' | 'rssBytes' | 'hugePagesBytes' | 'cpuFeatures' | 'code' | 'criuVersion'>
   > {
     const { files } = this.agent;
-    const lookup: FileLookup = (names, withHeader) => files.follow(names, withHeader);
+    const lookup = verifiedLookup(files, facts);
     const code = encodeCodeMappings(facts.maps);
     const arrivalRecord = this.agent.guests.get(root.pid)?.record;
     // A tree that uses homefs sees the same files on every target, so there is nothing to compare.

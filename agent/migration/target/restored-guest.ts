@@ -15,7 +15,7 @@ import { readStatus, type ProcFd } from '../../platform/linux/proc/proc';
 import type { ChannelRecord } from '../../platform/daemon/record-store';
 import type { UserFiles } from '../../platform/native/user-files';
 import type { AgentContext } from '../../context';
-import type { ProcessRef } from '../../platform/linux/proc/process-ref';
+import type { ProcessRef, StartedProcess } from '../../platform/linux/proc/process-ref';
 
 interface RestoredTree {
   readonly pid: number;
@@ -89,10 +89,7 @@ export async function channelsAfterRestore(
 ): Promise<ChannelRecord[]> {
   const { channels } = tree.description;
   if (channels.length === 0) return [];
-  const descriptors = await readDescriptors(
-    files,
-    [...restored.values()].map(({ outerPid }) => outerPid),
-  );
+  const descriptors = await readDescriptors(files, [...restored.values()]);
   return channels.map((channel) => {
     const { id, kind, direction, fd, pid, path, shared } = channel;
     const descriptor = descriptors
@@ -114,9 +111,10 @@ export async function channelsAfterRestore(
 // CRIU has just opened these files, so a failure to inspect them is unexpected and throws.
 async function readDescriptors(
   files: UserFiles,
-  outerPids: readonly number[],
+  processes: readonly StartedProcess[],
 ): Promise<Map<number, readonly ProcFd[]>> {
-  const found = await files.descriptors(outerPids);
+  // Root reopens none of these files, so the credentials do not matter.
+  const found = await files.descriptors(processes.map((process) => ({ ...process, uid: 0 })));
   if ('reason' in found) throw new Error(found.reason.message);
-  return new Map(outerPids.map((outerPid, index) => [outerPid, found.open[index] ?? []]));
+  return new Map(processes.map(({ outerPid }, index) => [outerPid, found.open[index] ?? []]));
 }

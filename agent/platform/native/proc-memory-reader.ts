@@ -1,6 +1,7 @@
 // Reads the /proc files that the kernel generates from a process's memory, such as cmdline, environ and maps.
 // Any process that shares the memory can hold the memory lock indefinitely and block the reader. The agent
 // therefore delegates these reads to the helper krg-user-files, which is killed on a timeout.
+import type { ProcessRef } from '../linux/proc/process-ref';
 
 /**
  * The files in /proc/PID whose reads can block on the process. `shared` is not a real file; it selects the
@@ -18,6 +19,8 @@ const MAX_TOTAL_BYTES = 4 << 20;
 interface OwnedProcess {
   readonly outerPid: number;
   readonly uid: number;
+  /** If set, the helper reads the file only from this process. Set for all processes of a read, or for none. */
+  readonly expected?: ProcessRef;
 }
 
 /** Reads a file of each process through krg-user-files. Rejects on a timeout. */
@@ -25,6 +28,7 @@ type HelperQuery = (
   file: MemoryFile,
   outerPids: readonly number[],
   maxBytes: number,
+  expected: readonly ProcessRef[],
 ) => Promise<readonly Buffer[]>;
 
 /**
@@ -38,7 +42,7 @@ export class ProcMemoryReader {
 
   /**
    * Returns the first `maxBytes` of the file for each process, in order. An entry is undefined if a process
-   * of the same user has blocked a read, and empty if the process has exited.
+   * of the same user has blocked a read, and empty if the process has exited or is not the expected one.
    */
   async read(
     file: MemoryFile,
@@ -78,7 +82,8 @@ export class ProcMemoryReader {
   ): Promise<[number, Buffer][]> {
     if (processes.length === 0) return [];
     const pids = processes.map(({ outerPid }) => outerPid);
-    const texts = await this.query(file, pids, maxBytes);
+    const refs = processes.flatMap(({ expected }) => expected ?? []);
+    const texts = await this.query(file, pids, maxBytes, refs);
     return processes.map(({ outerPid }, at) => [outerPid, texts[at] ?? Buffer.alloc(0)]);
   }
 

@@ -25,7 +25,7 @@ import { ProcMemoryReader, type MemoryFile } from './proc-memory-reader';
 import { readStat, type ProcFd } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
-import { refSuffix, type StartedProcess } from '../linux/proc/process-ref';
+import { refSuffix, type ProcessRef, type StartedProcess } from '../linux/proc/process-ref';
 
 // Per query. Most queries take less than a millisecond, and the command-line tools wait only 3 s for the
 // agent.
@@ -49,7 +49,13 @@ const ROOT: FileUser = { uid: 0, gid: 0, groups: [] };
 /**
  * The open descriptors of each of several processes, or the reason why the descriptors could not be listed.
  */
-export type OpenFiles = { readonly open: readonly (readonly ProcFd[])[] } | { readonly reason: Refusal };
+export type OpenFiles =
+  | {
+      readonly open: readonly (readonly ProcFd[])[];
+      /** The PIDs of the processes that have exited or gained privileges. Their lists are empty. */
+      readonly rejected: readonly number[];
+    }
+  | { readonly reason: Refusal };
 
 export type { FoundFile };
 
@@ -83,12 +89,12 @@ export class UserFiles {
   }
 
   /**
-   * Lists the open descriptors of each process, in order. The PIDs are in the agent's namespace. On a
-   * timeout, returns a refusal and skips the responsible mount for a while.
+   * Lists the open descriptors of each process, in order. The helper verifies each process before and
+   * after the listing. On a timeout, returns a refusal and skips the responsible mount for a while.
    */
-  async descriptors(outerPids: readonly number[]): Promise<OpenFiles> {
+  async descriptors(processes: readonly ProcessRef[]): Promise<OpenFiles> {
     const request = encodeControl('DescriptorsQuery', {
-      outerPids,
+      processes,
       maxDescriptors: MAX_DESCRIPTORS,
       unresponsiveMounts: this.unresponsiveMounts(),
     });
@@ -300,8 +306,9 @@ export class UserFiles {
     name: MemoryFile,
     outerPids: readonly number[],
     maxBytes: number,
+    expected: readonly ProcessRef[],
   ): Promise<Buffer[]> {
-    const request = encodeControl('ProcFilesQuery', { name, outerPids, maxBytes });
+    const request = encodeControl('ProcFilesQuery', { name, outerPids, maxBytes, expected });
     const parts = outerPids.map((): Buffer[] => []);
     for (const { index, data } of await this.query(FRAME.queryProcFiles, request, 'ProcFilePart'))
       parts[index]?.push(data);
@@ -437,12 +444,17 @@ function statFailureReason(link: string, errno: number): Refusal {
 
 function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFiles {
   const processes: ProcFd[][] = [];
+  const rejected: number[] = [];
   let pid = 0;
-  for (const { isTooMany, outerPid, open } of results) {
+  for (const { isTooMany, isRejected, outerPid, open } of results) {
     if (isTooMany === true) return { reason: refusal('too-many-descriptors', { limit: MAX_DESCRIPTORS }) };
     if (outerPid !== undefined) {
       pid = outerPid;
       processes.push([]);
+    }
+    if (isRejected === true) {
+      rejected.push(pid);
+      processes.at(-1)?.splice(0);
     }
     if (open === undefined) continue;
     const { error, internet, ...fields } = open;
@@ -453,5 +465,5 @@ function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFil
       procPath: `/proc/${pid}/fd/${open.fd}`,
     });
   }
-  return { open: processes };
+  return { open: processes, rejected };
 }

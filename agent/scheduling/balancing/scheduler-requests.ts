@@ -237,7 +237,7 @@ export class SchedulerRequests extends SettingsRequests {
     const homeFeatures = guest === undefined ? [] : this.balancer.featuresOf(guest.home);
     if (guest === undefined || homeFeatures.length === 0) return [];
     const processes = table.treeOf(process);
-    const code = encodeCodeMappings((await readMaps(files, processes)).maps);
+    const code = encodeCodeMappings((await readMaps(files, processes, { kind: 'root' })).maps);
     const lacking = describeMissingFeatures(
       requiredCpuFeatures({ processes, code }, guest, localCpuFeatures()),
       homeFeatures,

@@ -45,6 +45,7 @@ import { reportedUserName } from '../../platform/linux/user-names';
 import { processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
 import { listTreeFiles } from '../../migration/preflight/tree-files';
 import { subordinateGroupReason } from '../../platform/linux/subordinate-ids';
+import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
 /** The state that the program inherits from the krgrun process. */
 export interface LaunchFacts extends LaunchPlan {
@@ -87,7 +88,7 @@ export async function gatherLaunchFacts(
     processesReason([process], context) ??
     namespaceReason(process);
   if (blocker !== undefined) return refused(blocker);
-  const found = await agent.files.descriptors([process.outerPid]);
+  const found = await agent.files.descriptors([anyUserRef(process)]);
   if ('reason' in found) return refused(found.reason);
   const inheritedFds = found.open.flat().filter(({ fd }) => fd !== connection);
   const descriptors: ProcessFd[] = inheritedFds.map((fd) => ({ pid: process.pid, fd }));

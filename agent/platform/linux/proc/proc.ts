@@ -82,6 +82,8 @@ export interface ProcFd {
   readonly dev: number;
   readonly mode: number;
   readonly flags: number;
+  /** True if the user is known to have exactly this file with the access mode in `flags`. */
+  readonly isAccessVerified?: boolean;
   /**
    * The file offset. For a TCP connection, the cost of relaying its traffic through the home node: the bytes
    * transferred, plus a penalty for each small segment (native/user-files/inet-sockets.c).
@@ -446,6 +448,14 @@ export function parseMaps(text: string, pid: number): ProcMap[] {
     inode: Number(match[5]),
     path: match[6] ?? '',
   }));
+}
+
+/** Converts a device number from the format of /proc/PID/maps ("fd:0a") to that of mountinfo ("253:10"). */
+export function deviceToDecimal(device: string): string {
+  return device
+    .split(':')
+    .map((number) => Number.parseInt(number, 16))
+    .join(':');
 }
 
 /**

@@ -32,6 +32,11 @@ export function processRef({ outerPid, stat }: ListedProcess, owner: Owner): Pro
   return { outerPid, startTicks: stat.startTicks, uid: ownerUid(owner) };
 }
 
+/** Returns a reference that matches the process whichever credentials the process has. */
+export function anyUserRef({ outerPid, stat }: ListedProcess): ProcessRef {
+  return { outerPid, startTicks: stat.startTicks, uid: 0 };
+}
+
 /** Returns the references to a tree's processes by cluster-wide PID. */
 export function processRefs(
   processes: readonly (ListedProcess & { readonly pid: number })[],
