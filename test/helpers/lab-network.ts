@@ -8,20 +8,23 @@ export type NodeName = keyof typeof ADDRESS;
 
 /**
  * A packet counts as lost after this time. Delivery normally takes microseconds, even with ARP, and
- * milliseconds on a busy machine.
+ * milliseconds on a busy machine. A process can wait longer than that for a CPU, so the processes that decide
+ * read their sockets once more after the timeout.
  */
 const LOSS_TIMEOUT_MS = 500;
 
 const SERVE = `
 const server = require('node:net').createServer((socket) => socket.end());
-server.listen(9000, () => console.log('listening'));
-require('node:dgram').createSocket('udp4').on('message', (text) => console.log('got ' + text + '.')).bind(9000);`;
+const udp = require('node:dgram').createSocket('udp4').on('message', (text) => console.log('got ' + text + '.'));
+server.listen(9000, () => udp.bind(9000, () => console.log('listening')));
+process.stdin.on('data', (text) => setTimeout(() => setImmediate(console.log, 'waited for ' + text + '.'), ${LOSS_TIMEOUT_MS}));`;
 
 const CONNECT = `
 const socket = require('node:net').connect({ host: process.argv[1], port: 9000 });
 const say = (word) => { console.log(word); process.exit(); };
 socket.on('connect', () => say('connected')).on('error', () => say('refused'));
-setTimeout(() => say('lost'), ${LOSS_TIMEOUT_MS});`;
+// The connection attempt starts in the next tick.
+process.nextTick(() => setTimeout(() => setImmediate(say, 'lost'), ${LOSS_TIMEOUT_MS}));`;
 
 const SEND = `
 const socket = require('node:dgram').createSocket('udp4');
@@ -46,8 +49,7 @@ export async function sendTo(lab: Lab, from: NodeName, to: NodeName, text: strin
 
 /** Returns whether the server has received the datagram `text`, waiting up to LOSS_TIMEOUT_MS. */
 export async function hasArrived(server: TestProcess, text: string): Promise<boolean> {
-  return server.waitForOutput(new RegExp(`got ${text}\\.`), LOSS_TIMEOUT_MS).then(
-    () => true,
-    () => false,
-  );
+  server.stdin.write(text);
+  const [, outcome] = await server.waitForOutput(new RegExp(`(got|waited for) ${text}\\.`));
+  return outcome === 'got';
 }

@@ -74,7 +74,8 @@ async function listProcesses(
   const list = await callAgent(lab, from, (agent) =>
     agent.listProcesses({ pids, withReasons: false, node: 0 }),
   );
-  return list.ok ? list.value : { processes: [], unreachable: [] };
+  if (list.ok) return list.value;
+  return { processes: [], unreachable: list.error.code === 'agent-timeout' ? [from] : [] };
 }
 
 /** Waits until exactly one process in the cluster has the name `comm`, and returns its PID. */

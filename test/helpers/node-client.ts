@@ -2,7 +2,7 @@
 // tools use. Tests can thus make many requests without starting a program for each.
 import { join } from 'node:path';
 import { connect } from '../../cli/standalone/client';
-import type { LocalAgent } from '../../cli/in-agent/agent-client';
+import type { Deadlines, LocalAgent } from '../../cli/in-agent/agent-client';
 import type { ClusterChange__Output } from '../../proto';
 import type { Lab } from './lab';
 
@@ -10,8 +10,8 @@ import type { Lab } from './lab';
  * Connects to a node's agent through /proc/PID/root of the node's init process. The caller must close the
  * connection.
  */
-export function connectTo(lab: Lab, node: string): LocalAgent {
-  return connect(join('/proc', String(lab.initPid(node)), 'root/run/krg/krgd.sock'));
+export function connectTo(lab: Lab, node: string, deadlines?: Deadlines): LocalAgent {
+  return connect(join('/proc', String(lab.initPid(node)), 'root/run/krg/krgd.sock'), deadlines);
 }
 
 /**
@@ -23,8 +23,9 @@ export async function callAgent<Reply>(
   lab: Lab,
   node: string,
   call: (agent: LocalAgent) => Promise<Reply>,
+  deadlines?: Deadlines,
 ): Promise<Reply> {
-  const agent = connectTo(lab, node);
+  const agent = connectTo(lab, node, deadlines);
   try {
     return await call(agent);
   } finally {

@@ -31,6 +31,7 @@ export class TestProcess {
   stdout = '';
   stderr = '';
   readonly #ended: Promise<void>;
+  #isOutputComplete = false;
 
   constructor(
     readonly command: string,
@@ -55,6 +56,7 @@ export class TestProcess {
     this.#ended = new Promise((resolve, reject) => {
       this.child.on('error', reject);
       this.child.on('close', () => {
+        this.#isOutputComplete = true;
         resolve();
       });
     });
@@ -106,7 +108,8 @@ export class TestProcess {
   async waitForOutput(pattern: RegExp, timeoutMs = OUTPUT_TIMEOUT_MS): Promise<RegExpExecArray> {
     const end = performance.now() + timeoutMs;
     for (;;) {
-      const ended = this.hasEnded;
+      // Node.js can report the exit before it has read the last output.
+      const ended = this.#isOutputComplete;
       const match = pattern.exec(this.stdout);
       if (match !== null) return match;
       if (ended || performance.now() > end) {

@@ -90,7 +90,7 @@ export class SandboxEndpoint {
   }
 
   killWorker(): void {
-    for (const pid of this.workers()) process.kill(Number(pid), 'SIGKILL');
+    for (const pid of this.workers()) killUnlessGone(Number(pid));
   }
 
   /**
@@ -98,7 +98,7 @@ export class SandboxEndpoint {
    * restarted.
    */
   kill(sparedPid: number): void {
-    for (const pid of this.pids().map(Number)) if (pid !== sparedPid) process.kill(pid, 'SIGKILL');
+    for (const pid of this.pids().map(Number)) if (pid !== sparedPid) killUnlessGone(pid);
   }
 
   /** Returns the RSS in MiB of the worker, or of the only process if this end has no separate worker. */
@@ -137,6 +137,15 @@ function dial(address: string): Promise<NativeLink> {
   return eventually(connected, (socket) => socket !== undefined).then(
     (socket) => new NativeLink(socket as Socket),
   );
+}
+
+// A listed process may have exited by now, as a result of an earlier kill.
+function killUnlessGone(pid: number): void {
+  try {
+    process.kill(pid, 'SIGKILL');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+  }
 }
 
 function readProc(pid: string, name: string): string {

@@ -1,11 +1,11 @@
 // Security tests for files. An unprivileged attacker redirects file names, opens thousands of descriptors, or
 // uses a file on a hung file system. The attacker must neither reach other users' files on another node nor
 // stall the agent.
-import { chmodSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { ATTACKER, setprivFor, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { compileFixture, eventually, scratchDirectory, tryMigrate } from '../helpers/migration';
-import { callAgent } from '../helpers/node-client';
+import { callAgent, connectTo } from '../helpers/node-client';
 import type { TestProcess } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
 import { refusalLike, refusalText } from '../helpers/refusal-matchers';
@@ -13,11 +13,15 @@ import { formatRefusal } from '../../proto/errors';
 
 const scratch = scratchDirectory();
 const MAX_RESPONSE_MS = 1000; // a node that stalls for a few seconds is declared dead
+// For requests that wait for busy or hung helpers. slowestResponseMs checks that the agent stays responsive.
+const PATIENT = { listMs: 60_000, migrateMs: 60_000, otherMs: 60_000 };
 let lab: Lab;
+let agentPath: string;
 
 beforeAll(async () => {
   chmodSync(scratch.path, 0o755);
   lab = await sharedLab();
+  agentPath = `/proc/${lab.initPid('n1')}/root/proc/${await lab.output('n1', ['pgrep', '-ox', 'krgd'])}`;
 });
 afterAll(async () => {
   await lab.stop();
@@ -26,11 +30,11 @@ afterAll(async () => {
 
 /**
  * Runs a Python script on n1 as the attacker. Resolves once the script has finished and printed its PID; the
- * process then sleeps for a minute.
+ * process then sleeps.
  */
 async function startPython(script: string): Promise<{ run: TestProcess; pid: number }> {
   const file = `${scratch.path}/${Math.random()}.py`;
-  writeFileSync(file, `import os, time\n${script}\nprint(os.getpid(), flush=True)\ntime.sleep(60)\n`);
+  writeFileSync(file, `import os, time\n${script}\nprint(os.getpid(), flush=True)\ntime.sleep(600)\n`);
   const run = startAsUser(lab, 'n1', `exec python3 ${file}`);
   return { run, pid: Number((await run.waitForOutput(/^(\d+)$/m))[1]) };
 }
@@ -47,23 +51,46 @@ async function checkpointRefusal(pid: number): Promise<string> {
   return result.ok ? '' : formatRefusal(result.error);
 }
 
-/** Queries the node list of n1 repeatedly until `work` finishes, and returns the highest latency. */
-async function slowestResponseMs(work: Promise<unknown>): Promise<number> {
-  let isDone = false;
-  let slowestMs = 0;
-  const finished = work.finally(() => (isDone = true));
-  while (!isDone) {
-    const startMs = performance.now();
-    expect((await callAgent(lab, 'n1', (agent) => agent.nodes())).ok).toBe(true);
-    slowestMs = Math.max(slowestMs, performance.now() - startMs);
+/** Returns how long the main thread of a process has run, and how long the thread has waited for a CPU. */
+function schedulerTimesMs(procPath: string): { ran: number; waited: number } {
+  const [ranNs = 0, waitedNs = 0] = readFileSync(`${procPath}/schedstat`, 'utf8').split(' ').map(Number);
+  return { ran: ranNs / 1e6, waited: waitedNs / 1e6 };
+}
+
+/**
+ * Queries the node list of n1 repeatedly until `work` finishes, and returns the highest latency. The latency
+ * excludes the test's own work, and the time that the agent or the test waits for a CPU.
+ */
+async function slowestResponseMs(work: () => Promise<unknown>): Promise<number> {
+  const nowMs = (): number => {
+    const own = schedulerTimesMs('/proc/self');
+    return performance.now() - own.ran - own.waited - schedulerTimesMs(agentPath).waited;
+  };
+  const agent = connectTo(lab, 'n1', PATIENT);
+  try {
+    await agent.nodes(); // connecting involves further processes
+    let isDone = false;
+    let slowestMs = 0;
+    const measure = async (): Promise<void> => {
+      while (!isDone) {
+        const startMs = nowMs();
+        expect((await agent.nodes()).ok).toBe(true);
+        slowestMs = Math.max(slowestMs, nowMs() - startMs);
+      }
+    };
+    await Promise.all([work().finally(() => (isDone = true)), measure()]);
+    return slowestMs;
+  } finally {
+    agent.close();
   }
-  await finished;
-  return slowestMs;
 }
 
 const blockedReasonOf = async (pid: number): Promise<string | undefined> => {
-  const list = await callAgent(lab, 'n1', (agent) =>
-    agent.listProcesses({ pids: [pid], withReasons: true, node: 1 }),
+  const list = await callAgent(
+    lab,
+    'n1',
+    (agent) => agent.listProcesses({ pids: [pid], withReasons: true, node: 1 }),
+    PATIENT,
   );
   return list.ok ? list.value.processes[0]?.cantmove : list.error.message;
 };
@@ -153,19 +180,19 @@ libc = ctypes.CDLL(None)
 libc.mmap.restype = ctypes.c_void_p
 page = ctypes.c_void_p(libc.mmap(None, 4096, 3, 0x22, -1, 0))
 ctypes.c_int64.from_address(page.value).value = 600
-threading.Thread(target=lambda: libc.nanosleep(page, None), daemon=True).start()
-time.sleep(0.2)
+thread = threading.Thread(target=lambda: libc.nanosleep(page, None), daemon=True); thread.start()
+while hex(page.value) not in open(f'/proc/self/task/{thread.native_id}/syscall').read().split()[1:7]: time.sleep(0.01)
 far = os.open('${fusePath}', os.O_RDONLY)
 libc.mmap(page, 4096, 1, 0x12, far, 0)
 os.close(far)`);
   expect(await blockedReasonOf(hung.pid)).toBe('');
   await lab.output('n1', ['pkill', '-STOP', '-x', 'silent-fs']);
-  const hungReason = blockedReasonOf(hung.pid);
-  const requests = Array.from({ length: 20 }, () => blockedReasonOf(many.pid));
-  const slowestMs = await slowestResponseMs(
+  const slowestMs = await slowestResponseMs(() =>
     Promise.all([
-      expect(hungReason).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
-      ...requests.map((answer) => expect(answer).resolves.toMatch(refusalText('too-many-descriptors', 8192))),
+      expect(blockedReasonOf(hung.pid)).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
+      ...Array.from({ length: 20 }, () =>
+        expect(blockedReasonOf(many.pid)).resolves.toMatch(refusalText('too-many-descriptors', 8192)),
+      ),
       expect(migrationRefusal(hung.pid)).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
       expect(checkpointRefusal(asleep.pid)).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
     ]),
@@ -226,7 +253,7 @@ test('keeps listing processes while one process holds its mmap lock indefinitely
     const waitUntilArgsHidden = async (): Promise<void> => {
       while ((await readArgs())?.length !== 0) continue;
     };
-    const slowestMs = await slowestResponseMs(waitUntilArgsHidden());
+    const slowestMs = await slowestResponseMs(waitUntilArgsHidden);
     expect(slowestMs).toBeLessThan(MAX_RESPONSE_MS);
   } finally {
     // Always kill the stopped file server, which releases the mmap lock. The lock would also block anybody

@@ -76,8 +76,9 @@ test.each([
       `${JSON.stringify(counts)}, answers within ${Math.round(latencyMs)} ms, ${before} KiB before and ${after} KiB after\n`,
     );
     expect(counts['messages']).toBe(CALLS);
-    // Some requests must be valid, so that the fuzzer reaches the handlers.
-    expect(counts['status 0'] ?? 0).toBeGreaterThan(CALLS / 10);
+    // Some requests must be valid, so that the fuzzer reaches the handlers. Status 4 means that a call
+    // missed the fuzzer's short deadline, which depends on the machine's load.
+    expect(counts['status 0'] ?? 0).toBeGreaterThan((CALLS - (counts['status 4'] ?? 0)) / 10);
     expect(latencyMs).toBeLessThan(1000);
     expect(await agentPid()).toBe(pid);
     await eventually(

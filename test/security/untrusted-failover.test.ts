@@ -35,10 +35,10 @@ afterAll(async () => {
 });
 
 test('restarts a job on another untrusted node, in the same directory, after a power loss', async () => {
-  await runOnHome(`useradd -m anna; mkdir -m 700 /srv/job; chown anna /srv/job
-    for each in 1 2 3; do (while :; do :; done) >/dev/null 2>&1 & done`); // The busy loops load n1, so that the scheduler prefers n3 for the restart.
+  await runOnHome('useradd -m anna; mkdir -m 700 /srv/job; chown anna /srv/job');
+  // The job denies n1, so that the restart goes to n3 whatever the nodes' loads.
   const job =
-    'cd /srv/job; krgrun --allow-untrusted --node n2 --survive sh -c "while sleep 0.1; do echo on >>log; done" >/srv/job/out 2>&1 & echo CANARY >/tmp/ticket';
+    'cd /srv/job; krgrun --allow-untrusted --deny n1 --node n2 --survive sh -c "while sleep 0.1; do echo on >>log; done" >/srv/job/out 2>&1 & echo CANARY >/tmp/ticket';
   await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', job], { cwd: '/' });
   const jobs = async (): Promise<{ node: number; checkpointAgeMs: number }[]> =>
     JSON.parse(await runOnHome('krgadm jobs --json')) as { node: number; checkpointAgeMs: number }[];

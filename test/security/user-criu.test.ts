@@ -144,7 +144,7 @@ input(); f.write(b"damaged" * 9); print("written", flush=True)`;
 
   test("with a malformed image fails without harm to the target's agent", async () => {
     const { run, pid } = await startGuest();
-    const agentPid = (): Promise<string> => lab.output('n1', ['pgrep', '-x', 'krgd']);
+    const agentPid = (): Promise<string> => lab.output('n1', ['pgrep', '-ox', 'krgd']);
     const before = await agentPid();
     controlCriu('n2', 'dump', 'printf 123456789 >core-1.img');
     expect(await migrationError(pid, 'n1')).not.toBe('migrated');
@@ -189,7 +189,7 @@ test('gives no request to a CRIU that still has the capabilities for entering th
 
 test("survives a malformed response from a user's CRIU", async () => {
   const { run, pid } = await startGuest();
-  const agentPid = (): Promise<string> => lab.output('n2', ['pgrep', '-x', 'krgd']);
+  const agentPid = (): Promise<string> => lab.output('n2', ['pgrep', '-ox', 'krgd']);
   const before = await agentPid();
   controlCriu('n2', 'dump', '');
   const script = `#!/bin/bash
