@@ -117,8 +117,11 @@ test('passes TLS connections to the agent, and data connections to the endpoint 
   const pskCallback = () => ({ psk: token, identity: 'krg' });
   const secure = connectTls({ socket: plain, pskCallback, checkServerIdentity: () => undefined });
   await once(secure, 'secureConnect');
-  const owners = spawnSync('ss', ['-Htnp', `sport = :${port} and dport = :${plain.localPort}`]).stdout;
-  expect(owners.toString().match(/krg-\w+/g)).toEqual(['krg-netproxy']);
+  const listOwners = async (): Promise<string> =>
+    String(spawnSync('ss', ['-Htnp', `sport = :${port} and dport = :${plain.localPort}`]).stdout);
+  // The router closes its copy of the socket only after it has passed the socket on.
+  const owners = await eventually(listOwners, (text) => !text.includes('krg-dispatch'));
+  expect(owners.match(/krg-\w+/g)).toEqual(['krg-netproxy']);
   secure.destroy();
 });
 
@@ -236,7 +239,7 @@ test.each([
 
 test('frees the port on request, and says so if another program has taken the port', async () => {
   dispatcher.release();
-  await waitForProcesses(0, (pids) => pids.length === 0);
+  for (const uid of [0, ROUTER_UID]) await waitForProcesses(uid, (pids) => pids.length === 0);
   const other = createServer().listen(port, '127.0.0.1');
   await once(other, 'listening');
   await expect(startDispatcher()).rejects.toThrow(

@@ -207,8 +207,8 @@ test('does not leave processes blocked when a worker is killed while delivering 
   // Kill the writers outside the sandbox, so that no further cache invalidation can wake a stuck process and
   // hide the hang.
   for (const other of others) other.kill('SIGKILL');
-  expect(await Promise.race([all, delay(15000)])).toEqual(['done\n', 'done\n', 'done\n']);
-}, 40000);
+  expect(await all).toEqual(['done\n', 'done\n', 'done\n']);
+});
 
 test.each(SEEDS)('gives the same results as a local disk for random operations (seed %i)', async (seed) => {
   const run = ['random-ops.py', createUserDirectory(), String(seed), '1500'] as const;
@@ -444,8 +444,11 @@ print(sum(os.stat(file).st_size for file in files) >> 20)`;
     () => Promise.resolve(waiting()),
     (count) => count === 80,
   );
+  await eventually(
+    () => Promise.resolve(sandbox.remote.memoryMib()),
+    (mib) => mib > 32,
+  );
   await delay(500);
-  expect(sandbox.remote.memoryMib()).toBeGreaterThan(32);
   if (!isSanitized) expect(sandbox.remote.memoryMib()).toBeLessThan(60);
   sandbox.proxy.restore();
   expect(await collectOutput(writer)).toBe('80\n');

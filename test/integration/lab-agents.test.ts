@@ -15,7 +15,7 @@ async function statusRowOf(node: string): Promise<string> {
 }
 
 const agentPid = async (node: string): Promise<string> =>
-  await lab.output(node, ['sh', '-c', 'pgrep -x krgd || true']);
+  await lab.output(node, ['sh', '-c', 'pgrep -ox krgd || true']);
 
 async function waitUntil(condition: () => Promise<boolean>): Promise<void> {
   for (let tries = 0; tries < 100; tries += 1) {

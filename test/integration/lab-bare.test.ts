@@ -16,9 +16,9 @@ test('starts with no agent and no cluster configuration', async () => {
     await lab.output('n1', [
       'sh',
       '-c',
-      'ps -e -o comm= | sort | uniq | tr "\\n" " "; ls /run/krg; ls -d /etc/krg /var/lib/krg 2>/dev/null || echo none',
+      'ps -e -o comm=; ls /run/krg; ls -d /etc/krg /var/lib/krg 2>/dev/null || echo none',
     ]),
-  ).toBe('krg-init ps sh sort tr uniq admit-outside-callers\nkrgd.log\nnone');
+  ).toBe('krg-init\nsh\nps\nadmit-outside-callers\nkrgd.log\nnone');
 });
 
 test('keeps writes to /etc and /var/lib private to the node, and preserves them across a power loss', async () => {

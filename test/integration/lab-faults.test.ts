@@ -65,7 +65,10 @@ describe('krglab kill and boot', () => {
     expect([0, 137]).toContain((await lab.exec('n3', ['python3', '-c', script])).code);
     expect(await lab.output('n1', ['hostname'])).toBe('n1');
     if (name === 'poweroff') {
-      expect(await lab.status()).toMatch(/^n3 .* down/m);
+      await eventually(
+        () => lab.status(),
+        (status) => /^n3 .* down/m.test(status),
+      );
       await lab.boot('n3');
     }
     await eventually(

@@ -400,7 +400,6 @@ describe('the home endpoint, facing a malicious remote node,', () => {
     await service.evaluate(
       `os.umask(0); s = socket.socket(socket.AF_UNIX); s.bind('${directory}/it'); s.listen(0)`,
     );
-    await service.evaluate('s.settimeout(2)');
     const flows = [2, 4, 6, 8, 10];
     const answers = remote.receive(MESSAGE.opened, flows);
     for (const flow of flows)

@@ -170,7 +170,9 @@ while said == '': # retry: a datagram is lost if the link is still down after th
     except TimeoutError: pass
 made.settimeout(20)
 print(said, flush=True)
-data, who = made.recvfrom(99); made.sendto(data + b' yourself', who)`;
+data = b''
+while data != b'hello': data, who = made.recvfrom(99) # skips the replies to repeated datagrams
+made.sendto(data + b' yourself', who)`;
   const program = startInSandbox(request, server.address().port);
   const [output] = (await once(program.stdout ?? program, 'data')) as [Buffer];
   expect(String(output)).toMatch(/^5000 from \d+/);

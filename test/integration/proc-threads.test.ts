@@ -10,7 +10,7 @@ test('waits until a running thread has left the CPU, and then returns its system
   try {
     await once(child.stdout, 'data');
     const pid = child.pid ?? 0;
-    expect(readThreadSyscall(pid, pid)?.number).toBe(34); // pause(2)
+    expect(readThreadSyscall(pid, pid, Infinity)?.number).toBe(34); // pause(2)
   } finally {
     child.kill();
   }

@@ -12,7 +12,7 @@ const SIGTERM = 128 + 15;
 
 /**
  * Starts a deputy in a new PID namespace whose PID 1 is called `name`. PID 1 sends SIGTERM, and SIGKILL
- * follows a second later.
+ * follows once the deputy has read the SIGTERM and sleeps again.
  *
  * @returns the deputy's exit status as the shell reports it (128 + the signal number)
  */
@@ -22,7 +22,9 @@ function deputyExitCode(name: string): number {
   copyFileSync('/bin/bash', initPath);
   const script = `KRG_DEPUTY=65601 KRG_CHANNELS= KRG_ADDRESS=krg-test-${process.pid} ${deputy} & deputy=$!
     until grep -q '^SigBlk:.*fffffff' /proc/$deputy/status; do :; done
-    kill $deputy; (sleep 1; kill -9 $deputy) & wait $deputy; echo $?`;
+    kill $deputy
+    while grep -q '^ShdPnd:.*4000$' /proc/$deputy/status || grep -q '^State:.[RD]' /proc/$deputy/status; do :; done
+    kill -9 $deputy; wait $deputy; echo $?`;
   return Number(
     execFileSync('unshare', ['--pid', '--fork', '--mount-proc', initPath, '-c', script], {
       encoding: 'latin1',

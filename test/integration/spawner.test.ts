@@ -92,11 +92,15 @@ test.each([
 );
 
 test('times out a start that hangs, and uses a new krg-spawn for the next program', async () => {
-  const timedSpawner = new Spawner(join(__dirname, '../../native/build'), 300);
+  const timedSpawner = new Spawner(join(__dirname, '../../native/build'), 30_000);
   const { stdout } = await timedSpawner.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
   const spawnerPid = Number(await text(stdout));
   process.kill(spawnerPid, 'SIGSTOP'); // like an exec from an unresponsive disk
-  await expect(timedSpawner.start('true', [], {})).rejects.toMatchObject({ code: 'ETIMEDOUT' });
+  jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick'] });
+  const hanging = timedSpawner.start('true', [], {});
+  jest.advanceTimersByTime(30_000);
+  jest.useRealTimers();
+  await expect(hanging).rejects.toMatchObject({ code: 'ETIMEDOUT' });
   const next = await timedSpawner.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
   expect(Number(await text(next.stdout))).not.toBe(spawnerPid);
   timedSpawner.close();
@@ -122,12 +126,13 @@ test('reports an error instead of empty output if the agent runs out of descript
 });
 
 test('lets a running program finish if krg-spawn is killed, and still starts the next program', async () => {
-  const { stdout, ended } = await spawner.start('sh', ['-c', 'echo $PPID; sleep 0.5; echo end'], {
-    streams: ['stdout'],
+  const { stdin, stdout, ended } = await spawner.start('sh', ['-c', 'echo $PPID; read -r _; echo end'], {
+    streams: ['stdin', 'stdout'],
   });
   const [first] = (await once(stdout, 'data')) as [Buffer];
   expect(readFileSync(`/proc/${Number(first)}/comm`, 'latin1')).toBe('krg-spawn\n');
   process.kill(Number(first), 'SIGKILL');
+  stdin.end('\n');
   expect(await text(stdout)).toBe('end\n');
   expect(await ended).toEqual({ code: null, signal: 'SIGKILL' });
   const next = await spawner.start('sh', ['-c', 'cat /proc/$PPID/comm'], { streams: ['stdout'] });

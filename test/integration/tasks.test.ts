@@ -1,6 +1,6 @@
 // Tests tasks (JavaScript programs that declare their state and migrate without CRIU) in real runner
 // processes, without an agent: migration, resumption, exit statuses and error reports.
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { text } from 'node:stream/consumers';
@@ -37,10 +37,10 @@ const nextEvent = async <Type extends keyof FromRunner>(
 /** Requests a checkpoint for a migration, and resolves with the checkpoint at which the task pauses. */
 async function pauseAtCheckpoint({ runner }: RunningTask): Promise<FromRunner['checkpoint']> {
   runner.requestCheckpoint('move');
-  for (;;) {
-    const checkpoint = await nextEvent(runner, 'checkpoint');
+  // on() also keeps an event that is emitted in the same tick as the previous event.
+  for await (const [checkpoint] of on(runner, 'checkpoint') as AsyncIterable<[FromRunner['checkpoint']]>)
     if (checkpoint.isStopped) return checkpoint;
-  }
+  throw new Error('the task did not pause');
 }
 
 test('computes the correct sum across ten migrations, and emits each byte of output once', async () => {

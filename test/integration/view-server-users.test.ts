@@ -45,8 +45,7 @@ test('limits the number of connections from another user', async () => {
   const script = `let open = 40;
     const end = () => { console.log(open); process.exit(); };
     for (let at = 0; at < 40; at++)
-      require('net').connect(${server.port}, '127.0.0.1').on('error', () => undefined).on('close', () => --open === 16 && setTimeout(end, 100));
-    setTimeout(end, 3000);`;
+      require('net').connect(${server.port}, '127.0.0.1').on('error', () => undefined).on('close', () => --open === 16 && setTimeout(end, 100));`;
   const otherUser = new TestProcess(process.execPath, ['-e', script], { uid: 65_534, gid: 65_534, cwd: '/' });
   expect((await otherUser.result()).stdout).toBe('16\n');
 });

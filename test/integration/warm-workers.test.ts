@@ -3,6 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { readStat } from '../../agent/platform/linux/proc/proc';
+import { eventually } from '../helpers/eventually';
 
 const LD_PRELOAD = join(__dirname, '../../native/build/krg-skip.so');
 
@@ -16,10 +17,12 @@ test('does not stop a process again that has received SIGCONT in the meantime', 
   const pid = program.pid ?? 0;
   const stop = (): void =>
     void execFileSync('/bin/sh', ['-c', `kill -STOP ${pid}`], { env: { ...process.env, LD_PRELOAD } });
-  const state = async (): Promise<string | undefined> => {
-    await new Promise((resolve) => setTimeout(resolve, 20));
-    return readStat(pid)?.state;
-  };
+  // A signal wakes the process at once, so the process has acted on the signal when it is no longer runnable.
+  const state = (): Promise<string | undefined> =>
+    eventually(
+      () => Promise.resolve(readStat(pid)?.state),
+      (letter) => letter !== 'R' && letter !== 'D',
+    );
   try {
     await once(program.stdout, 'data');
     stop();

@@ -91,12 +91,19 @@ async function expectedOutput(): Promise<string> {
 test("launches a shell's commands on the idle node, with their pipes, files and exit statuses", async () => {
   await trainPlacement('./busy 400 0 < /dev/null', 'busy');
   const before = await countLaunches('busy');
-  expect(await shell(`${GRANT_CAPABILITIES}; ${SIX_JOBS}`)).toMatchObject({
-    code: 0,
-    stderr: '',
-    stdout: await expectedOutput(),
-  });
-  expect(await countLaunches('busy')).toBeGreaterThan(before);
+  // After a late placement decision, all commands start locally for two seconds.
+  await eventually(
+    async () => {
+      expect(await shell(`${GRANT_CAPABILITIES}; ${SIX_JOBS}`)).toMatchObject({
+        code: 0,
+        stderr: '',
+        stdout: await expectedOutput(),
+      });
+      return countLaunches('busy');
+    },
+    (count) => count > before,
+    60_000,
+  );
 }, 120_000);
 
 test('launches a child of make 4.4 remotely, although MAKEFLAGS offers it the jobserver', async () => {
@@ -271,6 +278,12 @@ test('runs all commands when the agent is killed during launches', async () => {
   );
   await lab.exec('n1', ['kill', '-9', agent]);
   expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await expectedOutput() });
+  // The commands may finish before the next agent is up.
+  await eventually(
+    () => shell('krgrun --node n2 true'),
+    ({ code }) => code === 0,
+    60_000,
+  );
 }, 120_000);
 
 test('never launches a krgrun --home command remotely', async () => {

@@ -134,17 +134,25 @@ test('delivers keyboard signals to a remote script and its children', async () =
     ['C-\\', 131],
   ] as const) {
     await terminal.run("krgrun --node n2 sh -c 'sleep 12349; echo not reached'");
-    await pidOf(lab, 'sleep');
+    const child = await pidOf(lab, 'sleep');
     terminal.type(key);
     await terminal.waitForPrompt();
     terminal.type('echo status $?', 'Enter');
     expect(await terminal.waitForScreen(new RegExp(`status ${status}\n`))).not.toMatch(/^not reached/m);
+    // The shell does not wait for the script's child, which the next pidOf must not find.
+    await eventually(
+      () => locateProcess(lab, child),
+      (node) => node === '',
+    );
   }
   await terminal.run("krgrun --node n2 sh -c 'sleep 9; echo slept; read -r line; echo got $line'");
   const pid = await pidOf(lab, 'sleep');
   terminal.type('C-z');
   await terminal.waitForScreen(/Stopped/);
-  expect(await stateOf(pid)).toMatch(/^T/);
+  await eventually(
+    () => stateOf(pid),
+    (state) => state.startsWith('T'),
+  );
   terminal.type('fg', 'Enter');
   await terminal.waitForScreen(/slept/);
   terminal.type('word', 'Enter');

@@ -9,6 +9,7 @@ import {
   eventually,
   migrateTo,
   PRINT_NODE,
+  readFileOrEmpty,
   scratchDirectory,
 } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -150,7 +151,13 @@ test('migrates a launched program onward and home, and reports its exit to the p
   const listProcess = async (): Promise<string> =>
     (await shell(`krgps --no-headers -o node,home,nmigs,comm -p ${pid}`)).stdout.replace(/ +/g, ' ').trim();
   await eventually(listProcess, (text) => text === 'n2 n1 0 counter');
-  for (const node of ['n3', 'n1', 'n2']) await migrateTo(lab, pid, node);
+  for (const node of ['n3', 'n1', 'n2']) {
+    await migrateTo(lab, pid, node);
+    await eventually(
+      () => Promise.resolve(readFileOrEmpty(`${scratch.path}/count`).slice(-4)),
+      (end) => end === ` ${node}\n`,
+    );
+  }
   expect(await listProcess()).toBe('n2 n1 3 counter');
   await lab.exec('n1', ['kill', String(pid)]);
   const { stdout } = await running;

@@ -337,7 +337,10 @@ test('shows a new mount to the next program, and releases the mount as soon as i
 });
 
 test('migrates a program whose executable is on an overlay with an unmounted lower overlay', async () => {
-  const run = runAsAlice('upon', 'krgrun --home /upon/sleep 600 & echo $! >pid; wait $!');
+  const run = runAsAlice(
+    'upon',
+    'krgrun --home /upon/sleep 600 & until grep -qx sleep /proc/$!/comm; do sleep 0.02; done; echo $! >pid; wait $!',
+  );
   const pid = await readPidFile('upon/pid');
   for (const node of ['n2', 'n3', 'n1', 'n2']) await migrateTo(lab, pid, node);
   await runAsAlice('upon', 'kill $(cat pid)').result();

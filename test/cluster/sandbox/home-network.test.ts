@@ -130,9 +130,11 @@ print(os.getpid(), flush=True)
 while True:
     there = os.readlink('/run/krg/node'); text = bytes([8, 0, 0, 0, 0, 0, 0, 7]) + there.encode()
     free.sendto(text, ('10.77.0.3', 0)); bound.send(text)
-    for made in free, bound:
-        made.settimeout(10)
-        while not made.recv(99).endswith(there.encode()): pass
+    try:
+        for made in free, bound:
+            made.settimeout(2)
+            while not made.recv(99).endswith(there.encode()): pass
+    except TimeoutError: continue # a migration may lose an unread reply
     now = [made.getsockname()[1] for made in (free, bound)]; numbers = numbers or now
     print(there, 'same' if now == numbers else now, flush=True); time.sleep(0.1)`;
 

@@ -53,7 +53,8 @@ test('denies other users the directory, but gives their programs all other files
 });
 
 test("lets the owner's program write to the directory across migrations", async () => {
-  const script = `cd ${HOME}; krgrun sh -c 'until [ -e go ]; do sleep 0.1; done; pwd' >out & echo $!; wait $!`;
+  const script = `cd ${HOME}; krgrun sh -c 'until [ -e go ]; do sleep 0.1; done; pwd' >out &
+    until grep -qx sh /proc/$!/comm; do sleep 0.02; done; echo $!; wait $!`;
   const run = lab.spawn('n1', [...bob, script], { cwd: '/' });
   const pid = Number(await run.waitForOutput(/\d+/));
   for (const node of ['n2', 'n3', 'n1']) {

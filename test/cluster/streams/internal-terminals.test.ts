@@ -121,6 +121,18 @@ test('keeps job control for a shell that is not the session leader', async () =>
   await migrateTo(lab, pid, 'n1');
   send('fg\n');
   await running.waitForOutput(/fg\r\nsleep 1000\r\n/);
+  // bash prints the job's command before it hands the terminal to the job.
+  const guests = [
+    'nsenter',
+    '--target',
+    await lab.output('n1', ['cat', '/run/krg/guest.pid']),
+    '--mount',
+    '--pid',
+  ];
+  await eventually(
+    () => lab.output('n1', [...guests, 'ps', '-o', 'stat=', '-C', 'sleep']),
+    (state) => state.includes('+'),
+  );
   send('\x03');
   send('echo "status $?"; exit 6\n');
   await running.waitForOutput(/status 130\r\n/);
@@ -172,6 +184,7 @@ test("refuses a migration before freezing if the terminal's number is in use on 
   });
   other.kill('SIGTERM');
   await other.result();
+  await waitForNoTerminals('n3');
   await migrateTo(lab, pid, 'n3');
   expect(await listDescendants('n3', pid)).toHaveLength(2);
   running.stdin.write('exit\n');

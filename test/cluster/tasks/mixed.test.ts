@@ -11,6 +11,7 @@ import type { CommandResult, TestProcess } from '../../helpers/running';
 import { expectAllLines } from '../../helpers/task-lines';
 import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 import { nodeStates } from '../../helpers/node-states';
+import { waitForTaskMigrations } from '../../helpers/task-runners';
 
 const LINES = join(__dirname, '../../fixtures/lines.mjs');
 const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
@@ -248,6 +249,7 @@ test('balances tasks from an overloaded laptop to the other nodes, which can dra
   expect(await runOnLaptop('krgadm', 'cluster', 'start')).toMatchObject({ code: 0 });
   await eventually(locations, (nodes) => nodes.filter((node) => node !== 'laptop').length >= 2, 60_000);
   expect(await runOnLaptop('krgadm', 'cluster', 'stop', '--stay')).toMatchObject({ code: 0 });
+  await waitForTaskMigrations(lab, ['n1', 'n2', 'n3'], started.length);
   await lab.output('n1', ['krgadm', 'nodes', 'expel', 'n1']); // n1 asks the tasks' home node to migrate them
   expect(await locations()).not.toContain('n1');
   writeFileSync(file, '');

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, scratchDirectory, locateProcess } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
+import { waitForTaskMigrations } from '../../helpers/task-runners';
 
 const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
 const TIMEOUT_MS = 60_000;
@@ -49,6 +50,7 @@ test('spreads tasks that all start on one node', async () => {
   );
   // Turn off balancing, or the tasks would return to n2 after the drain.
   await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);
+  await waitForTaskMigrations(lab, ['n1', 'n2'], tasks.length);
   await lab.output('n1', ['krgadm', 'nodes', 'expel', 'n2']);
   expect(await nodes()).toEqual(tasks.map(() => 'n1'));
   writeFileSync(join(scratch.path, 'end-1'), '');
