@@ -237,7 +237,7 @@ export const CLUSTER_REFUSALS = {
   'malformed-token': {
     kind: 'bad-input',
     message: () => 'the join token is malformed',
-    summary: 'The value of `--token` is not a join token.',
+    summary: 'The input of `krgadm join` is not a join token.',
     remedy:
       'Copy the whole token, which starts with `krg1.`, from the output of `krgadm init` or `krgadm token create`.',
   },
@@ -787,10 +787,18 @@ export const CLUSTER_REFUSALS = {
   },
   'token-required': {
     kind: 'bad-input',
-    message: () => '--token is missing',
+    message: () => '`--token -` is missing',
     summary: '`krgadm join` needs a token or `--request`.',
     remedy:
-      'Get a token from `krgadm token create` on the CA node (`--token -` reads it from stdin), or join without one using `--request`.',
+      'Get a token from `krgadm token create` on the CA node and pass it on stdin with `--token -`, or join without one using `--request`.',
+  },
+  'token-in-arguments': {
+    kind: 'bad-input',
+    message: ({ id }: { id: string }) =>
+      `join token ${id} is among the arguments of a command, which every user can read`,
+    summary: 'A join token was an argument of `krgadm join`, or of a command that started `krgadm join`.',
+    remedy:
+      'On the CA node, run `krgadm token revoke ID` and `krgadm token create`. Paste the printed line into bash without quotes, or run `krgadm join ADDRESS --token -` and give the token on stdin.',
   },
   'request-with-token': {
     kind: 'bad-input',

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { eventually } from './eventually';
 import type { Lab } from './lab';
 import { setUntrustedUsers } from './untrusted-opt-in';
+import { joinNode } from './join-command';
 
 const SCRIPT = join(__dirname, 'hostile-krgd.cjs');
 const SOCKET = '/run/hostile-agent.sock';
@@ -27,7 +28,7 @@ export class HostileAgent {
    * Opts all users of n1 in to untrusted nodes. Run `krgadm init` on n1 first.
    */
   static async join(lab: Lab, node: string): Promise<HostileAgent> {
-    await lab.output(node, (await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted'])).split(' '));
+    await joinNode(lab, node, '--untrusted');
     await setUntrustedUsers(lab, 'n1', ['*']);
     return HostileAgent.replace(lab, node);
   }

@@ -6,6 +6,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { TestProcess, type CommandResult } from './running';
+import { parseJoinCommand, type JoinCommand } from './join-command';
 
 const BIN = join(__dirname, '../../bin');
 const NOBODY = 65534;
@@ -27,10 +28,14 @@ export class RootlessNode {
 
   /** Starts a krg command, or a program with an absolute path, that talks to this node's agent. */
   spawn(command: string, ...args: readonly string[]): TestProcess {
+    return this.spawnWithInput(command, args, '');
+  }
+
+  private spawnWithInput(command: string, args: readonly string[], stdin: string): TestProcess {
     return new TestProcess(isAbsolute(command) ? command : join(this.bin, command), args, {
       cwd: this.home,
       env: { PATH: process.env.PATH, HOME: this.home },
-      stdin: '',
+      stdin,
       ...this.user,
     });
   }
@@ -45,6 +50,16 @@ export class RootlessNode {
     if (code !== 0)
       throw new Error(`${command} ${args.join(' ')} on ${this.name} ended with ${code}: ${stderr}${stdout}`);
     return stdout.trimEnd();
+  }
+
+  /** Runs the join command with further `options`. Throws if the command fails. */
+  async join({ argv, token }: JoinCommand, options: readonly string[]): Promise<void> {
+    const { code, stderr } = await this.spawnWithInput(
+      'krgadm',
+      [...argv.slice(1), ...options],
+      token,
+    ).result();
+    if (code !== 0) throw new Error(`krgadm join on ${this.name} ended with ${code}: ${stderr}`);
   }
 
   async start(): Promise<void> {
@@ -103,11 +118,12 @@ export async function startRootlessCluster(
         '--port',
         String(await freePort()),
       ];
-      const line =
-        id === 1
-          ? ['init']
-          : ((await nodes[0]?.output('krgadm', 'token', 'create')) ?? '').split(' ').slice(1);
-      await node.output('krgadm', ...line, ...options);
+      if (id === 1) await node.output('krgadm', 'init', ...options);
+      else
+        await node.join(
+          parseJoinCommand((await nodes[0]?.output('krgadm', 'token', 'create')) ?? ''),
+          options,
+        );
       await node.start();
     }
     // Disable balancing, so that tasks migrate only when a test asks.

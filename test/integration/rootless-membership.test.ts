@@ -1,6 +1,6 @@
 // Tests an address change and a move of the certificate authority (CA) between two rootless agents on loopback
 // addresses, and the renewal of a certificate through the CA's new node.
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { certifyNode, createSigningRequest, parseSigningRequest } from '../../agent/cluster/rpc/certificates';
 import { freePort } from '../helpers/peer-server';
+import { parseJoinCommand } from '../helpers/join-command';
 
 const BIN = join(__dirname, '../../bin');
 const directory = mkdtempSync(join(tmpdir(), 'krg-members-'));
@@ -51,9 +52,12 @@ test('renews a certificate through a node that has changed its address and taken
     `--user --name ${name} --address ${address} --port ${port}`.split(' ');
   await krgadm('a', 'init', ...options('a', '127.0.0.11'));
   await startAgent('a');
-  const [, endpoint = '', token = ''] =
-    /(\S+) --token (\S+)/.exec(await krgadm('a', 'token', 'create')) ?? [];
-  await krgadm('b', 'join', endpoint, '--token', token, ...options('b', '127.0.0.12'));
+  const { argv, token } = parseJoinCommand(await krgadm('a', 'token', 'create'));
+  execFileSync(join(BIN, 'krgadm'), [...argv.slice(1), ...options('b', '127.0.0.12')], {
+    env: environmentOf('b'),
+    input: token,
+    stdio: 'pipe',
+  });
   await startAgent('b');
 
   await krgadm('b', 'address', 'set', '127.0.0.13');

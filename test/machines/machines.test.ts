@@ -10,6 +10,7 @@ import type { Lab } from '../helpers/lab';
 import { waitForBoot, login, machineFiles, startMachines, machinesSkipReason } from '../helpers/machines';
 import type { TestProcess } from '../helpers/running';
 import { nodeStates } from '../helpers/node-states';
+import { parseJoinCommand } from '../helpers/join-command';
 
 const SUITES = ['trixie', 'bookworm'];
 const NEXT_VERSION = '9.9.9';
@@ -50,8 +51,8 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
   let files: { path: string; remove: () => void };
   let filesBefore: string[];
 
-  const run = async (node: string, command: string, user = 'root'): Promise<string> => {
-    const result = await login(lab, node, user, command, { stdin: '' }).result(COMMAND_TIMEOUT_MS);
+  const run = async (node: string, command: string, user = 'root', stdin = ''): Promise<string> => {
+    const result = await login(lab, node, user, command, { stdin }).result(COMMAND_TIMEOUT_MS);
     if (result.code !== 0)
       throw new Error(`${command} on ${node}: ${result.code} ${result.stdout}${result.stderr}`);
     return result.stdout.trimEnd();
@@ -101,7 +102,8 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
   });
 
   /** Runs a command that must fail, and returns its output. */
-  const failure = (node: string, command: string): Promise<string> => run(node, `! ${command} 2>&1`);
+  const failure = (node: string, command: string, stdin = ''): Promise<string> =>
+    run(node, `! ${command} 2>&1`, 'root', stdin);
   const openPort = (node: string, port: number): Promise<string> =>
     run(
       node,
@@ -113,14 +115,15 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     await Promise.all(NODES.map((node) => run(node, `apt-get -qq install ${files.path}/krg_*.deb`)));
     expect(await failure('n1', 'krgrun --survive true')).toContain('not in a cluster yet');
     const output = await run('n1', 'krgadm init');
-    const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(output)?.[1] ?? '';
-    expect(await failure('n2', line)).toMatch(/timed out.*firewall.*7701/s);
+    const { argv, token } = parseJoinCommand(output);
+    const line = argv.join(' ');
+    expect(await failure('n2', line, token)).toMatch(/timed out.*firewall.*7701/s);
     await openPort('n1', 7700);
     await openPort('n1', 7701);
-    expect(await failure('n2', line.replace(/(\d+\.\d+\.\d+\.\d+)\S*/, '$1:7700'))).toContain(
+    expect(await failure('n2', line.replace(/(\d+\.\d+\.\d+\.\d+)\S*/, '$1:7700'), token)).toContain(
       '[join-agent-port]',
     );
-    expect(await run('n2', line)).toContain('n2 is connected: 2 of 2 nodes are online.');
+    expect(await run('n2', line, 'root', token)).toContain('n2 is connected: 2 of 2 nodes are online.');
     expect(await failure('n1', 'krgadm doctor')).toMatch(
       /cannot connect to n2 \S+:7700\): connection timed out/,
     );

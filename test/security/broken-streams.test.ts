@@ -2,6 +2,7 @@
 // attacks as a machine without a certificate, and as an untrusted node.
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
+import { joinNode } from '../helpers/join-command';
 
 // Sends requests for an unknown method, and resets the last one. While writing the first replies, the
 // server postpones the remaining frames, and then processes the last request together with the reset.
@@ -50,7 +51,7 @@ test('survives a client that resets a request before the request is rejected', a
 
 test('survives a stream that the server of an untrusted node pushes and resets', async () => {
   const agentPid = await findAgent();
-  await lab.output('n2', (await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted'])).split(' '));
+  await joinNode(lab, 'n2', '--untrusted');
   const freePort = `kill -9 $(pgrep -ox krgd); while [ -n "$(ss -Htln sport 7700)" ]; do
     kill -9 $(pgrep -x krg-dispatch) 2>/dev/null; sleep 0.05; done; exec "$0" -e "$1"`;
   const server = lab.spawn('n2', ['bash', '-c', freePort, process.execPath, SERVER], { cwd: '/' });

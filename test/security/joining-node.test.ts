@@ -1,23 +1,47 @@
-// Tests that a node that joins the cluster takes no settings from an untrusted node. n2 is untrusted, and has the
-// lowest ID of the nodes that are online when n4 joins.
+// Tests that a join token stays out of every command's arguments, and that a node that joins the cluster takes
+// no settings from an untrusted node. n2 is untrusted, and has the lowest ID of the nodes that are online when
+// n4 joins. The tests run in order.
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
+import { createJoinCommand, runJoin } from '../helpers/join-command';
+import { refusalText } from '../helpers/refusal-matchers';
 
 let lab: Lab;
 
 beforeAll(async () => {
   lab = await startLab({ nodes: 4, bare: true });
+  await lab.output('n1', ['krgadm', 'init']);
 }, 120_000);
 afterAll(() => lab.stop());
 
 async function join(node: string, authorityNode: string, ...options: string[]): Promise<void> {
-  const command = await lab.output(authorityNode, ['krgadm', 'token', 'create', ...options]);
-  await lab.output(node, command.split(' '));
+  await runJoin(lab, node, await createJoinCommand(lab, authorityNode, ...options));
 }
 
+test('refuses a token among the arguments of krgadm or of an ancestor', async () => {
+  const { argv, token } = await createJoinCommand(lab, 'n1');
+  for (const command of [
+    [...argv.slice(0, -1), token],
+    [...argv.slice(0, -2), `--token=${token}`],
+    [...argv, '<<<', token],
+    ['bash', '-c', `sh -c '${argv.join(' ')}; exit' <<< ${token}; exit`],
+  ])
+    expect(await lab.exec('n2', command)).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(refusalText('token-in-arguments', token.split('.')[1] ?? '')) as string,
+    });
+});
+
+test('prints a join command that gives the token to no program as an argument', async () => {
+  const line = await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted']);
+  // Like sudo and ssh, the function takes the command as its arguments.
+  const script = `wrapper() { echo "arguments: $*"; "$@"; }\nwrapper ${line}\n`;
+  const output = await lab.output('n2', ['bash'], { stdin: script });
+  expect(output).toContain('arguments: krgadm join 10.77.0.1:7701 --token -\n');
+  expect(output).toContain('Joined the cluster: n2');
+}, 120_000);
+
 test('copies the rules for automatic migration from a trusted node', async () => {
-  await lab.output('n1', ['krgadm', 'init']);
-  await join('n2', 'n1', '--untrusted');
   await join('n3', 'n1');
   await eventually(
     () => lab.exec('n1', ['krgadm', 'ca', 'move', 'n3']),

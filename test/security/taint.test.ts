@@ -12,6 +12,7 @@ import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
 import { HOMEFS_FIXTURES, PYTHON } from '../helpers/sandbox';
 import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
+import { joinNode } from '../helpers/join-command';
 
 const SHELL_LOOP = 'echo pid $$; while read -r line; do eval "$line"; done 2>&1';
 let lab: Lab;
@@ -24,7 +25,7 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 3, bare: true });
   await onHome('krgadm init');
   hostile = await HostileAgent.join(lab, 'n2');
-  await lab.output('n3', (await onHome('krgadm token create')).split(' '));
+  await joinNode(lab, 'n3');
   await eventually(
     () => onHome('krgadm nodes'),
     (output) => /2:online.*3:online/s.test(nodeStates(output)),

@@ -4,6 +4,7 @@
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
 import { nodeStates } from '../helpers/node-states';
+import { joinNode } from '../helpers/join-command';
 
 /**
  * Makes a node checkpoint every 2 s and declare other nodes dead after a few seconds, and reloads the agent.
@@ -18,11 +19,7 @@ beforeAll(async () => {
   process.env.KRG_FAILPOINTS = '1'; // the lab's agents inherit the variable
   lab = await startLab({ nodes: 3, bare: true });
   await lab.output('n1', ['krgadm', 'init']);
-  for (const untrustedNode of ['n2', 'n3'])
-    await lab.output(
-      untrustedNode,
-      (await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted'])).split(' '),
-    );
+  for (const untrustedNode of ['n2', 'n3']) await joinNode(lab, untrustedNode, '--untrusted');
   for (const node of ['n1', 'n2', 'n3']) await lab.output(node, ['sh', '-c', SHORTEN_TIMEOUTS_SCRIPT]);
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes']),

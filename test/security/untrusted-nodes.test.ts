@@ -11,6 +11,7 @@ import { refusalText } from '../helpers/refusal-matchers';
 import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
 import type { Job } from '../../proto';
 import { formatRefusal } from '../../proto/errors';
+import { joinNode } from '../helpers/join-command';
 
 const EVERY_CALL = join(__dirname, '../helpers/every-call.cjs');
 const CALLS = Object.keys(methodsOf('Peer'));
@@ -49,7 +50,7 @@ let lab: Lab;
 beforeAll(async () => {
   lab = await startLab({ nodes: 2, bare: true });
   await lab.output('n1', ['krgadm', 'init']);
-  await lab.output('n2', (await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted'])).split(' '));
+  await joinNode(lab, 'n2', '--untrusted');
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes', '--long']),
     (output) => /2 +n2 +\S+ +untrusted +\d/.test(output),

@@ -6,6 +6,7 @@ import { parseClusters, SERVICE, type DiscoveredCluster } from '../../../proto/d
 import { refusal, type Refusal } from '../../../proto/errors';
 import { layoutTable, type TableColumn } from '../../format/table';
 import { printJson, reportRefusal, type JsonOption, type Terminal } from '../../in-agent/command';
+import { joinCommand } from './join-token';
 
 const QUERY_COUNT = 3; // repeated in case a packet is lost
 // The last query follows the first by more than a second. An mDNS responder answers at most once per second,
@@ -35,9 +36,9 @@ export async function discover({ json }: JsonOption, terminal: Terminal): Promis
     ).join('\n')}\n`,
   );
   terminal.print(
-    "To join, get a token from `krgadm token create` on the cluster's CA node. The token ends with the\nfingerprint shown under AUTHORITY. Then run:\n\n",
+    "To join, get a token from `krgadm token create` on the cluster's CA node. The token ends with the\nfingerprint shown under AUTHORITY. Then run this command, and paste the token at its prompt:\n\n",
   );
-  terminal.print(`${found.map(({ at }) => `  krgadm join ${at} --token TOKEN\n`).join('')}\n`);
+  terminal.print(`${found.map(({ at }) => `  ${joinCommand(at)}\n`).join('')}\n`);
   return 0;
 }
 

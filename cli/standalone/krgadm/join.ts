@@ -2,7 +2,6 @@
 // an existing cluster.
 import { rmSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
-import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 import { readClusterSize } from '../../../proto/pid';
@@ -14,6 +13,7 @@ import { withAgent } from '../connection';
 import { countOnline } from '../../format/node-table';
 import { reportProblems } from './doctor';
 import { install } from './install';
+import { joinCommand, readToken, withToken } from './join-token';
 import { needsInstalling, startService } from './service';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
@@ -30,6 +30,7 @@ export interface CreateClusterOptions extends InitOptions {
 }
 
 export interface JoinOptions extends InitOptions {
+  /** Must be `-`, which stands for standard input. */
   readonly token?: string;
   /** Join without a token, by approval from root on the CA node. */
   readonly request?: boolean;
@@ -83,7 +84,7 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
   const token = await withAgent((agent) => agent.createToken({ hours: TOKEN_HOURS }));
   if (!token.ok) return reportRefusal(token.error, terminal);
   terminal.print(
-    `To add a node, run this as root on the other machine within ${TOKEN_HOURS} hours:\n\n  krgadm join ${token.value.address} --token ${token.value.token}\n\nList the nodes with \`krgadm nodes\`. Get a new token with \`krgadm token create\`.\n`,
+    `To add a node, run this as root on the other machine within ${TOKEN_HOURS} hours:\n\n  ${withToken(joinCommand(token.value.address), token.value.token)}\n\nList the nodes with \`krgadm nodes\`. Get a new token with \`krgadm token create\`.\n`,
   );
   return 0;
 }
@@ -92,7 +93,7 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
 export async function join(seedAddress: string, options: JoinOptions, terminal: Terminal): Promise<number> {
   const seed = readSeed(seedAddress);
   if (!seed.ok) return reportRefusal(seed.error, terminal);
-  const credentials = await readCredentials(options);
+  const credentials = await readCredentials(options, terminal);
   if (!credentials.ok) return reportRefusal(credentials.error, terminal);
   const installStatus = await installIfNeeded(options, terminal);
   if (installStatus !== 0) return installStatus;
@@ -132,12 +133,13 @@ async function startAgent(terminal: Terminal): Promise<boolean> {
 type Credentials = Result<Pick<BootstrapOptions, 'token' | 'asking'>>;
 
 // Returns the join token or, for a join by approval, the options that identify the cluster.
-async function readCredentials(options: JoinOptions): Promise<Credentials> {
+async function readCredentials(options: JoinOptions, terminal: Terminal): Promise<Credentials> {
   const { token, request, authority, setClock, tpm } = options;
   if (request === true) return readApprovalOptions(options);
   if ((authority ?? setClock ?? tpm) !== undefined) return refuse('option-needs-request');
-  if (token === undefined) return refuse('token-required');
-  return ok({ token: (token === '-' ? await text(process.stdin) : token).trim() });
+  if (token !== '-') return refuse('token-required');
+  const read = await readToken(terminal);
+  return read.ok ? ok({ token: read.value }) : read;
 }
 
 function readApprovalOptions({ token, authority, setClock = false, tpm, user }: JoinOptions): Credentials {

@@ -2,7 +2,8 @@
 // version that runs in its own process and has all subcommands ("verbs"). The verbs in cli/in-agent/krgadm
 // can also run inside the agent.
 import type { Command } from 'commander';
-import type { Terminal } from '../../in-agent/command';
+import { refusal } from '../../../proto/errors';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
 import {
   addConfig,
   addNodeSets,
@@ -17,10 +18,15 @@ import { addCa } from './ca';
 import { doctor, type DoctorOptions } from './doctor';
 import { image, type ImageOptions } from './image';
 import { install, uninstall, type InstallOptions, type UninstallOptions } from './install';
+import { findTokenId } from './join-token';
 import { addCluster, addMembership, addNetboot, addNode } from './verbs';
 
 /** Runs the krgadm verb given in `argv` and returns the exit status. */
 export function krgadm(argv: readonly string[], terminal: Terminal): Promise<number> {
+  // Checked before parsing, because a usage error would not say that the token has to be revoked.
+  const id = argv[0] === 'join' ? findTokenId(argv.join(' ')) : undefined;
+  if (id !== undefined)
+    return Promise.resolve(reportRefusal(refusal('token-in-arguments', { id }), terminal));
   return runVerb(argv, terminal, (command, selectVerb) => {
     addMembership(command, terminal, selectVerb);
     addCa(command, terminal, selectVerb);

@@ -6,6 +6,7 @@ import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 import { layoutTable, type TableColumn } from '../../format/table';
 import { printJson, reportRefusal, type JsonOption, type Terminal } from '../../in-agent/command';
 import { groupOf, parseUsers } from '../arguments/user-names';
+import { findTokenId, joinCommand, withToken } from './join-token';
 
 export interface TokenOptions extends JsonOption {
   readonly hours?: string;
@@ -38,9 +39,9 @@ export async function createToken(options: TokenOptions, terminal: Terminal): Pr
   );
   if (!reply.ok) return reportRefusal(reply.error, terminal);
   const { address, token } = reply.value;
-  const command = `krgadm join ${isRootlessAgent() || options.user !== undefined ? '--user ' : ''}${address} --token ${token}`;
+  const command = joinCommand(address, isRootlessAgent() || options.user !== undefined);
   if (options.json === true) printJson({ address, token, command }, terminal);
-  else terminal.print(`${command}\n`);
+  else terminal.print(`${withToken(command, token)}\n`);
   return 0;
 }
 
@@ -76,9 +77,16 @@ export async function listTokens({ json }: JsonOption, terminal: Terminal): Prom
   return 0;
 }
 
-/** Revokes a token, given either its ID or the whole token. */
+/**
+ * Revokes the token with this ID. A whole token is revoked too, with a warning: the arguments have already
+ * exposed that token, and a refusal would leave it valid.
+ */
 export async function revokeToken(id: string, terminal: Terminal): Promise<number> {
-  const tokenId = /^krg1\.([A-Za-z0-9]+)\./.exec(id)?.[1] ?? id; // accept a whole token as well as an ID
+  const tokenId = findTokenId(id) ?? id;
+  if (tokenId !== id)
+    terminal.printError(
+      `other users can read a command's arguments; pass only the token's ID (${tokenId}), and check \`krgadm nodes\` for unknown machines`,
+    );
   const reply = await withAgent((agent) => agent.revokeToken(tokenId));
   return reply.ok ? 0 : reportRefusal(reply.error, terminal);
 }

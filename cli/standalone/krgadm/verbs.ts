@@ -113,7 +113,7 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
       .command('join')
       .description('join this machine to an existing cluster')
       .argument('<host:port>', 'address of the CA node, as printed by krgadm init or krgadm token create')
-      .option('--token <token>', 'join token; - reads it from stdin')
+      .option('--token <->', 'read the join token from stdin, with a prompt on a terminal')
       .option('--request', 'join without a token: show a code and wait for approval on the CA node')
       .option(
         '--authority <fingerprint>',
@@ -157,7 +157,7 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
   token
     .command('revoke')
     .description('revoke a token')
-    .argument('<id>', 'the token, or its ID as shown by krgadm token list')
+    .argument('<id>', 'ID of the token, as shown by krgadm token list')
     .action((id: string) => selectVerb(() => revokeToken(id, terminal)));
 }
 

@@ -5,6 +5,7 @@ import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo } from '../../helpers/migration';
 import { refusalText } from '../../helpers/refusal-matchers';
 import type { TestProcess } from '../../helpers/running';
+import { createJoinCommand, runJoin } from '../../helpers/join-command';
 
 const NODES = ['n1', 'n2', 'n3'];
 const KEY = '/etc/krg/authority/key.pem';
@@ -51,7 +52,7 @@ async function waitForOnline(nodes: readonly string[], expected: string): Promis
 }
 
 const joinThrough = async (caNode: string, node: string, ...options: string[]): Promise<string> =>
-  lab.output(node, [...(await krgadm(caNode, 'token', 'create', '--once')).split(' '), ...options]);
+  runJoin(lab, node, await createJoinCommand(lab, caNode, '--once'), ...options);
 
 /** Starts a shell on `home`, migrates the shell to `target`, and returns the shell, which runs its input. */
 async function startRemoteShell(home: string, target: string): Promise<TestProcess> {
@@ -216,8 +217,9 @@ describe('the certificate authority', () => {
 
   test('loses a key to `krgadm join` only after a confirmation on a terminal', async () => {
     await expectRefusal('n2', 'init', 'ca-key-kept', KEY);
-    const join = await krgadm('n1', 'token', 'create');
-    const answer = (text: string) => lab.exec('n2', ['script', '-qec', join, '/dev/null'], { stdin: text });
+    const { argv, token } = await createJoinCommand(lab, 'n1');
+    const answer = (text: string) =>
+      lab.exec('n2', ['script', '-qec', argv.join(' '), '/dev/null'], { stdin: `${token}\n${text}` });
     expect(await answer('yes\n')).toMatchObject({ code: 1 });
     await shell('n2', `test -e ${KEY}`);
     expect((await answer('delete\n')).stdout).toContain('Joined the cluster: n2 (10.77.0.2:7700)');

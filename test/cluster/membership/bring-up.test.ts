@@ -7,9 +7,10 @@ import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
 import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 import { nodeStates } from '../../helpers/node-states';
+import { createJoinCommand, parseJoinCommand, type JoinCommand } from '../../helpers/join-command';
 
 let lab: Lab;
-let joinLine: string[];
+let joinCommand: JoinCommand;
 const NODES = ['n1', 'n2', 'n3'];
 const ROOT = join(__dirname, '../../..');
 const MANIFEST = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
@@ -31,6 +32,8 @@ afterAll(async () => {
 
 const online = async (node: string): Promise<string> =>
   nodeStates((await lab.exec(node, ['krgadm', 'nodes'])).stdout);
+const tryJoin = (node: string, token: string, address = '10.77.0.1:7701'): ReturnType<Lab['exec']> =>
+  lab.exec(node, ['krgadm', 'join', address, '--token', '-'], { stdin: token });
 const onlineList = (...ids: number[]): string => ids.map((id) => `${id}:online`).join('\n');
 
 /**
@@ -48,15 +51,15 @@ async function waitForMembers(nodes: readonly string[], ...ids: number[]): Promi
 test('reports the cluster as down and fails to join before a cluster exists', async () => {
   expect(await lab.exec('n1', ['krgadm', 'cluster'])).toMatchObject({ code: 0, stdout: 'status: down\n' });
   const token = `krg1.AAAAAAAA.${'A'.repeat(22)}.${'A'.repeat(43)}`;
-  expect(await lab.exec('n2', ['krgadm', 'join', '10.77.0.1:7701', '--token', token])).toMatchObject({
+  expect(await tryJoin('n2', token)).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(refusalText('join-port-unreachable', '10.77.0.1:7701')) as string,
   });
-  expect(await lab.exec('n2', ['krgadm', 'join', '10.77.0.1:7701', '--token', 'garbage'])).toMatchObject({
+  expect(await tryJoin('n2', 'garbage')).toMatchObject({
     code: 2,
     stderr: expect.stringMatching(refusalText('malformed-token')) as string,
   });
-  expect(await lab.exec('n2', ['krgadm', 'join', 'a b', '--token', token])).toMatchObject({ code: 2 });
+  expect(await tryJoin('n2', token, 'a b')).toMatchObject({ code: 2 });
   expect(await lab.exec('n2', ['krgadm', 'init', '--name', '77'])).toMatchObject({
     code: 2,
     stderr: expect.stringMatching(refusalText('invalid-node-name', 77)) as string,
@@ -69,9 +72,8 @@ test('creates the first node with init and prints the join command for other mac
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout).toContain('Created a new cluster: n1 (10.77.0.1:7700) is node 1.');
   expect(done.stdout).toContain('krgd is running in the background');
-  joinLine =
-    /^ +(krgadm join 10\.77\.0\.1:7701 --token krg1\.\S+)$/m.exec(done.stdout)?.[1]?.split(' ') ?? [];
-  expect(joinLine).toHaveLength(5);
+  joinCommand = parseJoinCommand(done.stdout);
+  expect(joinCommand.argv.join(' ')).toBe('krgadm join 10.77.0.1:7701 --token -');
   expect(done.stdout).toContain('A migrated process dies if the node that runs it');
   expect(await online('n1')).toBe(onlineList(1));
   const modes = await lab.output('n1', [
@@ -87,25 +89,13 @@ test('creates the first node with init and prints the join command for other mac
 });
 
 test('sends nothing to a cluster that does not match the token, and rejects a token with a wrong secret', async () => {
-  const [, id, secret = '', authority = ''] = joinLine[4]?.split('.') ?? [];
-  const other = await lab.exec('n2', [
-    'krgadm',
-    'join',
-    '10.77.0.1:7701',
-    '--token',
-    `krg1.${id}.${secret}.${'B'.repeat(42)}A`,
-  ]);
+  const [, id, secret = '', authority = ''] = joinCommand.token.split('.');
+  const other = await tryJoin('n2', `krg1.${id}.${secret}.${'B'.repeat(42)}A`);
   expect(other).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(refusalText('wrong-cluster', 'the token')) as string,
   });
-  const wrong = await lab.exec('n2', [
-    'krgadm',
-    'join',
-    '10.77.0.1:7701',
-    '--token',
-    `krg1.${id}.${'C'.repeat(21)}A.${authority}`,
-  ]);
+  const wrong = await tryJoin('n2', `krg1.${id}.${'C'.repeat(21)}A.${authority}`);
   expect(wrong).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(refusalText('token-rejected')) as string,
@@ -114,14 +104,14 @@ test('sends nothing to a cluster that does not match the token, and rejects a to
 });
 
 test('lets machines join, after which every node sees all nodes', async () => {
-  const first = await lab.exec('n2', joinLine);
+  const first = await tryJoin('n2', joinCommand.token);
   expect(first).toMatchObject({
     code: 0,
     stderr: '',
     stdout: expect.stringContaining('Joined the cluster: n2 (10.77.0.2:7700) is node 2.') as string,
   });
   expect(first.stdout).toContain('n2 is connected: 2 of 2 nodes are online.');
-  const second = await lab.exec('n3', [...joinLine.slice(0, 4), '-'], { stdin: `${joinLine[4]}\n` });
+  const second = await tryJoin('n3', `${joinCommand.token}\n`);
   expect(second).toMatchObject({ code: 0, stderr: '' });
   await waitForMembers(NODES, 1, 2, 3);
   await eventually(
@@ -141,7 +131,7 @@ test('creates, lists and revokes tokens on the first node, and points to that no
     stderr: expect.stringMatching(refusalStderr('krgadm', 'not-first-node', 'n1')) as string,
   });
   expect(await lab.output('n1', ['krgadm', 'token', 'create', '--once', '--hours', '1'])).toMatch(
-    /^krgadm join 10\.77\.0\.1:7701 --token krg1\./,
+    /^krgadm join 10\.77\.0\.1:7701 --token - <<< krg1\./,
   );
   expect(await lab.exec('n1', ['krgadm', 'token', 'create', '--hours', '-1'])).toMatchObject({ code: 2 });
   expect(await lab.exec('n1', ['krgadm', 'token', 'revoke', 'nothing1'])).toMatchObject({
@@ -164,7 +154,7 @@ test('creates, lists and revokes tokens on the first node, and points to that no
 });
 
 test("keeps the token's secret out of all logs", () => {
-  const [, , secret = 'none', authority = 'none'] = joinLine[4]?.split('.') ?? [];
+  const [, , secret = 'none', authority = 'none'] = joinCommand.token.split('.');
   for (const node of NODES) {
     const log = readFileSync(`/run/krglab-${lab.name}/${node}/krgd.log`, 'utf8');
     expect(log.length).toBeGreaterThan(100);
@@ -391,8 +381,8 @@ test('stops the agent of the removed node and rejects its old certificate on eve
 
 test('lets the removed machine rejoin under a new ID, and updates a node that was down meanwhile', async () => {
   await lab.kill('n2');
-  const token = (await lab.output('n1', ['krgadm', 'token', 'create', '--once'])).split(' ');
-  expect(await lab.exec('n3', [...token, '--name', 'again'])).toMatchObject({
+  const { argv, token } = await createJoinCommand(lab, 'n1', '--once');
+  expect(await lab.exec('n3', [...argv, '--name', 'again'], { stdin: token })).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('Joined the cluster: again (10.77.0.3:7700) is node 4.') as string,
   });

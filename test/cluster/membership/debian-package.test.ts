@@ -7,6 +7,7 @@ import { startLab, type Lab } from '../../helpers/lab';
 import { canBundleNode } from '../../helpers/packaging';
 import { migrateTo, pidOf, scratchDirectory, locateProcess } from '../../helpers/migration';
 import { refusalText } from '../../helpers/refusal-matchers';
+import { parseJoinCommand } from '../../helpers/join-command';
 
 const ROOT = join(__dirname, '../../..');
 const STOP_AGENT = 'agent=$(pgrep -ox krgd); kill $agent && while [ -e /proc/$agent ]; do sleep 0.1; done';
@@ -26,8 +27,8 @@ const withCleanEnvironment = (command: string): string[] => [
   '-c',
   command,
 ];
-const run = (node: string, command: string): Promise<string> =>
-  lab.output(node, withCleanEnvironment(command), { cwd: '/', timeoutMs: 60_000 });
+const run = (node: string, command: string, stdin = ''): Promise<string> =>
+  lab.output(node, withCleanEnvironment(command), { stdin, cwd: '/', timeoutMs: 60_000 });
 
 beforeAll(async () => {
   const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none', KRG_NODE: canBundleNode ? '' : 'system' };
@@ -55,8 +56,8 @@ test('depends only on what Ubuntu 22.04 has', () => {
 test('installs with dpkg on two machines, which form a cluster and migrate a program', async () => {
   await Promise.all(['n1', 'n2'].map((node) => run(node, `dpkg --force-unsafe-io -i ${file}`)));
   expect(await run('n1', 'readlink -f $(which krgadm)')).toBe('/usr/lib/krg/native/build/krg-command');
-  const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(await run('n1', 'krgadm init'))?.[1] ?? '';
-  expect(await run('n2', line)).toContain('n2 is connected: 2 of 2 nodes are online.');
+  const { argv, token } = parseJoinCommand(await run('n1', 'krgadm init'));
+  expect(await run('n2', argv.join(' '), token)).toContain('n2 is connected: 2 of 2 nodes are online.');
   const running = lab.spawn('n1', withCleanEnvironment('krgrun --home sleep 98765'));
   const pid = await pidOf(lab, 'sleep');
   await migrateTo(lab, pid, 'n2');
@@ -114,8 +115,8 @@ test('the .rpm makes a node too, refuses removal while a guest runs, and keeps t
   // rpm's database does not know the packages that dpkg installed.
   const rpm = 'rpm --dbpath /var/lib/rpm --force-debian --nodeps';
   await run('n3', `${rpm} -i ${rpmFile}`);
-  const line = /krgadm join \S+ --token \S+/.exec(await run('n1', 'krgadm token create'))?.[0] ?? '';
-  await run('n3', line);
+  const { argv, token } = parseJoinCommand(await run('n1', 'krgadm token create'));
+  await run('n3', argv.join(' '), token);
   const running = lab.spawn('n1', withCleanEnvironment('krgrun --home tail -f /dev/null'));
   const pid = await pidOf(lab, 'tail');
   await migrateTo(lab, pid, 'n3');

@@ -2,6 +2,7 @@
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 import { refusalStderr } from '../../helpers/refusal-matchers';
+import { parseJoinCommand } from '../../helpers/join-command';
 
 let lab: Lab;
 beforeAll(async () => {
@@ -11,7 +12,7 @@ afterAll(() => lab.stop());
 
 /** Runs `krgadm init` on a node and returns the join token that the command prints. */
 const initCluster = async (node: string): Promise<string> =>
-  / --token (krg1\.\S+)$/m.exec((await lab.exec(node, ['krgadm', 'init'])).stdout)?.[1] ?? '';
+  parseJoinCommand((await lab.exec(node, ['krgadm', 'init'])).stdout).token;
 const linesIn = (output: string): string[] =>
   output.split('\n').filter((line) => line.startsWith('  krgadm join '));
 const joinLines = async (): Promise<string[]> =>
@@ -48,10 +49,10 @@ test('finds the clusters that accept new machines, and joins one with the printe
   );
   expect(found[0]).toMatchObject({ address: '10.77.0.1:7701', authority: first.slice(-43) });
   // Without a valid token, the cluster of n1 accepts no machines and stops announcing itself.
-  await lab.output('n1', ['krgadm', 'token', 'revoke', first]);
+  await lab.output('n1', ['krgadm', 'token', 'revoke', first.split('.')[1] ?? '']);
   const lines = await waitForJoinLines();
-  expect(lines).toEqual(['  krgadm join 10.77.0.2:7701 --token TOKEN']);
-  expect(await lab.exec('n3', ['sh', '-c', (lines[0] ?? '').replace('TOKEN', second)])).toMatchObject({
+  expect(lines).toEqual(['  krgadm join 10.77.0.2:7701 --token -']);
+  expect(await lab.exec('n3', ['sh', '-c', lines[0] ?? ''], { stdin: second })).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('n3 is connected: 2 of 2 nodes are online.') as string,
   });

@@ -9,6 +9,7 @@ import { startLab, type Lab } from '../../helpers/lab';
 import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 import type { CommandResult } from '../../helpers/running';
 import { scratchDirectory } from '../../helpers/scratch';
+import { createJoinCommand, parseJoinCommand } from '../../helpers/join-command';
 
 jest.setTimeout(120_000);
 
@@ -20,14 +21,16 @@ const BANNER_SERVER =
 let lab: Lab;
 let token: string;
 
-const shell = (node: string, script: string): Promise<CommandResult> =>
-  lab.exec(node, ['sh', '-c', script], { cwd: '/', timeoutMs: 90_000 });
+const shell = (node: string, script: string, stdin = ''): Promise<CommandResult> =>
+  lab.exec(node, ['sh', '-c', script], { stdin, cwd: '/', timeoutMs: 90_000 });
 const skewed = (seconds: number): string => `env LD_PRELOAD=${SKEW_LIBRARY} KRG_TEST_SKEW_S=${seconds}`;
 // Drops the replies of a port, which a client cannot tell from a firewall that drops its requests.
 const firewall = (node: string, action: 'add' | 'del', port: number): Promise<string> =>
   lab.output(node, ['ip', 'rule', action, 'ipproto', 'tcp', 'sport', String(port), 'blackhole']);
 const newToken = async (...options: string[]): Promise<string> =>
-  (await lab.output('n1', ['krgadm', 'token', 'create', ...options])).split(' ').at(-1) ?? '';
+  (await createJoinCommand(lab, 'n1', ...options)).token;
+const revoke = (revoked: string): Promise<string> =>
+  lab.output('n1', ['krgadm', 'token', 'revoke', revoked.split('.')[1] ?? '']);
 
 /** Runs `krgadm doctor`, checks the exit status, and returns one line per finding that is not `ok`. */
 async function doctor(node: string, prefix = ''): Promise<string[]> {
@@ -50,7 +53,7 @@ async function expectJoinError(
   code: RefusalCode,
   ...values: (string | RegExp)[]
 ): Promise<void> {
-  const result = await shell('n2', command);
+  const result = await shell('n2', 'bash', command); // on stdin, because the command contains the token
   expect(result.stderr).toMatch(refusalStderr('krgadm', code, ...values));
   expect(result.code).not.toBe(0);
 }
@@ -106,7 +109,7 @@ test('doctor and init name the program that has taken the port', async () => {
     stderr: '',
     stdout: like(/^krgadm doctor: no problems found\.$/m),
   });
-  token = / --token (\S+)$/m.exec(created.stdout)?.[1] ?? '';
+  token = parseJoinCommand(created.stdout).token;
   await lab.output('n1', ['krgadm', 'ca', 'backup', '/root/ca']); // or doctor would warn from now on
 });
 
@@ -114,7 +117,7 @@ test('join names a wrong address, a wrong port and a firewall', async () => {
   const server = lab.spawn('n1', ['node', '-e', BANNER_SERVER, '22']);
   await server.waitForOutput(/listening/);
   await firewall('n1', 'add', 7701);
-  const at = (address: string): string => `krgadm join ${address} --token ${token}`;
+  const at = (address: string): string => `krgadm join ${address} --token - <<< ${token}`;
   await Promise.all([
     expectJoinError(
       at('10.77.0.1:7701'),
@@ -136,7 +139,7 @@ test('join names a wrong address, a wrong port and a firewall', async () => {
 });
 
 test('join names a clock that is behind or ahead', async () => {
-  const command = `krgadm join 10.77.0.1 --token ${token}`;
+  const command = `krgadm join 10.77.0.1 --token - <<< ${token}`;
   await expectJoinError(`${skewed(-70 * 60)} ${command}`, 'join-clock-skew', /at least \d+min behind/);
   await expectJoinError(`${skewed(3 * 3600)} ${command}`, 'join-clock-skew', '3.0h ahead of');
   await expectJoinError(`${skewed(400 * 86_400)} ${command}`, 'join-server-expired', 'clock');
@@ -144,11 +147,15 @@ test('join names a clock that is behind or ahead', async () => {
 
 test('join tells an expired token from a revoked one, and explains the closed port', async () => {
   const [expired, revoked] = [await newToken('--hours', '0.000001'), await newToken()];
-  await lab.output('n1', ['krgadm', 'token', 'revoke', revoked]);
-  await expectJoinError(`krgadm join 10.77.0.1 --token ${expired}`, 'token-expired');
-  await expectJoinError(`krgadm join 10.77.0.1 --token ${revoked}`, 'token-revoked');
-  await lab.output('n1', ['krgadm', 'token', 'revoke', token]);
-  await expectJoinError(`krgadm join 10.77.0.1 --token ${token}`, 'join-port-closed', 'krgadm token create');
+  await revoke(revoked);
+  await expectJoinError(`krgadm join 10.77.0.1 --token - <<< ${expired}`, 'token-expired');
+  await expectJoinError(`krgadm join 10.77.0.1 --token - <<< ${revoked}`, 'token-revoked');
+  await revoke(token);
+  await expectJoinError(
+    `krgadm join 10.77.0.1 --token - <<< ${token}`,
+    'join-port-closed',
+    'krgadm token create',
+  );
 });
 
 test('join reports a blocked port and mismatched accounts, and a migration names the cause', async () => {
@@ -157,7 +164,7 @@ test('join reports a blocked port and mismatched accounts, and a migration names
   await shell('n1', addAccount('alice'));
   await shell('n2', addAccount('bob'));
   await firewall('n2', 'add', 7700);
-  const joined = await shell('n2', `krgadm join 10.77.0.1 --token ${await newToken()}`);
+  const joined = await shell('n2', 'krgadm join 10.77.0.1 --token -', await newToken());
   expect(joined).toMatchObject({ code: 0, stdout: like(/^krgadm doctor: 2 failures, 1 warning\.$/m) });
   expect(joined.stderr).toMatch(
     /^FAILED +inbound +n1 cannot connect to this machine \(10\.77\.0\.2:7700\): connection timed out\n.*\n +ufw allow 7700\/tcp$/m,

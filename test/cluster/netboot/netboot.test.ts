@@ -7,6 +7,7 @@ import { DNSMASQ } from '../../../agent/cluster/netboot/boot-servers';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 import { refusalStderr } from '../../helpers/refusal-matchers';
+import { parseJoinCommand, runJoin, type JoinCommand } from '../../helpers/join-command';
 
 const CLIENT = join(__dirname, '../../helpers/pxe-client.cjs');
 const [BIOS, UEFI] = ['0', '7'];
@@ -27,10 +28,10 @@ interface Booted {
 }
 
 let lab: Lab;
-let joinLine: string;
+let joinCommand: JoinCommand;
 beforeAll(async () => {
   lab = await startLab({ nodes: 3, bare: true });
-  joinLine = /krgadm join .*/.exec(await lab.output('n1', ['krgadm', 'init']))?.[0] ?? '';
+  joinCommand = parseJoinCommand(await lab.output('n1', ['krgadm', 'init']));
 }, 60_000);
 afterAll(() => lab.stop());
 
@@ -68,7 +69,7 @@ withServers(
       `mkdir -p /var/lib/krg/netboot/boot && cd /var/lib/krg/netboot && for f in ${IMAGE_FILES.join(' ')}; do seq -f "$f %.0f" 200000 >$f; done`,
     ]);
     // Detecting the missing DHCP server takes a few seconds, so n2 joins the cluster in the meantime.
-    const [withoutDhcp] = await Promise.all([start(), lab.output('n2', ['sh', '-c', joinLine])]);
+    const [withoutDhcp] = await Promise.all([start(), runJoin(lab, 'n2', joinCommand)]);
     expect(withoutDhcp).toMatch(refusalStderr('krgadm', 'no-dhcp-server', 'eth0'));
     const stopLocalDhcp = await serveDhcp('n1');
     expect(await start()).toMatch(refusalStderr('krgadm', 'netboot-port-in-use', 67, /dnsmasq \(PID \d+\)/));

@@ -12,6 +12,7 @@ import { expectAllLines } from '../../helpers/task-lines';
 import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 import { nodeStates } from '../../helpers/node-states';
 import { waitForTaskMigrations } from '../../helpers/task-runners';
+import { createJoinCommand, parseJoinCommand, runJoin, type JoinCommand } from '../../helpers/join-command';
 
 const LINES = join(__dirname, '../../fixtures/lines.mjs');
 const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
@@ -38,32 +39,36 @@ const atLaptop = (...argv: string[]): [string, string[], object] => [
 ];
 const runOnLaptop = (...argv: string[]): Promise<CommandResult> => lab.exec(...atLaptop(...argv));
 
+function joinOnLaptop({ argv, token }: JoinCommand, ...options: string[]): Promise<CommandResult> {
+  const [node, command, execOptions] = atLaptop(...argv, ...options, '--name', 'laptop');
+  return lab.exec(node, command, { ...execOptions, stdin: token });
+}
+
 beforeAll(async () => {
   chmodSync(scratch.path, 0o755);
   mkdirSync(home, { mode: 0o700 });
   chownSync(home, AT_LAPTOP, AT_LAPTOP);
   lab = await startLab({ nodes: 3, bare: true, scratch: 'everywhere' });
   const initOutput = await lab.output('n1', ['krgadm', 'init']);
-  const line = /^ +(krgadm join .*)$/m.exec(initOutput)?.[1]?.split(' ') ?? [];
-  await lab.output('n2', line);
-  const machine = await runOnLaptop(...line, '--user', '--name', 'laptop');
+  const nodeJoinCommand = parseJoinCommand(initOutput);
+  await runJoin(lab, 'n2', nodeJoinCommand);
+  const machine = await joinOnLaptop(nodeJoinCommand, '--user');
   expect(machine).toMatchObject({
     code: 2,
     stderr: expect.stringMatching(refusalText('token-not-for-rootless')) as string,
   });
-  const userJoinCommand = (await lab.output('n1', ['krgadm', 'token', 'create', '--user', 'nobody'])).split(
-    ' ',
-  );
+  const userJoinCommand = await createJoinCommand(lab, 'n1', '--user', 'nobody');
   expect(
     await lab.exec(
       'n3',
-      userJoinCommand.filter((word) => word !== '--user'),
+      userJoinCommand.argv.filter((word) => word !== '--user'),
+      { stdin: userJoinCommand.token },
     ),
   ).toMatchObject({
     code: 2,
     stderr: expect.stringMatching(refusalText('token-for-rootless', ALICE)) as string,
   });
-  expect(await runOnLaptop(...userJoinCommand, '--name', 'laptop')).toMatchObject({ code: 0, stderr: '' });
+  expect(await joinOnLaptop(userJoinCommand)).toMatchObject({ code: 0, stderr: '' });
   laptop = lab.spawn(...atLaptop('krgd', '--user'));
   for (const node of ['n1', 'n2'])
     await eventually(

@@ -178,7 +178,7 @@ test('nodes add and cluster wait_start report what they waited for', async () =>
 
 test('creates, lists and revokes tokens, and rejects invalid arguments', async () => {
   expect((await runTool(krgadm, ['token', 'create', '--once'])).out).toBe(
-    'krgadm join n1:7701 --token krg1.24.1\n',
+    'krgadm join n1:7701 --token - <<< krg1.24.1\n',
   );
   expect((await runTool(krgadm, ['token'])).out).toMatch(
     /^ID +EXPIRES +USED +FOR\nabcdefgh \S+ \S+ 0 of 1 +nodes\n$/,
@@ -207,10 +207,7 @@ test.each([
     ['token'],
     [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, maxUses: 1, useCount: 0, uid: 0, untrusted: false }],
   ],
-  [
-    ['token', 'create'],
-    { address: 'n1:7701', token: 'krg1.24.0', command: 'krgadm join n1:7701 --token krg1.24.0' },
-  ],
+  [['token', 'create'], { address: 'n1:7701', token: 'krg1.24.0', command: 'krgadm join n1:7701 --token -' }],
   [['netboot'], { on: false, interface: null, problem: null, version: null }],
   [['netboot', 'list'], { allowed: true, machines: [], autoApprovalsLeft: 0, untilMs: 0, remembered: [] }],
 ])('%j prints JSON with --json', async (argv, expected) => {
