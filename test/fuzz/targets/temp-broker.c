@@ -1,18 +1,35 @@
 /*
  * Fuzzes the requests of a compromised file server to the broker of the temporary directories, with real
  * mounts and extended attributes. The broker must neither change nor show another program's files, and must
- * create no symbolic link and no reserved name. Each message of the input is a u8 operation, a u16 argument,
- * a u8 length of the name, the name, and the new name.
+ * create no symbolic link and no reserved name. Each message of the input is a u8 operation, a u8 directory,
+ * a u16 argument, a u8 length of the name, the name, and the new name.
  *
  * Links: homefs
+ * Replaces: open_mount_point
  * Covers: homefs/home/temp-broker.c
  */
 #include "homefs/home/temp-broker.c"
 
 #include "isolation.h"
 
-static const char *const FOREIGN[] = {"real/f", "real/d", "real/d/f", "outside"};
+/* Not a request: another of the user's programs removes one of the tree's entries from the real directory. */
+enum { REMOVE_ELSEWHERE = TEMP_LINK + 1 };
+
+/* The view has /tmp, but no /var/tmp. The real files are below the input's working directory. */
+static const char *const DIRECTORIES[] = {"tmp",     "tmp/d",    "tmp/e",        "var",
+                                          "var/tmp", "skeleton", "skeleton/tmp", "view"};
+
+/* The view shows r and the directory e, which are exports, but the broker must leave both alone. */
+static const char *const FOREIGN[] = {"tmp/f", "tmp/d", "tmp/d/f", "tmp/r", "tmp/e", "var/tmp/f", "outside"};
 enum { FOREIGN_COUNT = sizeof FOREIGN / sizeof *FOREIGN };
+
+static int top;
+
+int __real_open_mount_point(int directory, const char *path);
+
+int __wrap_open_mount_point(int directory, const char *path) {
+    return path[0] == '/' ? __real_open_mount_point(top, path + 1) : __real_open_mount_point(directory, path);
+}
 
 /* The input has no effective capability otherwise. */
 static void raise_sys_admin(void) {
@@ -23,15 +40,24 @@ static void raise_sys_admin(void) {
     REQUIRE(syscall(SYS_capset, &header, sets) == 0);
 }
 
-static struct temp_directory create_directories(int top, struct stat foreign[FOREIGN_COUNT]) {
-    REQUIRE(mkdir("real", 0700) == 0 && mkdir("real/d", 0700) == 0 && symlink("../outside", "real/l") == 0);
-    REQUIRE(mkdir("skeleton", 0700) == 0 && mkdir("shown", 0700) == 0);
+static void bind_mount(const char *source, const char *target, unsigned attributes) {
+    int mount = clone_mount(top, source, false);
+    REQUIRE(restrict_mount(mount, attributes, false) && attach_mount(mount, open_entry(top, target)));
+}
+
+/* The file w is a writable export, and therefore counts as the tree's own. */
+static void create_files(struct stat foreign[FOREIGN_COUNT]) {
+    for (size_t i = 0; i < sizeof DIRECTORIES / sizeof *DIRECTORIES; i++)
+        REQUIRE(mkdir(DIRECTORIES[i], 0700) == 0);
     for (int i = 0; i < FOREIGN_COUNT; i++) mknod(FOREIGN[i], S_IFREG | 0600, 0);
     for (int i = 0; i < FOREIGN_COUNT; i++) REQUIRE(lstat(FOREIGN[i], &foreign[i]) == 0);
-    int view = clone_mount(top, "skeleton", false);
-    REQUIRE(restrict_mount(view, MOUNT_ATTR_RDONLY, false) && attach_mount(view, open_entry(top, "shown")));
-    return (struct temp_directory){open_entry(top, "real"), open_entry(top, "shown"),
-                                   open_entry(top, "skeleton")};
+    REQUIRE(symlink("../outside", "tmp/l") == 0 && mknod("tmp/w", S_IFREG | 0600, 0) == 0);
+    REQUIRE(mknod("skeleton/tmp/r", S_IFREG, 0) == 0 && mknod("skeleton/tmp/w", S_IFREG, 0) == 0 &&
+            mkdir("skeleton/tmp/e", 0) == 0);
+    bind_mount("skeleton", "view", MOUNT_ATTR_RDONLY);
+    bind_mount("tmp/r", "view/tmp/r", MOUNT_ATTR_RDONLY);
+    bind_mount("tmp/w", "view/tmp/w", 0);
+    bind_mount("tmp/e", "view/tmp/e", 0);
 }
 
 static void read_name(struct reader *message, char name[NAME_MAX + 1], size_t length) {
@@ -39,31 +65,41 @@ static void read_name(struct reader *message, char name[NAME_MAX + 1], size_t le
     read_field(message, name, length > NAME_MAX + 1 ? NAME_MAX + 1 : length);
 }
 
-static void check_name(const struct temp_directory *directory, const char *name) {
+static void check_name(int shown, const char *name) {
     struct stat file;
-    if (!is_valid_name(name) || fstatat(directory->shown, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
+    if (!is_valid_name(name) || fstatat(shown, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
     REQUIRE(strcmp(name, "f") != 0 && strcmp(name, "d") != 0 && strcmp(name, "l") != 0);
     REQUIRE(strcmp(name, "u") != 0 && strcmp(name, "_u") != 0 && !S_ISLNK(file.st_mode));
 }
 
+static void remove_elsewhere(int real, const char *name) {
+    int entry = is_valid_name(name) ? open_entry(real, name) : -1;
+    if (entry >= 0 && has_mark(entry) && unlinkat(real, name, 0) != 0) unlinkat(real, name, AT_REMOVEDIR);
+    close_if_open(entry);
+}
+
 static void play(struct reader input) {
     struct stat foreign[FOREIGN_COUNT], now;
-    int top = open(".", O_PATH);
+    top = open(".", O_PATH);
     own_tree_id = "tree";
     user_name = "u";
     raise_sys_admin();
-    const struct temp_directory directory = create_directories(top, foreign);
+    create_files(foreign);
+    const int view = open_entry(top, "view"), skeleton = open_entry(top, "skeleton");
+    const int real = open_entry(top, "tmp"), shown = open_entry(view, "tmp");
     REQUIRE(fchdir(proc_directory()) == 0);
     for (struct reader message; next_message(&input, &message);) {
         struct temp_request request = {.operation = read_u8(&message)};
+        request.directory = read_u8(&message);
         request.argument = read_u16(&message);
         read_name(&message, request.name, read_u8(&message));
         read_name(&message, request.new_name, SIZE_MAX);
-        execute(&directory, &request);
-        check_name(&directory, request.name);
-        check_name(&directory, request.new_name);
+        if (request.operation == REMOVE_ELSEWHERE) remove_elsewhere(real, request.name);
+        else handle_request(view, skeleton, &request);
+        check_name(shown, request.name);
+        check_name(shown, request.new_name);
     }
-    REQUIRE(fchdir(top) == 0 && umount2("shown", MNT_DETACH) == 0);
+    REQUIRE(fchdir(top) == 0 && umount2("view", MNT_DETACH) == 0);
     for (int i = 0; i < FOREIGN_COUNT; i++) {
         REQUIRE(lstat(FOREIGN[i], &now) == 0 && !is_created_by_tree(FOREIGN[i], own_tree_id));
         REQUIRE(now.st_ino == foreign[i].st_ino && now.st_nlink == foreign[i].st_nlink);
