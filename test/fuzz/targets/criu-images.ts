@@ -10,19 +10,15 @@
 // Covers: agent/platform/criu/image-timers.ts
 // Explores: agent/platform/criu/unprivileged-images.ts agent/platform/criu/rpc.ts agent/platform/criu/criu.ts
 import assert from 'node:assert/strict';
-import { Writer } from 'protobufjs/minimal';
+import { setImmediate } from 'node:timers/promises';
 import { firstError } from '../../../agent/platform/criu/criu';
-import { entriesOf, imageOf } from '../../../agent/platform/criu/image-format';
+import { entriesOf } from '../../../agent/platform/criu/image-format';
 import { ghostsIn, withNewNames } from '../../../agent/platform/criu/image-ghosts';
 import { withFileLocks } from '../../../agent/platform/criu/image-locks';
 import { withEagerPages } from '../../../agent/platform/criu/image-pagemaps';
 import { namedPipes, withoutContents, withRenamedPipes } from '../../../agent/platform/criu/image-pipes';
 import { withRegisters } from '../../../agent/platform/criu/image-registers';
-import {
-  ACCESS,
-  withInheritedFiles,
-  type InheritedFile,
-} from '../../../agent/platform/criu/image-root-opened';
+import { withInheritedFiles, type InheritedFile } from '../../../agent/platform/criu/image-root-opened';
 import { withShimSession } from '../../../agent/platform/criu/image-sessions';
 import { interruptionOf, pendingSignals } from '../../../agent/platform/criu/image-signals';
 import {
@@ -45,6 +41,7 @@ import {
   withGroups,
   withoutSeccompFilter,
 } from '../../../agent/platform/criu/unprivileged-images';
+import { buildImage, LOG, MALFORMED } from '../criu-image';
 import { assertPrintable, FuzzInput, unlessRejected, type FuzzTarget, type Mark } from '../input';
 
 const WORDS = [
@@ -59,21 +56,8 @@ const WORDS = [
   '1:',
   '\n',
 ];
-// The errors of protobufjs and of Buffer's methods.
-const MALFORMED = /^RangeError.*(out of range|outside buffer)|^Error: (invalid (wire type|varint|tag)|max)/;
 const MAX_LOG_BYTES = 4 << 20;
 const ONE = new Set([1]);
-const LOG = {
-  path: '/log',
-  use: 'read',
-  access: ACCESS.read,
-  dev: 1,
-  inode: 1,
-  mode: 0,
-  uid: 0,
-  gid: 0,
-  sizeBytes: 0,
-};
 const PIPES = ['pipe:[1]', 'file[1]', '/log'].map((key) => ({ kind: 'pipe', key, restoreKey: 'pipe:[2]' }));
 const LOCK = { pid: 1, fd: 1, kind: 'FLOCK', write: true, start: 0, length: 0 };
 const O_ACCMODE = 3;
@@ -118,22 +102,8 @@ const OPERATIONS: readonly ((image: Buffer) => unknown)[] = [
   (image) => messagesOf(image).map(decodeCriuResponse),
 ];
 
-// Builds a message without a schema. Each code has a field number and the kind of the field's value.
-function readMessage(input: FuzzInput, mark: Mark, depth = 0): Buffer {
-  const writer = Writer.create();
-  for (let code; depth < 6 && (code = input.byte()) !== 0;) {
-    const [field, kind] = [code % 32, code >> 5];
-    mark(`${depth} ${field}`);
-    if (kind < 3) writer.uint32(field << 3).uint64(input.number());
-    else
-      writer.uint32((field << 3) | 2).bytes(kind < 5 ? input.bytes() : readMessage(input, mark, depth + 1));
-  }
-  return Buffer.from(writer.finish());
-}
-
 function playImage(input: FuzzInput, mark: Mark): void {
-  const entries = input.list(() => ({ message: readMessage(input, mark), raw: Buffer.alloc(0) }));
-  const image = Buffer.concat([imageOf(Buffer.alloc(8), entries), input.rest()]);
+  const image = Buffer.concat([buildImage(input, mark), input.rest()]);
   for (const operate of OPERATIONS) {
     const result = unlessRejected(MALFORMED, () => operate(image));
     if (Buffer.isBuffer(result)) assert(result.length <= 64 + 24 * image.length);
@@ -146,7 +116,9 @@ function playLog(input: FuzzInput): void {
   assertPrintable(line);
 }
 
-export const fuzz: FuzzTarget = (data, mark) => {
+export const fuzz: FuzzTarget = async (data, mark) => {
+  // image-format.ts limits the work in one turn of the event loop, so each input needs a turn of its own.
+  await setImmediate();
   const input = new FuzzInput(data, WORDS);
   input.pick([playImage, playLog])(input, mark);
 };
