@@ -60,8 +60,6 @@ export class SystemdNotify {
 
   stopping(): void {
     clearInterval(this.timer);
-    // krg-notify exits only after the agent does. systemd could not attribute a message whose sender has
-    // already exited.
     this.notify('STOPPING=1');
   }
 
@@ -74,7 +72,7 @@ export class SystemdNotify {
 
   // The child and its pipe are unreferenced, so that they do not keep the agent from exiting.
   private startNotifier(socket: string): ChildProcess {
-    const notifier = spawn(join(this.nativeDirectory, 'krg-notify'), [], {
+    const notifier = spawn(join(this.nativeDirectory, 'krg-notify'), [String(process.pid)], {
       stdio: ['pipe', 'ignore', 'inherit'],
       env: { ...process.env, NOTIFY_SOCKET: socket },
     });

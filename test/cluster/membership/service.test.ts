@@ -61,9 +61,9 @@ afterAll(async () => {
 });
 
 test('sends readiness and watchdog notifications', async () => {
-  await manager.waitForOutput(/^told READY=1 STATUS=n1 is ready by somebody$/m, 30_000);
+  await manager.waitForOutput(/^told READY=1 STATUS=n1 is ready by main$/m, 30_000);
   expect(await lab.output('n1', ['cat', '/run/krg/ready'])).toBe('n1');
-  await manager.waitForOutput(/^told WATCHDOG=1 by somebody$/m);
+  await manager.waitForOutput(/^told WATCHDOG=1 by main$/m);
 }, 60_000);
 
 test('reloads the configuration on SIGHUP, and reports errors and settings that need a restart', async () => {
@@ -79,7 +79,7 @@ test('reloads the configuration on SIGHUP, and reports errors and settings that 
     );
     await eventually(
       () => Promise.resolve(manager.stdout.slice(fromOut)),
-      (out) => /told RELOADING=1 MONOTONIC_USEC=\d+ by somebody\n[^]*told READY=1 /.test(out),
+      (out) => /told RELOADING=1 MONOTONIC_USEC=\d+ by main\n[^]*told READY=1 /.test(out),
     );
   };
   const effectiveSetting = async (key: string): Promise<unknown> => {
@@ -156,7 +156,7 @@ test('announces that it is stopping, and leaves its helpers running without acce
   const environment = await lab.output('n1', ['cat', `/proc/${guests}/environ`]);
   expect(environment).not.toMatch(/NOTIFY_SOCKET|WATCHDOG/);
   manager.stdin.write('SIGTERM\n');
-  await manager.waitForOutput(/^told STOPPING=1 by somebody$/m);
+  await manager.waitForOutput(/^told STOPPING=1 by /m); // the agent may have exited already
   await manager.waitForOutput(/^ended with 0$/m);
   expect(await guestInitPid()).toBe(guests);
 }, 60_000);
@@ -169,6 +169,8 @@ test("has valid systemd units that impose no restrictions on users' programs", (
   } catch {
     throw new Error('systemd-analyze is missing: install the package systemd');
   }
+  // Users' processes run in the unit, and a notification can make systemd kill any process of the unit.
+  expect(readFileSync(UNIT, 'utf8')).toMatch(/^NotifyAccess=main$/m);
   const unitCopy = join(directory, 'krgd.service');
   writeFileSync(
     unitCopy,
