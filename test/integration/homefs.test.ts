@@ -247,7 +247,7 @@ test('prefetches the resident parts of mapped files, which can then be read with
   const inside = sandbox.start([...reader, 'there', 'read']);
   await once(inside.stdout ?? inside, 'data');
   const host = {
-    guestNamespace: { commandPrefix: [], initPid: 1, pidNamespace: '' },
+    guestNamespace: { commandPrefix: [], initPid: 1, unsharePid: 0, pidNamespace: '' },
     nativeDirectory: NATIVE,
   };
   const user = { uid: UID, gid: UID, groups: [], bounding: 0 };

@@ -15,8 +15,9 @@ import { lmdbHandoverArgs } from '../../agent/migration/source/lmdb-locks';
 import { RemoteTrees } from '../../agent/migration/trees/remote-trees';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
+import { inspectNamespace } from '../../agent/platform/linux/guest-namespace';
 import { readHardLimits } from '../../agent/platform/linux/proc/hard-limits';
-import { isDeputy, readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
+import { isDeputy, listChildren, readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
 import { isUnchanged, refSuffix, type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import type { ProcessFd } from '../../agent/platform/native/channel';
@@ -229,6 +230,7 @@ test.each([
   ['krg-user-files', ['append', 'PID:9REF']],
   ['krg-user-files', ['lock-shared', 'PID:PID:9REF']],
   ['krg-resume-wait', ['PIDREF']],
+  ['krg-nsenter', ['PIDREF', 'true']],
 ])('%s %j rejects another start time or other credentials', (program, args) => {
   const run = (start: number, uid: number): number | null =>
     spawnSync(
@@ -236,6 +238,44 @@ test.each([
       args.map((arg) => arg.replaceAll('PID', String(pid)).replace('REF', `@${start}/${uid}`)),
     ).status;
   expect([run(startTicks - 1, 0), run(startTicks, ATTACKER), run(startTicks, 0)]).toEqual([1, 1, 0]);
+});
+
+describe('a process named krg-init in a PID namespace of its own', () => {
+  const scratch = scratchDirectory('/tmp');
+  const program = join(scratch.path, 'krg-init');
+  beforeAll(() => {
+    chmodSync(scratch.path, 0o755);
+    copyFileSync('/bin/sh', program);
+  });
+  afterAll(() => scratch.remove());
+
+  // The process exits when its input is closed.
+  async function startInit(uid: number): Promise<{ initPid: number; stop: () => Promise<unknown> }> {
+    const namespaces = [...(uid === 0 ? [] : ['--user']), '--pid', '--mount', '--fork'];
+    const unshare = spawn('unshare', [...namespaces, program, '-c', 'echo; read -r line'], { uid, cwd: '/' });
+    await once(unshare.stdout, 'data');
+    const stop = (): Promise<unknown> => {
+      unshare.stdin.end();
+      return once(unshare, 'exit');
+    };
+    return { initPid: listChildren(unshare.pid ?? 0)[0] ?? 0, stop };
+  }
+
+  test("is not taken for the guest namespace if the process is a user's", async () => {
+    const { initPid, stop } = await startInit(ATTACKER);
+    const namespace = inspectNamespace(initPid, native);
+    await stop();
+    expect(initPid).toBeGreaterThan(0);
+    expect(namespace).toBeUndefined();
+  });
+
+  test('stops standing for the guest namespace when the process dies', async () => {
+    const { initPid, stop } = await startInit(0);
+    const namespace = inspectNamespace(initPid, native);
+    const whileAlive = namespace?.initPid;
+    await stop();
+    expect([whileAlive, namespace?.initPid]).toEqual([initPid, 0]);
+  });
 });
 
 test('hands over no LMDB lock of a process that left the tree before the freeze', () => {

@@ -215,8 +215,7 @@ export class ProcessListing {
   // Detects the agent, and the `unshare` process that created the guest PID namespace. krg's other helpers
   // are never listed.
   private isKrg({ outerPid }: NodeProcess): boolean {
-    const { guestNamespace, table } = this.agent;
-    return outerPid === process.pid || outerPid === table.byOuterPid(guestNamespace.initPid)?.parentOuterPid;
+    return outerPid === process.pid || outerPid === this.agent.guestNamespace.unsharePid;
   }
 
   private migrationPermissions(

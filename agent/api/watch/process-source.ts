@@ -55,10 +55,7 @@ export class RootAgentProcessSource implements ProcessSource {
     const previousCache = this.cache;
     this.cache = new Map();
     // Hide the agent itself and the parent of the guest PID namespace's init process.
-    const infrastructurePids = [
-      process.pid,
-      table.byOuterPid(this.agent.guestNamespace.initPid)?.parentOuterPid,
-    ];
+    const infrastructurePids = [process.pid, this.agent.guestNamespace.unsharePid];
     const visible = this.listing
       .visibleProcesses()
       .filter(({ outerPid }) => !infrastructurePids.includes(outerPid));

@@ -6,6 +6,8 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Cgroups } from '../linux/cgroups';
+import { enterNamespacesOf } from '../linux/guest-namespace';
+import { identifyProcesses, NO_PROCESS } from '../linux/proc/process-ref';
 import { execFile, ProgramFailure, startProgram, type Program } from '../linux/child-process';
 import { dumpRequest, explainFailure, restoreRequest } from './criu';
 import { clearLazyFlags } from './image-pagemaps';
@@ -116,7 +118,7 @@ async function dump(
   await writeFile(skipFile, renderSkipFile([{ pid, ranges: [hidden] }]));
   const worker = new CriuWorker({
     nativeDirectory,
-    commandPrefix: [join(nativeDirectory, 'krg-nsenter'), String(outerPid)],
+    commandPrefix: enterNamespacesOf(nativeDirectory, identifyProcesses([outerPid])[0] ?? NO_PROCESS),
     command: [command],
     environment: [`KRG_SKIP=${skipFile}`],
   });

@@ -1,19 +1,22 @@
 // Starts or finds the guest namespace: one PID and mount namespace per node, in which all guests run. A guest
 // is a process that migrated to this node. krg-init is PID 1 of the namespace, and the namespace outlives the
 // agent.
-import { readFileSync, rmSync } from 'node:fs';
+import { openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { guestRange, pidMax } from '../../../proto/pid';
 import { spawn } from './child-process';
-import { readProcLink, readStat } from './proc/proc';
+import { attempt, readProcLink, readStat, readStatus } from './proc/proc';
+import { hasPid, identifyProcesses, refSuffix, type StartedProcess } from './proc/process-ref';
 
 // 5 s in steps of 20 ms. On a loaded machine, the first start of unshare takes up to a second.
 const START_TRIES = 250;
 
 export interface GuestNamespace {
-  /** The PID of krg-init in the agent's namespace. */
+  /** The PID of krg-init in the agent's namespace, or 0 once krg-init has died. */
   readonly initPid: number;
+  /** The PID of the `unshare` process that is krg-init's parent. */
+  readonly unsharePid: number;
   /** The link target of /proc/PID/ns/pid, which identifies the processes in the namespace. */
   readonly pidNamespace: string;
   /** A command prefix that runs a command inside the namespace. */
@@ -71,11 +74,37 @@ function readPid(file: string): number {
   }
 }
 
-function inspectNamespace(initPid: number, nativeDirectory: string): GuestNamespace | undefined {
-  if (!(initPid > 0) || readStat(initPid)?.state === 'Z') return undefined;
-  // The PID may have been reused by another process.
-  if (!/\/krg-init/.test(readProcLink(initPid, 'exe') ?? '')) return undefined;
-  const pidNamespace = readProcLink(initPid, 'ns/pid');
-  if (pidNamespace === undefined || pidNamespace === readProcLink('self', 'ns/pid')) return undefined;
-  return { initPid, pidNamespace, commandPrefix: [join(nativeDirectory, 'krg-nsenter'), String(initPid)] };
+/** Returns the command prefix that enters the PID and mount namespaces of one of root's processes. */
+export function enterNamespacesOf(nativeDirectory: string, process: StartedProcess): string[] {
+  return [join(nativeDirectory, 'krg-nsenter'), `${process.outerPid}${refSuffix({ ...process, uid: 0 })}`];
+}
+
+/** Returns the guest namespace whose krg-init has the PID `outerPid`, or undefined for any other process. */
+export function inspectNamespace(outerPid: number, nativeDirectory: string): GuestNamespace | undefined {
+  const [init] = outerPid > 0 ? identifyProcesses([outerPid]) : [];
+  if (init === undefined || !isGuestInit(outerPid)) return undefined;
+  const pidNamespace = readProcLink(outerPid, 'ns/pid');
+  // Never closed, so that no later namespace gets the inode number by which guests are recognized.
+  const pinned = attempt(() => openSync(`/proc/${outerPid}/ns/pid`, 'r'));
+  if (pidNamespace === undefined || pinned === undefined || !hasPid(init)) return undefined;
+  return {
+    get initPid() {
+      return hasPid(init) ? outerPid : 0;
+    },
+    unsharePid: readStat(outerPid)?.ppid ?? 0,
+    pidNamespace,
+    commandPrefix: enterNamespacesOf(nativeDirectory, init),
+  };
+}
+
+// The PID file can be stale, and a user can give any name to a program and create namespaces. Only root can
+// create a PID namespace without also leaving the agent's user namespace.
+function isGuestInit(outerPid: number): boolean {
+  const isShared = (link: string): boolean => readProcLink(outerPid, link) === readProcLink('self', link);
+  return (
+    /\/krg-init/.test(readProcLink(outerPid, 'exe') ?? '') &&
+    readStatus(outerPid)?.uid === 0 &&
+    isShared('ns/user') &&
+    !isShared('ns/pid')
+  );
 }
