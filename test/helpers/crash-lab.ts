@@ -6,6 +6,7 @@ import { startLab, type Lab, type LabOptions } from './lab';
 import { eventually } from './migration';
 import { NodeShell } from './node-shell';
 import { sharedLab } from './shared-lab';
+import { waitUntilConnected } from './node-client';
 
 // krg-init restarts an agent within a second; the rest allows for a busy machine
 const RESTART_TIMEOUT_MS = 30_000;
@@ -49,7 +50,7 @@ export class CrashLab {
   async ensureReady(): Promise<void> {
     const usable = this.current !== undefined && this.isClean;
     this.isClean = false;
-    if (usable) return;
+    if (usable) return waitUntilConnected(this.lab, this.nodes);
     await this.stop();
     this.current = await (this.options === undefined
       ? sharedLab()
@@ -131,22 +132,19 @@ export class CrashLab {
     );
   }
 
-  /** Waits until the node runs an agent with a PID other than `oldPid`, and that agent sees all nodes. */
+  /** Waits until the node runs an agent with a PID other than `oldPid`, and all agents are connected. */
   async waitForAgentRestart(node: string, oldPid: string): Promise<void> {
     await eventually(
       () => this.shell(node).run(FIND_AGENT),
       (pid) => pid !== '' && pid !== oldPid,
       RESTART_TIMEOUT_MS,
     );
-    await this.waitUntilSeesAllNodes(node);
-  }
-
-  async waitUntilSeesAllNodes(node: string): Promise<void> {
     await eventually(
       () => Promise.resolve(readFileOrEmpty(this.file(node, 'ready'))),
       (text) => this.nodes.every((name) => text.includes(name)),
       RESTART_TIMEOUT_MS,
     );
+    await waitUntilConnected(this.lab, this.nodes);
   }
 
   async powerOff(node: string): Promise<void> {
@@ -158,7 +156,7 @@ export class CrashLab {
 
   async boot(node: string): Promise<void> {
     await this.lab.boot(node);
-    for (const other of this.nodes) await this.waitUntilSeesAllNodes(other);
+    await waitUntilConnected(this.lab, this.nodes);
   }
 
   /**

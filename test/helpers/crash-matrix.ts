@@ -80,6 +80,8 @@ export async function runScenario(
   const { migration, cells } = scenario;
   await crashLab.ensureReady();
   await scenario.prepare?.();
+  // A reboot makes a node reuse PIDs, so older lines may concern other processes with the fixtures' PIDs.
+  const earlierLog = await crashLab.terminationLogLines();
   const directory = mkdtempSync(join(scratch, 'play-'));
   const order = new Map(MIGRATION_FAILPOINTS.map((failpoint, index) => [failpoint, index]));
   const reversed = [...cells].sort(
@@ -101,7 +103,7 @@ export async function runScenario(
   const observed = await Promise.all(
     paused.map(async (item) => [item.failpoint, await observe(crashLab, migration, item)] as const),
   );
-  const log = await crashLab.terminationLogLines();
+  const log = (await crashLab.terminationLogLines()).filter((line) => !earlierLog.includes(line));
   return new Map(
     observed.map(([failpoint, item]) => [
       failpoint,

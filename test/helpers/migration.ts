@@ -18,6 +18,14 @@ export { eventually, scratchDirectory };
  */
 export const PRINT_NODE = 'readlink /run/krg/node';
 
+/**
+ * Returns a shell command that waits until the process `pid`, by default the latest background job, has
+ * executed the program `comm`. Until then, the process is a copy of its parent or a wrapper such as setsid.
+ */
+export function untilExecuted(comm: string, pid: number | string = '$!'): string {
+  return `until grep -qx ${comm} /proc/${pid}/comm; do sleep 0.05; done`;
+}
+
 const MAX_ATTEMPTS = 3; // on a busy machine, an agent can miss its 2 s deadline for a reply
 
 /**

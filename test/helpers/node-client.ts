@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { connect } from '../../cli/standalone/client';
 import type { Deadlines, LocalAgent } from '../../cli/in-agent/agent-client';
 import type { ClusterChange__Output } from '../../proto';
+import { eventually } from './eventually';
 import type { Lab } from './lab';
+
+const CONNECT_TIMEOUT_MS = 30_000;
 
 /**
  * Connects to a node's agent through /proc/PID/root of the node's init process. The caller must close the
@@ -31,6 +34,26 @@ export async function callAgent<Reply>(
   } finally {
     agent.close();
   }
+}
+
+/**
+ * Waits until each of `nodes` lists the others as online and gets replies from them. After a boot, an agent
+ * restart or a partition, gossip and the connections for requests recover separately on every node.
+ */
+export async function waitUntilConnected(lab: Lab, nodes: readonly string[]): Promise<void> {
+  const findMissing = async (agent: LocalAgent): Promise<string[]> => {
+    const members = await agent.nodes();
+    const processes = await agent.listProcesses({ pids: [1], withReasons: false, node: 0 });
+    if (!members.ok || !processes.ok) return [...nodes];
+    const online = members.value.nodes.filter(({ state }) => state === 'online').map(({ name }) => name);
+    return nodes.filter((name) => !online.includes(name) || processes.value.unreachable.includes(name));
+  };
+  for (const node of nodes)
+    await eventually(
+      async () => ({ node, missing: await callAgent(lab, node, findMissing) }),
+      ({ missing }) => missing.length === 0,
+      CONNECT_TIMEOUT_MS,
+    );
 }
 
 /**

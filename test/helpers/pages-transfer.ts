@@ -260,8 +260,9 @@ export class Transfer {
     await this.target.run(`kill -${signal} ${this.pid}`);
   }
 
+  /** Returns whether the restored fixture still has its memory. Init may take a while to reap a zombie. */
   async isAlive(): Promise<boolean> {
-    return (await this.target.run(`test -d /proc/${this.pid} && echo yes`)) === 'yes';
+    return (await this.target.run(`test -e /proc/${this.pid}/exe && echo yes`)) === 'yes';
   }
 
   async waitForCompletion(): Promise<ServeStats & { isAbandoned: boolean }> {

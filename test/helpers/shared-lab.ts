@@ -4,6 +4,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Lab, startLab } from './lab';
+import { waitUntilConnected } from './node-client';
 
 /** State that scripts/jest/cluster-environment.cjs preserves across the test files of one Jest worker. */
 interface WorkerState {
@@ -75,7 +76,10 @@ async function cleanUp(lab: Lab): Promise<boolean> {
     const programs = processes.filter((line) => !SYSTEM_PROCESS.test(line));
     if (programs.length > 0)
       await lab.exec('n1', ['krgkill', '-KILL', ...programs.map((line) => line.trim().replace(/ .*/, ''))]);
-    else if (processes.length === SYSTEM_PROCESS_COUNT * NODES && (await isIdle(lab))) return true;
+    else if (processes.length === SYSTEM_PROCESS_COUNT * NODES && (await isIdle(lab))) {
+      await waitUntilConnected(lab, ['n1', 'n2', 'n3']);
+      return true;
+    }
   }
   return false;
 }

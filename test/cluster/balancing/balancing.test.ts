@@ -31,7 +31,11 @@ afterEach(async () => {
     60_000,
   );
 }, 120_000);
-afterAll(() => crashLab.stop(), 60_000);
+afterAll(async () => {
+  // The next test file inherits the lab.
+  await crashLab.shell('n1').run('krgadm scheduler set reservation-ms=default initial-backoff-ms=default');
+  await crashLab.stop();
+}, 60_000);
 
 /**
  * Enables load balancing on all nodes. A restarted agent reverts to its configured setting, and may not

@@ -47,11 +47,16 @@ const runRemotely = (command: string): Promise<string> =>
   );
 const listPlacement = async (pid: number): Promise<string> =>
   (await crashLab.shell('n1').run(`krgps --no-headers -o node,allow,deny -p ${pid}`)).replaceAll(/ +/g, ' ');
-const waitUntilOnNode = (pid: number, node: string): Promise<string> =>
-  eventually(
+
+/** Waits until a process has been evicted to `node`, and its migration has ended. */
+async function waitUntilOnNode(pid: number, node: string): Promise<void> {
+  await eventually(
     () => listPlacement(pid),
     (text) => text.startsWith(`${node} `),
   );
+  // A request for the same target waits for a migration in progress, and otherwise does nothing.
+  expect(await run('n1', `migrate ${pid} ${node}`)).toBe('[0]');
+}
 
 /**
  * Starts a command on n1 with the given krgrun options, and returns the PID once krgrun has executed the
@@ -112,8 +117,7 @@ test('refuses to launch a program when none of its allowed nodes is up', async (
   expect(await run('n1', 'krgrun --allow n3 echo began')).toMatch(
     /^krgrun: (no allowed node can accept the program now: the user allows only n3.*|.*n3.*)\n\[1\]$/,
   );
-  await crashLab.lab.boot('n3');
-  await crashLab.waitUntilSeesAllNodes('n1');
+  await crashLab.boot('n3');
 });
 
 test('keeps node sets across migration, fork and agent restart, and enforces them on manual migrations', async () => {

@@ -4,6 +4,7 @@
 import { eventually, locateProcess } from '../../helpers/migration';
 import { startLab, type Lab } from '../../helpers/lab';
 import { refusalTranscript } from '../../helpers/refusal-matchers';
+import { waitUntilConnected } from '../../helpers/node-client';
 
 let lab: Lab;
 beforeAll(async () => {
@@ -52,6 +53,8 @@ test('stops automatic migration with stay, explains that in krgadm why, and resu
   // A loop migrates only after it has used enough CPU time.
   await eventually(nodes, (found) => found.includes('n2'), 60_000);
   await run('n1', `kill -9 ${loops.join(' ')}`);
+  // The next test counts the remote processes.
+  await eventually(nodes, (found) => found.every((node) => node === ''));
 });
 
 test('brings remote processes home with bring, and sends guests away with expel, whose block survives a reboot', async () => {
@@ -69,6 +72,7 @@ test('brings remote processes home with bring, and sends guests away with expel,
   );
   await lab.kill('n2');
   await lab.boot('n2');
+  await waitUntilConnected(lab, ['n1', 'n2']);
   await eventually(
     () => stateOf('n2'),
     (state) => state === 'blocked',

@@ -104,8 +104,7 @@ test('does not automatically migrate a process whose file lock would keep it fro
 test('keeps scheduler settings across a power failure', async () => {
   await crashLab.shell('n1').run('krgadm scheduler set --node n3 policy=none migration-attempts=2 speed=1.5');
   await crashLab.lab.kill('n3');
-  await crashLab.lab.boot('n3');
-  await crashLab.waitUntilSeesAllNodes('n1');
+  await crashLab.boot('n3');
   expect(await run('n1', 'krgadm scheduler show --node n3')).toMatch(
     /\npolicy +none +balance [^]*\nspeed of n3 +1.50 +set manually\n[^]*\nmigration-attempts +2 +3 /,
   );
@@ -175,7 +174,6 @@ test('shows and sets scheduler settings on one or all nodes, rejects bad values,
   expect(await run('n1', 'krgadm scheduler set --node n2 policy=none speed=2.5')).toBe('[0]');
   const old = await crashLab.killAgent('n2');
   await crashLab.waitForAgentRestart('n2', old);
-  await crashLab.waitUntilSeesAllNodes('n1');
   const settings = JSON.parse(await crashLab.shell('n1').run('krgadm scheduler show --json')) as {
     nodes: { policy: string; speed: number; knobs: Record<string, { value: unknown; default: unknown }> }[];
   };

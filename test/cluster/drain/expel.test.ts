@@ -6,7 +6,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
 import type { Lab } from '../../helpers/lab';
-import { callAgent } from '../../helpers/node-client';
+import { callAgent, waitUntilConnected } from '../../helpers/node-client';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 
@@ -14,6 +14,7 @@ let lab: Lab;
 beforeAll(async () => {
   lab = await sharedLab();
 }, 60_000);
+beforeEach(() => waitUntilConnected(lab, ['n1', 'n2', 'n3']));
 afterAll(async () => {
   await lab.stop();
 });
@@ -204,6 +205,10 @@ test("finishes the current node's upgrade after the administrator's connection i
   const [, krgadm = ''] = await upgrading.waitForOutput(/^pid (\d+)$/m);
   await upgrading.waitForOutput(/^started$/m, 40_000);
   await lab.output('n1', ['kill', '-HUP', krgadm]);
+  await eventually(
+    () => lab.exec('n1', ['cat', '/var/log/krgadm.log']),
+    ({ stdout }) => stdout.includes('terminal disconnected'),
+  );
   await lab.output('n2', ['touch', '/run/go']);
   expect((await upgrading.result()).code).toBe(1);
   expect(await lab.output('n1', ['cat', '/var/log/krgadm.log'])).toMatch(

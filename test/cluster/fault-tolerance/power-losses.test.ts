@@ -17,6 +17,7 @@ import {
 } from '../../helpers/migration';
 import { mulberry32 } from '../../helpers/random';
 import { TestProcess } from '../../helpers/running';
+import { waitUntilConnected } from '../../helpers/node-client';
 
 const LONG = process.env['KRG_LONG'] !== undefined;
 const LOSSES = LONG ? { host: 30, home: 5 } : { host: 2, home: 1 };
@@ -167,7 +168,14 @@ interface ListedJob {
 const firstJob = async (): Promise<ListedJob | undefined> =>
   (JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as ListedJob[])[0];
 
+/** Counts the job's finished migrations in the log. A restart on another node is logged as a migration. */
+async function countMigrations({ pid }: Job): Promise<number> {
+  const log = await lab.output('n1', ['krgadm', 'log', String(pid)]);
+  return log.match(/ n1 migration /g)?.length ?? 0;
+}
+
 async function failRemoteNode(job: Job, monitor: SplitBrainMonitor): Promise<void> {
+  await waitUntilConnected(lab, ['n1', 'n2', 'n3']);
   if ((await locateProcess(lab, job.pid)) === 'n1') {
     await migrateTo(lab, job.pid, pick(['n2', 'n3']));
     const sinceMs = Date.now();
@@ -180,6 +188,7 @@ async function failRemoteNode(job: Job, monitor: SplitBrainMonitor): Promise<voi
   await pause(MAX_PAUSE_MS * random());
   const remoteNode = await locateProcess(lab, job.pid);
   const before = monitor.running;
+  const migrations = await countMigrations(job);
   const staysDead = LONG && random() < 0.1; // until the job's lease expires
   recordEvent(`${remoteNode} loses power${staysDead ? ' for long' : ''}`);
   await lab.kill(remoteNode);
@@ -190,6 +199,12 @@ async function failRemoteNode(job: Job, monitor: SplitBrainMonitor): Promise<voi
     90_000,
   );
   if (staysDead) await lab.boot(remoteNode);
+  // The monitor sees the new copy during the restore, while n1 still lists the job on the failed node.
+  await eventually(
+    () => countMigrations(job),
+    (count) => count > migrations,
+    60_000,
+  );
   const now = await eventually(
     () => locateProcess(lab, job.pid),
     (node) => node !== '',

@@ -2,6 +2,7 @@
 // job is checkpointed without migrating, and survives the failure of both the remote node and the home node.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
+import { waitUntilConnected } from '../../helpers/node-client';
 
 const COUNT = 400;
 let lab: Lab;
@@ -99,6 +100,7 @@ test('rolls files back correctly if the remote node fails while the home node is
   expect(after).toEqual(after.map((_number, index) => index + 1));
   await runInNode('krgkill -9 $(krgadm jobs --json | grep -oP \'"pid": *\\K\\d+\')');
   await lab.boot('n2');
+  await waitUntilConnected(lab, ['n1', 'n2']);
 }, 180_000);
 
 test('finishes a job correctly after its remote node and then its home node lose power', async () => {
@@ -131,6 +133,7 @@ test('finishes a job correctly after its remote node and then its home node lose
     60_000,
   );
   await lab.boot('n2');
+  await waitUntilConnected(lab, ['n1', 'n2']);
   await migrateTo(lab, pid, 'n2');
   await waitForCheckpointOn(2);
   await waitForIncrementalCheckpoint();
@@ -138,8 +141,8 @@ test('finishes a job correctly after its remote node and then its home node lose
   await lab.boot('n1');
   await runInNode('touch /srv/jobs/lost');
   await eventually(
-    () => runInNode('cat /srv/jobs/result'),
-    (text) => text !== '',
+    () => lab.exec('n1', ['cat', '/srv/jobs/result']),
+    ({ stdout }) => stdout.endsWith('\n'), // unbuffered Python writes a line field by field
     90_000,
   );
   expect(await runInNode('cat /srv/jobs/result')).toBe(`counted ${(COUNT * (COUNT + 1)) / 2} True`);

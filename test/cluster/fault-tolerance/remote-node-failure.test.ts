@@ -14,6 +14,7 @@ import {
 } from '../../helpers/migration';
 import { refusalText } from '../../helpers/refusal-matchers';
 import type { TestProcess } from '../../helpers/running';
+import { waitUntilConnected } from '../../helpers/node-client';
 
 // Echoes each input line and appends the line to three files: through an open descriptor, by reopening the
 // file, and through a child process. Prints the sum of the lines at the end.
@@ -101,11 +102,7 @@ test('finishes a job correctly when its remote nodes lose power at arbitrary tim
     expect([file, readFileSync(join(directory, file), 'utf8')]).toEqual([file, numbers]);
   expect(await lab.output('n1', ['krgps', '-o', 'args'])).not.toContain('sleep 1077');
   await lab.boot('n2');
-  // n1 learns that n2 is back slightly before its own calls to n2 succeed.
-  await eventually(
-    () => lab.exec('n1', ['krgrun', '--node', 'n2', 'true']),
-    ({ code }) => code === 0,
-  );
+  await waitUntilConnected(lab, ['n1', 'n2', 'n3']);
 }, 150_000);
 
 // Each of these file operations can succeed only once. Without a rollback, the restarted program would die on
@@ -165,6 +162,7 @@ test('rolls file names back to the checkpoint and replays the signals sent since
 async function rebootN3(): Promise<void> {
   await lab.kill('n3');
   await lab.boot('n3');
+  await waitUntilConnected(lab, ['n1', 'n3']);
 }
 
 // The node fails in the middle of a transaction: part of the change is already in the database file, and

@@ -3,10 +3,11 @@
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, pidOf, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
+import { waitUntilConnected } from '../../helpers/node-client';
 
 // After its loop, awk blocks until its input is closed, so awk outlasts even a slow restart of the agents.
 const SCRIPT =
-  'awk "BEGIN{for(i=0;i<150;i++){for(j=0;j<4e6;j++);print i};getline}" | md5sum; echo ${PIPESTATUS[@]}';
+  'awk "BEGIN{for(i=0;i<150;i++){for(j=0;j<1e6;j++);print i};getline}" | md5sum; echo ${PIPESTATUS[@]}';
 let lab: Lab;
 
 beforeAll(async () => {
@@ -25,10 +26,10 @@ async function killAgent(node: string): Promise<void> {
   const oldAgentPid = await agentPid(node);
   await lab.exec(node, ['kill', '-9', oldAgentPid]);
   await eventually(
-    async () => (await lab.exec(node, ['krgadm', 'nodes', 'status'])).stdout,
-    (text) => text.split('online').length === 4,
+    () => agentPid(node),
+    (pid) => pid !== '' && pid !== oldAgentPid,
   );
-  expect(await agentPid(node)).not.toBe(oldAgentPid);
+  await waitUntilConnected(lab, ['n1', 'n2', 'n3']);
 }
 
 test('keeps a migrated pipeline running when the agents on its home and remote nodes are killed', async () => {

@@ -10,12 +10,16 @@ import {
   locateProcess,
 } from '../../helpers/migration';
 import { refusalStderr } from '../../helpers/refusal-matchers';
+import { waitUntilConnected } from '../../helpers/node-client';
 
 let lab: Lab;
 
 beforeAll(async () => {
   lab = await startLab({ nodes: 2, balance: false });
 });
+
+// The tests restart agents and reboot nodes.
+beforeEach(() => waitUntilConnected(lab, ['n1', 'n2']));
 
 afterAll(async () => {
   await lab.stop();
@@ -33,7 +37,9 @@ async function findLeftovers(node: string): Promise<string> {
 test('refuses a process with a node-local file, names the file, and leaves nothing on either node', async () => {
   const script =
     'exec 5>/run/only-here; for i in $(seq 40); do awk "BEGIN{for(j=0;j<1e6;j++);}"; echo $i; sleep 0.05; done; until [ -e /run/seen ]; do sleep 0.1; done; exec sleep 1.5';
-  const running = lab.exec('n1', ['bash', '-c', `bash -c '${script}' & wait $!; echo status $?`]);
+  const running = lab.spawn('n1', ['bash', '-c', `bash -c '${script}' & wait $!; echo status $?`], {
+    stdin: '',
+  });
   const pid = Number(
     await eventually(
       async () => (await lab.exec('n1', ['pgrep', '-f', '^bash -c exec 5'])).stdout.trim(),
@@ -49,7 +55,7 @@ test('refuses a process with a node-local file, names the file, and leaves nothi
   expect(refused.stderr).toMatch(refusalStderr('migrate', 'file-node-local', 'open file /run/only-here'));
   expect(await locateProcess(lab, pid)).toBe('n1');
   await lab.output('n1', ['touch', '/run/seen']);
-  expect((await running).stdout).toBe(
+  expect((await running.result()).stdout).toBe(
     `${Array.from({ length: 40 }, (_unused, index) => `${index + 1}\n`).join('')}status 0\n`,
   );
   for (const node of ['n1', 'n2'])
@@ -97,11 +103,11 @@ for i in 1 2 3 4; do (migrate $pid n2; echo $?) & all="$all $!"; done; wait $all
 });
 
 test('reports the child as killed to its parent when the remote node loses power and reboots', async () => {
-  const running = lab.exec('n1', ['bash', '-c', 'sleep 4321 & wait $!; echo status $?']);
+  const running = lab.spawn('n1', ['bash', '-c', 'sleep 4321 & wait $!; echo status $?'], { stdin: '' });
   await migrateTo(lab, await pidOf(lab, 'sleep'), 'n2');
   await lab.kill('n2');
   await lab.boot('n2');
-  expect((await running).stdout).toBe('status 137\n');
+  expect((await running.result()).stdout).toBe('status 137\n');
   expect((await lab.exec('n1', ['krgadm', 'log'])).stdout).toMatch(/was lost on n2/);
   await eventually(
     () => findLeftovers('n1'),
@@ -110,7 +116,7 @@ test('reports the child as killed to its parent when the remote node loses power
 });
 
 test('kills the guests of a home node that loses power and reboots', async () => {
-  const running = lab.exec('n1', ['sh', '-c', 'sleep 4321; true']);
+  const running = lab.spawn('n1', ['sh', '-c', 'sleep 4321; true'], { stdin: '' });
   await migrateTo(lab, await pidOf(lab, 'sleep'), 'n2');
   await lab.kill('n1');
   await lab.boot('n1');
@@ -121,14 +127,16 @@ test('kills the guests of a home node that loses power and reboots', async () =>
   expect((await lab.exec('n2', ['krgadm', 'log'])).stdout).toMatch(
     /home node n1 no longer has a record of the process/,
   );
-  await running;
+  await running.result();
 });
 
 test('leaves nothing on the target when a migration is aborted while its images arrive', async () => {
   const crashLab = new CrashLab();
   try {
     await crashLab.ensureReady();
-    const running = crashLab.lab.exec('n1', ['bash', '-c', 'sleep 4322 & wait $!; echo status $?']);
+    const running = crashLab.lab.spawn('n1', ['bash', '-c', 'sleep 4322 & wait $!; echo status $?'], {
+      stdin: '',
+    });
     const pid = await pidOf(crashLab.lab, 'sleep');
     crashLab.arm('n2', 'target-arrived');
     const migration = crashLab.lab.exec('n1', ['migrate', String(pid), 'n2']);
@@ -145,7 +153,7 @@ test('leaves nothing on the target when a migration is aborted while its images 
     await migration;
     expect(await crashLab.findLeftovers()).toBe('');
     await crashLab.lab.exec('n1', ['kill', String(pid)]);
-    expect((await running).stdout).toBe('status 143\n');
+    expect((await running.result()).stdout).toBe('status 143\n');
   } finally {
     await crashLab.stop();
   }
@@ -156,7 +164,9 @@ test('kills a CRIU that hangs after the restored process is killed, and resumes 
   const scratch = scratchDirectory();
   try {
     await crashLab.ensureReady();
-    const running = crashLab.lab.exec('n1', ['bash', '-c', 'sleep 4323 & wait $!; echo status $?']);
+    const running = crashLab.lab.spawn('n1', ['bash', '-c', 'sleep 4323 & wait $!; echo status $?'], {
+      stdin: '',
+    });
     const pid = await pidOf(crashLab.lab, 'sleep');
     crashLab.arm(
       'n2',
@@ -172,7 +182,7 @@ test('kills a CRIU that hangs after the restored process is killed, and resumes 
       (found) => found === '',
     );
     await crashLab.lab.exec('n1', ['kill', String(pid)]);
-    expect((await running).stdout).toBe('status 143\n');
+    expect((await running.result()).stdout).toBe('status 143\n');
   } finally {
     await crashLab.stop();
     scratch.remove();

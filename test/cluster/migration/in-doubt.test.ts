@@ -7,12 +7,17 @@ import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, pidOf, PRINT_NODE, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalStderr } from '../../helpers/refusal-matchers';
+import { waitUntilConnected } from '../../helpers/node-client';
 
+const NODES = ['n1', 'n2', 'n3'];
 let lab: Lab;
 
 beforeAll(async () => {
   lab = await sharedLab();
 });
+
+// The tests partition the network and crash agents.
+beforeEach(() => waitUntilConnected(lab, NODES));
 
 afterAll(async () => {
   await lab.stop();
@@ -166,6 +171,7 @@ test('tells krgrun the outcome of its own migration when the agent crashes midwa
     stdout: '',
     stderr: expect.stringMatching(refusalStderr('krgrun', 'launch-interrupted', 'n1')) as string,
   });
+  await waitUntilConnected(lab, NODES);
   writeFileSync(failpoint('n1', 'home-committed'), 'exit');
   const second = await eventually(
     () => agentPid('n1'),
