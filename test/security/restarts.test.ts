@@ -95,8 +95,9 @@ test.each(['checkpoint --kill PID', 'migrate PID n2'])(
 );
 
 test("a checkpoint neither shares memory with nor replaces that of root's earlier process with that PID", async () => {
-  // Without address randomization, both programs have equal pages at equal addresses.
-  const program = `setarch -R python3 -c 'import os, time; data = b"x" * (10 << 20); print(os.getpid(), flush=True); time.sleep(1000)'`;
+  // Without address randomization, both programs have equal pages at equal addresses. The data is
+  // incompressible, because a checkpoint is incremental only if the changes are small compared with its base.
+  const program = `setarch -R python3 -c 'import os, random, time; data = random.Random(1).randbytes(24 << 20); print(os.getpid(), flush=True); time.sleep(1000)'`;
   const victim = lab.spawn('n1', ['bash', '-c', `exec ${program}`], { stdin: '', cwd: '/' });
   const [, pid = ''] = await victim.waitForOutput(/^(\d+)$/m);
   await lab.output('n1', ['checkpoint', '--kill', pid]);

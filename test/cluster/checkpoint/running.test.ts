@@ -48,9 +48,11 @@ async function waitForChecks(logFile: string): Promise<string[]> {
   return lines.slice(before, before + CHECK_COUNT);
 }
 
-async function start(name: string, pauseMs = 5): Promise<{ pid: number; logFile: string }> {
+async function start(name: string, pauseMs = 5, hotMib = MIB): Promise<{ pid: number; logFile: string }> {
   const logFile = join(scratch.path, name);
-  const pid = await shell.run(`setsid ${fixture} ${logFile} ${MIB} ${pauseMs} >/dev/null & echo $!`);
+  const pid = await shell.run(
+    `setsid ${fixture} ${logFile} ${MIB} ${pauseMs} ${hotMib} >/dev/null & echo $!`,
+  );
   await waitForChecks(logFile);
   return { pid: Number(pid), logFile };
 }
@@ -82,7 +84,8 @@ test('restores all memory of a continuously writing program, except for MADV_WIP
 }, 120_000);
 
 test('hard-links unchanged memory to the previous checkpoint, which can still be removed', async () => {
-  const { pid, logFile } = await start('seldom', 100);
+  // Most of the memory never changes, however long a checkpoint takes. Otherwise each checkpoint could be full.
+  const { pid, logFile } = await start('seldom', 100, 2);
   const checkpointDirectory = `/run/krg/lib/checkpoints/${pid}`;
   for (let version = 1; version <= 3; version++) await lab.output('n1', ['checkpoint', '-q', String(pid)]);
   expect(await shell.run(`stat -c %h ${checkpointDirectory}/v2/1/pages-*`)).toMatch(/^[23]$/);

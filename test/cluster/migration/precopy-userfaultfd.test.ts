@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
 
-// The test program's memory size and its pause between writes are chosen so that even a busy machine copies
-// the memory faster than the program dirties the memory.
+// The program writes to less than half of its memory, so that pre-copy pays off however slow the rounds are.
 const MIB = '96';
+const HOT_MIB = 32;
 const PAUSE_MS = 100;
 const CHECK_COUNT = 3;
 let lab: Lab;
@@ -25,9 +25,13 @@ afterAll(async () => {
 test('migrates a continuously writing program to another node and back with all its memory intact', async () => {
   const logFile = join(scratch.path, 'notes');
   const fixture = compileFixture('whole', scratch.path);
-  const run = lab.spawn('n1', ['sh', '-c', `echo $$; exec ${fixture} ${logFile} ${MIB} ${PAUSE_MS}`], {
-    stdin: '',
-  });
+  const run = lab.spawn(
+    'n1',
+    ['sh', '-c', `echo $$; exec ${fixture} ${logFile} ${MIB} ${PAUSE_MS} ${HOT_MIB}`],
+    {
+      stdin: '',
+    },
+  );
   const pid = (await run.waitForOutput(/^(\d+)$/m))[1] ?? '';
   const waitForChecks = async (): Promise<string[]> => {
     const before = readFileOrEmpty(logFile).split('\n').length - 1;
