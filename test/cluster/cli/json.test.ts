@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
 import { sharedLab } from '../../helpers/shared-lab';
+import { untilExecuted } from '../../helpers/migration';
 
 const ROOT = join(__dirname, '../../..');
 const DOCUMENTATION = readFileSync(join(ROOT, 'docs/reference/json.md'), 'utf8');
@@ -14,11 +15,14 @@ let pid: number;
 
 beforeAll(async () => {
   lab = await sharedLab();
-  pid = Number(
-    await lab.output('n1', ['sh', '-c', 'setsid sleep 4321 </dev/null >/dev/null 2>&1 & echo $!']),
-  );
+  pid = await startSleep(4321);
 });
 afterAll(() => lab.stop());
+
+async function startSleep(seconds: number): Promise<number> {
+  const script = `setsid sleep ${seconds} </dev/null >/dev/null 2>&1 & ${untilExecuted('sleep')}; echo $!`;
+  return Number(await lab.output('n1', ['sh', '-c', script]));
+}
 
 // The keys below `knobs` are the names of the scheduler's settings.
 function keysOf(value: unknown): string[] {
@@ -64,7 +68,8 @@ test('reports a migration, and lists the migrated process with every process too
   ]);
   expect(await json('krgpgrep -f "^sleep 4321"')).toMatchObject([sleep]);
   expect(await json(`krgpstree ${pid}`)).toMatchObject([{ ...sleep, children: [] }]);
-  expect(await json('sleep 100 >/dev/null 2>&1 & trap "kill $!" EXIT; krgpstree $$')).toMatchObject([
+  const withChild = `sleep 100 >/dev/null 2>&1 & trap "kill $!" EXIT; ${untilExecuted('sleep')}`;
+  expect(await json(`${withChild}; krgpstree $$`)).toMatchObject([
     { comm: 'bash', children: including({ comm: 'sleep' }) },
   ]);
   for (const command of ['krgps', 'mps', 'krgtop', 'mtop'])
@@ -117,11 +122,9 @@ test.each([
 
 test('reports a new checkpoint, and lists it', async () => {
   const directory = '--dir /run/json-checkpoints';
-  const local = (
-    await lab.output('n1', ['sh', '-c', 'setsid sleep 100 </dev/null >/dev/null 2>&1 & echo $!'])
-  ).trim();
+  const local = await startSleep(100);
   const checkpoint = {
-    pid: Number(local),
+    pid: local,
     version: 1,
     command: 'sleep 100',
     timeMs: NUMBER,

@@ -120,9 +120,11 @@ test('names an unresponsive node on stderr instead of hanging', async () => {
 });
 
 test('reports an error when the agent dies before replying to a command', async () => {
-  // krgwait sends its request right after connecting, so the script waits for the socket and one more second.
+  // krgwait sends its request right after connecting, so the script waits for the socket, for one more
+  // second, and until krgwait has nothing left to do.
   const done = await shell(
     `sleep 60 & krgwait $! & waiting=$!; until ls -l /proc/$waiting/fd | grep -q socket:; do sleep 0.1; done; sleep 1
+    until grep -q '^State:.S' /proc/$waiting/status; do sleep 0.1; done
     kill -9 $(pgrep -f '^krgd '); wait $waiting; echo $?`,
   );
   expect(done).toMatchObject({

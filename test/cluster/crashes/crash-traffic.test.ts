@@ -27,7 +27,7 @@ test(
         'bash',
         '-c',
         // The script polls for the file "sent", because bash does not wait for tee's process substitution.
-        `(until [ -e ${scratch.path}/go ]; do sleep 0.05; done; exec head -c ${MEGABYTES}M /dev/urandom) | tee >(md5sum >${scratch.path}/sent) | cat | md5sum; echo \${PIPESTATUS[@]}; until [ -s ${scratch.path}/sent ]; do sleep 0.05; done; cat ${scratch.path}/sent`,
+        `(until [ -e ${scratch.path}/go ]; do sleep 0.05; done; head -c ${MEGABYTES}M /dev/urandom; until [ -e ${scratch.path}/enough ]; do head -c 1M /dev/urandom; done) | tee >(md5sum >${scratch.path}/sent) | cat | md5sum; echo \${PIPESTATUS[@]}; until [ -s ${scratch.path}/sent ]; do sleep 0.05; done; cat ${scratch.path}/sent`,
       ],
       { timeoutMs: TRAFFIC_TIMEOUT_MS },
     );
@@ -41,6 +41,8 @@ test(
     for (let isDone = false; !isDone; kills++) {
       const node = crashLab.nodes[Math.floor(random() * crashLab.nodes.length)] ?? 'n1';
       await crashLab.waitForAgentRestart(node, await crashLab.killAgent(node));
+      // The data flows for at least three kills, however fast the transfer is.
+      if (kills === 2) writeFileSync(`${scratch.path}/enough`, '');
       isDone = await Promise.race([
         ended,
         new Promise<boolean>((resolve) => setTimeout(() => resolve(false), random() * 500)),

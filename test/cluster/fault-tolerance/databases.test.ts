@@ -88,12 +88,15 @@ const JOBS = [
   { name: 'later', user: 'bob', node: 'n1', program: 'counter.py', file: 'later' },
 ] as const;
 
-const waitForFile = (name: string): Promise<string> =>
-  eventually(
-    () => runInNode(`cat /srv/jobs/${name} 2> /dev/null || :`),
-    (text) => text !== '',
+/** Waits for a complete line in a file, and returns the line. Unbuffered Python writes field by field. */
+async function waitForFile(name: string): Promise<string> {
+  const { stdout } = await eventually(
+    () => lab.exec('n1', ['cat', `/srv/jobs/${name}`], { cwd: '/' }),
+    (result) => result.stdout.endsWith('\n'),
     TIMEOUT_MS,
   );
+  return stdout.slice(0, -1);
+}
 
 /**
  * Waits for the agent's log line that has `phrase` after the job's PID and name, and returns the line from

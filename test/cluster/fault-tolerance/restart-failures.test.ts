@@ -28,14 +28,19 @@ async function waitForJob(
   return eventually(find, predicate, 60_000);
 }
 
+function checkpointsDirectory(pid: number): string {
+  const jobs = `/run/krglab-${lab.name}/n1/kept/krg/jobs`;
+  return `${jobs}/${readdirSync(jobs).find((name) => name.endsWith(`.${pid}`)) ?? ''}/${pid}`;
+}
+
+function lastVersion(pid: number): number {
+  const names = readdirSync(checkpointsDirectory(pid));
+  return Math.max(...names.map((name) => Number(/^v(\d+)$/.exec(name)?.[1] ?? 0)));
+}
+
 /** Flips one bit in the memory image of the job's latest checkpoint, as a disk may do in a power loss. */
 function corruptLastCheckpoint(pid: number): void {
-  const jobs = `/run/krglab-${lab.name}/n1/kept/krg/jobs`;
-  const jobDirectory = `${jobs}/${readdirSync(jobs).find((name) => name.endsWith(`.${pid}`)) ?? ''}/${pid}`;
-  const last = Math.max(
-    ...readdirSync(jobDirectory).flatMap((name) => Number(/^v(\d+)$/.exec(name)?.[1] ?? [])),
-  );
-  const file = `${jobDirectory}/v${last}/pages-1.img`;
+  const file = `${checkpointsDirectory(pid)}/v${lastVersion(pid)}/pages-1.img`;
   writeSync(openSync(file, 'r+'), Buffer.of((readFileSync(file)[0] ?? 0) ^ 1), 0, 1, 0);
 }
 
@@ -103,10 +108,10 @@ test('restarts other jobs while one restore hangs, and restarts that job once ev
 
 test('restarts a job a second time, from the previous checkpoint if the latest is corrupt', async () => {
   const { pid = 0 } = (await waitForJob(ANNA, (job) => job?.state === 'running')) ?? {};
-  const startedMs = Date.now();
+  const first = lastVersion(pid);
   await eventually(
-    () => waitForJob(ANNA, () => true),
-    (job) => (job?.checkpointAgeMs ?? 0) > 0 && Date.now() - startedMs > 5000, // time for two checkpoints
+    () => Promise.resolve(lastVersion(pid)),
+    (version) => version >= first + 2,
     60_000,
   );
   await lab.kill('n1');

@@ -87,7 +87,9 @@ test('restores ports and resets connections after the remote node fails', async 
 test('restores ports and resets connections after a checkpoint and restart on the home node', async () => {
   await runInNode('(python3 server.py 8078 9078 here > /dev/null 2>&1 & echo $! > pid)');
   await waitForContents('here', 'ready');
-  await runInNode('checkpoint --kill $(cat pid); (restart $(cat pid) > restarted 2>&1 &)');
+  // The PID is free only when init has reaped the server.
+  await runInNode('checkpoint --kill $(cat pid); while [ -e /proc/$(cat pid) ]; do sleep 0.05; done');
+  await runInNode('(restart $(cat pid) > restarted 2>&1 &)');
   await waitForContents('here', 'Connection reset by peer');
   expect(await runInNode('python3 ask.py 8078 9078; kill $(cat pid)')).toBe('here heard you');
 }, 60_000);

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { eventually, locateProcess } from '../../helpers/migration';
+import { eventually, locateProcess, untilExecuted } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
 import { withTun } from '../../helpers/tun';
@@ -166,9 +166,13 @@ except ConnectionResetError: print('evicted', flush=True)`;
 
 withFirewall('names the nodes, the port and the cause if a data connection is blocked', async () => {
   const migrateSleep = (target: string, prefix = '') =>
-    lab.exec('n1', ['sh', '-c', `${prefix} sleep 100 <&- >&- 2>&- & sleep 0.3; migrate $! ${target}`], {
-      cwd: '/',
-    });
+    lab.exec(
+      'n1',
+      ['sh', '-c', `${prefix} sleep 100 <&- >&- 2>&- & ${untilExecuted('sleep')}; migrate $! ${target}`],
+      {
+        cwd: '/',
+      },
+    );
   expect((await migrateSleep('n3')).code).toBe(0); // so that the agents and the file server are connected
   await Promise.all([block('n2', '10.77.0.1'), block('n1', '10.77.0.3')]);
   // New groups make n2 connect to a new file server.

@@ -148,12 +148,7 @@ test('keeps a node alive when only its link to one other node is partitioned', a
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
   expect(states).not.toContain('dead');
-  expect([
-    await stateOf('n1', 'n2'),
-    await stateOf('n2', 'n1'),
-    await stateOf('n3', 'n1'),
-    await stateOf('n3', 'n2'),
-  ]).toEqual(['online', 'online', 'online', 'online']);
+  await waitUntilAllOnline(); // while the partition lasts
   await lab.heal();
   await waitUntilAllOnline();
 });

@@ -44,7 +44,8 @@ test('logs a migration under one ID on the home node, the source and the target'
   const pid = Number((await sleeper.waitForOutput(/^(\d+)\n/))[1]);
   await migrateTo(lab, pid, 'n2');
   await migrateTo(lab, pid, 'n3'); // n1 is the home node, n2 the source, n3 the target
-  const [first, second] = (await entriesOf(String(pid))).filter(({ kind }) => kind === 'migration');
+  // Older entries may concern an earlier process with this PID, because the lab is shared.
+  const [first, second] = (await entriesOf(String(pid))).filter(({ kind }) => kind === 'migration').slice(-2);
   expect([first?.pid, second?.pid, first?.id === second?.id]).toEqual([pid, pid, false]);
   const id = second?.id ?? '';
   expect(id).toMatch(/^m[0-9a-z]+$/);

@@ -49,10 +49,10 @@ threads = [threading.Thread(target=work, args=(k,)) for k in range(8)]
 [t.join() for t in threads]
 print(sums)
 raise SystemExit(3)`;
-  const running = lab.exec('n1', ['/usr/bin/python3', '-c', program]);
+  const running = lab.spawn('n1', ['/usr/bin/python3', '-c', program], { stdin: '' });
   await migrateBackAndForth(await pidOf(lab, 'python3'));
   writeFileSync(stopFile, '');
-  expect(await running).toMatchObject({ code: 3, stdout: `[${Array(8).fill(79800).join(', ')}]\n` });
+  expect(await running.result()).toMatchObject({ code: 3, stdout: `[${Array(8).fill(79800).join(', ')}]\n` });
 });
 
 test('migrates Node.js with a timer loop, or refuses if Node.js uses io_uring', async () => {
@@ -89,9 +89,10 @@ test('migrates Node.js with a timer loop, or refuses if Node.js uses io_uring', 
 });
 
 test('migrates a shell script together with its children', async () => {
-  const script = `echo $$ > ${scratch.path}/pid; for i in 1 2 3; do awk "BEGIN{for(j=0;j<8e7;j++);print $i}"; done; (sleep 0.5; echo child) & wait; echo end`;
-  const running = lab.exec('n1', ['bash', '-c', `bash -c '${script}' | cat; echo \${PIPESTATUS[@]}`], {
-    timeoutMs: 80_000,
+  const go = `${scratch.path}/migrated`;
+  const script = `echo $$ > ${scratch.path}/pid; for i in 1 2 3; do sh -c "until [ -e ${go} ]; do sleep 0.1; done; echo $i"; done; (sleep 0.5; echo child) & wait; echo end`;
+  const running = lab.spawn('n1', ['bash', '-c', `bash -c '${script}' | cat; echo \${PIPESTATUS[@]}`], {
+    stdin: '',
   });
   const pid = Number(
     await eventually(
@@ -101,16 +102,21 @@ test('migrates a shell script together with its children', async () => {
   );
   await migrateTo(lab, pid, 'n2');
   expect(await locateProcess(lab, pid)).toBe('n2');
-  expect((await running).stdout).toBe('1\n2\n3\nchild\nend\n0 0\n');
+  writeFileSync(go, '');
+  expect((await running.result()).stdout).toBe('1\n2\n3\nchild\nend\n0 0\n');
 });
 
 test("gives a child forked on a remote node a PID from that node's range", async () => {
   const go = `${scratch.path}/go`;
-  const running = lab.exec('n1', [
-    'bash',
-    '-c',
-    `bash -c 'echo $$ > ${scratch.path}/parent; while [ ! -e ${go} ]; do :; done; sh -c "echo \\$\\$"; true' | cat`,
-  ]);
+  const running = lab.spawn(
+    'n1',
+    [
+      'bash',
+      '-c',
+      `bash -c 'echo $$ > ${scratch.path}/parent; while [ ! -e ${go} ]; do :; done; sh -c "echo \\$\\$"; true' | cat`,
+    ],
+    { stdin: '' },
+  );
   const pid = Number(
     await eventually(
       () => Promise.resolve(readFileOrEmpty(`${scratch.path}/parent`)),
@@ -119,7 +125,7 @@ test("gives a child forked on a remote node a PID from that node's range", async
   );
   await migrateTo(lab, pid, 'n2');
   await lab.exec('n1', ['touch', go]);
-  const child = Number((await running).stdout);
+  const child = Number((await running.result()).stdout);
   expect(child >> 16).toBe(2);
   expect(child & 0xffff).toBeGreaterThanOrEqual(0x8000);
 });
@@ -138,20 +144,26 @@ test('migrates a script with short-lived children at any moment', async () => {
 test('neither repeats nor skips a count across migrations, and forwards SIGTERM from the home node', async () => {
   const fixture = compileFixture('counter', scratch.path);
   const file = `${scratch.path}/count`;
-  const running = lab.exec('n1', [
-    'bash',
-    '-c',
-    `${fixture} ${file} & echo $! > ${scratch.path}/fixture-pid; wait $!; echo status $?`,
-  ]);
+  const running = lab.spawn(
+    'n1',
+    ['bash', '-c', `${fixture} ${file} & echo $! > ${scratch.path}/fixture-pid; wait $!; echo status $?`],
+    { stdin: '' },
+  );
   const pid = Number(
     await eventually(
       () => Promise.resolve(readFileOrEmpty(`${scratch.path}/fixture-pid`)),
       (text) => text.endsWith('\n'),
     ),
   );
-  for (const node of ['n2', 'n1', 'n2', 'n1', 'n2']) await migrateTo(lab, pid, node);
+  for (const node of ['n2', 'n1', 'n2', 'n1', 'n2']) {
+    await migrateTo(lab, pid, node);
+    await eventually(
+      () => Promise.resolve(readFileOrEmpty(file).slice(-20)),
+      (end) => end.endsWith(` ${node}\n`),
+    );
+  }
   await lab.exec('n1', ['kill', String(pid)]);
-  const { stdout } = await running;
+  const { stdout } = await running.result();
   const lines = readFileSync(file, 'utf8').trim().split('\n');
   expect(lines.map((line) => Number(line.split(' ')[0]))).toEqual(lines.map((_line, index) => index + 1));
   expect(new Set(lines.map((line) => line.split(' ')[1]))).toEqual(new Set(['n1', 'n2']));
@@ -160,10 +172,10 @@ test('neither repeats nor skips a count across migrations, and forwards SIGTERM 
 
 test('migrates a program that spends most of its time between vfork and exec', async () => {
   const stop = `${scratch.path}/vforked`;
-  const running = lab.exec('n1', [compileFixture('vforks', scratch.path), stop]);
+  const running = lab.spawn('n1', [compileFixture('vforks', scratch.path), stop], { stdin: '' });
   await migrateBackAndForth(await pidOf(lab, 'vforks'));
   writeFileSync(stop, '');
-  expect(await running).toMatchObject({ code: 0, stdout: 'every child ran\n' });
+  expect(await running.result()).toMatchObject({ code: 0, stdout: 'every child ran\n' });
 });
 
 test('migrates a program that continuously writes to a shared file mapping', async () => {
@@ -180,10 +192,10 @@ while not os.path.exists("${stop}"):
     memory[0:8] = struct.pack("q", count)
     time.sleep(0.0005)
 print(count == struct.unpack("q", open("${file}", "rb").read(8))[0])`;
-  const running = lab.exec('n1', ['/usr/bin/python3', '-c', program]);
+  const running = lab.spawn('n1', ['/usr/bin/python3', '-c', program], { stdin: '' });
   await migrateBackAndForth(await pidOf(lab, 'python3'));
   writeFileSync(stop, '');
-  expect(await running).toMatchObject({ code: 0, stdout: 'True\n' });
+  expect(await running.result()).toMatchObject({ code: 0, stdout: 'True\n' });
 });
 
 test('refuses to migrate a program that stays in vfork, and leaves the program running', async () => {

@@ -2,7 +2,13 @@
 // which would prevent migration, and --lock keeps a program on its node.
 import { chmodSync, rmSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { compileFixture, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
+import {
+  compileFixture,
+  migrateTo,
+  scratchDirectory,
+  locateProcess,
+  untilExecuted,
+} from '../../helpers/migration';
 import { killFixture, refusalOf, startFixture } from '../../helpers/refusals';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
@@ -64,6 +70,7 @@ agent.close()
 print('ready', os.getpid(), flush=True)
 os.execvp('sleep', ['sleep', '600'])`;
   const impostor = await startFixture(lab, [...AS_USER, 'python3', '-c', script]);
+  await lab.output('n1', ['sh', '-c', untilExecuted('sleep', impostor.pid)]);
   expect(await refusalOf(lab, impostor.pid)).toMatch(refusalText('seccomp-filter', impostor.pid));
   await killFixture(lab, impostor);
 });

@@ -29,13 +29,16 @@ interface Case {
 const withOrphan = (make: string, keep: string, drop: string): string => `exec python3 -c "
 import os, pty, socket, time
 ${make}
+closed, closing = os.pipe()
 if os.fork() == 0:
     if os.fork() == 0:
         for fd in (0, 1, 2): os.close(fd)
         ${keep}
+        os.close(closed), os.close(closing)
         time.sleep(30)
     os._exit(0)
 os.wait()
+os.close(closing), os.read(closed, 1), os.close(closed) # waits for the orphan to close its descriptors
 ${drop}
 print('ready', flush=True)
 time.sleep(60)"`;
