@@ -96,7 +96,7 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'NodeFacts.bootId': maxLength(16),
   'NodeFacts.mac': maxLength(6),
   'NodeFacts.agentVersion': identifier,
-  'NodeFacts.cpuFeatures': identifier,
+  'NodeFacts.cpuFeatures': matches(/^\w{0,24}$/, 'a valid CPU feature'),
   'MemberRumor.bootId': maxLength(16),
   'StealRequest.speed': speed,
   'ReserveReply.refusalKind': identifier,
@@ -129,7 +129,7 @@ export const LIST_LENGTHS: Readonly<Record<string, number | undefined>> = {
   'GossipMessage.swim': FEW_PER_NODE,
   'SwimPacket.rumors': FEW_PER_NODE,
   'LoadWindow.reports': FEW_PER_NODE,
-  'NodeFacts.cpuFeatures': 1024,
+  'NodeFacts.cpuFeatures': 256, // the lists of all nodes must fit into one gossip message
   'ReserveReply.updates': FEW_PER_NODE,
   'Roster.certificates': MAX_NODE,
   'Roster.removals': MAX_NODE,

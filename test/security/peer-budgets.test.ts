@@ -194,3 +194,16 @@ test.each([
     });
   },
 );
+
+test("accepts only so many CPU features from a node that a trusted node can pass on all nodes' lists", () => {
+  const gossip = (nodes: number, count: number, length: number, sender: Sender): object => {
+    const cpuFeatures = new Array<string>(count).fill('x'.repeat(length));
+    const facts = new Array<object>(nodes).fill({ node: 255, agentVersion: 'x'.repeat(128), cpuFeatures });
+    const bytes = packageDefinition['krg.Peer']?.['Gossip']?.responseSerialize({ facts }) ?? Buffer.alloc(0);
+    return decodeMessage('/krg.Peer/Gossip', 'response', bytes, sender);
+  };
+  const untrusted = { id: 16, isUntrusted: true } as const;
+  expect(gossip(1, 257, 24, untrusted)).toHaveProperty('problem');
+  expect(gossip(1, 256, 25, untrusted)).toHaveProperty('problem');
+  expect(Object.keys(gossip(255, 256, 24, { id: 17 }))).toEqual(['message']);
+});

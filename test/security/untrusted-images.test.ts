@@ -6,7 +6,7 @@ import { guestRange } from '../../proto/pid';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { HostileAgent } from '../helpers/hostile-agent';
 import { startLab, type Lab } from '../helpers/lab';
-import { migrateTo, tryMigrate } from '../helpers/migration';
+import { eventually, migrateTo, tryMigrate } from '../helpers/migration';
 import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
 
@@ -177,6 +177,20 @@ test('copies no file into a checkpoint through a path that leaves the exports', 
     return description;
   }`);
   expect(await checkpointError()).toContain('/srv/work/../private is listed as open for writing');
+});
+
+test("sets none of the home node's capacity aside for the node", async () => {
+  const demand = 10_000;
+  const reserve = (id: number): Promise<string> =>
+    hostile
+      .call(1, 'Reserve', { from: 2, id, purpose: 'move', pid, demand, limitRunnable: demand / 2 })
+      .then(JSON.stringify);
+  // The home node refuses until it has sampled its own load.
+  await eventually(
+    () => reserve(1),
+    (reply) => reply.includes('"granted":true'),
+  );
+  expect(await reserve(2)).toContain('"granted":true');
 });
 
 describe('a call that the node keeps open', () => {

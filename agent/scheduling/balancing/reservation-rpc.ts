@@ -89,7 +89,7 @@ export class ReservationRpc {
       journal.add('decision', `${peers.self.name} requested work from ${peers.name(to)} and receives ${pid}`);
   }
 
-  /** Handles a peer's `Reserve` request. Granted capacity is reserved immediately. */
+  /** Handles a peer's `Reserve` request. Granted capacity is reserved immediately, except for an untrusted node. */
   handleReserve({
     from,
     id,
@@ -101,6 +101,7 @@ export class ReservationRpc {
   }: ReserveRequest__Output): ReserveReply {
     const decisions = this.step({
       kind: 'reserve-request',
+      isUntrusted: this.agent.peers.nodes.some((node) => node.id === from && node.isUntrusted === true),
       from,
       id,
       purpose: purpose === 'launch' ? 'launch' : 'move',
