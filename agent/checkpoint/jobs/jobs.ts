@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseDuration } from '../../../cli/format/time';
 import { hasCapability } from '../../../proto/capabilities';
-import type { Job as ShownJob, JobList } from '../../../proto';
-import { formatRefusal, refusal, RefusalError, type Refusal } from '../../../proto/errors';
+import type { Job as ShownJob, JobList, Result } from '../../../proto';
+import { formatRefusal, refuse, RefusalError, type Refusal } from '../../../proto/errors';
 import { checkpointIntervalMs } from '../policy/checkpoint-interval';
 import {
   pickNextJob,
@@ -17,6 +17,7 @@ import {
 import { formatBytes, formatMs } from '../../../scheduler/state/format';
 import type { Checkpoints } from '../checkpoints';
 import type { Restarts } from '../restarts';
+import type { StoredCheckpoint } from '../store';
 import { awakeMs } from '../../platform/daemon/awake-clock';
 import { every } from '../../platform/daemon/ticker';
 import { bootTimeMs, startedMs } from '../../platform/linux/proc/clocks';
@@ -28,7 +29,7 @@ import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { CapabilityChanger } from '../../migration/common/operations';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import type { AgentContext } from '../../context';
-import { restartJob, isRestartInProgress } from './auto-restart';
+import { restartJob, isRestartInProgress, type JobFiles } from './auto-restart';
 import { findJobs, LongRunningJobDetector } from './find-jobs';
 import { JobStore, type JobRecord } from './job-store';
 import { describeBlockedInput } from './blocked-input';
@@ -387,16 +388,8 @@ export class Jobs {
     const listOtherJobsFiles = (): Promise<string[]> => listReadWriteFilesOfJobs(this.store, otherJobs);
     const { diedByMs = bootTimeMs() } = record;
     for (const checkpoint of checkpoints.reverse()) {
-      const { version, timeMs } = checkpoint.manifest;
-      const node = this.store.taintSince(record, version);
-      if (node !== undefined)
-        return this.recordFailure(job, refusal('job-tainted', { node, directory: checkpoint.directory }));
-      const appended = record.appended[version] ?? [];
-      const restarted = await restartJob(this.agent, this.deps.restarts, checkpoint, {
-        appended,
-        listOtherJobsFiles,
-        diedByMs,
-      });
+      const { timeMs } = checkpoint.manifest;
+      const restarted = await this.restartFrom(record, checkpoint, { listOtherJobsFiles, diedByMs });
       if (restarted.ok) {
         const notes = [
           `restarted from a checkpoint taken ${formatAge(Date.now() - timeMs)} ago`,
@@ -408,6 +401,18 @@ export class Jobs {
       this.recordFailure(job, restarted.error);
       if (restarted.error.kind !== 'failed') return;
     }
+  }
+
+  private async restartFrom(
+    record: JobRecord,
+    checkpoint: StoredCheckpoint,
+    files: Omit<JobFiles, 'appended'>,
+  ): Promise<Result<string>> {
+    const { version } = checkpoint.manifest;
+    const node = this.store.taintSince(record, version);
+    if (node !== undefined) return refuse('job-tainted', { node, directory: checkpoint.directory });
+    const appended = record.appended[version] ?? [];
+    return restartJob(this.agent, this.deps.restarts, checkpoint, { ...files, appended });
   }
 
   private async markRunning(job: Job, startTicks: number): Promise<void> {
