@@ -1,5 +1,6 @@
 // Tests the limits on what an untrusted node or rootless agent can make the agent spend: the memory and time of
 // calls over real gRPC connections, the removal of files, the layout of rows, and queued replies.
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { connect, constants, createServer } from 'node:http2';
@@ -14,6 +15,8 @@ import { budgetOf, type Sender } from '../../agent/cluster/rpc/peer-budget';
 import { filterMembershipMessage } from '../../agent/cluster/rpc/untrusted-filter';
 import { TaskHost } from '../../agent/migration/tasks/task-host';
 import { TaskMemoryQuota } from '../../agent/migration/tasks/task-memory';
+import { imageOf } from '../../agent/platform/criu/image-format';
+import { renameGhosts } from '../../agent/platform/criu/image-ghosts';
 import { removePrivateDirectory } from '../../agent/platform/daemon/private-directory';
 import { layoutTable } from '../../cli/format/table';
 import { packageDefinition } from '../../proto';
@@ -206,4 +209,26 @@ test("accepts only so many CPU features from a node that a trusted node can pass
   expect(gossip(1, 257, 24, untrusted)).toHaveProperty('problem');
   expect(gossip(1, 256, 25, untrusted)).toHaveProperty('problem');
   expect(Object.keys(gossip(255, 256, 24, { id: 17 }))).toEqual(['message']);
+});
+
+test("does not fill the file system with the copy of a deleted file's image", async () => {
+  const directory = join(scratch.path, 'images');
+  const image = (message: number[]): Buffer =>
+    imageOf(Buffer.alloc(8), [{ message: Buffer.from(message), raw: Buffer.alloc(0) }]);
+  mkdirSync(directory);
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', directory]);
+  try {
+    writeFileSync(join(directory, 'remap-fpath.img'), image([8, 1, 16, 1, 24, 1])); // file 1 is ghost 1
+    // The ghost is root's, so a copy gives it another owner.
+    writeFileSync(
+      join(directory, 'ghost-file-1.img'),
+      Buffer.concat([image([8, 0]), Buffer.alloc(600 << 10)]),
+    );
+    await expect(renameGhosts(directory, { uid: 1000, gid: 1000, groups: [] })).rejects.toThrow(
+      'not enough disk space',
+    );
+    expect(readdirSync(directory)).toHaveLength(2);
+  } finally {
+    execFileSync('umount', ['--lazy', directory]);
+  }
 });

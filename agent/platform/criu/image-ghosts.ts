@@ -3,9 +3,10 @@
 // placed a symbolic link since. This module therefore gives each ghost an unpredictable new path.
 import { randomBytes } from 'node:crypto';
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
-import { open, readdir, rename, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { open, readdir, rename, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { hasFreeSpaceMargin } from '../daemon/private-directory';
 import type { FileUser } from '../linux/proc/credentials';
 import type { FoundFile } from '../native/user-files';
 import {
@@ -137,6 +138,8 @@ async function chownGhost(user: FileUser, path: string): Promise<boolean> {
   const { head, entry, file } = await readGhost(path);
   if (file.uid === user.uid && isInGroup(user, file.gid)) return true;
   if (!mayOwnGhost(user, file)) return false;
+  if (!hasFreeSpaceMargin(dirname(path), (await stat(path)).size))
+    throw new Error('not enough disk space for the image of a deleted file');
   const owner = [
     [GHOST.uid, user.uid],
     [GHOST.gid, user.gid],

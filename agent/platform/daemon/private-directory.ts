@@ -131,11 +131,13 @@ export function diskFullReason(
 /**
  * Whether the file system still has a safety margin of free space and inodes. Incoming CRIU images can come
  * from any user and must not fill the disk. native/pages/images.c applies the same rule.
+ *
+ * @param addedBytes the size of a file that is about to be written
  */
-export function hasFreeSpaceMargin(directory: string): boolean {
+export function hasFreeSpaceMargin(directory: string, addedBytes = 0): boolean {
   const { bavail, blocks, bsize, ffree, files } = statfsSync(directory);
   return (
-    bavail * bsize >= Math.min((blocks * bsize) / MIN_FREE_DIVISOR, MIN_FREE_BYTES) &&
+    bavail * bsize - addedBytes >= Math.min((blocks * bsize) / MIN_FREE_DIVISOR, MIN_FREE_BYTES) &&
     ffree >= Math.min(files / MIN_FREE_DIVISOR, MIN_FREE_INODES)
   );
 }
