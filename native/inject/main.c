@@ -14,7 +14,8 @@
  * --start and --owner identify the process, and are verified once ptrace holds the process.
  *
  * With --holder, krg-inject first creates a process that keeps the old memory alive for post-copy, and prints
- * that process's PID. The exit status is 1 after a rollback, or 3 if the memory holder could not be created.
+ * that process's PID. The exit status is 1 after a rollback, 3 if the memory holder could not be created, or
+ * 4 if the process no longer has only its owner's privileges.
  */
 #include "inject/inject.h"
 
@@ -42,7 +43,7 @@
  */
 static const unsigned INJECT_TIMEOUT_S = 15;
 static const unsigned STARTUP_TIMEOUT_S = 1;
-enum { EXIT_NO_HOLDER = 3 };
+enum { EXIT_NO_HOLDER = 3, EXIT_PRIVILEGED = 4 };
 
 /* Parses argv. On invalid usage, prints a message and exits with status 2. */
 static void parse_options(int argc, char **argv, struct inject_options *options) {
@@ -107,6 +108,7 @@ struct injection {
     struct payload payload;
     char cgroups[8192]; /* the original contents of /proc/PID/cgroup */
     pid_t holder;       /* the memory holder; 0: not requested or not yet created; -1: failed */
+    bool is_privileged; /* the process has other credentials, or runs a privileged program */
     bool left_frozen_cgroup;
     bool leader_lost; /* control of the main thread was lost, so its memory must not be changed */
     bool stop_pending;
@@ -186,7 +188,8 @@ static void add_variable(struct inject_options *options, char *variable) {
     options->environment[count] = variable;
 }
 
-static bool is_expected_process(const struct inject_options *options) {
+static bool is_expected_process(struct injection *injection) {
+    const struct inject_options *options = &injection->options;
     char status[4096], ids[256];
     const long uid = options->uid, gid = options->gid;
     struct process_handle process;
@@ -195,13 +198,18 @@ static bool is_expected_process(const struct inject_options *options) {
                                                                              : read_start_ticks(options->pid),
                                     .uid = uid < 0 ? 0 : (uid_t)uid};
     /* The IDs alone do not reveal file capabilities, or a setuid program that has dropped its privileges. */
-    if (!open_process(&process, ref)) return false;
+    if (!open_process(&process, ref)) {
+        injection->is_privileged = errno == EPERM;
+        return false;
+    }
     close_process(&process);
     snprintf(ids, sizeof ids, "\nUid:\t%ld\t%ld\t%ld\t%ld\nGid:\t%ld\t%ld\t%ld\t%ld\n", uid, uid, uid, uid,
              gid, gid, gid, gid);
-    return uid < 0 ||
-           (read_proc(options->pid, "status", status, sizeof status) > 0 && strstr(status, ids) != NULL) ||
-           fail("process %d has changed its credentials", options->pid);
+    if (uid < 0) return true;
+    if (read_proc(options->pid, "status", status, sizeof status) <= 0)
+        return fail("process %d has exited", options->pid);
+    injection->is_privileged = strstr(status, ids) == NULL;
+    return !injection->is_privileged || fail("process %d has changed its credentials", options->pid);
 }
 
 static bool inject(struct injection *injection) {
@@ -209,8 +217,8 @@ static bool inject(struct injection *injection) {
     if (read_proc(pid, "cgroup", injection->cgroups, sizeof injection->cgroups) <= 0)
         return fail("process %d does not exist", pid);
     /* The first check merely spares another process the stop. */
-    if (!is_expected_process(&injection->options) || !seize_all(&injection->tracee, pid) ||
-        !is_expected_process(&injection->options))
+    if (!is_expected_process(injection) || !seize_all(&injection->tracee, pid) ||
+        !is_expected_process(injection))
         return false;
     injection->memory = open_memory(pid);
     if (injection->memory < 0) return false;
@@ -309,6 +317,7 @@ int main(int argc, char **argv) {
         alarm(INJECT_TIMEOUT_S);
         bool holder_failed = injection.holder < 0;
         roll_back(&injection);
+        if (injection.is_privileged) die(EXIT_PRIVILEGED, "%s", failure());
         die(holder_failed ? EXIT_NO_HOLDER : EXIT_REFUSED, "%s", failure());
     }
     if (injection.holder > 0) {

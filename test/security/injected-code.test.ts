@@ -3,8 +3,10 @@
 // load the user's registers into that program. Needs no lab.
 import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import type { FrozenTree } from '../../agent/migration/source/frozen-trees';
+import { injectDeputies } from '../../agent/migration/source/inject-deputies';
 import { defaults } from '../../agent/platform/config/defaults';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { readProcLink, readStat } from '../../agent/platform/linux/proc/proc';
@@ -99,6 +101,49 @@ test.each(Object.keys(TRACERS))(
   },
   60_000,
 );
+
+describe('a process that executes a setuid program instead of the deputy', () => {
+  /** Runs the agent's injection, and returns the number of runs of krg-inject. */
+  async function injectAsAgent(nativeDirectory: string): Promise<number> {
+    const cgroups = new Cgroups();
+    const lists = { args: [], dumpedSignals: [], keptFds: [0], privateResources: [] };
+    const pid = ref.outerPid;
+    const processes = [{ ...ref, ...lists, pid, comm: 'victim', owner: { uid: ATTACKER, gid: ATTACKER } }];
+    const record = { pid, migrationId: 1, processes, channels: [], origins: { [pid]: cgroups.pathOf(pid) } };
+    const command = jest.fn(() => [join(native, 'krg-inject')]);
+    const nativeSockets = { address: () => `krg-test-${pid}` };
+    const agent = { cgroups, nativeDirectory, nativeSockets, failpoints: { command } };
+    const tree = { record, freezeCgroup: `${cgroups.pathOf(pid)}/krg-test-${pid}` } as unknown as FrozenTree;
+    const frozen = { isFrozenExternally: () => false };
+    expect(await injectDeputies(agent as never, frozen as never, tree, false)).toBeUndefined();
+    return command.mock.calls.length;
+  }
+
+  const expectKilled = (): Promise<unknown> =>
+    eventually(
+      () => Promise.resolve(victim.signalCode),
+      (signal) => signal === 'SIGKILL',
+    );
+
+  test('is killed after the first injection', async () => {
+    const directory = mkdtempSync(join(scratch.path, 'native-'));
+    chmodSync(directory, 0o755);
+    symlinkSync(program, join(directory, 'krg-deputy'));
+    expect(await injectAsAgent(directory)).toBe(1);
+    await expectKilled();
+  });
+
+  test('is killed by a second injection, although the program has dropped its privileges', async () => {
+    TRACERS['krg-inject']?.(ref.outerPid);
+    await eventually(
+      () => Promise.resolve(readFileSync(`/proc/${ref.outerPid}/status`, 'utf8')),
+      (status) => status.includes('State:\tT') && status.includes(`Uid:${`\t${ATTACKER}`.repeat(4)}`),
+    );
+    expect(readProcLink(ref.outerPid, 'exe')).toBe(program);
+    expect(await injectAsAgent(native)).toBe(1);
+    await expectKilled();
+  });
+});
 
 // An untrusted node may truncate an exported library, which discards the stub, and then write its own code there.
 // The kernel protects only the executed file, which is ld.so in this case.

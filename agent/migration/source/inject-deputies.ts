@@ -14,11 +14,13 @@ import {
   type FrozenTree,
   type FrozenTrees,
 } from './frozen-trees';
-import { readStat } from '../../platform/linux/proc/proc';
+import { attempt, readStat } from '../../platform/linux/proc/proc';
 import { SANDBOX_PROGRAM_DIRECTORY } from '../../platform/linux/process-table';
 
 const INJECT_TIMEOUT_MS = 10_000;
-const EXIT_NO_MEMORY_HOLDER = 3; // exit status of krg-inject
+// Exit statuses of krg-inject.
+const EXIT_NO_MEMORY_HOLDER = 3;
+const EXIT_PRIVILEGED = 4;
 // Retrying is safe: if krg-inject is killed, the process cannot resume unaided and can be injected again.
 const MAX_ATTEMPTS = 3;
 
@@ -108,7 +110,7 @@ export function injectArguments(
  * original's memory alive. The holder is added to the tree's record.
  *
  * @returns undefined on success, or the last failure. Processes that failed stay frozen and never run the
- *   original program again.
+ *   original program again. A process that has executed another program is killed, and is no failure.
  */
 export async function injectDeputies(
   agent: InjectorContext,
@@ -141,12 +143,14 @@ async function injectDeputy(
   needsMemoryHolder: boolean,
 ): Promise<InjectFailure | undefined> {
   let failure: InjectFailure | undefined;
-  for (
-    let attempts = 0;
-    attempts < MAX_ATTEMPTS && failure?.waitsForMemory !== true && isStillOriginal(process);
-    attempts++
-  )
+  for (let attempts = 0; attempts < MAX_ATTEMPTS && isStillOriginal(process); attempts++) {
     failure = await runInjector(agent, frozen, tree, process, needsMemoryHolder);
+    if (failure === undefined) {
+      killUnlessDeputy(process);
+      return undefined;
+    }
+    if (failure.waitsForMemory) break;
+  }
   return failure === undefined || !isStillOriginal(process)
     ? undefined
     : {
@@ -155,6 +159,13 @@ async function injectDeputy(
       };
 }
 
+// The user can replace the injected code, and execute a privileged program instead of the deputy. A further
+// injection would pass that program's descriptors to a deputy, from which the user could copy them.
+function killUnlessDeputy(original: FrozenProcess): void {
+  if (isStillOriginal(original)) attempt(() => process.kill(original.outerPid, 'SIGKILL'));
+}
+
+// Returns undefined if the original program is gone, whichever program the process runs now.
 async function runInjector(
   agent: InjectorContext,
   frozen: FrozenTrees,
@@ -211,9 +222,11 @@ function argumentsFor(
   return [...wake, ...injectArguments(process, { procs, finalProcs }, deputy, record.channels, holderProcs)];
 }
 
-function toInjectFailure(error: unknown): InjectFailure {
+function toInjectFailure(error: unknown): InjectFailure | undefined {
+  const { code } = error as { code?: unknown };
+  if (code === EXIT_PRIVILEGED) return undefined;
   const message = error instanceof Error ? (error.message.trim().split('\n').at(-1) ?? '') : String(error);
-  return { message, waitsForMemory: (error as { code?: unknown }).code === EXIT_NO_MEMORY_HOLDER };
+  return { message, waitsForMemory: code === EXIT_NO_MEMORY_HOLDER };
 }
 
 // Returns the directory of krg's programs as the tree sees it. A tree that a guest forked on this node lives
