@@ -1,7 +1,7 @@
 /*
  * Unix socket queries of krg-user-files. The agent uses these queries to list all Unix sockets, and to
  * inspect, rename and remove the socket files on which migrating processes listen. File operations use the
- * credentials and the root directory of the listening process.
+ * recorded credentials and the root directory of the listening process.
  */
 #include "lib/errors.h"
 #include "lib/sock-diag.h"
@@ -34,12 +34,10 @@ static bool drop_capabilities(void) {
  * Opens a directory as the process sees it. Links can neither escape the process's root directory nor lead
  * into another process through /proc.
  */
-static int open_directory(long pid, const char *path) {
+static int open_directory(const struct process_handle *process, const char *path) {
     struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
                            .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
-    char root[64];
-    snprintf(root, sizeof root, "/proc/%ld/root", pid);
-    int root_fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    int root_fd = openat(process->directory, "root", O_PATH | O_DIRECTORY | O_CLOEXEC);
     return root_fd < 0 || !drop_capabilities() ? -1
                                                : (int)syscall(SYS_openat2, root_fd, path, &how, sizeof how);
 }
@@ -75,18 +73,27 @@ static int change_socket_file(SocketFileAction action, int directory, const char
     return result == 0 ? 0 : errno;
 }
 
-static long long run_socket_action(long pid, SocketFileAction action, char *path) {
-    char proc_path[64], *name = strrchr(path, '/');
-    struct stat process;
-    snprintf(proc_path, sizeof proc_path, "/proc/%ld", pid);
-    if (name == NULL || stat(proc_path, &process) != 0 || !become_owner(&process))
+/*
+ * Switches to the credentials in the query, because a user's process can execute a setuid program at any
+ * time. A process of root's tree may have any credentials, and supplies those itself.
+ */
+static bool become_expected_owner(const SocketFilesQuery *query, const struct process_handle *process) {
+    struct stat owner = {.st_uid = query->process->uid, .st_gid = query->gid};
+    return (owner.st_uid != 0 || fstat(process->directory, &owner) == 0) && become_owner(&owner);
+}
+
+static long long run_socket_action(const SocketFilesQuery *query, char *path) {
+    const SocketFileAction action = query->action;
+    char *name = strrchr(path, '/');
+    struct process_handle process;
+    if (name == NULL || !open_expected_process(&process, query->process) ||
+        !become_expected_owner(query, &process))
         return action == SOCKET_FILE_ACTION__INSPECT ? 0 : ESRCH;
     *name++ = '\0';
-    int directory = open_directory(pid, *path == '\0' ? "/" : path);
+    int directory = open_directory(&process, *path == '\0' ? "/" : path);
     if (action == SOCKET_FILE_ACTION__INSPECT)
-        return directory >= 0 && is_socket(directory, name)
-                   ? private_directory_btime_ms(directory, process.st_uid)
-                   : 0;
+        return directory >= 0 && is_socket(directory, name) ? private_directory_btime_ms(directory, getuid())
+                                                            : 0;
     return directory < 0 ? errno : change_socket_file(action, directory, name);
 }
 
@@ -98,7 +105,7 @@ void query_socket_files(const SocketFilesQuery *query) {
         int status;
         *value = query->action == SOCKET_FILE_ACTION__INSPECT ? 0 : ESRCH;
         if (fork_and_wait(&status)) {
-            *value = run_socket_action(query->outer_pid, query->action, query->paths[i]);
+            *value = run_socket_action(query, query->paths[i]);
             exit(0);
         }
         print_result(CONTROL(socket_file_result, .value = *value));

@@ -38,7 +38,7 @@ test('treats a listener as private only in a private directory that is newer tha
   const found = async (sinceMs: number): Promise<string[]> => {
     const since = { privateSince: (): Promise<number[]> => Promise.resolve([sinceMs]) };
     return pathsInTestDir(
-      await findPrivateListeners(since, root, openFds(), await files.unixSockets(process.pid)),
+      await findPrivateListeners(since, root, 'root', openFds(), await files.unixSockets(process.pid)),
     );
   };
   expect(await found(Date.now())).toEqual([path]);

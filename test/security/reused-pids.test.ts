@@ -278,6 +278,25 @@ describe('a process named krg-init in a PID namespace of its own', () => {
   });
 });
 
+test("renames no socket file of root's through a process that has become root", async () => {
+  const scratch = scratchDirectory();
+  const path = join(scratch.path, 'socket');
+  const files = new UserFiles(native);
+  const park = (start: number, uid: number): Promise<void> =>
+    files.changeSockets('park', { process: { outerPid: pid, startTicks: start, uid }, gid: uid }, [path]);
+  try {
+    execFileSync('python3', ['-c', `import socket; socket.socket(socket.AF_UNIX).bind('${path}')`]);
+    await expect(park(startTicks, ATTACKER)).rejects.toThrow('ESRCH');
+    await expect(park(startTicks - 1, 0)).rejects.toThrow('ESRCH');
+    expect(existsSync(path)).toBe(true);
+    await park(startTicks, 0);
+    expect(existsSync(path)).toBe(false);
+  } finally {
+    files.close();
+    scratch.remove();
+  }
+});
+
 test('hands over no LMDB lock of a process that left the tree before the freeze', () => {
   const holders = [7, 8].map((id) => ({
     pid: id,

@@ -1,6 +1,7 @@
 // Finds the Unix sockets on which a process tree listens only for its own processes, as Python's
 // multiprocessing does. Such private listeners migrate with the tree. An outside process that knew the path
 // could no longer connect afterwards. Part of the preflight on the source node.
+import { idsOf, type FileUser } from '../../platform/linux/proc/credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { UnixSockets } from '../../platform/linux/sockets';
@@ -20,12 +21,15 @@ const DAEMONIZE_WINDOW_MS = 50;
 export async function findPrivateListeners(
   files: Pick<UserFiles, 'privateSince'>,
   root: NodeProcess,
+  user: FileUser | 'root',
   descriptors: readonly ProcessFd[],
   sockets: UnixSockets,
 ): Promise<ReadonlyMap<number, string>> {
   const all = findListeners(descriptors, sockets);
   if (all.size === 0) return all;
-  const privateSinceMs = await files.privateSince(root.outerPid, [...all.values()]);
+  const { uid, gid } = idsOf(user);
+  const process = { outerPid: root.outerPid, startTicks: root.stat.startTicks, uid };
+  const privateSinceMs = await files.privateSince({ process, gid }, [...all.values()]);
   const startTimeMs = Date.now() - readUptimeMs() + root.stat.startTicks * TICK_MS;
   return new Map(
     [...all].filter((_, index) => (privateSinceMs[index] ?? 0) > startTimeMs + DAEMONIZE_WINDOW_MS),

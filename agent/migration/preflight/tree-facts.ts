@@ -175,7 +175,7 @@ export function gatherLocalFacts(root: NodeProcess, context: PreflightContext): 
       context.isServed === true
         ? await findRestrictedFiles(context.files, user, descriptors)
         : findRenamedStreams(descriptors),
-    privateListeners: await findPrivateListeners(context.files, root, descriptors, sockets),
+    privateListeners: await findPrivateListeners(context.files, root, user, descriptors, sockets),
   }));
 }
 

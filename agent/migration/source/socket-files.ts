@@ -3,7 +3,9 @@
 // migration, so that a rollback can put them back.
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
-import { isStillOriginal, type FrozenTree, type FrozenTrees } from './frozen-trees';
+import { NO_PROCESS } from '../../platform/linux/proc/process-ref';
+import type { SocketOwner } from '../../platform/native/user-files';
+import { isStillOriginal, refOfFrozen, type FrozenTree, type FrozenTrees } from './frozen-trees';
 
 const RETRY_TIMEOUT_MS = 20_000; // A busy machine or home node may not reply in time.
 const RETRY_DELAY_MS = 50;
@@ -21,7 +23,7 @@ export async function moveSocketFilesAside(
 ): Promise<void> {
   if (paths.length === 0) return;
   frozen.update(tree, { sockets: paths });
-  await files.changeSockets('park', findLiveOuterPid(tree), paths);
+  await files.changeSockets('park', findLiveOwner(tree), paths);
 }
 
 /**
@@ -37,19 +39,23 @@ export async function settleSocketFiles(
   const { sockets = [], pid } = tree.record;
   const deadlineMs = performance.now() + RETRY_TIMEOUT_MS;
   for (let isSettled = sockets.length === 0; !isSettled;) {
-    const failure = await files.changeSockets(action, findLiveOuterPid(tree), sockets).then(
+    const failure = await files.changeSockets(action, findLiveOwner(tree), sockets).then(
       () => undefined,
       (error: unknown) => String(error),
     );
-    isSettled = failure === undefined || findLiveOuterPid(tree) === 0 || performance.now() >= deadlineMs;
+    isSettled =
+      failure === undefined || findLiveOwner(tree).process === NO_PROCESS || performance.now() >= deadlineMs;
     if (failure !== undefined && isSettled)
       log.warn({ pid, error: failure }, 'cannot restore or remove a renamed socket file');
     if (!isSettled) await delay(RETRY_DELAY_MS);
   }
 }
 
-// Returns a live process of the tree through which to resolve the paths, or 0. A process that was killed no
-// longer has a view of the file system.
-function findLiveOuterPid({ record: { processes } }: FrozenTree): number {
-  return processes.find(isStillOriginal)?.outerPid ?? 0;
+// Returns a live process of the tree through which to resolve the paths, or NO_PROCESS. A process that was killed
+// no longer has a view of the file system.
+function findLiveOwner({ record: { processes } }: FrozenTree): SocketOwner {
+  const live = processes.find(isStillOriginal);
+  return live === undefined
+    ? { process: NO_PROCESS, gid: 0 }
+    : { process: refOfFrozen(live), gid: live.owner.gid };
 }

@@ -57,6 +57,12 @@ export type OpenFiles =
     }
   | { readonly reason: Refusal };
 
+/** A process that resolves the paths of socket files, with the group that its tree was verified to have. */
+export interface SocketOwner {
+  readonly process: ProcessRef;
+  readonly gid: number;
+}
+
 export type { FoundFile };
 
 /** A query timed out. `partialResults` are the encoded results that had arrived. */
@@ -189,11 +195,11 @@ export class UserFiles {
 
   /**
    * For each socket path, returns the creation time of the containing directory as Unix time in milliseconds.
-   * The entry is 0 unless only the process's user can access the directory. The paths are resolved as process
-   * `outerPid` sees them.
+   * The entry is 0 unless only the process's user can access the directory. The paths are resolved as
+   * `owner` sees them.
    */
-  privateSince(outerPid: number, sockets: readonly string[]): Promise<number[]> {
-    return this.actOnSocketFiles({ outerPid, action: 'INSPECT', paths: sockets });
+  privateSince(owner: SocketOwner, sockets: readonly string[]): Promise<number[]> {
+    return this.actOnSocketFiles({ ...owner, action: 'INSPECT', paths: sockets });
   }
 
   /**
@@ -202,10 +208,10 @@ export class UserFiles {
    */
   async changeSockets(
     action: 'park' | 'restore' | 'unlink',
-    outerPid: number,
+    owner: SocketOwner,
     paths: readonly string[],
   ): Promise<void> {
-    const replies = await this.actOnSocketFiles({ outerPid, action: SOCKET_ACTIONS[action], paths });
+    const replies = await this.actOnSocketFiles({ ...owner, action: SOCKET_ACTIONS[action], paths });
     const failed = replies.findIndex((error) => error !== 0);
     if (failed < 0) return;
     const errorName = getSystemErrorName(-(replies[failed] ?? 0));

@@ -8,7 +8,7 @@ import { readStat } from '../../../../../agent/platform/linux/proc/proc';
 type Context = Parameters<typeof settleSocketFiles>[0];
 
 function fakeTree(startTicks: number): FrozenTree {
-  const processes = [{ pid: 1, outerPid: process.pid, startTicks }];
+  const processes = [{ pid: 1, outerPid: process.pid, startTicks, owner: { uid: 0, gid: 0 } }];
   return { record: { pid: 1, sockets: ['/tmp/a'], processes } } as unknown as FrozenTree;
 }
 
