@@ -149,11 +149,20 @@ static void update_flow_watch(struct flow *flow) {
     struct pollfd wanted = channel_poll(&flow->channel);
     struct epoll_event event = {.events = (uint32_t)wanted.events, .data.ptr = flow};
     if ((wanted.events & POLLIN) != 0) event.events |= EPOLLRDHUP;
-    int fd = flow->watched_fd >= 0 ? flow->watched_fd : flow->channel.io.fd;
     if (flow->channel.io.fd < 0 || flow->is_paused) {
         unwatch_flow(flow);
         return;
     }
+    /*
+     * The channel code closes its descriptor without notice. A shared socket would then stay in the epoll set,
+     * with a pointer to a flow that is about to be freed, so a shared socket is watched only by a duplicate.
+     */
+    if (flow->is_shared && flow->watched_fd < 0) {
+        unwatch_flow(flow);
+        flow->watched_fd = fcntl(flow->channel.io.fd, F_DUPFD_CLOEXEC, 0);
+        if (flow->watched_fd < 0) return abort_flow(flow);
+    }
+    int fd = flow->is_shared ? flow->watched_fd : flow->channel.io.fd;
     /*
      * epoll reports errors and hangups endlessly even with an empty event mask, so a socket that waits for no
      * event is removed from the set.
@@ -170,7 +179,6 @@ static void open_flow(struct flow *flow, int fd) {
     fdio_adopt(&flow->channel.io, fd);
     flow->channel.io.socket = true;
     if (flow->endpoints.remote.family == FAMILY_UNIX) disable_fd_passing(fd);
-    if (flow->is_shared) flow->watched_fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     update_flow_watch(flow);
 }
 

@@ -6,12 +6,13 @@
 // another network namespace (see test/helpers/netproxy.ts).
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { chmodSync, chownSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, chownSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeControl } from '../../agent/platform/native/control';
+import { attempt } from '../../agent/platform/linux/proc/proc';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from '../helpers/cluster-port';
 import {
@@ -409,6 +410,33 @@ describe('the home endpoint, facing a malicious remote node,', () => {
     service.end();
     rmSync(directory, { recursive: true });
   });
+
+  test('stops watching a connection that the next proxy shares, when the connection is reset', async () => {
+    const serverSocket = (await openConnection()).on('error', () => undefined);
+    await remote.receive(MESSAGE.opened, [2]);
+    const departure = Buffer.concat([encodeUint64(0), Buffer.from(Uint32Array.of(TREE_PID, 0).buffer)]);
+    const exchange = (type: number, body: Buffer): Promise<unknown> => {
+      remote.send(type, 2, body);
+      return remote.receive(type, [2]);
+    };
+    const countWatches = (): number =>
+      home
+        .pids()
+        .flatMap((pid) => readdirSync(`/proc/${pid}/fdinfo`).map((fd) => `/proc/${pid}/fdinfo/${fd}`))
+        .flatMap((path) => attempt(() => readFileSync(path, 'utf8').match(/^tfd:/gm)) ?? []).length;
+    await exchange(MESSAGE.departure, departure);
+    const withoutFlow = countWatches();
+    await runUserFiles('forward', sockets, nodes[0].homeSockets, String(TREE_PID));
+    await exchange(MESSAGE.departureCanceled, Buffer.alloc(0));
+    remote.send(MESSAGE.reset, 2, Buffer.alloc(0));
+    // An entry that stays in the epoll set points to the freed flow.
+    await eventually(
+      () => Promise.resolve(countWatches()),
+      (count) => count <= withoutFlow,
+    );
+    nodes[0].settle(false);
+    serverSocket.destroy();
+  }, 40_000);
 
   test('does not hand a closed connection over to another node', async () => {
     const serverSocket = await openConnection();

@@ -221,7 +221,8 @@ static struct incoming_socket copy_connection(const struct flow *flow) {
     return copy;
 }
 
-static bool send_connection(int to, const struct flow *flow) {
+static bool send_connection(int to, struct flow *flow) {
+    flow->is_shared = true; /* the flow is paused, and so is not watched now */
     struct incoming_socket copy = copy_connection(flow);
     bool sent = send_migrated_socket(to, &copy.header, copy.fd, copy.bytes) == 0;
     free(copy.bytes);
@@ -230,7 +231,7 @@ static bool send_connection(int to, const struct flow *flow) {
 
 static void send_tree_sockets(int to, uint32_t tree_pid) {
     const struct migrated_socket end = {0};
-    for (const struct flow *flow = newest_flow(); flow != NULL; flow = flow->older) {
+    for (struct flow *flow = newest_flow(); flow != NULL; flow = flow->older) {
         /*
          * A flow without a socket cannot be handed over. If its connection was never established, skip the
          * flow. If its connection has already ended at home, the guest must read the remaining data on its
