@@ -20,9 +20,13 @@ export interface CallLimits {
    * end such a call when the peer dies. Every other call has a deadline.
    */
   readonly isOpenEnded?: true;
+  /** Set for a stream whose queued replies count against another quota than the caller's budget. */
+  readonly hasOwnQuota?: true;
 }
 
 const MIB = 1 << 20;
+/** An acknowledgment, which the receiver may leave unread in a queue. */
+const TINY: MessageLimits = { maxBytes: 256, maxValues: 32 };
 /** A few fields and short lists. */
 const SMALL: MessageLimits = { maxBytes: MIB, maxValues: 20_000 };
 /** Lists with an entry per node, such as the CPU features of 255 nodes. */
@@ -60,7 +64,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   ProcView: limits(SMALL, LARGE),
   ProcFile: limits(SMALL, LARGE),
   Log: limits(SMALL, LARGE),
-  Watch: openEnded(SMALL, LARGE),
+  Watch: openEnded(TINY, LARGE),
   History: limits(SMALL, LARGE),
   Inventory: limits(SMALL),
   Diagnose: limits(SMALL, MEDIUM),
@@ -109,7 +113,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   SandboxUsage: limits(SMALL),
 };
 
-const TASK_HOST: LimitsOf<TaskHostHandlers> = { Host: openEnded(LARGE) };
+const TASK_HOST: LimitsOf<TaskHostHandlers> = { Host: { ...openEnded(LARGE), hasOwnQuota: true } };
 
 const JOIN: LimitsOf<JoinHandlers> = {
   Join: limits(SMALL, PER_NODE),

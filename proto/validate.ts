@@ -2,6 +2,7 @@
 // field-rules.ts, or else a default that is derived from the field's type and name. The defaults reject
 // non-finite numbers, impossible PIDs and node IDs, and oversized strings and lists, so that a new field is
 // covered too.
+import { detachedBytes, detachedPrefix } from './detach';
 import { DISPLAY_TEXTS, FIELD_RULES, LIST_LENGTHS, type Validator } from './field-rules';
 import definitions from './generated/krg.json';
 import { MAX_NODE, DISPLAY_PID_LIMIT } from './pid';
@@ -60,7 +61,7 @@ export function validateMessage(type: string, message: unknown): string | undefi
 
 /**
  * Truncates the display texts (see field-rules.ts) of a decoded message, and replaces their control
- * characters. Modifies the message.
+ * characters. Detaches short `bytes` fields from the wire format (see detach.ts). Modifies the message.
  */
 export function sanitizeMessage(type: string, message: unknown): void {
   const values = message as Record<string, unknown>;
@@ -70,13 +71,18 @@ export function sanitizeMessage(type: string, message: unknown): void {
   }
 }
 
+function sanitizeText(text: string): string {
+  return printable(text.length > MAX_DISPLAY_LENGTH ? detachedPrefix(text, MAX_DISPLAY_LENGTH) : text);
+}
+
 function sanitizersFor(type: string): readonly (readonly [string, Sanitizer])[] {
   const cached = sanitizerCache.get(type);
   if (cached !== undefined) return cached;
   const sanitizers = Object.entries(types[type]?.fields ?? {}).flatMap(
     ([name, field]): [string, Sanitizer][] => {
-      if (DISPLAY_TEXTS.has(`${type}.${name}`))
-        return [[name, (text) => printable(String(text).slice(0, MAX_DISPLAY_LENGTH))]];
+      if (DISPLAY_TEXTS.has(`${type}.${name}`)) return [[name, (text) => sanitizeText(String(text))]];
+      if (field.type === 'bytes' && field.keyType === undefined)
+        return [[name, (bytes) => detachedBytes(bytes as Buffer)]];
       const sanitizeNested: Sanitizer = (nested) => {
         sanitizeMessage(field.type, nested);
         return nested;

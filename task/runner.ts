@@ -44,6 +44,8 @@ type RunnerEvents = { [Type in keyof FromRunner]: [FromRunner[Type]] } & {
 /** A handle on one runner process. Emits the FromRunner messages (messages.ts) as events, and `exit`. */
 export class TaskRunner extends EventEmitter<RunnerEvents> {
   readonly process: ChildProcess;
+  /** The number of writes that wait for the runner to read. */
+  queuedWrites = 0;
   private readonly channel: Socket;
   private readonly reader: MessageReader<FromRunner>;
 
@@ -136,7 +138,10 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
   }
 
   private send(message: Message<ToRunner>): void {
-    for (const chunk of encodeMessage(message)) this.channel.write(chunk);
+    for (const chunk of encodeMessage(message)) {
+      this.queuedWrites++;
+      this.channel.write(chunk, () => this.queuedWrites--);
+    }
   }
 
   // Kills the runner if a message is invalid or too large, because the task's code may have taken over the

@@ -412,8 +412,9 @@ describe('the home endpoint, facing a malicious remote node,', () => {
   });
 
   test('stops watching a connection that the next proxy shares, when the connection is reset', async () => {
+    const opened = remote.receive(MESSAGE.opened, [2]);
     const serverSocket = (await openConnection()).on('error', () => undefined);
-    await remote.receive(MESSAGE.opened, [2]);
+    await opened;
     const departure = Buffer.concat([encodeUint64(0), Buffer.from(Uint32Array.of(TREE_PID, 0).buffer)]);
     const exchange = (type: number, body: Buffer): Promise<unknown> => {
       remote.send(type, 2, body);

@@ -85,6 +85,17 @@ export class RowDeltaDecoder implements SeriesPosition {
     }
     this.series = series;
     this.generation = generation;
+    this.compact();
+  }
+
+  // A row is a view of the reply that brought the row, so one surviving row per reply would keep all replies.
+  private compact(): void {
+    const replies = new Set(this.currentRows().map(({ buffer }) => buffer));
+    if ([...replies].reduce((sum, { byteLength }) => sum + byteLength, 0) <= 2 * MAX_TOTAL_BYTES) return;
+    const packed = Buffer.concat(this.currentRows());
+    let offset = 0;
+    for (const [key, { length }] of this.rows)
+      this.rows.set(key, packed.subarray(offset, (offset += length)));
   }
 
   currentRows(): Buffer[] {

@@ -32,6 +32,7 @@ import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { Restarts } from '../../checkpoint/restarts';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
+import { limitLocalRequests } from '../../cluster/rpc/heap-shares';
 import { limitOpenCalls } from '../../cluster/rpc/open-calls';
 import type { ClusterWatch } from '../watch/cluster-watch';
 import { limitExpensiveCalls } from './expensive-calls';
@@ -210,7 +211,11 @@ export class LocalService {
     caller: string,
     uid?: number,
   ): void {
-    const interceptors = [limitOpenCalls(() => uid), ...SERVER_OPTIONS.interceptors];
+    const interceptors = [
+      limitLocalRequests(uid ?? 0),
+      limitOpenCalls(() => uid),
+      ...SERVER_OPTIONS.interceptors,
+    ];
     const server = new Server({ ...SERVER_OPTIONS, interceptors });
     addServices(server, services, caller);
     this.servers.add(server);

@@ -172,20 +172,22 @@ class WatchAggregator {
       cancelStream();
     };
     this.streams.set(node.id, cancelStream);
-    // The stream pauses while the home nodes confirm an untrusted node's guests, so updates keep their order.
+    // A node sends its next update only after it has read the acknowledgment of the previous update. Otherwise
+    // decoded updates would queue up while the home nodes confirm guests, and unread acknowledgments forever.
+    let isConfirming = false;
     const confirmAndMerge = async (update: ClusterChange__Output): Promise<void> => {
-      stream.pause();
+      isConfirming = true;
       const pids = update.processes.map(({ pid }) => pid);
       const guests = await this.agent.peers.confirmGuests(node, pids);
+      isConfirming = false;
       if (this.streams.get(node.id) === cancelStream) merge(update, guests);
-      stream.resume();
     };
     const merge = (update: ClusterChange__Output, guests: ConfirmedGuests): void => {
       budgetOf(node).measure(() => this.mergeUpdate(node, filterChange(node, update, guests)));
       stream.write({});
     };
     stream.on('data', (update: ClusterChange__Output) => {
-      if (!this.isWithinRateLimit(node, update)) mute();
+      if (isConfirming || stream.writableNeedDrain || !this.isWithinRateLimit(node, update)) mute();
       else if (node.isUntrusted === true) confirmAndMerge(update).catch(mute);
       else merge(update, new Map());
     });

@@ -68,9 +68,10 @@ export class Subscribers {
  */
 export function streamSender(stream: WatchStream, viewer?: Viewer): SendUpdate {
   return (update, ready) => {
-    stream.write(update.isSnapshot && viewer !== undefined ? { ...update, viewer } : update);
-    // Read only one client message per update, so that a client cannot flood the agent.
-    stream.once('data', () => (stream.pause(), ready())).resume();
+    // Read only one client message per update, so that a client cannot flood the agent. Read only once the update
+    // has left the agent, because a client can send acknowledgments without reading anything.
+    const awaitAck = (): void => void stream.once('data', () => (stream.pause(), ready())).resume();
+    stream.write(update.isSnapshot && viewer !== undefined ? { ...update, viewer } : update, awaitAck);
   };
 }
 

@@ -3,7 +3,7 @@
 // distinguishes a graceful close from a failure. streams.ts owns all streams.
 import { connectivityState, type ClientDuplexStream, type ServerDuplexStream } from '@grpc/grpc-js';
 import type { GossipHello__Output, GossipMessage, GossipMessage__Output, PeerClient } from '../../../proto';
-import { classifyProbe } from './swim-messages';
+import { classifyProbe, withPacket } from './swim-messages';
 import type { ExistingStream } from './duplicate-streams';
 import { epochOfVersionKey } from './load-reports';
 import { unpackRows, packRows } from './load-rows';
@@ -117,7 +117,7 @@ export class GossipStream implements ExistingStream {
     }
     if (classifyProbe({ swim }) === 'ping') this.oldestUnansweredPingMs ??= performance.now();
     this.outbox.facts.push(...facts);
-    this.outbox.swim.push(...swim);
+    this.outbox.swim = [...swim.reduce(withPacket, this.outbox.swim)];
     this.outbox.window = window ?? this.outbox.window;
     return true;
   }

@@ -14,6 +14,8 @@ import { encodeBootId, decodeBootId } from './boot-id';
 const KINDS: readonly MembershipMessage['kind'][] = ['ping', 'ack', 'ping-req', 'nack', 'sync', 'rumors'];
 const PING = 1;
 const ACK = 2;
+const SYNC = 5;
+const MAX_PACKETS = 32; // per message; one step of the failure detector sends a peer two or three
 const STATUSES: readonly MemberStatus[] = ['alive', 'suspect', 'dead', 'left'];
 const MAX_RUMORS_READ = 1024; // more than the nodes of any cluster
 
@@ -21,6 +23,17 @@ const MAX_RUMORS_READ = 1024; // more than the nodes of any cluster
 export function classifyProbe({ swim = [] }: GossipMessage): 'ping' | 'ack' | undefined {
   if (swim.some(({ kind }) => kind === ACK)) return 'ack';
   return swim.some(({ kind }) => kind === PING) ? 'ping' : undefined;
+}
+
+/**
+ * Returns the packets of one outgoing message after adding a packet. A peer can request a thousand replies with
+ * one message, so only the latest member table is kept, and surplus packets are dropped. SWIM tolerates losses.
+ */
+export function withPacket(packets: readonly SwimPacket[], packet: SwimPacket): readonly SwimPacket[] {
+  const earlier = packet.kind === SYNC ? packets.find(({ kind }) => kind === SYNC) : undefined;
+  if (earlier === undefined) return packets.length < MAX_PACKETS ? [...packets, packet] : packets;
+  const merged = { ...packet, wantsReply: packet.wantsReply === true || earlier.wantsReply === true };
+  return packets.map((other) => (other === earlier ? merged : other));
 }
 
 export function encodeSwimMessage(message: MembershipMessage): SwimPacket {

@@ -32,8 +32,8 @@ type Dependencies = Pick<ClusterContext, 'config' | 'log' | 'peers'>;
 /** The join port is the agent's peer port plus this offset. */
 export const JOIN_PORT_OFFSET = 1;
 
-const MAX_MESSAGE_BYTES = 64 << 10; // a request is about 1 KiB
-const MAX_STREAMS = 16;
+const MAX_MESSAGE_BYTES = 16 << 10; // a request is about 1 KiB, or 3 KiB with a sealed key
+const MAX_STREAMS = 8; // per connection; a machine has at most two calls open
 // Enough for all machines of a cluster, counting both waiting connections and retries.
 const MAX_CONNECTIONS = 512;
 /** Detects dead clients. A machine may wait hours for approval, and may be powered off in that time. */

@@ -2,8 +2,9 @@
 // servers for such calls are created only here, and receive raw bytes from grpc-js. The gate then
 // 1. charges the message to the sender's budget (peer-budget.ts),
 // 2. checks the call's limits on bytes and values before decoding (proto/call-limits.ts),
-// 3. decodes the message and validates every field (proto/validate.ts), and
-// 4. removes control characters from a restricted sender's display texts.
+// 3. decodes the message and validates every field (proto/validate.ts),
+// 4. removes control characters from a restricted sender's display texts, and
+// 5. charges a restricted caller for the request and the replies while they stay in memory (call-account.ts).
 //
 // A valid message can still be a lie. untrusted-filter.ts and process-claims.ts decide what a member may claim.
 import {
@@ -42,9 +43,16 @@ import { printable } from '../../../proto/printable';
 import { sanitizeMessage, validateMessage } from '../../../proto/validate';
 import { scanMessage } from '../../../proto/wire-scan';
 import { runCharged } from './async-charges';
-import { chargeIncompleteRequests, installMessageSplitter, SENDER_OPTION } from './grpc-framing';
+import { CallAccount } from './call-account';
+import {
+  chargeIncompleteRequests,
+  http2StreamOf,
+  installMessageSplitter,
+  SENDER_OPTION,
+} from './grpc-framing';
 import { installStreamGuard } from './grpc-streams';
 import { addServices, afterQueuedResponse, type ServiceBinding } from './handlers';
+import { estimateHeapBytes } from './heap-shares';
 import { installHeaderFilter } from './http2-floods';
 import { MAX_OPEN_CALLS } from './open-calls';
 import { budgetOf, isRestricted, type Sender } from './peer-budget';
@@ -72,6 +80,7 @@ interface CallSchema extends CallLimits {
   readonly method: string;
   readonly request: MessageSchema;
   readonly response: MessageSchema;
+  readonly serializeResponse: (message: unknown) => Buffer;
 }
 
 /** A decoded and valid message, or the reason why the bytes were rejected. */
@@ -97,6 +106,7 @@ function buildSchema(service: string, method: string, limits: CallLimits): CallS
     method,
     request: { ...limits.request, type: resolvedRequestType, deserialize: codec.requestDeserialize },
     response: { ...limits.response, type: resolvedResponseType, deserialize: codec.responseDeserialize },
+    serializeResponse: (message) => (Buffer.isBuffer(message) ? message : codec.responseSerialize(message)),
   };
 }
 
@@ -145,7 +155,12 @@ function withoutDecoders(service: ServiceDefinition): ServiceDefinition {
   return Object.fromEntries(
     Object.entries(service).map(([name, method]) => [
       name,
-      { ...method, requestDeserialize: keepRaw, responseDeserialize: keepRaw },
+      {
+        ...method,
+        requestDeserialize: keepRaw,
+        responseDeserialize: keepRaw,
+        responseSerialize: schemaOf(method.path).serializeResponse,
+      },
     ]),
   );
 }
@@ -157,7 +172,26 @@ const OVER_BUDGET = {
 
 type ServerCall = Parameters<ServerInterceptor>[1];
 type SenderLookup = (call: Pick<ServerCall, 'getPeer'>) => Sender;
-type Handler = (call: Pick<ServerCall, 'getPeer'>, respond?: (...reply: unknown[]) => void) => void;
+type HandlerCall = Pick<ServerCall, 'getPeer'> & {
+  readonly metadata: Metadata;
+  write(message: unknown, onWritten?: () => void): boolean;
+};
+type Handler = (call: HandlerCall, respond?: (...reply: unknown[]) => void) => void;
+
+interface GatedCall {
+  readonly sender: Sender;
+  /** Undefined for a trusted caller. */
+  readonly account: CallAccount | undefined;
+}
+
+// The metadata is the only object of a call that both an interceptor and the handler see.
+const gatedCalls = new WeakMap<Metadata, GatedCall>();
+
+function gatedCallOf({ metadata }: HandlerCall): GatedCall {
+  const gated = gatedCalls.get(metadata);
+  if (gated === undefined) throw new Error('the call has not passed the gate');
+  return gated;
+}
 
 /**
  * Creates a server for calls from other machines. `options.interceptors` see only messages that have passed
@@ -168,99 +202,147 @@ export function createGatedServer(
   senderOf: SenderLookup,
   options: ServerOptions,
 ): Server {
-  const gate: ServerInterceptor = ({ path }, call) => gateRequests(path, call, senderOf(call));
+  const gate: ServerInterceptor = (method, call) => gateRequests(method, call, senderOf(call));
   const server = new Server({ ...options, interceptors: [gate, ...(options.interceptors ?? [])] });
   addServices(
     server,
     bindings.map(({ service, handlers }) => ({
       service: withoutDecoders(service),
-      handlers: withCharges(withHandlerLimit({ service, handlers }, senderOf), senderOf),
+      handlers: Object.fromEntries(
+        Object.entries(handlers).map(([name, handle]) => [
+          name,
+          withCharges(name, withMemoryLimits(service[name], handle as Handler)),
+        ]),
+      ),
     })),
   );
   return server;
 }
 
+// The handlers of streams and of open-ended calls end with their calls, and need no limit of their own.
+function withMemoryLimits(method: ServiceDefinition[string] | undefined, handle: Handler): Handler {
+  if (method === undefined) return handle;
+  const schema = schemaOf(method.path);
+  if (method.responseStream) return schema.hasOwnQuota ? handle : withChargedWrites(schema, handle);
+  return method.requestStream || schema.isOpenEnded ? handle : withHandlerLimit(handle);
+}
+
 // Canceling a call frees its place in the limit on open calls, but the handler keeps running and keeps the
-// request in memory. A restricted caller can make a handler wait for minutes, for that caller's own reply. The
-// handlers of streams and of open-ended calls end with their calls.
-function withHandlerLimit(
-  { service, handlers }: ServiceBinding,
-  senderOf: SenderLookup,
-): ServiceBinding['handlers'] {
-  const limited =
-    (handle: Handler): Handler =>
-    (call, respond) => {
-      const sender = senderOf(call);
-      if (respond === undefined || !isRestricted(sender)) return handle(call, respond);
-      const budget = budgetOf(sender);
-      if (budget.runningHandlers >= MAX_OPEN_CALLS) return respond(OVER_BUDGET);
-      let isRunning = true;
-      const finish = (): void => {
-        if (isRunning) budget.runningHandlers--;
-        isRunning = false;
-      };
-      budget.runningHandlers++;
-      try {
-        handle(call, (...reply) => {
-          finish();
-          respond(...reply);
-        });
-      } catch (error) {
-        finish();
-        throw error;
-      }
+// request in memory. A restricted caller can make a handler wait for minutes, for that caller's own reply.
+function withHandlerLimit(handle: Handler): Handler {
+  return (call, respond) => {
+    const { sender, account } = gatedCallOf(call);
+    if (respond === undefined || account === undefined) return handle(call, respond);
+    const budget = budgetOf(sender);
+    if (budget.runningHandlers >= MAX_OPEN_CALLS) return respond(OVER_BUDGET);
+    const releaseRequest = account.retainRequest();
+    let isRunning = true;
+    const finish = (): void => {
+      if (!isRunning) return;
+      isRunning = false;
+      budget.runningHandlers--;
+      releaseRequest();
     };
-  return Object.fromEntries(
-    Object.entries(handlers).map(([name, handle]) => {
-      const { path = '', requestStream = true } = service[name] ?? {};
-      return [name, requestStream || schemaOf(path).isOpenEnded ? handle : limited(handle as Handler)];
-    }),
-  );
+    budget.runningHandlers++;
+    try {
+      handle(call, (...reply) => {
+        finish();
+        respond(...reply);
+      });
+    } catch (error) {
+      finish();
+      throw error;
+    }
+  };
+}
+
+// grpc-js queues a stream's replies as objects of unknown size. A restricted caller's replies are therefore
+// serialized before they enter the queue, and are charged until they have left the agent.
+function withChargedWrites({ serializeResponse }: CallSchema, handle: Handler): Handler {
+  return (call) => {
+    const { account } = gatedCallOf(call);
+    if (account === undefined) return handle(call);
+    const write = call.write.bind(call);
+    call.write = (message, onWritten) => {
+      const bytes = trySerialize(serializeResponse, message);
+      const release = bytes && account.holdReply(bytes);
+      if (release !== undefined) return write(bytes, () => (release(), onWritten?.()));
+      setImmediate(() => account.abort()); // a write may happen while Node.js parses the same stream
+      return false;
+    };
+    handle(call);
+  };
+}
+
+function trySerialize(serialize: CallSchema['serializeResponse'], message: unknown): Buffer | undefined {
+  try {
+    return serialize(message);
+  } catch {
+    return undefined;
+  }
 }
 
 // Charges each handler to its caller. For a restricted caller, the asynchronous steps up to the response count
 // too. Migrate is exempt, because a drain must not delay the node's other messages, and the tree's lock already
 // limits that work.
-function withCharges(
-  handlers: ServiceBinding['handlers'],
-  senderOf: SenderLookup,
-): ServiceBinding['handlers'] {
-  const charged =
-    (name: string, handle: Handler): Handler =>
-    (call, respond) => {
-      const sender = senderOf(call);
-      if (respond === undefined || !isRestricted(sender) || name === 'Migrate')
-        return budgetOf(sender).measure(() => handle(call, respond));
-      runCharged(budgetOf(sender), (finish) =>
-        handle(call, (...reply) => {
-          respond(...reply);
-          afterQueuedResponse(call, finish);
-        }),
-      );
-    };
-  return Object.fromEntries(
-    Object.entries(handlers).map(([name, handle]) => [name, charged(name, handle as Handler)]),
-  );
+function withCharges(name: string, handle: Handler): Handler {
+  return (call, respond) => {
+    const { sender } = gatedCallOf(call);
+    if (respond === undefined || !isRestricted(sender) || name === 'Migrate')
+      return budgetOf(sender).measure(() => handle(call, respond));
+    runCharged(budgetOf(sender), (finish) =>
+      handle(call, (...reply) => {
+        respond(...reply);
+        afterQueuedResponse(call, finish);
+      }),
+    );
+  };
 }
 
-function gateRequests(path: string, call: ServerCall, sender: Sender): ServerInterceptingCall {
-  const { method } = schemaOf(path);
+// Only the first message of a call is charged beyond its delivery. The handler of a stream must consume the later
+// messages as they arrive, or else proto/call-limits.ts must keep those messages tiny.
+function gateRequests(
+  { path, responseStream }: Parameters<ServerInterceptor>[0],
+  call: ServerCall,
+  sender: Sender,
+): ServerInterceptingCall {
+  const { method, serializeResponse } = schemaOf(path);
   chargeIncompleteRequests(call, sender);
-  let isEnded = false;
+  const account = isRestricted(sender) ? new CallAccount(sender, http2StreamOf(call)) : undefined;
+  const metadata = new Metadata();
+  gatedCalls.set(metadata, { sender, account });
+  let [isEnded, isFirst] = [false, true];
+  const deliver = (bytes: Buffer, pass: (message: unknown) => void): void => {
+    const decoded = decodeMessage(path, 'request', bytes, sender);
+    if ('problem' in decoded)
+      return call.sendStatus({ code: status.INVALID_ARGUMENT, details: `${method}: ${decoded.problem}` });
+    if (account === undefined || !isFirst) return pass(decoded.message);
+    isFirst = false;
+    // A field of type `bytes` keeps the whole wire format in memory.
+    const size = bytes.length + estimateHeapBytes(decoded.message);
+    if (account.tryHoldRequest(size)) pass(decoded.message);
+    else if (!account.awaitMemory(size, bytes.length, () => receive(bytes, pass)))
+      call.sendStatus(OVER_BUDGET);
+  };
+  const receive = (bytes: Buffer, pass: (message: unknown) => void): void => {
+    const isAdmitted = budgetOf(sender).admit(bytes.length, () => isEnded || deliver(bytes, pass));
+    if (!isAdmitted) call.sendStatus(OVER_BUDGET);
+  };
   const listener = new ServerListenerBuilder()
-    .withOnReceiveMetadata((_metadata, pass) => pass(new Metadata()))
-    .withOnReceiveMessage((bytes: Buffer, pass) => {
-      const isAdmitted = budgetOf(sender).admit(bytes.length, () => {
-        if (isEnded) return;
-        const decoded = decodeMessage(path, 'request', bytes, sender);
-        if ('message' in decoded) pass(decoded.message);
-        else call.sendStatus({ code: status.INVALID_ARGUMENT, details: `${method}: ${decoded.problem}` });
-      });
-      if (!isAdmitted) call.sendStatus(OVER_BUDGET);
-    })
+    .withOnReceiveMetadata((_metadata, pass) => pass(metadata))
+    .withOnReceiveMessage(receive)
     .withOnCancel(() => void (isEnded = true))
     .build();
-  return new ServerInterceptingCall(call, new ResponderBuilder().withStart((next) => next(listener)).build());
+  const responder = new ResponderBuilder().withStart((next) => next(listener));
+  if (account !== undefined && !responseStream)
+    responder.withSendMessage((reply: unknown, send) => {
+      const bytes = trySerialize(serializeResponse, reply);
+      if (bytes === undefined)
+        send(reply); // grpc-js reports the error
+      else if (account.holdReply(bytes) === undefined) call.sendStatus(OVER_BUDGET);
+      else send(bytes);
+    });
+  return new ServerInterceptingCall(call, responder.build());
 }
 
 const clientClasses = new Map<keyof Clients, ReturnType<typeof makeClientConstructor>>();

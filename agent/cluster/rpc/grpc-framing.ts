@@ -98,10 +98,12 @@ function chargeStream(decoder: PatchedDecoder, stream: Http2Stream, sender: Send
   stream.once('close', () => splitter.reset());
 }
 
+/** Returns the stream of a call. `call` is the argument of a server's first interceptor. */
+export const http2StreamOf = (call: object): Http2Stream => (call as { stream: Http2Stream }).stream;
+
 /** Charges a call's incomplete requests to `sender`. `call` is the argument of a server's first interceptor. */
 export function chargeIncompleteRequests(call: object, sender: Sender): void {
-  const { decoder, stream } = call as { decoder: PatchedDecoder; stream: Http2Stream };
-  chargeStream(decoder, stream, sender);
+  chargeStream((call as { decoder: PatchedDecoder }).decoder, http2StreamOf(call), sender);
 }
 
 // A client's interceptors have no access to the stream, so the subchannel attaches the budget.

@@ -39,6 +39,6 @@ export class HandshakeLimiter {
   }
 }
 
-function socketKey({ remoteAddress, remotePort }: Socket): string {
-  return `${remoteAddress}:${remotePort}`;
+function socketKey({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress}:${remotePort}`;
 }

@@ -9,7 +9,7 @@ export interface BudgetLimits {
   /** The CPU time that an idle peer may use without waiting. */
   readonly burstMs: number;
   readonly maxWaitingBytes: number;
-  /** The total size of the messages that have started to arrive, over all calls. */
+  /** The total size of incomplete messages, requests that wait for heap, and unread replies, over all calls. */
   readonly maxPartialBytes: number;
 }
 
@@ -39,6 +39,8 @@ export class PeerBudget {
   private partialBytes = 0;
   /** The handlers that have not responded yet, including those of canceled calls. Counted by gate.ts. */
   runningHandlers = 0;
+  /** The HTTP/2 streams that the peer has open, including those of finished calls. Counted by call-account.ts. */
+  openStreams = 0;
 
   constructor(private readonly limits: BudgetLimits) {
     this.balanceMs = limits.burstMs;
@@ -62,7 +64,7 @@ export class PeerBudget {
     return true;
   }
 
-  /** Reserves memory for a message that has started to arrive. Returns false if the peer has none left. */
+  /** Reserves memory for a message in its wire format. Returns false if the peer has none left. */
   reserve(bytes: number): boolean {
     if (this.partialBytes + bytes > this.limits.maxPartialBytes) return false;
     this.partialBytes += bytes;
@@ -101,7 +103,7 @@ export class PeerBudget {
 
   /** True if forgetting the budget would give the peer no advantage. */
   get isIdle(): boolean {
-    const isEmpty = this.waiting.length === 0 && this.partialBytes === 0 && this.runningHandlers === 0;
+    const isEmpty = this.waiting.length + this.partialBytes + this.runningHandlers + this.openStreams === 0;
     return isEmpty && this.delayMs() === 0 && this.balanceMs === this.limits.burstMs;
   }
 
@@ -143,7 +145,8 @@ export function budgetOf(sender: Sender): PeerBudget {
   return budget;
 }
 
-function budgetKey(sender: Sender): string {
+/** Returns the name under which a sender's resources are counted. */
+export function budgetKey(sender: Sender): string {
   if ('unknownAt' in sender) return `address ${sender.unknownAt}`;
   if (sender.owner !== undefined) return `user ${sender.owner.uid}`;
   return `${sender.isUntrusted === true ? 'untrusted' : 'trusted'} ${sender.id}`;

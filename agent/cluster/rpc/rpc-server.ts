@@ -89,7 +89,7 @@ export class RpcServer {
       return path === SELF_MONITORED_METHOD ? new ServerInterceptingCall(call) : this.trackOpenCall(call);
     };
     const interceptors = [trackOpenCall, limitOpenCalls(callQuotaKey), ...guards];
-    // A call can outlive its connection's entry.
+    // Only a call whose connection has closed already has no entry.
     const senderOf = (call: Pick<ServerInterceptingCall, 'getPeer'>): Sender =>
       this.connections.get(call.getPeer())?.sender ?? { unknownAt: '' };
     this.servers = [MAX_MESSAGE_BYTES, MAX_RESTRICTED_MESSAGE_BYTES].map((maxBytes) =>
@@ -116,7 +116,9 @@ export class RpcServer {
   accept(socket: TLSSocket, sender: Sender): void {
     const name = `${socket.remoteAddress}:${socket.remotePort}`; // the format of `call.getPeer()`
     const connection = { socket, sender, openCalls: 0, bytesRead: 0, lastReceivedMs: 0, isSuspect: false };
-    chargeOrDisconnect(connection, CONNECTION_COST_MS);
+    // A peer can connect from one port to two addresses of this node. The calls could not be told apart.
+    if (this.connections.get(name)?.socket.destroyed === false) socket.destroy();
+    else chargeOrDisconnect(connection, CONNECTION_COST_MS);
     if (socket.destroyed) return;
     cachePeerCertificate(socket);
     this.connections.set(name, connection);

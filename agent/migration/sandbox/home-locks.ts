@@ -5,6 +5,7 @@ import type { FileLock, Refusal } from '../../../proto';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { ProcessFd } from '../../platform/native/channel';
 import { refusal } from '../../../proto/errors';
+import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import { decodeControl, encodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
@@ -35,6 +36,7 @@ interface PendingHandover {
 /** Transfers the file locks of this node's migrating process trees to and between file servers. */
 export class HomeLocks {
   private readonly pendingHandovers = new Map<number, PendingHandover>();
+  private readonly listings = new RequestCoalescer<FileLock[]>();
 
   constructor(
     private readonly home: {
@@ -48,7 +50,11 @@ export class HomeLocks {
   /** Lists the locks that the processes in a sandbox hold on this node's files. */
   async listInSandbox(sandboxId: string): Promise<FileLock[]> {
     const link = (await this.servers.findServer(({ id }) => id === sandboxId))?.link;
-    return link === undefined ? [] : listLocks(link);
+    if (link === undefined) return [];
+    // One reply of the server resolves all waiting requests. Decoding the reply for each would stall the agent.
+    return this.listings.run(sandboxId, async () => [
+      ...decodeControl('HeldLocks', await requestLocks(link)).locks,
+    ]);
   }
 
   /**
@@ -110,7 +116,7 @@ export class HomeLocks {
     if (wanted.length === 0) return;
     // The reply proves that the server has processed FRAME.migrationBegin. The server accepts locks only for
     // announced PIDs.
-    await listLocks(server.link);
+    await requestLocks(server.link);
     const source = from === undefined ? '' : this.addressOf(from.id);
     await this.runLockTransfer(this.addressOf(server.id), source, [...limitsFor(server, from), ...wanted]);
   }
@@ -138,7 +144,7 @@ export class HomeLocks {
       FRAME.migrationEnd,
       encodeControl('MigrationEnd', { arrival: 'RETURNED_HOME', pids: processes }),
     );
-    await listLocks(link); // the reply proves that the locks are released
+    await requestLocks(link); // the reply proves that the locks are released
   }
 
   /**
@@ -165,8 +171,9 @@ function limitsFor({ exportedPaths }: Server, from: Server | undefined): string[
   ];
 }
 
-async function listLocks(link: NativeLink): Promise<FileLock[]> {
+// Returns the server's locks as an undecoded HeldLocks message.
+async function requestLocks(link: NativeLink): Promise<Buffer> {
   const answer = link.expect([FRAME.locks], LOCKS_TIMEOUT_MS);
   link.send(FRAME.locks);
-  return [...decodeControl('HeldLocks', (await answer).payload).locks];
+  return (await answer).payload;
 }

@@ -229,27 +229,36 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       case 'progress':
         return this.updateProgress(message);
       case 'log':
-        return this.sendToClient(message);
+        return this.forwardLog(message);
       default: // Ignore the replies that belong to startup, which a task could send repeatedly.
     }
   }
 
   // A checkpoint takes effect only after all output written before the checkpoint has arrived.
-  private awaitOutputBeforeState(message: TaskMessage, from: TaskGeneration): void {
-    this.pendingStateBytes = message.data?.length ?? 0;
-    from.output.whenReceived(message.outputBytes ?? 0, () => {
+  private awaitOutputBeforeState(
+    { data = Buffer.alloc(0), outputBytes = 0, stop = false }: TaskMessage,
+    from: TaskGeneration,
+  ): void {
+    this.pendingStateBytes = data.length;
+    from.output.whenReceived(outputBytes, () => {
       this.pendingStateBytes = 0;
-      if (from === this.current) this.acceptState(message, from);
+      if (from === this.current) this.acceptState({ data, outputBytes, stop }, from);
     });
+  }
+
+  private forwardLog({ data = Buffer.alloc(0) }: TaskMessage): void {
+    this.sendToClient({ kind: 'log', data });
   }
 
   private updateProgress(message: TaskMessage): void {
     this.progress = Math.min(1, Math.max(0, message.value || 0));
-    if (this.unreadBytes === 0) this.sendToClient(message); // otherwise a later update replaces this one
+    // While krgrun is behind, a later update replaces this one.
+    if (this.unreadBytes === 0) this.sendToClient({ kind: 'progress', value: message.value ?? 0 });
   }
 
   // Applies backpressure: the task's output is paused while krgrun is not reading. A rootless agent can
-  // ignore the pause, so the queued output counts against the user's quota.
+  // ignore the pause, so the queued output counts against the user's quota. The quota counts only `data`, so a
+  // received message is never queued as a whole.
   private sendToClient(message: TaskMessage): void {
     if (this.launch.send(message) !== false) return;
     this.unreadBytes += (message.data?.length ?? 0) + QUEUED_MESSAGE_BYTES;
@@ -277,7 +286,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   }
 
   private acceptState(
-    { data = Buffer.alloc(0), outputBytes = 0, stop = false }: TaskMessage,
+    { data, outputBytes, stop }: Required<Pick<TaskMessage, 'data' | 'outputBytes' | 'stop'>>,
     { output }: TaskGeneration,
   ): void {
     if (!this.state.update(data)) return void this.recover("the task's node sent an invalid state");

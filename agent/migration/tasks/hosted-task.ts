@@ -8,6 +8,7 @@ import { TaskRunner } from '../../../task/runner';
 import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
 import { attempt } from '../../platform/linux/proc/proc';
 import { failure } from '../../../proto/errors';
+import { QUEUED_MESSAGE_BYTES } from './task-memory';
 import { ChunkReader, type MessageHandler, type TaskMessage } from './task-messages';
 import { RUN_AS_VARIABLE_PREFIX, type RunAsCommand } from './task-credentials';
 
@@ -71,6 +72,7 @@ export class HostedTask {
   private stateBytes = 0;
   private overdueSinceMs: number | undefined;
   private runner: TaskRunner | undefined;
+  private unsentBytes = 0; // queued for the home node since the connection fell behind
   private isClosed = false;
   private isPreparing = false;
   /** A refusal ends the run. Further replies would only queue up if the home node does not read them. */
@@ -107,7 +109,8 @@ export class HostedTask {
   }
 
   get bufferedBytes(): number {
-    return this.chunks.bufferedBytes + (this.runner?.bufferedBytes ?? 0);
+    const { bufferedBytes = 0, queuedWrites = 0 } = this.runner ?? {};
+    return this.chunks.bufferedBytes + this.unsentBytes + bufferedBytes + queuedWrites * QUEUED_MESSAGE_BYTES;
   }
 
   /** The PID of the runner process. */
@@ -230,11 +233,14 @@ export class HostedTask {
   // stops reading both the output and the runner's messages.
   private send(message: TaskMessage): void {
     this.isRefused ||= message.kind === 'refused';
-    if (this.sendToHome(message) === false) this.setOutputPaused('line', true);
+    if (this.sendToHome(message) !== false) return;
+    this.unsentBytes += message.data?.length ?? 0;
+    this.setOutputPaused('line', true);
   }
 
   /** Called when all data queued for the home node has been sent. */
   onDrain(): void {
+    this.unsentBytes = 0;
     this.setOutputPaused('line', false);
   }
 

@@ -39,6 +39,7 @@ const USAGE_OPTIONS = { maxage: 5 * USAGE_REPORT_INTERVAL_MS };
 
 // Total for all bundles. A bundle is typically a few kilobytes, and an evicted bundle is simply sent again.
 const MAX_BUNDLE_CACHE_BYTES = 64 << 20;
+const MAX_CACHED_BUNDLES = 1024;
 
 /** The hosting node's end of the stream for one run of a task. */
 export interface HostEndpoint {
@@ -166,7 +167,7 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     this.bundlesByHash.set(hash, code);
     let bytes = [...this.bundlesByHash.values()].reduce((sum, { length }) => sum + length, 0);
     for (const [oldest, { length }] of this.bundlesByHash) {
-      if (bytes <= MAX_BUNDLE_CACHE_BYTES) break;
+      if (bytes <= MAX_BUNDLE_CACHE_BYTES && this.bundlesByHash.size <= MAX_CACHED_BUNDLES) break;
       bytes -= length;
       this.bundlesByHash.delete(oldest);
     }
@@ -220,8 +221,12 @@ function serveStream(host: TaskHost, stream: ServerDuplexStream<TaskChunk__Outpu
       ? false
       : sendInChunks((chunk) => !stream.writable || stream.write(chunk), message),
   );
+  // The task keeps `start`, and the gate charges only the first message of a call for as long as the call lasts.
+  let chunkCount = 0;
   stream
-    .on('data', (chunk: TaskChunk__Output) => endpoint.receiveChunk(chunk))
+    .on('data', (chunk: TaskChunk__Output) =>
+      endpoint.receiveChunk(chunkCount++ === 0 ? chunk : { ...chunk, start: null }),
+    )
     .on('drain', () => endpoint.onDrain());
   for (const event of ['end', 'cancelled', 'error', 'close'] as const)
     stream.on(event, () => endpoint.close());

@@ -5,8 +5,11 @@ import { totalmem } from 'node:os';
 
 const MAX_BYTES_PER_USER = Math.min(1 << 30, totalmem() / 4);
 
-/** The memory that a message takes in a stream's send queue, apart from the message's data. */
-export const QUEUED_MESSAGE_BYTES = 1024;
+/**
+ * The charge for a message in a send queue, apart from the message's data. Such a message takes a few hundred
+ * bytes of the heap. The charge is higher, because the quota is larger than the heap.
+ */
+export const QUEUED_MESSAGE_BYTES = 4096;
 
 /** The error message for a task that is refused or ended because of the quota. */
 export const MEMORY_LIMIT_MESSAGE = `the user's tasks exceed the limit of ${Math.floor(MAX_BYTES_PER_USER / 2 ** 20)} MiB of agent memory; reduce their state or run fewer tasks`;

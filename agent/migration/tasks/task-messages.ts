@@ -4,6 +4,7 @@
 // kind uses.
 import { constants } from 'node:os';
 import type { TaskChunk, TaskChunk__Output, TaskStart__Output } from '../../../proto';
+import { detachedBytes } from '../../../proto/detach';
 import { appendChunk } from './chunk-buffer';
 import { MEMORY_LIMIT_MESSAGE } from './task-memory';
 
@@ -65,10 +66,11 @@ export interface TaskMessage {
 export type MessageHandler = (message: TaskMessage) => boolean | void;
 
 const CHUNK_BYTES = 1 << 20; // a quarter of gRPC's default message size limit
+const EMPTY = Buffer.alloc(0);
 
 /** Sends a message, split into several chunks if necessary. Returns the result of the last `send` call. */
 export function sendInChunks(send: (chunk: TaskChunk) => boolean, message: TaskMessage): boolean {
-  const data = message.data ?? Buffer.alloc(0);
+  const data = message.data ?? EMPTY;
   let offset = 0;
   for (; data.length - offset > CHUNK_BYTES; offset += CHUNK_BYTES)
     send({ data: data.subarray(offset, offset + CHUNK_BYTES), more: true });
@@ -95,10 +97,10 @@ export class ChunkReader {
       this.close();
       throw new Error(MEMORY_LIMIT_MESSAGE);
     }
-    appendChunk(this.parts, data);
+    appendChunk(this.parts, detachedBytes(data));
     this.bufferedBytes += data.length;
     if (more) return;
-    const [first = data] = this.parts;
+    const [first = EMPTY] = this.parts;
     const payload = this.parts.length <= 1 ? first : Buffer.concat(this.parts, this.bufferedBytes);
     [this.parts, this.bufferedBytes] = [[], 0];
     this.receive({

@@ -2,6 +2,7 @@
 // recent events that `krgadm log` shows.
 import { pino, destination, type Logger } from 'pino';
 import type { LoggedMigration } from '../../../proto';
+import { detachedPrefix } from '../../../proto/detach';
 
 export type { Logger };
 
@@ -59,7 +60,7 @@ export class Journal {
    * visualize migrations.
    */
   add(kind: JournalEntry['kind'], fullText: string, subject?: LogSubject, migration?: LoggedMigration): void {
-    const text = fullText.slice(0, MAX_TEXT_LENGTH);
+    const text = detachedPrefix(fullText, MAX_TEXT_LENGTH);
     const subjectFields =
       subject === undefined ? {} : { pid: subject.pid, id: formatMigrationId(subject.migrationId ?? 0) };
     this.entries.push({

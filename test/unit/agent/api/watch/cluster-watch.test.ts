@@ -39,7 +39,8 @@ class FakeWatcher extends Duplex {
   constructor() {
     super({ objectMode: true, read: () => undefined });
   }
-  override write(change: unknown): boolean {
+  override write(change: unknown, onWritten?: unknown): boolean {
+    (onWritten as () => void)();
     this.received.push(change as ClusterChange);
     if (this.acknowledges) this.push({});
     return true;

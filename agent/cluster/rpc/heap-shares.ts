@@ -1,0 +1,105 @@
+// Limits the JavaScript heap that decoded requests occupy while their calls last. The agent dies at a heap of
+// 512 MiB (agent/platform/config/node-flags.ts), and a request of 2 MiB can decode to 15 MiB. Each caller has a
+// share, and callers of one kind have a common pool, so that many callers together cannot fill the heap either.
+import {
+  ResponderBuilder,
+  ServerInterceptingCall,
+  ServerListenerBuilder,
+  status,
+  type ServerInterceptor,
+} from '@grpc/grpc-js';
+import { http2StreamOf } from './grpc-framing';
+
+const VALUE_BYTES = 24; // a reference, and a boxed number or the header of a string
+const OBJECT_BYTES = 64;
+const BUFFER_BYTES = 200; // the contents are outside the heap
+
+/** A request up to this size needs no share, because the limits on open calls bound the sum. */
+export const SMALL_REQUEST_BYTES = 8 << 10;
+
+/** Returns an upper estimate of the heap that a decoded message occupies, in bytes. */
+export function estimateHeapBytes(value: unknown): number {
+  if (typeof value === 'string') return VALUE_BYTES + 2 * value.length;
+  if (typeof value !== 'object' || value === null) return VALUE_BYTES;
+  if (ArrayBuffer.isView(value)) return BUFFER_BYTES;
+  const parts: readonly unknown[] = Array.isArray(value)
+    ? value
+    : [...Object.keys(value), ...(Object.values(value) as unknown[])];
+  return parts.reduce<number>((sum, part) => sum + estimateHeapBytes(part), OBJECT_BYTES);
+}
+
+export interface HeapLimits {
+  /** The limit for all callers of the pool together. */
+  readonly totalBytes: number;
+  readonly perCallerBytes: number;
+  /** The memory that a caller gets even if other callers have exhausted the pool. */
+  readonly guaranteedBytes: number;
+}
+
+/** The memory of one kind of caller. */
+export class HeapPool {
+  private totalBytes = 0;
+  private readonly bytesByCaller = new Map<string, number>();
+  /** Each of these functions is called whenever memory is returned. */
+  readonly waiters = new Set<() => void>();
+
+  constructor(private readonly limits: HeapLimits) {}
+
+  /** Adds to a caller's share, or returns false if a limit forbids that. A caller's first request may be larger. */
+  tryTake(caller: string, bytes: number): boolean {
+    const { totalBytes, perCallerBytes, guaranteedBytes } = this.limits;
+    const before = this.bytesByCaller.get(caller) ?? 0;
+    if (before > 0 && before + bytes > perCallerBytes) return false;
+    if (before + bytes > guaranteedBytes && this.totalBytes + bytes > totalBytes) return false;
+    this.add(caller, bytes);
+    return true;
+  }
+
+  /** Returns memory from `tryTake`. */
+  release(caller: string, bytes: number): void {
+    if (bytes === 0) return;
+    this.add(caller, -bytes);
+    for (const waiter of this.waiters) waiter();
+  }
+
+  private add(caller: string, bytes: number): void {
+    const sum = (this.bytesByCaller.get(caller) ?? 0) + bytes;
+    this.totalBytes += bytes;
+    if (sum === 0) this.bytesByCaller.delete(caller);
+    else this.bytesByCaller.set(caller, sum);
+  }
+}
+
+const LOCAL_USERS = new HeapPool({
+  totalBytes: 96 << 20,
+  perCallerBytes: 32 << 20,
+  guaranteedBytes: 256 << 10,
+});
+
+/**
+ * Creates the interceptor that charges a local user for the largest request of each call, until the call's stream
+ * has closed. Must be the server's first interceptor. call-account.ts charges the callers on other machines.
+ *
+ * @param uid 0 (root) is exempt
+ */
+export function limitLocalRequests(uid: number): ServerInterceptor {
+  return (_method, call) => {
+    if (uid === 0) return new ServerInterceptingCall(call);
+    const stream = http2StreamOf(call);
+    let heldBytes = 0;
+    stream.once('close', () => LOCAL_USERS.release(String(uid), heldBytes));
+    const listener = new ServerListenerBuilder().withOnReceiveMessage((message: unknown, pass) => {
+      const bytes = estimateHeapBytes(message);
+      if (stream.destroyed || bytes <= Math.max(heldBytes, SMALL_REQUEST_BYTES)) return pass(message);
+      if (!LOCAL_USERS.tryTake(String(uid), bytes - heldBytes))
+        return call.sendStatus({
+          code: status.RESOURCE_EXHAUSTED,
+          details: `the open calls of user ${uid} occupy too much of the agent's memory; try again later`,
+        });
+      heldBytes = bytes;
+      pass(message);
+    });
+    const responder = new ResponderBuilder().withStart((next) => next(listener.build()));
+    return new ServerInterceptingCall(call, responder.build());
+  };
+}
