@@ -185,9 +185,14 @@ describe('the certificate authority', () => {
     await shell('n1', `kill -CONT $(${FIND_AGENT})`);
     await waitForOnline(NODES, '1 n1 .41, 2 n2 .42, 3 next .3');
     expect(await lost.result()).not.toMatchObject({ code: 0 });
-    const log = await krgadm('n1', 'log');
-    expect(log).toMatch(/\(bash\) was lost on n3: the node was removed from the cluster/);
-    expect(log).toMatch(/\(bash\) was killed: its home node was removed from the cluster/);
+    for (const line of [
+      '(bash) was lost on n3: the node was removed from the cluster',
+      '(bash) was killed: its home node was removed from the cluster',
+    ])
+      await eventually(
+        () => krgadm('n1', 'log'),
+        (log) => log.includes(line),
+      );
 
     const script = `const [, host, tls] = process.argv, read = (name) => require("fs").readFileSync(tls + name);
       const s = require("tls").connect({ host, port: 7700, ca: read("/ca.pem"), cert: read("/cert.pem"),
@@ -209,7 +214,12 @@ describe('the certificate authority', () => {
     await waitForOnline(['n1'], '1 n1 .41, 3 next .3');
     await lab.boot('n2');
     await waitForOnline(NODES, '1 n1 .41, 2 n2 .2, 3 next .3');
-    expect(await status('n2')).toMatchObject({ name: 'n1', local: false, keyFile: KEY });
+    // The news of the restored CA travels separately from the gossip that makes nodes online.
+    const afterReturn = await eventually(
+      () => status('n2'),
+      (found) => 'name' in found && found.name === 'n1',
+    );
+    expect(afterReturn).toMatchObject({ local: false, keyFile: KEY });
     await expectRefusal('n2', 'token create', 'not-first-node', 'n1');
     await krgadm('n1', 'nodes', 'del', '-n', '2');
     await waitUntilUnconfigured('n2');

@@ -163,11 +163,7 @@ test("keeps the token's secret out of all logs", () => {
 });
 
 test('migrates a program whose PID comes from the ranges of a 127-node cluster', async () => {
-  const program = lab.spawn('n1', [
-    'sh',
-    '-c',
-    'echo $$; exec krgrun --home sh -c "read -r line; echo got \\$line"',
-  ]);
+  const program = lab.spawn('n1', ['krgrun', '--home', 'sh', '-c', 'echo $$; read -r line; echo got $line']);
   const pid = Number((await program.waitForOutput(/^(\d+)\n/))[1]);
   expect(pid >>> 15).toBe(1);
   await eventually(
@@ -213,9 +209,11 @@ test('balances programs automatically and keeps them running while the agents ar
   const locations = (): Promise<string[]> => Promise.all(pids.map((pid) => locateProcess(lab, pid)));
   await eventually(locations, (nodes) => new Set(nodes).size > 1 && !nodes.includes(''), 60_000);
   const echoProgram = lab.spawn('n1', [
+    'krgrun',
+    '--home',
     'sh',
     '-c',
-    'echo $$; exec krgrun --home sh -c "while read -r line; do echo got \\$line; done"',
+    'echo $$; while read -r line; do echo got $line; done',
   ]);
   const pid = Number((await echoProgram.waitForOutput(/^(\d+)\n/))[1]);
   await eventually(
@@ -270,11 +268,7 @@ test('rejoins a node after a power failure, and enables its balancing once nbmin
 });
 
 test('cancels the removal of a node on SIGINT', async () => {
-  const guest = lab.spawn('n1', [
-    'sh',
-    '-c',
-    'echo $$; exec krgrun --home sh -c "read -r line; echo got \\$line"',
-  ]);
+  const guest = lab.spawn('n1', ['krgrun', '--home', 'sh', '-c', 'echo $$; read -r line; echo got $line']);
   const pid = Number((await guest.waitForOutput(/^(\d+)\n/))[1]);
   await eventually(
     () => locateProcess(lab, pid),
@@ -320,16 +314,8 @@ test("drains a node before removing it and returns the node's own processes to i
     code: 1,
     stderr: expect.stringContaining('Only one of --all, --count, --total or --nodes') as string,
   });
-  const guest = lab.spawn('n1', [
-    'sh',
-    '-c',
-    'echo $$; exec krgrun --home sh -c "read -r line; echo got \\$line"',
-  ]);
-  const local = lab.spawn('n3', [
-    'sh',
-    '-c',
-    'echo $$; exec krgrun --home sh -c "read -r line; echo got \\$line"',
-  ]);
+  const guest = lab.spawn('n1', ['krgrun', '--home', 'sh', '-c', 'echo $$; read -r line; echo got $line']);
+  const local = lab.spawn('n3', ['krgrun', '--home', 'sh', '-c', 'echo $$; read -r line; echo got $line']);
   const [guestPid = 0, localPid = 0] = await Promise.all(
     [guest, local].map(async (program) => Number((await program.waitForOutput(/^(\d+)\n/))[1])),
   );
