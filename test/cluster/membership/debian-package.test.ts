@@ -125,6 +125,8 @@ test('the .rpm makes a node too, refuses removal while a guest runs, and keeps t
   );
   await migrateTo(lab, pid, 'home');
   running.kill();
+  // The source removes its record of the guest after the migration has ended.
+  await run('n3', 'while [ -n "$(ls /run/krg/state/guests)" ]; do sleep 0.1; done');
   await run('n3', STOP_AGENT);
   await run('n3', `${rpm} -e krg`);
   expect(
