@@ -30,6 +30,8 @@ import { printJson, reportRefusal, type Terminal } from './command';
 const KRGPS_OPTION =
   /^(-[op].*|--(format|pid|sort)(=.*)?|--no-headers|--all|-w|--wide|-e|-A|--every|-h|--help|--version|--json)$/;
 const PS_OPTION = /^(-[aCdfFGgHjNsTtUux].*|--(user|User|group|Group|ppid|quick-pid|tty|sid|deselect)(=.*)?)$/;
+// Columns and sort keys multiply the time to format a listing, for which the agent charges only by its size.
+const MAX_COLUMNS_IN_AGENT = 32;
 
 interface Options {
   readonly format: readonly string[];
@@ -129,6 +131,7 @@ function parseListOptions(
   if (!columns.ok) return columns;
   const sort = options.sort === undefined ? ok([]) : parseSortKeys(options.sort);
   if (!sort.ok) return sort;
+  if (columns.value.length + sort.value.length > MAX_COLUMNS_IN_AGENT) terminal.standalone();
   const pids = options.pid.length > 0 ? parsePidList(options.pid) : ok([]);
   if (!pids.ok) return pids;
   return ok({

@@ -226,3 +226,25 @@ test('rejects a listing of eight million empty processes', async () => {
   await hostile.forge('ListProcesses', '() => Buffer.alloc(16e6, Buffer.of(0x0a, 0))');
   expect((await listProcesses()).unreachable).toEqual(['n2']);
 });
+
+test('truncates the machine-wide /proc files of an untrusted node', async () => {
+  const stat = "Buffer.from('cpu  ' + '1 '.repeat(50000) + '\\n' + 'cpu0 77 77\\n'.repeat(30000))";
+  const machine = `reply.machine.map((file) => (file.name === 'stat' ? { ...file, text: ${stat} } : file))`;
+  await hostile.forge('ProcView', `(reply) => ({ ...reply, machine: ${machine} })`);
+  const view = await eventually(
+    async () => (await readView()).toString('latin1'),
+    (text) => text.includes('cpu0 77 77'),
+  );
+  expect(view).not.toMatch(/^cpu2000 |( 1){1000}/m);
+});
+
+test('reports as drained only the processes that ran on the untrusted node', async () => {
+  const [idle, drained] = await Promise.all([startShell(ATTACKER), startShell(ATTACKER)]);
+  await migrateTo(lab, drained.pid, 'n2');
+  const forgery = `{ ...event, pid: ${idle.pid}, comm: 'forged', target: 'n1' }`;
+  await hostile.forge('Drain', `(event) => (event.nodeName ? ${forgery} : event)`);
+  const { stdout } = await lab.exec('n1', ['krgadm', 'nodes', 'expel', '--guests', 'n2']);
+  expect(stdout).toContain(` ${drained.pid} (bash) migrated to n1`);
+  expect(stdout).not.toContain('forged');
+  for (const { run } of [idle, drained]) run.kill();
+});

@@ -1,6 +1,6 @@
 // Tests that a join token stays out of every command's arguments, and that a node that joins the cluster takes
 // no settings from an untrusted node. n2 is untrusted, and has the lowest ID of the nodes that are online when
-// n4 joins. The tests run in order.
+// n4 joins. Also tests the warning of `krgadm install`. The tests run in order.
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
 import { createJoinCommand, runJoin } from '../helpers/join-command';
@@ -54,3 +54,20 @@ test('copies the rules for automatic migration from a trusted node', async () =>
   const settings = await lab.output('n4', ['krgadm', 'scheduler', 'show', '--node', 'n4']);
   expect(/^automatic +(\S+)/m.exec(settings)?.[1]).toBe('sessions');
 }, 240_000);
+
+test('warns if the installed service would run a Node.js that a user can replace', async () => {
+  const script = `directory=$(mktemp -d) && chown 1000 $directory && touch $directory/node &&
+    mount --bind "$0" $directory/node && echo $directory && $directory/node "$1" krgadm install --no-criu`;
+  const main = `${__dirname}/../../dist/cli/standalone/main.js`;
+  const { code, stdout, stderr } = await lab.exec('n4', [
+    'unshare',
+    '-m',
+    'sh',
+    '-c',
+    script,
+    process.execPath,
+    main,
+  ]);
+  expect(stderr).toContain(`a user other than root can change ${stdout.split('\n')[0]}, from which`);
+  expect(code).toBe(0);
+});

@@ -26,6 +26,9 @@ const STALE_VIEW_TTL_MS = 600_000; // how long an unreachable node's last rows a
 const MAX_KIND_SETS = 8;
 const MAX_ROWS = 65_536; // processes and threads of one node
 const MAX_UNTRUSTED_ROWS = 16_384;
+// The sizes of an untrusted node's machine-wide files, enough for 512 CPUs.
+const MAX_UNTRUSTED_CPUINFO = { lines: 16_384, columns: 4096 };
+const MAX_UNTRUSTED_TEXT = { lines: 1024, columns: 256 };
 const NO_READER = { uid: -1, gid: -1 }; // owns no process
 const EACCES = 13;
 const EHOSTUNREACH = 113;
@@ -152,7 +155,9 @@ export class ClusterView {
     if (!answer.ok || rows === undefined) return void this.unresponsiveNodes.add(node.id);
     this.unresponsiveNodes.delete(node.id);
     this.clocks.recordSample(node.id, answer.value.uptimeMs, sentMs, receivedMs);
-    const machine = new Map(answer.value.machine.map(({ name, text }) => [name, machineText(text)]));
+    const machine = budgetOf(node).measure(
+      () => new Map(answer.value.machine.map(({ name, text }) => [name, machineText(node, name, text)])),
+    );
     const nodeView = { rows, uptimeMs: answer.value.uptimeMs, machine };
     this.lastViews.set(node.id, { nodeView, atMs: performance.now() });
     return nodeView;
@@ -215,9 +220,14 @@ export class ClusterView {
   }
 }
 
-// The kernel writes only printable ASCII, tabs and newlines into the machine-wide files.
-function machineText(bytes: Buffer): string {
-  return bytes.toString('latin1').replace(/[^\t\n -~]+/g, '?');
+// The kernel writes only printable ASCII, tabs and newlines into the machine-wide files. Every view parses
+// these files again, outside the sender's budget, so an untrusted node's files are truncated.
+function machineText({ isUntrusted }: ClusterNode, name: string, bytes: Buffer): string {
+  const text = bytes.toString('latin1').replace(/[^\t\n -~]+/g, '?');
+  if (isUntrusted !== true) return text;
+  const { lines, columns } = name === 'cpuinfo' ? MAX_UNTRUSTED_CPUINFO : MAX_UNTRUSTED_TEXT;
+  const kept = text.split('\n', lines).map((line) => line.slice(0, columns));
+  return kept.length < lines ? kept.join('\n') : `${kept.join('\n')}\n`;
 }
 
 function toNodePart(node: ClusterNode, { rows, machine }: NodeView, isStale: boolean): NodePart {

@@ -273,6 +273,11 @@ export class Peers extends EventEmitter<PeersEvents> {
     return isUntrusted === true ? this.claims.confirm(id, pids, timeoutMs) : new Map();
   }
 
+  /** Returns all processes that run on an untrusted node, according to their home nodes. */
+  guestsOn(id: number): Promise<ConfirmedGuests> {
+    return this.claims.allGuests(id, PLACEMENTS_TIMEOUT_MS);
+  }
+
   /** Returns a member as the sender of messages (see gate.ts). This node trusts itself, whatever its kind. */
   senderOf(id: number): NamedMember {
     return id === this.self.id ? { id } : this.requireMember(id);

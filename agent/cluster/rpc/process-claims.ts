@@ -36,6 +36,19 @@ export class ProcessClaims {
     const homes = this.members().filter(
       (node) => isTrustedKind(node) && (asksAllNodes || homeIds.has(node.id)),
     );
+    return this.ask(homes, claimant, timeoutMs);
+  }
+
+  /** Asks all trusted nodes which of their processes run on `claimant`. */
+  allGuests(claimant: number, timeoutMs: number): Promise<ConfirmedGuests> {
+    return this.ask(this.members().filter(isTrustedKind), claimant, timeoutMs);
+  }
+
+  private async ask(
+    homes: readonly ClusterNode[],
+    claimant: number,
+    timeoutMs: number,
+  ): Promise<ConfirmedGuests> {
     if (homes.length === 0) return new Map();
     const timeout = delay(timeoutMs, [], { ref: false });
     const lists = await Promise.all(

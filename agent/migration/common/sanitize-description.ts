@@ -18,7 +18,8 @@ const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create p
  * Returns a copy of `reported` in which the user, the parent and all limits are replaced by the home node's own
  * values, given in the second argument. Also drops privileged scheduling attributes, capability sets that
  * cannot be decoded, pty masters with an unexpected path, any claim to a sandbox, and any reported reason why
- * homefs may not serve the tree.
+ * homefs may not serve the tree. The memory size is at most the memory limit, because the target raises the
+ * limit by that size while the memory arrives.
  */
 export function sanitizeDescription(
   reported: TreeDescription__Output,
@@ -38,8 +39,10 @@ export function sanitizeDescription(
   const ownTerminals = reported.terminals?.internal.filter(({ path }) => PTY_MASTER_PATTERN.test(path)) ?? [];
   const terminals = reported.terminals && { ...reported.terminals, internal: ownTerminals };
   const privileges = { user, isRoot: false, limits, hardLimits, scheduling: [] };
+  const memoryLimit = limits?.memoryBytes ?? 0; // 0 means no limit
   return {
     ...reported,
+    rssBytes: memoryLimit > 0 ? Math.min(reported.rssBytes, memoryLimit) : reported.rssBytes,
     processes,
     terminals,
     ...privileges,

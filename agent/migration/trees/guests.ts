@@ -130,13 +130,14 @@ export class Guests extends EventEmitter<GuestsEvents> {
     return guest;
   }
 
-  /** Records that post-copy has delivered all of a guest's memory. */
+  /** Records that post-copy has delivered all of a guest's memory, and lowers the limit that it needed. */
   markMemoryComplete(pid: number, generation: number): void {
     const guest = this.guests.get(pid);
     if (guest?.record.generation !== generation || guest.record.postcopySource === undefined) return;
     const { postcopySource: _postcopySource, ...record } = guest.record;
     guest.record = record;
     this.recordStore.write(pid, record);
+    if (record.limits !== undefined) this.cgroups.applyLimits(`guests/${pid}.${generation}`, record.limits);
   }
 
   get(pid: number): Guest | undefined {

@@ -42,6 +42,7 @@ const DELEGATED_FREEZER_GID = 65_534; // nogroup; the group has no write access 
 // The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
 // node. All guests from that cgroup are placed in the shared level, so that they share its limits.
 const SHARED_PREFIX = '@';
+const MAX_LIMIT_DEPTH = 16; // levels of cgroups whose limits follow a process
 const SHARED_LEVELS_PATTERN = /(?<=\/)@[^/]*\//g;
 
 /**
@@ -213,6 +214,7 @@ export class Cgroups {
 
   /**
    * Returns the combined limits of a cgroup directory and its ancestors, or undefined if nothing is limited.
+   * Reads only the outermost MAX_LIMIT_DEPTH levels, because a user can nest delegated cgroups very deeply.
    */
   limitsAt(cgroup = ''): CgroupLimits | undefined {
     const found: (LimitTexts & { path: string })[] = [];
@@ -221,7 +223,8 @@ export class Cgroups {
       // Most of the files are missing, and an exception costs far more than the check.
       return existsSync(file) ? attempt(() => readFileSync(file, 'latin1')) : undefined;
     };
-    for (let path = cgroup; path.startsWith(`${this.mount}/`); path = dirname(path))
+    const innermost = cgroup.split('/', this.mount.split('/').length + MAX_LIMIT_DEPTH).join('/');
+    for (let path = innermost; path.startsWith(`${this.mount}/`); path = dirname(path))
       found.push({ path, cpu: read(path, 'cpu'), memory: read(path, 'memory'), pids: read(path, 'pids') });
     return sharedLimits(found);
   }

@@ -10,14 +10,19 @@ import { originalCgroupProcsFile, withOriginalOomScore } from './agent-priority'
 // child after the spawn, the child might already have forked.
 const ENTER_CGROUP_AND_EXEC = 'echo 0 >"$0" && exec "$@"';
 
-/** `spawn` from node:child_process, but the child gets the agent's original cgroup and OOM score. */
+/**
+ * `spawn` from node:child_process, but the child gets the agent's original cgroup and OOM score. A write error
+ * on the child's stdin does not end the agent; the exit status reports the failure.
+ */
 export const spawn = ((program: string, args: readonly string[], options: plain.SpawnOptions) => {
   const group = originalCgroupProcsFile();
   const [command, ...rest] =
     group === undefined
       ? [program, ...args]
       : ['/bin/sh', '-c', ENTER_CGROUP_AND_EXEC, group, program, ...args];
-  return withOriginalOomScore(() => plain.spawn(command ?? program, rest, options));
+  const child = withOriginalOomScore(() => plain.spawn(command ?? program, rest, options));
+  child.stdin?.on('error', () => undefined);
+  return child;
 }) as typeof plain.spawn;
 
 /** Collects the stderr of a child. The returned function gives the output so far. */

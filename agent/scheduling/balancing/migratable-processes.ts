@@ -45,6 +45,9 @@ const BLOCKER_TTL_MS = 5000; // Blockers are cached this long. The migration its
 const TRAFFIC_RECHECK_MS = 1000; // A network traffic rate needs a second measurement, taken after this delay.
 const NOT_INSPECTED_YET = 'it became busy too recently to be inspected';
 const BUSY_CPUS = 0.05; // Below this load, a tree is inspected only if it needs to leave this node.
+// Every local process is the root of a tree, so a sample visits a process once for each of its ancestors that
+// is a candidate. Without this limit, a chain of nested processes would take quadratic time.
+const MAX_TREE_LEVELS = 32;
 
 interface CachedBlocker {
   readonly startTicks: number;
@@ -99,9 +102,10 @@ export class MigratableProcesses {
    */
   samples(load: LoadSample, nowMs: number): ProcessSample[] {
     this.incompatibleNodes.clear();
-    const trees = this.agent.table
-      .all()
-      .filter((process) => this.isRoot(process))
+    const all = this.agent.table.all();
+    const tooTall = findTallTrees(all);
+    const trees = all
+      .filter((process) => this.isRoot(process) && !tooTall.has(process))
       .map((root) => ({ root, processes: this.agent.table.treeOf(root) }));
     const isBusy = (process: NodeProcess): boolean => (load.usage.get(process.outerPid)?.runnable ?? 0) > 0;
     const allowed = trees.filter(
@@ -308,6 +312,20 @@ export class MigratableProcesses {
     for (const outerPid of this.ioCounters.keys())
       if (!present.has(outerPid)) this.ioCounters.delete(outerPid);
   }
+}
+
+// Returns the local processes whose trees have more than MAX_TREE_LEVELS levels.
+function findTallTrees(processes: readonly NodeProcess[]): ReadonlySet<NodeProcess | undefined> {
+  const local = processes.filter(({ kind }) => kind === 'local');
+  const byOuterPid = new Map(local.map((process) => [process.outerPid, process]));
+  return new Set(
+    local.map((process) => {
+      let ancestor: NodeProcess | undefined = process;
+      for (let level = 0; level < MAX_TREE_LEVELS && ancestor !== undefined; level += 1)
+        ancestor = byOuterPid.get(ancestor.parentOuterPid);
+      return ancestor;
+    }),
+  );
 }
 
 function trafficBlocker(last: Traffic | undefined, now: Traffic): string | undefined {

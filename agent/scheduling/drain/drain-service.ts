@@ -8,6 +8,8 @@ import { Drain, type DrainDeps } from './drain';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refusalIn, callRefusal, toRefusalMessage } from '../../cluster/rpc/peer-client';
 import { failure, formatRefusal, refusal } from '../../../proto/errors';
+import type { ConfirmedGuests } from '../../cluster/rpc/process-claims';
+import { homeOf } from '../../../proto/pid';
 
 const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // the longest that a migration may take
 // The timeout with `allGoHome`. Short, because an untrusted node has no remote processes to bring home.
@@ -115,6 +117,9 @@ export class DrainService {
   // An untrusted node must not be able to block the operation, so a timeout applies. When all processes go
   // home, an untrusted node's failure is only logged, because the home nodes fetch their processes
   // themselves.
+  //
+  // The caller may later migrate the reported processes back. An untrusted node's report therefore counts
+  // only for a process that the home node placed there before the drain.
   private forward(
     { id, name, isUntrusted }: ClusterNode,
     request: DrainRequest__Output,
@@ -141,7 +146,12 @@ export class DrainService {
       stream.write({ done: true });
       stream.end();
     };
-    stream.on('end', () => upstream.end());
+    let guests: ConfirmedGuests = new Map();
+    const started = (async (): Promise<void> => {
+      if (isUntrusted === true) guests = await peers.guestsOn(id);
+      upstream.write({ ...request, node: '' });
+    })();
+    stream.on('end', () => void started.then(() => upstream.end()));
     stream.on('cancelled', () => {
       clearTimer();
       upstream.cancel();
@@ -150,7 +160,8 @@ export class DrainService {
       if (event.done) clearTimer();
       const cause = refusalIn(event);
       if (cause !== undefined) fail(cause);
-      else if (!stream.write(event)) upstream.pause();
+      else if (!stream.write(isUntrusted === true ? confirmedEvent(event, id, guests) : event))
+        upstream.pause();
     });
     stream.on('drain', () => upstream.resume());
     upstream.on('error', (error: ServiceError) => {
@@ -162,8 +173,14 @@ export class DrainService {
       clearTimer();
       stream.end();
     });
-    upstream.write({ ...request, node: '' });
   }
+}
+
+// Removes the outcome from an untrusted node's event, unless the process is the node's own or a guest.
+function confirmedEvent(event: DrainEvent, node: number, guests: ConfirmedGuests): DrainEvent {
+  const { pid = 0, target = '' } = event;
+  const isConfirmed = pid === 0 ? target === '' : guests.has(pid) || homeOf(pid) === node;
+  return isConfirmed ? event : { ...event, pid: 0, comm: '', target: '', reason: '' };
 }
 
 // Returns a function that creates the event callback for the next step of a drain. Each step counts its trees

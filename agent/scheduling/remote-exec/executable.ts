@@ -8,6 +8,9 @@ import type { ProgramSpec } from './program';
 
 const FIRST_LINE_BYTES = 256; // the kernel's BINPRM_BUF_SIZE
 const MAX_INTERPRETERS = 4; // ends a cycle of interpreters; the kernel also limits the nesting
+// A user chooses the command, the PATH and the working directory, and the search multiplies their sizes.
+const PATH_MAX = 4096;
+const MAX_PATH_ENTRIES = 512;
 
 type SearchContext = Pick<ProgramSpec, 'path' | 'cwd'>;
 
@@ -23,8 +26,8 @@ export async function resolveExecutables(
   const find = async (command: string): Promise<string | undefined> =>
     (await files.find(user, '/', candidatePaths(command, program))).find((file) => file?.isExecutable)?.path;
   const found: string[] = [];
-  const { file, cwd, args } = program;
-  let next = await find(file === undefined ? (args[0] ?? '') : resolve(cwd, file));
+  const { file, args } = program;
+  let next = await find(file === undefined ? (args[0] ?? '') : file.includes('/') ? file : `./${file}`);
   while (next !== undefined && found.length <= MAX_INTERPRETERS) {
     found.push(next);
     const [interpreter = '', argument = ''] = parseShebang((await files.find(user, '/', [next], true))[0]);
@@ -38,10 +41,15 @@ export async function resolveExecutables(
 }
 
 function candidatePaths(command: string, { path, cwd }: SearchContext): string[] {
-  if (command === '') return [];
-  return command.includes('/')
-    ? [resolve(cwd, command)]
-    : path.split(':').map((directory) => join(resolve(cwd, directory), command));
+  if (command === '' || command.length >= PATH_MAX || cwd.length >= PATH_MAX) return [];
+  if (command.includes('/')) return [resolve(cwd, command)];
+  return path
+    .split(':', MAX_PATH_ENTRIES)
+    .filter(
+      (directory) =>
+        (directory.startsWith('/') ? 0 : cwd.length) + directory.length + command.length < PATH_MAX,
+    )
+    .map((directory) => join(resolve(cwd, directory), command));
 }
 
 function parseShebang(file: FoundFile | undefined): string[] {

@@ -44,7 +44,8 @@ export function summarizeProgram(launch: VerifiedLaunch): ProgramSpec {
   const variable = (name: string): string | undefined =>
     environment.find((text) => text.startsWith(`${name}=`))?.slice(name.length + 1);
   const path = variable('PATH') ?? '/usr/local/bin:/bin:/usr/bin'; // the default of krgrun's C library
-  const comm = bytesOf((file ?? args[0] ?? '').split('/').at(-1) ?? '')
+  const command = file ?? args[0] ?? '';
+  const comm = bytesOf(command.slice(command.lastIndexOf('/') + 1))
     .subarray(0, COMM_BYTES)
     .toString();
   return { ...launch, args: [...args], file, comm, cwd: directories[0] ?? '/', home: variable('HOME'), path };

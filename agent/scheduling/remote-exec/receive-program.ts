@@ -11,6 +11,7 @@ import type { LaunchQuota } from './launch-quota';
 import type { RunClient } from './run-client';
 
 const RECEIVE_TIMEOUT_MS = 10_000; // generous: krgrun sends the data immediately
+const STRING_OVERHEAD_BYTES = 48; // on the heap: a string's header, and its slots in two arrays
 
 /**
  * Reads and verifies the program description. Returns a refusal if the description is missing or invalid, the
@@ -31,6 +32,10 @@ export async function receiveProgram(
   const kernel = readProcessSnapshot(outerPid);
   const claims = text === undefined ? undefined : decodeClaims(text);
   if (claims === undefined || kernel === undefined) return refuse('launch-description-invalid');
+  const { args, environment, directories } = claims.program;
+  const overheadBytes = STRING_OVERHEAD_BYTES * (args.length + environment.length + directories.length);
+  if (!quota.reserve(caller.uid, overheadBytes, client))
+    return refuse('launch-quota-exceeded', { uid: caller.uid });
   const verified = withKernelCredentials(claims, kernel, caller);
   return verified.ok ? ok(summarizeProgram(verified.value)) : verified;
 }

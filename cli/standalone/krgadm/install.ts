@@ -1,8 +1,8 @@
 // `krgadm install` and `krgadm uninstall`: add or remove the files that a machine needs to become a node
 // (CRIU, systemd units, manual pages and shell completion).
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { cpSync, existsSync, readdirSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { withAgent } from '../connection';
 import { CA_KEY, confirmKeyDeletion } from './ca-key';
 import { missingFolders, installFiles, readManifest, removeFiles } from './install-files';
@@ -88,8 +88,27 @@ async function installUnder(root: string, options: InstallOptions, terminal: Ter
   terminal.print(
     `installed ${installed.value.files.length} files under ${underRoot(root, '/usr/local')}: systemd units, tmpfiles and sysctl settings, man pages and bash completion; the PAM service is ${underRoot(root, PAM_FILE)}\n`,
   );
-  if (root === '/') activateInstallation(terminal);
+  if (root !== '/') return 0;
+  warnAboutUsersFiles(terminal);
+  activateInstallation(terminal);
   return 0;
+}
+
+// The unit runs Node.js and krg from their current locations, which may be a user's nvm directory or checkout.
+function warnAboutUsersFiles(terminal: Terminal): void {
+  const paths = [process.execPath, join(PACKAGE, 'dist/agent/main.js')];
+  for (const path of new Set(paths.flatMap((used) => findWritableByUser(realpathSync(used)) ?? [])))
+    terminal.printError(
+      `warning: a user other than root can change ${path}, from which krgd runs as root. Install the krg package, or install from a copy that only root can change.`,
+    );
+}
+
+// Returns the outermost of `path` and its ancestors that a user other than root can change.
+function findWritableByUser(path: string): string | undefined {
+  const { uid, gid, mode } = statSync(path);
+  const isSticky = (mode & 0o1000) !== 0;
+  const isWritable = uid !== 0 || (!isSticky && (mode & (gid === 0 ? 0o002 : 0o022)) !== 0);
+  return (path === '/' ? undefined : findWritableByUser(dirname(path))) ?? (isWritable ? path : undefined);
 }
 
 /**

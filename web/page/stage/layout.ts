@@ -48,6 +48,9 @@ export interface BrickPosition {
 type Loads = ReadonlyMap<number, number>;
 type Machine = Pick<NodeRow, 'id' | 'cpus'>;
 
+// More rows than any screen shows. An untrusted node can report any demand.
+const MAX_STACK_ROWS = 1024;
+
 // Brick widths are rounded to quarters of a seat, so that small fluctuations in demand do not move the
 // bricks.
 const QUARTER = 4;
@@ -175,8 +178,12 @@ export function stack(demands: readonly number[], columns: number): BrickPositio
   const sizes = demands.map((demand, index) => ({ index, units: Math.max(1, Math.round(demand * QUARTER)) }));
   for (const { index, units: all } of sizes.sort((a, b) => b.units - a.units || a.index - b.index)) {
     const units = Math.min(all, width);
-    const rowSpan = Math.ceil(all / width);
+    const rowSpan = Math.min(Math.ceil(all / width), MAX_STACK_ROWS);
     let row = rowSpan > 1 ? -1 : rows.findIndex((used) => used + units <= width);
+    if (row < 0 && rows.length >= MAX_STACK_ROWS) {
+      positions[index] = { row: rows.length, from: 0, units, rowSpan };
+      continue;
+    }
     if (row < 0) {
       row = rows.length;
       rows.push(...Array.from({ length: rowSpan }, () => 0));

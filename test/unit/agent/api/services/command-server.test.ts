@@ -110,6 +110,8 @@ test.each([
   ['an empty command line', []],
   ['--version, because the CLI may be newer than the agent', ['migrate', '--version']],
   ['columns that only the real ps provides', ['krgps', '-o', 'pid,pcpu']],
+  ['many columns', ['krgps', '-o', `${'cmd,'.repeat(40)}pid`]],
+  ['many sort keys', ['krgps', '-o', 'pid', '--sort', `${'cmd,'.repeat(40)}pid`]],
   ['a user given by name', ['krgrenice', '5', '-u', 'root']],
   ['too many arguments', ['krgkill', ...Array<string>(200).fill('65601')]],
   ['PID 0 (the process group of the caller), before sending any signal', ['krgkill', '7', '0']],

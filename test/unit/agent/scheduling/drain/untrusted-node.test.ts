@@ -32,7 +32,12 @@ function drainEvents(request: object, events: readonly (DrainEvent | 'end')[]): 
   const [clientStream, remoteStream, received] = [newStream(), newStream(), [] as DrainEvent[]];
   clientStream.write = (event: DrainEvent) => received.push(event) > 0;
   const client = { drain: () => remoteStream };
-  const peers = { self: { id: 1 }, find: () => ok(UNTRUSTED_NODE), client: () => client };
+  const peers = {
+    self: { id: 1 },
+    find: () => ok(UNTRUSTED_NODE),
+    client: () => client,
+    guestsOn: () => Promise.resolve(new Map()),
+  };
   const dependencies = {
     agent: { peers, journal: { add: () => undefined } },
   } as unknown as ConstructorParameters<typeof DrainService>[0];
