@@ -42,6 +42,8 @@ export class CallAccount {
     if (++this.budget.openStreams > MAX_OPEN_STREAMS) this.abort();
     if (stream.destroyed) this.close();
     else stream.once('close', () => this.close());
+    // After a reset without an error code, Node.js keeps a stream until its data has been read, which may be never.
+    stream.once('aborted', () => setImmediate(() => stream.destroy()));
   }
 
   /** Charges the call's request. Returns false if there is no memory now; see `awaitMemory`. */
