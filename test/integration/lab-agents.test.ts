@@ -27,10 +27,14 @@ async function waitUntil(condition: () => Promise<boolean>): Promise<void> {
   throw new Error('it did not come to be');
 }
 
-test('start returns once every agent sees all other agents', async () => {
-  for (const node of ['n1', 'n2', 'n3']) expect(await statusRowOf(node)).toMatch(/ up +n1 n2 n3$/);
-  expect(nodeStates(await lab.output('n2', ['krgadm', 'nodes', 'status']))).toBe(
-    '1:online\n2:online\n3:online',
+test('start returns once every agent is ready, and the agents see each other', async () => {
+  const nodes = ['n1', 'n2', 'n3'];
+  for (const node of nodes) expect(await statusRowOf(node)).toMatch(new RegExp(` up .*${node}`));
+  // Delayed gossip from the time when a node had not started yet can make that node a suspect for a moment.
+  for (const node of nodes) await waitUntil(async () => / up +n1 n2 n3$/.test(await statusRowOf(node)));
+  await waitUntil(
+    async () =>
+      nodeStates(await lab.output('n2', ['krgadm', 'nodes', 'status'])) === '1:online\n2:online\n3:online',
   );
 });
 
