@@ -215,7 +215,7 @@ async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: Nod
     // The CRIU that restored a guest stays in the guest's cgroup for a few milliseconds.
     if (!isRestorerStillRunning(agent, root)) {
       await Cgroups.freeze(cgroup);
-      table.refreshChanged();
+      table.refreshAfterFreeze();
       const processes = table.treeOf(root);
       if (findVforkParent(processes) === undefined && !(await hasUnacceptedConnection(agent, processes)))
         return;
@@ -224,7 +224,7 @@ async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: Nod
     await pause(RETRY_DELAY_MS * round);
   }
   await Cgroups.freeze(cgroup);
-  table.refreshChanged();
+  table.refreshAfterFreeze();
   const vforkParent = findVforkParent(table.treeOf(root));
   if (isRestorerStillRunning(agent, root))
     throw new Error(`the CRIU that restored ${root.pid} has not exited`);

@@ -130,6 +130,15 @@ export class ProcessTable {
     if (!this.matchesListing(listed) || !this.rereadActive()) this.read(listed, (old) => this.hasNotRun(old));
   }
 
+  /**
+   * Refreshes as `refreshChanged` does, but always lists /proc again. Use after a freeze: fork(2) assigns a PID
+   * before the child appears in /proc, so an earlier listing can lack a child although no PID is new.
+   */
+  refreshAfterFreeze(): void {
+    this.lastPid = undefined;
+    this.refreshChanged();
+  }
+
   private hasNotRun(old: NodeProcess): boolean {
     return isPermanentKrgProcess(old)
       ? this.schedstats.read(old.outerPid) !== undefined
