@@ -17,7 +17,7 @@ import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { inspectNamespace } from '../../agent/platform/linux/guest-namespace';
 import { readHardLimits } from '../../agent/platform/linux/proc/hard-limits';
-import { isDeputy, listChildren, readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
+import { isDeputy, readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
 import { isUnchanged, refSuffix, type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import type { ProcessFd } from '../../agent/platform/native/channel';
@@ -258,7 +258,8 @@ describe('a process named krg-init in a PID namespace of its own', () => {
       unshare.stdin.end();
       return once(unshare, 'exit');
     };
-    return { initPid: listChildren(unshare.pid ?? 0)[0] ?? 0, stop };
+    const child = readFileSync(`/proc/${unshare.pid}/task/${unshare.pid}/children`, 'latin1');
+    return { initPid: Number(child), stop };
   }
 
   test("is not taken for the guest namespace if the process is a user's", async () => {

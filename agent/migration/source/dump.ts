@@ -85,7 +85,7 @@ export async function runDump(
 ): Promise<Refusal | undefined> {
   const { isOriginal, channels, processes, pid } = tree.record;
   const isGuest = root.kind === 'guest';
-  const obstacle = workerReason(tree, owner, criu) ?? uncheckedChildReason(pid, processes);
+  const obstacle = workerReason(tree, owner, criu) ?? uncheckedChildReason(pid, tree.freezeCgroup, processes);
   if (obstacle !== undefined) {
     criu.stop();
     return obstacle;

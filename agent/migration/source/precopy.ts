@@ -239,7 +239,7 @@ async function assertMayPreDump(
     reason ??
     dumpOwnerReason(tree, toOwner(user), owner) ??
     delegatedFreezerReason(tree) ??
-    uncheckedChildReason(root.pid, processes);
+    uncheckedChildReason(root.pid, tree.freezeCgroup, processes);
   if (obstacle !== undefined) throw new RefusalError(obstacle);
 }
 

@@ -395,6 +395,17 @@ export class Cgroups {
     }
   }
 
+  /** Returns the processes in a cgroup and in all its descendants. */
+  static pidsInSubtree(path: string): number[] {
+    const children = attempt(() => readdirSync(path, { withFileTypes: true })) ?? [];
+    return [
+      ...Cgroups.pidsIn(path),
+      ...children.flatMap((entry) =>
+        entry.isDirectory() ? Cgroups.pidsInSubtree(join(path, entry.name)) : [],
+      ),
+    ];
+  }
+
   /** Returns the processes in the named cgroup and in its direct children. */
   pidsBelow(name: string): number[] {
     return [name, ...this.childNames(name).map((child) => `${name}/${child}`)].flatMap((cgroup) =>

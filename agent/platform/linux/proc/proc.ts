@@ -195,17 +195,6 @@ export function listTasks(pid: number): number[] {
 /** The bit of `ProcStat.flags` that marks a thread that is exiting or has exited (linux/sched.h). */
 export const PF_EXITING = 0x00000004;
 
-/**
- * Lists the children of all threads of a process. The list is complete only while the process is frozen; see
- * /proc/PID/task/TID/children in proc(5).
- */
-export function listChildren(pid: number): number[] {
-  return listTasks(pid).flatMap((tid) => {
-    const text = attempt(() => readFileSync(`/proc/${pid}/task/${tid}/children`, 'latin1')) ?? '';
-    return text.match(/\d+/g)?.map(Number) ?? [];
-  });
-}
-
 /** Returns the text of /proc/PID/status, or undefined if the process has exited. */
 export function readStatusText(pid: number): string | undefined {
   return attempt(() => readStatusFile(`/proc/${pid}`));
