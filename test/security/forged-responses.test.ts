@@ -248,3 +248,12 @@ test('reports as drained only the processes that ran on the untrusted node', asy
   expect(stdout).not.toContain('forged');
   for (const { run } of [idle, drained]) run.kill();
 });
+
+test('reports a process that stays on the untrusted node, even if its home node has not confirmed it', async () => {
+  const forgery = `{ ...event, pid: ${victim.pid}, comm: 'late', reason: 'busy', migratable: true }`;
+  await hostile.forge('Drain', `(event) => (event.nodeName ? ${forgery} : event)`);
+  expect(await lab.exec('n1', ['krgadm', 'nodes', 'expel', '--guests', 'n2'])).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining(`${victim.pid} (late) not migrated: busy`) as string,
+  });
+});

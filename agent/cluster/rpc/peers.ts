@@ -48,6 +48,7 @@ const GOSSIP_SIZE_LIMIT = { 'grpc.max_receive_message_length': CALL_LIMITS.Peer.
 // queries the cluster. The largest legitimate message is a chunk of task state.
 const ROOTLESS_CLIENT_OPTIONS = { 'grpc.max_receive_message_length': 2 << 20 } as const;
 const PLACEMENTS_TIMEOUT_MS = 2000;
+const ALL_GUESTS_TIMEOUT_MS = 10_000; // precedes a drain, which is not urgent
 // The home nodes get at least this long to confirm a claim, even if the claim arrived at its call's deadline.
 const MIN_CONFIRM_TIMEOUT_MS = 500;
 const MAX_EARLY_RELAYS = 8; // far below the other node's limit on concurrent handshakes
@@ -90,8 +91,8 @@ export class Peers extends EventEmitter<PeersEvents> {
   private readonly undialable = new Set<number>();
   private readonly claims = new ProcessClaims(
     () => this.members,
-    async (home) => {
-      const reply = await this.call(home, 'Placements', {}, PLACEMENTS_TIMEOUT_MS);
+    async (home, timeoutMs = PLACEMENTS_TIMEOUT_MS) => {
+      const reply = await this.call(home, 'Placements', {}, timeoutMs);
       return reply.ok ? reply.value.placements : [];
     },
   );
@@ -275,7 +276,7 @@ export class Peers extends EventEmitter<PeersEvents> {
 
   /** Returns all processes that run on an untrusted node, according to their home nodes. */
   guestsOn(id: number): Promise<ConfirmedGuests> {
-    return this.claims.allGuests(id, PLACEMENTS_TIMEOUT_MS);
+    return this.claims.allGuests(id, ALL_GUESTS_TIMEOUT_MS);
   }
 
   /** Returns a member as the sender of messages (see gate.ts). This node trusts itself, whatever its kind. */

@@ -22,7 +22,10 @@ export class ProcessClaims {
   /** @param fetchPlacements makes the `Placements` call; returns an empty list if the call fails */
   constructor(
     private readonly members: () => readonly ClusterNode[],
-    private readonly fetchPlacements: (home: number) => Promise<readonly Placement__Output[]>,
+    private readonly fetchPlacements: (
+      home: number,
+      timeoutMs?: number,
+    ) => Promise<readonly Placement__Output[]>,
   ) {}
 
   /**
@@ -36,26 +39,21 @@ export class ProcessClaims {
     const homes = this.members().filter(
       (node) => isTrustedKind(node) && (asksAllNodes || homeIds.has(node.id)),
     );
-    return this.ask(homes, claimant, timeoutMs);
+    if (homes.length === 0) return new Map();
+    const timeout = delay(timeoutMs, [], { ref: false });
+    const lists = homes.map(({ id }) =>
+      Promise.race([this.queries.run(String(id), () => this.fetchPlacements(id)), timeout]),
+    );
+    return guestsOf(claimant, await Promise.all(lists));
   }
 
   /** Asks all trusted nodes which of their processes run on `claimant`. */
-  allGuests(claimant: number, timeoutMs: number): Promise<ConfirmedGuests> {
-    return this.ask(this.members().filter(isTrustedKind), claimant, timeoutMs);
+  async allGuests(claimant: number, timeoutMs: number): Promise<ConfirmedGuests> {
+    const homes = this.members().filter(isTrustedKind);
+    return guestsOf(claimant, await Promise.all(homes.map(({ id }) => this.fetchPlacements(id, timeoutMs))));
   }
+}
 
-  private async ask(
-    homes: readonly ClusterNode[],
-    claimant: number,
-    timeoutMs: number,
-  ): Promise<ConfirmedGuests> {
-    if (homes.length === 0) return new Map();
-    const timeout = delay(timeoutMs, [], { ref: false });
-    const lists = await Promise.all(
-      homes.map(({ id }) =>
-        Promise.race([this.queries.run(String(id), () => this.fetchPlacements(id)), timeout]),
-      ),
-    );
-    return new Map(lists.flat().flatMap((guest) => (guest.node === claimant ? [[guest.pid, guest]] : [])));
-  }
+function guestsOf(claimant: number, lists: readonly (readonly Placement__Output[])[]): ConfirmedGuests {
+  return new Map(lists.flat().flatMap((guest) => (guest.node === claimant ? [[guest.pid, guest]] : [])));
 }

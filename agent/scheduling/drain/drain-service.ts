@@ -118,8 +118,8 @@ export class DrainService {
   // home, an untrusted node's failure is only logged, because the home nodes fetch their processes
   // themselves.
   //
-  // The caller may later migrate the reported processes back. An untrusted node's report therefore counts
-  // only for a process that the home node placed there before the drain.
+  // The caller may later migrate the reported processes back. An untrusted node's report of a migration
+  // therefore counts only for a process that the home node placed there before the drain.
   private forward(
     { id, name, isUntrusted }: ClusterNode,
     request: DrainRequest__Output,
@@ -176,10 +176,12 @@ export class DrainService {
   }
 }
 
-// Removes the outcome from an untrusted node's event, unless the process is the node's own or a guest.
+// Removes a migration from an untrusted node's event, unless the process is the node's own or a guest. The
+// report of a process that stays always passes, because `guests` can be incomplete, and a reboot would kill
+// an unreported process.
 function confirmedEvent(event: DrainEvent, node: number, guests: ConfirmedGuests): DrainEvent {
   const { pid = 0, target = '' } = event;
-  const isConfirmed = pid === 0 ? target === '' : guests.has(pid) || homeOf(pid) === node;
+  const isConfirmed = target === '' || (pid !== 0 && (guests.has(pid) || homeOf(pid) === node));
   return isConfirmed ? event : { ...event, pid: 0, comm: '', target: '', reason: '' };
 }
 
