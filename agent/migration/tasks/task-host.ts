@@ -124,11 +124,16 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     return this.runningTasks().some(({ start }) => start.pid === pid);
   }
 
+  /** Returns the tasks that have been admitted but do not run yet. */
+  incomingTasks(): TaskStart__Output[] {
+    return [...this.hosted.keys()].flatMap(({ start, runningInfo }) =>
+      start !== undefined && runningInfo === undefined ? [start] : [],
+    );
+  }
+
   /** Returns whether the task has been admitted but does not run yet. */
   isExpecting(pid: number): boolean {
-    return [...this.hosted.keys()].some(
-      ({ start, runningInfo }) => start?.pid === pid && runningInfo === undefined,
-    );
+    return this.incomingTasks().some((start) => start.pid === pid);
   }
 
   /** Counts the running tasks whose home is another node. */

@@ -3,7 +3,7 @@
 // scheduler/rules/drain.ts chooses the targets.
 import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
-import { homeNode, homeOf, type DrainEvent } from '../../../proto';
+import { homeNode, homeOf, type DrainEvent, type TaskStart__Output } from '../../../proto';
 import { intersectNodeSets, mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
 import { formatRefusal } from '../../../proto/errors';
 import { DEFAULT_POLICY } from '../../../scheduler/config/config';
@@ -75,14 +75,33 @@ export class Drain {
    */
   async run(): Promise<void> {
     const { incomingMigrations } = this.deps;
+    let arriving: readonly TaskStart__Output[] = [];
     for (let round = 0; round < MAX_ROUNDS && !this.abortSignal.aborted; round++) {
       const trees = treesToDrain(this.listResidents(), new Set(this.state.stuck.keys()));
+      arriving = this.listIncomingTasks();
       if (trees.length > 0) await this.migrateAll(trees);
-      else if (incomingMigrations.hasIncoming) await pause(POLL_INTERVAL_MS);
+      else if (incomingMigrations.hasIncoming || arriving.length > 0) await pause(POLL_INTERVAL_MS);
       else break;
     }
     await this.waitForPostcopy();
     await this.reportStuck();
+    this.reportLateTasks(arriving);
+  }
+
+  // Returns the admitted tasks that do not run yet, and that will have to leave.
+  private listIncomingTasks(): TaskStart__Output[] {
+    const { peers, taskHost } = this.deps.agent;
+    return taskHost
+      .incomingTasks()
+      .filter(({ pid }) => this.scope !== 'guests' || homeOf(pid) !== peers.self.id);
+  }
+
+  // Reports the tasks that had not started in time for the last round, unless their arrival has failed.
+  private reportLateTasks(tasks: readonly TaskStart__Output[]): void {
+    const { taskHost } = this.deps.agent;
+    for (const { pid, file } of tasks)
+      if (taskHost.isExpecting(pid) || taskHost.isRunning(pid))
+        this.report({ pid, comm: file, reason: 'the task was still arriving; try again', migratable: true });
   }
 
   // A migrated tree may still be fetching memory from this node, and the caller may be about to power the

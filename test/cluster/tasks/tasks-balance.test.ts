@@ -1,13 +1,15 @@
 // Tests automatic scheduling of tasks (JavaScript programs that declare their state and migrate without
 // CRIU). The scheduler must place tasks, migrate them, explain its decisions, and drain tasks from a node.
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, scratchDirectory, locateProcess } from '../../helpers/migration';
+import { callAgent } from '../../helpers/node-client';
 import type { TestProcess } from '../../helpers/running';
 import { waitForTaskMigrations } from '../../helpers/task-runners';
 
 const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
+const SLOW_START = join(__dirname, '../../fixtures/slow-start-task.mjs');
 const TIMEOUT_MS = 60_000;
 let lab: Lab;
 let scratch: { path: string; remove: () => void };
@@ -68,4 +70,24 @@ test('launches a task on the node with a free CPU', async () => {
   writeFileSync(join(scratch.path, 'end-2'), '');
   for (const task of [...before.map((item) => item.run), run])
     expect(await task.result()).toMatchObject({ code: 0 });
+}, 120_000);
+
+test('a drain does not overlook a task that is still arriving', async () => {
+  const gate = join(scratch.path, 'gate');
+  const script = 'echo $$ >&2; exec krgrun --node n2 --task "$0"';
+  const run = lab.spawn('n1', ['env', `GATE=${gate}`, 'sh', '-c', script, SLOW_START], {
+    stdin: '',
+    cwd: '/',
+  });
+  await eventually(() => Promise.resolve(existsSync(`${gate}.reached`)), Boolean, TIMEOUT_MS);
+  // The drain migrates the task or, on a slow machine, reports that the task stays.
+  const reported: number[] = [];
+  const onEvent = ({ pid }: { pid: number }): void => {
+    reported.push(pid);
+    writeFileSync(gate, '');
+  };
+  await callAgent(lab, 'n1', (agent) => agent.drain({ node: 'n2' }, onEvent, new AbortController().signal));
+  writeFileSync(`${gate}.end`, '');
+  expect(await run.result()).toMatchObject({ code: 0 });
+  expect(reported).toContain(Number.parseInt(run.stderr, 10));
 }, 120_000);
