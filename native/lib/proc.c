@@ -18,7 +18,7 @@ const char *read_stat(pid_t pid, char *text, size_t size) {
     return end == NULL || end[1] != ' ' ? NULL : end + 2;
 }
 
-/* `number` counts as in proc(5), where the state is field 3. */
+/* Returns a numeric field of /proc/PID/stat, or -1. Fields are numbered as in proc(5): the state is 3. */
 static long long read_stat_field(pid_t pid, int number) {
     char text[1024];
     const char *field = read_stat(pid, text, sizeof text);

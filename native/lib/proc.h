@@ -20,8 +20,7 @@ const char *read_stat(pid_t pid, char *text, size_t size);
 /* Returns the start time in clock ticks, or -1 if the process no longer exists. */
 long long read_start_ticks(pid_t pid);
 
-/* Returns the address of the code of the file that the process executed, or -1 if the process no longer
- * exists. */
+/* Returns the code address of the file that the process executed, or -1 if the process no longer exists. */
 long long read_code_address(pid_t pid);
 
 /*

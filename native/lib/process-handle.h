@@ -22,12 +22,10 @@ struct process_handle {
     int pidfd, directory; /* `directory` is /proc/PID */
 };
 
-/* Completes `ref` from the suffix "@START_TICKS/UID" of `argument`. Returns false if there is no such suffix.
- */
+/* Completes `ref` from the suffix "@START_TICKS/UID" of `argument`. Returns false without that suffix. */
 bool parse_process_ref(pid_t pid, const char *argument, struct process_ref *ref);
 
-/* Reads the start of a file in the process's /proc directory as a string. Returns false if nothing was read.
- */
+/* Reads the start of a file in the process's /proc directory as a string. Returns false on failure. */
 bool read_process_text(const struct process_handle *process, const char *name, char *text, size_t size);
 
 /*

@@ -8,8 +8,9 @@
 void reset_socket(int fd);
 
 /*
- * Like reset_socket(), but sends no packet, which the sandbox's proxy would relay to the home node. Uses
- * TCP_REPAIR, with which a user who shares the socket can bind to any port that is in use. The caller must
- * therefore have verified that the socket belongs to the network namespace of the user's own sandbox.
+ * Makes a restored socket in a sandbox report a connection reset. Sends no packet, because the sandbox's
+ * proxy would relay the packet to the home node. Uses TCP_REPAIR, with which a user who shares the socket can
+ * bind to any port that is in use. The caller must therefore have verified that the socket belongs to the
+ * network namespace of the user's own sandbox.
  */
 void reset_sandbox_socket(int fd);

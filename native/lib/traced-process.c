@@ -294,7 +294,7 @@ static unsigned long executable_code; /* the argument of is_executable_code() */
 /*
  * File-backed code is the preferred place for a patch, because a concurrent transfer of the process's private
  * memory never reads those pages. Only the executed file qualifies, which the kernel keeps from being
- * written. Whoever may write a library, such as an untrusted node, can discard a patch by truncating the
+ * written. A user or an untrusted node with write access to a library can discard a patch by truncating the
  * library, and then supply other code.
  */
 static bool is_executable_code(const struct mapping *mapping) {
@@ -302,7 +302,7 @@ static bool is_executable_code(const struct mapping *mapping) {
            executable_code < mapping->end;
 }
 
-/* Includes the vDSO. */
+/* Returns whether the mapping is private code without a backing file, which includes the vDSO. */
 static bool is_anonymous_code(const struct mapping *mapping) {
     return mapping->permissions[2] == 'x' && mapping->permissions[3] == 'p' && mapping->inode == 0 &&
            strcmp(mapping->name, "[vsyscall]") != 0;

@@ -43,7 +43,10 @@ static bool is_in_proc(long directory) {
     return result == 0 && file_system.f_type == PROC_SUPER_MAGIC;
 }
 
-/* `file` is `directory` or one of its entries. */
+/*
+ * Returns whether a file belongs to root, or is in /proc and belongs to the calling user. `file` describes
+ * `directory` or one of its entries.
+ */
 static bool has_trusted_owner(const struct stat *file, long directory) {
     return file->st_uid == 0 ||
            (file->st_uid == (uid_t)preload_syscall(SYS_geteuid, 0, 0, 0, 0) && is_in_proc(directory));

@@ -140,11 +140,14 @@ bool store_write(struct store *store, const struct message *message, const unsig
     const char *name = (const char *)payload + sizeof length;
     if (message->size < sizeof length + (size_t)length || !is_safe_image_name(name, length))
         return fail("invalid image file name");
-    if (store->complete) return fail("received image data after the end of the images");
+    if (store->complete)
+        return fail("received image data after the end of the images (file %.*s)", (int)length, name);
     if (!charge_quota(store, message)) return fail("EDQUOT: the images exceed the size limit");
     if (!switch_file(store, name, length, message->address == 0)) return false;
     if (would_leave_hole(store->file, message->address))
-        return fail("received image data beyond the end of the file");
+        return fail("received image data beyond the end of the file %s (offset %llu, file size %lld)",
+                    store->name, (unsigned long long)message->address,
+                    (long long)lseek(store->file, 0, SEEK_END));
     if (!has_disk_reserve(store->file)) return fail("not enough disk space for the images");
     const unsigned char *bytes = payload + sizeof length + length;
     size_t size = message->size - sizeof length - length;

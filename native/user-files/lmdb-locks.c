@@ -90,7 +90,8 @@ static long count_seccomp_filters(pid_t pid) {
  */
 static bool allows_injected_calls(pid_t pid) {
     return count_seccomp_filters(pid) == count_seccomp_filters(getpid()) || has_only_krgrun_filter(pid) ||
-           fail("process %d has a seccomp filter", pid);
+           fail("cannot convert the LMDB lock of process %d: the process has a seccomp filter of its own",
+                pid);
 }
 
 /*

@@ -17,7 +17,7 @@ test('does not stop a process again that has received SIGCONT in the meantime', 
   const pid = program.pid ?? 0;
   const stop = (): void =>
     void execFileSync('/bin/sh', ['-c', `kill -STOP ${pid}`], { env: { ...process.env, LD_PRELOAD } });
-  // A signal wakes the process at once, so the process has acted on the signal when it is no longer runnable.
+  // A signal wakes the process immediately, so a process that is no longer runnable has handled the signal.
   const state = (): Promise<string | undefined> =>
     eventually(
       () => Promise.resolve(readStat(pid)?.state),

@@ -10,7 +10,7 @@ type Lookup = (name: string, options: LookupOptions) => Promise<Answer>;
 type Members = () => readonly ClusterNode[];
 type Callback = (error: Error | null, address?: string | LookupAddress[], family?: number) => void;
 
-/** Resolves the names of restricted members in turn. Concurrent callers share the lookup of a name. */
+/** Resolves the names of restricted members one at a time. Concurrent callers share a name's lookup. */
 export class RestrictedLookups {
   private readonly pending = new Map<string, Promise<Answer>>();
   private last: Promise<unknown> = Promise.resolve();

@@ -59,8 +59,8 @@ export class SourceOutcome {
 
   /**
    * Resumes a frozen tree on this node. The caller must know that the migration is not committed and never
-   * will be. Resolves once the tree runs, so that a reply sent afterward lets the next migration begin. A tree
-   * without socket files and LMDB locks resumes before this method returns.
+   * will be. Resolves once the tree runs, so that a reply sent afterward lets the next migration start. A
+   * tree without socket files and LMDB locks resumes before this method returns.
    *
    * Never rejects: after a failure, the in-doubt resolver retries.
    */

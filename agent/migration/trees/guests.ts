@@ -130,7 +130,10 @@ export class Guests extends EventEmitter<GuestsEvents> {
     return guest;
   }
 
-  /** Records that post-copy has delivered all of a guest's memory, and lowers the limit that it needed. */
+  /**
+   * Records that post-copy has delivered all of a guest's memory, and lowers the memory limit that was raised
+   * for post-copy.
+   */
   markMemoryComplete(pid: number, generation: number): void {
     const guest = this.guests.get(pid);
     if (guest?.record.generation !== generation || guest.record.postcopySource === undefined) return;

@@ -138,8 +138,11 @@ async function chownGhost(user: FileUser, path: string): Promise<boolean> {
   const { head, entry, file } = await readGhost(path);
   if (file.uid === user.uid && isInGroup(user, file.gid)) return true;
   if (!mayOwnGhost(user, file)) return false;
-  if (!hasFreeSpaceMargin(dirname(path), (await stat(path)).size))
-    throw new Error('not enough disk space for the image of a deleted file');
+  const { size } = await stat(path);
+  if (!hasFreeSpaceMargin(dirname(path), size))
+    throw new Error(
+      `not enough disk space in ${dirname(path)} for the image of a deleted file (${size} bytes); free space there`,
+    );
   const owner = [
     [GHOST.uid, user.uid],
     [GHOST.gid, user.gid],

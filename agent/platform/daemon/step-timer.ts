@@ -41,7 +41,7 @@ export class StepTimer {
    * Appends steps that another node measured. The remaining time since the previous step, such as the network
    * round trip, is not attributed to any step.
    *
-   * The other node may have begun before the previous step ended: the target restores as soon as the images
+   * The other node may have started before the previous step ended: the target restores as soon as the images
    * arrive, while the source still awaits the acknowledgment. Time that does not fit after the previous step is
    * recorded as overlap, so that the steps never add up to more than the elapsed time.
    */

@@ -214,7 +214,7 @@ describe('the certificate authority', () => {
     await waitForOnline(['n1'], '1 n1 .41, 3 next .3');
     await lab.boot('n2');
     await waitForOnline(NODES, '1 n1 .41, 2 n2 .2, 3 next .3');
-    // The news of the restored CA travels separately from the gossip that makes nodes online.
+    // The update about the restored CA travels separately from the gossip that makes nodes online.
     const afterReturn = await eventually(
       () => status('n2'),
       (found) => 'name' in found && found.name === 'n1',
