@@ -5,7 +5,7 @@
  * responses to standard output. Each message has a u32 length prefix.
  *
  *   krg-criu-worker --user root|CREDENTIALS [--env NAME=VALUE ...] [--clocks-of PID]
- *                   [--freezer CGROUP [--sandbox PID]] -- CRIU [ARGS...]
+ *                   [--freezer CGROUP [--sandbox HOLDER]] -- CRIU [ARGS...]
  *
  * With --freezer, which a user's CRIU requires, CRIU is confined: its working directory is a scratch
  * directory (scratch.h), and a message with the path of the image directory precedes the request. This
@@ -32,7 +32,6 @@
 #include <getopt.h>
 #include <linux/capability.h>
 #include <poll.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -55,21 +54,6 @@ struct worker {
     int skip_list;            /* SKIP_LIST, if `skip_source` is set */
     const char *skip_source;  /* the original value of KRG_SKIP for a confined CRIU; otherwise NULL */
 };
-
-/*
- * Joins the time namespace of the process to be dumped. CRIU treats a process in a different time namespace
- * as a container, which an unprivileged CRIU cannot restore. From inside the same namespace, CRIU sees no
- * difference. Errors (the process has exited, or the kernel has no time namespaces) are ignored, because CRIU
- * reports any real problem.
- */
-static void join_time_namespace(const char *pid) {
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%s/ns/time", pid);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) return;
-    setns(fd, 0);
-    close(fd);
-}
 
 /*
  * Opens the process tree's freezer cgroup, so that CRIU can reach the cgroup as /proc/self/fd/FREEZER. The
@@ -95,9 +79,9 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
             if (strchr(optarg, '=') == NULL || putenv(optarg) != 0)
                 die(EXIT_USAGE, "--env requires NAME=VALUE");
             break;
-        case 'c': join_time_namespace(optarg); break;
+        case 'c': criu->clocks_of = optarg; break;
         case 'u': set_criu_owner(criu, optarg); break;
-        case 'r': criu->sandbox_pid = optarg; break;
+        case 'r': criu->sandbox_holder = optarg; break;
         case 'f':
             open_freezer_fd(optarg);
             *is_confined = true;
@@ -107,7 +91,8 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
     }
     if (argv[optind] == NULL) die(EXIT_USAGE, "missing command after --");
     if (!has_criu_owner(criu)) die(EXIT_USAGE, "missing --user");
-    if (!*is_confined && (!criu->is_root || criu->sandbox_pid != NULL)) die(EXIT_USAGE, "missing --freezer");
+    if (!*is_confined && (!criu->is_root || criu->sandbox_holder != NULL))
+        die(EXIT_USAGE, "missing --freezer");
     return argv + optind;
 }
 
@@ -138,6 +123,7 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
         fcntl(FREEZER, F_SETFD, 0); /* keep the --freezer descriptor, if any, across exec */
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), INPUT);
         dup2(2, OUTPUT); /* keep CRIU's own output out of the response stream */
+        if (criu->images_dir == NULL) join_time_namespace(criu);
         const char *problem = criu->images_dir == NULL ? NULL : enter_criu_context(criu);
         if (problem != NULL) die(EXIT_REFUSED, "%s: %m", problem);
         swrk_exec(command, child_end);

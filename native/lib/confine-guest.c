@@ -5,12 +5,12 @@
  */
 #include "lib/confine-guest.h"
 
+#include "lib/sandbox.h"
 #include "lib/seccomp-filter.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
-#include <stdio.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -44,15 +44,13 @@ bool detach_working_directory(void) {
  * ruleset handles only renames between directories, and allows those everywhere in the sandbox. Landlock's
  * first version cannot allow such renames.
  */
-static bool enter_landlock_domain(const char *sandbox_pid) {
-    char root[64];
+static bool enter_landlock_domain(const char *sandbox_holder) {
     long version = syscall(SYS_landlock_create_ruleset, NULL, 0, QUERY_VERSION);
     if (version >= 0 && version < REFER_VERSION) errno = EOPNOTSUPP;
     if (version < REFER_VERSION) return false;
     struct ruleset_attributes attributes = {.handled_access_fs = ACCESS_REFER,
                                             .scoped = version >= SCOPE_VERSION ? SCOPE_SIGNAL : 0};
-    snprintf(root, sizeof root, "/proc/%.12s/root", sandbox_pid);
-    struct path_rule rule = {ACCESS_REFER, open(root, O_PATH | O_CLOEXEC)};
+    struct path_rule rule = {ACCESS_REFER, open_holder_file(sandbox_holder, "root", O_PATH)};
     if (rule.parent_fd < 0) return false;
     int ruleset = (int)syscall(SYS_landlock_create_ruleset, &attributes, sizeof attributes, 0);
     return ruleset >= 0 && syscall(SYS_landlock_add_rule, ruleset, RULE_PATH_BENEATH, &rule, 0) == 0 &&
@@ -60,8 +58,8 @@ static bool enter_landlock_domain(const char *sandbox_pid) {
            close(rule.parent_fd) == 0;
 }
 
-const char *confine_guest(const char *sandbox_pid) {
-    if (!enter_landlock_domain(sandbox_pid))
+const char *confine_guest(const char *sandbox_holder) {
+    if (!enter_landlock_domain(sandbox_holder))
         return "cannot confine a process that has run on an untrusted node: Landlock must be enabled (boot option lsm=)";
     return install_confinement_filter() ? NULL : "cannot install the seccomp filter";
 }

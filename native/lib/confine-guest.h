@@ -16,6 +16,6 @@ bool detach_working_directory(void);
 
 /*
  * Denies this process and its descendants access to all other processes and to the kernel's keyrings.
- * `sandbox_pid` is a process in the sandbox. Returns NULL, or a description of the failed step with errno.
+ * `sandbox_holder` is as in lib/sandbox.h. Returns NULL, or a description of the failed step with errno.
  */
-const char *confine_guest(const char *sandbox_pid);
+const char *confine_guest(const char *sandbox_holder);

@@ -5,37 +5,57 @@
 #include "lib/sandbox.h"
 
 #include "lib/errors.h"
+#include "lib/proc.h"
+#include "lib/process-handle.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
-#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-bool open_sandbox_namespaces(const char *pid, int namespace_fds[SANDBOX_NS_COUNT]) {
-    static const char *const NAMESPACE_NAMES[SANDBOX_NS_COUNT] = {"mnt", "uts", "net"};
-    char path[64];
+/* Start times have a resolution of 10 ms, within which a user's process could take over the PID. */
+static bool belongs_to_root(const struct process_handle *process) {
+    char status[1024];
+    return read_process_text(process, "status", status, sizeof status) &&
+           strstr(status, "\nUid:\t0\t0\t0\t0\n") != NULL;
+}
+
+int open_holder_file(const char *holder, const char *name, int flags) {
+    struct process_ref ref;
+    struct process_handle process = {.pidfd = -1, .directory = -1};
+    /* The start time is compared first, so that the failure is described here and not by open_process(). */
+    bool is_holder = parse_process_ref((pid_t)strtol(holder, NULL, 10), holder, &ref) &&
+                     has_start_ticks(ref.pid, ref.start_ticks) && open_process(&process, ref) &&
+                     belongs_to_root(&process);
+    int fd = is_holder ? openat(process.directory, name, flags | O_CLOEXEC) : -1;
+    close_process(&process);
+    if (is_holder) return fd;
+    fail("the sandbox has ended");
+    errno = ESRCH;
+    return -1;
+}
+
+bool open_sandbox_namespaces(const char *holder, int namespace_fds[SANDBOX_NS_COUNT]) {
+    static const char *const NAMESPACE_NAMES[SANDBOX_NS_COUNT] = {"ns/mnt", "ns/uts", "ns/net"};
     for (int i = 0; i < SANDBOX_NS_COUNT; i++) {
-        snprintf(path, sizeof path, "/proc/%.12s/ns/%s", pid, NAMESPACE_NAMES[i]);
-        namespace_fds[i] = open(path, O_RDONLY | O_CLOEXEC);
+        namespace_fds[i] = open_holder_file(holder, NAMESPACE_NAMES[i], O_RDONLY);
         if (namespace_fds[i] < 0) return false;
     }
     return true;
 }
 
-bool enter_sandbox(const char *pid) {
+bool enter_sandbox(const char *holder) {
     int namespace_fds[SANDBOX_NS_COUNT];
     /* Join the mount namespace last, because /proc is the sandbox's from then on. */
-    bool ok = open_sandbox_namespaces(pid, namespace_fds);
+    bool ok = open_sandbox_namespaces(holder, namespace_fds);
     for (int i = SANDBOX_NS_COUNT - 1; ok && i >= 0; i--)
         ok = setns(namespace_fds[i], 0) == 0 && close(namespace_fds[i]) == 0;
     return ok || fail("cannot enter the sandbox: %s", strerror(errno));
 }
 
-bool enter_sandbox_ipc(const char *pid) {
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%.12s/ns/ipc", pid);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+bool enter_sandbox_ipc(const char *holder) {
+    int fd = open_holder_file(holder, "ns/ipc", O_RDONLY);
     return fd >= 0 && setns(fd, CLONE_NEWIPC) == 0 && close(fd) == 0;
 }

@@ -1,7 +1,10 @@
 /*
  * Enters a sandbox: the mount, UTS and network namespaces in which a migrated process sees the files and
- * network of its home node. krg-homefs (native/homefs) creates sandboxes. The functions identify a sandbox by
- * the PID of a process inside.
+ * network of its home node. krg-homefs (native/homefs) creates sandboxes.
+ *
+ * The functions identify a sandbox by its holder, the process of root's that keeps the namespaces alive, in
+ * the form "PID@START_TICKS/0". A user can end their sandbox and give the PID to a process in namespaces of
+ * their own choice, so a bare PID is never enough.
  */
 #pragma once
 #include <stdbool.h>
@@ -9,19 +12,26 @@
 enum { SANDBOX_NS_MOUNT, SANDBOX_NS_UTS, SANDBOX_NS_NET, SANDBOX_NS_COUNT };
 
 /*
+ * Opens a file in the holder's /proc directory, with close-on-exec. Returns -1 with errno, which is ESRCH
+ * after fail() if the holder has exited. Call before joining a time namespace, which shifts the start times
+ * in /proc.
+ */
+int open_holder_file(const char *holder, const char *name, int flags);
+
+/*
  * Opens the sandbox's namespaces, with close-on-exec. For a sandbox without its own network, the network
  * namespace is the node's. Returns false with errno.
  */
-bool open_sandbox_namespaces(const char *pid, int namespace_fds[SANDBOX_NS_COUNT]);
+bool open_sandbox_namespaces(const char *holder, int namespace_fds[SANDBOX_NS_COUNT]);
 
 /*
  * Enters the sandbox permanently. The working directory becomes the sandbox's root. Returns false after
  * recording the reason with fail().
  */
-bool enter_sandbox(const char *pid);
+bool enter_sandbox(const char *holder);
 
 /*
  * Enters only the sandbox's System V IPC namespace, which is the node's unless the sandbox confines a tainted
  * tree. Returns false with errno.
  */
-bool enter_sandbox_ipc(const char *pid);
+bool enter_sandbox_ipc(const char *holder);

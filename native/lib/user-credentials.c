@@ -216,15 +216,25 @@ static void set_criu_environment(void) {
  * loading its libraries from this node, because the files in the sandbox belong to another node
  * (preload/enter-sandbox.c).
  */
-static bool export_sandbox_fds(const char *pid) {
+static bool export_sandbox_fds(const char *holder) {
     char fd_list[64];
     int namespace_fds[SANDBOX_NS_COUNT], images_fd = open(".", O_PATH | O_DIRECTORY);
-    if (images_fd < 0 || !enter_sandbox_ipc(pid) || !open_sandbox_namespaces(pid, namespace_fds))
+    if (images_fd < 0 || !enter_sandbox_ipc(holder) || !open_sandbox_namespaces(holder, namespace_fds))
         return false;
     for (int i = 0; i < SANDBOX_NS_COUNT; i++) fcntl(namespace_fds[i], F_SETFD, 0);
     snprintf(fd_list, sizeof fd_list, "%d:%d:%d:%d", namespace_fds[SANDBOX_NS_NET],
              namespace_fds[SANDBOX_NS_UTS], namespace_fds[SANDBOX_NS_MOUNT], images_fd);
     return setenv("KRG_SANDBOX", fd_list, 1) == 0;
+}
+
+void join_time_namespace(const struct criu_context *criu) {
+    char path[64];
+    if (criu->clocks_of == NULL) return;
+    snprintf(path, sizeof path, "/proc/%s/ns/time", criu->clocks_of);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) return;
+    setns(fd, 0);
+    close(fd);
 }
 
 void set_criu_owner(struct criu_context *criu, const char *text) {
@@ -256,7 +266,7 @@ static const char *prepare_user(const struct criu_context *criu) {
     write_text("/proc/self/loginuid", "4294967295");
     set_limits(criu->hard_limits);
     setpriority(PRIO_PROCESS, 0, 0); /* an unprivileged CRIU cannot lower the nice value */
-    if (criu->is_confined) return confine_guest(criu->sandbox_pid);
+    if (criu->is_confined) return confine_guest(criu->sandbox_holder);
     if (criu->seccomp_filter) install_seccomp_filter();
     return NULL;
 }
@@ -267,16 +277,18 @@ const char *enter_criu_context(const struct criu_context *criu) {
         return "invalid user credentials";
     if (criu->images_dir == NULL || chdir(criu->images_dir) != 0)
         return "cannot change to the image directory";
-    if (criu->is_confined && (criu->user == NULL || criu->sandbox_pid == NULL))
+    if (criu->is_confined && (criu->user == NULL || criu->sandbox_holder == NULL))
         return "a confined process needs a user and a sandbox";
     if (criu->is_confined && !detach_working_directory()) return "cannot isolate the image directory";
-    if (criu->sandbox_pid != NULL && !export_sandbox_fds(criu->sandbox_pid)) return "cannot find the sandbox";
+    if (criu->sandbox_holder != NULL && !export_sandbox_fds(criu->sandbox_holder))
+        return "cannot find the sandbox";
+    join_time_namespace(criu); /* only now, because the holder's start time differs in there */
     if (criu->is_root) return NULL;
     const char *problem = prepare_user(criu);
     if (problem != NULL) return problem;
     if (credentials.no_new_privs && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
         return "cannot set no_new_privs";
-    return switch_to_criu_user(&credentials, criu->sandbox_pid != NULL)
+    return switch_to_criu_user(&credentials, criu->sandbox_holder != NULL)
                ? NULL
                : "cannot switch to the user's credentials";
 }

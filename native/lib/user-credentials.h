@@ -60,11 +60,20 @@ struct criu_context {
     /* The program's hard limits, for parse_hard_limits() (lib/criu-guard.h); required for a user's restore.
      */
     const char *hard_limits;
+    const char *clocks_of; /* for a dump: the PID for join_time_namespace(), or NULL */
     /* Install krgrun's filter (lib/seccomp-filter.h), which an unprivileged CRIU cannot restore. */
     bool seccomp_filter;
-    const char *sandbox_pid; /* PID of a process in the program's sandbox, or NULL */
-    bool is_confined; /* the program is tainted (lib/confine-guest.h); requires `user` and `sandbox_pid` */
+    const char *sandbox_holder; /* identifies the program's sandbox (lib/sandbox.h), or NULL */
+    bool is_confined; /* the program is tainted (lib/confine-guest.h); requires `user` and `sandbox_holder` */
 };
+
+/*
+ * Joins the time namespace of the process to be dumped, if `clocks_of` is set. enter_criu_context() includes
+ * this step. CRIU treats a process in a different time namespace as a container, which an unprivileged CRIU
+ * cannot restore. From inside the same namespace, CRIU sees no difference. Errors (the process has exited, or
+ * the kernel has no time namespaces) are ignored, because CRIU reports any real problem.
+ */
+void join_time_namespace(const struct criu_context *criu);
 
 /* Sets the owner from the value of a `user=` key: "root", or text for parse_user_credentials(). */
 void set_criu_owner(struct criu_context *criu, const char *text);

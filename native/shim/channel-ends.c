@@ -52,13 +52,13 @@ static int make_terminal(struct ends *ends, struct channel *channel, const struc
 }
 
 static int make_end(struct ends *ends, struct channel *channel, const struct planned_channel *planned,
-                    const char *sandbox_pid) {
+                    const char *sandbox_holder) {
     switch (planned->kind) {
     case KIND_PIPE:
         if (planned->directions != (DIRECTION_IN | DIRECTION_OUT)) return make_pipe(channel);
         fail("channel %u: a pipe cannot be bidirectional", planned->id);
         return -1;
-    case KIND_SOCK: return make_socket(channel, sandbox_pid);
+    case KIND_SOCK: return make_socket(channel, sandbox_holder);
     default: return make_terminal(ends, channel, planned);
     }
 }
@@ -89,7 +89,7 @@ bool make_ends(struct ends *ends, const struct plan *plan, struct streams *strea
             continue;
         }
         if (planned->kind == KIND_FILE) continue; /* CRIU reopens the file by path */
-        end->fd = make_end(ends, channel, planned, plan->criu.sandbox_pid);
+        end->fd = make_end(ends, channel, planned, plan->criu.sandbox_holder);
         if (end->fd < 0) return false;
         end->target_fd = planned->fd;
         if (fstat(end->fd, &status) != 0) continue;

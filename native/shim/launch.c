@@ -82,7 +82,7 @@ static bool become_user(const struct plan *plan, const struct ends *ends, int so
     close_shim_descriptors(ends, socket);
     return enter_cgroup(plan) && apply_leadership(plan->privileged->role, ends) &&
            apply_privileged_resources(plan->privileged->resources) &&
-           (plan->criu.sandbox_pid == NULL || enter_sandbox(plan->criu.sandbox_pid)) &&
+           (plan->criu.sandbox_holder == NULL || enter_sandbox(plan->criu.sandbox_holder)) &&
            apply_credentials(plan->privileged->credentials);
 }
 

@@ -88,11 +88,9 @@ static bool read_criu_plan(struct plan *plan, const CriuPlan *criu) {
 }
 
 bool read_plan(const struct frame *frame, struct plan *plan) {
-    static char sandbox_pid[16];
     const ShimPlan *from = UNPACK(shim_plan, frame);
     if (from == NULL) return false;
-    snprintf(sandbox_pid, sizeof sandbox_pid, "%u", from->sandbox_pid);
-    plan->criu.sandbox_pid = from->has_sandbox_pid ? sandbox_pid : NULL;
+    plan->criu.sandbox_holder = from->sandbox_holder;
     plan->criu.is_confined = from->is_confined;
     plan->is_launch = from->criu == NULL;
     plan->cgroup = from->cgroup;

@@ -210,7 +210,7 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     if (!place_ends(ends)) return "cannot install the descriptors";
     keep_guest_ends(ends);
     reset_signals();
-    if (plan->criu.user == NULL && plan->criu.sandbox_pid == NULL) return NULL;
+    if (plan->criu.user == NULL && plan->criu.sandbox_holder == NULL) return NULL;
     if (plan->criu.user != NULL) grant_to_user_criu(plan, ends);
     return enter_criu_context(&plan->criu);
 }

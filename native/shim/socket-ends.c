@@ -7,6 +7,7 @@
 #include "shim/socket-ends.h"
 
 #include "lib/errors.h"
+#include "lib/sandbox.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -27,11 +28,11 @@ static const uid_t NOBODY = 65534;
  * Creates the socket pair in the network namespace of the guest's sandbox, if the guest has a sandbox. CRIU
  * searches that namespace for the peer when the guest migrates again.
  */
-static bool make_pair(const char *sandbox_pid, int pair[2]) {
-    char path[64];
+static bool make_pair(const char *sandbox_holder, int pair[2]) {
     int own_netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC), sandbox_netns = -1;
-    snprintf(path, sizeof path, "/proc/%.12s/ns/net", sandbox_pid == NULL ? "self" : sandbox_pid);
-    if (own_netns >= 0) sandbox_netns = open(path, O_RDONLY | O_CLOEXEC);
+    if (own_netns >= 0)
+        sandbox_netns = sandbox_holder == NULL ? fcntl(own_netns, F_DUPFD_CLOEXEC, 0)
+                                               : open_holder_file(sandbox_holder, "ns/net", O_RDONLY);
     /* The kernel records the creator's credentials for SO_PEERCRED. */
     bool ok = sandbox_netns >= 0 && setns(sandbox_netns, CLONE_NEWNET) == 0 && setegid(NOBODY) == 0 &&
               seteuid(NOBODY) == 0 && socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) == 0;
@@ -44,9 +45,9 @@ static bool make_pair(const char *sandbox_pid, int pair[2]) {
     return ok;
 }
 
-int make_socket(struct channel *channel, const char *sandbox_pid) {
+int make_socket(struct channel *channel, const char *sandbox_holder) {
     int pair[2];
-    bool ok = make_pair(sandbox_pid, pair);
+    bool ok = make_pair(sandbox_holder, pair);
     int error = errno;
     if (!ok) {
         fail("cannot create a socket: %s", strerror(error));

@@ -9,7 +9,7 @@
  * Creates a socket pair, assigns one end to `channel`, and returns the guest's end. Returns -1 after calling
  * fail().
  */
-int make_socket(struct channel *channel, const char *sandbox_pid);
+int make_socket(struct channel *channel, const char *sandbox_holder);
 
 /*
  * Applies the file status flags and socket options from the START frame to the guest's ends. Call before

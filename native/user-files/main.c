@@ -13,7 +13,7 @@
  *   hand-over-remote TO TREE SOCKET...         hand over the sockets of a tree that leaves a remote node
  *   forward FROM TO TREE                       move a tree's sockets from one krg-netproxy to the next
  *   hand-over-services TO TREE SOCKET...       reconnect restored sockets to services in /run
- *   connect NETNS SOCKET LOCAL REMOTE...       reconnect restored network sockets
+ *   connect HOLDER SOCKET LOCAL REMOTE...       reconnect restored network sockets
  *   options SOCKET OPTIONS...                  set the socket options that CRIU does not restore
  *   disconnect SOCKET...                       disconnect syslog sockets
  *   truncate USER INODE:SIZE:FILE...           truncate files
@@ -22,7 +22,7 @@
  *   recreate USER DIRECTORY MODE:SIZE:FILE...  recreate missing files from their backups
  *   save-temporary USER ARCHIVE SINCE ARG...   archive a job's temporary files
  *   restore-temporary USER ARCHIVE IMAGES      recreate a job's missing temporary files
- *   prefetch PID UID GID                       prefetch file ranges into the page cache
+ *   prefetch HOLDER UID GID                    prefetch file ranges into the page cache
  */
 #include "lib/append-mode.h"
 #include "lib/errors.h"
@@ -52,12 +52,11 @@ static void force_append_mode(const char *argument) {
     if (read(STDIN_FILENO, &byte, 1) == 1) set_append(fd, false);
 }
 
-static void run_prefetch(char *const *numbers) {
-    long pid, uid, gid;
-    if (!parse_number(numbers[0], 1, 4194304, &pid) || !parse_number(numbers[1], 0, UINT32_MAX, &uid) ||
-        !parse_number(numbers[2], 0, UINT32_MAX, &gid))
-        die(EXIT_USAGE, "expected a PID, a UID and a GID");
-    prefetch_files(pid, (unsigned)uid, (unsigned)gid);
+static void run_prefetch(char *const *args) {
+    long uid, gid;
+    if (!parse_number(args[1], 0, UINT32_MAX, &uid) || !parse_number(args[2], 0, UINT32_MAX, &gid))
+        die(EXIT_USAGE, "expected a UID and a GID");
+    prefetch_files(args[0], (unsigned)uid, (unsigned)gid);
 }
 
 static uint32_t parse_tree_pid(const char *text) {

@@ -4,6 +4,7 @@
  */
 #include "lib/errors.h"
 #include "lib/privileges.h"
+#include "lib/sandbox.h"
 #include "lib/syscall-filter.h"
 #include "user-files/user-files.h"
 
@@ -59,14 +60,12 @@ static void *run_prefetch_thread(void *unused) {
     return unused;
 }
 
-void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid) {
+void prefetch_files(const char *sandbox_holder, unsigned uid, unsigned gid) {
     static const struct syscall_rule RULES[] = {ALLOW(openat2), ALLOW(pread64), ALLOW_THREADS};
     pthread_t readers[READERS];
-    char root[64];
     int count = 0;
-    snprintf(root, sizeof root, "/proc/%ld/root", sandbox_pid);
-    root_fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (root_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", root);
+    root_fd = open_holder_file(sandbox_holder, "root", O_PATH | O_DIRECTORY);
+    if (root_fd < 0) die(EXIT_REFUSED, "cannot find the sandbox: %m");
     /*
      * The sandbox's FUSE mount rejects a process unless its real, effective and saved IDs all match the
      * user's.

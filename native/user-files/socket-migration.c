@@ -10,6 +10,7 @@
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/root-socket.h"
+#include "lib/sandbox.h"
 #include "lib/text-files.h"
 #include "user-files/user-files.h"
 
@@ -310,26 +311,29 @@ static void finish_connection(const struct restored_connection *connection, long
  * The user's CRIU chooses the sockets, and the user can keep copies. Outside the user's own sandbox, a socket
  * in repair mode or with a privileged port would let the user take over the port of another user's service.
  */
-static void require_network_namespace(const char *path, char *const *args, const int *sockets, size_t count) {
+static void require_network_namespace(const char *sandbox_holder, char *const *args, const int *sockets,
+                                      size_t count) {
     struct stat expected, actual;
-    if (stat(path, &expected) != 0) die(EXIT_REFUSED, "cannot find the sandbox's network at %s: %m", path);
+    int sandbox = open_holder_file(sandbox_holder, "ns/net", O_RDONLY);
+    if (sandbox < 0 || fstat(sandbox, &expected) != 0) die(EXIT_REFUSED, "cannot find the sandbox: %m");
     for (size_t i = 0; i < count; i++) {
         int network = ioctl(sockets[i], SIOCGSKNS);
         if (network < 0 || fstat(network, &actual) != 0 || actual.st_dev != expected.st_dev ||
             actual.st_ino != expected.st_ino)
             die(EXIT_REFUSED, "the restored socket %s does not belong to the sandbox's network (%s)",
-                args[3 * i], path);
+                args[3 * i], sandbox_holder);
         close(network);
     }
+    close(sandbox);
 }
 
-void reconnect_sockets(const char *network, char *const *args, size_t count) {
+void reconnect_sockets(const char *sandbox_holder, char *const *args, size_t count) {
     struct restored_connection *connections = calloc(count / 3 + 1, sizeof *connections);
     long long deadline_ms = now_ms() + HANDOVER_TIMEOUT_MS;
     size_t connecting = 0;
     if (connections == NULL) die(EXIT_REFUSED, "out of memory");
     int *sockets = copy_sockets(args, count, 3);
-    require_network_namespace(network, args, sockets, count / 3);
+    require_network_namespace(sandbox_holder, args, sockets, count / 3);
     confine_command(SOCKET_REPAIR);
     for (int *fd = sockets; count >= 3; fd++, args += 3, count -= 3) {
         if (strstr(args[0], ":p") != NULL) restore_ping(*fd, args);

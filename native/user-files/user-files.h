@@ -91,9 +91,9 @@ int *copy_sockets(char *const *args, size_t count, size_t stride);
  * - ":r": the peer was left behind, so the connection is reset
  * - ":p": a ping socket, whose port is the ICMP identifier
  *
- * Fails unless all sockets belong to the network namespace with the path `network`.
+ * Fails unless all sockets belong to the network namespace of `sandbox_holder` (lib/sandbox.h).
  */
-void reconnect_sockets(const char *network, char *const *args, size_t count);
+void reconnect_sockets(const char *sandbox_holder, char *const *args, size_t count);
 
 /*
  * Sets the options that CRIU does not restore on recreated sockets. Each socket takes two arguments:
@@ -155,9 +155,9 @@ void restore_temp_files(char *user, const char *archive, const char *images);
 
 /*
  * Reads the ranges "OFFSET LENGTH PATH" listed on standard input into the page cache. Uses the given
- * credentials, and resolves paths in the root directory of `sandbox_pid`. Skips unreadable ranges.
+ * credentials, and resolves paths in the root directory of `sandbox_holder`. Skips unreadable ranges.
  */
-void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid);
+void prefetch_files(const char *sandbox_holder, unsigned uid, unsigned gid);
 
 /*
  * Duplicates descriptor `number` of the current holder of `pid`, for a query that only reads. Returns -1 with

@@ -41,7 +41,7 @@ export class LoneShim {
   ) {}
 
   /** Starts a shim and sends a PLAN with an input pipe (channel 0) and an output pipe (channel 1). */
-  static async start(sockets: NativeSockets, cgroup?: string): Promise<LoneShim> {
+  static async start(sockets: NativeSockets, cgroup?: string, sandboxHolder?: string): Promise<LoneShim> {
     const id = String(++LoneShim.started);
     const bystander = 'sleep 1000 & until [[ $(</proc/$!/stat) == *"(sleep) S"* ]]; do sleep 0.01; done';
     const script = `${bystander}; ${NATIVE_DIRECTORY}/krg-shim ${GUEST_PID} ${id} && echo; while :; do wait; sleep 1; done`;
@@ -52,7 +52,7 @@ export class LoneShim {
     await once(namespace.stdout, 'data');
     const link = await sockets.open('shim', id);
     const channels = ['in', 'out'].map((direction, id) => ({ id, kind: 'pipe', direction, fd: 200 + id }));
-    link.send(FRAME.plan, encodeControl('ShimPlan', { channels, cgroup }));
+    link.send(FRAME.plan, encodeControl('ShimPlan', { channels, cgroup, sandboxHolder }));
     return new LoneShim(namespace, link);
   }
 

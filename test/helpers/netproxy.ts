@@ -19,6 +19,10 @@ export const TREE_PID = 4242;
 const USER_FILES = join(__dirname, '../../native/build/krg-user-files');
 const run = promisify(execFile);
 
+/** Returns the argument that names one of root's processes as the holder of a sandbox. */
+export const holderOf = ({ pid = 0 }: { readonly pid?: number | undefined }): string =>
+  `${pid}@${readStat(pid)?.startTicks}/0`;
+
 /** Runs krg-user-files as an agent would. Rejects with the program's error output on failure. */
 export const runUserFiles = async (...args: string[]): Promise<unknown> => run(USER_FILES, args);
 
@@ -55,7 +59,7 @@ export class ProxiedNetwork {
     const linked = remote.receive(FRAME.connected);
     const connect = encodeControl('NetproxyConnect', {
       transport: { address: loopback(port), token },
-      sandboxPid: holder.pid,
+      sandboxHolder: holderOf(holder),
       sockets: remoteSockets,
     });
     await remote.request(FRAME.connect, connect, FRAME.sandbox);
@@ -195,7 +199,7 @@ export async function takeOverSocket(
     `it = socket.socket(socket.${family}); it.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)`,
   );
   const socket = socketArg(next, `${await next.evaluate('it.fileno()')}${state}`);
-  await runUserFiles('connect', `/proc/${next.pid}/ns/net`, socket, ...addresses);
+  await runUserFiles('connect', holderOf(network.holder), socket, ...addresses);
   previous.end();
   return next;
 }

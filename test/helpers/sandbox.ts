@@ -284,6 +284,7 @@ export class Sandbox {
     readonly remote: SandboxEndpoint,
     readonly proxy: TcpProxy,
     readonly holderPid: number,
+    readonly holderStartTicks: number,
   ) {}
 
   /** `remotePrefix` is a command that starts the remote end, and `sharedPaths` bypass the file server. */
@@ -307,7 +308,8 @@ export class Sandbox {
       }),
       FRAME.sandbox,
     );
-    return new Sandbox(options.uid, home, remote, proxy, decodeControl('SandboxReady', reply).holderPid);
+    const { holderPid, holderStartTicks } = decodeControl('SandboxReady', reply);
+    return new Sandbox(options.uid, home, remote, proxy, holderPid, holderStartTicks);
   }
 
   /**

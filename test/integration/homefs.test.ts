@@ -253,7 +253,14 @@ test('prefetches the resident parts of mapped files, which can then be read with
   const user = { uid: UID, gid: UID, groups: [], bounding: 0 };
   await prefetchFiles(
     host,
-    { id: '', home: 1, holderPid: sandbox.holderPid, hasFiles: true, hasNetwork: false },
+    {
+      id: '',
+      home: 1,
+      holderPid: sandbox.holderPid,
+      holderStartTicks: sandbox.holderStartTicks,
+      hasFiles: true,
+      hasNetwork: false,
+    },
     user,
     used,
   );

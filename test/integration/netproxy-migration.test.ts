@@ -10,6 +10,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import {
+  holderOf,
   startConnected,
   takeOverSocket,
   detachSocket,
@@ -133,7 +134,7 @@ withTun('loses no data when a migration is rolled back', async () => {
     const next = await Program.start(place);
     await next.evaluate('it = socket.socket()');
     const socket = socketArg(next, await next.evaluate('it.fileno()'));
-    await runUserFiles('connect', `/proc/${next.pid}/ns/net`, socket, ...addresses);
+    await runUserFiles('connect', holderOf(place.holder), socket, ...addresses);
     place.settle(false);
     next.end();
     await last.evaluate("it.sendall(b'here ')");

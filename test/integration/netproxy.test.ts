@@ -11,6 +11,7 @@ import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
+import { holderOf } from '../helpers/netproxy';
 import { collectOutput, SandboxEndpoint, loopback, TcpProxy } from '../helpers/sandbox';
 import { withTun } from '../helpers/tun';
 import { isSanitized } from '../helpers/sanitizers';
@@ -46,7 +47,7 @@ beforeAll(async () => {
     FRAME.connect,
     encodeControl('NetproxyConnect', {
       transport: { address: loopback(wire.port), token },
-      sandboxPid: holder.pid,
+      sandboxHolder: holderOf(holder),
       homeAddresses: [HOME_ADDRESS, 'fd00::7'],
     }),
     FRAME.sandbox,

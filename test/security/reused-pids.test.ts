@@ -226,7 +226,10 @@ test("gives no file server the number of a dead server that a tree's record stil
 test.each([
   ['krg-user-files', ['disconnect', 'PID:9REF']],
   ['krg-user-files', ['options', 'PID:9REF', '']],
-  ['krg-user-files', ['connect', '/proc/self/ns/net', 'PID:9:rREF', '', '']],
+  [
+    'krg-user-files',
+    ['connect', `${process.pid}@${readStat(process.pid)?.startTicks}/0`, 'PID:9:rREF', '', ''],
+  ],
   ['krg-user-files', ['append', 'PID:9REF']],
   ['krg-user-files', ['lock-shared', 'PID:PID:9REF']],
   ['krg-resume-wait', ['PIDREF']],

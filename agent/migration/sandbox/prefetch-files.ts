@@ -7,6 +7,7 @@ import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { startProgram } from '../../platform/linux/child-process';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
 import { idsOf } from '../../platform/linux/proc/credentials';
+import { holderArgument } from './holder';
 
 // Well within the caller's PREPARE_TIMEOUT_MS. The process still runs on the source in the meantime.
 const PREFETCH_TIMEOUT_MS = 1000;
@@ -28,7 +29,7 @@ export async function prefetchFiles(
 ): Promise<void> {
   if (ranges.length === 0) return;
   const { uid, gid } = idsOf(user);
-  const ids = [sandbox.holderPid, uid, gid].map(String);
+  const ids = [holderArgument(sandbox), uid, gid].map(String);
   const [program = '', ...rest] = [
     ...guestNamespace.commandPrefix,
     join(nativeDirectory, 'krg-user-files'),

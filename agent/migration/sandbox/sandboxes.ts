@@ -14,6 +14,7 @@ import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
 import { sandboxIdFromToken } from './file-servers';
 import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
+import { holderArgument } from './holder';
 import { idsOf } from '../../platform/linux/proc/credentials';
 
 interface Sandbox {
@@ -113,11 +114,11 @@ export class Sandboxes {
       enter: commandPrefix,
     });
     this.context.dialingHelpers.add(link, route.to.id);
-    const { holderPid } = decodeControl('SandboxReady', payload);
+    const holder = decodeControl('SandboxReady', payload);
     const record = {
       id,
       home: route.to.id,
-      holderPid,
+      ...holder,
       hasFiles: true,
       hasNetwork,
       isConfined: files.confined,
@@ -139,7 +140,7 @@ export class Sandboxes {
     const starting = (async (): Promise<NativeLink> => {
       const running = await previous;
       if (running?.closed === false) return running;
-      const { link: network } = await this.startNetwork(record.id, route, files, record.holderPid);
+      const { link: network } = await this.startNetwork(record.id, route, files, holderArgument(record));
       const startMs = performance.now();
       this.stopNetworkWithSandbox(link, network);
       const restart = (): void => {
@@ -173,18 +174,18 @@ export class Sandboxes {
   private async createNetworkOnly(id: string, route: DataRoute, files: HomeFiles__Output): Promise<Sandbox> {
     if (this.tunError !== undefined) throw new Error(`TUN is unavailable (${this.tunError})`);
     const { link, payload } = await this.startNetwork(id, route, files);
-    const { holderPid } = decodeControl('SandboxReady', payload);
-    const record = { id, home: route.to.id, holderPid, hasFiles: false, hasNetwork: true };
+    const holder = decodeControl('SandboxReady', payload);
+    const record = { id, home: route.to.id, ...holder, hasFiles: false, hasNetwork: true };
     return { record, link, silentSinceMs: undefined };
   }
 
-  // `holder` is the PID of the process that keeps an existing sandbox's namespaces alive. Without `holder`,
+  // `holder` names the process that keeps an existing sandbox's namespaces alive. Without `holder`,
   // krg-netproxy creates its own sandbox.
   private async startNetwork(
     id: string,
     route: DataRoute,
     { addresses, token }: HomeFiles__Output,
-    holder?: number,
+    holder?: string,
   ): Promise<{ readonly link: NativeLink; readonly payload: Buffer }> {
     const { guestNamespace, nativeSockets } = this.context;
     const started = await startEndpoint(this.context, 'netproxy-remote', id, {
@@ -192,7 +193,7 @@ export class Sandboxes {
       payload: encodeControl('NetproxyConnect', {
         transport: await transportTo(route, token),
         sockets: nativeSockets.address('netproxy-leaving', id),
-        sandboxPid: holder,
+        sandboxHolder: holder,
         homeAddresses: addresses,
       }),
       answer: FRAME.sandbox,

@@ -6,6 +6,7 @@ import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
 import { formatDescriptorArg, formatSocketArg } from '../common/socket-argument';
+import { findHolder, holderArgument } from '../sandbox/holder';
 import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 
 // The suffix for each socket state in the arguments of krg-user-files.
@@ -23,7 +24,7 @@ const STATE_SUFFIXES: Readonly<Record<string, string>> = {
  * @throws if a socket cannot be reconnected
  */
 export async function connectSockets(
-  agent: Pick<AgentContext, 'files' | 'guestNamespace' | 'sandboxes'>,
+  agent: Pick<AgentContext, 'files' | 'sandboxes' | 'table'>,
   sandbox: SandboxRecord,
   { sockets, tree }: Pick<TreeDescription__Output, 'sockets' | 'tree'>,
   holders: ReadonlyMap<number, ProcessRef>,
@@ -44,6 +45,8 @@ export async function connectSockets(
       local,
       remote,
     ]);
-  const network = `/proc/${agent.guestNamespace.initPid}/root/proc/${sandbox.holderPid}/ns/net`;
-  if (args.length > 0) await agent.files.run(['connect', network, ...args]);
+  if (args.length === 0) return;
+  if (findHolder(agent.table, sandbox) === undefined) agent.table.refreshChanged(); // the sandbox may be new
+  const holder = holderArgument(sandbox, findHolder(agent.table, sandbox) ?? 0);
+  await agent.files.run(['connect', holder, ...args]);
 }

@@ -45,6 +45,7 @@ type Dependencies = Pick<
   | 'nativeSockets'
   | 'peers'
   | 'sandboxes'
+  | 'table'
 >;
 
 const RESTORE_TIMEOUT_MS = 120_000;

@@ -5,6 +5,7 @@ import { makeTraversable, makePrivateDirectory } from '../../platform/daemon/pri
 import { join } from 'node:path';
 import type { Owner, TreeDescription__Output } from '../../../proto';
 import type { AgentContext } from '../../context';
+import { holderArgument } from '../sandbox/holder';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { startDaemon } from '../../platform/linux/child-process';
 import { restoreRequest } from '../../platform/criu/criu';
@@ -147,7 +148,7 @@ function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffe
   return encodeControl('ShimPlan', {
     criu: program === undefined ? planCriu(agent, plan) : undefined,
     cgroup,
-    sandboxPid: sandbox?.holderPid,
+    sandboxHolder: sandbox && holderArgument(sandbox),
     isConfined: sandbox?.isConfined,
     channels: channels.filter(({ fd }) => fd >= 0).map(planChannel),
     ...(terminals && {

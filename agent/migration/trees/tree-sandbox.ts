@@ -11,13 +11,14 @@ import {
 } from '../../platform/linux/proc/credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { AgentContext } from '../../context';
+import { findHolder, holderArgument } from '../sandbox/holder';
 import { enclosingGuestOf } from './nested-trees';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'guestNamespace' | 'guests' | 'table'>;
 
 export interface TreeSandbox {
-  /** The PID of the process that keeps the sandbox alive, in the guest PID namespace. */
-  readonly sandboxPid: number;
+  /** Names the sandbox for a helper in the guest PID namespace. */
+  readonly sandboxHolder: string;
   /** The path of the guest's cgroup. */
   readonly freezer: string;
   /** False if the sandbox provides only the home node's network. */
@@ -37,7 +38,7 @@ export function sandboxOf(
   return guest?.sandbox === undefined || status === undefined
     ? undefined
     : {
-        sandboxPid: guest.sandbox.holderPid,
+        sandboxHolder: holderArgument(guest.sandbox),
         hasFiles: guest.sandbox.hasFiles,
         freezer: agent.guests.cgroupOf(guest),
         owner: toOwner(treeUser([status]).user),
@@ -93,9 +94,6 @@ export function whyRootCannotUseHomefs(outerPids: readonly number[], user: FileU
  */
 export function namespaceReferenceOf(agent: Dependencies, process: NodeProcess): number | 'self' {
   if (process.kind !== 'guest') return 'self';
-  const sandbox = sandboxOf(agent, process)?.sandboxPid;
-  // The holder is the process that keeps the sandbox alive. Accept any kind but a local process, because a
-  // holder that an earlier krg version started is not recognized as one of this version's helpers.
-  const holder = agent.table.all().find(({ pid, kind }) => pid === sandbox && kind !== 'local');
-  return holder?.outerPid ?? agent.guestNamespace.initPid;
+  const sandbox = enclosingGuestOf(agent, process)?.record.sandbox;
+  return (sandbox && findHolder(agent.table, sandbox)) ?? agent.guestNamespace.initPid;
 }

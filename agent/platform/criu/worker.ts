@@ -34,10 +34,10 @@ export interface WorkerOptions {
  */
 export interface SandboxDumpOptions {
   /**
-   * The PID of a process in the sandbox. Undefined if the tree uses this node's own files, some of which only
-   * its user can access.
+   * The sandbox, as in native/lib/sandbox.h. Undefined if the tree uses this node's own files, some of which
+   * only its user can access.
    */
-  readonly sandboxPid?: number;
+  readonly sandboxHolder?: string;
   /** The credentials that CRIU assumes, because only that user can access the sandbox's files. */
   readonly owner: Owner;
   /** The cgroup in which the tree is frozen. */
@@ -165,6 +165,6 @@ const VALIDATE_BY_SIZE = ['--file-validation', 'filesize'];
  */
 export const SANDBOX_FREEZER_PATH = '/proc/self/fd/3000';
 
-function sandboxArguments({ sandboxPid, freezer }: SandboxDumpOptions): string[] {
-  return ['--freezer', freezer, ...(sandboxPid === undefined ? [] : ['--sandbox', String(sandboxPid)])];
+function sandboxArguments({ sandboxHolder, freezer }: SandboxDumpOptions): string[] {
+  return ['--freezer', freezer, ...(sandboxHolder === undefined ? [] : ['--sandbox', sandboxHolder])];
 }

@@ -225,6 +225,8 @@ export interface SandboxRecord {
   readonly home: number;
   /** An idle process that keeps the namespaces alive. The PID is in the guest PID namespace. */
   readonly holderPid: number;
+  /** Distinguishes the holder from a later process with that PID. Without this value, no process matches. */
+  readonly holderStartTicks?: number;
   /** False if the guest uses this node's own files. */
   readonly hasFiles: boolean;
   readonly hasNetwork: boolean;

@@ -14,6 +14,7 @@
 #include "lib/agent-link.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
+#include "lib/proc.h"
 #include "lib/supervisor.h"
 #include "lib/text-files.h"
 
@@ -37,6 +38,7 @@ static struct config {
 } config;
 
 static int holder, lifeline_fd, status_fd;
+static long long holder_start_ticks;
 static bool *is_sandbox_ready; /* shared memory; outlives a killed worker process */
 
 static void handle_config_frame(void *context, const struct frame *frame) {
@@ -96,11 +98,17 @@ static void init_remote(void) {
     is_sandbox_ready = allocate_shared(sizeof *is_sandbox_ready, false);
     holder = start_sandbox_holder(&config.sandbox, &lifeline_fd, &status_fd);
     if (holder < 0) report_fatal("cannot fork");
+    holder_start_ticks = read_start_ticks(holder);
     protect_from_reclaim();
     limit_memory();
     if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_IPC_LOCK))
         report_fatal("cannot drop root privileges");
     if (!allow_client_syscalls()) report_fatal(failure());
+}
+
+static void report_sandbox(void) {
+    report_status(FRAME_SANDBOX, CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder,
+                                         .holder_start_ticks = holder_start_ticks));
 }
 
 /*
@@ -116,9 +124,10 @@ static void *await_holder(void *unused) {
     text[length] = '\0';
     text[strcspn(text, "\n")] = '\0';
     const char *message = strstr(text, ": ");
-    if (length > 0) report_fatal(message != NULL ? message + 2 : text);
+    if (length == 0) report_fatal("the process that builds the sandbox was killed");
+    if (text[0] != '\0') report_fatal(message != NULL ? message + 2 : text);
     *is_sandbox_ready = true;
-    report_status(FRAME_SANDBOX, CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder));
+    report_sandbox();
     return unused;
 }
 
@@ -137,8 +146,7 @@ void run_remote(void) {
     recover_attr_cache(is_restart);
     start_fuse_threads(is_restart);
     start_home_link(is_restart);
-    if (*is_sandbox_ready)
-        report_status(FRAME_SANDBOX, CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder));
+    if (*is_sandbox_ready) report_sandbox();
     else if (pthread_create(&thread, NULL, await_holder, NULL) != 0)
         die(EXIT_REFUSED, "cannot create a thread");
     serve_agent(handle_agent_frame, NULL);

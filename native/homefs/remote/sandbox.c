@@ -242,6 +242,7 @@ static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort
     struct pollfd poll_entries[] = {{.fd = 0, .events = POLLIN}, {.fd = 1, .events = POLLIN}};
     if (!switch_credentials(&ROOT_USER, 0)) die(EXIT_REFUSED, "cannot drop privileges: %m");
     if (!allow_holder_syscalls()) die(EXIT_REFUSED, "%s", failure());
+    if (write(2, "", 1) != 1) _exit(1); /* reports success; the user can no longer kill this process */
     dup2(lifeline_fd, 0);
     dup2(supervisor_fd, 1);
     dup2(abort, 2);

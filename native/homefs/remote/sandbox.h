@@ -25,7 +25,7 @@ struct sandbox_config {
 
 /*
  * Forks the holder; call as root. The holder exits when the caller exits or all copies of `*lifeline_fd` are
- * closed. `*status_fd` yields end of file without data when the sandbox is ready, and otherwise an error
- * message. Returns the holder's PID, or -1.
+ * closed. `*status_fd` yields a NUL byte when the sandbox is ready, and otherwise an error message, or
+ * nothing if the holder was killed. Returns the holder's PID, or -1.
  */
 int start_sandbox_holder(const struct sandbox_config *sandbox, int *lifeline_fd, int *status_fd);

@@ -13,6 +13,8 @@
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/privileges.h"
+#include "lib/proc.h"
+#include "lib/sandbox.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/listening-ports.h"
 #include "netproxy/remote/namespace.h"
@@ -69,7 +71,6 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     if (frame->type == FRAME_SHUTDOWN) exit(0);
     if (frame->type != FRAME_CONNECT || is_configured) return;
     config = UNPACK_OR_EXIT(netproxy_connect, frame);
-    if (config->has_sandbox_pid && config->sandbox_pid == 0) report_fatal("invalid sandbox PID 0");
     address_count = config->n_home_addresses < MAX_ADDRESSES ? config->n_home_addresses : MAX_ADDRESSES;
     is_configured = true;
 }
@@ -401,10 +402,9 @@ static int tick(void) {
  * can then join.
  */
 static void enter_network(void) {
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%u/ns/net", config->sandbox_pid);
-    int netns_fd = config->sandbox_pid == 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
-    if ((config->sandbox_pid == 0 ? unshare(CLONE_NEWNET) : setns(netns_fd, CLONE_NEWNET)) != 0)
+    int netns_fd =
+        config->sandbox_holder == NULL ? -1 : open_holder_file(config->sandbox_holder, "ns/net", O_RDONLY);
+    if ((config->sandbox_holder == NULL ? unshare(CLONE_NEWNET) : setns(netns_fd, CLONE_NEWNET)) != 0)
         report_fatal("cannot enter the sandbox's network namespace");
     if (netns_fd >= 0) close(netns_fd);
 }
@@ -419,13 +419,14 @@ static void init_remote(void) {
     dialer_keep_socket(&dialer);
     if (config->sockets != NULL && !open_departure_listener(config->sockets))
         report_fatal("the address of the handover socket is already in use");
-    if (config->sandbox_pid != 0) init_services(config->sandbox_pid);
+    if (config->sandbox_holder != NULL) init_services(config->sandbox_holder);
     enter_network();
     if (!open_reconnect_listener())
         report_fatal("the socket name krg-netproxy is already in use in the sandbox");
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
     if (!start_port_holder()) report_fatal("cannot fork");
-    int holder = config->sandbox_pid == 0 ? start_namespace_holder() : (int)config->sandbox_pid;
+    int holder = config->sandbox_holder == NULL ? start_namespace_holder() : atoi(config->sandbox_holder);
+    long long start_ticks = read_start_ticks(holder);
     if (holder < 0 || !open_network(&guest_network, config->home_addresses, address_count) ||
         unshare(CLONE_NEWNET) != 0 || !open_network(&peer_network, NULL, 0))
         report_fatal(failure());
@@ -440,7 +441,8 @@ static void init_remote(void) {
     if (config->sockets != NULL) watch_departure_listener(epoll_fd);
     watch_network(&guest_network);
     watch_network(&peer_network);
-    report_status(FRAME_SANDBOX, CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder));
+    report_status(FRAME_SANDBOX,
+                  CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder, .holder_start_ticks = start_ticks));
 }
 
 void run_remote(void) {

@@ -6,6 +6,7 @@
 #include "netproxy/remote/services.h"
 
 #include "lib/clock.h"
+#include "lib/sandbox.h"
 #include "lib/service-names.h"
 
 #include <errno.h>
@@ -43,10 +44,12 @@ static long long requested_ms;
 static int loop_epoll_fd, unacked_log_messages; /* syslog messages not yet written at home */
 static int reconnect_listener;                  /* listens on RECONNECT_ADDRESS */
 
-void init_services(long sandbox_pid) {
-    char run_path[64];
-    snprintf(run_path, sizeof run_path, "/proc/%ld/fd/%d", sandbox_pid, HOLDER_RUN_FD);
-    has_run_directory = chdir(run_path) == 0;
+void init_services(const char *sandbox_holder) {
+    char name[16];
+    snprintf(name, sizeof name, "fd/%d", HOLDER_RUN_FD);
+    int run = open_holder_file(sandbox_holder, name, O_PATH | O_DIRECTORY);
+    has_run_directory = run >= 0 && fchdir(run) == 0;
+    if (run >= 0) close(run);
     umask(0); /* every user may connect to the sockets */
 }
 

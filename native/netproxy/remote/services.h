@@ -7,10 +7,10 @@
 #include "netproxy/flows.h"
 
 /*
- * Changes this process's working directory to the sandbox's /run. Call as root. `sandbox_pid` is the process
- * that keeps the sandbox's namespaces alive.
+ * Changes this process's working directory to the sandbox's /run. Call as root. `sandbox_holder` is as in
+ * lib/sandbox.h.
  */
-void init_services(long sandbox_pid);
+void init_services(const char *sandbox_holder);
 
 /*
  * Requests the list of services from the home endpoint, at most every 2 s. Returns true once a list has

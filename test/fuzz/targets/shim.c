@@ -36,7 +36,7 @@ bool __wrap_split_shim(struct shim *unsplit) {
 }
 
 /* The original needs root, to enter the sandbox's network namespace. */
-int __wrap_make_socket(struct channel *channel, const char *sandbox_pid) {
+int __wrap_make_socket(struct channel *channel, const char *sandbox_holder) {
     int pair[2];
     REQUIRE(socketpair(AF_UNIX, SOCK_STREAM, 0, pair) == 0);
     channel->io = (struct fdio){.fd = pair[0], .private_fd = -1, .socket = true};

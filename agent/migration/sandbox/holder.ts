@@ -1,0 +1,40 @@
+// Identifies the holder of a sandbox: the process of root's that keeps the sandbox's namespaces alive. A user can
+// end their sandbox and give the holder's PID to a process in namespaces of their own choice, so root never uses
+// the bare PID. native/lib/sandbox.h is the counterpart for the helpers.
+import type { SandboxRecord } from '../../platform/daemon/record-store';
+import { readStatus } from '../../platform/linux/proc/proc';
+import { anyUserRef, hasPid, NO_PROCESS, refSuffix } from '../../platform/linux/proc/process-ref';
+import type { ProcessTable } from '../../platform/linux/process-table';
+
+type Holder = Pick<SandboxRecord, 'holderPid' | 'holderStartTicks'>;
+
+/**
+ * Returns the argument that names the sandbox for a helper, which verifies the holder.
+ *
+ * @param pid the holder's PID in the helper's namespace; the default suits a helper in the guest namespace
+ */
+export function holderArgument(
+  { holderPid, holderStartTicks = NO_PROCESS.startTicks }: Holder,
+  pid = holderPid,
+): string {
+  return `${pid}${refSuffix({ outerPid: pid, startTicks: holderStartTicks, uid: 0 })}`;
+}
+
+/** Returns the holder's PID in the agent's namespace, or undefined if the holder has exited or is not listed. */
+export function findHolder(
+  table: Pick<ProcessTable, 'all'>,
+  { holderPid, holderStartTicks }: Holder,
+): number | undefined {
+  // Accept any kind but a local process, because a holder that an earlier krg version started is not
+  // recognized as one of this version's helpers.
+  return table
+    .all()
+    .find(
+      (process) =>
+        process.pid === holderPid &&
+        process.kind !== 'local' &&
+        process.stat.startTicks === holderStartTicks &&
+        readStatus(process.outerPid)?.uid === 0 &&
+        hasPid(anyUserRef(process)),
+    )?.outerPid;
+}
