@@ -19,7 +19,7 @@ static const struct syscall_rule SERVER_RULES[] = {
     ALLOW_IF(prlimit64, 0, 0), ALLOW(dup), ALLOW(dup3),
     /* Names. */
     ALLOW(openat), ALLOW(getdents64), ALLOW(readlink), ALLOW(readlinkat), ALLOW(mkdir), ALLOW(mkdirat),
-    ALLOW(mknodat), ALLOW(symlinkat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(rmdir), ALLOW(renameat2),
+    ALLOW(mknodat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(rmdir), ALLOW(renameat2),
     /* Attributes. */
     ALLOW(newfstatat), ALLOW(statx), ALLOW(fstatfs), ALLOW(faccessat2), ALLOW(chmod), ALLOW(fchmodat),
     ALLOW(fchownat), ALLOW(utimensat), ALLOW(getxattr), ALLOW(listxattr), ALLOW(setxattr), ALLOW(removexattr),
@@ -29,6 +29,8 @@ static const struct syscall_rule SERVER_RULES[] = {
     /* Locks and cache invalidation. */
     ALLOW(flock), ALLOW_IF(fcntl, 1, F_OFD_SETLK), ALLOW_IF(fcntl, 1, F_OFD_GETLK), ALLOW(fanotify_mark),
     ALLOW(name_to_handle_at),
+    /* Must be last: a restricted server does not get this rule. */
+    ALLOW(symlinkat),
 };
 
 static const struct syscall_rule CLIENT_RULES[] = {
@@ -49,8 +51,9 @@ bool allow_temp_broker_syscalls(void) {
     return ALLOW_ONLY_SYSCALLS(TEMP_BROKER_RULES);
 }
 
-bool allow_server_syscalls(void) {
-    return ALLOW_ONLY_SYSCALLS(SERVER_RULES);
+bool allow_server_syscalls(bool is_restricted) {
+    size_t count = sizeof SERVER_RULES / sizeof *SERVER_RULES;
+    return allow_only_syscalls(SERVER_RULES, is_restricted ? count - 1 : count);
 }
 
 bool allow_client_syscalls(void) {

@@ -6,8 +6,11 @@
 #pragma once
 #include <stdbool.h>
 
-/* For the file server on the home node. The server can neither create sockets nor execute programs. */
-bool allow_server_syscalls(void);
+/*
+ * For the file server on the home node. The server can neither create sockets nor execute programs. A
+ * restricted server cannot create symbolic links either.
+ */
+bool allow_server_syscalls(bool is_restricted);
 
 /* For the FUSE client on the remote node. The client can open files only for reading. */
 bool allow_client_syscalls(void);

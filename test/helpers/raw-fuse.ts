@@ -22,6 +22,7 @@ export const FUSE = {
   unlink: 10,
   rename: 12,
   link: 13,
+  rename2: 45,
   open: 14,
   read: 15,
   write: 16,

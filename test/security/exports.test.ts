@@ -19,7 +19,7 @@ import { PYTHON, startHome, type StartedHome } from '../helpers/sandbox';
 const UID = 1234;
 const [READ, WRITE] = [0, 1];
 const [SET_MODE, SET_SIZE, BY_HANDLE] = [1, 8, 64]; // FATTR_MODE, FATTR_SIZE and FATTR_FH
-const { EACCES, EBUSY, EINVAL, EROFS, EXDEV } = constants.errno;
+const { EACCES, EBUSY, EINVAL, EPERM, EROFS, EXDEV } = constants.errno;
 const AT_FDCWD = -100;
 let scratch: ReturnType<typeof scratchDirectory>;
 let server: StartedHome;
@@ -182,7 +182,7 @@ describe.each(['/tmp', '/var/tmp', '/dev/shm'])('in %s', (directory) => {
       await rename(directory, ticket, directory, nameOf('stolen')),
       await rename(directory, own, directory, ticket),
     ]).toEqual(Array(5).fill(EACCES));
-    expect(await errnoOf(FUSE.symlink, directory, names(nameOf('link'), pathOf('anna/notes')))).toBe(EROFS);
+    expect(await errnoOf(FUSE.symlink, directory, names(nameOf('link'), pathOf('anna/notes')))).toBe(EPERM);
     expect(await errnoOf(FUSE.mkdir, directory, encodeUint32s(0o700, 0), names(nameOf('sub')))).toBe(0);
     const [pid = ''] = server.home.pids().filter((item) => !isBroker(item));
     const openAt = (path: string): string => injectSyscall(pid, 'openat', AT_FDCWD, path, READ);
@@ -367,6 +367,48 @@ test('creates no setuid or setgid program', async () => {
     expect(fs.statSync(pathOf(`anna/job/${name}`)).mode & 0o7777).toBe(0o755);
 });
 
+describe('symbolic links, which the next job would follow out of the exports', () => {
+  const RENAME_EXCHANGE = 2;
+
+  beforeEach(() => {
+    for (const path of ['old', 'old/deep', 'plain', 'plain/deep']) createOwned(`anna/job/${path}`, 0o755);
+    createOwned('anna/job/plain/deep/file', 0o644, '');
+    for (const [target, path] of Object.entries({ '..': 'up', '../..': 'old/deep/top' })) {
+      fs.symlinkSync(target, pathOf(`anna/job/${path}`));
+      fs.lchownSync(pathOf(`anna/job/${path}`), UID, UID);
+    }
+  });
+
+  test('creates no link, not even a descending one or from a compromised server', async () => {
+    for (const target of [pathOf('anna/notes'), '../notes', 'up/notes'])
+      expect(await errnoOf(FUSE.symlink, 'anna/job', names('in', target))).toBe(EPERM);
+    for (const pid of server.home.pids()) expect(injectSyscall(pid, 'symlinkat', 0, 0, 0)).toBe('ENOSYS');
+  });
+
+  test("moves none of the user's links, alone or with a directory", async () => {
+    const [job, link] = [await nodeIdOf('anna/job'), await nodeIdOf('anna/job/up')];
+    const exchange = (name: string, other: string): Promise<number> =>
+      errnoOf(FUSE.rename2, 'anna/job', encodeUint32s(job, 0, RENAME_EXCHANGE, 0), names(name, other));
+    const results = [
+      await errnoOf(FUSE.link, 'anna/job', encodeUint32s(link, 0), names('in')),
+      await rename('anna/job', 'up', 'anna/job', 'out'),
+      await rename('anna/job/old', 'deep', 'anna/job', 'deep'),
+      await rename('anna/job', 'old', 'anna/job', 'new'),
+      await exchange('result', 'up'),
+      await exchange('plain', 'old'),
+    ];
+    expect(results).toEqual(results.map(() => EPERM));
+    // The node can take the permissions that the search for links needs.
+    for (const mode of [0o300, 0o600]) {
+      expect(await setAttributes('anna/job/old/deep', SET_MODE, mode)).toBe(0);
+      expect(await rename('anna/job', 'old', 'anna/job', 'new')).toBe(EPERM);
+    }
+    expect(await exchange('plain', 'result')).toBe(0);
+    expect(await rename('anna/job', 'result', 'anna/job/old', 'plain')).toBe(0);
+    expect(await errnoOf(FUSE.unlink, 'anna/job', names('up'))).toBe(0);
+  });
+});
+
 test('rejects lock ranges that would overflow', async () => {
   const request = Buffer.concat([encodeUint64s(0n, 1n, 2n ** 63n + 5n, 7n), encodeUint32s(0, 1, 0, 0)]);
   const reversed = Buffer.concat([encodeUint64s(0n, 1n, 9n, 5n), encodeUint32s(0, 1, 0, 0)]);
@@ -383,7 +425,7 @@ test('gives the next node only the same inodes, whatever the previous node has p
   const inherited = await server.exportPaths(...paths.map((path) => exportOf('WRITABLE', path)));
   for (const name of ['output', 'input']) {
     await rename('anna/job', name, 'anna/job', `old-${name}`);
-    expect(await errnoOf(FUSE.symlink, 'anna/job', names(name, '../.config'))).toBe(0);
+    fs.symlinkSync('../.config', pathOf(`anna/job/${name}`));
   }
   await rename('anna/job', 'result', 'anna/job', 'old-result');
   createOwned('anna/job/result', 0o600, 'a new secret\n');

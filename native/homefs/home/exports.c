@@ -109,6 +109,10 @@ bool may_serve(int fd, const struct stat *file) {
     return !is_restricted || !is_private_in_public_directory(fd, file);
 }
 
+bool is_server_restricted(void) {
+    return is_restricted;
+}
+
 bool is_skeleton_device(uint64_t dev) {
     return is_restricted && dev == skeleton_dev;
 }

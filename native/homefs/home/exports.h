@@ -30,6 +30,9 @@ enum { PUBLIC_MOUNT_ATTRIBUTES = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NODIRATIME };
  */
 int enter_view(const struct user *user, const HomefsListen *config);
 
+/* Whether this server has entered a view. */
+bool is_server_restricted(void);
+
 /* Whether the file `fd` is in a public directory, but is not readable for every user. */
 bool is_private_in_public_directory(int fd, const struct stat *file);
 

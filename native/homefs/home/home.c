@@ -125,7 +125,7 @@ static void init_home(void) {
         report_fatal("cannot switch to the user's credentials");
     init_content_log(store_directory);
     close(store_directory); /* the directory is outside the view */
-    if (!allow_server_syscalls()) report_fatal(failure());
+    if (!allow_server_syscalls(is_server_restricted())) report_fatal(failure());
 }
 
 static void close_leaked_descriptors(void) {

@@ -12,6 +12,7 @@
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/savepoints.h"
+#include "homefs/home/symlink-guard.h"
 #include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
 #include "lib/file-btime.h"
@@ -227,8 +228,8 @@ static bool make_copy(int removed, int directory, const char *name, const struct
     bool done = false;
     if (S_ISDIR(file->st_mode)) done = create_node_at(directory, name, S_IFDIR | 0700, 0) == 0;
     if (S_ISLNK(file->st_mode))
-        done =
-            readlinkat(removed, "", target, sizeof target - 1) > 0 && symlinkat(target, directory, name) == 0;
+        done = readlinkat(removed, "", target, sizeof target - 1) > 0 &&
+               create_symlink_at(target, directory, name) == 0;
     if (S_ISREG(file->st_mode)) done = copy_back(removed, directory, name);
     if (!done) return false;
     bool owned = fchownat(directory, name, file->st_uid, file->st_gid, AT_SYMLINK_NOFOLLOW) == 0;

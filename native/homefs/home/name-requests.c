@@ -12,6 +12,7 @@
 #include "homefs/home/inodes.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/symlink-guard.h"
 #include "homefs/home/temp-directories.h"
 
 #include <errno.h>
@@ -70,7 +71,7 @@ static int create_name(struct request *request, name_creator *create) {
 }
 
 static int make_symlink(const struct request *request, int directory) {
-    return symlinkat(request->second_name, directory, request->name);
+    return create_symlink_at(request->second_name, directory, request->name);
 }
 
 int do_symlink(struct request *request) {

@@ -7,6 +7,7 @@
 #include "homefs/home/exports.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/symlink-guard.h"
 #include "homefs/home/temp-broker.h"
 
 #include <errno.h>
@@ -90,6 +91,11 @@ int remove_at(int directory, const char *name, int flags) {
 int rename_at(int from, const char *name, int to, const char *new_name, unsigned flags) {
     int index = index_of(from);
     if (index != index_of(to)) return errno = EXDEV, -1;
+    /* An entry of a temporary directory is visible only after a refresh. */
+    int error = index >= 0 ? refresh_temp_entry(from, name) : 0;
+    if (error != 0) return errno = -error, -1;
+    if (!may_rename(from, name) || ((flags & RENAME_EXCHANGE) != 0 && !may_rename(to, new_name)))
+        return errno = EPERM, -1;
     if (index >= 0) return call_broker(from, TEMP_RENAME, name, new_name, flags);
     return (int)syscall(SYS_renameat2, from, name, to, new_name, flags);
 }
@@ -97,6 +103,7 @@ int rename_at(int from, const char *name, int to, const char *new_name, unsigned
 int link_at(uint32_t id, int file, int directory, const char *name) {
     char old_name[NAME_MAX + 1];
     struct stat wanted, found;
+    if (!may_link(file)) return errno = EPERM, -1;
     if (!is_temp_directory(directory))
         return linkat(AT_FDCWD, proc_path(file), directory, name, AT_SYMLINK_FOLLOW);
     if (name_of_node(id, old_name) == 0 || fstat(file, &wanted) != 0 ||

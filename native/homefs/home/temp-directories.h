@@ -35,8 +35,8 @@ int create_file_at(int directory, const char *name, int flags, mode_t mode);
 /* Like unlinkat(2). */
 int remove_at(int directory, const char *name, int flags);
 
-/* Like renameat2(2). */
+/* Like renameat2(2). Fails with EPERM if symlink-guard.h forbids the rename. */
 int rename_at(int from, const char *name, int to, const char *new_name, unsigned flags);
 
-/* Gives the FUSE node `id`, which is pinned as `file`, another name. */
+/* Gives the FUSE node `id`, which is pinned as `file`, another name, unless symlink-guard.h forbids that. */
 int link_at(uint32_t id, int file, int directory, const char *name);
