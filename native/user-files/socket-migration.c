@@ -132,6 +132,11 @@ static void await_reply(int proxy, const char *subject) {
     if (errno == ENOTCONN)
         die(EXIT_REFUSED, "cannot hand over %s: disconnected, or connected to another process on this node",
             subject);
+    if (error == EACCES)
+        die(EXIT_REFUSED,
+            "cannot hand over %s: an untrusted node gets no connection to the home node, its containers or a "
+            "metadata service, and no port; close the socket or choose a trusted node",
+            subject);
     die(EXIT_REFUSED, "cannot hand over %s: %m", subject);
 }
 

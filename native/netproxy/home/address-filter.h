@@ -1,8 +1,8 @@
 /*
  * Restrictions of krg-netproxy's home endpoint for a sandbox that an untrusted node controls. Services trust
  * clients on the same machine, and clients trust the services on its ports. A restricted sandbox therefore
- * reaches only other machines: no address, port or Unix socket of the home node. Connections that a process
- * opened before it left home are not affected. The home's containers and virtual machines, and the metadata
+ * reaches only other machines: no address, port or Unix socket of the home node. The filter also applies to
+ * the connections that a process brings along. The home's containers and virtual machines, and the metadata
  * services of clouds, count as part of the home node. broker.h enforces the filter.
  *
  * The one exception is port 53 of the name servers in /etc/resolv.conf. A local resolver, such as that of
