@@ -19,7 +19,8 @@ import { writeChecksums } from '../platform/criu/checksums';
 import { compressMemory, removeOldCopies } from '../platform/criu/compressed-memory';
 import { makeRootOwnedDirectory, resolveRootOwnedDirectory } from './root-owned-directory';
 
-const MANIFEST_FILE = 'checkpoint.json';
+/** The name of a checkpoint's `Manifest`. */
+export const MANIFEST_FILE = 'checkpoint.json';
 // The files that another node may send: CRIU's output, and the page hashes of krg-precopy.
 const RECEIVED_FILE_PATTERN = /^([a-z][a-z0-9-]*\.img|stats-dump|hashes-\d+)$/;
 /** CRIU writes one image per thread and about ten per process. Each file costs the agent's main thread time. */

@@ -5,10 +5,18 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findLastIndependent } from '../incremental';
-import { listAllCheckpoints, bytesOnDisk, deleteCheckpoint, type StoredCheckpoint } from '../store';
+import {
+  listAllCheckpoints,
+  bytesOnDisk,
+  deleteCheckpoint,
+  MANIFEST_FILE,
+  type Manifest,
+  type StoredCheckpoint,
+} from '../store';
 import { makeRootOwnedDirectory } from '../root-owned-directory';
 import type { HomeRecord } from '../../platform/daemon/record-store';
 import { replaceFile, syncDirectory } from '../../platform/daemon/replace-file';
+import { readBootId } from '../../platform/linux/proc/machine';
 import { attempt } from '../../platform/linux/proc/proc';
 import type { AppendedFile } from './appended-files';
 
@@ -94,8 +102,8 @@ export class JobStore {
    */
   recordTaint({ pids, owner, taint }: Pick<HomeRecord, 'pids' | 'owner' | 'taint'>): void {
     if (taint === undefined || owner?.kind !== 'user') return;
-    for (const record of this.readAll().filter(({ uid }) => uid === owner.credentials.uid)) {
-      if (!this.checkpointedPids(record).some((pid) => pids.includes(pid))) continue;
+    for (const record of this.readAll()) {
+      if (!this.containsAny(record, pids, owner.credentials.uid)) continue;
       const versions = this.checkpointNames(record).map((name) =>
         Number(VERSION_PATTERN.exec(name)?.[1] ?? 0),
       );
@@ -103,6 +111,17 @@ export class JobStore {
       replaceFile(join(this.directoryOf(record), TAINT_FILE), JSON.stringify(mark), { sync: true });
       syncDirectory(this.directoryOf(record));
     }
+  }
+
+  // A PID alone proves nothing, because another user can take the PID of a process that has exited. The UID
+  // in the record is not enough either, because a job can change its UID at any time after its discovery.
+  private containsAny(record: JobRecord, pids: readonly number[], uid: number): boolean {
+    if (!this.checkpointedPids(record).some((pid) => pids.includes(pid))) return false;
+    if (record.uid === uid || (record.bootId === readBootId() && pids.includes(record.pid))) return true;
+    return this.checkpointNames(record).some((name) => {
+      const file = join(this.directoryOf(record), String(record.pid), name, MANIFEST_FILE);
+      return attempt(() => (JSON.parse(readFileSync(file, 'utf8')) as Manifest).uid) === uid;
+    });
   }
 
   /**

@@ -1,0 +1,36 @@
+// Tests which jobs' checkpoints the home node marks when a process tree becomes tainted. A job's record has
+// the UID at the job's discovery, which a wrapper or a daemon may have given up since.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
+import type { HomeRecord } from '../../agent/platform/daemon/record-store';
+import { readBootId } from '../../agent/platform/linux/proc/machine';
+import { scratchDirectory } from '../helpers/migration';
+
+const [USER, ROOT_PID, CHILD_PID] = [51_000, 70_000, 70_001];
+
+test.each([
+  ['a job that became the user before its checkpoint', readBootId(), USER, CHILD_PID, 'n2'],
+  ['a job that became the user after its checkpoint', readBootId(), 0, ROOT_PID, 'n2'],
+  ["no dead job of another user whose PID the user's process has taken", 'old', 0, ROOT_PID, undefined],
+  ["no job of another user whose child's PID the process has taken", readBootId(), 0, CHILD_PID, undefined],
+])('marks %s', (_case, bootId, checkpointUid, taintedPid, expected) => {
+  const scratch = scratchDirectory();
+  try {
+    const job: JobRecord = {
+      ...{ id: 'job', pid: ROOT_PID, comm: 'daemon', uid: 0, bootId, startTicks: 1 },
+      ...{ costMs: 1, appended: {} },
+    };
+    const checkpoint = join(scratch.path, job.id, String(ROOT_PID), 'v1');
+    mkdirSync(checkpoint, { recursive: true });
+    writeFileSync(join(scratch.path, job.id, 'job.json'), JSON.stringify(job));
+    writeFileSync(join(checkpoint, 'checkpoint.json'), JSON.stringify({ uid: checkpointUid }));
+    writeFileSync(join(checkpoint, `core-${CHILD_PID}.img`), '');
+    const store = new JobStore(scratch.path);
+    const owner = { kind: 'user', credentials: { uid: USER } };
+    store.recordTaint({ pids: [taintedPid], owner, taint: { node: 'n2' } } as unknown as HomeRecord);
+    expect(store.taintSince(job, 1)).toBe(expected);
+  } finally {
+    scratch.remove();
+  }
+});
