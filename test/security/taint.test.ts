@@ -322,6 +322,68 @@ test('gives an untrusted node no local connection that opens while the node dela
   expect(await outcome).toMatch(/n2 gets no connections to programs on the home node/);
 }, 90_000);
 
+test('gives an untrusted node no existing connection to an address that the filter blocks', async () => {
+  const script = `import os, socket, time
+s = socket.create_connection(('10.77.0.1', 8095), source_address=('127.0.0.1', 0))
+print('pid', os.getpid()); time.sleep(600)`;
+  const server = lab.spawn('n1', ['python3', '-u', '-m', 'http.server', '8095'], { cwd: '/' });
+  started.push(server);
+  await server.waitForOutput(/^Serving/m);
+  const command = `cd /srv/anna/job; exec krgrun --home --allow-untrusted python3 -uc "${script}"`;
+  const client = startAsUser(lab, 'n1', command);
+  started.push(client);
+  const pid = Number((await client.waitForOutput(/^pid (\d+)/m))[1]);
+  const refused = /an untrusted node gets no connection to the home node/;
+  expect(await migrationOutcome(pid, 'n2')).toMatch(refused);
+  expect(await migrationOutcome(pid, 'n3')).toBe('migrated');
+  expect(await migrationOutcome(pid, 'n2')).toMatch(refused);
+}, 90_000);
+
+describe('while an untrusted node delays a migration', () => {
+  /** Migrates the shell to n2, which withholds its reply to `method` until `change` has finished. */
+  async function outcomeAfter(
+    pid: number,
+    method: 'Prepare' | 'FinishTransfer',
+    change: () => Promise<unknown>,
+    mode = 'copy',
+  ): Promise<string> {
+    await hostile.run('delete hostile.proceed; hostile.lastRequest = {}');
+    await hostile.forge(
+      method,
+      '(reply) => new Promise((resolve) => { hostile.proceed = () => resolve(reply); })',
+    );
+    const outcome = lab.exec('n1', ['migrate', '--mode', mode, String(pid), 'n2']);
+    await eventually(() => hostile.run<boolean>("return 'proceed' in hostile"), Boolean, 60_000);
+    await change();
+    await hostile.run('hostile.proceed()');
+    return (await outcome).stderr;
+  }
+
+  test.each([
+    ['has not opted in', 'krgcapset --pid $! -e -ALLOW_UNTRUSTED', 'untrusted-needs-opt-in', 'copy'],
+    ['denies the node', 'krgadm deny $! n2', 'node-not-allowed', 'precopy'],
+  ] as const)(
+    'the node gets no memory of a new child that %s',
+    async (_case, restrict, code, mode) => {
+      const shell = await startShell('krgrun --home --allow-untrusted');
+      await shell.run('printf -v ballast %20000000s'); // enough for a pre-copy round
+      const fork = (): Promise<string> => shell.run(`sleep 600 </dev/null &>/dev/null & ${restrict}`);
+      expect(await outcomeAfter(shell.pid, 'Prepare', fork, mode)).toMatch(refusalText(code));
+      const calls = await hostile.run<string[]>('return Object.keys(hostile.lastRequest)');
+      expect(calls.filter((name) => name.includes('Transfer'))).toEqual([]);
+      await shell.run('kill $!');
+    },
+    90_000,
+  );
+
+  test("the end of the administrator's opt-in prevents the commit", async () => {
+    const { pid } = await startShell('krgrun --home');
+    await setUntrustedUsers(lab, 'n1', ['@volunteers']);
+    const revoke = (): Promise<void> => setUntrustedUsers(lab, 'n1', []);
+    expect(await outcomeAfter(pid, 'FinishTransfer', revoke)).toMatch(refusalText('untrusted-needs-opt-in'));
+  }, 90_000);
+});
+
 test('exports an open directory as read-only, and keeps working directories below it writable', async () => {
   await onHome(`cd /srv; mkdir -m 700 data data/first data/second; echo DATA >data/input
     chmod 600 data/input; chown -R ${ANNA} data`);

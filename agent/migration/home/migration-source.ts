@@ -11,6 +11,7 @@ import type {
 import { refusal, RefusalError } from '../../../proto/errors';
 import type { MigrationPlan } from '../protocol/home-record';
 import { refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
+import { isUserListed } from '../../platform/linux/account-names';
 import { reportedUserName } from '../../platform/linux/user-names';
 import type { StreamPosition } from '../../platform/daemon/record-store';
 import { applyHomeRecord } from '../common/sanitize-description';
@@ -82,6 +83,8 @@ export class RunningTreeSource implements MigrationSource {
   readonly node: number;
   /** The owner according to `describe`. The source dumps the tree only with these credentials. */
   private owner: Partial<OwnerFields> = {};
+  /** Whether `untrusted.users` lists the owner. Looked up only for an untrusted target. */
+  private isUserListed = false;
 
   constructor(
     private readonly agent: Pick<AgentContext, 'config' | 'remoteTrees' | 'journal' | 'peers'>,
@@ -103,6 +106,8 @@ export class RunningTreeSource implements MigrationSource {
     }
     const description = readDescription(this.agent, before.pid, this.node, reply);
     this.owner = { user: description.user, isRoot: description.isRoot };
+    if (description.user !== null && !peers.isTrusted(this.plan.target))
+      this.isUserListed = await isUserListed(this.agent.config.untrusted.users, description.user.uid);
     return description;
   }
 
@@ -117,8 +122,9 @@ export class RunningTreeSource implements MigrationSource {
   ): Promise<DumpReply__Output> {
     const { before, after } = this.plan;
     const request = { tree: before, target, generation: after.generation, mode, data, files, homeNetwork };
+    const owner = { ...this.owner, isUserListed: this.isUserListed };
     return unwrapReply(
-      await this.agent.peers.call(this.node, 'Dump', { ...request, ...this.owner }, DUMP_TIMEOUT_MS),
+      await this.agent.peers.call(this.node, 'Dump', { ...request, ...owner }, DUMP_TIMEOUT_MS),
     );
   }
 

@@ -18,7 +18,8 @@ import { yieldToSend } from '../../platform/daemon/ticker';
 import { findDatabaseSharer, sharedDatabaseError } from '../preflight/databases';
 import { checkUserRestrictions } from '../preflight/node-affinity';
 import type { RemoteTree } from '../trees/remote-tree';
-import { taintAfterPlacement, withHomeSettings } from '../trees/taint';
+import { hasOptedIn, taintAfterPlacement, userSettingsOf, withHomeSettings } from '../trees/taint';
+import { isUserListedNow } from '../../platform/linux/account-names';
 import type { AgentContext } from '../../context';
 import type { MigrationResult } from '../trees/migration-metrics';
 import type { BorrowedServer } from '../sandbox/file-servers';
@@ -115,6 +116,7 @@ export class TreeMigration {
       if (performance.now() - pausedAtMs >= PAUSED_RECHECK_AFTER_MS) await this.assertStillPaused();
       this.assertStillAliveAtHome();
       this.assertUserRestrictions(dumped); // The user may have changed the home record since the dump.
+      this.assertStillOptedIn(dumped, description);
       remoteTree = this.commit(dumped, description);
       this.agent.homeLocks.settle(this.pid, true);
     } catch (error) {
@@ -342,6 +344,15 @@ export class TreeMigration {
       this.agent.peers.name(node),
     );
     if (refusal !== undefined) throw new RefusalError(refusal);
+  }
+
+  // The user or the administrator may have ended the opt-in while an untrusted target delayed the migration.
+  private assertStillOptedIn({ processes }: DumpReply__Output, { user }: TreeDescription__Output): void {
+    const { config, peers } = this.agent;
+    if (this.target.isUntrusted !== true || this.target.id === peers.self.id) return;
+    const { choice } = this.record?.taint ?? userSettingsOf(processes);
+    if (!hasOptedIn(choice, user !== null && isUserListedNow(config.untrusted.users, user.uid)))
+      throw new RefusalError(refusal('untrusted-needs-opt-in', { node: this.target.name, pid: this.pid }));
   }
 
   private logError(error: unknown, description: string): void {

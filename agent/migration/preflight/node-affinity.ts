@@ -8,7 +8,12 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import type { HomeRecord } from '../../platform/daemon/record-store';
 import { withHomeSettings } from '../trees/taint';
 
-type DescribedTree = Pick<TreeDescription__Output, 'processes'>;
+interface DescribedTree {
+  readonly processes: readonly Pick<
+    TreeDescription__Output['processes'][number],
+    'pid' | 'comm' | 'capabilities'
+  >[];
+}
 type NodeNameLookup = (node: number) => string;
 
 /**

@@ -20,7 +20,7 @@ import {
   type TreeRef__Output,
   type UserCredentials__Output,
 } from '../../../proto';
-import { cannotMigrate, failure, refuse, refused } from '../../../proto/errors';
+import { cannotMigrate, failure, refusal, refuse, refused } from '../../../proto/errors';
 import type { ModeChoice } from '../policy/transfer-mode';
 import type { CriuWorker } from '../../platform/criu/worker';
 import type { NodeProcess } from '../../platform/linux/process-table';
@@ -36,7 +36,8 @@ import { chooseModeFor, chooseFallbackMode, type MigrationCandidate } from '../c
 import { pagesId } from '../../platform/native/native-link';
 import { endGuestProcess } from '../trees/end-process';
 import { isTreeRoot } from '../trees/nested-trees';
-import { localConnectionRefusal } from '../trees/taint';
+import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
+import { checkAffinity } from '../preflight/node-affinity';
 import type { TreeFacts } from '../preflight/tree-facts';
 import { sandboxOf } from '../trees/tree-sandbox';
 import { anyFileDeniedToRoot } from '../preflight/restricted-files';
@@ -115,9 +116,11 @@ export interface OutgoingMigration extends OwnerFields {
   readonly files: TargetFiles__Output | null;
   /** Whether the tree will have the home node's network on the target, through the network proxy. */
   readonly homeNetwork: boolean;
+  /** Whether the home node's `untrusted.users` lists the owner. */
+  readonly isUserListed: boolean;
 }
 
-type OwnedCandidate = MigrationCandidate & OwnedTree;
+type OwnedCandidate = MigrationCandidate & OwnedTree & Pick<OutgoingMigration, 'isUserListed'>;
 
 /** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
@@ -161,7 +164,7 @@ export class OutgoingMigrations {
    */
   async dump(
     ref: TreeRef__Output,
-    { target, generation, mode, data, files, homeNetwork, user, isRoot }: OutgoingMigration,
+    { target, generation, mode, data, files, homeNetwork, user, isRoot, isUserListed }: OutgoingMigration,
   ): Promise<Result<DumpResult>> {
     const owner = ownerOf({ user, isRoot });
     const hasRestrictedFiles = await this.checkRestrictedFiles(ref.pid);
@@ -182,6 +185,7 @@ export class OutgoingMigrations {
       wanted: wanted.value,
       noPostcopyReason: data.noPostcopyReason,
       hasRestrictedFiles,
+      isUserListed,
     };
     const chosen = chooseModeFor(this.agent, candidate);
     if (!chosen.ok) return chosen;
@@ -262,6 +266,7 @@ export class OutgoingMigrations {
       owner,
       targetRef,
       skipFile: this.warmWorkers.skipFilePath(root.pid),
+      whyWithheld: (processes: readonly NodeProcess[]) => this.whyWithheld(candidate, processes),
     };
     let choice = chosen;
     if (chosen.mode === 'precopy') {
@@ -275,12 +280,13 @@ export class OutgoingMigrations {
 
   private async dumpFrozen(
     tree: FrozenTree,
-    { root, owner, noPostcopyReason, target, hasRestrictedFiles }: OwnedCandidate,
+    candidate: OwnedCandidate,
     ref: TreeRef__Output,
     { files, homeNetwork }: Pick<OutgoingMigration, 'files' | 'homeNetwork'>,
     mode: MigrationMode,
     stepTimer: StepTimer,
   ): Promise<Result<TreeDescription>> {
+    const { root, owner, noPostcopyReason, target, hasRestrictedFiles } = candidate;
     const lmdbLocks = await lockLmdbExclusively(
       this.agent,
       this.frozen,
@@ -303,7 +309,7 @@ export class OutgoingMigrations {
       isServed: files !== null,
       keepsNetwork: homeNetwork,
     });
-    const obstacle = this.findObstacle(tree, { root, owner }, facts, target);
+    const obstacle = this.findObstacle(tree, candidate, facts);
     if (obstacle !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, obstacle));
     await disconnectSyslog(this.agent, facts);
     const locks = await handOverLocks(
@@ -367,8 +373,8 @@ export class OutgoingMigrations {
       locks: [...locks.toInherit],
       socketOptions: await readSocketOptions(this.agent, facts),
     };
-    const refusal = await dumping;
-    if (refusal !== undefined) return { ok: false, error: refusal };
+    const dumpRefusal = await dumping;
+    if (dumpRefusal !== undefined) return { ok: false, error: dumpRefusal };
     await linkImagesToRounds(tree);
     const lateFrozenRefusal = this.refuseIfFrozenExternally(tree, root);
     if (lateFrozenRefusal !== undefined) return lateFrozenRefusal;
@@ -385,21 +391,40 @@ export class OutgoingMigrations {
     return sendRefusal === undefined ? ok(description) : { ok: false, error: sendRefusal };
   }
 
-  // Repeats the home node's checks of the owner and of local connections for the frozen tree, before any socket is handed over.
-  // An untrusted target can delay the freeze until the tree has such a connection. A tainted tree is exempt.
-  private findObstacle(
-    frozen: FrozenTree,
-    { root, owner }: OwnedTree,
-    facts: TreeFacts,
-    target: number,
-  ): Refusal | undefined {
+  // Repeats the home node's checks for the frozen tree, before any memory or socket is handed over. An untrusted
+  // target can delay the freeze until the tree has a local connection, or a process without the opt-in.
+  private findObstacle(frozen: FrozenTree, candidate: OwnedCandidate, facts: TreeFacts): Refusal | undefined {
+    const reason =
+      facts.reason ??
+      dumpOwnerReason(frozen, toOwner(facts.user), candidate.owner) ??
+      this.whyWithheld(candidate, facts.processes);
+    if (reason !== undefined || !this.wouldTaint(candidate)) return reason;
+    const tree = { channels: [...facts.channels], sockets: [...facts.sockets] };
+    return localConnectionRefusal(tree, this.agent.peers.name(candidate.target));
+  }
+
+  // Returns why the opt-ins or node sets of `processes` keep their memory from an untrusted target.
+  private whyWithheld(candidate: OwnedCandidate, processes: readonly NodeProcess[]): Refusal | undefined {
+    if (!this.wouldTaint(candidate)) return undefined;
+    const { peers } = this.agent;
+    const { root, target, isUserListed } = candidate;
+    const described = processes.map((process) => ({
+      pid: process.pid,
+      comm: process.stat.comm,
+      capabilities: this.treeInspector.capabilityName(root.pid, process),
+    }));
+    const name = peers.name(target);
+    return hasOptedIn(userSettingsOf(described).choice, isUserListed)
+      ? checkAffinity({ processes: described }, { id: target, name }, (node) => peers.name(node))
+      : refusal('untrusted-needs-opt-in', { node: name, pid: root.pid });
+  }
+
+  // False for a tree that is tainted already, for which only the home record counts.
+  private wouldTaint({ root, target }: OwnedCandidate): boolean {
     const { guests, peers } = this.agent;
     const isTainted =
       peers.self.isUntrusted === true || guests.get(root.pid)?.record.sandbox?.isConfined === true;
-    const reason = facts.reason ?? dumpOwnerReason(frozen, toOwner(facts.user), owner);
-    if (reason !== undefined || isTainted || peers.isTrusted(target)) return reason;
-    const tree = { channels: [...facts.channels], sockets: [...facts.sockets] };
-    return localConnectionRefusal(tree, peers.name(target));
+    return !isTainted && !peers.isTrusted(target);
   }
 
   // A tree that another program has frozen in the meantime must not start running on another node.

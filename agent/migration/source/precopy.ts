@@ -4,7 +4,7 @@
 // migration. See docs/design/memory-transfer.md.
 import { mkdirSync, rmSync, watch } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { TreeRef } from '../../../proto';
+import type { Refusal, TreeRef } from '../../../proto';
 import { dirtyRate, decideNextRound, type Round } from '../policy/precopy-rounds';
 import type { AgentContext } from '../../context';
 import { Cgroups } from '../../platform/linux/cgroups';
@@ -18,6 +18,7 @@ import {
 import { DIRTY_TRACKING } from '../../platform/criu/features';
 import type { PrecopyHelper } from '../../platform/criu/precopy-helper';
 import { CriuWorker } from '../../platform/criu/worker';
+import type { NodeProcess } from '../../platform/linux/process-table';
 import { trackMemory, type OwnedTree } from './track-memory';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 import {
@@ -71,6 +72,8 @@ export interface PrecopyContext extends OwnedTree {
   readonly targetRef: TreeRef;
   /** The file that lists the address ranges that krg-skip.so hides from CRIU's dump. */
   readonly skipFile: string;
+  /** Returns why the target must not get the memory of `processes`, if there is a reason. */
+  readonly whyWithheld: (processes: readonly NodeProcess[]) => Refusal | undefined;
 }
 
 /**
@@ -163,6 +166,9 @@ async function runRounds(
   const { tree, skipFile } = context;
   const startMs = performance.now();
   const rounds: Round[] = [];
+  // No `await` may follow before `trackMemory`, which must get the processes that were checked.
+  const obstacle = context.whyWithheld(agent.table.treeOf(context.root));
+  if (obstacle !== undefined) throw new RefusalError(obstacle);
   if (!agent.criuFeatures.has(DIRTY_TRACKING))
     tree.precopyTracker = await trackMemory(agent, context, { directory: tree.directory, skipFile });
   let releasedAtMs = startMs;
@@ -231,7 +237,7 @@ async function runPreDumpRound(
 // Each round sends memory of the frozen tree, which may have executed a setuid program since the last round.
 async function assertMayPreDump(
   { files, table }: Dependencies,
-  { tree, root, owner }: PrecopyContext,
+  { tree, root, owner, whyWithheld }: PrecopyContext,
 ): Promise<void> {
   const processes = table.treeOf(root);
   const { user, reason } = await readTreeCredentials(files, processes);
@@ -239,6 +245,7 @@ async function assertMayPreDump(
     reason ??
     dumpOwnerReason(tree, toOwner(user), owner) ??
     delegatedFreezerReason(tree) ??
+    whyWithheld(processes) ??
     uncheckedChildReason(root.pid, tree.freezeCgroup, processes);
   if (obstacle !== undefined) throw new RefusalError(obstacle);
 }

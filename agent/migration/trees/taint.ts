@@ -9,6 +9,7 @@ import {
   untrustedChoiceOf,
   type CapabilitySets,
   type SetChange,
+  type UntrustedChoice,
 } from '../../../proto/capabilities';
 import { decodeSets, effectiveSetsFor, withRecordChanges } from '../../../proto/capability-cgroup';
 import { refusal } from '../../../proto/errors';
@@ -43,6 +44,11 @@ export function localConnectionRefusal(
   return (
     found && refusal('local-connection-on-untrusted-node', { pid: found.pid ?? 0, fd: found.fd ?? 0, node })
   );
+}
+
+/** Whether a tree may run on untrusted nodes. `isListed` says whether `untrusted.users` lists the tree's user. */
+export function hasOptedIn(choice: UntrustedChoice, isListed: boolean): boolean {
+  return choice === 'undecided' ? isListed : choice === 'opted-in';
 }
 
 /** Combines the locks, node sets and opt-ins of a tree's processes, and lists each process's capabilities. */
