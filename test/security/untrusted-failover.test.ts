@@ -25,6 +25,8 @@ beforeAll(async () => {
     () => lab.output('n1', ['krgadm', 'nodes']),
     (output) => /3:online/.test(nodeStates(output)),
   );
+  // The scheduler could otherwise evict the job from n1, which the job denies, during the job's launch.
+  await runOnHome('krgadm cluster stop --stay');
 }, 120_000);
 afterAll(async () => {
   delete process.env.KRG_FAILPOINTS;
