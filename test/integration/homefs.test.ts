@@ -527,7 +527,8 @@ while True:
   await Promise.all(users.map((user) => once(user.stdout ?? user, 'data')));
   await delay(200);
   temporarySandbox.remote.kill(temporarySandbox.holderPid);
-  expect((await ended).join('')).toMatch(/connect/);
+  // A read fails with ENOTCONN or ECONNABORTED, and a page fault in a program that is starting raises SIGBUS.
+  expect((await ended).join('')).toMatch(/connect|Bus error/);
   other.kill('SIGKILL');
   await temporarySandbox.close();
 });
