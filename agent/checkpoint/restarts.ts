@@ -60,6 +60,7 @@ import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../platform/criu/unprivilege
 import { offsetsFrom } from '../platform/linux/proc/clocks';
 import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
 import { readStat } from '../platform/linux/proc/proc';
+import { anyUserRef, hasPid } from '../platform/linux/proc/process-ref';
 import { whyAccountRefused } from '../platform/native/account-check';
 import { userMismatchReason } from '../platform/linux/user-names';
 import { toRefusalMessage } from '../cluster/rpc/peer-client';
@@ -143,11 +144,12 @@ export class Restarts {
    */
   async serve(
     client: RunClient,
-    { outerPid }: NodeProcess,
+    process: NodeProcess,
     caller: Caller,
     request: Pick<RestartRequest__Output, 'pid' | 'version'>,
   ): Promise<Refusal | undefined> {
     const { uid } = caller;
+    const { outerPid } = process;
     if (this.restartingUids.has(uid)) return refusal('restart-in-progress');
     this.restartingUids.add(uid);
     try {
@@ -156,7 +158,10 @@ export class Restarts {
       const denial = checkCallerMayRestart(found.value.manifest, outerPid);
       if (denial !== undefined) return denial;
       const callerCgroup = this.agent.cgroups.plainPathOf(outerPid);
-      const prepared = await this.prepare(found.value, outerPid);
+      const recordParent = this.agent.cgroups.recordParentOf(outerPid);
+      // The caller can exit, and let a process in another cgroup take the PID. Do not use the PID below.
+      if (!hasPid(anyUserRef(process))) return refusal('caller-not-on-node');
+      const prepared = await this.prepare(found.value, recordParent);
       if (!prepared.ok) return prepared.error;
       const { images, args } = prepared.value;
       await this.spawnRestart(client, [`from=${callerCgroup ?? ''}`, ...args]).finally(() =>
@@ -200,12 +205,12 @@ export class Restarts {
   /**
    * Checks a checkpoint, copies its images, and builds the arguments for krg-restart.
    *
-   * @param callerPid the process below whose cgroup the program will run; undefined for root and for
+   * @param recordParent the cgroup below which the program will run; undefined for root and for
    *   automatic restarts
    */
   async prepare(
     { manifest, directory }: StoredCheckpoint,
-    callerPid?: number,
+    recordParent?: string,
   ): Promise<Result<PreparedRestart>> {
     const { pid, comm, taintedBy } = manifest;
     if (taintedBy !== undefined) return refuse('restart-tainted', { pid, comm, node: taintedBy });
@@ -224,7 +229,7 @@ export class Restarts {
         manifest,
         images,
         prepareInheritedFiles(images, rootOpened.value),
-        callerPid,
+        recordParent,
       ),
     );
     return ok({ images, args });
@@ -297,7 +302,7 @@ export class Restarts {
     manifest: Manifest,
     directory: string,
     passedFiles: readonly InheritedFile[],
-    callerPid?: number,
+    recordParent?: string,
   ): string[] {
     const { pid, capabilities, channels, lost = [] } = manifest;
     const owner = ownerOf(manifest);
@@ -313,7 +318,7 @@ export class Restarts {
       ...inheritFdEntries(passedFiles),
     ];
     const cgroup =
-      capabilities === '' ? [] : [`cgroup=${agent.cgroups.createRecordCgroup(capabilities, callerPid)}`];
+      capabilities === '' ? [] : [`cgroup=${agent.cgroups.createRecordCgroup(capabilities, recordParent)}`];
     return [
       `pid=${pid}`,
       `images=${directory}`,

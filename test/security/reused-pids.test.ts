@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ViewSource } from '../../agent/api/procfs/node-view';
 import { Jobs } from '../../agent/checkpoint/jobs/jobs';
+import { Restarts } from '../../agent/checkpoint/restarts';
 import { identifyFiles } from '../../agent/migration/preflight/file-identity';
 import { readMaps, verifiedLookup } from '../../agent/migration/preflight/tree-facts';
 import { listTreeFiles, type TreeFile } from '../../agent/migration/preflight/tree-files';
@@ -241,6 +242,22 @@ test.each([
       args.map((arg) => arg.replaceAll('PID', String(pid)).replace('REF', `@${start}/${uid}`)),
     ).status;
   expect([run(startTicks - 1, 0), run(startTicks, ATTACKER), run(startTicks, 0)]).toEqual([1, 1, 0]);
+});
+
+test("a restart takes its cgroup from the caller before any wait, and never from a later holder of the caller's PID", async () => {
+  await replaceVictim([...setprivFor(ATTACKER), 'sh', '-c', 'echo; exec sleep 600']);
+  const cgroups = new Cgroups();
+  const restarts = new Restarts({ cgroups } as never, {} as never);
+  const manifest = { user: { uid: ATTACKER, gid: ATTACKER, groups: [], bounding: 0 } };
+  const prepare = jest.fn(() => Promise.resolve({ ok: false, error: { code: 'prepared' } }));
+  Object.assign(restarts, { find: () => Promise.resolve({ ok: true, value: { manifest } }), prepare });
+  const serve = async (start: number): Promise<string | undefined> => {
+    const caller = { outerPid: pid, stat: { startTicks: start } } as NodeProcess;
+    const request = { pid: 1, version: 1 };
+    return (await restarts.serve({} as never, caller, { uid: ATTACKER, gid: ATTACKER, pid }, request))?.code;
+  };
+  expect([await serve(startTicks - 1), await serve(startTicks)]).toEqual(['caller-not-on-node', 'prepared']);
+  expect(prepare.mock.calls).toEqual([[{ manifest }, cgroups.recordParentOf(pid)]]);
 });
 
 describe('a process named krg-init in a PID namespace of its own', () => {

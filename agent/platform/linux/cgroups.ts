@@ -168,15 +168,16 @@ export class Cgroups {
     return Promise.race([this.warmingUp, pause(WARM_UP_TIMEOUT_MS, undefined, { ref: false })]);
   }
 
+  /** Returns the nearest cgroup around a process that can hold a capability record cgroup, if there is one. */
+  recordParentOf(pid: number): string | undefined {
+    return this.foreignAncestorsOf(pid).find((path) => isValidUtf8(path) && isDomain(path));
+  }
+
   /**
    * Creates a capability record cgroup for a program that has not started yet, and returns its path. The
-   * cgroup is created below the cgroup of process `pid` if possible, and otherwise below MOUNT/krg/cap.
+   * cgroup is created below `parent` (see `recordParentOf`), or by default below MOUNT/krg/cap.
    */
-  createRecordCgroup(name: string, pid?: number): string {
-    const parent =
-      pid === undefined
-        ? undefined
-        : this.foreignAncestorsOf(pid).find((path) => isValidUtf8(path) && isDomain(path));
+  createRecordCgroup(name: string, parent?: string): string {
     if (parent === undefined) return this.make(`cap/${name}`);
     const path = join(parent, name);
     mkdirSync(cgroupFile(path), { recursive: true });

@@ -43,7 +43,7 @@ test("removes the copy of the images if no cgroup can be created below the user'
   };
   const processes = { clusterProcesses: () => Promise.resolve({}), nodes: () => ({}) };
   const restarts = new Restarts(agent as never, processes);
-  await expect(restarts.prepare({ manifest, directory }, 1)).rejects.toThrow('EAGAIN');
+  await expect(restarts.prepare({ manifest, directory }, '/user')).rejects.toThrow('EAGAIN');
   expect(createRecordCgroup).toHaveBeenCalled();
   expect(readdirSync(tempDir).sort()).toEqual(['v1']);
 });
