@@ -123,6 +123,7 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
         fcntl(FREEZER, F_SETFD, 0); /* keep the --freezer descriptor, if any, across exec */
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), INPUT);
         dup2(2, OUTPUT); /* keep CRIU's own output out of the response stream */
+        join_new_keyring();
         if (criu->images_dir == NULL) join_time_namespace(criu);
         const char *problem = criu->images_dir == NULL ? NULL : enter_criu_context(criu);
         if (problem != NULL) die(EXIT_REFUSED, "%s: %m", problem);

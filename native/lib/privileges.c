@@ -5,6 +5,7 @@
 #include "lib/privileges.h"
 
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 
 #include <errno.h>
 #include <grp.h>
@@ -35,6 +36,7 @@ bool keep_capabilities(uint64_t capabilities) {
 }
 
 bool switch_credentials(const struct user *user, uint64_t capabilities) {
+    join_new_keyring();
     return setgroups(user->group_count, user->groups) == 0 &&
            setresgid(user->gid, user->gid, user->gid) == 0 && prctl(PR_SET_KEEPCAPS, 1) == 0 &&
            setresuid(user->uid, user->uid, user->uid) == 0 && keep_capabilities(capabilities) &&

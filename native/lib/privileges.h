@@ -31,8 +31,8 @@ bool read_user(const User *message, struct user *user);
 
 /*
  * Permanently switches to exactly this user and these groups, keeping only the capabilities in the bit mask.
- * Also makes the process non-dumpable, so that the user cannot inspect or trace the process. Returns false
- * with errno.
+ * Also leaves the agent's session keyring, and makes the process non-dumpable, so that the user cannot
+ * inspect or trace the process. Returns false with errno.
  */
 bool switch_credentials(const struct user *user, uint64_t capabilities);
 

@@ -5,6 +5,7 @@
 #include "lib/syscall-filter.h"
 
 #include <fcntl.h>
+#include <linux/keyctl.h>
 #include <linux/netlink.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
@@ -79,6 +80,7 @@ static const struct syscall_rule PORT_HOLDER_RULES[] = {
     /* switch_credentials(), which gives up the capabilities that these calls need. */
     ALLOW(setgroups), ALLOW(setresgid), ALLOW(setresuid), ALLOW(capget), ALLOW(capset),
     ALLOW_IF(prctl, 0, PR_SET_KEEPCAPS), ALLOW_IF_BOTH(prctl, 0, PR_SET_DUMPABLE, 1, 0),
+    ALLOW_IF_BOTH(keyctl, 0, KEYCTL_JOIN_SESSION_KEYRING, 1, 0),
 };
 /* clang-format on */
 

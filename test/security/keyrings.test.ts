@@ -1,0 +1,37 @@
+// Security tests for the agent's session keyring, whose possessor can read root's keys and plant keys for other
+// users' helpers. Needs no lab.
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { Cgroups } from '../../agent/platform/linux/cgroups';
+import { ATTACKER } from '../helpers/attacker';
+import { NATIVE_DIRECTORY } from '../helpers/lone-shim';
+import { holderOf } from '../helpers/netproxy';
+
+// keyctl(KEYCTL_GET_KEYRING_ID, KEY_SPEC_SESSION_KEYRING)
+const PRINT_KEYRING = 'print STDERR "keyring ", syscall(250, 0, -3, 0), "\\n";';
+// keyctl(KEYCTL_JOIN_SESSION_KEYRING, NULL), as systemd or a login does for the agent
+const AS_AGENT = `syscall(250, 1, 0); ${PRINT_KEYRING} exec @ARGV`;
+
+test("a user's dumping CRIU does not possess the agent's session keyring", async () => {
+  const worker = spawn('perl', [
+    ...['-e', AS_AGENT, join(NATIVE_DIRECTORY, 'krg-criu-worker'), '--user', `${ATTACKER}:${ATTACKER}:0:`],
+    ...['--freezer', new Cgroups().pathOf(process.pid) ?? '', '--', 'perl', '-e', PRINT_KEYRING],
+  ]);
+  let output = '';
+  worker.stderr.on('data', (data: Buffer) => (output += data.toString()));
+  await once(worker, 'close');
+  expect(new Set(output.match(/^keyring \d+$/gm)).size).toBe(2);
+});
+
+test("a helper leaves the agent's session keyring before it becomes a user", () => {
+  const helper = [join(NATIVE_DIRECTORY, 'krg-user-files'), 'prefetch', holderOf(process)];
+  const { stderr } = spawnSync(
+    'strace',
+    ['-e', 'keyctl,setresuid', ...helper, `${ATTACKER}`, `${ATTACKER}`],
+    {
+      env: { ...process.env, ASAN_OPTIONS: 'detect_leaks=0' }, // the leak check uses ptrace itself
+    },
+  );
+  expect(stderr.toString()).toMatch(/keyctl\(KEYCTL_JOIN_SESSION_KEYRING, NULL\) += \d+\nsetresuid/);
+});
