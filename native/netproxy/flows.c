@@ -154,8 +154,9 @@ static void update_flow_watch(struct flow *flow) {
         return;
     }
     /*
-     * The channel code closes its descriptor without notice. A shared socket would then stay in the epoll set,
-     * with a pointer to a flow that is about to be freed, so a shared socket is watched only by a duplicate.
+     * The channel code closes its descriptor without notice. A shared socket would then stay in the epoll
+     * set, with a pointer to a flow that is about to be freed, so a shared socket is watched only by a
+     * duplicate.
      */
     if (flow->is_shared && flow->watched_fd < 0) {
         unwatch_flow(flow);
