@@ -94,30 +94,51 @@ export interface FromRunner {
   };
 }
 
+type Fields = Record<string, unknown>;
+type FieldCheck = (value: unknown) => boolean;
+
+const isText: FieldCheck = (value) => typeof value === 'string' && value.length <= MAX_TEXT_LENGTH;
+const isNumber: FieldCheck = (value) => typeof value === 'number';
+const isFlag: FieldCheck = (value) => typeof value === 'boolean';
+const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
+const isReason: FieldCheck = (value) => ['start', 'soon', 'move', 'periodic'].includes(value as string);
+const isOptionalSignal: FieldCheck = (value) =>
+  value === undefined || (typeof value === 'string' && /^SIG[A-Z0-9]{1,8}$/.test(value));
+
 const fieldsFromRunner: {
-  readonly [Type in keyof FromRunner]: {
-    readonly [Field in keyof FromRunner[Type]]: 'number' | 'string' | 'boolean' | 'object';
-  };
+  readonly [Type in keyof FromRunner]: Record<Exclude<keyof FromRunner[Type], 'sealed'>, FieldCheck>;
 } = {
   ready: {},
   began: {},
-  checkpoint: { sealed: 'object', outputBytes: 'number', reason: 'string', isStopped: 'boolean' },
-  progress: { fraction: 'number' },
-  late: { ms: 'number' },
-  log: { text: 'string' },
-  done: { result: 'string', outputBytes: 'number' },
-  failed: { message: 'string', stack: 'string', began: 'boolean' },
+  checkpoint: { outputBytes: isCount, reason: isReason, isStopped: isFlag },
+  progress: { fraction: isNumber },
+  late: { ms: isNumber },
+  log: { text: isText },
+  done: { result: isText, outputBytes: isCount },
+  failed: { message: isText, stack: isText, began: isFlag, signal: isOptionalSignal },
 };
 
 /**
- * Validates a message from a runner. The user's code runs in the runner's process and could send anything.
+ * Validates the JSON part of a runner's message, before any of its Buffers has arrived. The user's code runs in
+ * the runner's process and could send anything.
+ *
+ * @param blobNames the names of the Buffers that the message announces
+ * @returns a copy with only the known fields, so that nothing else stays in the agent's memory
+ * @throws if a runner would never send the message
  */
-export function isValidRunnerMessage(message: Readonly<Record<string, unknown>>): boolean {
-  const { type } = message;
-  if (typeof type !== 'string' || !Object.hasOwn(fieldsFromRunner, type)) return false;
-  return Object.entries(fieldsFromRunner[type as keyof FromRunner]).every(([name, kind]) =>
-    kind === 'object' ? Buffer.isBuffer(message[name]) : typeof message[name] === kind,
-  );
+export function acceptRunnerFields(fields: Fields, blobNames: readonly unknown[]): Fields {
+  const { type } = fields;
+  if (typeof type !== 'string' || !Object.hasOwn(fieldsFromRunner, type))
+    throw new Error('invalid message type');
+  const checks: Array<[string, FieldCheck]> = Object.entries(fieldsFromRunner[type as keyof FromRunner]);
+  const hasExpectedBlobs =
+    blobNames.length === (type === 'checkpoint' ? 1 : 0) && blobNames.every((name) => name === 'sealed');
+  if (!hasExpectedBlobs || !checks.every(([name, isValid]) => isValid(fields[name])))
+    throw new Error(`invalid ${type} message`);
+  const known = checks
+    .map(([name]) => [name, fields[name]] as const)
+    .filter(([, value]) => value !== undefined);
+  return { type, ...Object.fromEntries(known) };
 }
 
 export type Message<Map> = { [Type in keyof Map]: { readonly type: Type } & Map[Type] }[keyof Map];
@@ -150,6 +171,7 @@ export function encodeMessage(message: { readonly type: string }): Buffer[] {
   return [Buffer.concat([length, json]), ...blobs.map(([, blob]) => blob)];
 }
 
+type AnnouncedBlob = { readonly name: string; readonly length: number };
 type PendingRead = { readonly bytes: Buffer; readonly onFilled: (bytes: Buffer) => void };
 
 /**
@@ -165,10 +187,12 @@ export class MessageReader<Map> {
   /**
    * @param freeBytes returns how many more bytes the reader may allocate
    * @param maxJsonBytes the limit on the JSON part of one message
+   * @param acceptFields returns the fields to keep of a message's JSON part, or throws
    */
   constructor(
     private readonly freeBytes = () => 4 * 2 ** 30,
     private readonly maxJsonBytes = MAX_JSON_BYTES,
+    private readonly acceptFields: typeof acceptRunnerFields = (fields) => fields,
   ) {
     this.pendingRead = this.expectLength();
   }
@@ -202,29 +226,33 @@ export class MessageReader<Map> {
   }
 
   private parseJson(bytes: Buffer): void {
-    const [message, blobs] = JSON.parse(bytes.toString()) as [
-      Record<string, unknown>,
-      ReadonlyArray<readonly [string, number]>,
-    ];
-    const expectBlob = (index: number): void => {
-      const [name, blobBytes] = blobs[index] ?? [];
-      if (name === undefined || blobBytes === undefined) {
-        this.complete.push(message as Message<Map>);
-        this.bufferedBytes = 0;
-        this.pendingRead = this.expectLength();
-        return;
-      }
-      if (!(blobBytes >= 0 && blobBytes <= this.freeBytes()))
-        throw new Error(`invalid length of field ${name}: ${blobBytes} bytes (limit ${this.freeBytes()})`);
-      this.bufferedBytes += blobBytes;
-      this.pendingRead = {
-        bytes: Buffer.allocUnsafeSlow(blobBytes),
-        onFilled: (blob) => {
-          message[name] = blob;
-          expectBlob(index + 1);
-        },
-      };
-    };
-    expectBlob(0);
+    const [fields, announced] = JSON.parse(bytes.toString()) as [Fields, ReadonlyArray<readonly unknown[]>];
+    const message = this.acceptFields(
+      fields,
+      announced.map(([name]) => name),
+    );
+    this.expectBlobs(message, announced.map(toBlob));
   }
+
+  private expectBlobs(message: Fields, [blob, ...later]: readonly AnnouncedBlob[]): void {
+    if (blob === undefined) {
+      this.complete.push(message as Message<Map>);
+      this.bufferedBytes = 0;
+      this.pendingRead = this.expectLength();
+      return;
+    }
+    const { name, length } = blob;
+    if (length > this.freeBytes())
+      throw new Error(`invalid length of field ${name}: ${length} bytes (limit ${this.freeBytes()})`);
+    this.pendingRead = {
+      bytes: Buffer.allocUnsafeSlow(length),
+      onFilled: (bytes) => this.expectBlobs(Object.assign(message, { [name]: bytes }), later),
+    };
+    this.bufferedBytes += length;
+  }
+}
+
+function toBlob([name, length]: readonly unknown[]): AnnouncedBlob {
+  if (typeof name !== 'string' || !isCount(length)) throw new Error('invalid length or name of a field');
+  return { name, length };
 }

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { withHugePages } from './huge-pages';
 import {
   encodeMessage,
-  isValidRunnerMessage,
+  acceptRunnerFields,
   MessageReader,
   MAX_RUNNER_JSON_BYTES,
   type FromRunner,
@@ -68,7 +68,7 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
       stdio: [...stdio, 'pipe'],
     });
     this.channel = this.process.stdio[3] as Socket;
-    this.reader = new MessageReader<FromRunner>(freeBytes, MAX_RUNNER_JSON_BYTES);
+    this.reader = new MessageReader<FromRunner>(freeBytes, MAX_RUNNER_JSON_BYTES, acceptRunnerFields);
     this.channel.on('data', (chunk) =>
       this.parseMessages(chunk).forEach((message) => this.emitMessage(message)),
     );
@@ -148,13 +148,12 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
   // control socket.
   private parseMessages(chunk: Buffer): Array<Message<FromRunner>> {
     try {
-      const messages = this.reader.push(chunk);
-      if (messages.every(isValidRunnerMessage)) return messages;
+      return this.reader.push(chunk);
     } catch {
-      // Handled below, like an invalid message.
+      this.process.kill('SIGKILL');
+      this.channel.destroy(); // a child of the runner may hold the other end
+      return [];
     }
-    this.process.kill('SIGKILL');
-    return [];
   }
 
   private emitMessage({ type, ...message }: Message<FromRunner>): void {

@@ -2,7 +2,7 @@
 // process that started the runner.
 import {
   encodeMessage,
-  isValidRunnerMessage,
+  acceptRunnerFields,
   MessageReader,
   MAX_RUNNER_JSON_BYTES,
   truncateTexts,
@@ -44,17 +44,49 @@ test("truncates a runner's texts to fit the agent's size limit", () => {
   expect(read(truncateTexts(sent))).toHaveLength(1);
 });
 
-test('rejects messages that a runner would never send', () => {
-  expect(isValidRunnerMessage({ type: 'late', ms: 1 })).toBe(true);
-  for (const message of [
-    { type: 'exit' },
-    { type: 'error' },
-    { type: 'toString' },
-    { type: 'late', ms: '1' },
-    { type: 'checkpoint', sealed: {}, outputBytes: 1, reason: 'move', isStopped: true },
-  ]) {
-    expect(isValidRunnerMessage(message)).toBe(false);
+describe('a message that the code of a task has forged', () => {
+  const CHECKPOINT = { type: 'checkpoint', outputBytes: 1, reason: 'move', isStopped: true };
+  const newReader = () => new MessageReader<FromRunner>(undefined, MAX_RUNNER_JSON_BYTES, acceptRunnerFields);
+
+  // Encodes only the JSON part of a message.
+  function header(fields: object, blobs: readonly unknown[]): Buffer {
+    const json = Buffer.from(JSON.stringify([fields, blobs]));
+    const length = Buffer.alloc(4);
+    length.writeUInt32LE(json.length);
+    return Buffer.concat([length, json]);
   }
+
+  test.each<[string, object, unknown[]]>([
+    ['the name of an event', { type: 'exit' }, []],
+    ['the name of a method', { type: 'toString' }, []],
+    ['a string for a number', { type: 'late', ms: '1' }, []],
+    ['a checkpoint without a state', { ...CHECKPOINT, sealed: {} }, []],
+    ['a length that is a string', CHECKPOINT, [['sealed', '0x10']]],
+    ['a fraction of an output byte', { ...CHECKPOINT, outputBytes: 0.5 }, [['sealed', 1]]],
+    ['a Buffer in another message', { type: 'ready' }, [['sealed', 1]]],
+    [
+      'two states',
+      CHECKPOINT,
+      [
+        ['sealed', 1],
+        ['sealed', 1],
+      ],
+    ],
+    ['an object for a signal', { type: 'failed', message: '', stack: '', began: true, signal: {} }, []],
+    ['a text that is not truncated', { type: 'log', text: 'x'.repeat(50_001) }, []],
+  ])('is rejected immediately, and charges nothing, if it has %s', (_title, fields, blobs) => {
+    const reader = newReader();
+    expect(() => reader.push(header(fields, blobs))).toThrow(/^invalid/);
+    expect(reader.bufferedBytes).toBe(0);
+  });
+
+  test('loses its unknown fields', () => {
+    const bytes = Buffer.concat([
+      header({ ...CHECKPOINT, ballast: [{}, {}] }, [['sealed', 1]]),
+      Buffer.of(7),
+    ]);
+    expect(newReader().push(bytes)).toEqual([{ ...CHECKPOINT, sealed: Buffer.of(7) }]);
+  });
 });
 
 const self: { self?: unknown } = {};
