@@ -1,13 +1,14 @@
 // Tests the limits on what an untrusted node or rootless agent can make the agent spend: the memory and time of
 // calls over real gRPC connections, the removal of files, the layout of rows, and queued replies.
 import { execFileSync } from 'node:child_process';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { connect, constants, createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { credentials, ServerCredentials, status, type Server, type ServiceDefinition } from '@grpc/grpc-js';
+import { RosterExchange } from '../../agent/cluster/membership/roster-exchange';
 import { createGatedClient, createGatedServer, decodeMessage } from '../../agent/cluster/rpc/gate';
 import { unary } from '../../agent/cluster/rpc/handlers';
 import { MAX_OPEN_CALLS } from '../../agent/cluster/rpc/open-calls';
@@ -135,6 +136,23 @@ test('limits the handlers that still run for canceled calls, until the handlers 
   session.destroy();
   await untilIdle(sender);
 }, 60_000);
+
+test("runs one roster exchange at a time for a peer's many streams, and charges each merge", async () => {
+  const sender = { id: 18, isUntrusted: true } as const;
+  const [streams, digest] = [new EventEmitter(), Buffer.of(1)];
+  const call = jest.fn(() => Promise.resolve({ ok: true, value: { digest } }));
+  const peers = Object.assign(new EventEmitter(), {
+    ...{ otherMembers: [sender], call },
+    ...{ resetBackoff: () => undefined, setDialable: () => undefined },
+  });
+  const roster = Object.assign(new EventEmitter(), { digest: () => digest, merge: () => 'merged' });
+  const measure = jest.spyOn(budgetOf(sender), 'measure');
+  void new RosterExchange({ gossip: { streams }, peers, roster } as never);
+  for (let count = 0; count < 200; count++) streams.emit('opened', sender.id);
+  expect(call).toHaveBeenCalledTimes(1);
+  await delay(0);
+  expect(measure.mock.results.map(({ value }) => value as unknown)).toEqual(['merged', 'merged']);
+});
 
 test('removes a directory with many files in the background, and frees its name immediately', async () => {
   const directory = join(scratch.path, '1.2.in');

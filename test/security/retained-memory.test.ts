@@ -21,8 +21,9 @@ import { streamSender, type WatchStream } from '../../agent/api/watch/subscriber
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
 import { GossipStream } from '../../agent/cluster/gossip/stream';
 import { encodeSwimMessage } from '../../agent/cluster/gossip/swim-messages';
+import { enqueueFairly } from '../../agent/cluster/rpc/fair-queue';
 import { createGatedServer, decodeMessage } from '../../agent/cluster/rpc/gate';
-import { unary } from '../../agent/cluster/rpc/handlers';
+import { guardHandlers, unary } from '../../agent/cluster/rpc/handlers';
 import { budgetOf, type Sender } from '../../agent/cluster/rpc/peer-budget';
 import { RequestBudget } from '../../agent/cluster/rpc/request-budget';
 import { RpcServer } from '../../agent/cluster/rpc/rpc-server';
@@ -125,6 +126,9 @@ async function serve(
 const times = <Item>(length: number, create: () => Item): Item[] => Array.from({ length }, create);
 const FINISH = '/krg.Peer/FinishTransfer';
 
+setFlagsFromString('--expose-gc');
+const collect = runInNewContext('gc') as () => void;
+
 describe('decoded requests', () => {
   test('count against the sender while their calls are not half-closed, and only until then', async () => {
     const victim = await serve({});
@@ -197,6 +201,40 @@ describe('decoded requests', () => {
       return Number((headers as Record<string, string>)['grpc-status'] ?? 0);
     });
     expect((await Promise.all(statuses)).filter((code) => code === 8)).toHaveLength(6);
+  });
+});
+
+describe('a canceled call', () => {
+  test("leaves the queue of its sender's overdrawn budget", async () => {
+    const { sender, port } = await serve({});
+    const budget = budgetOf(sender);
+    jest.spyOn(budget, 'delayMs').mockReturnValue(50);
+    times(10_000, () => budget.admit(0, () => undefined)); // outlasts the test
+    const admit = jest.spyOn(budget, 'admit').mockClear();
+    const stream = openCall(openSession(port), FINISH);
+    await until(() => admit.mock.calls.length === 1);
+    const [work] = admit.mock.calls.map((args) => new WeakRef(args[1]));
+    admit.mockClear();
+    stream.close(constants.NGHTTP2_CANCEL);
+    await eventually(async () => (await nextTurn(), collect(), work?.deref() === undefined), Boolean, 30_000);
+    jest.restoreAllMocks();
+    await new Promise<void>((resolve) => budget.admit(0, resolve));
+  });
+
+  test('leaves the fair queue', async () => {
+    const { Log } = guardHandlers({ service: {}, handlers: { Log: () => undefined } }, 'flooder');
+    const queueAndCancel = (): WeakRef<object> => {
+      const call = Object.assign(new EventEmitter(), { request: {} });
+      (Log as (call: object) => void)(call);
+      call.emit('cancelled');
+      return new WeakRef(call.request);
+    };
+    times(100, () => enqueueFairly('flooder', () => undefined));
+    const request = queueAndCancel();
+    await nextTurn();
+    collect();
+    expect(request.deref()).toBeUndefined();
+    await new Promise<void>((resolve) => enqueueFairly('flooder', resolve));
   });
 });
 
@@ -342,8 +380,6 @@ describe('a short value that the agent stores', () => {
   };
 
   test('does not keep the rest of a truncated text', () => {
-    setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as () => void;
     const heapBytes = (): number => (collect(), getHeapStatistics().used_heap_size);
     const reason = 'x'.repeat(900_000);
     const before = heapBytes();

@@ -4,9 +4,11 @@
 //
 // An exchange dials the peer's address, so the exchanges also reveal which addresses do not work.
 import type { Roster as RosterMessage, Roster__Output } from '../../../proto';
+import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import type { ClusterContext } from './cluster-context';
 import type { Member } from '../rpc/member-certificate';
 import type { ClusterNode } from '../rpc/member-names';
+import { budgetOf } from '../rpc/peer-budget';
 import type { SignedRemoval } from '../rpc/roster-entries';
 
 type Dependencies = Pick<ClusterContext, 'gossip' | 'peers' | 'roster'>;
@@ -24,11 +26,15 @@ export class RosterExchange {
   /** The consecutive failed exchanges, by node ID. */
   private readonly failures = new Map<number, number>();
   private readonly nextNoticeMs = new Map<number, number>();
+  private readonly exchangesOnOpen = new RequestCoalescer<boolean>();
   private search: { readonly formerEndpoint: string; readonly fastUntilMs: number } | undefined;
   private searchCount = 0;
 
   constructor(private readonly agent: Dependencies) {
-    agent.gossip.streams.on('opened', (peer) => void this.syncWithNode(peer));
+    // A peer decides how often a stream opens, and could otherwise answer many exchanges together.
+    agent.gossip.streams.on('opened', (peer) => {
+      void this.exchangesOnOpen.run(String(peer), () => this.syncWithNode(peer));
+    });
     // After a stream breaks, the address counts as unusable until an exchange proves otherwise.
     agent.gossip.streams.on('closed', (peer, isFailure) => {
       if (isFailure && agent.roster !== undefined) this.setFailures(peer, UNDIALABLE_AFTER_FAILURES);
@@ -96,7 +102,7 @@ export class RosterExchange {
     const { peers, roster } = this.agent;
     if (roster === undefined) return false;
     const reply = await peers.sendRosterTo(endpoint, roster.toMessage(), ROSTER_TIMEOUT_MS, 'members');
-    if (reply.ok) roster.merge(reply.value);
+    if (reply.ok) budgetOf({ unknownAt: endpoint }).measure(() => roster.merge(reply.value));
     return reply.ok;
   }
 
@@ -110,12 +116,15 @@ export class RosterExchange {
 
   /** Exchanges rosters with one member. Returns false if the member is unreachable. */
   async syncWithNode(id: number): Promise<boolean> {
-    const { roster } = this.agent;
+    const { peers, roster } = this.agent;
     if (roster === undefined) return true;
+    const member = peers.otherMembers.find((node) => node.id === id);
+    if (member === undefined) return false;
     // Send only the 32-byte digest at first, because the two rosters are usually equal.
     const received = await this.send(id, { ...EMPTY_ROSTER, digest: roster.digest() });
     if (received === undefined) return false;
-    roster.merge(received);
+    // Verifying the signatures costs far more than decoding the reply.
+    budgetOf(member).measure(() => roster.merge(received));
     return roster.digest().equals(received.digest) || (await this.send(id, roster.toMessage())) !== undefined;
   }
 

@@ -324,14 +324,28 @@ function gateRequests(
     else if (!account.awaitMemory(size, bytes.length, () => receive(bytes, pass)))
       call.sendStatus(OVER_BUDGET);
   };
+  // A waiting message keeps its whole call in memory, which nobody pays for after the call's end.
+  const waiting = new Set<() => void>();
   const receive = (bytes: Buffer, pass: (message: unknown) => void): void => {
-    const isAdmitted = budgetOf(sender).admit(bytes.length, () => isEnded || deliver(bytes, pass));
-    if (!isAdmitted) call.sendStatus(OVER_BUDGET);
+    if (isEnded) return;
+    const work = (): void => {
+      waiting.delete(work);
+      deliver(bytes, pass);
+    };
+    waiting.add(work);
+    if (budgetOf(sender).admit(bytes.length, work)) return;
+    waiting.delete(work);
+    call.sendStatus(OVER_BUDGET);
+  };
+  const end = (): void => {
+    isEnded = true;
+    for (const work of waiting) budgetOf(sender).withdraw(work);
+    waiting.clear();
   };
   const listener = new ServerListenerBuilder()
     .withOnReceiveMetadata((_metadata, pass) => pass(metadata))
     .withOnReceiveMessage(receive)
-    .withOnCancel(() => void (isEnded = true))
+    .withOnCancel(end)
     .build();
   const responder = new ResponderBuilder().withStart((next) => next(listener));
   if (account !== undefined && !responseStream)

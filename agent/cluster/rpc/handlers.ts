@@ -86,9 +86,11 @@ function withFairQueue(handle: Handler, caller: string | undefined): Handler {
     // serializes each synchronously.
     const queuedRespond =
       respond &&
-      ((...reply: Parameters<typeof respond>): void => enqueueFairly(callerKey, () => respond(...reply)));
-    enqueueFairly(callerKey, () => {
+      ((...reply: Parameters<typeof respond>): void =>
+        void enqueueFairly(callerKey, () => respond(...reply)));
+    const dequeue = enqueueFairly(callerKey, () => {
       try {
+        call.off('cancelled', dequeue);
         if (call.cancelled) return;
         const error = checkByRequest.get(call.request)?.(call.request);
         (error === undefined ? handle : (refuseCall(error) as Handler))(call, queuedRespond);
@@ -96,6 +98,8 @@ function withFairQueue(handle: Handler, caller: string | undefined): Handler {
         queuedRespond?.(toInternalError(error));
       }
     });
+    // A canceled call no longer counts against any limit, so the queue must not keep the call in memory.
+    call.on('cancelled', dequeue);
   };
 }
 

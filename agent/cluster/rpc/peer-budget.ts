@@ -34,7 +34,9 @@ export const MAX_OVERDRAFT_MS = 10_000;
 export class PeerBudget {
   private balanceMs: number;
   private refilledAtMs = performance.now();
-  private readonly waiting: { readonly bytes: number; readonly work: () => void }[] = [];
+  /** The work of each waiting message, in order of arrival, with the bytes that the message is charged. */
+  private readonly waiting = new Map<() => void, number>();
+  private isScheduled = false;
   private waitingBytes = 0;
   private partialBytes = 0;
   /** The handlers that have not responded yet, including those of canceled calls. Counted by gate.ts. */
@@ -48,20 +50,27 @@ export class PeerBudget {
 
   /**
    * Runs `work`, which handles a message of `messageBytes`, as soon as the peer has time left. Messages keep
-   * their order. `work` must not throw.
+   * their order. `work` must not throw, and must be a new function for each message.
    *
    * @returns false if the message was dropped, because too many bytes are waiting already
    */
   admit(messageBytes: number, work: () => void): boolean {
-    if (this.waiting.length === 0 && this.delayMs() === 0) {
+    if (this.waiting.size === 0 && this.delayMs() === 0) {
       this.measure(work);
       return true;
     }
     const bytes = messageBytes + MESSAGE_OVERHEAD.bytes;
     if (this.waitingBytes + bytes > this.limits.maxWaitingBytes) return false;
     this.waitingBytes += bytes;
-    if (this.waiting.push({ bytes, work }) === 1) this.scheduleNext();
+    this.waiting.set(work, bytes);
+    this.scheduleNext();
     return true;
+  }
+
+  /** Drops a message that `admit` has queued. Does nothing if the message no longer waits. */
+  withdraw(work: () => void): void {
+    this.waitingBytes -= this.waiting.get(work) ?? 0;
+    this.waiting.delete(work);
   }
 
   /** Reserves memory for a message in its wire format. Returns false if the peer has none left. */
@@ -103,19 +112,22 @@ export class PeerBudget {
 
   /** True if forgetting the budget would give the peer no advantage. */
   get isIdle(): boolean {
-    const isEmpty = this.waiting.length + this.partialBytes + this.runningHandlers + this.openStreams === 0;
+    const isEmpty = this.waiting.size + this.partialBytes + this.runningHandlers + this.openStreams === 0;
     return isEmpty && this.delayMs() === 0 && this.balanceMs === this.limits.burstMs;
   }
 
   // Handles one message per turn of the event loop, so that other peers and timers get their turns.
   private scheduleNext(): void {
+    if (this.isScheduled || this.waiting.size === 0) return;
+    this.isScheduled = true;
     const runNext = (): void => {
-      const [next] = this.waiting;
-      if (next === undefined) return;
-      this.measure(next.work);
-      this.waiting.shift();
-      this.waitingBytes -= next.bytes;
-      if (this.waiting.length > 0) this.scheduleNext();
+      const [work] = this.waiting.keys();
+      if (work !== undefined) {
+        this.measure(work);
+        this.withdraw(work);
+      }
+      this.isScheduled = false;
+      this.scheduleNext();
     };
     const delayMs = this.delayMs();
     if (delayMs === 0) setImmediate(runNext);
