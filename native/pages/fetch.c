@@ -27,6 +27,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 
 /*
  * The agent connects and sends LISTEN immediately after starting this program, so after STARTUP_TIMEOUT_MS
@@ -60,15 +61,24 @@ static bool handle_message(void *context, const struct message *message, const u
     }
 }
 
+/*
+ * Queues an acknowledgment if one is due and no other message waits. Acknowledgments are cumulative, so a
+ * source that does not read them cannot make the queue grow.
+ */
+static void acknowledge_chunks(struct fetch *fetch) {
+    if (fetch->installed_bytes - fetch->acked_bytes < ACK_INTERVAL_BYTES || fetch->link.control.length > 0)
+        return;
+    fetch->acked_bytes = fetch->installed_bytes;
+    link_queue_control(&fetch->link, &(struct message){.type = MESSAGE_ACK, .length = fetch->acked_bytes},
+                       NULL);
+}
+
 static bool handle_chunk_data(void *context, void **into, size_t *size) {
     struct fetch *fetch = context;
     if (decoder_next_literal(&fetch->decoder, into, size)) return true;
     if (!decoder_install(&fetch->decoder, &fetch->spaces)) fetch_abort(fetch, failure());
     fetch->installed_bytes += fetch->decoder.chunk.length;
-    if (fetch->installed_bytes - fetch->acked_bytes < ACK_INTERVAL_BYTES) return false;
-    fetch->acked_bytes = fetch->installed_bytes;
-    link_queue_control(&fetch->link, &(struct message){.type = MESSAGE_ACK, .length = fetch->acked_bytes},
-                       NULL);
+    acknowledge_chunks(fetch);
     return false;
 }
 
@@ -209,6 +219,7 @@ static void handle_events(struct fetch *fetch, const struct pollfd *pollfds) {
     fetch_send_requests(fetch);
     check_complete(fetch);
     if (!link_send(&fetch->link)) handle_link_lost(fetch);
+    acknowledge_chunks(fetch);
     if (fetch->fill_allowed && !fetch->complete && now - fetch->progress_ms >= PROGRESS_INTERVAL_MS) {
         fetch->progress_ms = now;
         fetch_report_progress(fetch);
@@ -216,8 +227,18 @@ static void handle_events(struct fetch *fetch, const struct pollfd *pollfds) {
     agent_flush(&fetch->agent);
 }
 
+/*
+ * Caps this process's memory, which the OOM killer spares. A malicious source controls how far the missing
+ * ranges are split, and how many requests for faulted pages wait. The guest's pages do not count.
+ */
+static void limit_memory(void) {
+    static const struct rlimit LIMIT = {512 << 20, 512 << 20};
+    setrlimit(RLIMIT_DATA, &LIMIT);
+}
+
 _Noreturn void fetch_run(const char *id) {
     static struct fetch fetch;
+    limit_memory();
     fetch.id = id;
     agent_prepare(&fetch.agent);
     fetch.guard = guard_prepare();

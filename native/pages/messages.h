@@ -43,7 +43,7 @@ _Static_assert(sizeof(struct message) == 32, "struct message is the 32-byte wire
 
 enum { CHUNK_PAGES = 64, URGENT_PAGES = 16, WINDOW_PAGES = 4096 };
 
-/* fetch sends MESSAGE_ACK each time it has installed this many bytes. */
+/* fetch sends MESSAGE_ACK once it has installed this many more bytes and its control queue is empty. */
 enum { ACK_INTERVAL_BYTES = 1 << 18 };
 
 /*

@@ -2,7 +2,7 @@
 // requests without end, a source without the token, and requests that the receiver's root broker must deny.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { linkSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { linkSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -11,11 +11,13 @@ import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { PagesLink, type PagesRole } from '../../agent/platform/native/pages-link';
-import { findCgroup2Mount } from '../../agent/platform/linux/proc/proc';
+import { attempt, findCgroup2Mount } from '../../agent/platform/linux/proc/proc';
 import { clusterPort, dialEndpoint, NATIVE_DIRECTORY, PREAMBLE_BYTES } from '../helpers/cluster-port';
 import { scratchDirectory } from '../helpers/migration';
+import { isSanitized } from '../helpers/sanitizers';
 
 const MESSAGE = { hello: 1, welcome: 2, file: 3, endImages: 4, request: 5, urgent: 6, complete: 9 };
+const [CHUNK, ACK] = [7, 11];
 const PAGE = 4096n;
 const TIMEOUT_MS = 20_000;
 const scratch = scratchDirectory();
@@ -177,6 +179,38 @@ describe('the receiver', () => {
     await sendAll(block('files.img', 'first'), ...messages);
     await expect(failure()).rejects.toThrow(`image data ${where}`);
     expect(readFileSync(join(directory, 'files.img'), 'utf8')).toBe('first');
+  });
+
+  test('merges the acknowledgments of chunks while one is queued, and loses none', async () => {
+    const [chunkCount, chunkBytes] = [20_000, 64n * PAGE];
+    const chunk = message(CHUNK, 1, Buffer.from(Uint32Array.of(64).buffer)); // a run of 64 absent pages
+    chunk.writeBigUInt64LE(chunkBytes, 24);
+    const socket = await dial();
+    socket.write(Buffer.concat([message(MESSAGE.hello, 0, token), ...times(chunkCount, () => chunk)]));
+    const acknowledged: bigint[] = [];
+    let unread = Buffer.alloc(0);
+    for await (const data of socket) {
+      for (
+        unread = Buffer.concat([unread, data as Buffer]);
+        unread.length >= 32;
+        unread = unread.subarray(32)
+      )
+        if (unread[0] === ACK) acknowledged.push(unread.readBigUInt64LE(24));
+      if (acknowledged.at(-1) === BigInt(chunkCount) * chunkBytes) break;
+    }
+    expect(acknowledged.at(-1)).toBe(BigInt(chunkCount) * chunkBytes);
+    expect(acknowledged.length).toBeLessThan(chunkCount);
+  });
+
+  // The sanitizers need unlimited address space.
+  (isSanitized ? test.skip : test)('has a memory limit', () => {
+    const read = (pid: string, name: string): string =>
+      attempt(() => readFileSync(`/proc/${pid}/${name}`, 'latin1')) ?? '';
+    const limits = readdirSync('/proc')
+      .filter((pid) => /^\d+$/.test(pid) && read(pid, 'comm').startsWith('krg-pages'))
+      .filter((pid) => read(pid, 'cmdline').includes(`\0${process.pid}.1.${transferCount}\0`))
+      .flatMap((pid) => /^Max data size +(\w+)/m.exec(read(pid, 'limits'))?.[1] ?? []);
+    expect([...new Set(limits)]).toEqual([String(512 << 20)]);
   });
 
   // The worker passes every name on to the broker, as a compromised worker would.
