@@ -126,3 +126,20 @@ test('one token cannot take all node IDs', async () => {
   }
   expect(outcomes).toEqual([...Array<string>(16).fill('admitted'), 'token-used']);
 });
+
+test('a single-use token does not admit its first key again after a renewal', async () => {
+  const created = authority.tokens.create(1, 1, Date.now());
+  const token = parseToken(created.ok ? created.value : '')?.id ?? '';
+  const { requestPem, keyPem } = await createSigningRequest();
+  const admit = (name: string): Promise<unknown> =>
+    authority.admit(
+      token,
+      { requestPem, name, address: '10.0.1.1', port: 7700, isRootless: false },
+      new Date(),
+    );
+  expect(await admit('first')).toMatchObject({ value: { id: 3 } });
+  expect(await admit('first')).toMatchObject({ value: { id: 3 } }); // a retry after a lost reply
+  const renewal = signRenewal((await createSigningRequest()).requestPem, keyPem);
+  expect(await authority.renew(3, renewal, new Date(Date.now() + 2000))).toMatchObject({ ok: true });
+  expect(await admit('second')).toMatchObject({ error: { code: 'token-used' } });
+});

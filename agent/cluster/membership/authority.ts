@@ -155,6 +155,7 @@ export class Authority {
       now,
     );
     this.roster.addCertificate(certPem);
+    this.tokens.finishUse(tokenId, now.getTime()); // From now on, the roster recognizes a retry.
     this.agent.journal.add(
       'node',
       `${claim.name} (${claim.address}:${claim.port}) joined as ${describeMember(id, kind)} with token ${tokenId}`,

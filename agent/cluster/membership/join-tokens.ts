@@ -18,9 +18,9 @@ export interface TokenRecord extends MemberKind {
   readonly isUntrusted: boolean;
   /**
    * The SHA-256 (hex) of the public key that last used the token. The machine with that key may use a
-   * single-use token again, in case the admission was interrupted.
+   * single-use token again until `finishUse`, in case the admission was interrupted.
    */
-  readonly keyFingerprint?: string;
+  readonly keyFingerprint?: string | undefined;
 }
 
 /**
@@ -124,6 +124,12 @@ export class JoinTokens {
     if (token.used >= token.maxUses) return false;
     this.store({ ...token, used: token.used + 1, keyFingerprint });
     return true;
+  }
+
+  /** Records that the admission has succeeded, after which no key can use a single-use token again. */
+  finishUse(id: string, nowMs: number): void {
+    const token = this.find(id, nowMs);
+    if (token?.maxUses === 1) this.store({ ...token, keyFingerprint: undefined });
   }
 
   /** Returns whether any unexpired token exists. */
