@@ -42,9 +42,18 @@ static int withhold_socket(int fd) {
     return open("/dev/null", O_RDONLY);
 }
 
+/*
+ * Keeps root's CRIU from loading plugins. The CUDA plugin, for example, thaws a tree that krg has checked.
+ * The directory exists in every mount namespace, and the kernel permits only numbers as names there.
+ */
+static bool disable_plugins(void) {
+    return setenv("CRIU_LIBS_DIR", "/proc/self/fdinfo", 1) == 0;
+}
+
 void swrk_exec(char *const *command, int fd) {
     char number[12];
     size_t count = 0;
+    if (geteuid() == 0 && !disable_plugins()) return;
     if (getenv("KRG_SANDBOX") != NULL && (fd = withhold_socket(fd)) < 0) return;
     while (command[count] != NULL) count++;
     char **arguments = calloc(count + 3, sizeof *arguments);

@@ -187,6 +187,17 @@ test('gives no request to a CRIU that still has the capabilities for entering th
   run.kill();
 });
 
+// CRIU's CUDA plugin thaws the tree after krg's checks. /tmp/plugins stands for CRIU's default directory.
+test("root's CRIU loads no plugin", async () => {
+  const script = `#!/bin/sh\nexport CRIU_LIBS_DIR=\${CRIU_LIBS_DIR:-/tmp/plugins}\nexec ${criu} "$@"\n`;
+  await lab.output('n1', ['sh', '-c', 'mkdir -p /tmp/plugins; echo invalid >/tmp/plugins/plugin.so']);
+  writeFileSync(pathOn('n1', '/tmp/plugin-criu'), script, { mode: 0o755 });
+  writeFileSync(pathOn('n1', '/run/krg/failpoints/criu-dump'), 'KRG_CRIU_COMMAND=/tmp/plugin-criu');
+  const { run, pid } = await startShell();
+  expect(await migrationError(pid, 'n2')).toBe('migrated');
+  run.stdin.end();
+});
+
 test("survives a malformed response from a user's CRIU", async () => {
   const { run, pid } = await startGuest();
   const agentPid = (): Promise<string> => lab.output('n2', ['pgrep', '-ox', 'krgd']);
