@@ -166,6 +166,7 @@ async function runRounds(
   const { tree, skipFile } = context;
   const startMs = performance.now();
   const rounds: Round[] = [];
+  agent.table.refreshChanged(); // A child that has exited has no cgroup, and so seems to lack the opt-in.
   // No `await` may follow before `trackMemory`, which must get the processes that were checked.
   const obstacle = context.whyWithheld(agent.table.treeOf(context.root));
   if (obstacle !== undefined) throw new RefusalError(obstacle);
