@@ -14,7 +14,6 @@ import { PagesLink, type PagesRole } from '../../agent/platform/native/pages-lin
 import { attempt, findCgroup2Mount } from '../../agent/platform/linux/proc/proc';
 import { clusterPort, dialEndpoint, NATIVE_DIRECTORY, PREAMBLE_BYTES } from '../helpers/cluster-port';
 import { scratchDirectory } from '../helpers/migration';
-import { isSanitized } from '../helpers/sanitizers';
 
 const MESSAGE = { hello: 1, welcome: 2, file: 3, endImages: 4, request: 5, urgent: 6, complete: 9 };
 const [CHUNK, ACK] = [7, 11];
@@ -202,8 +201,7 @@ describe('the receiver', () => {
     expect(acknowledged.length).toBeLessThan(chunkCount);
   });
 
-  // The sanitizers need unlimited address space.
-  (isSanitized ? test.skip : test)('has a memory limit', () => {
+  test('has a memory limit', () => {
     const read = (pid: string, name: string): string =>
       attempt(() => readFileSync(`/proc/${pid}/${name}`, 'latin1')) ?? '';
     const limits = readdirSync('/proc')
