@@ -29,6 +29,11 @@ enum {
 };
 
 static const uint64_t NAME_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM | FAN_MOVED_TO;
+/*
+ * A write through a mapping causes no event. FAN_CLOSE_WRITE follows when the writer has both closed and
+ * unmapped the file.
+ */
+static const uint64_t DATA_EVENTS = FAN_MODIFY | FAN_CLOSE_WRITE;
 
 /* A name whose lookup failed, and whose absence the remote kernel has cached. */
 struct negative_entry {
@@ -160,7 +165,7 @@ static void invalidate_child(uint32_t directory, const char *name, uint64_t even
     uint32_t id = found ? find_node(&file) : 0;
     if (id == 0) return;
     record_change(id);
-    invalidate_inode(id, (event_mask & FAN_MODIFY) != 0);
+    invalidate_inode(id, (event_mask & DATA_EVENTS) != 0);
 }
 
 static void log_foreign_write(uint32_t id) {
@@ -191,7 +196,7 @@ static void handle_event(const struct fanotify_event_metadata *event, pid_t self
         } else {
             if ((event->mask & FAN_MODIFY) != 0) log_foreign_write(id);
             record_change(id);
-            invalidate_file(id, (event->mask & FAN_MODIFY) != 0);
+            invalidate_file(id, (event->mask & DATA_EVENTS) != 0);
         }
     }
 }

@@ -44,7 +44,7 @@ int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, i
     if ((flags & O_APPEND) != 0) out->open_flags = FOPEN_DIRECT_IO;
     /*
      * Writers never keep the cache. A writer may share a mapping of the file with other processes, and
-     * fanotify does not report writes through mappings.
+     * fanotify reports writes through a mapping only when the mapping is gone.
      */
     else if ((flags & O_ACCMODE) == O_RDONLY && is_unchanged(id, file)) out->open_flags = FOPEN_KEEP_CACHE;
     if (is_near_handle_limit()) out->open_flags |= OPEN_NOT_SHAREABLE;

@@ -99,7 +99,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 
 /* Performs the setup that needs root, and then drops privileges. Runs once, before any worker starts. */
 static void init_home(void) {
-    umask(0); /* the remote kernel has already applied the requesting process's umask */
+    umask(0); /* each request carries the umask of the requesting process */
     if (!open_listener(config->transport)) report_fatal(failure());
     if (config->locks != NULL && !open_lock_listener(config->locks))
         report_fatal("cannot listen on the lock handover socket");

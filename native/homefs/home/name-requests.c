@@ -19,6 +19,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 /*
@@ -57,6 +58,13 @@ int do_lookup(struct request *request) {
     return result;
 }
 
+/* Returns the mode for a new file in `directory`. A default ACL takes the place of the umask; see acl(5). */
+static mode_t apply_umask(int directory, uint32_t mode, uint32_t mask) {
+    bool has_default_acl =
+        (mode & mask & 0777) != 0 && getxattr(proc_path(directory), "system.posix_acl_default", NULL, 0) > 0;
+    return has_default_acl ? mode : mode & ~(mask & 0777);
+}
+
 /* Creates the request's name in `directory`. Returns 0, or -1 with errno. */
 typedef int name_creator(const struct request *request, int directory);
 
@@ -80,7 +88,8 @@ int do_symlink(struct request *request) {
 
 static int make_directory(const struct request *request, int directory) {
     const struct fuse_mkdir_in *in = (const void *)request->argument;
-    return create_node_at(directory, request->name, S_IFDIR | (in->mode & 07777), 0);
+    return create_node_at(directory, request->name,
+                          S_IFDIR | apply_umask(directory, in->mode & 07777, in->umask), 0);
 }
 
 int do_mkdir(struct request *request) {
@@ -89,7 +98,8 @@ int do_mkdir(struct request *request) {
 
 static int make_special(const struct request *request, int directory) {
     const struct fuse_mknod_in *in = (const void *)request->argument;
-    return create_node_at(directory, request->name, permitted_mode(in->mode, false), in->rdev);
+    mode_t mode = permitted_mode(apply_umask(directory, in->mode, in->umask), false);
+    return create_node_at(directory, request->name, mode, in->rdev);
 }
 
 int do_mknod(struct request *request) {
@@ -208,7 +218,7 @@ int do_create(struct request *request) {
     int flags = home_open_flags(in->flags) | (temporary ? O_TMPFILE : O_CREAT | O_NOFOLLOW | O_NONBLOCK);
     if (!temporary && !request->is_in_doubt) flags |= (int)in->flags & O_EXCL;
     bool is_new = !temporary && inode_at(directory, request->name) == 0;
-    mode_t mode = permitted_mode(in->mode & 07777, false);
+    mode_t mode = permitted_mode(apply_umask(directory, in->mode & 07777, in->umask), false);
     int file = temporary ? openat(directory, ".", flags, mode)
                          : create_file_at(directory, request->name, flags, mode);
     int result = file < 0 ? -errno : 0;

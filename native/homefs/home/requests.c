@@ -29,11 +29,12 @@ struct operation {
 };
 
 static int do_init(struct request *request) {
-    static const uint64_t WANTED_FLAGS =
-        FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS | FUSE_ATOMIC_O_TRUNC | FUSE_BIG_WRITES |
-        FUSE_DO_READDIRPLUS | FUSE_ASYNC_DIO | FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 |
-        FUSE_MAX_PAGES | FUSE_CACHE_SYMLINKS | FUSE_INIT_EXT | FUSE_EXPLICIT_INVAL_DATA |
-        FUSE_HAS_EXPIRE_ONLY | FUSE_POSIX_ACL | FUSE_DIRECT_IO_ALLOW_MMAP_ | FUSE_HAS_RESEND_;
+    static const uint64_t WANTED_FLAGS = FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS |
+                                         FUSE_ATOMIC_O_TRUNC | FUSE_BIG_WRITES | FUSE_DO_READDIRPLUS |
+                                         FUSE_ASYNC_DIO | FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 |
+                                         FUSE_MAX_PAGES | FUSE_CACHE_SYMLINKS | FUSE_INIT_EXT |
+                                         FUSE_EXPLICIT_INVAL_DATA | FUSE_HAS_EXPIRE_ONLY | FUSE_POSIX_ACL |
+                                         FUSE_DONT_MASK | FUSE_DIRECT_IO_ALLOW_MMAP_ | FUSE_HAS_RESEND_;
     const struct init_request *in = (const void *)request->argument;
     bool extended = (in->flags & FUSE_INIT_EXT) != 0 && request->size >= sizeof *in;
     uint64_t offered = in->flags | (extended ? (uint64_t)in->flags2 << 32 : 0),

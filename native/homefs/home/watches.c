@@ -27,7 +27,7 @@ enum {
 };
 
 static const uint64_t WATCHED_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM | FAN_MOVED_TO | FAN_MODIFY |
-                                       FAN_ATTRIB | FAN_EVENT_ON_CHILD | FAN_ONDIR;
+                                       FAN_CLOSE_WRITE | FAN_ATTRIB | FAN_EVENT_ON_CHILD | FAN_ONDIR;
 
 struct watch {
     bool is_active; /* fanotify reports changes to this inode */
