@@ -75,6 +75,11 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
   return withContext(`${node} cannot accept ${pid}`, cause);
 }
 
+/** Whether the refusal only means that the process has yet to reach a safe point, so that waiting can help. */
+export function isAwaitingSafePoint(refusal: Pick<Refusal, 'code'> | undefined): boolean {
+  return refusal?.code === 'directory-open';
+}
+
 /** Formats a refusal for users as `message [code]`. */
 export function formatRefusal({ code, message }: Pick<Refusal, 'code' | 'message'>): string {
   return code === undefined ? message : `${message} [${code}]`;

@@ -79,6 +79,7 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'Step.ms': duration,
   'Step.overlapMs': duration,
   'TreeDescription.startTimeMs': date,
+  'TreeDescription.openDirectories': identifier,
   'Channel.kind': identifier,
   'Channel.direction': identifier,
   'FileLock.kind': identifier,

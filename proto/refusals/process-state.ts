@@ -7,6 +7,14 @@ function descriptorSuffix(fd: number | undefined): string {
 }
 
 export const PROCESS_STATE_REFUSALS = {
+  'directory-open': {
+    kind: 'busy',
+    message: ({ pid, fd, path }: { pid: number; fd: number; path: string }) =>
+      `process ${pid} has the directory ${path} open (descriptor ${fd}), and a directory walk fails when ` +
+      'a migration changes the device numbers',
+    summary: 'The process has a directory open, and may be walking it.',
+    remedy: 'Retry later, or use `migrate --force` if the program only keeps the directory open.',
+  },
   'uses-io-uring': {
     kind: 'cannot-move',
     message: ({ pid, fd }: { pid: number; fd?: number }) =>

@@ -126,7 +126,11 @@ export function finishDrainMigration(
     (sent) => sent.tree.pid !== tree.pid && sent.visibleFromMs + config.maxReportAgeMs > now,
   );
   if (refusal === undefined)
-    return { ...state, inFlight: [...others, { tree, node, visibleFromMs: now + config.settleMs }] };
+    return {
+      ...state,
+      inFlight: [...others, { tree, node, visibleFromMs: now + config.settleMs }],
+      stuck: new Map([...state.stuck].filter(([pid]) => pid !== tree.pid)),
+    };
   const nodes = [...(state.refused.get(tree.pid) ?? []), node];
   const shouldRetry = !state.stopped && nodes.length < MAX_TARGETS_PER_TREE;
   return {
@@ -134,6 +138,26 @@ export function finishDrainMigration(
     inFlight: others,
     waiting: shouldRetry ? [tree, ...state.waiting] : state.waiting,
     refused: new Map(state.refused).set(tree.pid, nodes),
+    stuck: new Map(state.stuck).set(tree.pid, refusal),
+  };
+}
+
+/**
+ * Records that a tree was not at a safe point, which is no fault of the target. The tree goes to the end of the
+ * queue, unless the drain has stopped or `hasTime` is false.
+ *
+ * @param refusal the message to report if the tree stays
+ */
+export function postponeDrainMigration(
+  state: DrainState,
+  { tree }: DrainMigration,
+  refusal: string,
+  hasTime: boolean,
+): DrainState {
+  return {
+    ...state,
+    inFlight: state.inFlight.filter((sent) => sent.tree.pid !== tree.pid),
+    waiting: hasTime && !state.stopped ? [...state.waiting, tree] : state.waiting,
     stuck: new Map(state.stuck).set(tree.pid, refusal),
   };
 }

@@ -128,7 +128,7 @@ export class ProcessListing {
     for (const [position, process] of selected.entries()) {
       const processRow = rows[position];
       if (processRow?.cantmove !== '') continue;
-      const { reason } = await this.treeInspector.quickCheck(process, index);
+      const { unsafePoint, reason = unsafePoint } = await this.treeInspector.quickCheck(process, index);
       processRow.cantmove = reason === undefined ? '' : formatRefusal(reason);
       const { mayMigrate, reason: why } = this.capabilities.migrationRule(process);
       processRow.noAutoReason = mayMigrate ? '' : why;

@@ -86,9 +86,10 @@ export class MigrationRequests implements Migrator {
     pid: number,
     target: string,
     reason: string,
-    { mode = '', awaitMemory = false, nodeFiles = false, nodeNetwork = false }: MigrationOptions = {},
+    options: MigrationOptions = {},
   ): Promise<Refusal | undefined> {
-    const fullRequest = { pid, target, reason, mode, awaitMemory, nodeFiles, nodeNetwork, actor };
+    const { mode = '', force = false, awaitMemory = false, nodeFiles = false, nodeNetwork = false } = options;
+    const fullRequest = { pid, target, reason, mode, force, awaitMemory, nodeFiles, nodeNetwork, actor };
     return refusalIn(
       await this.migrate({ ...fullRequest, automatic: false, limitRunnable: 0, ioBound: false }),
     );

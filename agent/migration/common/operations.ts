@@ -9,7 +9,7 @@ import type {
 } from '../../../proto';
 
 export type MigrationOptions = Partial<
-  Pick<MigrateRequest__Output, 'mode' | 'awaitMemory' | 'nodeFiles' | 'nodeNetwork'>
+  Pick<MigrateRequest__Output, 'mode' | 'force' | 'awaitMemory' | 'nodeFiles' | 'nodeNetwork'>
 >;
 
 /** Migrates a process of any home node. Each method resolves with the refusal, or undefined on success. */

@@ -1,8 +1,9 @@
 // Coordinates all migrations of the process trees that started on this node (their home node), whether a user
 // or the scheduler requested the migration. Resolves the target, allows one migration per tree at a time, and
 // records the outcome in the journal and the metrics. The steps of one migration are in tree-migration.ts.
+import { setTimeout as pause } from 'node:timers/promises';
 import { homeNode, ok, type MigrateRequest__Output, type ActiveMigration, type Result } from '../../../proto';
-import { failure, formatRefusal, refuse } from '../../../proto/errors';
+import { failure, formatRefusal, isAwaitingSafePoint, refuse } from '../../../proto/errors';
 import { nextMigrationId, planMigration, type MigrationPlan } from '../protocol/home-record';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { formatMigrationId } from '../../platform/daemon/log';
@@ -36,7 +37,14 @@ type Dependencies = Pick<
 >;
 
 const MEMORY_TIMEOUT_MS = 300_000;
+// A request waits for a safe point until both limits are reached. The attempts count for a busy node, on which
+// one attempt can use up the time.
+const SAFE_POINT_TIMEOUT_MS = 3000;
+const MIN_SAFE_POINT_ATTEMPTS = 5;
+// The delay is random, so that the attempts do not synchronize with a program that lists files periodically.
+const MAX_SAFE_POINT_DELAY_MS = 200;
 const SYSTEM_REQUEST_DEFAULTS = {
+  force: false,
   actor: SYSTEM_ACTOR,
   mode: 'copy',
   automatic: false,
@@ -151,7 +159,33 @@ export class Coordinator {
     checkpoint: CheckpointRecord | undefined,
   ): Promise<Result<MigrationResult>> {
     const { pid } = request;
-    const { remoteTrees, peers, migrationMetrics, homeCooldowns } = this.agent;
+    const { migrationMetrics, homeCooldowns } = this.agent;
+    const deadlineMs = performance.now() + SAFE_POINT_TIMEOUT_MS;
+    // The scheduler does not wait here, because it chooses again in a later round.
+    const mayRetry = (attempts: number): boolean =>
+      !request.automatic && (attempts < MIN_SAFE_POINT_ATTEMPTS || performance.now() < deadlineMs);
+    let { plan, result } = await this.attempt(request, target, checkpoint);
+    for (
+      let attempts = 1;
+      !result.ok && isAwaitingSafePoint(result.error) && mayRetry(attempts);
+      attempts++
+    ) {
+      await pause(Math.random() * MAX_SAFE_POINT_DELAY_MS);
+      ({ plan, result } = await this.attempt(request, target, checkpoint));
+    }
+    migrationMetrics.record(result);
+    if (result.ok && request.ioBound) homeCooldowns.start(pid, performance.now());
+    this.recordInJournal(request, plan, target, result);
+    return result;
+  }
+
+  private async attempt(
+    request: MigrateRequest__Output,
+    target: ClusterNode,
+    checkpoint: CheckpointRecord | undefined,
+  ): Promise<{ readonly plan: MigrationPlan; readonly result: Result<MigrationResult> }> {
+    const { pid } = request;
+    const { remoteTrees, peers } = this.agent;
     this.lastMigrationId = nextMigrationId(this.lastMigrationId, Date.now(), Math.random());
     const previousRecord = remoteTrees.get(pid)?.record;
     const plan = planMigration(peers.self.id, previousRecord, {
@@ -163,10 +197,7 @@ export class Coordinator {
       plan.source === target.id && checkpoint === undefined
         ? this.skipMigration(pid, target)
         : await this.runMigration(request, plan, target, previousRecord, checkpoint);
-    migrationMetrics.record(result);
-    if (result.ok && request.ioBound) homeCooldowns.start(pid, performance.now());
-    this.recordInJournal(request, plan, target, result);
-    return result;
+    return { plan, result };
   }
 
   private async runMigration(
@@ -179,7 +210,7 @@ export class Coordinator {
     const { pid, migrationId } = plan.before;
     const source =
       checkpoint === undefined
-        ? new RunningTreeSource(this.agent, plan)
+        ? new RunningTreeSource(this.agent, plan, request.force)
         : new CheckpointSource(this.agent, plan, checkpoint);
     const text = `migrating ${pid} to ${target.name} (${request.reason})`;
     this.agent.log.info({ pid, migration: formatMigrationId(migrationId), target: target.name }, text);

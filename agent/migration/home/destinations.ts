@@ -11,7 +11,7 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { checkUserRestrictions } from '../preflight/node-affinity';
 import type { AgentContext } from '../../context';
 import { assertTargetServices, considerTarget } from './prepare-target';
-import { readDescription } from './migration-source';
+import { readDescription, unsafePointOf } from './migration-source';
 
 type Dependencies = Pick<AgentContext, 'config' | 'fileServers' | 'files' | 'peers' | 'remoteTrees'>;
 
@@ -30,6 +30,8 @@ export async function listDestinations(agent: Dependencies, pid: number): Promis
   try {
     const described = await peers.call(source, 'Describe', tree, DESCRIBE_TIMEOUT_MS);
     const description = readDescription(agent, pid, source, described);
+    const unsafePoint = unsafePointOf(description);
+    if (unsafePoint !== undefined) return { cantmove: formatRefusal(unsafePoint) };
     const otherNodes = peers.nodes.filter(({ id }) => id !== source);
     return {
       nodes: await Promise.all(

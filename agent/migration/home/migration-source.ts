@@ -8,9 +8,9 @@ import type {
   Result,
   TreeDescription__Output,
 } from '../../../proto';
-import { refusal, RefusalError } from '../../../proto/errors';
+import { cannotMigrate, refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { MigrationPlan } from '../protocol/home-record';
-import { refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
+import { refusalIn, refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
 import { isUserListed } from '../../platform/linux/account-names';
 import { reportedUserName } from '../../platform/linux/user-names';
 import type { StreamPosition } from '../../platform/daemon/record-store';
@@ -78,6 +78,15 @@ export function readDescription(
   return { ...sanitized, processes };
 }
 
+/** Returns why the described tree is not at a safe point, or undefined if it is. */
+export function unsafePointOf({
+  unsafePoint,
+  processes: [root],
+}: TreeDescription__Output): Refusal | undefined {
+  const reason = refusalIn({ refusal: unsafePoint });
+  return reason && cannotMigrate(root?.pid ?? 0, root?.comm ?? 'process', reason);
+}
+
 /** A migration source for a running tree. Forwards each operation to the node where the tree runs. */
 export class RunningTreeSource implements MigrationSource {
   readonly node: number;
@@ -86,9 +95,11 @@ export class RunningTreeSource implements MigrationSource {
   /** Whether `untrusted.users` lists the owner. Looked up only for an untrusted target. */
   private isUserListed = false;
 
+  /** @param force whether to migrate the tree even if it is not at a safe point */
   constructor(
     private readonly agent: Pick<AgentContext, 'config' | 'remoteTrees' | 'journal' | 'peers'>,
     private readonly plan: MigrationPlan,
+    private readonly force = false,
   ) {
     this.node = plan.source;
   }
@@ -105,6 +116,8 @@ export class RunningTreeSource implements MigrationSource {
       reply = await peers.call(this.node, 'Describe', before, DESCRIBE_TIMEOUT_MS);
     }
     const description = readDescription(this.agent, before.pid, this.node, reply);
+    const unsafePoint = this.force ? undefined : unsafePointOf(description);
+    if (unsafePoint !== undefined) throw new RefusalError(unsafePoint);
     this.owner = { user: description.user, isRoot: description.isRoot };
     if (description.user !== null && !peers.isTrusted(this.plan.target))
       this.isUserListed = await isUserListed(this.agent.config.untrusted.users, description.user.uid);
@@ -124,7 +137,12 @@ export class RunningTreeSource implements MigrationSource {
     const request = { tree: before, target, generation: after.generation, mode, data, files, homeNetwork };
     const owner = { ...this.owner, isUserListed: this.isUserListed };
     return unwrapReply(
-      await this.agent.peers.call(this.node, 'Dump', { ...request, ...owner }, DUMP_TIMEOUT_MS),
+      await this.agent.peers.call(
+        this.node,
+        'Dump',
+        { ...request, ...owner, force: this.force },
+        DUMP_TIMEOUT_MS,
+      ),
     );
   }
 

@@ -24,6 +24,7 @@ import { type ChannelPlan, type ProcessFd } from '../../platform/native/channel'
 import type { FoundFile, OpenFiles, UserFiles } from '../../platform/native/user-files';
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findListeners, findPrivateListeners } from './private-listeners';
+import { openDirectories } from './safe-points';
 import { ipcReason } from './sysv-ipc';
 import { hasHome, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
 import {
@@ -97,6 +98,8 @@ export interface TreeFacts {
    */
   readonly foreignMountFiles: ReadonlyMap<string, string>;
   readonly terminals: Terminals | null;
+  /** The open directories, which decide whether the tree is at a safe point. */
+  readonly directories: readonly ProcessFd[];
   /** The highest open descriptor number in the tree. */
   readonly highestDescriptor: number;
   /** The credentials that all processes of the tree have. */
@@ -251,6 +254,7 @@ async function gatherFacts(
     hasWindow: false,
     foreignMountFiles: new Map(),
     terminals: null,
+    directories: [],
     highestDescriptor: 0,
     user,
     reason,
@@ -311,6 +315,7 @@ async function gatherFacts(
     hasWindow: hasWindow(descriptors, homeSockets, sockets),
     foreignMountFiles: new Map([...foreignMountFiles].map(([key, { path }]) => [key, path])),
     terminals: describeTerminals(processes, descriptors, plan.channels),
+    directories: openDirectories(all),
     highestDescriptor: descriptors.reduce((highest, { fd }) => Math.max(highest, fd.fd), 0),
     user,
     reason,

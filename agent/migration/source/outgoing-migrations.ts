@@ -118,9 +118,11 @@ export interface OutgoingMigration extends OwnerFields {
   readonly homeNetwork: boolean;
   /** Whether the home node's `untrusted.users` lists the owner. */
   readonly isUserListed: boolean;
+  /** Whether to migrate the tree even if it is not at a safe point. */
+  readonly force: boolean;
 }
 
-type OwnedCandidate = MigrationCandidate & OwnedTree & Pick<OutgoingMigration, 'isUserListed'>;
+type OwnedCandidate = MigrationCandidate & OwnedTree & Pick<OutgoingMigration, 'isUserListed' | 'force'>;
 
 /** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
@@ -162,11 +164,9 @@ export class OutgoingMigrations {
    * Freezes, dumps and sends a tree. After any failure, the tree resumes on this node. After success, the
    * tree stays frozen until the home node commits or aborts.
    */
-  async dump(
-    ref: TreeRef__Output,
-    { target, generation, mode, data, files, homeNetwork, user, isRoot, isUserListed }: OutgoingMigration,
-  ): Promise<Result<DumpResult>> {
-    const owner = ownerOf({ user, isRoot });
+  async dump(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
+    const { target, generation, mode, data, files, homeNetwork, isUserListed, force } = request;
+    const owner = ownerOf(request);
     const hasRestrictedFiles = await this.checkRestrictedFiles(ref.pid);
     const stepTimer = new StepTimer(this.agent.peers.self.id);
     this.agent.table.refreshChanged();
@@ -186,6 +186,7 @@ export class OutgoingMigrations {
       noPostcopyReason: data.noPostcopyReason,
       hasRestrictedFiles,
       isUserListed,
+      force,
     };
     const chosen = chooseModeFor(this.agent, candidate);
     if (!chosen.ok) return chosen;
@@ -396,6 +397,7 @@ export class OutgoingMigrations {
   private findObstacle(frozen: FrozenTree, candidate: OwnedCandidate, facts: TreeFacts): Refusal | undefined {
     const reason =
       facts.reason ??
+      (candidate.force ? undefined : this.treeInspector.whyUnsafe(candidate.root, facts)) ??
       dumpOwnerReason(frozen, toOwner(facts.user), candidate.owner) ??
       this.whyWithheld(candidate, facts.processes);
     if (reason !== undefined || !this.wouldTaint(candidate)) return reason;

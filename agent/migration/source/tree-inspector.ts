@@ -47,6 +47,8 @@ import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../pla
 import { isNonCanonical } from '../../platform/linux/terminal';
 import { findDatabaseSharer, isSqliteShm, isLmdbLockFile } from '../preflight/databases';
 import { DescriptorIndex } from '../preflight/descriptor-index';
+import { directoryFingerprints, unsafePointReason } from '../preflight/safe-points';
+import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 
 import {
   verifiedLookup,
@@ -81,6 +83,11 @@ const NOBODY_UID = 65_534; // Fallback for a process whose UID cannot be read. M
 type FactsOptions = Partial<
   Pick<PreflightContext, 'index' | 'ignoresLock' | 'isServed' | 'keepsNetwork' | 'isCheckpoint'>
 >;
+
+interface QuickCheckResult extends Pick<TreeFacts, 'reason' | 'socketBytes'> {
+  /** Why the tree is not at a safe point. */
+  readonly unsafePoint: Refusal | undefined;
+}
 
 /** Returns the refusal for a tree whose cgroup another program has frozen. */
 export function frozenExternallyRefusal(pid: number, comm: string): Refusal {
@@ -127,10 +134,17 @@ export class TreeInspector {
     try {
       const residentRanges = await this.residentFiles(facts);
       const servedFiles = this.servedFiles(root, facts);
-      return ok({ ...(await this.description(ref, root, facts)), lockObstacle, residentRanges, servedFiles });
+      const unsafePoint = toRefusalMessage(this.whyUnsafe(root, facts));
+      const description = await this.description(ref, root, facts);
+      return ok({ ...description, lockObstacle, residentRanges, servedFiles, unsafePoint });
     } catch (error) {
       return { ok: false, error: failure(`${ref.pid} (${root.stat.comm}) cannot migrate`, error) };
     }
+  }
+
+  /** Returns why the tree is not at a safe point (preflight/safe-points.ts), or undefined if it is. */
+  whyUnsafe(root: NodeProcess, { directories }: TreeFacts): Refusal | undefined {
+    return unsafePointReason(directories, this.agent.guests.get(root.pid)?.record.openDirectories);
   }
 
   private whyFrozenOrInJob(root: NodeProcess): Refusal | undefined {
@@ -162,7 +176,7 @@ export class TreeInspector {
    * callers that check many trees or check often, such as the scheduler. These checks run one at a time
    * across all callers, and yield to the event loop first. Real migrations do not wait in this queue.
    */
-  quickCheck(root: NodeProcess, index: DescriptorIndex): Promise<Pick<TreeFacts, 'reason' | 'socketBytes'>> {
+  quickCheck(root: NodeProcess, index: DescriptorIndex): Promise<QuickCheckResult> {
     return this.scanMutex.runExclusive(GLOBAL_MUTEX_KEY, async () => {
       await new Promise((resolve) => setImmediate(resolve));
       const ignoresLock = this.agent.fileServers.hasServedFiles
@@ -173,7 +187,7 @@ export class TreeInspector {
         facts.reason ??
         this.whyTiedToParent(root) ??
         (this.migratesAutomatically(root) ? await this.whyInteractive(facts) : undefined);
-      return { reason, socketBytes: facts.socketBytes };
+      return { reason, unsafePoint: this.whyUnsafe(root, facts), socketBytes: facts.socketBytes };
     });
   }
 
@@ -422,6 +436,7 @@ export class TreeInspector {
       terminals: facts.terminals,
       highestDescriptor: facts.highestDescriptor,
       sockets: [...facts.sockets],
+      openDirectories: directoryFingerprints(facts.directories),
       ...(await this.targetRequirements(root, facts)),
       cpuMs: root.stat.cpuTicks * TICK_MS + (guest?.cpuMsBefore ?? 0),
       startTimeMs:

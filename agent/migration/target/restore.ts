@@ -199,6 +199,7 @@ function buildGuestRecord(
     home: homeNode(pid) ?? 0,
     ppid: description.ppid,
     isPaused: true,
+    openDirectories: description.openDirectories,
     cpuFeatures: description.cpuFeatures,
     codeAddresses: description.code,
     cpuMsBefore: description.cpuMs,

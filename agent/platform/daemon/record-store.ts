@@ -274,6 +274,8 @@ export interface GuestRecord {
    */
   readonly cpuFeatures?: readonly string[];
   readonly codeAddresses?: readonly number[];
+  /** The fingerprints of the directories that the guest had open at arrival. */
+  readonly openDirectories?: readonly string[];
   /** The limits of the tree's cgroups at home. */
   readonly limits?: Partial<CgroupLimits__Output>;
   readonly cpuMsBefore: number;

@@ -26,6 +26,7 @@ export async function executeMigrationDecision(
     target: String(target),
     reason: 'balancing',
     automatic: true,
+    force: false,
     limitRunnable,
     mode: '',
     awaitMemory: false,

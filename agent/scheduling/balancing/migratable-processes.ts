@@ -7,7 +7,7 @@
 import { homeNode } from '../../../proto';
 import { hasCapability } from '../../../proto/capabilities';
 import { intersectNodeSets, mayRunOn, type NodeSets } from '../../../proto/node-sets';
-import { formatRefusal } from '../../../proto/errors';
+import { formatRefusal, isAwaitingSafePoint } from '../../../proto/errors';
 import { estimateMigrationCostMs } from '../../../scheduler/load/migration-cost';
 import { isFileBound } from '../../../scheduler/load/file-waits';
 import { distributesChildren } from '../../../scheduler/load/program-lifetimes';
@@ -42,7 +42,8 @@ type Dependencies = Pick<
 >;
 
 const BLOCKER_TTL_MS = 5000; // Blockers are cached this long. The migration itself checks again.
-const TRAFFIC_RECHECK_MS = 1000; // A network traffic rate needs a second measurement, taken after this delay.
+// The delay before the second measurement of a network traffic rate, and between the checks for a safe point.
+const RECHECK_MS = 1000;
 const NOT_INSPECTED_YET = 'it became busy too recently to be inspected';
 const BUSY_CPUS = 0.05; // Below this load, a tree is inspected only if it needs to leave this node.
 // Every local process is the root of a tree, so a sample visits a process once for each of its ancestors that
@@ -283,12 +284,13 @@ export class MigratableProcesses {
       });
     storeBlocker(text, Infinity); // prevents a concurrent second check
     this.treeInspector.quickCheck(root, index()).then(
-      ({ reason, socketBytes }) => {
+      ({ reason: obstacle, unsafePoint, socketBytes }) => {
+        const reason = obstacle ?? unsafePoint;
         const traffic = { atMs: nowMs, bytes: socketBytes };
         const trafficReason = root.kind === 'local' ? trafficBlocker(cached?.traffic, traffic) : undefined;
-        const isInspected = trafficReason !== NOT_INSPECTED_YET;
+        const isSettled = trafficReason !== NOT_INSPECTED_YET && !isAwaitingSafePoint(reason);
         const text = (reason && formatRefusal(reason)) ?? trafficReason ?? this.fileLockBlocker(root);
-        storeBlocker(text, nowMs + (isInspected ? BLOCKER_TTL_MS : TRAFFIC_RECHECK_MS), traffic);
+        storeBlocker(text, nowMs + (isSettled ? BLOCKER_TTL_MS : RECHECK_MS), traffic);
       },
       () => storeBlocker('it could not be inspected', nowMs + BLOCKER_TTL_MS),
     );

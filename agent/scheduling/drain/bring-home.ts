@@ -11,7 +11,8 @@ type Dependencies = Pick<RootAgentContext, 'guests' | 'peers' | 'remoteTrees' | 
 
 const CONCURRENCY = 4;
 const MAX_ATTEMPTS = 3;
-// How long to retry while a tree is busy with another migration, or with post-copy from its last migration.
+// How long to retry while a tree is busy with another migration or with post-copy from its last migration, or is
+// not at a safe point.
 const BUSY_TIMEOUT_MS = 60_000;
 const RETRY_DELAY_MS = 500;
 const MAX_ROUNDS = 60;

@@ -5,12 +5,13 @@ import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { homeNode, homeOf, type DrainEvent, type TaskStart__Output } from '../../../proto';
 import { intersectNodeSets, mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
-import { formatRefusal } from '../../../proto/errors';
+import { formatRefusal, isAwaitingSafePoint } from '../../../proto/errors';
 import { DEFAULT_POLICY } from '../../../scheduler/config/config';
 import {
   startDrainMigrations,
   finishDrainMigration,
   maxConcurrentMigrations,
+  postponeDrainMigration,
   INITIAL_DRAIN_STATE,
   stopped,
   activeMigrationCount,
@@ -40,6 +41,8 @@ type Dependencies = Pick<
 // arrived since the last round.
 const MAX_ROUNDS = 20;
 const POLL_INTERVAL_MS = 250; // for awaiting the end of incoming migrations and of post-copy
+// How long, from its start, a drain waits for trees to reach a safe point.
+const SAFE_POINT_TIMEOUT_MS = 30_000;
 
 type ReportEvent = (event: DrainEvent) => void;
 
@@ -57,6 +60,7 @@ export interface DrainDeps {
 export class Drain {
   private state: DrainState = INITIAL_DRAIN_STATE;
   private treeCount = 0;
+  private readonly safePointDeadlineMs = performance.now() + SAFE_POINT_TIMEOUT_MS;
 
   /**
    * @param scope the trees that must leave. `guests` selects only other nodes' trees. `movable` adds
@@ -150,7 +154,11 @@ export class Drain {
     const reason = `draining ${agent.peers.self.name}`;
     const rejection = await migrations.migrateAsSystem(pid, String(migration.node), reason);
     const refusal = rejection && formatRefusal(rejection);
-    this.state = finishDrainMigration(this.state, migration, refusal, performance.now(), DEFAULT_POLICY);
+    const nowMs = performance.now();
+    this.state =
+      refusal !== undefined && isAwaitingSafePoint(rejection)
+        ? postponeDrainMigration(this.state, migration, refusal, nowMs < this.safePointDeadlineMs)
+        : finishDrainMigration(this.state, migration, refusal, nowMs, DEFAULT_POLICY);
     if (refusal === undefined) this.report({ pid, comm: name, target: agent.peers.name(migration.node) });
   }
 

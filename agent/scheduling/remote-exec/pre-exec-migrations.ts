@@ -92,7 +92,9 @@ export class PreExecMigrations {
   }
 
   private async migrate(record: WaitingRecord, node: string, nodeOptions: NodeLocalResources): Promise<void> {
-    const refusal = await this.migrations.migrateAs(record.actor, record.pid, node, 'krgrun', nodeOptions);
+    // The program has not started yet, so it cannot be in the middle of anything.
+    const options = { ...nodeOptions, force: true };
+    const refusal = await this.migrations.migrateAs(record.actor, record.pid, node, 'krgrun', options);
     await this.lockAndNotify(record, refusal);
   }
 

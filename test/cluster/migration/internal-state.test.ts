@@ -30,8 +30,8 @@ async function start(argv: readonly string[]): Promise<{ running: TestProcess; p
 
 // Migrates the process to n2, n3 and back to n1, and then sends the signal that makes the fixture print its
 // result.
-async function roundTrip(pid: number, signal = 'TERM'): Promise<void> {
-  const script = `for node in n2 n3 n1; do migrate ${pid} $node || exit; done; krgps --no-headers -o node,nmigs -p ${pid}; kill -${signal} ${pid}`;
+async function roundTrip(pid: number, signal = 'TERM', options = ''): Promise<void> {
+  const script = `for node in n2 n3 n1; do migrate ${options} ${pid} $node || exit; done; krgps --no-headers -o node,nmigs -p ${pid}; kill -${signal} ${pid}`;
   expect(await lab.exec('n1', ['bash', '-c', script])).toMatchObject({
     stdout: expect.stringMatching(/^\s*n1 +3\n$/) as string,
     stderr: '',
@@ -53,7 +53,7 @@ test.each([
   ['zombies, sessions, process groups, pidfd and vfork', 'family', []],
 ])('preserves %s', async (_name, fixture, args) => {
   const { running, pid } = await start([compileFixture(fixture, scratch.path), ...args]);
-  await roundTrip(pid);
+  await roundTrip(pid, 'TERM', fixture === 'files' ? '--force' : ''); // an open directory is no safe point
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 

@@ -7,6 +7,7 @@ import {
   startDrainMigrations,
   finishDrainMigration,
   maxConcurrentMigrations,
+  postponeDrainMigration,
   INITIAL_DRAIN_STATE,
   stopped,
   activeMigrationCount,
@@ -234,4 +235,18 @@ test('respects the node sets of a tree, even when they exclude the home node', (
     [8, 3],
   ]);
   expect(next.state.stuck.get(9)).toBe('no other node is accepting processes');
+});
+
+test('retries a tree that is not at a safe point after the others, and reports it when time runs out', () => {
+  const nodes = view(fresh(2));
+  const first = startMigrations(withTrees(INITIAL_DRAIN_STATE, [resident(1), resident(2)]), nodes, 1);
+  const migration = first.migrations[0] as DrainMigration;
+  const postponed = postponeDrainMigration(first.state, migration, 'walking', true);
+  expect(destinations(startMigrations(postponed, nodes))).toEqual([
+    [2, 2],
+    [1, 2],
+  ]);
+  expect(finishDrainMigration(postponed, migration, undefined, NOW, DEFAULT_POLICY).stuck.size).toBe(0);
+  const late = postponeDrainMigration(first.state, migration, 'walking', false);
+  expect([pids(late.waiting), late.stuck]).toEqual([[2], new Map([[1, 'walking']])]);
 });

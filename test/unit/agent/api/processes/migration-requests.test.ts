@@ -59,6 +59,7 @@ async function migrate(
     nodeFiles: false,
     nodeNetwork: false,
     ioBound: false,
+    force: false,
     limitRunnable: 0,
     mode: '',
     awaitMemory: false,
