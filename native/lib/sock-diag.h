@@ -20,6 +20,12 @@ int open_sock_diag(void);
 bool dump_sockets(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context);
 
 /*
+ * Finds the one socket that `request` identifies, and copies the start of the kernel's description to
+ * `found`. Returns false if no such socket exists.
+ */
+bool look_up_socket(int diag_fd, const void *request, size_t size, void *found, size_t found_size);
+
+/*
  * Returns the value of the netlink attribute `type` and stores its length, or returns NULL if the attribute
  * is missing. `size` is the size of the fixed message that precedes the attributes.
  */

@@ -45,6 +45,13 @@ static const int RESET_GRACE_MS = 1000;
 static const int ACK_DELAY_MS = 5;
 static long long ack_delayed_since_ms;
 
+static void (*output_hook)(void);
+static bool has_new_output; /* a local socket has connected, sent data or closed since the hook last ran */
+
+void set_output_hook(void (*hook)(void)) {
+    output_hook = hook;
+}
+
 void init_flows(int epoll_fd, uint32_t first_id) {
     loop_epoll_fd = epoll_fd;
     parity = last_id = first_id;
@@ -113,7 +120,7 @@ struct flow *initiate_flow(const struct endpoints *endpoints) {
         if (last_id == 0) last_id = 2; /* ID 0 means "no flow" */
         if (flow_table[last_id % MAX_FLOWS] != NULL) continue;
         struct flow *flow = make_flow(last_id, endpoints);
-        flow->is_initiator = true;
+        flow->is_initiator = has_new_output = true;
         schedule_flow(flow);
         return flow;
     }
@@ -275,6 +282,7 @@ static bool has_error(const struct flow *flow) {
 
 static void handle_flow_event(struct event_handler *self, uint32_t events) {
     struct flow *flow = (struct flow *)self;
+    if (events != EPOLLOUT) has_new_output = true;
     if ((events & EPOLLERR) != 0 && has_error(flow)) flow->channel.failed = true;
     /* After a hangup, EOF follows the data, so one read is not enough. */
     flow->channel.read_drains = (events & (EPOLLRDHUP | EPOLLHUP)) == 0;
@@ -491,6 +499,8 @@ static void finish_resets(void) {
 
 void send_scheduled_flows(void) {
     finish_resets();
+    if (has_new_output && output_hook != NULL) output_hook();
+    has_new_output = false;
     while (send_queue_head != NULL && link_has_capacity(&peer)) {
         struct flow *flow = send_queue_head;
         send_queue_head = flow->next_queued;

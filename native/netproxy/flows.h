@@ -64,6 +64,9 @@ extern struct link peer;
  */
 void init_flows(int epoll_fd, uint32_t first_id);
 
+/* Registers a function that runs before new requests or data of the local sockets are sent on the link. */
+void set_output_hook(void (*hook)(void));
+
 /* Creates a flow and schedules the open request to the other endpoint. Returns NULL if no flow ID is free. */
 struct flow *initiate_flow(const struct endpoints *endpoints);
 /*

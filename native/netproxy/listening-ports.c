@@ -5,62 +5,93 @@
 #include "netproxy/listening-ports.h"
 
 #include "lib/sock-diag.h"
+#include "lib/socket-counts.h"
 #include "netproxy/sockets.h"
 
-#include <fcntl.h>
-#include <netinet/in.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
+#include <netinet/tcp.h>
 
-enum { FAMILIES = 2, LOOPBACK = 1 /* interface index of `lo` in every network namespace */ };
+enum { LOOPBACK = 1 /* interface index of `lo` in every network namespace */ };
 
 static int diag_fd;
-/* /proc/net/sockstat and sockstat6, which count the sockets that have a port. */
-static int sockstat_fds[FAMILIES];
+static struct socket_counters counters;
+
+/* The sockets of the last listing. Only the first MAX_LOOKUPS have a request that finds the socket again. */
+static struct listing {
+    struct inet_diag_req_v2 requests[MAX_LOOKUPS];
+    size_t count;
+    struct socket_counts sockets; /* includes the placeholders */
+} listing;
 
 bool init_listening_ports(void) {
-    sockstat_fds[0] = open("/proc/self/net/sockstat", O_RDONLY | O_CLOEXEC);
-    sockstat_fds[1] = open("/proc/self/net/sockstat6", O_RDONLY | O_CLOEXEC);
+    counters = open_socket_counters();
     diag_fd = open_sock_diag();
     return diag_fd >= 0;
 }
 
-/* Returns the number that follows `name` (such as "TCP: inuse ") in `text`, or -1. */
-static long number_after(const char *text, const char *name) {
-    const char *at = strstr(text, name);
-    return at == NULL ? -1 : strtol(at + strlen(name), NULL, 10);
-}
-
 bool have_ports_changed(void) {
-    static const char *const NAMES[FAMILIES][2] = {{"TCP: inuse ", "UDP: inuse "},
-                                                   {"TCP6: inuse ", "UDP6: inuse "}};
-    static long previous[FAMILIES][2];
-    bool changed = false;
-    for (int family = 0; family < FAMILIES; family++) {
-        char text[1024];
-        ssize_t size = pread(sockstat_fds[family], text, sizeof text - 1, 0);
-        if (size <= 0) return true;
-        text[size] = '\0';
-        for (int protocol = 0; protocol < 2; protocol++) {
-            long now = number_after(text, NAMES[family][protocol]);
-            changed |= now != previous[family][protocol];
-            previous[family][protocol] = now;
-        }
-    }
+    static struct socket_counts previous;
+    struct socket_counts now;
+    if (!count_sockets(&counters, &now)) return true;
+    bool changed = now.tcp != previous.tcp || now.udp != previous.udp;
+    previous = now;
     return changed;
 }
 
 /*
- * Recognizes the UDP port reservations of remote/port-reservations.c, which are bound to the loopback device
- * and must not be listed as a guest's ports. Real traffic arrives through the TUN device instead.
+ * Adds a socket to `listing`. Returns true for the UDP port reservations of remote/port-reservations.c, which
+ * are bound to the loopback device and must not be listed as a guest's ports. Real traffic arrives through
+ * the TUN device instead.
  */
-static bool is_port_placeholder(const struct inet_diag_msg *socket) {
-    return socket->id.idiag_if == LOOPBACK;
+static bool record_socket(const struct inet_diag_msg *socket) {
+    bool is_tcp = socket->idiag_state == TCP_LISTEN;
+    struct inet_diag_req_v2 request = {.sdiag_family = socket->idiag_family,
+                                       .sdiag_protocol = is_tcp ? IPPROTO_TCP : IPPROTO_UDP,
+                                       .id = socket->id};
+    (*(is_tcp ? &listing.sockets.tcp : &listing.sockets.udp))++;
+    if (socket->id.idiag_if == LOOPBACK) return true;
+    if (!is_tcp) { /* the kernel's UDP lookup takes the addresses of an incoming datagram */
+        request.id.idiag_sport = socket->id.idiag_dport;
+        request.id.idiag_dport = socket->id.idiag_sport;
+        memcpy(request.id.idiag_src, socket->id.idiag_dst, sizeof request.id.idiag_src);
+        memcpy(request.id.idiag_dst, socket->id.idiag_src, sizeof request.id.idiag_dst);
+    }
+    if (listing.count < MAX_LOOKUPS) listing.requests[listing.count] = request;
+    listing.count++;
+    return false;
 }
 
 size_t list_listening_ports(struct port *ports, size_t max) {
-    size_t count = list_ports(diag_fd, IPPROTO_TCP, is_port_placeholder, ports, max);
-    return count + list_ports(diag_fd, IPPROTO_UDP, is_port_placeholder, ports + count, max - count);
+    listing = (struct listing){0};
+    size_t count = list_ports(diag_fd, IPPROTO_TCP, record_socket, ports, max);
+    return count + list_ports(diag_fd, IPPROTO_UDP, record_socket, ports + count, max - count);
+}
+
+/* Returns true only if the connection has a socket that the kernel's counters include. */
+static bool is_counted_connection(const struct endpoints *endpoints) {
+    enum { COUNTED_STATES = 1 << TCP_ESTABLISHED | 1 << TCP_SYN_SENT | 1 << TCP_CLOSE_WAIT };
+    struct inet_diag_msg found;
+    struct inet_diag_req_v2 request = {.sdiag_family = (uint8_t)family_of(&endpoints->local),
+                                       .sdiag_protocol = IPPROTO_TCP,
+                                       .id = {.idiag_sport = endpoints->local.port,
+                                              .idiag_dport = endpoints->remote.port,
+                                              .idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}}};
+    memcpy(request.id.idiag_src, endpoints->local.bytes, sizeof request.id.idiag_src);
+    memcpy(request.id.idiag_dst, endpoints->remote.bytes, sizeof request.id.idiag_dst);
+    return look_up_socket(diag_fd, &request, sizeof request, &found, sizeof found) &&
+           (1 << found.idiag_state & COUNTED_STATES) != 0;
+}
+
+bool is_listing_current(const struct endpoints *connections, size_t count) {
+    struct socket_counts now;
+    struct inet_diag_msg found;
+    if (listing.count + count > MAX_LOOKUPS || !count_sockets(&counters, &now) ||
+        now.udp != listing.sockets.udp)
+        return false;
+    for (size_t i = 0; i < count && now.tcp > listing.sockets.tcp; i++)
+        now.tcp -= is_counted_connection(&connections[i]);
+    if (now.tcp != listing.sockets.tcp) return false;
+    for (size_t i = 0; i < listing.count; i++)
+        if (!look_up_socket(diag_fd, &listing.requests[i], sizeof *listing.requests, &found, sizeof found))
+            return false;
+    return true;
 }

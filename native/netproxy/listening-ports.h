@@ -18,3 +18,13 @@ bool have_ports_changed(void);
 
 /* Lists the sandbox's listening TCP ports and bound UDP ports, up to `max`. Returns the count. */
 size_t list_listening_ports(struct port *ports, size_t max);
+
+/* Looking up more sockets than this one by one takes longer than listing the ports. */
+enum { MAX_LOOKUPS = 32 };
+
+/*
+ * Returns true only if list_listening_ports() would return the same ports as in its last call. A listing
+ * scans the kernel's hash tables. This faster check verifies that every listed socket still exists, and that
+ * these sockets and the distinct TCP `connections` account for all sockets that the kernel counts.
+ */
+bool is_listing_current(const struct endpoints *connections, size_t count);

@@ -29,6 +29,7 @@ enum message {
     MESSAGE_RESET,       /* the flow no longer exists */
     /*
      * An array of struct port. remote: all ports of the guests. home: the ports that it has bound for them.
+     * The flow ID is a sequence number, which the home endpoint's reply repeats.
      */
     MESSAGE_PORTS,
     MESSAGE_DATAGRAM,    /* struct endpoints, UDP payload */
@@ -56,6 +57,11 @@ enum message {
      */
     MESSAGE_USED_PORTS,
     MESSAGE_ECHO_ERROR, /* home: i32 errno, then the payload of the failed MESSAGE_ECHO */
+    /*
+     * home: has taken over the ports of an arriving process tree. remote: repeats the flow ID, a sequence
+     * number, to confirm that every later MESSAGE_PORTS reflects the tree's sockets.
+     */
+    MESSAGE_PORTS_ADOPTED,
 };
 
 enum { MESSAGE_HEADER_BYTES = 9, MAX_MESSAGE_BYTES = 1 << 17 };

@@ -225,6 +225,45 @@ for _ in range(3):
   await eventually(request, (reply) => reply === undefined);
 });
 
+withTun.each(['127.0.0.1', '::1'])(
+  'accepts connections at %s as soon as listen returns, and refuses them as soon as close returns',
+  async (address) => {
+    const cycle = `
+import errno, select
+family = socket.AF_INET6 if ':' in sys.argv[1] else socket.AF_INET
+results = set()
+def call(place):
+    with socket.socket(family) as made: return errno.errorcode.get(made.connect_ex(place), 'connected')
+for _ in range(50):
+    with socket.create_server((sys.argv[1], 0), family=family) as server:
+        place = server.getsockname(); result = call(place), len(select.select([server], [], [], 0)[0])
+    results.add((*result, call(place)))
+print(results)`;
+    expect(await runInSandbox(cycle, address)).toBe("{('connected', 1, 'ECONNREFUSED')}\n");
+  },
+);
+
+withTun("changes the home node's ports before a connection can announce the change", async () => {
+  const [server, port] = await serve('127.0.0.1', (socket) => {
+    let previous = 1;
+    socket.on('end', () => socket.end());
+    socket.on('data', (data) => {
+      const listening = execFileSync('ss', ['-ltnH'], { encoding: 'utf8' });
+      socket.write([Number(data), previous].map((at) => listening.includes(`127.0.0.1:${at} `)).join());
+      previous = Number(data);
+    });
+  });
+  // One port replaces another, so the number of sockets never changes.
+  const announce = `
+made = socket.create_connection(('127.0.0.1', int(sys.argv[1]))); server = socket.socket(); results = set()
+for _ in range(20):
+    previous, server = server, socket.create_server(('127.0.0.1', 0)); previous.close()
+    made.send(b'%d' % server.getsockname()[1]); results.add(made.recv(99))
+print(results)`;
+  expect(await runInSandbox(announce, port)).toBe("{b'true,false'}\n");
+  server.close();
+});
+
 withTun('refuses to bind a port that is in use on the home node', async () => {
   const listen = 'socket.create_server((sys.argv[1], int(sys.argv[2]))); print("heard")';
   const attempt = (address: string, port: number): Promise<string> =>

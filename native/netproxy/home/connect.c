@@ -7,6 +7,7 @@
 
 #include "netproxy/home/address-filter.h"
 #include "netproxy/home/broker.h"
+#include "netproxy/home/ports.h"
 #include "netproxy/sockets.h"
 
 #include <errno.h>
@@ -76,5 +77,7 @@ void connect_flow(struct flow *flow, int epoll_fd) {
         finish_connect(flow, error);
         return;
     }
+    /* If the server is a guest too, offer the connection to the server before answering the client. */
+    accept_on_port(flow->endpoints.remote.port);
     await_connection(flow, epoll_fd);
 }

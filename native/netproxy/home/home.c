@@ -79,6 +79,7 @@ static void handle_hello(struct reader *reader) {
     write_u64(bytes, session);
     link_send(&peer, MESSAGE_HELLO, 0, bytes, sizeof bytes, NULL, 0);
     resync_flows();
+    announce_adopted_ports();
     report_status(FRAME_CONNECTED, NULL);
 }
 
@@ -135,7 +136,8 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     case MESSAGE_HELLO: handle_hello(reader); break;
     case MESSAGE_CONNECT: handle_connect(id, reader); break;
     case MESSAGE_OPENED: handle_opened(id, reader); break;
-    case MESSAGE_PORTS: handle_port_list(reader); break;
+    case MESSAGE_PORTS: handle_port_list(id, reader); break;
+    case MESSAGE_PORTS_ADOPTED: confirm_adopted_ports(id); break;
     case MESSAGE_DATAGRAM: send_datagram(reader); break;
     case MESSAGE_SERVICES: request_reply(&services); break;
     case MESSAGE_ECHO: send_echo(reader, epoll_fd); break;

@@ -5,7 +5,6 @@
  */
 #include "netproxy/home/ports.h"
 
-#include "lib/clock.h"
 #include "lib/migrated-socket.h"
 #include "lib/sock-diag.h"
 #include "netproxy/event-loop.h"
@@ -23,11 +22,6 @@
 #include <unistd.h>
 
 enum { MAX_PORTS = 4096, BACKLOG = 1024, MAX_DATAGRAM_BYTES = 65536, DATAGRAM_BATCH_SIZE = 64 };
-/*
- * A socket opened for an outgoing datagram may not be in the remote endpoint's port list yet. A recently used
- * port is therefore kept for this long even if the list omits it.
- */
-static const int NEW_PORT_GRACE_MS = 500;
 
 struct bound_port {
     struct event_handler handler;
@@ -36,12 +30,18 @@ struct bound_port {
     ino_t inode;
     uint32_t tree_pid; /* root PID of the migrating process tree, for which forwarding is paused; else 0 */
     bool is_wanted;
+    bool is_source; /* opened to send a datagram; kept while a guest has a UDP port with the same number */
     struct endpoints last_datagram; /* addresses of the last datagram sent */
-    long long last_used_ms;
+    /*
+     * The sequence number of the unconfirmed MESSAGE_PORTS_ADOPTED for this port; else 0. Until the
+     * confirmation, a port list may be older than the guest's socket, and so does not release the port.
+     */
+    uint32_t adoption;
 };
 
 static struct bound_port *ports[MAX_PORTS];
 static int count, loop_epoll_fd, spare_fd;
+static uint32_t last_adoption;
 
 void init_ports(int epoll_fd) {
     loop_epoll_fd = epoll_fd;
@@ -81,6 +81,13 @@ static void accept_connections(struct event_handler *self, uint32_t events) {
         if (flow == NULL) close(fd);
         else flow->socket = fd;
     }
+}
+
+void accept_on_port(uint16_t number) {
+    for (int i = 0; i < count; i++)
+        if (ports[i]->port.protocol == IPPROTO_TCP && ports[i]->port.address.port == number &&
+            ports[i]->tree_pid == 0)
+            accept_connections(&ports[i]->handler, EPOLLIN);
 }
 
 /* Reports to the remote endpoint that a datagram to `remote` could not be delivered. `error` is an errno. */
@@ -183,8 +190,12 @@ static int open_port(const struct port *port) {
  */
 static bool mark_port_wanted(const struct port *port) {
     bool is_bound = false;
-    for (int i = 0; i < count; i++)
+    for (int i = 0; i < count; i++) {
         if (is_same_port(&ports[i]->port, port)) ports[i]->is_wanted = is_bound = true;
+        if (ports[i]->is_source && port->protocol == IPPROTO_UDP &&
+            ports[i]->port.address.port == port->address.port)
+            ports[i]->is_wanted = true;
+    }
     return is_bound;
 }
 
@@ -203,8 +214,7 @@ static struct bound_port *add_bound_port(const struct port *port, int fd, uint32
     struct stat file_stat = {0};
     if (bound == NULL) kill_self();
     fstat(fd, &file_stat);
-    *bound = (struct bound_port){
-        .port = *port, .fd = fd, .inode = file_stat.st_ino, .tree_pid = tree_pid, .last_used_ms = now_ms()};
+    *bound = (struct bound_port){.port = *port, .fd = fd, .inode = file_stat.st_ino, .tree_pid = tree_pid};
     bound->handler.handle = port->protocol == IPPROTO_TCP ? accept_connections : forward_datagrams;
     if (tree_pid == 0) watch_port(bound, true);
     return ports[count++] = bound;
@@ -224,20 +234,23 @@ static void release_port(int at) {
     ports[at] = ports[--count];
 }
 
-void handle_port_list(struct reader *reader) {
+void handle_port_list(uint32_t sequence, struct reader *reader) {
     static struct port reply_ports[MAX_PORTS];
+    struct port port;
     for (int i = 0; i < count; i++) ports[i]->is_wanted = false;
-    while (bytes_left(reader) >= sizeof(struct port)) {
-        struct port port;
-        read_field(reader, &port, sizeof port);
-        if (!mark_port_wanted(&port) && bind_port(&port) != NULL) mark_port_wanted(&port);
+    for (struct reader list = *reader; bytes_left(&list) >= sizeof port;) {
+        read_field(&list, &port, sizeof port);
+        mark_port_wanted(&port);
     }
-    for (int i = count - 1; i >= 0; i--) {
-        bool is_new = now_ms() - ports[i]->last_used_ms < NEW_PORT_GRACE_MS;
-        if (!ports[i]->is_wanted && !is_new && ports[i]->tree_pid == 0) release_port(i);
+    /* Release first, because a new port may have the number of a closed port with another address. */
+    for (int i = count - 1; i >= 0; i--)
+        if (!ports[i]->is_wanted && ports[i]->adoption == 0 && ports[i]->tree_pid == 0) release_port(i);
+    while (bytes_left(reader) >= sizeof port) {
+        read_field(reader, &port, sizeof port);
+        if (!mark_port_wanted(&port)) bind_port(&port);
     }
     for (int i = 0; i < count; i++) reply_ports[i] = ports[i]->port;
-    link_send(&peer, MESSAGE_PORTS, 0, reply_ports, (size_t)count * sizeof *reply_ports, NULL, 0);
+    link_send(&peer, MESSAGE_PORTS, sequence, reply_ports, (size_t)count * sizeof *reply_ports, NULL, 0);
 }
 
 /*
@@ -317,6 +330,7 @@ bool send_tree_ports(int to, uint32_t tree_pid) {
 }
 
 void finish_port_migration(uint32_t tree_pid, bool is_on_remote) {
+    const uint32_t adoption = last_adoption + 1;
     for (int i = count - 1; i >= 0; i--) {
         struct bound_port *bound = ports[i];
         if (bound->tree_pid == 0 || (tree_pid != 0 && bound->tree_pid != tree_pid)) continue;
@@ -326,10 +340,20 @@ void finish_port_migration(uint32_t tree_pid, bool is_on_remote) {
         }
         if (bound->port.protocol == IPPROTO_UDP) tune_port(bound->fd, bound->port.address.family == 6);
         fcntl(bound->fd, F_SETFL, O_NONBLOCK);
-        bound->last_used_ms = now_ms(); /* the remote endpoint may not have listed the port yet */
+        bound->adoption = last_adoption = adoption;
         bound->tree_pid = 0;
         watch_port(bound, true);
     }
+    if (last_adoption == adoption) announce_adopted_ports();
+}
+
+void announce_adopted_ports(void) {
+    if (last_adoption != 0) link_send(&peer, MESSAGE_PORTS_ADOPTED, last_adoption, NULL, 0, NULL, 0);
+}
+
+void confirm_adopted_ports(uint32_t adoption) {
+    for (int i = 0; i < count; i++)
+        if (ports[i]->adoption <= adoption) ports[i]->adoption = 0;
 }
 
 /*
@@ -346,15 +370,18 @@ static struct bound_port *find_source_port(const struct address *local, const st
     }
     memset(port.address.bytes, 0, sizeof port.address.bytes); /* wildcard address */
     struct bound_port *bound = bind_port(&port);
-    if (bound != NULL || count == MAX_PORTS) return bound;
-    /*
-     * The sandbox is restricted, or the port is taken, for example by a guest on another node. Send from an
-     * ephemeral port instead, and map the replies back to the guest's port.
-     */
-    struct port other = port;
-    other.address.port = 0;
-    int fd = open_port(&other);
-    return fd < 0 ? NULL : add_bound_port(&port, fd, 0);
+    if (bound == NULL && count < MAX_PORTS) {
+        /*
+         * The sandbox is restricted, or the port is taken, for example by a guest on another node. Send from
+         * an ephemeral port instead, and map the replies back to the guest's port.
+         */
+        struct port other = port;
+        other.address.port = 0;
+        int fd = open_port(&other);
+        if (fd >= 0) bound = add_bound_port(&port, fd, 0);
+    }
+    if (bound != NULL) bound->is_source = true;
+    return bound;
 }
 
 void send_datagram(struct reader *reader) {
@@ -364,7 +391,6 @@ void send_datagram(struct reader *reader) {
     bool is_sent = reader->ok && !is_address_blocked(&endpoints.remote);
     struct bound_port *bound = is_sent ? find_source_port(&endpoints.local, &endpoints.remote) : NULL;
     if (bound == NULL) return;
-    bound->last_used_ms = now_ms();
     bound->last_datagram = endpoints;
     struct address destination = endpoints.remote;
     if (bound->port.address.family == 6 && destination.family == 4) {

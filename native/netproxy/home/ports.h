@@ -9,9 +9,18 @@ void init_ports(int epoll_fd);
 
 /*
  * Handles MESSAGE_PORTS, the complete list of the guests' ports. Binds the new ports, releases the unlisted
- * ports unless they are paused or were just used, and replies with the ports that are now held.
+ * ports unless they are paused or were just adopted, and replies with the ports that are now held.
  */
-void handle_port_list(struct reader *reader);
+void handle_port_list(uint32_t sequence, struct reader *reader);
+
+/* Accepts the waiting connections on the guests' TCP port `number`, which is in network byte order. */
+void accept_on_port(uint16_t number);
+
+/* Sends MESSAGE_PORTS_ADOPTED for all ports adopted so far. Call again after the link has reconnected. */
+void announce_adopted_ports(void);
+
+/* Handles the remote endpoint's reply to MESSAGE_PORTS_ADOPTED. */
+void confirm_adopted_ports(uint32_t adoption);
 
 /* Sends the ports that other processes use on the home node. Guests must not be able to bind these ports. */
 void send_used_ports(void);

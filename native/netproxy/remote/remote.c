@@ -17,6 +17,7 @@
 #include "lib/sandbox.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/listening-ports.h"
+#include "netproxy/remote/guest-ports.h"
 #include "netproxy/remote/namespace.h"
 #include "netproxy/remote/peer-socket.h"
 #include "netproxy/remote/port-reservations.h"
@@ -38,18 +39,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-enum {
-    MAX_ADDRESSES = 64,
-    MAX_PORTS = 4096,
-    PACKET_BATCH_SIZE = 64,
-    MAX_DRAINED_PACKETS = 1000,
-    TICK_MS = 20
-};
-/*
- * BIND_RETRY_MS: delay before requesting again the ports that the home endpoint could not bind.
- * PORT_SCAN_INTERVAL_MS: interval between port scans while the socket counts do not change.
- */
-static const int BIND_RETRY_MS = 1000, PORT_SCAN_INTERVAL_MS = 200;
+enum { MAX_ADDRESSES = 64, PACKET_BATCH_SIZE = 64, MAX_DRAINED_PACKETS = 1000, TICK_MS = 20 };
 
 /* Settings from the agent's CONNECT frame. */
 static const NetproxyConnect *config;
@@ -61,9 +51,6 @@ static int epoll_fd;
 static uint64_t session;
 static struct network guest_network, peer_network;
 
-static struct port listening[MAX_PORTS], bound_at_home[MAX_PORTS];
-static size_t listening_count, bound_count;
-static long long ports_sent_ms;
 static bool is_link_unreported; /* the home endpoint sent HELLO, and the agent has not been notified */
 
 static void handle_config_frame(void *unused, const struct frame *frame) {
@@ -83,35 +70,13 @@ static void handle_agent_frame(void *unused, const struct frame *frame) {
 
 /* ---- packets from guests ---- */
 
-static bool is_wildcard(const struct address *address) {
-    static const uint8_t NONE[16];
-    return memcmp(address->bytes, NONE, sizeof NONE) == 0;
-}
-
 static bool is_home_address(const struct address *address) {
     char text[INET6_ADDRSTRLEN];
     if (address->family == 4 && address->bytes[0] == 127) return true;
+    if (address->family == 6 && memcmp(address->bytes, &in6addr_loopback, 16) == 0) return true;
     inet_ntop(family_of(address), address->bytes, text, sizeof text);
     for (size_t i = 0; i < address_count; i++)
         if (strcmp(config->home_addresses[i], text) == 0) return true;
-    return false;
-}
-
-/*
- * Returns true if the datagram is addressed to a guest in this sandbox whose port the home endpoint has
- * bound. Such a datagram is delivered directly, without a round trip to the home node.
- */
-static bool is_for_sandbox(const struct packet *packet) {
-    const struct address *remote = &packet->endpoints.remote;
-    if (!is_home_address(remote)) return false;
-    for (size_t i = 0; i < bound_count; i++) {
-        const struct address *bound = &bound_at_home[i].address;
-        bool family_matches = bound->family == remote->family ||
-                              (bound->family == 6 && is_wildcard(bound) && !bound_at_home[i].ipv6_only);
-        if (bound_at_home[i].protocol == packet->protocol && bound->port == remote->port && family_matches &&
-            (is_wildcard(bound) || memcmp(bound->bytes, remote->bytes, remote->family == 4 ? 4 : 16) == 0))
-            return true;
-    }
     return false;
 }
 
@@ -129,6 +94,17 @@ static void forward_datagram(enum message type, const struct packet *packet) {
         link_send(&peer, type, 0, &packet->endpoints, sizeof packet->endpoints, packet->data, packet->size);
 }
 
+/* Delivers a datagram for a guest in this sandbox directly, and sends any other datagram home. */
+static void handle_guest_datagram(const struct packet *packet, unsigned char *bytes, size_t size) {
+    const struct endpoints *endpoints = &packet->endpoints;
+    report_ports();
+    if (is_home_address(&endpoints->remote) && has_udp_port(&endpoints->remote))
+        return inject_packet(&guest_network, bytes, size);
+    forward_datagram(MESSAGE_DATAGRAM, packet);
+    /* The home endpoint binds the source port for the datagram, but the sender has closed its socket. */
+    if (link_has_capacity(&peer) && !has_udp_port(&endpoints->local)) force_port_report();
+}
+
 static void handle_guest_packet(unsigned char *bytes, size_t size) {
     struct packet packet;
     if (parse_echo(bytes + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES, &packet))
@@ -137,10 +113,8 @@ static void handle_guest_packet(unsigned char *bytes, size_t size) {
     if (packet.protocol == IPPROTO_TCP) {
         if ((packet.flags & (FLAG_SYN | FLAG_ACK)) == FLAG_SYN) handle_syn(&packet);
         else inject_packet(&peer_network, bytes, size);
-    } else if (is_for_sandbox(&packet)) {
-        inject_packet(&guest_network, bytes, size);
     } else {
-        forward_datagram(MESSAGE_DATAGRAM, &packet);
+        handle_guest_datagram(&packet, bytes, size);
     }
 }
 
@@ -152,6 +126,10 @@ static bool read_packet(const struct network *network) {
     if (network == &guest_network) handle_guest_packet(packet, (size_t)size);
     else inject_packet(&guest_network, packet, (size_t)size);
     return true;
+}
+
+static void drain_packets(const struct network *network) {
+    for (int left = MAX_DRAINED_PACKETS; left > 0 && read_packet(network); left--) continue;
 }
 
 /*
@@ -232,12 +210,13 @@ static void handle_accepted(uint32_t id, struct reader *reader) {
     flow->connect_handler.handle = handle_connect_event;
     struct epoll_event event = {.events = EPOLLOUT | EPOLLONESHOT, .data.ptr = &flow->connect_handler};
     epoll_ctl(epoll_fd, EPOLL_CTL_ADD, flow->socket, &event);
-}
-
-static void handle_bound_ports(struct reader *reader) {
-    for (bound_count = 0; bytes_left(reader) >= sizeof *bound_at_home && bound_count < MAX_PORTS;
-         bound_count++)
-        read_field(reader, &bound_at_home[bound_count], sizeof *bound_at_home);
+    /*
+     * Relay the three packets of the handshake now. If the client is a guest too, the next message completes
+     * the client's connect(2), and the connection must be in the accept queue by then.
+     */
+    drain_packets(&peer_network);
+    drain_packets(&guest_network);
+    drain_packets(&peer_network);
 }
 
 static void handle_datagram(enum message type, struct reader *reader) {
@@ -289,7 +268,7 @@ static void handle_hello(struct reader *reader) {
     resync_flows();
     resend_departures();
     acknowledge_log_messages(true);
-    ports_sent_ms = 0;
+    force_port_report();
     is_link_unreported = true;
 }
 
@@ -299,7 +278,11 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     case MESSAGE_HELLO: handle_hello(reader); break;
     case MESSAGE_OPENED: handle_opened(id, reader); break;
     case MESSAGE_ACCEPTED: handle_accepted(id, reader); break;
-    case MESSAGE_PORTS: handle_bound_ports(reader); break;
+    case MESSAGE_PORTS: handle_bound_ports(id, reader); break;
+    case MESSAGE_PORTS_ADOPTED:
+        link_send(&peer, MESSAGE_PORTS_ADOPTED, id, NULL, 0, NULL, 0);
+        force_port_report();
+        break;
     case MESSAGE_DATAGRAM:
     case MESSAGE_ECHO: handle_datagram(type, reader); break;
     case MESSAGE_SERVICES: handle_service_list(reader); break;
@@ -352,34 +335,9 @@ static void dial(void) {
         epoll_ctl(epoll_fd, EPOLL_CTL_ADD, dialer.wanted.fd, &event);
 }
 
-/*
- * Sends the guests' ports to the home endpoint when the list changes. Polling is necessary because nothing
- * signals that a program has started to listen.
- */
-static void poll_listening_ports(void) {
-    static struct port found[MAX_PORTS];
-    static long long listed_ms;
-    bool is_recent =
-        ports_sent_ms != 0 && bound_count == listening_count && now_ms() - listed_ms < PORT_SCAN_INTERVAL_MS;
-    if (ports_sent_ms != 0 && now_ms() - listed_ms < TICK_MS / 2)
-        return; /* limits the scan rate: during a migration, the tick runs every millisecond */
-    if (!have_ports_changed() && is_recent) return;
-    listed_ms = now_ms();
-    size_t count = list_listening_ports(found, MAX_PORTS);
-    bool is_unchanged = count == listening_count && memcmp(found, listening, count * sizeof *found) == 0;
-    if (is_unchanged && (bound_count == listening_count || now_ms() - ports_sent_ms < BIND_RETRY_MS) &&
-        ports_sent_ms != 0)
-        return;
-    memcpy(listening, found, count * sizeof *found);
-    listening_count = count;
-    if (!peer.is_established) return;
-    ports_sent_ms = now_ms();
-    link_send(&peer, MESSAGE_PORTS, 0, listening, count * sizeof *listening, NULL, 0);
-}
-
 static int tick(void) {
     dial();
-    poll_listening_ports();
+    poll_guest_ports();
     request_used_ports();
     /*
      * Report the link only after the list of Unix services has arrived, so that a guest that starts now finds
@@ -393,7 +351,7 @@ static int tick(void) {
      * handshake's last packet creates the guest's end of the connection, and a departing guest must have
      * received that packet.
      */
-    for (int left = MAX_DRAINED_PACKETS; left > 0 && read_packet(&peer_network); left--) continue;
+    drain_packets(&peer_network);
     return advance_departures() ? 1 : TICK_MS;
 }
 
@@ -438,6 +396,7 @@ static void init_remote(void) {
     peer.keeps_descriptor = true;
     epoll_fd = create_loop(handle_message, handle_agent_frame);
     init_flows(epoll_fd, 2);
+    set_output_hook(report_ports);
     if (config->sockets != NULL) watch_departure_listener(epoll_fd);
     watch_network(&guest_network);
     watch_network(&peer_network);

@@ -25,6 +25,6 @@ static void start_endpoint(void) {
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (epoll_fd == 0) start_endpoint();
     play_messages(make_reader(data, size), epoll_fd, handle_message);
-    handle_port_list(&(struct reader){.ok = true});
+    handle_port_list(0, &(struct reader){.ok = true});
     return 0;
 }

@@ -6,6 +6,7 @@
  * Replaces: tls_read tls_write tls_flush SSL_has_pending drain_agent_frames report_status
  * Covers: netproxy/link.c netproxy/flows.c netproxy/remote/packets.c netproxy/remote/peer-socket.c
  * Covers: netproxy/remote/remote.c netproxy/remote/services.c netproxy/remote/port-reservations.c
+ * Covers: netproxy/remote/guest-ports.c
  */
 #include "netproxy/remote/remote.c"
 
