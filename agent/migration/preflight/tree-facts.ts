@@ -530,9 +530,11 @@ function withLocalMountId(
   return { pid, fd: { ...fd, mountId } };
 }
 
+// Only the locks of regular files can migrate. FUSE passes no lock on a directory, named pipe or device to the
+// home node, so such a lock would exclude nobody after a migration.
 function withoutLocks(descriptor: ProcessFd, isIgnored: IgnoredLocks | undefined): ProcessFd {
   const { pid, fd } = descriptor;
-  if (isIgnored === undefined || fd.locks.length === 0) return descriptor;
+  if (isIgnored === undefined || fd.locks.length === 0 || !isRegular(fd)) return descriptor;
   return { pid, fd: { ...fd, locks: fd.locks.filter((kind) => !isIgnored(kind, fd.link)) } };
 }
 

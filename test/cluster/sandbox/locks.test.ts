@@ -3,6 +3,7 @@
 // program holds, even briefly during a migration.
 import { compareWithMigration } from '../../helpers/compare';
 import type { Lab } from '../../helpers/lab';
+import type { CommandResult } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
 
 let lab: Lab;
@@ -11,6 +12,13 @@ beforeAll(async () => {
   lab = await sharedLab();
 });
 afterAll(() => lab.stop());
+
+/** Runs a Bash script on n1 as an ordinary user, in a new directory. */
+function runAsUser(script: string): Promise<CommandResult> {
+  const user = ['setpriv', '--reuid', '1000', '--regid', '1000', '--clear-groups'];
+  const argv = [...user, 'bash', '-c', `cd $(mktemp -d); export HOME=$PWD; ${script}`];
+  return lab.exec('n1', argv, { cwd: '/', timeoutMs: 100_000 });
+}
 
 // Python code shared by HOLDER and INTRUDER. Opens three files: one for flock, one for an OFD lock and one
 // for a POSIX lock.
@@ -143,4 +151,19 @@ print(sqlite3.connect("data").execute("select count(*) from t where a = ?", ("mo
   expect(stdout + stderr).toBe(
     `${'other database is locked\n'.repeat(2)}guest\nmover\nhome\n('guest', 1) ('home', 1) ('mover', 1)\n0\n`,
   );
+});
+
+// FUSE passes no locks on directories or named pipes to the home node.
+test.each(['mkdir', 'mkfifo'])('never drops the lock on a %s object in a migration', async (create) => {
+  const script = `${create} object
+wait_for_end='echo $$ >pid; until [ -e end ]; do sleep 0.05; done'
+try() { until [ -s pid ]; do sleep 0.02; done; migrate $(cat pid) n2 2>&1 | grep -o holds-file-lock
+  python3 -c 'import fcntl, os; fcntl.flock(os.open("object", os.O_NONBLOCK), fcntl.LOCK_EX | fcntl.LOCK_NB)' 2>&1 | grep -o ^Blocking
+  echo >end; wait; rm pid end; }
+krgrun --home python3 -c 'import fcntl, os, sys; fd = os.open("object", os.O_NONBLOCK); fcntl.flock(fd, fcntl.LOCK_EX)
+os.set_inheritable(fd, True); os.execlp("sh", "sh", "-c", sys.argv[1])' "$wait_for_end" & try
+${create === 'mkdir' ? 'krgrun --home flock object sh -c "$wait_for_end" & try' : ''}`;
+  const { stdout } = await runAsUser(script);
+  // The parent of `flock DIRECTORY COMMAND` keeps the lock at home, so the command can migrate.
+  expect(stdout).toBe(`holds-file-lock\nBlocking\n${create === 'mkdir' ? 'Blocking\n' : ''}`);
 });
