@@ -1,6 +1,7 @@
 // Broadcasts a DHCPDISCOVER as a PXE client would, to find the DHCP and PXE servers on a network.
-// The probe runs before netboot starts, and repeatedly while krg assigns addresses. See RFC 2131 for DHCP and RFC 4578 for the PXE
-// options.
+// The probe runs before netboot starts, and repeatedly while krg assigns addresses. See RFC 2131 for DHCP and
+// RFC 4578 for the PXE options. Any host can send to the probe, which runs on the agent's main thread, so the
+// size and the number of the datagrams are limited.
 import { randomInt } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
@@ -12,6 +13,10 @@ const BROADCAST_ADDRESS = '255.255.255.255';
 const OPTIONS_OFFSET = 240;
 const MAGIC = 0x63825363;
 const FILE_OFFSET = 108;
+const MAX_MESSAGE_BYTES = 1500; // the Ethernet MTU; the probe's request permits only 576 bytes
+// Far above the DHCP traffic of a few hundred machines that boot during one probe.
+const MAX_DATAGRAMS = 5000;
+const MAX_OFFERS = 32;
 const OPTION = {
   type: 53,
   server: 54,
@@ -45,10 +50,13 @@ export async function probeDhcp({ address, mac }: BootInterface): Promise<DhcpOf
   // Two sockets are needed. A socket bound to a unicast address receives no broadcasts, but the sender must
   // be bound to that address to select the outgoing interface.
   const [receiver, sender] = [newSocket(), newSocket()];
+  let received = 0;
   try {
     receiver.on('message', (message, { address: from }) => {
+      received += 1;
+      if (received === MAX_DATAGRAMS) receiver.close();
       const offer = readOffer(message, from, (id) => id - transactionId in FIRMWARES);
-      if (offer !== undefined && offer.server !== address)
+      if (offer !== undefined && offer.server !== address && offers.size < MAX_OFFERS)
         offers.set(`${offer.server} ${offer.offersBootFile}`, offer);
     });
     await Promise.all([bind(receiver), bind(sender, address)]);
@@ -62,7 +70,8 @@ export async function probeDhcp({ address, mac }: BootInterface): Promise<DhcpOf
     if (offers.size > 0) await pause(LINGER_MS); // wait for slower servers
     return [...offers.values()];
   } finally {
-    for (const socket of [receiver, sender]) socket.close();
+    if (received < MAX_DATAGRAMS) receiver.close();
+    sender.close();
   }
 }
 
@@ -112,14 +121,9 @@ export function readOffer(
   from: string,
   isOurTransaction: (transactionId: number) => boolean,
 ): DhcpOffer | undefined {
-  if (message.length < OPTIONS_OFFSET || message.readUInt32BE(OPTIONS_OFFSET - 4) !== MAGIC) return undefined;
+  if (!isReply(message) || !isOurTransaction(message.readUInt32BE(4))) return undefined;
   const options = readOptions(message.subarray(OPTIONS_OFFSET));
-  if (
-    message[0] !== 2 ||
-    !isOurTransaction(message.readUInt32BE(4)) ||
-    options.get(OPTION.type)?.[0] !== OFFER
-  )
-    return undefined;
+  if (options.get(OPTION.type)?.[0] !== OFFER) return undefined;
   const server = options.get(OPTION.server);
   const isPxe = options.get(OPTION.vendor)?.toString('latin1').startsWith('PXEClient') === true;
   const hasFile = message[FILE_OFFSET] !== 0 || options.has(OPTION.file);
@@ -130,10 +134,16 @@ export function readOffer(
   };
 }
 
+function isReply(message: Buffer): boolean {
+  if (message.length < OPTIONS_OFFSET || message.length > MAX_MESSAGE_BYTES) return false;
+  return message[0] === 2 && message.readUInt32BE(OPTIONS_OFFSET - 4) === MAGIC; // 2: BOOTREPLY
+}
+
 function readOptions(bytes: Buffer): Map<number, Buffer> {
   const options = new Map<number, Buffer>();
   for (let at = 0; at + 1 < bytes.length && bytes[at] !== 255;) {
-    const [option = 0, size = 0] = bytes.subarray(at, at + 2);
+    const option = bytes.readUInt8(at);
+    const size = bytes.readUInt8(at + 1);
     if (option !== 0) options.set(option, bytes.subarray(at + 2, at + 2 + size));
     at += option === 0 ? 1 : 2 + size;
   }

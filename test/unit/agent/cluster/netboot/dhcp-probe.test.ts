@@ -42,3 +42,9 @@ test('ignores requests and foreign transactions, and survives malformed packets'
   for (let iteration = 0; iteration < 1000; iteration++)
     readOffer(Buffer.concat([fullMessage.subarray(0, 240), randomBytes(60)]), '', isOurTransaction);
 });
+
+test('ignores an offer that is larger than an Ethernet frame', () => {
+  const padded = (bytes: number): Buffer => offer({ options: new Array<number>(bytes).fill(0) });
+  expect(readOffer(padded(1000), '', isOurTransaction)).toBeDefined();
+  expect(readOffer(padded(60_000), '', isOurTransaction)).toBeUndefined();
+});
