@@ -31,6 +31,12 @@ static const long long LINGER_TIMEOUT_MS = 600000;
  */
 static const int SEND_BUFFER_BYTES = 1 << 20;
 
+/*
+ * Limits the time spent on the target's messages before the broker's orders are read again. Otherwise a
+ * target that never stops sending could block the broker, which then could not end this process.
+ */
+enum { RECEIVE_SLICE_MS = 10 };
+
 enum { POLL_ORDERS, POLL_AGENT, POLL_LINK, POLL_DIAL, POLLS };
 
 struct serve {
@@ -43,6 +49,7 @@ struct serve {
     struct images images;
     struct source source;
     bool welcome, opened, complete;
+    bool may_have_input; /* OpenSSL may have buffered messages, which poll(2) does not report */
     uint8_t outcome;
     long long deadline_ms;
 };
@@ -201,7 +208,8 @@ static void wait_for_events(struct serve *serve, struct pollfd *pollfds) {
     if (has_work(serve)) events |= POLLOUT;
     pollfds[POLL_LINK] = (struct pollfd){.fd = serve->link.fd, .events = events};
     pollfds[POLL_DIAL] = is_dialing(serve) ? serve->dialer.wanted : (struct pollfd){.fd = -1};
-    poll(pollfds, POLLS, is_dialing(serve) ? dialer_timeout_ms(&serve->dialer) : 500);
+    int timeout_ms = is_dialing(serve) ? dialer_timeout_ms(&serve->dialer) : 500;
+    poll(pollfds, POLLS, serve->may_have_input ? 0 : timeout_ms);
 }
 
 static void handle_events(struct serve *serve, const struct pollfd *pollfds) {
@@ -211,8 +219,9 @@ static void handle_events(struct serve *serve, const struct pollfd *pollfds) {
     if (pollfds[POLL_ORDERS].revents != 0) follow_orders(serve);
     if (serve->deadline_ms != 0 && now > serve->deadline_ms) exit(0);
     if (is_dialing(serve)) dial(serve);
-    while ((received = is_linked(&serve->link) ? link_receive(&serve->link, &HANDLERS, serve) : 0) > 0)
-        continue;
+    do received = is_linked(&serve->link) ? link_receive(&serve->link, &HANDLERS, serve) : 0;
+    while (received > 0 && now_ms() - now < RECEIVE_SLICE_MS);
+    serve->may_have_input = received > 0;
     if (received < 0 || !link_tick(&serve->link, now)) handle_link_lost(serve);
     fill_and_send(serve);
     agent_flush(&serve->agent);

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { linkSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
+import { createServer, type AddressInfo, type Server } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
@@ -56,16 +56,12 @@ const times = <Item>(length: number, make: (index: number) => Item): Item[] =>
   Array.from({ length }, (_, index) => make(index));
 
 describe('the sender', () => {
-  /** Plays a target that sends `messages` and then COMPLETE. Returns whether the sender accepted them all. */
-  async function accepts(messages: readonly Buffer[]): Promise<boolean> {
+  /** Starts a sender, and plays its target with `play`. Returns the target's port, which the caller closes. */
+  async function connectSender(play: (socket: TLSSocket) => void): Promise<Server> {
     const token = randomBytes(32);
     const target = createTlsServer(
       { minVersion: 'TLSv1.3', pskCallback: () => token, ciphers: 'TLS_AES_128_GCM_SHA256' },
-      (socket) =>
-        socket
-          .on('error', () => undefined)
-          .resume()
-          .write(Buffer.concat([message(MESSAGE.welcome), ...messages, message(MESSAGE.complete)])),
+      (socket) => play(socket.on('error', () => undefined).resume()),
     );
     const port = createServer((socket) =>
       socket.once(
@@ -77,6 +73,14 @@ describe('the sender', () => {
     await startPages('serve');
     const address = { host: '127.0.0.1', port: (port.address() as AddressInfo).port };
     pages.send(FRAME.connect, encodeControl('PagesConnect', { transport: { token, address } }));
+    return port;
+  }
+
+  /** Plays a target that sends `messages` and then COMPLETE. Returns whether the sender accepted them all. */
+  async function accepts(messages: readonly Buffer[]): Promise<boolean> {
+    const port = await connectSender((socket) =>
+      socket.write(Buffer.concat([message(MESSAGE.welcome), ...messages, message(MESSAGE.complete)])),
+    );
     const hasRejected = (): boolean => pages.connectionError === 'invalid message from the peer';
     await pages.until(() => pages.completion !== undefined || hasRejected(), TIMEOUT_MS, 'no verdict');
     port.close();
@@ -105,6 +109,21 @@ describe('the sender', () => {
     ],
   ])('disconnects a target that sends %s', async (_attack, messages) => {
     expect(await accepts(messages())).toBe(false);
+  });
+
+  test("follows the agent's orders while the target never stops sending", async () => {
+    // WELCOME discards the ranges, so the flood stays below the limit. Descending ranges are slow to insert.
+    const bounds = times(4096, (index) => BigInt(4096 - index) * 2n * PAGE).flatMap((at) => [at, at + PAGE]);
+    const batch = Buffer.concat([message(MESSAGE.welcome), request(1, bounds)]);
+    const flood = Buffer.concat(times(256, () => batch));
+    const port = await connectSender((socket) => {
+      socket.on('drain', () => socket.write(flood)).write(flood);
+    });
+    await pages.until(() => pages.isConnected, TIMEOUT_MS, 'not connected');
+    pages.send(FRAME.memory, encodeControl('PagesMemory', { processes: [] }));
+    await pages.until(() => pages.isOpened, TIMEOUT_MS, 'the order was not followed');
+    port.close();
+    expect(pages.connectionError).toBeUndefined();
   });
 
   test.each(['welcome', 'complete'] as const)('does not pass a flood of %s on to the agent', async (type) => {
