@@ -74,6 +74,8 @@ interface PeersEvents {
   removed: [node: ClusterNode];
   /** The address of a member, possibly of this node, has changed. */
   moved: [node: ClusterNode];
+  /** The result of `isDialable` has changed. Any member can cause this event often, so listeners must be cheap. */
+  dialable: [];
 }
 
 export class Peers extends EventEmitter<PeersEvents> {
@@ -143,7 +145,7 @@ export class Peers extends EventEmitter<PeersEvents> {
     if (isDialable === this.isDialable(id)) return;
     if (isDialable) this.undialable.delete(id);
     else this.undialable.add(id);
-    this.emit('changed');
+    this.emit('dialable');
   }
 
   private mergeMembers(): readonly ClusterNode[] {

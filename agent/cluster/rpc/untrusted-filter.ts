@@ -187,7 +187,8 @@ function isShort(row: object): boolean {
 /**
  * Filters a SWIM message from an untrusted node or rootless agent. Keeps only the rumors about the sender,
  * and the rumors about this node (`self`), which this node may need to refute. An ack counts only for the
- * sender itself.
+ * sender itself. Only the last rumor about each of the two nodes is kept, and the sender counts as its origin,
+ * so that one message causes at most two status changes and confirms no suspicion in another node's name.
  *
  * A suspected node considers itself degraded and stops receiving work. The sender must not be able to cause
  * that state, so an accusation against this node is rewritten to the status `left`.
@@ -200,8 +201,8 @@ export function filterMembershipMessage(
   const isAccepted = ({ nodeId, incarnation, bootEpoch }: MemberUpdate): boolean =>
     nodeId === from || (nodeId === self.id && bootEpoch <= self.epoch && incarnation <= MAX_INCARNATION);
   const filterUpdates = (updates: readonly MemberUpdate[]): MemberUpdate[] =>
-    updates
-      .filter(isAccepted)
+    [...new Map(updates.filter(isAccepted).map((update) => [update.nodeId, update])).values()]
+      .map((update) => ({ ...update, by: from }))
       // This node also refutes `left`, but without considering itself degraded.
       .map((update) =>
         update.nodeId === from || update.status === 'alive' ? update : { ...update, status: 'left' },

@@ -123,6 +123,7 @@ export class Balancer {
     syncMembers();
     gossip.failureDetector.on('changed', syncMembers);
     peers.on('changed', syncMembers);
+    peers.on('dialable', syncMembers);
     gossip.failureDetector.on('degraded', (degraded) => void this.step({ kind: 'degraded', degraded }));
     this.workload.onExit((pid) => void this.step({ kind: 'ended', pid }));
     // Rootless agents in a cluster of root agents are left out, because the scheduler never picks them.

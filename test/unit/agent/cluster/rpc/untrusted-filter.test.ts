@@ -170,6 +170,15 @@ test('keeps only SWIM rumors about the sender, and plausible rumors that the rec
   expect(isDegraded(state)).toBe(false);
 });
 
+test('keeps one rumor about the sender, in the name of the sender', () => {
+  const rumor = { nodeId: 5, status: 'suspect', bootEpoch: 7, bootId: '' } as const;
+  const updates = [1, 2, 3].map((number) => ({ ...rumor, incarnation: number, by: number }));
+  expect(filterMembershipMessage(5, { id: 1, epoch: 7 }, { kind: 'rumors', updates })).toEqual({
+    kind: 'rumors',
+    updates: [{ ...rumor, incarnation: 3, by: 5 }],
+  });
+});
+
 test('keeps only the load report of the sender', () => {
   const [ownReport, otherReport] = [{ node: 5 }, { node: 1 }] as never[];
   expect(
