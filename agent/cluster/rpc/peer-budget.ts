@@ -11,6 +11,8 @@ export interface BudgetLimits {
   readonly maxWaitingBytes: number;
   /** The total size of incomplete messages, requests that wait for heap, and unread replies, over all calls. */
   readonly maxPartialBytes: number;
+  /** Whether the cost of relay frames is measured. Otherwise it is estimated, which is faster. */
+  readonly measuresFrames?: boolean;
 }
 
 const TRUSTED: BudgetLimits = {
@@ -24,6 +26,7 @@ const RESTRICTED: BudgetLimits = {
   burstMs: 1000,
   maxWaitingBytes: 48 << 20,
   maxPartialBytes: 96 << 20,
+  measuresFrames: true,
 };
 // The cost of receiving any message, most of which is spent in grpc-js before the gate can measure.
 const MESSAGE_OVERHEAD = { ms: 0.05, bytes: 1024 };
@@ -86,14 +89,20 @@ export class PeerBudget {
   }
 
   /** Runs `work` now, and charges its CPU time. Elapsed time would also count other programs on a busy node. */
-  measure<Value>(work: () => Value): Value {
+  measure<Value>(work: () => Value, overheadMs = MESSAGE_OVERHEAD.ms): Value {
     const before = process.cpuUsage();
     try {
       return work();
     } finally {
       const { user, system } = process.cpuUsage(before);
-      this.charge((user + system) / 1000 + MESSAGE_OVERHEAD.ms);
+      this.charge((user + system) / 1000 + overheadMs);
     }
+  }
+
+  /** Runs `work`, which handles relay frames. A restricted peer can choose costly frames, so it pays in full. */
+  handleFrames(work: () => void): void {
+    if (this.limits.measuresFrames === true) this.measure(work, 0);
+    else work();
   }
 
   /** Charges CPU time that was spent on the peer's behalf. */

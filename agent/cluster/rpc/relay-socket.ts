@@ -23,7 +23,7 @@ const MAX_PAUSE_MS = 1000; // short enough for the peer's pings to be answered i
 
 // A peer that keeps sending requests, but reads none of the replies, is disconnected.
 const MAX_UNSENT_REPLIES = 1024;
-// The estimated cost of handling one frame. Measuring would take about as long.
+// The minimum charge for one frame, which is the estimated cost of forwarding the frame.
 const FRAME_COST_MS = 0.005;
 
 export interface RelayPeer extends NamedMember {
@@ -115,7 +115,7 @@ export class RelaySocket extends FramedSocket {
 
   protected override receive(chunk: Buffer): void {
     this.hasReceived = true;
-    super.receive(chunk);
+    this.budget.handleFrames(() => super.receive(chunk));
     this.budget.charge(FRAME_COST_MS); // a chunk may complete no frame
     const delayMs = Math.min(MAX_PAUSE_MS, this.budget.delayMs());
     if (delayMs === 0) return;

@@ -74,6 +74,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   readonly priorities = new Map<number, number>();
   private readonly deputies = new Map<number, NativeLink>();
   private readonly windows = new WeakMap<NativeLink, RelayWindow>();
+  private readonly keptAppendChannels = new WeakMap<NativeLink, Set<number>>();
   private readonly exitStatuses = new Map<number, number>();
   /** Deputies that did not accept a connection in time. Later attempts try only once. */
   private readonly lateDeputies = new Set<number>();
@@ -532,8 +533,15 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   leaveAppended(key: string): void {
     for (const [pid, deputyLink] of this.deputies)
       for (const channel of this.exitStatuses.has(pid) ? this.appendChannelsOf(pid) : [])
-        if (channel.key === key)
-          deputyLink.send(FRAME.keepAppend, encodeControl('KeepAppend', { channel: channel.id }));
+        if (channel.key === key) this.sendKeepAppend(deputyLink, channel.id);
+  }
+
+  // Sends the frame only once per link, because a remote node can repeat FRAME.exit to a stopped deputy.
+  private sendKeepAppend(deputyLink: NativeLink, channel: number): void {
+    const channels = this.keptAppendChannels.get(deputyLink) ?? new Set();
+    if (channels.has(channel)) return;
+    this.keptAppendChannels.set(deputyLink, channels.add(channel));
+    deputyLink.send(FRAME.keepAppend, encodeControl('KeepAppend', { channel }));
   }
 
   // A deputy exits on receiving FRAME.exit and clears the O_APPEND flags that krg set. The deputy must first

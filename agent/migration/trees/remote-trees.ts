@@ -64,6 +64,7 @@ export class RemoteTrees {
   beforeTaint: (record: HomeRecord) => void = () => undefined;
   /** The number of frames dropped because a deputy sent them on behalf of another process. */
   foreignFrames = 0;
+  private readonly treesWithFullBuffer = new WeakSet<RemoteTree>();
 
   /** @param isOriginal returns whether a process of a committed tree has not yet been turned into a deputy */
   constructor(
@@ -274,9 +275,15 @@ export class RemoteTrees {
   }
 
   // Waits for a checkpoint in progress, which may already free the buffer. No checkpoint is possible while
-  // the relay is down.
+  // the relay is down. A deputy can repeat its report at will, so only one call per tree waits.
   private async checkpointWhenBufferFull(tree: RemoteTree): Promise<void> {
-    await this.activeCheckpoints.get(tree.record.pid);
+    if (this.treesWithFullBuffer.has(tree)) return;
+    this.treesWithFullBuffer.add(tree);
+    try {
+      await this.activeCheckpoints.get(tree.record.pid);
+    } finally {
+      this.treesWithFullBuffer.delete(tree);
+    }
     if (tree.isReplayBufferFull && tree.isJoined) this.requestCheckpoint(tree.record.pid);
   }
 
