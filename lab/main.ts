@@ -2,11 +2,13 @@
 // turns errors into a message and an exit status.
 import { CommanderError, type Command } from 'commander';
 import { exitCodeOf, formatRefusal } from '../proto/errors';
+import { disableInspectorSignal } from '../proto/inspector-signal';
 import { buildProgram } from './commands';
 import { Interrupted } from './interruption';
 import { LabRefusal } from './refusal';
 
 async function main(): Promise<void> {
+  disableInspectorSignal(process);
   const program = buildProgram((status) => {
     process.exitCode = status;
   });

@@ -4,6 +4,7 @@
 // thread. The process exits when the control socket closes.
 import { fstatSync } from 'node:fs';
 import { Socket } from 'node:net';
+import { disableInspectorSignal } from '../proto/inspector-signal';
 import { TaskExecution } from './execution';
 import { removeHugePageTunable } from './huge-pages';
 import {
@@ -27,6 +28,7 @@ function enterDirectory(directory: string): void {
 }
 
 function main(): void {
+  disableInspectorSignal(process);
   removeHugePageTunable(process.env);
   const channel = new Socket({ fd: CHANNEL_FD, readable: true, writable: true });
   const reader = new MessageReader<ToRunner>();

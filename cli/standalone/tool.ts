@@ -1,5 +1,6 @@
 // Runs a krg command in its own Node.js process. Connects the command to the standard streams, sets the exit
 // status, and reports any exception as a one-line message instead of a stack trace.
+import { disableInspectorSignal } from '../../proto/inspector-signal';
 import { formatError, type Terminal, type Tool } from '../in-agent/command';
 import { withAgent } from './connection';
 import { STANDALONE_FEATURES, readUsers } from './standalone-features';
@@ -8,6 +9,7 @@ import { StatusLine } from './status-line';
 
 /** Runs `tool` as the main program of this process. */
 export function run(name: string, tool: Tool): void {
+  disableInspectorSignal(process);
   // Ignore write errors on stderr, because there is nowhere else to report them.
   process.stderr.on('error', () => undefined);
   const terminal = processTerminal(name);

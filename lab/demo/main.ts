@@ -1,6 +1,7 @@
 // The entry point of the load-balancing demo: `npm run demo`. Add `-- --seconds S` to change the CPU time of
 // each loop.
 import { parseArgs } from 'node:util';
+import { disableInspectorSignal } from '../../proto/inspector-signal';
 import { exitCodeOf, formatRefusal, refusal } from '../../proto/errors';
 import { Interrupted, interruptible } from '../interruption';
 import { LabRefusal } from '../refusal';
@@ -52,4 +53,5 @@ function report(error: unknown): number {
   return cause instanceof LabRefusal ? exitCodeOf(cause.refusal) : 1;
 }
 
+disableInspectorSignal(process);
 void main();

@@ -120,6 +120,14 @@ describe('task behaviors', () => {
     expect(await running.stderr).toBe(behavior === 'waiting' ? "waits { for: 'ever' }\n" : '');
   });
 
+  test("ends a task on SIGUSR1, and does not open Node.js's debugger", async () => {
+    const running = startTask(bundle, ['waiting']);
+    await nextEvent(running.runner, 'log');
+    running.runner.abort('SIGUSR1', 10);
+    expect(await running.exit).toEqual([null, 'SIGUSR1']);
+    expect(await running.stderr).not.toContain('Debugger');
+  });
+
   test('reports a task that never calls checkpoint() as late, and can abort that task', async () => {
     const running = startTask(bundle, ['deaf']);
     await nextEvent(running.runner, 'began');

@@ -5,6 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
+import { disableInspectorSignal } from '../../../proto/inspector-signal';
 import type { DoctorRequest, Finding } from '../../../proto/doctor-report';
 import { setClusterSize } from '../../../proto/pid';
 import type { Identity } from '../../cluster/rpc/identity';
@@ -37,6 +38,7 @@ function readOtherMembers({ node, peers, paths }: Config, { ca }: Identity): Clu
     .sort((left, right) => left.id - right.id);
 }
 
+disableInspectorSignal(process);
 void json(process.stdin)
   .then((request) => examine(request as DoctorRequest))
   .then((findings) => process.stdout.write(`${JSON.stringify(findings)}\n`));

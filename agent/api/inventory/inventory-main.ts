@@ -3,6 +3,7 @@
 // systeminformation package starts about a dozen of the distribution's programs.
 import { totalmem } from 'node:os';
 import { blockDevices, cpu, graphics, networkInterfaces, osInfo, system } from 'systeminformation';
+import { disableInspectorSignal } from '../../../proto/inspector-signal';
 import type { Inventory } from '../../../proto';
 import { loginUsers } from '../../platform/linux/user-names';
 
@@ -36,4 +37,5 @@ async function readInventory(): Promise<Inventory> {
   };
 }
 
+disableInspectorSignal(process);
 void readInventory().then((inventory) => process.stdout.write(JSON.stringify(inventory)));

@@ -2,6 +2,7 @@
 // first line of stdin, which keeps the token off the command line, and writes the result to stdout as JSON.
 // Exits when stdin closes.
 import { createInterface } from 'node:readline';
+import { disableInspectorSignal } from '../../../proto/inspector-signal';
 import { refuse, type Result } from '../../../proto/errors';
 import type { ClusterSize } from '../../../proto/pid';
 import type { Config } from '../../platform/config/config';
@@ -55,6 +56,7 @@ async function becomeNode(paths: NodePaths, request: BootstrapRequest): Promise<
   return joinCluster(paths, seed, token ?? '', { name, port, address });
 }
 
+disableInspectorSignal(process);
 // Exit when the parent closes stdin. Nothing else would end this process during the wait for approval.
 const input = createInterface({ input: process.stdin }).once('close', () => process.exit());
 input.once('line', (line) => {

@@ -5,6 +5,7 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
+import { disableInspectorSignal } from '../../../proto/inspector-signal';
 
 const FILES = new Set(['vmlinuz', 'initrd.img', 'version']);
 const MAX_CONNECTIONS = 1000;
@@ -67,6 +68,7 @@ server.on('connection', (socket) => {
   });
   if (count > MAX_CONNECTIONS_PER_CLIENT) socket.destroy();
 });
+disableInspectorSignal(process);
 server.on('error', ({ message }) => {
   console.error(message);
   process.exit(1);

@@ -1,0 +1,12 @@
+// Turns off Node.js's reaction to SIGUSR1, which is to open a debugger on 127.0.0.1:9229 without
+// authentication. Any local user could then run code with the credentials of the signaled process.
+
+/**
+ * Gives SIGUSR1 its default action, which ends the process. Every entry point calls this function first. The
+ * flag `--disable-sigusr1` would need Node.js 22.14.
+ */
+export function disableInspectorSignal(ownProcess: NodeJS.EventEmitter): void {
+  // Adding a listener replaces Node.js's handler, and removing the last listener restores SIG_DFL.
+  const listener = (): void => undefined;
+  ownProcess.on('SIGUSR1', listener).off('SIGUSR1', listener);
+}
