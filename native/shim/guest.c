@@ -28,6 +28,8 @@ static const int RESTORED_STOP_GRACE_MS = 200;
  * the shim is not notified when a process other than the root is continued.
  */
 static const int STOP_POLL_INTERVAL_MS = 200;
+/* This long after the restore, every thread has resumed even on a busy node (resumed-threads.h). */
+static const int RESUME_PERIOD_MS = 5000;
 
 static void add_process(struct guest *guest, uint32_t pid) {
     guest->processes[guest->count++] = (struct guest_process){.pid = pid, .pidfd = -1, .has_deputy = true};
@@ -157,6 +159,7 @@ void guest_handle_signal(struct guest *guest, const struct pty *pty, struct rela
     bool is_new = last == NULL || seq > *last;
     bool is_signal = delivered.number >= 1 && delivered.number <= MAX_SIGNAL_NUMBER;
     int index = index_of(guest, pid);
+    if (is_new && now_ms() - guest->running_ms < RESUME_PERIOD_MS) monitor_do(MONITOR_AWAIT_RESUMED);
     if (is_new && is_signal && frame->type == FRAME_GROUP_SIGNAL && index >= 0)
         signal_group(guest, pty, &guest->processes[index], &delivered);
     if (is_new && is_signal && frame->type == FRAME_SIGNAL && may_signal(guest, pid))

@@ -20,6 +20,8 @@ void monitor_connect(int socket);
  * - MONITOR_FINISH_RESTORE: performs the steps that need root on the paused guest. Works only once.
  * - MONITOR_CANCEL_RESTORE: releases the terminals and channels of a restore that will not finish.
  * - MONITOR_FREEZE, MONITOR_THAW: freezes or thaws the guest's cgroups.
+ * - MONITOR_AWAIT_RESUMED: waits until the restored threads have resumed (resumed-threads.h). Works only
+ * once.
  */
 void monitor_do(enum monitor_operation operation);
 

@@ -29,6 +29,7 @@ enum monitor_operation {
     MONITOR_IS_NONBLOCKING,
     MONITOR_READ_CPU_USAGE,
     MONITOR_READ_IO_COUNTERS,
+    MONITOR_AWAIT_RESUMED,
 };
 
 struct monitor_request {

@@ -12,6 +12,7 @@
 #include "lib/syscall-filter.h"
 #include "shim/guest-proc.h"
 #include "shim/monitor-calls.h"
+#include "shim/resumed-threads.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -43,6 +44,7 @@ static const uint64_t RESTORE_CAPABILITIES = 1ULL << CAP_CHOWN | 1ULL << CAP_FOW
 static struct {
     bool is_criu_reaped;
     bool is_restore_over;
+    bool are_threads_resumed;
     struct thread last_reader; /* the thread that was last seen waiting for input */
     pid_t relay_pid;
     int relay_fds[MAX_CHANNELS]; /* the relay's descriptor numbers, in the order of the plan's channels */
@@ -168,6 +170,11 @@ static void scan_guest(const struct shim *shim, const struct monitor_request *re
     reply->cpu_time_us = own_cpu_time_us() - start_us;
 }
 
+static void await_resumed_once(const struct plan *plan) {
+    if (!monitor.are_threads_resumed && !plan->is_launch) await_resumed_threads(plan);
+    monitor.are_threads_resumed = true;
+}
+
 int perform_request(struct shim *shim, const struct monitor_request *request, struct monitor_reply *reply) {
     memset(reply, 0, sizeof *reply);
     reply->ok = true;
@@ -191,6 +198,7 @@ int perform_request(struct shim *shim, const struct monitor_request *request, st
     case MONITOR_IS_NONBLOCKING:
     case MONITOR_READ_CPU_USAGE:
     case MONITOR_READ_IO_COUNTERS: scan_guest(shim, request, reply); break;
+    case MONITOR_AWAIT_RESUMED: await_resumed_once(&shim->plan); break;
     default: reply->ok = false; break;
     }
     return -1;

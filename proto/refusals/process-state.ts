@@ -229,6 +229,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process is a zombie.',
     remedy: 'Retry after the parent reaps the process.',
   },
+  'zombie-dumped-core': {
+    kind: 'cannot-move',
+    message: ({ pid, child }: { pid: number; child: number }) =>
+      `process ${pid} has not reaped its child ${child}, whose status says that it dumped core`,
+    summary: 'A child has dumped core and has not been reaped. That status cannot be restored.',
+    remedy: 'Retry after the parent reaps the child.',
+  },
   'locked-by-user': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) => `process ${pid} is locked to its node by its user`,

@@ -60,6 +60,7 @@ import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
 import { overlayReason } from './overlays';
 import { unreadableUnlinkedFileReason } from './unlinked-files';
+import { coreDumpReason } from './zombie-children';
 import { unsupportedObjectReason } from './unsupported';
 import { unlinkedFileReason, listTreeFiles, type TreeFile } from './tree-files';
 
@@ -715,7 +716,9 @@ function statusReason(proc: NodeProcess, table: ProcessTable, filtered: boolean)
     });
   const { seccomp } = status;
   if (seccomp.strict) return refusal('seccomp-strict', { pid: proc.pid });
-  return seccomp.filters > (filtered ? 1 : 0) ? refusal('seccomp-filter', { pid: proc.pid }) : undefined;
+  return seccomp.filters > (filtered ? 1 : 0)
+    ? refusal('seccomp-filter', { pid: proc.pid })
+    : coreDumpReason(proc, table);
 }
 
 function namespaceReason(proc: NodeProcess, reference: number | 'self'): Refusal | undefined {

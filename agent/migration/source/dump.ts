@@ -16,12 +16,14 @@ import { clearForeignSessions, clearFileSizes, nameExternalFiles } from '../../p
 import { clearLazyFlags } from '../../platform/criu/image-pagemaps';
 import { coreOf, isStopped, pendingSignals } from '../../platform/criu/image-signals';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../platform/criu/image-timers';
+import { setZombieStatus } from '../../platform/criu/image-zombies';
 import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worker';
 import { withFreezerLink } from './freezer-link';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { listTasks } from '../../platform/linux/proc/proc';
 import { readSignals } from '../../platform/linux/proc/threads';
+import { readZombies } from '../../platform/linux/proc/zombies';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { StepTimer } from '../../platform/daemon/step-timer';
@@ -126,9 +128,18 @@ export async function runDump(
   const rejection = isOriginal ? recordPendingSignals(frozen, tree, isGuest) : undefined;
   patchWaitsInImages(tree.directory, waits);
   makeTimersRelative(tree.directory);
+  recordZombieStatuses(tree, isGuest);
   for (const { outerPid } of processes)
     rearmDueTimers(tree.directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
   return rejection ?? imagesReason(tree, owner);
+}
+
+// Root reads the statuses, because a user's CRIU cannot read that of a zombie that is not dumpable.
+function recordZombieStatuses({ record, directory }: FrozenTree, isGuest: boolean): void {
+  for (const { outerPid, innerPid, status } of record.processes.flatMap((parent) =>
+    readZombies(parent.outerPid),
+  ))
+    setZombieStatus(directory, isGuest ? innerPid : outerPid, status);
 }
 
 async function imagesReason({ record, directory }: FrozenTree, owner: Owner): Promise<Refusal | undefined> {

@@ -4,7 +4,7 @@
 import { join } from 'node:path';
 import { execFileSync } from '../../platform/linux/child-process';
 import { rewriteRegisters } from '../../platform/criu/image-registers';
-import { coreOf, interruptionOf, type ThreadImage } from '../../platform/criu/image-signals';
+import { coreOf, interruptionOf, replaceCore, withSignalsAssigned } from '../../platform/criu/image-signals';
 import {
   registersToResumeSyscall,
   syscallToReissue,
@@ -151,17 +151,22 @@ function timespecAddress({ call, restartedSyscall = call?.number }: ThreadWait):
  * a signal may have arrived after the freeze.
  */
 export function patchWaitsInImages(directory: string, waits: ReadonlyMap<number, ThreadWait>): void {
-  const imageOf = (tid: number, { blocked }: ThreadWait): ThreadImage => ({
-    core: coreOf(directory, tid),
-    blocked,
-  });
-  const leaders = new Map<number, ThreadImage>();
-  for (const [tid, thread] of waits)
-    if (thread.tid === thread.outerPid) leaders.set(thread.outerPid, imageOf(tid, thread));
-  for (const [tid, thread] of waits) {
-    const leader = leaders.get(thread.outerPid);
-    const image = thread.tid === thread.outerPid ? leader : imageOf(tid, thread);
+  for (const [leaderTid, { tid, outerPid }] of waits) {
+    if (tid !== outerPid) continue;
+    const threads = [...waits].filter(([, thread]) => thread.outerPid === outerPid);
+    threads.sort(([a], [b]) => Number(b === leaderTid) - Number(a === leaderTid));
+    patchProcess(directory, threads);
+  }
+}
+
+// `threads` starts with the main thread.
+function patchProcess(directory: string, threads: readonly (readonly [number, ThreadWait])[]): void {
+  const dumped = threads.map(([tid, { blocked }]) => ({ core: coreOf(directory, tid), blocked }));
+  const images = withSignalsAssigned(dumped);
+  for (const [index, [tid, thread]] of threads.entries()) {
+    const [leader, image] = [images[0], images[index]];
     if (leader === undefined || image === undefined) continue;
+    if (image.core !== dumped[index]?.core) replaceCore(directory, tid, image.core);
     const interruption = interruptionOf(image, leader);
     rewriteRegisters(directory, tid, (registers) =>
       registersToResumeSyscall(registers, thread, interruption),

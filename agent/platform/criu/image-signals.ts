@@ -1,9 +1,21 @@
-// Reads the pending signals from CRIU's core images (core.proto, siginfo.proto, sa.proto), and determines how
-// the signals affect a system call in which a thread is blocked. syscall-restart.ts uses the result.
+// Reads the pending signals from CRIU's core images (core.proto, siginfo.proto, sa.proto). Determines which
+// thread gets each signal, and how the signal affects that thread's system call. syscall-restart.ts uses the
+// result.
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { bytesIn, entriesOf, fieldsOf, messagesAt, numberIn, readImage } from './image-format';
+import { Writer } from 'protobufjs/minimal';
+import {
+  bytesIn,
+  changeEntries,
+  changeField,
+  changeImage,
+  entriesOf,
+  fieldsOf,
+  messagesAt,
+  numberIn,
+  readImage,
+} from './image-format';
 
 const PROCESS = 3; // core_entry.tc
 const THREAD = 5; // core_entry.thread_core
@@ -11,6 +23,8 @@ const SHARED_SIGNALS = [PROCESS, 10, 1, 1]; // signals_s.signals.siginfo
 const THREAD_SIGNALS = [THREAD, 9, 1, 1]; // signals_p.signals.siginfo
 const ACTIONS = [PROCESS, 15]; // one entry per signal, except SIGKILL and SIGSTOP
 const MAX_SIGNAL = 64;
+const FIRST_REAL_TIME_SIGNAL = 32;
+const FIRST_FIELD_TAG = (1 << 3) | 2; // field 1, length-delimited
 const UNCATCHABLE_SIGNALS = [9, 19];
 const ACTION_HANDLER = 1;
 const ACTION_FLAGS = 2;
@@ -47,6 +61,11 @@ export function coreOf(directory: string, tid: number): Buffer {
   return (existsSync(file) ? entriesOf(readImage(file))[0]?.message : undefined) ?? Buffer.alloc(0);
 }
 
+/** Replaces the core_entry message of a thread. */
+export function replaceCore(directory: string, tid: number, core: Buffer): void {
+  changeImage(directory, `core-${tid}.img`, (image) => changeEntries(image, () => core));
+}
+
 /** Whether the dumped process was stopped by a signal. CRIU stops the restored process in that case. */
 export function isStopped(core: Buffer): boolean {
   return numberIn(bytesIn(core, PROCESS) ?? Buffer.alloc(0), TASK_STATE) === STOPPED;
@@ -79,6 +98,74 @@ export function isSignalNumber(number: number): boolean {
 }
 
 /**
+ * Assigns each process-wide signal that has a handler to the thread that the kernel would choose: the main
+ * thread, or else the first thread that does not block the signal. After a restore, whichever thread runs
+ * first would take the signal, and the main thread's system call would not be interrupted.
+ *
+ * @param threads the threads of one process, starting with the main thread
+ * @returns the threads with the signals moved to their own queues. An unchanged `core` is the original buffer.
+ */
+export function withSignalsAssigned(threads: readonly ThreadImage[]): readonly ThreadImage[] {
+  const [leader] = threads;
+  // The signals of a stopped process wait for SIGCONT, after which the kernel prefers no thread.
+  if (leader === undefined || threads.length === 1 || isStopped(leader.core)) return threads;
+  const shared = messagesAt(leader.core, SHARED_SIGNALS);
+  if (shared.length === 0) return threads;
+  const actions = messagesAt(leader.core, ACTIONS);
+  const receivers = new Map(
+    [...new Set(signalNumbersAt(leader.core, SHARED_SIGNALS))]
+      .filter((signal) => hasHandler(actions, signal))
+      .map((signal) => [signal, receiverOf(threads, signal)]),
+  );
+  const signalsFor = (thread: ThreadImage | undefined): Buffer[] =>
+    shared.filter((siginfo) => receivers.get(siginfo.readInt32LE(0)) === thread);
+  const chosen = new Set(receivers.values());
+  return threads.map((thread) => {
+    const core =
+      thread === leader ? withQueue(thread.core, SHARED_SIGNALS, signalsFor(undefined)) : thread.core;
+    if (!chosen.has(thread)) return { ...thread, core };
+    const queue = [...messagesAt(core, THREAD_SIGNALS), ...signalsFor(thread)];
+    return { ...thread, core: withQueue(core, THREAD_SIGNALS, queue) };
+  });
+}
+
+// Returns undefined if the signal must stay pending for the process. A thread's queue holds only one instance
+// of a standard signal.
+function receiverOf(threads: readonly ThreadImage[], signal: number): ThreadImage | undefined {
+  const thread = threads.find((candidate) => !isBlocked(candidate, signal));
+  const wouldMerge =
+    signal < FIRST_REAL_TIME_SIGNAL &&
+    thread !== undefined &&
+    signalNumbersAt(thread.core, THREAD_SIGNALS).includes(signal);
+  return wouldMerge ? undefined : thread;
+}
+
+function withQueue(
+  core: Buffer,
+  [part = 0, queue = 0]: readonly number[],
+  signals: readonly Buffer[],
+): Buffer {
+  const writer = Writer.create();
+  for (const siginfo of signals)
+    writer.uint32(FIRST_FIELD_TAG).fork().uint32(FIRST_FIELD_TAG).bytes(siginfo).ldelim();
+  return changeField(core, part, (message) =>
+    changeField(message, queue, () => Buffer.from(writer.finish())),
+  );
+}
+
+function actionOf(actions: readonly Buffer[], signal: number): Buffer {
+  return (
+    actions[signal - 1 - UNCATCHABLE_SIGNALS.filter((other) => other < signal).length] ?? Buffer.alloc(0)
+  );
+}
+
+function hasHandler(actions: readonly Buffer[], signal: number): boolean {
+  return (
+    !UNCATCHABLE_SIGNALS.includes(signal) && (numberIn(actionOf(actions, signal), ACTION_HANDLER) ?? 0) > 1
+  );
+}
+
+/**
  * Determines how the pending signals interrupt the system call of `thread`. Process-wide signals go to the
  * main thread, `leader`, unless the main thread blocks them.
  */
@@ -87,18 +174,13 @@ export function interruptionOf(thread: ThreadImage, leader: ThreadImage): Interr
   const shared = signalNumbersAt(leader.core, SHARED_SIGNALS);
   if (threadSignals.length + shared.length === 0) return 'none';
   const actions = messagesAt(leader.core, ACTIONS);
-  const actionOf = (signal: number): Buffer =>
-    actions[signal - 1 - UNCATCHABLE_SIGNALS.filter((other) => other < signal).length] ?? Buffer.alloc(0);
   const deliverableShared = shared.filter((signal) => thread === leader || isBlocked(leader, signal));
   // Sort in the kernel's delivery order. The first signal with a handler determines the result.
   const first = [...threadSignals.sort((a, b) => a - b), ...deliverableShared.sort((a, b) => a - b)].find(
-    (signal) =>
-      !UNCATCHABLE_SIGNALS.includes(signal) &&
-      !isBlocked(thread, signal) &&
-      (numberIn(actionOf(signal), ACTION_HANDLER) ?? 0) > 1,
+    (signal) => hasHandler(actions, signal) && !isBlocked(thread, signal),
   );
   if (first === undefined) return 'none';
-  return ((numberIn(actionOf(first), ACTION_FLAGS) ?? 0) & SA_RESTART) === 0 ? 'ends' : 'restarts';
+  return ((numberIn(actionOf(actions, first), ACTION_FLAGS) ?? 0) & SA_RESTART) === 0 ? 'ends' : 'restarts';
 }
 
 function isBlocked({ core, blocked }: ThreadImage, signal: number): boolean {

@@ -338,7 +338,8 @@ export class ProcessTable {
     return tree;
   }
 
-  private childrenOf(outerPid: number): readonly NodeProcess[] {
+  /** Returns the children of a process, including zombies. */
+  childrenOf(outerPid: number): readonly NodeProcess[] {
     this.children ??= byParent(this.processes.values());
     return this.children.get(outerPid) ?? [];
   }

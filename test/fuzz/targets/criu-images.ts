@@ -20,13 +20,18 @@ import { namedPipes, withoutContents, withRenamedPipes } from '../../../agent/pl
 import { withRegisters } from '../../../agent/platform/criu/image-registers';
 import { withInheritedFiles, type InheritedFile } from '../../../agent/platform/criu/image-root-opened';
 import { withShimSession } from '../../../agent/platform/criu/image-sessions';
-import { interruptionOf, pendingSignals } from '../../../agent/platform/criu/image-signals';
+import {
+  interruptionOf,
+  pendingSignals,
+  withSignalsAssigned,
+} from '../../../agent/platform/criu/image-signals';
 import {
   settingsOfSockets,
   withoutAcceptedNames,
   withoutServices,
 } from '../../../agent/platform/criu/image-sockets';
 import { hasPosixTimers, withDueTimers, withRelativeTimers } from '../../../agent/platform/criu/image-timers';
+import { withZombieStatus } from '../../../agent/platform/criu/image-zombies';
 import {
   appendedEnds,
   sizesOfTerminals,
@@ -79,7 +84,12 @@ function patchRegisters(image: Buffer): Buffer {
 
 function readSignals(core: Buffer): unknown {
   const thread = { core, blocked: 0n };
-  return [pendingSignals(core), interruptionOf(thread, thread), interruptionOf({ ...thread }, thread)];
+  return [
+    pendingSignals(core),
+    interruptionOf(thread, thread),
+    interruptionOf({ ...thread }, thread),
+    withSignalsAssigned([thread, { ...thread }]),
+  ];
 }
 
 const OPERATIONS: readonly ((image: Buffer) => unknown)[] = [
@@ -94,6 +104,7 @@ const OPERATIONS: readonly ((image: Buffer) => unknown)[] = [
   (image) => withRenamedPipes(image, PIPES as never),
   (image) => withoutContents(image, new Set([1, 2]), ONE),
   (image) => withShimSession(image, 7),
+  (image) => withZombieStatus(image, 9),
   (image) => withoutServices(image, ONE),
   (image) => withDueTimers(image, 0xffffn),
   (image) => withGroups(image, [1]),

@@ -6,6 +6,7 @@ import {
   interruptionOf,
   isStopped,
   pendingSignals,
+  withSignalsAssigned,
   type ThreadImage,
 } from '../../../../../agent/platform/criu/image-signals';
 
@@ -104,4 +105,30 @@ test('interrupts another thread with its own signals, and with process signals t
     'ends',
   );
   expect(interruptionOf(otherThreadImage([15]), leaderImage({}))).toBe('ends');
+});
+
+describe('assigning process-wide signals to threads', () => {
+  const other = (): ThreadImage => ({ core: Buffer.from(field(5, queue(9, []))), blocked: 0n });
+  // The thread's signals are listed first, so the order shows which signals have moved.
+  const assigned = (...threads: ThreadImage[]): number[][] =>
+    withSignalsAssigned(threads).map(({ core }) => pendingSignals(core));
+
+  test('gives a handled signal to the main thread, and leaves other signals with the process', () => {
+    expect(assigned(leaderImage({ shared: [28, 15] }), other())).toEqual([[15, 28], []]);
+  });
+
+  test('gives a signal that the main thread blocks to exactly one other thread', () => {
+    const leader = leaderImage({ shared: [15], blocked: 1n << 14n });
+    expect(assigned(leader, { ...other(), blocked: 1n << 14n }, other(), other())).toEqual([
+      [],
+      [],
+      [15],
+      [],
+    ]);
+  });
+
+  test('keeps both instances of a signal that is pending for the thread too', () => {
+    const leader = leaderImage({ shared: [28, 15], threadSignals: [15] });
+    expect(assigned(leader, other())).toEqual([[15, 28, 15], []]);
+  });
 });

@@ -1,0 +1,92 @@
+// Tests that an ordinary user's program keeps its identity across migrations: its parent, the statuses of its
+// unreaped children, the thread that receives a signal, and the remaining time of its waits.
+import type { Lab } from '../../helpers/lab';
+import { refusalText } from '../../helpers/refusal-matchers';
+import { sharedLab } from '../../helpers/shared-lab';
+
+const AS_USER = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-groups'];
+let lab: Lab;
+
+beforeAll(async () => {
+  lab = await sharedLab();
+});
+
+afterAll(() => lab.stop());
+
+// Helpers for a driver, which stays on n1. start() runs Python code in a child whose streams are pipes.
+const PRELUDE = `
+import os, signal, subprocess, sys, time
+def start(code, *prefix, **options):
+    return subprocess.Popen([*prefix, sys.executable, "-uSc", "import os, signal, sys, time\\n" + code],
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1, **options)
+def read(child): return child.stdout.readline().strip()
+def ask(child): child.stdin.write("\\n"); return read(child)
+def move(child, *nodes):
+    for node in nodes: subprocess.run(["migrate", str(child.pid), node], check=True)
+def until(condition):
+    while not condition(): time.sleep(0.005)
+def text(path):
+    with open(path) as file: return file.read()
+`;
+
+async function drive(driver: string): Promise<string[]> {
+  const command = [...AS_USER, '/usr/bin/python3', '-uc', PRELUDE + driver];
+  const { stdout, stderr } = await lab.exec('n1', command, { cwd: '/', timeoutMs: 110_000 });
+  expect(stderr).toBe('');
+  return stdout.trim().split('\n');
+}
+
+test('keeps the status and the name of each unreaped child across two migrations', async () => {
+  const lines = await drive(`
+child = start("""
+import resource
+resource.setrlimit(resource.RLIMIT_CORE, (1, 1)) # also prevents a dump to a pipe
+def zombie(how):
+    pid = os.fork()
+    if pid == 0: os._exit(how) if how >= 0 else os.kill(os.getpid(), -how)
+    os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+    return pid
+zombies = [zombie(how) for how in (0, 3, 128, 255, -9, -15, -11, -40)]
+print("ready"); input()
+print(*{open(f"/proc/{pid}/comm").read().strip() for pid in zombies})
+print(*[os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) for pid in zombies])""")
+read(child); move(child, "n2", "n3"); print(ask(child)); print(read(child)); child.wait()`);
+  expect(lines).toEqual(['python3', '0 3 128 255 -9 -15 -11 -40']);
+}, 120_000);
+
+test('refuses a process whose unreaped child has dumped core', async () => {
+  const [hasDumped, error] = await drive(`
+import tempfile
+with tempfile.TemporaryDirectory() as directory:
+    child = start("""
+pid = os.spawnlp(os.P_NOWAIT, "sh", "sh", "-c", "ulimit -c $(ulimit -Hc); kill -ABRT $$")
+print(os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT).si_code == os.CLD_DUMPED); input()""", cwd=directory)
+    print(read(child))
+    print(subprocess.run(["migrate", str(child.pid), "n2"], stderr=subprocess.PIPE, text=True).stderr)
+    ask(child); child.wait()`);
+  // The machine's settings decide whether a core is dumped.
+  if (hasDumped === 'True') expect(error).toMatch(refusalText('zombie-dumped-core'));
+  else expect(error).toBeUndefined();
+}, 120_000);
+
+// Python runs a handler only in the main thread, whose sleep must therefore be interrupted.
+test('gives a signal that arrives during the freeze to the main thread of several', async () => {
+  const lines = await drive(`
+root = subprocess.check_output(["findmnt", "-nt", "cgroup2", "-o", "TARGET"], text=True).split()[0]
+def is_frozen(pid):
+    try: return "frozen 1" in text(root + text(f"/proc/{pid}/cgroup").split("0::")[1].strip() + "/cgroup.events")
+    except OSError: return False
+for delay in (0, 0, 0, 0.1):
+    child = start("""
+import threading
+signal.signal(signal.SIGTERM, lambda *_: os._exit(3))
+for _ in range(8): threading.Thread(target=time.sleep, args=(1000,)).start()
+print("ready"); time.sleep(1000)""")
+    read(child); until(lambda: text(f"/proc/{child.pid}/syscall").startswith("230 "))
+    moving = subprocess.Popen(["migrate", str(child.pid), "n2"], stderr=subprocess.DEVNULL)
+    while not is_frozen(child.pid) and moving.poll() is None: time.sleep(0.0005)
+    time.sleep(delay); child.terminate(); moving.wait()
+    try: print(child.wait(20))
+    except subprocess.TimeoutExpired: print("ignored"); child.kill(); break`);
+  expect(lines).toEqual(['3', '3', '3', '3']);
+}, 120_000);
