@@ -6,6 +6,7 @@ const millisecondsPerTest = {
   sim: 60_000, // thousands of simulated nodes in one process
   integration: 120_000, // real namespaces, cgroups and CRIU; the machine may be busy
   cluster: 120_000, // includes starting and stopping a lab (a cluster of virtual nodes)
+  conformance: 4 * 3_600_000, // a whole module in three modes; the suite detects hangs itself
 };
 
 const needsPrivileges = { testRunner: '<rootDir>/scripts/jest/privileged-runner.cjs' };
@@ -49,5 +50,9 @@ module.exports = {
       ...needsPrivileges,
       testEnvironment: '<rootDir>/scripts/jest/cluster-environment.cjs',
     }),
+    // The whole conformance suite is slow, so the project exists only for `npm run test:conformance`.
+    ...('KRG_CONFORMANCE' in process.env
+      ? [project('conformance', ['<rootDir>/test/conformance/suite.ts'])]
+      : []),
   ],
 };

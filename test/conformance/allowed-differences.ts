@@ -1,0 +1,7 @@
+// The tests of the conformance suite whose outcome may differ from the outcome at home. An entry is for a
+// difference that no program should depend on, or that docs/reference/limitations.md lists as impossible to
+// preserve. A fault of krg is never listed here: the suite keeps failing until the fault is fixed.
+import type { AllowedDifference } from './compare';
+
+/** At most five entries for each mode. A hang or a crash is never allowed, even for a listed test. */
+export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [];
