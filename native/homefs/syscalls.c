@@ -35,7 +35,7 @@ static const struct syscall_rule SERVER_RULES[] = {
 
 static const struct syscall_rule CLIENT_RULES[] = {
     ALLOW_SUPERVISED_ENDPOINT,
-    ALLOW_IF(socket, 0, AF_INET), ALLOW_IF(socket, 0, AF_INET6), ALLOW(connect), ALLOW(mlockall),
+    ALLOW_IF(socket, 0, AF_INET), ALLOW_IF(socket, 0, AF_INET6), ALLOW(connect), ALLOW(mlockall), ALLOW(pread64),
     /* The state of the processes that make requests. */
     ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY), ALLOW_IF(kill, 1, 0),
 };

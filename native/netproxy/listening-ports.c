@@ -66,6 +66,10 @@ size_t list_listening_ports(struct port *ports, size_t max) {
     return count + list_ports(diag_fd, IPPROTO_UDP, record_socket, ports + count, max - count);
 }
 
+long listed_udp_sockets(void) {
+    return listing.sockets.udp;
+}
+
 /* Returns true only if the connection has a socket that the kernel's counters include. */
 static bool is_counted_connection(const struct endpoints *endpoints) {
     enum { COUNTED_STATES = 1 << TCP_ESTABLISHED | 1 << TCP_SYN_SENT | 1 << TCP_CLOSE_WAIT };

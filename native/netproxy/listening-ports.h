@@ -19,6 +19,9 @@ bool have_ports_changed(void);
 /* Lists the sandbox's listening TCP ports and bound UDP ports, up to `max`. Returns the count. */
 size_t list_listening_ports(struct port *ports, size_t max);
 
+/* Returns the number of UDP sockets that the last listing found, including the port reservations. */
+long listed_udp_sockets(void);
+
 /* Looking up more sockets than this one by one takes longer than listing the ports. */
 enum { MAX_LOOKUPS = 32 };
 

@@ -63,6 +63,10 @@ void lease_enforce(struct lease *lease) {
     set_frozen(lease, true);
 }
 
+bool lease_outlasts(const struct lease *lease, long long duration_ms) {
+    return !lease->granted || boot_ms() + duration_ms < lease->expires_ms;
+}
+
 void lease_renew(struct lease *lease, struct connection *connection) {
     unsigned char payload[9];
     long long now = boot_ms();

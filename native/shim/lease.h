@@ -31,3 +31,6 @@ void lease_renew(struct lease *lease, struct connection *connection);
 
 /* Returns the milliseconds until the next renewal request, or -1 if the job uses no lease. */
 int lease_timeout_ms(const struct lease *lease);
+
+/* Returns true if the shim may block for this long without missing the lease's expiry. */
+bool lease_outlasts(const struct lease *lease, long long duration_ms);

@@ -144,9 +144,30 @@ static void handle_peer_hello(struct relay *relay, uint32_t last_signal_seq) {
     demands_rewind(&shim_of(relay)->demands);
 }
 
+/* Returns a number that changes whenever the guest has written output, closed a stream, stopped or exited. */
+static uint64_t count_guest_events(const struct shim *shim) {
+    uint64_t count = shim->guest.stop_due;
+    for (int i = 0; i < shim->relay.streams.count; i++) {
+        const struct sender *sender = &shim->relay.streams.channels[i].sender;
+        count += 2 * (sender_end(sender) + sender->eof);
+    }
+    for (int i = 0; i < shim->guest.count; i++) count += shim->guest.processes[i].exited ? 2 : 0;
+    return count;
+}
+
+/* Holds back the guest's new events until the guest's earlier port changes have reached the home node. */
+static void order_after_ports(struct shim *shim) {
+    uint64_t events = count_guest_events(shim);
+    if (events == shim->ordered_events || shim->phase != PHASE_RUNNING) return;
+    shim->ordered_events = events;
+    flush_frames(&shim->relay.connection); /* earlier frames, such as RUNNING, need not wait */
+    if (lease_outlasts(&shim->lease, 2 * PORT_BARRIER_TIMEOUT_MS)) await_port_barrier(&shim->ports);
+}
+
 static void send_before_data(struct relay *relay) {
     struct shim *shim = shim_of(relay);
     send_phase(shim);
+    order_after_ports(shim);
     /*
      * The relay is paused while the guest migrates onward, after which the guest is killed on this node. That
      * death must not be reported as an exit.
@@ -296,7 +317,10 @@ static void handle_plan(struct shim *shim, const struct frame *frame) {
      * Create the guest's internal ptys first. They need specific numbers, whereas a channel's pty can have
      * any number.
      */
-    bool ok = read_plan(frame, &shim->plan) && internal_ptys_create(&shim->own, &shim->plan) &&
+    bool ok = read_plan(frame, &shim->plan) &&
+              (shim->plan.criu.sandbox_holder == NULL ||
+               open_sandbox_port_barrier(&shim->ports, shim->plan.criu.sandbox_holder)) &&
+              internal_ptys_create(&shim->own, &shim->plan) &&
               make_ends(&shim->ends, &shim->plan, &shim->relay.streams) &&
               (shim->plan.is_launch || start_criu(&shim->restore, &shim->plan, &shim->ends, &shim->own));
     if (ok) queue_frame(&shim->relay.connection, FRAME_PLANNED, NULL, 0, NULL, 0);
@@ -327,6 +351,7 @@ static void handle_release(struct shim *shim) {
     if (shim->phase == PHASE_RUNNING) shim->phase_sent = false;
     if (shim->phase != PHASE_PAUSED) return;
     if (!release_guest(&shim->restore)) return; /* CRIU has died; its exit handler reports the failure */
+    shim->ordered_events = count_guest_events(shim);
     enter_phase(shim, PHASE_RELEASED, RESUME_TIMEOUT_MS);
 }
 

@@ -4,6 +4,7 @@
  * docs/reference/native-protocol.md.
  */
 #pragma once
+#include "lib/port-barrier.h"
 #include "shim/channel-ends.h"
 #include "shim/demand.h"
 #include "shim/guest.h"
@@ -33,6 +34,8 @@ struct shim {
     struct guest guest;
     struct demands demands;
     struct lease lease;
+    struct port_barrier ports;
+    uint64_t ordered_events; /* count_guest_events() at the last port barrier */
     struct saved_state saved;
     /* Readable after a SIGCHLD: a signalfd, or in the relay an eventfd that the monitor writes. */
     int child_events;

@@ -268,8 +268,10 @@ static void close_monitor_descriptors(const struct shim *shim, int socket) {
     const int own[] = {STDIN_FILENO,      STDOUT_FILENO,        STDERR_FILENO,        socket,
                        relay->listener,   relay->connection.fd, shim->restore.socket, shim->restore.log,
                        shim->child_events};
-    int kept[sizeof own / sizeof *own + MAX_CHANNELS], count = sizeof own / sizeof *own;
+    int kept[sizeof own / sizeof *own + MAX_CHANNELS + PORT_BARRIER_DESCRIPTORS],
+        count = sizeof own / sizeof *own;
     memcpy(kept, own, sizeof own);
+    count += (int)list_port_barrier_descriptors(&shim->ports, kept + count);
     for (int i = 0; i < relay->streams.count; i++) kept[count++] = relay->streams.channels[i].io.fd;
     close_all_except(0, kept, (size_t)count);
 }
@@ -279,7 +281,7 @@ static bool confine_relay(pid_t monitor_pid) {
     /* clang-format off */
     const struct syscall_rule rules[] = {
         ALLOW(accept4), ALLOW_IF_BOTH(getsockopt, 1, SOL_SOCKET, 2, SO_PEERCRED), ALLOW(shutdown),
-        ALLOW(recvfrom), ALLOW(recvmsg), ALLOW(sendto), ALLOW(sendmsg),
+        ALLOW(recvfrom), ALLOW(recvmsg), ALLOW(sendto), ALLOW(sendmsg), ALLOW(pread64),
         ALLOW_IF(ioctl, 1, FIONREAD), ALLOW_IF(ioctl, 1, TIOCOUTQ), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
         ALLOW_IF(ioctl, 1, TCGETS), ALLOW_IF(ioctl, 1, TCSETS), ALLOW_IF(ioctl, 1, TIOCSWINSZ),
         ALLOW_IF(ioctl, 1, TIOCGPGRP), ALLOW_IF(ioctl, 1, TIOCSPGRP),

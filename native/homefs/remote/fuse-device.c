@@ -185,6 +185,35 @@ static void record_interrupt(struct fuse_in_header *in) {
     pthread_mutex_unlock(&state_lock);
 }
 
+static struct port_barrier *ports;
+
+void set_port_barrier(struct port_barrier *barrier) {
+    ports = barrier;
+}
+
+/* Whether a program on another node can observe the request's effect, such as a file with a port number. */
+static bool is_observable(const struct fuse_in_header *in) {
+    switch (in->opcode) {
+    case FUSE_LOOKUP:
+    case FUSE_FORGET:
+    case FUSE_BATCH_FORGET:
+    case FUSE_GETATTR:
+    case FUSE_READLINK:
+    case FUSE_OPEN:
+    case FUSE_READ:
+    case FUSE_STATFS:
+    case FUSE_GETXATTR:
+    case FUSE_LISTXATTR:
+    case FUSE_INIT:
+    case FUSE_OPENDIR:
+    case FUSE_READDIR:
+    case FUSE_READDIRPLUS:
+    case FUSE_ACCESS:
+    case FUSE_INTERRUPT: return false;
+    default: return true;
+    }
+}
+
 static void handle_request(struct fuse_in_header *in) {
     static _Alignas(8) char body[MAX_MESSAGE_BYTES]; /* only one thread reads requests */
     uint64_t kernel_unique = in->unique;
@@ -197,6 +226,7 @@ static void handle_request(struct fuse_in_header *in) {
     in->unique &= ~RESEND_BIT;
     if (in->opcode == FUSE_INTERRUPT) record_interrupt(in);
     if (in->opcode == FUSE_FORGET || in->opcode == FUSE_BATCH_FORGET) forget_files(in);
+    if (ports != NULL && is_observable(in)) await_port_barrier(ports);
     forward_request(in, kernel_unique);
 }
 

@@ -4,6 +4,7 @@
  */
 #pragma once
 #include "homefs/tls-link.h"
+#include "lib/port-barrier.h"
 
 #include <linux/fuse.h>
 #include <stdbool.h>
@@ -42,3 +43,6 @@ struct wait_stats {
     uint64_t count, total_us;
 };
 struct wait_stats get_wait_stats(void);
+
+/* Makes file changes wait for the sandbox's earlier port changes. Call before start_fuse_threads(). */
+void set_port_barrier(struct port_barrier *barrier);

@@ -22,6 +22,7 @@
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <pthread.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -37,6 +38,7 @@ static struct config {
     struct sandbox_config sandbox;
 } config;
 
+static struct port_barrier ports;
 static int holder, lifeline_fd, status_fd;
 static long long holder_start_ticks;
 static bool *is_sandbox_ready; /* shared memory; outlives a killed worker process */
@@ -83,6 +85,18 @@ static void limit_memory(void) {
     setrlimit(RLIMIT_DATA, &LIMIT);
 }
 
+/* Starts the holder in a new network namespace, in which this process keeps only its port barrier. */
+static int start_holder_with_network(void) {
+    int node_network = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+    if (unshare(CLONE_NEWNET) != 0 || !open_port_barrier(&ports))
+        report_fatal("cannot create a network namespace");
+    int pid = start_sandbox_holder(&config.sandbox, &lifeline_fd, &status_fd);
+    if (setns(node_network, CLONE_NEWNET) != 0) report_fatal("cannot leave the sandbox's network namespace");
+    close(node_network);
+    set_port_barrier(&ports);
+    return pid;
+}
+
 /*
  * Performs the setup that needs root, and then drops all privileges except CAP_IPC_LOCK, which mlockall()
  * needs. Runs once, before any worker starts.
@@ -96,7 +110,8 @@ static void init_remote(void) {
     init_fuse_device(config.sandbox.device);
     init_attr_cache();
     is_sandbox_ready = allocate_shared(sizeof *is_sandbox_ready, false);
-    holder = start_sandbox_holder(&config.sandbox, &lifeline_fd, &status_fd);
+    holder = config.sandbox.has_network ? start_holder_with_network()
+                                        : start_sandbox_holder(&config.sandbox, &lifeline_fd, &status_fd);
     if (holder < 0) report_fatal("cannot fork");
     holder_start_ticks = read_start_ticks(holder);
     protect_from_reclaim();
@@ -139,8 +154,9 @@ void run_remote(void) {
     bool is_restart = supervise_worker();
     mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
     if (is_restart) {
-        int kept[5] = {config.sandbox.device, lifeline_fd, status_fd};
-        close_all_except(STDERR_FILENO + 1, kept, list_agent_link_descriptors(kept, 3));
+        int kept[5 + PORT_BARRIER_DESCRIPTORS] = {config.sandbox.device, lifeline_fd, status_fd};
+        size_t count = 3 + list_port_barrier_descriptors(&ports, kept + 3);
+        close_all_except(STDERR_FILENO + 1, kept, list_agent_link_descriptors(kept, count));
         recover_agent_link();
     }
     recover_attr_cache(is_restart);

@@ -259,8 +259,8 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
     const uint64_t setup_capabilities =
         1ULL << CAP_SYS_ADMIN | 1ULL << CAP_SYS_CHROOT | 1ULL << CAP_SETUID | 1ULL << CAP_SETGID;
     umask(0);
-    int namespace_flags = CLONE_NEWNS | CLONE_NEWUTS | (sandbox->has_network ? CLONE_NEWNET : 0);
-    if (sandbox->is_confined) namespace_flags |= CLONE_NEWNET | CLONE_NEWIPC;
+    int namespace_flags = CLONE_NEWNS | CLONE_NEWUTS;
+    if (sandbox->is_confined) namespace_flags |= CLONE_NEWIPC | (sandbox->has_network ? 0 : CLONE_NEWNET);
     if (unshare(namespace_flags) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         sethostname(sandbox->name, strlen(sandbox->name)) != 0)
         die(EXIT_REFUSED, "cannot create namespaces: %m");

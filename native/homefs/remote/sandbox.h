@@ -14,7 +14,7 @@ struct sandbox_config {
     const char *name;    /* the home node's host name */
     char *const *shared; /* file systems that both nodes mount from the same server */
     size_t shared_count;
-    bool has_network; /* create a network namespace, for krg-netproxy */
+    bool has_network; /* the caller has created a network namespace, for krg-netproxy */
     /*
      * For a tainted tree: share no network, System V IPC or ptys with this node, and omit the agent's
      * sockets. See lib/confine-guest.h for the rest of the confinement.

@@ -3,6 +3,7 @@
 
 #include "lib/clock.h"
 #include "netproxy/listening-ports.h"
+#include "netproxy/remote/port-barrier.h"
 #include "netproxy/sockets.h"
 
 enum { MAX_PORTS = 4096 };
@@ -15,7 +16,7 @@ static const int BIND_RETRY_MS = 1000, SCAN_INTERVAL_MS = 200, MIN_SCAN_INTERVAL
 
 static struct port ports[MAX_PORTS];
 static size_t port_count, bound_count;
-static uint32_t last_report; /* sequence number */
+static uint32_t last_report, confirmed_report; /* sequence numbers */
 static long long scanned_ms, reported_ms;
 
 /* Returns true if the list has changed. */
@@ -30,6 +31,7 @@ static bool scan_ports(void) {
 }
 
 static void send_report(void) {
+    if (port_count > 0) revoke_idle_leases();
     reported_ms = now_ms();
     link_send(&peer, MESSAGE_PORTS, ++last_report, ports, port_count * sizeof *ports, NULL, 0);
 }
@@ -66,6 +68,20 @@ void poll_guest_ports(void) {
 
 void handle_bound_ports(uint32_t id, const struct reader *reader) {
     if (id == last_report) bound_count = bytes_left(reader) / sizeof(struct port);
+    confirmed_report = id;
+    answer_barrier_requests();
+}
+
+uint32_t latest_report(void) {
+    return last_report;
+}
+
+bool is_report_confirmed(uint32_t report) {
+    return (int32_t)(confirmed_report - report) >= 0;
+}
+
+bool has_no_ports(void) {
+    return port_count == 0 && confirmed_report == last_report;
 }
 
 static bool receives_for(const struct port *port, const struct address *address) {

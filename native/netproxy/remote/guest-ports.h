@@ -21,5 +21,14 @@ void poll_guest_ports(void);
 /* Handles the home endpoint's reply to the report with the sequence number `id`. */
 void handle_bound_ports(uint32_t id, const struct reader *reader);
 
+/* Returns the sequence number of the last report. */
+uint32_t latest_report(void);
+
+/* Returns true if the home endpoint has applied this report or a later report. */
+bool is_report_confirmed(uint32_t report);
+
+/* Returns true if the last report is empty and confirmed. */
+bool has_no_ports(void);
+
 /* Returns true if the last report contains a UDP socket that receives datagrams for `address`. */
 bool has_udp_port(const struct address *address);

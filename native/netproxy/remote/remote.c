@@ -20,6 +20,7 @@
 #include "netproxy/remote/guest-ports.h"
 #include "netproxy/remote/namespace.h"
 #include "netproxy/remote/peer-socket.h"
+#include "netproxy/remote/port-barrier.h"
 #include "netproxy/remote/port-reservations.h"
 #include "netproxy/remote/services.h"
 #include "netproxy/remote/socket-migration.h"
@@ -130,6 +131,10 @@ static bool read_packet(const struct network *network) {
 
 static void drain_packets(const struct network *network) {
     for (int left = MAX_DRAINED_PACKETS; left > 0 && read_packet(network); left--) continue;
+}
+
+static void drain_guest_packets(void) {
+    drain_packets(&guest_network);
 }
 
 /*
@@ -338,6 +343,7 @@ static void dial(void) {
 static int tick(void) {
     dial();
     poll_guest_ports();
+    answer_barrier_requests();
     request_used_ports();
     /*
      * Report the link only after the list of Unix services has arrived, so that a guest that starts now finds
@@ -379,7 +385,7 @@ static void init_remote(void) {
         report_fatal("the address of the handover socket is already in use");
     if (config->sandbox_holder != NULL) init_services(config->sandbox_holder);
     enter_network();
-    if (!open_reconnect_listener())
+    if (!open_reconnect_listener() || !open_barrier_socket())
         report_fatal("the socket name krg-netproxy is already in use in the sandbox");
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
     if (!start_port_holder()) report_fatal("cannot fork");
@@ -398,6 +404,7 @@ static void init_remote(void) {
     init_flows(epoll_fd, 2);
     set_output_hook(report_ports);
     if (config->sockets != NULL) watch_departure_listener(epoll_fd);
+    watch_barrier_socket(epoll_fd, drain_guest_packets);
     watch_network(&guest_network);
     watch_network(&peer_network);
     report_status(FRAME_SANDBOX,

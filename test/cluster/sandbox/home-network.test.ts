@@ -61,6 +61,37 @@ withTun("makes a remote server reachable at its home node's address", async () =
   server.kill();
 });
 
+withTun("changes the home node's ports before a remote program's output, files and exit", async () => {
+  const server = `
+import os, socket, sys
+for announce in [lambda text: print(text, flush=True), lambda text: os.symlink(text, sys.argv[1])] * 10:
+    made = socket.create_server(('127.0.0.1', 0)); announce(str(made.getsockname()[1])); input()
+    made.close(); announce('closed'); input()
+made = socket.create_server(('127.0.0.1', 7011)), socket.socket(type=socket.SOCK_DGRAM)
+made[1].bind(('127.0.0.1', 7011)); print(flush=True); input(); os._exit(0)`;
+  const driver = `
+import errno, os, socket, subprocess, sys, tempfile
+link = tempfile.mkdtemp() + '/port'
+command = ['krgrun', '--node', 'n2', '/usr/bin/python3', '-c', sys.argv[1], link]
+there = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+def read_link():
+    while not os.path.islink(link): assert there.poll() is None
+    text = os.readlink(link); os.unlink(link); return text
+def call(port):
+    with socket.socket() as made: result = made.connect_ex(('127.0.0.1', port))
+    there.stdin.write(b'\\n'); return errno.errorcode.get(result, 'connected')
+results = set()
+for read in [there.stdout.readline, read_link] * 10:
+    port = int(read()); while_open = call(port); read(); results.add((while_open, call(port)))
+there.stdout.readline(); there.stdin.write(b'\\n'); there.wait()
+socket.create_server(('127.0.0.1', 7011)); socket.socket(type=socket.SOCK_DGRAM).bind(('127.0.0.1', 7011))
+print(results)`;
+  const asUser = ['setpriv', '--reuid', '1000', '--regid', '1000', '--clear-groups'];
+  expect(await lab.output('n1', [...asUser, ...python(driver, server)], { cwd: '/' })).toBe(
+    "{('connected', 'ECONNREFUSED')}",
+  );
+});
+
 withTun('reserves a busy home port on the remote node, and lets its server migrate there', async () => {
   const echoes = `import os, socket, threading
 def echo(made):
