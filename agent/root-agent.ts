@@ -88,6 +88,7 @@ import { ProcessRequests } from './api/processes/process-requests';
 import { FileServers } from './migration/sandbox/file-servers';
 import { HomeLocks } from './migration/sandbox/home-locks';
 import { HomeSockets } from './migration/sandbox/home-sockets';
+import { relayBarriers } from './migration/sandbox/tree-barriers';
 import { Sandboxes } from './migration/sandbox/sandboxes';
 import { Restarts } from './checkpoint/restarts';
 import { PreExecMigrations } from './scheduling/remote-exec/pre-exec-migrations';
@@ -235,6 +236,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
       (krgrun) => readTaskCredentials(cgroups, krgrun),
     ),
   };
+  agent.remoteTrees.barriersOf = (record) => relayBarriers(agent, record);
 
   const isMigrating = (process: NodeProcess): boolean => frozenTrees.containsProcess(process);
   const settings = new SchedulerSettings(config, calibrate);

@@ -110,6 +110,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   TransferSockets: limits(SMALL),
   CreateSavepoint: limits(LARGE, SMALL),
   ExportFiles: limits(SMALL, MEDIUM),
+  FileBarrier: limits(SMALL),
   SandboxUsage: limits(SMALL),
 };
 

@@ -105,6 +105,21 @@ _Static_assert(sizeof(struct entry_invalidation) == sizeof(struct fuse_notify_in
 enum { NOTIFY_GOODBYE = 1000 };
 
 /*
+ * The home end asks with NOTIFY_MARKER whether its invalidations have taken effect. A marker is not counted
+ * as an invalidation, and its body is the u64 number of the last invalidation. The remote end first writes
+ * all earlier invalidations to the kernel, and then sends OPCODE_APPLIED with that number as the node ID.
+ */
+enum { NOTIFY_MARKER = 100, OPCODE_APPLIED = 240 };
+
+/*
+ * Whether a reply can reveal that another process has taken or released a lock. Such a reply must not
+ * overtake the invalidations of that process's earlier changes.
+ */
+static inline int is_lock_request(uint32_t opcode) {
+    return opcode == FUSE_SETLK || opcode == FUSE_SETLKW || opcode == FUSE_GETLK;
+}
+
+/*
  * Whether the home end appends a fuse_attr_out for the request's inode to a successful reply. After these
  * operations, the attributes have changed or are about to be requested.
  */
@@ -127,5 +142,6 @@ static inline int has_trailing_attributes(uint32_t opcode) {
 
 /* Whether the kernel expects a reply to this opcode. */
 static inline int expects_reply(uint32_t opcode) {
-    return opcode != FUSE_FORGET && opcode != FUSE_BATCH_FORGET && opcode != FUSE_INTERRUPT;
+    return opcode != FUSE_FORGET && opcode != FUSE_BATCH_FORGET && opcode != FUSE_INTERRUPT &&
+           opcode != OPCODE_APPLIED;
 }

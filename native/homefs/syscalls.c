@@ -4,6 +4,7 @@
 #include "lib/syscall-filter.h"
 
 #include <fcntl.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 /* clang-format off */
@@ -28,7 +29,7 @@ static const struct syscall_rule SERVER_RULES[] = {
     ALLOW(copy_file_range), ALLOW(fsync), ALLOW(fdatasync),
     /* Locks and cache invalidation. */
     ALLOW(flock), ALLOW_IF(fcntl, 1, F_OFD_SETLK), ALLOW_IF(fcntl, 1, F_OFD_GETLK), ALLOW(fanotify_mark),
-    ALLOW(name_to_handle_at),
+    ALLOW(name_to_handle_at), ALLOW_IF(ioctl, 1, FIONREAD),
     /* Must be last: a restricted server does not get this rule. */
     ALLOW(symlinkat),
 };

@@ -35,7 +35,7 @@ void link_close(struct link *link) {
     link->session = NULL;
     link->fd = -1;
     link->is_established = false;
-    link->input_length = 0;
+    link->input_length = link->held_bytes = link->barrier_bytes = 0;
     ring_drop(&link->output, link->output.length);
 }
 
@@ -47,6 +47,7 @@ void link_send(struct link *link, enum message type, uint32_t flow, const void *
     ring_append(&link->output, header, sizeof header);
     if (head_size > 0) ring_append(&link->output, head, head_size);
     if (size > 0) ring_append(&link->output, data, size);
+    if (link->release_output != NULL) link->held_bytes += sizeof header + head_size + size;
 }
 
 bool link_has_capacity(const struct link *link) {
@@ -93,9 +94,11 @@ static bool receive(struct link *link, message_handler *handle) {
 }
 
 static bool send_queue(struct link *link) {
-    while (link->output.length > 0) {
+    if (link->held_bytes > 0) link->release_output(link);
+    while (link->output.length > link->held_bytes) {
         size_t size;
         const unsigned char *data = ring_span(&link->output, 0, &size);
+        if (size > link->output.length - link->held_bytes) size = link->output.length - link->held_bytes;
         ssize_t count = tls_write(link->session, data, size);
         if (count < 0) return false;
         if (count == 0) break;
@@ -103,7 +106,7 @@ static bool send_queue(struct link *link) {
     }
     int flushed = tls_flush(link->session);
     link->events = (short)((is_backpressured(link) ? 0 : POLLIN) |
-                           (flushed == 0 || link->output.length > 0 ? POLLOUT : 0));
+                           (flushed == 0 || link->output.length > link->held_bytes ? POLLOUT : 0));
     return flushed >= 0;
 }
 

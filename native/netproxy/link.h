@@ -17,6 +17,13 @@ struct link {
     bool keeps_descriptor;
     short events; /* poll(2) events to wait for */
     struct ring output;
+    /*
+     * If set, new output is held until this function reduces `held_bytes`, the length of the output's end
+     * that must not be sent yet. The first `barrier_bytes` of that end wait for a barrier
+     * (home/file-barrier.h).
+     */
+    void (*release_output)(struct link *link);
+    size_t held_bytes, barrier_bytes;
     unsigned char *input;
     size_t input_length;
 };

@@ -8,6 +8,7 @@ import { dialEndpoint } from './cluster-port';
 const MAGIC = 0x326d6f6f72677268n;
 const HELLO_BYTES = 24;
 const HEADER_BYTES = 40;
+const NOTIFY_MARKER = 100;
 const REPLY_HEADER_BYTES = 16;
 
 /** Request opcodes from linux/fuse.h. */
@@ -116,6 +117,7 @@ export class RawFuse {
       const rest = await this.readExactly(header.readUInt32LE(0) - REPLY_HEADER_BYTES);
       const error = header.readInt32LE(4);
       if (header.readBigUInt64LE(8) === this.unique) return { error, body: rest };
+      if (error === NOTIFY_MARKER) continue;
       this.invalidations.push({
         code: error,
         node: rest.length < 8 ? 0 : Number(rest.readBigUInt64LE(0)),

@@ -123,6 +123,32 @@ test('makes changes on either node visible on the other node', async () => {
   );
 });
 
+test('frees the space of cached files that are deleted on the home node', async () => {
+  const directory = createUserDirectory();
+  const path = (name: string): string => join(directory, name);
+  mkdirSync(path('tree'));
+  for (const name of ['removed', 'replaced', 'renamed', 'linked', 'tree/file', 'in-use'])
+    writeFileSync(path(name), `${name}\n`);
+  linkSync(path('linked'), path('linked.too'));
+  const heldFiles = async (): Promise<string[]> => {
+    const descriptors = `/proc/${sandbox.home.pids()[0]}/fd`;
+    const targets = spawnSync('find', [descriptors, '-lname', `${directory}/*`, '-printf', '%l\n']);
+    return [...new Set(String(targets.stdout).split('\n'))].filter((line) => line.endsWith('(deleted)'));
+  };
+  const script = `cd ${directory}; cat * tree/* >/dev/null 2>&1; exec 4<in-use; echo; read x; cat <&4`;
+  const guest = sandbox.start(['/bin/sh', '-c', script]);
+  await once(guest.stdout ?? guest, 'data');
+  writeFileSync(path('new'), '');
+  renameSync(path('new'), path('replaced'));
+  renameSync(path('renamed'), path('renamed.1'));
+  for (const name of ['removed', 'renamed.1', 'linked', 'linked.too', 'tree', 'in-use'])
+    rmSync(path(name), { recursive: true });
+  expect(await eventually(heldFiles, (held) => held.length === 1)).toEqual([`${path('in-use')} (deleted)`]);
+  guest.stdin?.end();
+  expect(await collectOutput(guest)).toBe('in-use\n');
+  await eventually(heldFiles, (held) => held.length === 0);
+});
+
 test('serves more files than the inherited RLIMIT_NOFILE allows to be open', async () => {
   const limitedSandbox = await Sandbox.open({ uid: UID, openFiles: 500 });
   const directory = createUserDirectory();

@@ -19,7 +19,7 @@ import { ThreadResolver } from '../../migration/trees/thread-resolver';
 
 type Dependencies = Pick<
   AgentContext,
-  'guestNamespace' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+  'fileServers' | 'guestNamespace' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
 >;
 
 const PROCESS_CONTROL_TIMEOUT_MS = 5_000;
@@ -110,6 +110,9 @@ export class Signals {
     const { peers } = this.agent;
     const { targets } = request;
     if (node === peers.self.id) return zipResults(targets, (await this.actLocally(request)).results ?? []);
+    // A process that a guest has forked has no deputy, so its signal bypasses the relay and the relay's barrier.
+    if (request.action === 'kill' && request.actor !== null)
+      await this.agent.fileServers.passBarriers(node, request.actor.uid);
     const answer = await peers.call(node, 'Control', request, PROCESS_CONTROL_TIMEOUT_MS);
     return answer.ok
       ? zipResults(targets, answer.value.results)

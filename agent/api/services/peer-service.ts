@@ -2,6 +2,7 @@
 // module connects each call in proto/peer.proto to the component that implements the call, and opens the
 // listening port.
 import { loadPackageDefinition, type handleUnaryCall } from '@grpc/grpc-js';
+import { FOREIGN_TIMEOUT_MS } from '../../migration/sandbox/tree-barriers';
 import {
   packageDefinition,
   type AuthorityHandover__Output,
@@ -293,6 +294,10 @@ function createPeerHandlers({
       ({ sandbox, target, nodeNetwork }) => agent.fileServers.shareWithNode(sandbox, target, nodeNetwork),
       (exported) => exported,
     ),
+    FileBarrier: outcomeHandler(async ({ target, uid }) => {
+      await agent.fileServers.passBarriers(target, uid, FOREIGN_TIMEOUT_MS);
+      return undefined;
+    }),
     SandboxUsage: unary(({ id }) => ({ used: agent.sandboxes.isUsed(id) || incomingMigrations.hasIncoming })),
     Locate: unary(({ pid }) => ({
       ...agent.remoteTrees.locate(pid),

@@ -39,6 +39,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   CreateSavepoint: 'any', // requires the secret token of a checkpoint in progress
   SandboxUsage: 'any',
   ExportFiles: 'any', // only for a node to which the caller could also migrate the program
+  FileBarrier: 'any', // changes nothing
   Migrate: 'any',
   Destinations: 'any',
   Progress: 'any',

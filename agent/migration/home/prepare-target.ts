@@ -23,6 +23,8 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
+import { passesWithin } from '../sandbox/file-barrier';
+import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import type { AgentContext } from '../../context';
 
@@ -85,6 +87,26 @@ export async function prepareTarget(
     reply: unwrapReply(await peers.call(target.id, 'Prepare', fullRequest, PREPARE_TIMEOUT_MS)),
     files: undefined,
   };
+}
+
+/**
+ * Waits until the target's cache reflects all earlier file changes. Call when the tree no longer runs
+ * anywhere, and before the commit.
+ *
+ * @param filesHome see `HomeRecord.filesHome`
+ * @throws if the target does not confirm in time
+ */
+export async function awaitCurrentFiles(
+  { peers }: Pick<AgentContext, 'peers'>,
+  target: ClusterNode,
+  files: BorrowedServer | undefined,
+  { filesHome, uid }: { readonly filesHome: number | undefined; readonly uid: number },
+): Promise<void> {
+  if (filesHome !== undefined) await passForeignBarrier(peers, filesHome, { target: target.id, uid });
+  if (files !== undefined && !(await passesWithin(files.barrier(), PREPARE_TIMEOUT_MS)))
+    throw new Error(
+      `${target.name} did not update its cache of this node's files within ${PREPARE_TIMEOUT_MS / 1000} s`,
+    );
 }
 
 // Adds this node's names for the tree's groups, which the target compares with its own.

@@ -23,7 +23,7 @@ import { isUserListedNow } from '../../platform/linux/account-names';
 import type { AgentContext } from '../../context';
 import type { MigrationResult } from '../trees/migration-metrics';
 import type { BorrowedServer } from '../sandbox/file-servers';
-import { assertTargetServices, prepareTarget } from './prepare-target';
+import { assertTargetServices, awaitCurrentFiles, prepareTarget } from './prepare-target';
 import type { MigrationSource } from './migration-source';
 import { buildCommitRecord } from './commit-record';
 import { sendResume } from './send-resume';
@@ -109,7 +109,7 @@ export class TreeMigration {
       rollBack = () => this.abortAndThaw();
       assertTargetServices(this.target, description, prepared);
       dumped = await this.dump(prepared);
-      const pausedAtMs = await this.awaitPaused();
+      const [pausedAtMs] = await Promise.all([this.awaitPaused(), this.awaitCurrentFiles(description)]);
       // The tree runs nowhere at this point, so all file changes after the savepoint come from the target.
       if (this.previousRecord?.checkpoint?.survives === true)
         this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
@@ -231,6 +231,17 @@ export class TreeMigration {
     return pausedAtMs;
   }
 
+  private awaitCurrentFiles(description: TreeDescription__Output): Promise<void> {
+    const subject = { filesHome: this.filesHome(description), uid: description.user?.uid ?? 0 };
+    return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
+  }
+
+  // The first description is this node's own, so no other node can choose whom the relay waits for.
+  private filesHome({ sandbox }: TreeDescription__Output): number | undefined {
+    if (this.previousRecord !== undefined) return this.previousRecord.filesHome;
+    return this.nodeOptions.nodeFiles ? undefined : sandbox?.home;
+  }
+
   // Confirms the target's vote just before the commit. The shim or CRIU that holds the paused tree can die at
   // any moment, and a commit would then lose the tree.
   private async assertStillPaused(): Promise<void> {
@@ -279,6 +290,7 @@ export class TreeMigration {
     const remoteTree = this.agent.remoteTrees.commitMigration(this.plan, {
       ...record,
       ...privileges,
+      filesHome: this.filesHome(description),
       ...(taint === undefined ? {} : { taint }),
     });
     this.stepTimer.end('commit');

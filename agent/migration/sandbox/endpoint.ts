@@ -90,7 +90,7 @@ interface EndpointRequest {
 /** Connects to an endpoint that an earlier agent started. Returns undefined if the endpoint is gone. */
 export function findEndpoint(
   { nativeSockets }: Pick<EndpointContext, 'nativeSockets'>,
-  kind: EndpointKind,
+  kind: EndpointKind | 'homefs-barrier',
   id: string,
 ): Promise<NativeLink | undefined> {
   return nativeSockets.open(kind, id, { tries: 1 }).catch(() => undefined);

@@ -45,6 +45,7 @@ import {
   type ExportedPath,
   type UsedFile,
 } from './exported-paths';
+import { passesWithin, ServerBarrier, type Barrier } from './file-barrier';
 import { visibleMounts } from './shared-mounts';
 
 const TOKEN_BYTES = 32;
@@ -54,6 +55,8 @@ const ROLLBACK_TIMEOUT_MS = 60_000; // a rollback may write hundreds of MiB
 // Keeps a server alive until the caller of shareWithNode() has contacted the target node, which then reports
 // the sandbox as used.
 const SHARE_GRACE_MS = 5000;
+// Limits a barrier that precedes a call to the remote node, so that the call still reports a dead node promptly.
+const BRIEF_BARRIER_MS = 1000;
 const STARTUP_GRACE_MS = 1000; // time for a new sandbox's first process to start
 
 interface FileServerRecord {
@@ -101,6 +104,7 @@ export interface RunningServer extends FileServerRecord {
   /** The sandbox ID, which names the server's krg-homefs and krg-netproxy. */
   readonly id: string;
   readonly link: NativeLink;
+  readonly barrier: ServerBarrier;
   /** The connection to krg-netproxy. Replaced when a killed krg-netproxy is restarted. */
   network: NativeLink | undefined;
   /** The number of migrations in progress that rely on this server. */
@@ -146,6 +150,7 @@ export interface BorrowedServer {
   /** The exports that a restricted server has granted to the tree. */
   readonly exportedPaths: Taint['exportedPaths'];
   readonly treeId: Taint['treeId'];
+  readonly barrier: Barrier;
   /** Call as soon as the migration has committed or failed. */
   release(): void;
 }
@@ -249,6 +254,7 @@ export class FileServers {
         throw error;
       },
     );
+    await passesWithin(server.barrier.pass(), BRIEF_BARRIER_MS); // the target is about to open the tree's files
     this.pendingByPid.set(pid, server);
     const release = (): void => {
       this.pendingByPid.delete(pid);
@@ -256,7 +262,16 @@ export class FileServers {
       unpin();
     };
     const { number, hasNetwork, token, hidden, treeId } = server;
-    return { number, hasNetwork, token, hidden, exportedPaths, treeId, release };
+    return {
+      number,
+      hasNetwork,
+      token,
+      hidden,
+      exportedPaths,
+      treeId,
+      barrier: server.barrier.pass,
+      release,
+    };
   }
 
   // Lets a restricted server change files, if a home record shows that a migration to the server has committed.
@@ -340,6 +355,7 @@ export class FileServers {
       nodeNetwork: nodeNetwork || sourceServer.nodeNetwork === true,
     });
     setTimeout(pin(server), SHARE_GRACE_MS).unref();
+    await passesWithin(server.barrier.pass(), BRIEF_BARRIER_MS);
     const { token, hasNetwork } = server;
     return ok({ files: { ...files, token, hasNetwork }, userName });
   }
@@ -425,6 +441,7 @@ export class FileServers {
       payload: encodeControl('NetproxyListen', {
         ...this.listenSettings({ token, user }),
         sockets: nativeSockets.address('netproxy-sockets', id),
+        fileBarrier: nativeSockets.address('homefs-barrier', id),
         filterAddresses: exportedPaths !== undefined,
         clusterDevice: exportedPaths && interfaceWith(this.home.peers.self.address),
       }),
@@ -477,6 +494,7 @@ export class FileServers {
       payload: encodeControl('HomefsListen', {
         ...this.listenSettings(record),
         locks,
+        barrier: this.home.nativeSockets.address('homefs-barrier', id),
         hiddenPaths: hidden,
         exportsOnly: isLimited,
         treeId,
@@ -589,6 +607,7 @@ export class FileServers {
       ...server,
       id: idOf(server),
       link,
+      barrier: new ServerBarrier(() => findEndpoint(this.home, 'homefs-barrier', idOf(server))),
       network,
       borrowers: 0,
       lastNeededMs: performance.now(),
@@ -597,6 +616,7 @@ export class FileServers {
       lastSavepoint: 0,
     };
     link.on('close', () => {
+      running.barrier.close();
       if (running.network !== undefined && !this.isClosing)
         stopEndpoint(running.network, running.isAbandoned);
     });
@@ -681,6 +701,18 @@ export class FileServers {
   async findServer(matches: (server: RunningServer) => boolean): Promise<RunningServer | undefined> {
     const servers = await Promise.all(this.all());
     return servers.find((server) => server !== undefined && matches(server));
+  }
+
+  /**
+   * Waits for a barrier (file-barrier.ts) on the servers for the user `uid` on the node `target`. Resolves with
+   * false after the timeout.
+   */
+  passBarriers(target: number, uid: number, timeoutMs = BRIEF_BARRIER_MS): Promise<boolean> {
+    const barriers = this.all().map(async (starting) => {
+      const server = await starting;
+      if (server?.target === target && Number.parseInt(server.user) === uid) await server.barrier.pass();
+    });
+    return passesWithin(Promise.all(barriers), timeoutMs);
   }
 
   /** Returns the server that the migrated tree `pid` uses. */

@@ -37,6 +37,8 @@ import type { ChannelRecord, HomeRecord, StreamPosition } from '../../platform/d
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
 import { isRemoteNodeDead } from '../protocol/in-doubt';
 import { mayRestart, msUntilRestart, type LeaseView } from '../protocol/lease';
+import type { RelayBarriers } from '../sandbox/tree-barriers';
+import { BarrierQueue } from './barrier-queue';
 import { isAllowedFromShim, RelayWindow } from './relay-window';
 import { formatMs } from '../../../scheduler/state/format';
 
@@ -92,6 +94,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   /** Deputies that were killed individually, and not with their process group. */
   private readonly killedAlone = new Set<number>();
   private relay: RelaySocket | undefined;
+  private toGuest = new BarrierQueue();
+  private toDeputies = new BarrierQueue();
+  /** Returns the barriers that the frames of a new relay wait for. */
+  barriers = (): RelayBarriers => ({});
   private joined = false;
   private retryMs = INITIAL_RETRY_DELAY_MS;
   private retryTimer: NodeJS.Timeout | undefined;
@@ -295,7 +301,14 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (!isEndToEnd(frame) || this.relay === undefined || !this.joined) return;
     if (!isAllowedFromDeputy(frame, pid, (channel) => this.holderOf(channel) === pid))
       return void this.emit('foreign', pid);
-    if (!this.relay.forward(frame)) for (const deputyLink of this.deputies.values()) deputyLink.pause();
+    const { relay, toGuest } = this;
+    let isThrottling = false;
+    toGuest.add(frame, () => {
+      if (!relay.forward(frame)) this.pauseDeputies();
+      else if (isThrottling) this.unpauseDeputies();
+    });
+    isThrottling = toGuest.isFull;
+    if (isThrottling) this.pauseDeputies();
   }
 
   /**
@@ -308,7 +321,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   forwardStop(pid: number, stopId: number, withGroup: boolean): void {
     if (this.forwardedStops.get(pid) === stopId || !this.joined || this.relay === undefined) return;
     const payload = packNumbers([pid, stopId, withGroup ? 1 : 0]);
-    this.relay.send(FRAME.stop, payload);
+    const { relay } = this;
+    this.toGuest.add({ type: FRAME.stop, pieces: [payload] }, () => relay.send(FRAME.stop, payload));
     this.forwardedStops.set(pid, stopId);
   }
 
@@ -335,6 +349,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.continuedStops.delete(pid);
     this.forwardedStops.delete(pid);
     return readStat(this.outerPid(pid))?.state === 'T';
+  }
+
+  private pauseDeputies(): void {
+    for (const deputyLink of this.deputies.values()) deputyLink.pause();
   }
 
   private unpauseDeputies(): void {
@@ -377,6 +395,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private dropRelay(): void {
     const relay = this.relay;
     this.relay = undefined;
+    this.toGuest.close();
+    this.toDeputies.close();
     if (this.joined) for (const deputyLink of this.readingDeputies) deputyLink.send(FRAME.unlink);
     this.joined = false;
     this.unpauseDeputies();
@@ -388,6 +408,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     // gone once the guest is certain to be frozen.
     if (this.record.fencedGeneration === this.record.generation) return;
     const relay = this.peers.relay(this.record.node, this.record);
+    const { toGuest, toDeputies } = this.barriers();
+    this.toGuest = new BarrierQueue(toGuest);
+    this.toDeputies = new BarrierQueue(toDeputies);
     this.relay = relay;
     relay.on('frame', (frame) => this.onRemoteFrame(relay, frame));
     relay.on('drain', () => this.unpauseDeputies());
@@ -487,11 +510,13 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (this.relay !== relay) return;
     if (frame.type === FRAME.joined && !this.joined) return this.onJoined();
     if (frame.type === FRAME.refused) return this.onRefused(relay, frame);
-    if (this.joined && isAllowedFromShim(frame.routingPrefix, this.record.pids)) this.onShimFrame(frame);
+    if (!this.joined || !isAllowedFromShim(frame.routingPrefix, this.record.pids)) return;
+    if (frame.type === FRAME.lease) return this.renewLease(frame);
+    this.toDeputies.add(frame, () => this.onShimFrame(frame));
+    if (this.toDeputies.isFull) relay.close(); // a relay cannot be paused
   }
 
   private onShimFrame(frame: ReceivedFrame): void {
-    if (frame.type === FRAME.lease) return this.renewLease(frame);
     if (frame.type === FRAME.continued) return this.recordContinued(frame);
     if (frame.type === FRAME.stopped && this.isDeputyStopped(frame)) return;
     if (frame.type === FRAME.exit) this.recordExit(frame);

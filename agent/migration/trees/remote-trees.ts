@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Location } from '../../../proto';
 import { locate, mayCommit, previousSourceNode, type MigrationPlan } from '../protocol/home-record';
+import type { RelayBarriers } from '../sandbox/tree-barriers';
 import { RemoteTree } from './remote-tree';
 import type { Journal, Logger } from '../../platform/daemon/log';
 import { describeStatus } from '../../platform/native/frames';
@@ -62,6 +63,8 @@ export class RemoteTrees {
    * module.
    */
   beforeTaint: (record: HomeRecord) => void = () => undefined;
+  /** Returns the barriers for a tree's relay. Set by the root agent. */
+  barriersOf: (record: HomeRecord) => RelayBarriers = () => ({});
   /** The number of frames dropped because a deputy sent them on behalf of another process. */
   foreignFrames = 0;
   private readonly treesWithFullBuffer = new WeakSet<RemoteTree>();
@@ -255,6 +258,7 @@ export class RemoteTrees {
 
   private track(record: HomeRecord): RemoteTree {
     const tree = new RemoteTree(record, this.sockets, this.appended, this.peers, this.limits, this.log);
+    tree.barriers = () => this.barriersOf(tree.record);
     this.trees.set(record.pid, tree);
     tree.on('ended', (pid, status, withGroup) => {
       this.onProcessEnded(tree, pid, status, withGroup).catch((error: unknown) =>

@@ -196,6 +196,8 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
    * files.
    */
   readonly fileServer?: number;
+  /** For a nested tree: the node that serves the files of the tree and of its deputies. */
+  readonly filesHome?: number | undefined;
   readonly checkpoint?: CheckpointRecord;
   /** Set by the commit that first places the tree on an untrusted node, and never removed. */
   readonly taint?: Taint;

@@ -35,6 +35,7 @@ export type NativeKind =
   | 'homefs-home'
   | 'homefs-remote'
   | 'homefs-locks'
+  | 'homefs-barrier'
   | 'netproxy-home'
   | 'netproxy-remote'
   | 'netproxy-sockets'

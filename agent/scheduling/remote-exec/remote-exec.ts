@@ -11,7 +11,7 @@ import type { AgentContext } from '../../context';
 import { describeLaunch, type LaunchDescription, type LaunchFacts } from './describe-program';
 import { withDescriptors, type ProgramSpec } from './program';
 import { formatChannelsVariable } from '../../migration/source/inject-deputies';
-import { prepareTarget } from '../../migration/home/prepare-target';
+import { awaitCurrentFiles, prepareTarget } from '../../migration/home/prepare-target';
 import { sendResume } from '../../migration/home/send-resume';
 import type { BorrowedServer } from '../../migration/sandbox/file-servers';
 import { taintAfterPlacement } from '../../migration/trees/taint';
@@ -165,7 +165,11 @@ export class RemoteExec {
     const { remoteTrees, nativeDirectory } = this.agent;
     const launcher = { ...processRef(process, toOwner(user)), pid: process.pid };
     await remoteTrees.appended.acquire(nativeDirectory, { processes: [launcher], channels }, appendReleases);
-    const refusal = await this.callTarget(launch, 'AwaitPaused', AWAIT_PAUSED_TIMEOUT_MS);
+    const subject = { filesHome: filesHomeOf(launch), uid: user === 'root' ? 0 : user.uid };
+    const [refusal] = await Promise.all([
+      this.callTarget(launch, 'AwaitPaused', AWAIT_PAUSED_TIMEOUT_MS),
+      awaitCurrentFiles(this.agent, launch.target, fileServer, subject),
+    ]);
     const pausedAtMs = performance.now();
     if (refusal !== undefined) return refusal;
     await this.agent.failpoints.trigger('launch-paused');
@@ -182,7 +186,10 @@ export class RemoteExec {
       return clientGoneRefusal(launch);
     // If the process is no longer krgrun, then krgrun has timed out and started the program locally.
     if (!isKrgrun(process.outerPid)) return clientGoneRefusal(launch);
-    this.agent.remoteTrees.commitMigration(launch.plan, this.buildHomeRecord(launch, fileServer));
+    this.agent.remoteTrees.commitMigration(launch.plan, {
+      ...this.buildHomeRecord(launch, fileServer),
+      filesHome: subject.filesHome,
+    });
     return undefined;
   }
 
@@ -305,4 +312,8 @@ export class RemoteExec {
 
 function clientGoneRefusal({ tree }: Launch): Refusal {
   return refuse('launch-canceled', { pid: tree.pid }).error;
+}
+
+function filesHomeOf({ description, nodeFiles }: Launch): number | undefined {
+  return nodeFiles ? undefined : description.sandbox?.home;
 }

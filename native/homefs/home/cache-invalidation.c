@@ -16,9 +16,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/fanotify.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -26,6 +29,7 @@ enum {
     /* Size of the replay buffer. This many invalidations may be in transit when a connection breaks. */
     MAX_INVALIDATIONS = 1 << 14,
     MAX_NEGATIVE_ENTRIES = 1 << 16,
+    MAX_FORMER_FILES = 16, /* per name and event */
 };
 
 static const uint64_t NAME_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM | FAN_MOVED_TO;
@@ -42,7 +46,9 @@ struct negative_entry {
 };
 
 struct invalidation_state {
-    uint64_t invalidation_count;
+    _Atomic uint64_t invalidation_count;
+    _Atomic uint64_t applied_count; /* the highest number that the remote end has confirmed */
+    _Atomic bool has_remote_cache;  /* a remote end has connected */
     uint32_t next_negative_entry;
     struct negative_entry negative_entries[MAX_NEGATIVE_ENTRIES];
 };
@@ -63,6 +69,19 @@ static pthread_mutex_t negative_entry_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_mutex_t invalidation_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct invalidation replay_buffer[MAX_INVALIDATIONS]; /* indexed by sequence number */
 static uint64_t oldest_invalidation;                         /* lowest sequence number in replay_buffer */
+/*
+ * Held while a change is known but some of its invalidations have no number yet, and while sending a marker.
+ * Lock order: `event_lock`, then `invalidation_lock`.
+ */
+static pthread_mutex_t event_lock = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
+static uint64_t marked_count; /* the number in the latest NOTIFY_MARKER */
+static int unapplied_fd = -1, progress_fd = -1;
+static bool is_unapplied; /* the state of `unapplied_fd` */
+
+void set_invalidation_eventfds(int unapplied, int progress) {
+    unapplied_fd = unapplied;
+    progress_fd = progress;
+}
 
 bool init_invalidation(void) {
     state = allocate_shared(sizeof *state, false);
@@ -90,16 +109,28 @@ static void invalidate_inode(uint32_t id, bool data) {
     send_invalidation(&invalidation, FUSE_NOTIFY_INVAL_INODE, sizeof invalidation.inode);
 }
 
+static void send_entry_invalidation(uint32_t directory, const char *name, uint32_t flags) {
+    size_t length = strnlen(name, NAME_MAX);
+    struct invalidation invalidation = {
+        .entry = {.parent = directory, .namelen = (uint32_t)length, .flags = flags}};
+    memcpy(invalidation.name, name, length);
+    send_invalidation(&invalidation, FUSE_NOTIFY_INVAL_ENTRY, sizeof invalidation.entry + length + 1);
+}
+
 /*
  * Uses FUSE_EXPIRE_ONLY, so that the remote kernel revalidates the name instead of dropping the dentry.
  * Mounts on that name and working directories therefore stay intact.
  */
 static void invalidate_entry(uint32_t directory, const char *name) {
-    size_t length = strnlen(name, NAME_MAX);
-    struct invalidation invalidation = {
-        .entry = {.parent = directory, .namelen = (uint32_t)length, .flags = FUSE_EXPIRE_ONLY}};
-    memcpy(invalidation.name, name, length);
-    send_invalidation(&invalidation, FUSE_NOTIFY_INVAL_ENTRY, sizeof invalidation.entry + length + 1);
+    send_entry_invalidation(directory, name, FUSE_EXPIRE_ONLY);
+}
+
+/*
+ * Drops the dentry of a deleted file, which a revalidation in progress then cannot revive. The remote kernel
+ * forgets the inode after its last use, and this server closes the descriptors that occupy disk space.
+ */
+static void drop_entry(uint32_t directory, const char *name) {
+    send_entry_invalidation(directory, name, 0);
 }
 
 /*
@@ -115,11 +146,13 @@ static void invalidate_file(uint32_t id, bool data) {
 }
 
 void invalidate_all(void) {
+    pthread_mutex_lock(&event_lock);
     record_change(0);
     for (uint32_t id = 1; id <= highest_node(); id++) invalidate_file(id, true);
     for (const struct negative_entry *at = state->negative_entries;
          at < state->negative_entries + MAX_NEGATIVE_ENTRIES; at++)
         if (at->directory != 0) invalidate_entry(at->directory, at->name);
+    pthread_mutex_unlock(&event_lock);
 }
 
 static void *run_invalidate_all(void *unused) {
@@ -147,25 +180,59 @@ bool track_negative_entry(uint32_t directory, const char *name) {
     return true;
 }
 
+/* Drops the dentry of a file that has no link left, unless the remote kernel has a newer file there. */
+static void drop_if_deleted(uint32_t id) {
+    char name[NAME_MAX + 1];
+    struct stat file;
+    uint32_t latest;
+    int fd = pin_node(id);
+    bool is_deleted = fd < 0 ? fd == -ESTALE : fstat(fd, &file) == 0 && file.st_nlink == 0;
+    uint32_t directory = is_deleted ? name_of_node(id, name) : 0;
+    if (directory != 0 && find_named_nodes(directory, name, &latest, 1) == 1 && latest == id)
+        drop_entry(directory, name);
+    if (directory != 0 && fd >= 0) rename_node(id, directory, "");
+    if (fd >= 0) unpin_node(id);
+}
+
+/*
+ * Handles a file that has lost the name under which the remote kernel knows the file. Events on that name no
+ * longer lead to the file, which a guest may still have open, so the file gets a watch of its own.
+ */
+static void invalidate_former_file(uint32_t id) {
+    bool may_have_missed_writes = !is_watched(id);
+    int fd = pin_node(id);
+    if (fd >= 0) watch_node(id, fd);
+    if (fd >= 0) unpin_node(id);
+    record_change(id);
+    invalidate_inode(id, may_have_missed_writes);
+    drop_if_deleted(id);
+}
+
 static void invalidate_child(uint32_t directory, const char *name, uint64_t event_mask) {
     struct stat file;
+    uint32_t named[MAX_FORMER_FILES];
     record_change(directory);
     if (name[0] == '\0' || strcmp(name, ".") == 0) {
         invalidate_inode(directory, false);
         return;
     }
-    /* The name goes before the inode; see invalidate_file(). */
-    invalidate_entry(directory, name);
-    if ((event_mask & NAME_EVENTS) != 0) invalidate_inode(directory, true); /* the cached listing */
     int fd = pin_node(directory);
-    if (fd < 0) return;
-    bool found = fstatat(fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0;
-    unpin_node(directory);
+    size_t named_count = find_named_nodes(directory, name, named, MAX_FORMER_FILES);
+    bool found = fd >= 0 && fstatat(fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0;
+    bool is_absent = fd >= 0 && !found && errno == ENOENT, changes_name = (event_mask & NAME_EVENTS) != 0;
+    if (fd >= 0) unpin_node(directory);
+    /* The name goes before the inode; see invalidate_file(). */
+    if (is_absent && (event_mask & (FAN_DELETE | FAN_ONDIR)) == FAN_DELETE) drop_entry(directory, name);
+    else invalidate_entry(directory, name);
+    if (changes_name) invalidate_inode(directory, true); /* the cached listing */
     if (found && (event_mask & FAN_MODIFY) != 0) log_foreign_change(NO_TREE, &file);
     uint32_t id = found ? find_node(&file) : 0;
+    for (size_t i = 0; i < named_count && (found || is_absent); i++)
+        if (named[i] != id && (changes_name || !is_watched(named[i]))) invalidate_former_file(named[i]);
     if (id == 0) return;
     record_change(id);
-    invalidate_inode(id, (event_mask & DATA_EVENTS) != 0);
+    /* A renamed file may have been written under its previous name. */
+    invalidate_inode(id, (event_mask & (DATA_EVENTS | FAN_MOVED_TO)) != 0);
 }
 
 static void log_foreign_write(uint32_t id) {
@@ -174,6 +241,13 @@ static void log_foreign_write(uint32_t id) {
     if (fd < 0) return;
     if (fstat(fd, &file) == 0) log_foreign_change(NO_TREE, &file);
     unpin_node(id);
+}
+
+static void invalidate_watched_file(uint32_t id, uint64_t event_mask) {
+    if ((event_mask & FAN_MODIFY) != 0) log_foreign_write(id);
+    record_change(id);
+    invalidate_file(id, (event_mask & DATA_EVENTS) != 0);
+    if ((event_mask & FAN_ATTRIB) != 0) drop_if_deleted(id); /* the link count is an attribute */
 }
 
 static void handle_event(const struct fanotify_event_metadata *event, pid_t self) {
@@ -189,41 +263,106 @@ static void handle_event(const struct fanotify_event_metadata *event, pid_t self
     for (; at + sizeof *info < end; at += info->hdr.len) {
         info = (const void *)at;
         const struct file_handle *handle = (const void *)info->handle;
-        uint32_t id = find_watch(handle);
-        if (id == 0) continue;
-        if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_DFID_NAME) {
-            invalidate_child(id, (const char *)handle->f_handle + handle->handle_bytes, event->mask);
-        } else {
-            if ((event->mask & FAN_MODIFY) != 0) log_foreign_write(id);
-            record_change(id);
-            invalidate_file(id, (event->mask & DATA_EVENTS) != 0);
-        }
+        for (uint32_t id = 0; (id = find_watch(handle, id)) != 0;)
+            if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_DFID_NAME)
+                invalidate_child(id, (const char *)handle->f_handle + handle->handle_bytes, event->mask);
+            else invalidate_watched_file(id, event->mask);
     }
 }
 
-/* Events have variable length and may be misaligned in the buffer, so each event is copied first. */
-static void handle_events(const char *at, const char *end, pid_t self) {
+/*
+ * Returns the number of events. Events have variable length and may be misaligned in the buffer, so each
+ * event is copied first.
+ */
+static int handle_events(const char *at, const char *end, pid_t self) {
     _Alignas(8) char copy[1024];
     struct fanotify_event_metadata *event = (void *)copy;
-    for (; at < end; at += event->event_len) {
+    int count = 0;
+    for (; at < end; at += event->event_len, count++) {
         size_t left = (size_t)(end - at);
         memcpy(copy, at, left < sizeof copy ? left : sizeof copy);
         handle_event(event, self);
     }
+    return count;
 }
 
-static void *read_events(void *unused) {
+/* The caller holds `event_lock`, or is the only thread. */
+static void set_unapplied(bool value) {
+    eventfd_t count;
+    if (value && !is_unapplied) eventfd_write(unapplied_fd, 1);
+    if (!value && is_unapplied) eventfd_read(unapplied_fd, &count);
+    is_unapplied = value;
+}
+
+/*
+ * Handles the events that are queued now, and returns whether there were any. Reading until the queue is
+ * empty would let a busy writer postpone every barrier. The caller holds `event_lock`.
+ */
+static bool read_events_locked(void) {
     static char buffer[1 << 16];
-    const pid_t self = getpid();
-    for (;;) {
-        ssize_t length = read(fanotify_descriptor(), buffer, sizeof buffer);
-        if (length < 0 && errno != EINTR) return unused;
-        if (length > 0) handle_events(buffer, buffer + length, self);
-    }
+    int queued = 0; /* FIONREAD counts FAN_EVENT_METADATA_LEN for each event */
+    if (ioctl(fanotify_descriptor(), FIONREAD, &queued) != 0 || queued == 0) return false;
+    set_unapplied(true);
+    for (ssize_t length; queued > 0 && (length = read(fanotify_descriptor(), buffer, sizeof buffer)) > 0;)
+        queued -= handle_events(buffer, buffer + length, getpid()) * (int)FAN_EVENT_METADATA_LEN;
+    return true;
+}
+
+uint64_t read_changes(void) {
+    pthread_mutex_lock(&event_lock);
+    read_events_locked();
+    uint64_t count = state->invalidation_count;
+    pthread_mutex_unlock(&event_lock);
+    return count;
+}
+
+void flush_changes(void) {
+    pthread_mutex_lock(&event_lock);
+    if (read_events_locked()) eventfd_write(progress_fd, 1);
+    pthread_mutex_unlock(&event_lock);
+}
+
+/* The caller holds `event_lock`. A marker that is lost with a connection is sent again on the next one. */
+static void send_marker_locked(void) {
+    struct {
+        struct fuse_out_header head;
+        uint64_t count;
+    } marker = {.head = {.len = sizeof marker, .error = NOTIFY_MARKER}};
+    pthread_mutex_lock(&invalidation_lock);
+    marker.count = marked_count = state->invalidation_count;
+    send_notification(&marker.head);
+    pthread_mutex_unlock(&invalidation_lock);
+}
+
+static bool is_applied(uint64_t number) {
+    return !state->has_remote_cache || state->applied_count >= number;
+}
+
+bool check_applied(uint64_t number) {
+    if (is_applied(number)) return true;
+    pthread_mutex_lock(&event_lock);
+    if (marked_count < number) send_marker_locked();
+    pthread_mutex_unlock(&event_lock);
+    return false;
+}
+
+void settle_invalidations(void) {
+    pthread_mutex_lock(&event_lock);
+    bool is_settled = is_applied(state->invalidation_count);
+    set_unapplied(!is_settled);
+    if (!is_settled && is_applied(marked_count)) send_marker_locked();
+    pthread_mutex_unlock(&event_lock);
+}
+
+void record_applied(uint64_t number) {
+    uint64_t known = state->applied_count;
+    if (number > state->invalidation_count) return;
+    while (known < number && !atomic_compare_exchange_weak(&state->applied_count, &known, number)) continue;
+    eventfd_write(progress_fd, 1);
 }
 
 void start_invalidation(bool is_restart) {
-    pthread_t thread;
+    set_unapplied(true); /* a killed worker may have left the eventfd in either state */
     for (uint32_t id = 1; id <= highest_node(); id++) recover_watch(id);
     if (!is_watched(FUSE_ROOT_ID)) {
         int root = pin_node(FUSE_ROOT_ID);
@@ -238,10 +377,11 @@ void start_invalidation(bool is_restart) {
      */
     state->invalidation_count += is_restart;
     oldest_invalidation = state->invalidation_count + 1;
-    if (pthread_create(&thread, NULL, read_events, NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");
 }
 
 bool resume_session(struct tls_link *connection, struct hello *hello) {
+    pthread_mutex_lock(&event_lock);
+    state->has_remote_cache = true;
     pthread_mutex_lock(&invalidation_lock);
     bool can_replay = hello->invalidation_count <= state->invalidation_count &&
                       hello->invalidation_count + 1 >= oldest_invalidation;
@@ -253,5 +393,7 @@ bool resume_session(struct tls_link *connection, struct hello *hello) {
         send_notification(&replay_buffer[number % MAX_INVALIDATIONS].head);
     pthread_mutex_unlock(&invalidation_lock);
     if (sent && !can_replay) invalidate_all();
+    if (sent && !is_applied(state->invalidation_count)) send_marker_locked();
+    pthread_mutex_unlock(&event_lock);
     return sent;
 }

@@ -17,10 +17,38 @@
 bool init_invalidation(void);
 
 /*
- * Starts the event thread; call in each worker process. `is_restart` means that the previous worker was
+ * Recovers the watches; call in each worker process. `is_restart` means that the previous worker was
  * killed, and that the events it had read are lost.
  */
 void start_invalidation(bool is_restart);
+
+/*
+ * Sets two eventfds. This module keeps `unapplied` readable from before it reads an event until the remote
+ * node has applied the invalidation. It signals `progress` when settle_invalidations() has new work.
+ */
+void set_invalidation_eventfds(int unapplied, int progress);
+
+/*
+ * Sends the invalidations for all changes that were made before this call; the kernel queues an event before
+ * the changing system call returns. Returns the number of the last invalidation. The caller must call
+ * settle_invalidations() afterward.
+ */
+uint64_t read_changes(void);
+
+/* Like read_changes(), for the threads that do not call settle_invalidations(). */
+void flush_changes(void);
+
+/* Whether the remote node has applied all invalidations up to `number`. If not, asks for a confirmation. */
+bool check_applied(uint64_t number);
+
+/*
+ * Asks for a confirmation of the latest invalidations in advance, so that a later barrier need not wait.
+ * Resets the eventfd `unapplied` once all are confirmed.
+ */
+void settle_invalidations(void);
+
+/* Handles OPCODE_APPLIED. */
+void record_applied(uint64_t number);
 
 /*
  * Invalidates everything that the remote kernel has cached. Used when there are too many changes, or when the

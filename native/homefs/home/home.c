@@ -7,6 +7,7 @@
 #include "homefs/home/home.h"
 
 #include "homefs/home/append-log.h"
+#include "homefs/home/barrier.h"
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
@@ -104,6 +105,7 @@ static void init_home(void) {
     if (config->locks != NULL && !open_lock_listener(config->locks))
         report_fatal("cannot listen on the lock handover socket");
     if (!init_invalidation()) report_fatal("cannot watch for file changes: fanotify is unavailable");
+    if (!init_barriers(config->barrier)) report_fatal("cannot listen on the barrier socket");
     int empty, home_root = mask_files(config->hidden_paths, config->n_hidden_paths, &user,
                                       config->exports_only, &empty);
     if (home_root < 0) report_fatal(failure());
@@ -133,6 +135,7 @@ static void close_leaked_descriptors(void) {
     size_t count = list_node_descriptors(kept, 0);
     count = list_handle_descriptors(kept, count);
     count = list_owner_descriptors(kept, count);
+    count = list_barrier_descriptors(kept, count);
     kept[count++] = listener_descriptor();
     kept[count++] = fanotify_descriptor();
     kept[count++] = content_store_descriptor();
@@ -156,6 +159,7 @@ void run_home(void) {
     if (is_restart) close_leaked_descriptors();
     recover_replies();
     start_invalidation(is_restart);
+    start_barriers();
     start_lock_retries();
     report_status(FRAME_LISTENING, NULL);
     start_serving();

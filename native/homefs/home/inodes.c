@@ -27,8 +27,9 @@ struct node {
     uint64_t dev, ino, lookups, stamp;
     uint64_t btime_ns; /* birth time, recorded when `fd` is evicted */
     uint32_t parent, children, generation, type;
-    uint32_t next; /* next in the hash bucket or in the free list */
-    int fd;        /* -1: evicted; reopened by name when needed */
+    uint32_t next;       /* next in the hash bucket or in the free list */
+    uint32_t next_named; /* next in the bucket of `name_buckets` */
+    int fd;              /* -1: evicted; reopened by name when needed */
     int pins;
     bool used, recent;
     char name[NAME_MAX + 1];
@@ -44,13 +45,34 @@ struct nodes {
  * list and the counters from this table.
  */
 static struct nodes *nodes;
-static uint32_t buckets[BUCKETS], first_free;
+static uint32_t buckets[BUCKETS], name_buckets[BUCKETS], first_free;
 static int home_root_fd, fuse_root_fd;
 static int open_count, max_open;
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static uint32_t *bucket_of(uint64_t dev, uint64_t ino) {
     return &buckets[(uint32_t)((ino * 0x9E3779B97F4A7C15ULL ^ dev * 31) >> 40) % BUCKETS];
+}
+
+static uint32_t *name_bucket_of(uint32_t parent, const char *name) {
+    uint32_t hash = 2166136261U ^ parent * 0x9E3779B9U; /* FNV-1a */
+    while (*name != '\0') hash = (hash ^ (unsigned char)*name++) * 16777619U;
+    return &name_buckets[hash % BUCKETS];
+}
+
+static void index_name(uint32_t id) {
+    struct node *node = &nodes->entries[id];
+    uint32_t *bucket = name_bucket_of(node->parent, node->name);
+    if (node->name[0] == '\0') return;
+    node->next_named = *bucket;
+    *bucket = id;
+}
+
+static void unindex_name(uint32_t id) {
+    const struct node *node = &nodes->entries[id];
+    uint32_t *at = name_bucket_of(node->parent, node->name);
+    while (*at != 0 && *at != id) at = &nodes->entries[*at].next_named;
+    if (*at == id) *at = node->next_named;
 }
 
 static uint32_t find_locked(uint64_t dev, uint64_t ino) {
@@ -112,6 +134,7 @@ void recover_nodes(void) {
         *first = id;
         node->pins = 0;
         if (!node->used) continue;
+        index_name(id);
         nodes->entries[node->parent].children++;
         open_count += node->fd >= 0;
     }
@@ -169,6 +192,7 @@ static void free_locked(uint32_t id) {
         uint32_t parent = node->parent;
         if (!node->used || node->lookups > 0 || node->children > 0 || node->pins > 0) return;
         unindex_node(id);
+        unindex_name(id);
         unwatch_node(id, node->fd);
         int fd = node->fd;
         node->fd = -1;
@@ -231,9 +255,11 @@ static void rename_locked(uint32_t id, uint32_t parent, const char *name) {
     struct node *node = &nodes->entries[id];
     uint32_t old = node->parent;
     if ((old == parent && strcmp(node->name, name) == 0) || is_ancestor(id, parent)) return;
+    unindex_name(id);
     snprintf(node->name, sizeof node->name, "%s", name);
     nodes->entries[parent].children++;
     node->parent = parent;
+    index_name(id);
     nodes->entries[old].children--;
     free_locked(old);
 }
@@ -297,6 +323,17 @@ uint32_t find_node(const struct stat *file) {
     uint32_t id = find_locked(file->st_dev, file->st_ino);
     pthread_mutex_unlock(&state_lock);
     return id;
+}
+
+size_t find_named_nodes(uint32_t parent, const char *name, uint32_t *into, size_t capacity) {
+    size_t count = 0;
+    pthread_mutex_lock(&state_lock);
+    for (uint32_t id = *name_bucket_of(parent, name); id != 0 && count < capacity;
+         id = nodes->entries[id].next_named)
+        if (nodes->entries[id].parent == parent && strcmp(nodes->entries[id].name, name) == 0)
+            into[count++] = id;
+    pthread_mutex_unlock(&state_lock);
+    return count;
 }
 
 void rename_node(uint32_t id, uint32_t parent, const char *name) {

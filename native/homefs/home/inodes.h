@@ -41,6 +41,12 @@ void forget_node(uint64_t id, uint64_t count);
 uint32_t find_node(const struct stat *file);
 
 /*
+ * Lists the nodes that the remote kernel last found as `name` in `parent`, latest first. The name may refer
+ * to another file by now. Returns the number of IDs stored in `into`.
+ */
+size_t find_named_nodes(uint32_t parent, const char *name, uint32_t *into, size_t capacity);
+
+/*
  * Records a node's new name. An empty name means that the file was unlinked, so its descriptor must stay
  * open.
  */

@@ -6,6 +6,7 @@
  */
 #include "homefs/home/replies.h"
 
+#include "homefs/home/cache-invalidation.h"
 #include "homefs/home/watches.h"
 #include "lib/supervisor.h"
 
@@ -61,6 +62,10 @@ void set_reply_link(struct tls_link *next) {
     pthread_mutex_lock(&send_lock);
     connection = next;
     pthread_mutex_unlock(&send_lock);
+}
+
+bool has_reply_link(void) {
+    return __atomic_load_n(&connection, __ATOMIC_RELAXED) != NULL;
 }
 
 static void clear_entry_ttl(struct fuse_entry_out *entry) {
@@ -138,6 +143,7 @@ void send_reply(struct request *request, int result) {
     *head = (struct fuse_out_header){
         .len = (uint32_t)size, .error = result < 0 ? result : 0, .unique = request->in.unique};
     if (!expects_reply(request->in.opcode)) return;
+    if (is_lock_request(request->in.opcode)) flush_changes();
     store_reply(request);
     pthread_mutex_lock(&send_lock);
     if (request->change_count != current_change_count())

@@ -47,6 +47,7 @@ void recover_replies(void);
 
 /* Sets the connection to the remote end, or NULL. Call only while no request is being received. */
 void set_reply_link(struct tls_link *connection);
+bool has_reply_link(void);
 
 /*
  * Registers a request as in flight; call in order of arrival. Returns false if the request must not be

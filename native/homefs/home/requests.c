@@ -6,6 +6,7 @@
 #include "homefs/home/requests.h"
 
 #include "homefs/home/attribute-requests.h"
+#include "homefs/home/cache-invalidation.h"
 #include "homefs/home/commit-gate.h"
 #include "homefs/home/directory-requests.h"
 #include "homefs/home/entries.h"
@@ -208,6 +209,7 @@ static int lock_for_request(const struct request *request, bool is_valid) {
 
 void dispatch_request(struct request *request) {
     uint32_t opcode = request->in.opcode;
+    if (opcode == OPCODE_APPLIED) return record_applied(request->in.nodeid);
     bool is_supported = opcode < sizeof OPERATIONS / sizeof *OPERATIONS && OPERATIONS[opcode].run != NULL;
     const struct operation *operation = is_supported ? &OPERATIONS[opcode] : NULL;
     int result = is_supported ? parse_request(request, operation) : -ENOSYS;

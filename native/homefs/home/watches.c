@@ -53,8 +53,9 @@ static pthread_mutex_t watch_lock = PTHREAD_MUTEX_INITIALIZER;
 bool init_watches(void) {
     state = allocate_shared(sizeof *state, false);
     unsigned report_flags = FAN_REPORT_DFID_NAME | FAN_REPORT_FID;
-    fanotify_fd = fanotify_init(FAN_CLASS_NOTIF | FAN_CLOEXEC | report_flags | FAN_UNLIMITED_MARKS,
-                                O_RDONLY | O_CLOEXEC);
+    fanotify_fd =
+        fanotify_init(FAN_CLASS_NOTIF | FAN_CLOEXEC | FAN_NONBLOCK | report_flags | FAN_UNLIMITED_MARKS,
+                      O_RDONLY | O_CLOEXEC);
     return fanotify_fd >= 0;
 }
 
@@ -148,12 +149,14 @@ int fanotify_descriptor(void) {
     return fanotify_fd;
 }
 
-uint32_t find_watch(const struct file_handle *handle) {
+uint32_t find_watch(const struct file_handle *handle, uint32_t after) {
     pthread_mutex_lock(&watch_lock);
-    uint32_t id = *bucket_of(handle->f_handle, handle->handle_bytes);
-    while (id != 0 && (state->watches[id].length != handle->handle_bytes ||
-                       memcmp(state->watches[id].handle, handle->f_handle, handle->handle_bytes) != 0))
-        id = state->watches[id].next;
+    uint32_t found = 0;
+    for (uint32_t id = *bucket_of(handle->f_handle, handle->handle_bytes); id != 0;
+         id = state->watches[id].next)
+        if (id > after && (found == 0 || id < found) && state->watches[id].length == handle->handle_bytes &&
+            memcmp(state->watches[id].handle, handle->f_handle, handle->handle_bytes) == 0)
+            found = id;
     pthread_mutex_unlock(&watch_lock);
-    return id;
+    return found;
 }

@@ -23,8 +23,11 @@ int fanotify_descriptor(void);
  */
 void recover_watch(uint32_t id);
 
-/* Returns the ID of the watched inode that has this file handle, or 0 if there is no such inode. */
-uint32_t find_watch(const struct file_handle *handle);
+/*
+ * Returns the lowest ID above `after` of a watched inode that has this file handle, or 0. Inodes of different
+ * file systems can have the same handle, as the root directories of ext4 do.
+ */
+uint32_t find_watch(const struct file_handle *handle, uint32_t after);
 
 /* Records a change for has_changed(). An `id` of 0 means that any inode may have changed. */
 void record_change(uint32_t id);

@@ -57,6 +57,8 @@ static long long blocking_since_us; /* valid while blocking_count > 0 */
 static size_t pending_bytes;
 static _Atomic bool is_reading_device; /* while false, FUSE_INTERRUPT requests are not received */
 static struct tls_link *connection;
+/* Confirms the latest marker. Protected by `send_lock`. */
+static struct fuse_in_header confirmation = {.len = sizeof confirmation, .opcode = OPCODE_APPLIED};
 /* Lock order: `send_lock`, then `state_lock`. A sender holds `state_lock` only briefly. */
 static pthread_mutex_t send_lock = PTHREAD_MUTEX_INITIALIZER, state_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t interrupted = PTHREAD_COND_INITIALIZER, answered = PTHREAD_COND_INITIALIZER;
@@ -326,7 +328,7 @@ static void *run_release_thread(void *unused) {
     return unused;
 }
 
-void deliver_reply(struct fuse_out_header *response) {
+static void finish_request(struct fuse_out_header *response) {
     struct pending_request *pending = remove_pending(response->unique);
     if (pending == NULL) return; /* already answered */
     cache_reply(&pending->in, pending->sequence, sequence, response);
@@ -336,6 +338,7 @@ void deliver_reply(struct fuse_out_header *response) {
     free(pending);
 }
 
+/* An invalidation, or a message that must follow the earlier invalidations: a marker or a lock's reply. */
 struct invalidation {
     struct invalidation *next;
     long long repeat_at_us;      /* when to write the invalidation again; 0: no repetition is due */
@@ -346,6 +349,7 @@ struct invalidation_queue {
 };
 static struct invalidation_queue fresh = {NULL, &fresh.first}, repeated = {NULL, &repeated.first};
 static int repeated_count;
+static _Atomic int unwritten_count; /* the entries of `fresh`, and the entry that is being written */
 static pthread_mutex_t invalidation_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t invalidation_queued = PTHREAD_COND_INITIALIZER;
 
@@ -370,26 +374,51 @@ static bool is_invalidation(const struct fuse_out_header *head) {
            size <= sizeof(struct entry_invalidation) + NAME_MAX + 1;
 }
 
-void queue_invalidation(const struct fuse_out_header *head) {
-    if (!is_invalidation(head)) return;
+static void enqueue(const struct fuse_out_header *head, long long repeat_at_us) {
     struct invalidation *invalidation = malloc(sizeof *invalidation - sizeof *head + head->len);
     if (invalidation == NULL) kill_self();
-    if (head->error == FUSE_NOTIFY_INVAL_INODE)
-        invalidate_cached_node(((const struct fuse_notify_inval_inode_out *)(const void *)(head + 1))->ino,
-                               sequence);
     memcpy(&invalidation->head, head, head->len);
-    invalidation->repeat_at_us = head->error == FUSE_NOTIFY_INVAL_ENTRY ? now_us() + REPEAT_DELAY_US : 0;
+    invalidation->repeat_at_us = repeat_at_us;
     pthread_mutex_lock(&invalidation_lock);
+    unwritten_count++;
     append_locked(&fresh, invalidation);
     pthread_cond_signal(&invalidation_queued);
     pthread_mutex_unlock(&invalidation_lock);
 }
 
-static struct invalidation *await_invalidation(void) {
+void queue_invalidation(const struct fuse_out_header *head) {
+    if (head->error == NOTIFY_MARKER && head->len == sizeof *head + sizeof(uint64_t)) enqueue(head, 0);
+    if (!is_invalidation(head)) return;
+    if (head->error == FUSE_NOTIFY_INVAL_INODE)
+        invalidate_cached_node(((const struct fuse_notify_inval_inode_out *)(const void *)(head + 1))->ino,
+                               sequence);
+    enqueue(head, head->error == FUSE_NOTIFY_INVAL_ENTRY ? now_us() + REPEAT_DELAY_US : 0);
+}
+
+/*
+ * Only the reply to a lock request can wait for invalidations. A process that waits for another reply may
+ * hold a kernel lock that the invalidation needs.
+ */
+static bool must_follow_invalidations(const struct fuse_out_header *response) {
+    if (unwritten_count == 0 || response->len > sizeof *response + sizeof(struct fuse_lk_out)) return false;
+    pthread_mutex_lock(&state_lock);
+    const struct pending_request *pending = *find_locked(response->unique);
+    bool is_lock = pending != NULL && is_lock_request(pending->in.opcode);
+    pthread_mutex_unlock(&state_lock);
+    return is_lock;
+}
+
+void deliver_reply(struct fuse_out_header *response) {
+    if (must_follow_invalidations(response)) enqueue(response, 0);
+    else finish_request(response);
+}
+
+static struct invalidation *await_invalidation(bool *is_fresh) {
     struct invalidation *invalidation = NULL;
     pthread_mutex_lock(&invalidation_lock);
     while (invalidation == NULL) {
-        if (fresh.first != NULL) {
+        *is_fresh = fresh.first != NULL;
+        if (*is_fresh) {
             invalidation = remove_first_locked(&fresh);
         } else if (repeated.first == NULL) {
             pthread_cond_wait(&invalidation_queued, &invalidation_lock);
@@ -415,6 +444,8 @@ static struct invalidation *await_invalidation(void) {
  */
 static bool repeat_later(struct invalidation *invalidation) {
     if (invalidation->repeat_at_us == 0 || repeated_count == MAX_REPEATED) return false;
+    /* The name may belong to a new file by then, whose dentry must not be dropped. */
+    ((struct entry_invalidation *)(void *)(&invalidation->head + 1))->flags = FUSE_EXPIRE_ONLY;
     pthread_mutex_lock(&invalidation_lock);
     append_locked(&repeated, invalidation);
     repeated_count++;
@@ -422,13 +453,31 @@ static bool repeat_later(struct invalidation *invalidation) {
     return true;
 }
 
-static void *write_invalidations(void *unused) {
-    for (;;) {
-        struct invalidation *invalidation = await_invalidation();
-        bool passed = write(device, &invalidation->head, invalidation->head.len) > 0;
+static void confirm_marker(const struct fuse_out_header *marker) {
+    pthread_mutex_lock(&send_lock);
+    memcpy(&confirmation.nodeid, marker + 1, sizeof confirmation.nodeid);
+    send_locked(&confirmation);
+    pthread_mutex_unlock(&send_lock);
+}
+
+static void write_next_invalidation(void) {
+    bool is_fresh;
+    struct invalidation *invalidation = await_invalidation(&is_fresh);
+    struct fuse_out_header *head = &invalidation->head;
+    if (head->unique != 0) {
+        finish_request(head);
+    } else if (head->error == NOTIFY_MARKER) {
+        confirm_marker(head);
+    } else {
+        bool passed = write(device, head, head->len) > 0;
         (void)passed; /* the write fails if the kernel has already forgotten the file */
-        if (!repeat_later(invalidation)) free(invalidation);
     }
+    unwritten_count -= is_fresh;
+    if (!repeat_later(invalidation)) free(invalidation);
+}
+
+static void *write_invalidations(void *unused) {
+    for (;;) write_next_invalidation();
     return unused;
 }
 
@@ -493,6 +542,8 @@ void set_request_link(struct tls_link *next) {
     pthread_mutex_lock(&state_lock);
     pthread_cond_signal(&interrupted); /* killed processes need not wait for the next connection */
     pthread_mutex_unlock(&state_lock);
+    /* The first marker of a connection can arrive before this call. */
+    if (confirmation.nodeid != 0) send_locked(&confirmation);
     if (next != NULL) resend_pending_locked();
     pthread_mutex_unlock(&send_lock);
 }

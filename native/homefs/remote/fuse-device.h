@@ -25,13 +25,14 @@ void start_fuse_threads(bool is_restart);
  */
 void set_request_link(struct tls_link *connection);
 
-/* Passes a reply from the home to the kernel. */
+/* Passes a reply from the home to the kernel. The reply to a lock request follows the queued invalidations.
+ */
 void deliver_reply(struct fuse_out_header *response);
 
 /*
  * Queues an invalidation for another thread to write. The write can block in the kernel until a pending
- * request gets its reply, so the thread that delivers replies must not do the write. Ignores every other
- * notification.
+ * request gets its reply, so the thread that delivers replies must not do the write. Also queues
+ * NOTIFY_MARKER, and ignores every other notification.
  */
 void queue_invalidation(const struct fuse_out_header *invalidation);
 

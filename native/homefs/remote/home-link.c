@@ -85,7 +85,7 @@ static void receive_replies(struct fuse_out_header *message) {
         }
         if (message->error == NOTIFY_GOODBYE) report_fatal("the home node closed the session");
         queue_invalidation(message);
-        hello.invalidation_count++;
+        hello.invalidation_count += message->error != NOTIFY_MARKER;
     }
 }
 

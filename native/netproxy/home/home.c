@@ -15,6 +15,7 @@
 #include "netproxy/home/address-filter.h"
 #include "netproxy/home/broker.h"
 #include "netproxy/home/connect.h"
+#include "netproxy/home/file-barrier.h"
 #include "netproxy/home/ping.h"
 #include "netproxy/home/ports.h"
 #include "netproxy/home/services.h"
@@ -180,6 +181,7 @@ static void init_home(void) {
     if (!acceptor_open(&acceptor, config->transport, NETPROXY_SERVICE)) report_fatal(failure());
     if (config->sockets != NULL && !open_migration_listener(config->sockets))
         report_fatal("the address of the handover socket is already in use");
+    if (config->file_barrier != NULL) connect_file_barrier(config->file_barrier);
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
     if (config->filter_addresses && !restrict_network(config->cluster_device)) report_fatal(failure());
     /* Keep CAP_NET_BIND_SERVICE for root, whose programs may listen on any port. */
@@ -190,6 +192,7 @@ static void init_home(void) {
     epoll_fd = create_loop(handle_message, handle_agent_frame);
     acceptor_start(&acceptor);
     init_flows(epoll_fd, 1);
+    watch_file_barrier(epoll_fd);
     init_ports(epoll_fd);
     init_log_forwarding(epoll_fd);
     if (config->sockets != NULL) watch_migration_listener(epoll_fd);

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo, tryMigrate, locateProcess } from '../../helpers/migration';
 import type { CommandResult, TestProcess } from '../../helpers/running';
+import { HOMEFS_FIXTURES } from '../../helpers/sandbox';
 import { makeSmallRoot } from '../../helpers/small-root';
 import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
 import { formatRefusal } from '../../../proto/errors';
@@ -103,6 +104,19 @@ test('stores the results of six programs on three nodes on the home node', async
   expect(await read('six/result?')).toBe('1\n2\n3\n4\n5\n6');
   for (const node of ['n2', 'n3'])
     expect((await lab.exec(node, ['ls', '/home'], { cwd: '/' })).stderr).toContain('No such file');
+});
+
+test.each([
+  ['a pipe', 'python3 causality.py pipe n2'],
+  ['a socket', 'python3 causality.py socket n2'],
+  ['a signal', 'python3 causality.py signal n2'],
+  ['a lock', 'python3 causality.py lock n2'],
+  ['a pipe between two remote nodes', 'python3 causality.py pipe n2 n3'],
+  ["a pipe to a guest's child on another node", 'krgrun --node n2 python3 causality.py pipe n3'],
+  ["a pipe from a guest's child on another node", 'krgrun --node n2 python3 causality.py pipe here n1'],
+])('shows the file changes that preceded a message through %s', async (_, command) => {
+  const run = runAsAlice('causality', `cp ${join(HOMEFS_FIXTURES, 'causality.py')} .; ${command}`);
+  expect(await run.result()).toEqual(success('0 stale\n'));
 });
 
 test('keeps writing to a redirected output file across migrations', async () => {

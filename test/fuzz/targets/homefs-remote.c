@@ -14,6 +14,7 @@ enum event {
     EVENT_REQUEST,   /* from the kernel: u8 opcode, u8 node ID, argument; the Nth request has the ID 2 * N */
     EVENT_REPLY,     /* u8 request ID (0: a notification), i8 error or notification code, body */
     EVENT_RECONNECT, /* the pending requests are sent again */
+    EVENT_WRITE,     /* the queued invalidations, markers and replies are processed */
 };
 
 void *__wrap_allocate_shared(size_t size, bool survives_reset) {
@@ -60,6 +61,7 @@ static void play(struct reader input) {
         if (event == EVENT_REQUEST) play_request(&message);
         if (event == EVENT_REPLY) play_reply(&message);
         if (event == EVENT_RECONNECT) set_request_link(&link);
+        while (event == EVENT_WRITE && fresh.first != NULL) write_next_invalidation();
     }
 }
 

@@ -1,0 +1,130 @@
+/*
+ * Barriers for causal consistency, in the homefs file server on the home node. See barrier.h. One thread
+ * turns fanotify events into invalidations, and answers the clients of the barrier socket.
+ */
+#include "homefs/home/barrier.h"
+
+#include "homefs/home/cache-invalidation.h"
+#include "homefs/home/replies.h"
+#include "homefs/home/watches.h"
+#include "lib/clock.h"
+#include "lib/errors.h"
+#include "lib/file-barrier.h"
+#include "lib/passed-descriptor.h"
+#include "lib/root-socket.h"
+#include "lib/supervisor.h"
+
+#include <pthread.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+/* The agent and krg-netproxy, and their predecessors for a moment after a restart. */
+enum { MAX_CLIENTS = 8 };
+enum { SLOT_LISTENER = MAX_CLIENTS, SLOT_EVENTS, SLOT_PROGRESS, SLOT_COUNT };
+
+/*
+ * A barrier passes after waiting this long without a connection. A remote end that can reach this node
+ * reconnects much sooner, so the sandbox has ended, and its guests must still get their signals.
+ */
+static const long long DISCONNECTED_TIMEOUT_MS = 10000;
+static const int RECHECK_INTERVAL_MS = 250;
+
+struct barrier {
+    bool is_waiting, has_indicator;
+    uint64_t invalidation; /* the number of the last invalidation that precedes the barrier */
+    long long linked_ms;   /* when the wait began, or a connection last existed */
+};
+
+/* 0: free slot. Shared memory, because krg-netproxy cannot connect again after a worker was killed. */
+static int *clients;
+static struct barrier barriers[MAX_CLIENTS];
+static int listener = -1, indicator, unapplied, progress;
+
+static bool add_to_indicator(int fd) {
+    return epoll_ctl(indicator, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = EPOLLIN}) == 0;
+}
+
+bool init_barriers(const char *address) {
+    clients = allocate_shared(MAX_CLIENTS * sizeof *clients, true);
+    indicator = epoll_create1(EPOLL_CLOEXEC);
+    unapplied = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    progress = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    set_invalidation_eventfds(unapplied, progress);
+    return progress >= 0 && add_to_indicator(unapplied) && add_to_indicator(fanotify_descriptor()) &&
+           (address == NULL || (listener = listen_abstract(address)) >= 0);
+}
+
+size_t list_barrier_descriptors(int *into, size_t count) {
+    const int own[] = {listener, indicator, unapplied, progress};
+    for (size_t i = 0; i < sizeof own / sizeof *own; i++) into[count++] = own[i];
+    for (int i = 0; i < MAX_CLIENTS; i++)
+        if (clients[i] != 0) into[count++] = clients[i];
+    return count;
+}
+
+static void accept_client(void) {
+    int fd = accept_root(listener), slot = 0;
+    if (fd < 0) return;
+    while (slot < MAX_CLIENTS && clients[slot] != 0) slot++;
+    if (slot < MAX_CLIENTS) clients[slot] = fd;
+    else close(fd);
+}
+
+static void drop_client(int slot) {
+    int fd = clients[slot];
+    clients[slot] = 0;
+    barriers[slot] = (struct barrier){0};
+    close(fd);
+}
+
+/* The request stays in the socket until the reply, so that the successor of a killed worker finds it. */
+static void begin_barrier(int slot, short events) {
+    if (events != POLLIN) return drop_client(slot);
+    barriers[slot].is_waiting = true;
+    barriers[slot].invalidation = read_changes();
+    barriers[slot].linked_ms = now_ms();
+}
+
+/* Replies if the barrier has passed. Returns whether the barrier still waits. */
+static bool advance_barrier(int slot) {
+    struct barrier *barrier = &barriers[slot];
+    unsigned char request[sizeof BARRIER_FRAME];
+    if (!barrier->is_waiting) return false;
+    if (has_reply_link()) barrier->linked_ms = now_ms();
+    if (!check_applied(barrier->invalidation) && now_ms() - barrier->linked_ms < DISCONNECTED_TIMEOUT_MS)
+        return true;
+    int attached = barrier->has_indicator ? -1 : indicator;
+    *barrier = (struct barrier){.has_indicator = true};
+    if (send_with_fd(clients[slot], BARRIER_FRAME, sizeof BARRIER_FRAME, attached) != 0 ||
+        read(clients[slot], request, sizeof request) != sizeof request)
+        drop_client(slot);
+    return false;
+}
+
+static void *serve_barriers(void *unused) {
+    struct pollfd slots[SLOT_COUNT] = {[SLOT_LISTENER] = {.fd = listener, .events = POLLIN},
+                                       [SLOT_EVENTS] = {.fd = fanotify_descriptor(), .events = POLLIN},
+                                       [SLOT_PROGRESS] = {.fd = progress, .events = POLLIN}};
+    for (;;) {
+        bool is_waiting = false;
+        eventfd_t count;
+        for (int i = 0; i < MAX_CLIENTS; i++) {
+            is_waiting |= advance_barrier(i);
+            slots[i] = (struct pollfd){.fd = clients[i] ?: -1, .events = barriers[i].is_waiting ? 0 : POLLIN};
+        }
+        settle_invalidations();
+        if (poll(slots, SLOT_COUNT, is_waiting ? RECHECK_INTERVAL_MS : -1) <= 0) continue;
+        if (slots[SLOT_PROGRESS].revents != 0) eventfd_read(progress, &count);
+        if (slots[SLOT_EVENTS].revents != 0) read_changes();
+        for (int i = 0; i < MAX_CLIENTS; i++)
+            if (slots[i].revents != 0) begin_barrier(i, slots[i].revents);
+        if (slots[SLOT_LISTENER].revents != 0) accept_client();
+    }
+    return unused;
+}
+
+void start_barriers(void) {
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, serve_barriers, NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");
+}
