@@ -162,7 +162,7 @@ static void pump_stream(struct stream *stream, const struct pollfd *from, const 
 static void update_foreground(struct terminal_relay *relay) {
     bool was_foreground = relay->foreground;
     relay->foreground = relay->outer_terminal && is_in_foreground();
-    if (relay->foreground && !was_foreground) make_terminal_raw();
+    if (relay->foreground && !was_foreground && !relay->keeps_settings) make_terminal_raw();
 }
 
 static void relay_signal(struct terminal_relay *relay, const struct signalfd_siginfo *info) {

@@ -28,6 +28,7 @@ struct terminal_relay {
     int master;    /* pty master, or -1 */
     /* Descriptor 0 is a terminal, which is kept in raw mode while this process is in the foreground. */
     bool outer_terminal;
+    bool keeps_settings; /* no raw mode, because other processes use the outer terminal too */
     bool foreground;
     /* Forwards a signal to the command. */
     void (*forward_signal)(struct terminal_relay *relay, const struct signalfd_siginfo *info);

@@ -204,8 +204,25 @@ static bool set_clock_offsets(const char *offsets) {
     return write_text("/proc/self/timens_offsets", text) == 0;
 }
 
+static bool is_needed_by_criu(const char *variable) {
+    static const char *const PREFIXES[] = {"PATH=", "LD_", "KRG_"};
+    for (size_t i = 0; i < sizeof PREFIXES / sizeof *PREFIXES; i++)
+        if (strncmp(variable, PREFIXES[i], strlen(PREFIXES[i])) == 0) return true;
+    return false;
+}
+
+/* The user can read CRIU's environment, which comes from the agent or from root's shell. */
+static void remove_inherited_variables(void) {
+    char **kept = environ;
+    if (kept == NULL) return;
+    for (char **variable = environ; *variable != NULL; variable++)
+        if (is_needed_by_criu(*variable)) *kept++ = *variable;
+    *kept = NULL;
+}
+
 static void set_criu_environment(void) {
     char pid[16];
+    remove_inherited_variables();
     snprintf(pid, sizeof pid, "%d", getpid());
     setenv("KRG_CRIU", pid, 1);
     setenv("XDG_RUNTIME_DIR", ".", 1); /* CRIU's feature cache, criu.kdat, is in the images directory */

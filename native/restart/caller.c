@@ -6,10 +6,14 @@
  *
  * The client passes its standard streams over the connection, and then sends one byte for each signal that it
  * forwards. The root process replies with the program's wait statuses.
+ *
+ * When root restarts a user's checkpoint, krg-restart forks into the same two roles. The client then relays
+ * every stream, so that the user's program gets nothing that belongs to root's shell.
  */
 #include "restart/restart.h"
 
 #include "lib/control.h"
+#include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/terminal-relay.h"
@@ -25,9 +29,11 @@
 #include <sys/ioctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/time.h>
 #include <sys/un.h>
 #include <sys/wait.h>
+#include <termios.h>
 #include <unistd.h>
 
 static const char SOCKET_PATH[] = "/run/krg/run.sock";
@@ -84,6 +90,7 @@ static int request_restart(const char *pid, const char *version) {
 }
 
 static void send_signal(struct terminal_relay *relay, const struct signalfd_siginfo *info) {
+    if (info->ssi_signo == SIGPIPE && info->ssi_pid == (uint32_t)getpid()) return; /* the relay's own write */
     uint8_t signal_byte = (uint8_t)(info->ssi_signo | (info->ssi_code == SI_KERNEL ? FROM_TERMINAL : 0));
     send(relay->wakeup_fd, &signal_byte, 1, MSG_NOSIGNAL);
 }
@@ -99,43 +106,91 @@ static bool has_program_exited(struct terminal_relay *relay, int *status) {
     return false;
 }
 
-/*
- * Creates a pty for the program and relays between the pty and the user's terminal. A terminal can control
- * only one session, and the user's terminal already controls the session of the shell. No pty is created if
- * other processes use the terminal concurrently, as in a background job or a pipeline.
- */
-static void interpose_pty(struct terminal_relay *relay, int streams[STREAMS]) {
+static struct terminal_relay client = {
+    .master = -1, .forward_signal = send_signal, .has_exited = has_program_exited};
+
+/* Replaces each terminal in `streams` with a new pty, which the client relays. Returns the pty's slave. */
+static int interpose_pty(int streams[STREAMS]) {
     struct fdio inner, outer;
-    int slave;
-    if (!isatty(0) || !isatty(1) || tcgetpgrp(0) != getpgrp()) return;
-    open_pty(&relay->master, &slave);
+    int slave, output = isatty(1) ? 1 : isatty(2) ? 2 : 0;
+    open_pty(&client.master, &slave);
     for (int fd = 0; fd < STREAMS; fd++)
         if (isatty(fd)) streams[fd] = slave;
-    fdio_open(&outer, 0, FDIO_READ);
-    fdio_adopt(&inner, fcntl(relay->master, F_DUPFD_CLOEXEC, STREAMS));
-    struct stream *input_stream = add_stream(relay, &outer, &inner);
-    input_stream->is_input = input_stream->to_pty = true;
-    fdio_adopt(&inner, relay->master);
+    client.outer_terminal = isatty(0);
+    if (client.outer_terminal) {
+        fdio_open(&outer, 0, FDIO_READ);
+        fdio_adopt(&inner, fcntl(client.master, F_DUPFD_CLOEXEC, STREAMS));
+        struct stream *input_stream = add_stream(&client, &outer, &inner);
+        input_stream->is_input = input_stream->to_pty = true;
+    }
+    fdio_adopt(&inner, client.master);
     inner.terminal = true;
-    fdio_open(&outer, 1, FDIO_WRITE);
-    add_stream(relay, &inner, &outer);
-    relay->outer_terminal = true;
+    fdio_open(&outer, fcntl(output, F_DUPFD_CLOEXEC, STREAMS), FDIO_WRITE);
+    add_stream(&client, &inner, &outer);
+    return slave;
 }
 
-_Noreturn void restart_via_agent(const char *pid, const char *version) {
-    static struct terminal_relay relay = {
-        .master = -1, .forward_signal = send_signal, .has_exited = has_program_exited};
-    int streams[STREAMS] = {0, 1, 2};
-    relay.wakeup_fd = request_restart(pid, version);
-    sigset_t all = block_all();
-    relay.signals = open_signalfd(&all);
-    interpose_pty(&relay, streams);
-    if (!send_streams(relay.wakeup_fd, streams))
-        die(EXIT_REFUSED, "cannot hand over the standard streams: %m");
-    if (relay.outer_terminal) close(streams[0]);
-    int status = run_relay(&relay);
+_Noreturn static void run_client(void) {
+    int status = run_relay(&client);
     restore_terminal();
     exit_with_wait_status(status);
+}
+
+/*
+ * The program needs a pty, because a terminal can control only one session, and the user's terminal already
+ * controls the session of the shell. No pty is created if other processes use the terminal concurrently, as
+ * in a background job or a pipeline.
+ */
+_Noreturn void restart_via_agent(const char *pid, const char *version) {
+    int streams[STREAMS] = {0, 1, 2};
+    client.wakeup_fd = request_restart(pid, version);
+    sigset_t all = block_all();
+    client.signals = open_signalfd(&all);
+    int slave = isatty(0) && isatty(1) && tcgetpgrp(0) == getpgrp() ? interpose_pty(streams) : -1;
+    if (!send_streams(client.wakeup_fd, streams))
+        die(EXIT_REFUSED, "cannot hand over the standard streams: %m");
+    if (slave >= 0) close(slave);
+    run_client();
+}
+
+/* Returns the program's end of a new pipe, which the client relays to or from its standard stream `fd`. */
+static int interpose_pipe(int fd) {
+    struct fdio inner, outer;
+    int ends[2];
+    bool is_input = fd == STDIN_FILENO;
+    if (pipe2(ends, O_CLOEXEC) != 0) die(EXIT_REFUSED, "cannot create a pipe: %m");
+    fdio_open(&outer, fd, is_input ? FDIO_READ : FDIO_WRITE);
+    fdio_adopt(&inner, ends[is_input]);
+    add_stream(&client, is_input ? &outer : &inner, is_input ? &inner : &outer)->is_input = is_input;
+    return ends[!is_input];
+}
+
+static bool is_same_file(int first, int second) {
+    struct stat a, b;
+    return fstat(first, &a) == 0 && fstat(second, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
+}
+
+/* Leaves the echo and the output processing to the outer terminal, which a pipeline may share. */
+static void keep_outer_settings(int slave) {
+    struct termios settings;
+    client.keeps_settings = true;
+    if (tcgetattr(slave, &settings) != 0) return;
+    settings.c_lflag &= ~(tcflag_t)ECHO;
+    settings.c_oflag &= ~(tcflag_t)OPOST;
+    tcsetattr(slave, TCSANOW, &settings);
+}
+
+/* Fills `streams` with a pty and pipes that the client relays. Returns the pty's slave, or -1. */
+static int interpose_all(int streams[STREAMS], uid_t user) {
+    int slave = find_terminal_fd() >= 0 ? interpose_pty(streams) : -1;
+    if (slave >= 0 && fchown(slave, user, (gid_t)-1) != 0) die(EXIT_REFUSED, "cannot create a terminal: %m");
+    if (slave >= 0 && !(isatty(0) && isatty(1))) keep_outer_settings(slave);
+    for (int fd = 0; fd < STREAMS; fd++) {
+        if (streams[fd] >= 0) continue;
+        /* After 2>&1, a common pipe preserves the order of the output. */
+        streams[fd] = fd == STDERR_FILENO && is_same_file(1, 2) ? streams[1] : interpose_pipe(fd);
+    }
+    return slave;
 }
 
 static bool receive_streams(int caller) {
@@ -162,7 +217,9 @@ static bool receive_streams(int caller) {
 static void fork_under_session_leader(void) {
     int terminal = find_terminal_fd();
     block_all(); /* Otherwise the user could stop this root process (Ctrl-Z) but not continue it. */
-    bool owns_terminal = terminal >= 0 && ioctl(terminal, TIOCSCTTY, 0) == 0;
+    /* The kernel skips this check for root. Through /dev/tty, the program can both read and write. */
+    bool owns_terminal = terminal >= 0 && (fcntl(terminal, F_GETFL) & O_ACCMODE) == O_RDWR &&
+                         ioctl(terminal, TIOCSCTTY, 0) == 0;
     pid_t child = fork();
     if (child > 0) {
         close_from(0);
@@ -186,6 +243,31 @@ bool adopt_caller_streams(int caller) {
     if (!send_control(caller, FRAME_RESTART_ACCEPTED, NULL) || !receive_streams(caller)) return false;
     fork_under_session_leader();
     return true;
+}
+
+int fork_behind_relay(uid_t user) {
+    int streams[STREAMS] = {-1, -1, -1}, link[2];
+    sigset_t all = block_all();
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, link) != 0)
+        die(EXIT_REFUSED, "cannot create a socket: %m");
+    int slave = interpose_all(streams, user);
+    pid_t child = fork();
+    if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
+    if (child > 0) {
+        /* The slave stays open, so that Ctrl-C also reaches a program that has no descriptor of the pty. */
+        for (int fd = 0; fd < STREAMS; fd++)
+            if (streams[fd] != slave && (fd == 0 || streams[fd] != streams[fd - 1])) close(streams[fd]);
+        close(link[1]);
+        client.wakeup_fd = link[0];
+        client.signals = open_signalfd(&all);
+        run_client();
+    }
+    for (int fd = 0; fd < STREAMS; fd++)
+        if (dup2(streams[fd], fd) != fd) die(EXIT_REFUSED, "cannot replace the standard streams: %m");
+    if (setsid() < 0 || chdir("/") != 0) die(EXIT_REFUSED, "cannot start a session: %m");
+    close_all_except(STREAMS, &link[1], 1);
+    fork_under_session_leader();
+    return link[1];
 }
 
 /* Delivers a signal from the client. SIGCONT and signals from the terminal go to the whole process group. */

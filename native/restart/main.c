@@ -13,6 +13,7 @@
  *       [pids=HIGHEST:USUAL] request=HEX -- CRIU [ARGS...]
  *
  * An ordinary user runs the first form, which requests that the agent run the second form as root (caller.c).
+ * If root runs the second form for a user's program, the program gets only relayed streams (caller.c).
  * The images directory is a copy made for this restart, and is removed afterwards.
  */
 #include "lib/cgroup-files.h"
@@ -88,7 +89,7 @@ struct plan {
     int stream_count;
     struct root_opened root_opened[MAX_ROOT_OPENED];
     int root_opened_count;
-    long caller;               /* connection to the requesting user; 0 if root runs krg-restart directly */
+    long caller;               /* connection to the client (caller.c); 0 for root's program and for a job */
     const char *caller_cgroup; /* the requesting user's cgroup, whose limits apply to the restart */
     /* The `target_fd` of the root-opened working directory; 0 if the user may enter the directory. */
     long directory;
@@ -311,7 +312,7 @@ static const char *enter_criu_credentials(const struct plan *plan) {
  */
 static void join_caller_cgroup(const struct plan *plan) {
     char path[PATH_MAX], leader[16];
-    if (plan->caller == 0) return;
+    if (plan->caller_cgroup == NULL) return;
     snprintf(path, sizeof path, "%s/cgroup.procs", plan->caller_cgroup);
     snprintf(leader, sizeof leader, "%d", getppid());
     if (write_text(path, leader) != 0 || join_cgroup(plan->caller_cgroup) != 0)
@@ -329,7 +330,7 @@ static pid_t start_criu(const struct plan *plan, int *parent_end, int *log) {
     if (criu < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (criu == 0) {
         const char *problem = guard_user_restore(&plan->user, USER_CRIU_TIMEOUT_MS);
-        if (problem == NULL && plan->caller > 0 && join_cgroup(plan->caller_cgroup) != 0)
+        if (problem == NULL && plan->caller_cgroup != NULL && join_cgroup(plan->caller_cgroup) != 0)
             problem = "cannot join your cgroup";
         /* The cgroup determines the program's krg capabilities and the nodes on which the program may run. */
         if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0)
@@ -545,6 +546,9 @@ int main(int argc, char **argv) {
         return EXIT_REFUSED;
     }
     open_missing_streams();
+    /* A job's streams and session are already its own (krg-job-streams). */
+    if (!plan.user.is_root && plan.caller == 0 && plan.report == 0)
+        plan.caller = fork_behind_relay((uid_t)strtoul(plan.user.user, NULL, 10));
     check_terminal(&plan);
     open_files(&plan);
     block_forwarded_signals();

@@ -49,6 +49,13 @@ _Noreturn void restart_via_agent(const char *pid, const char *version);
 bool adopt_caller_streams(int caller);
 
 /*
+ * For root's restart of a checkpoint of `user`: turns this process into the client, and returns in a root
+ * process with a new session, a new pty or pipes as its standard streams, and no other descriptor than the
+ * returned connection to the client. The client closes the pty and the pipes when the program exits.
+ */
+int fork_behind_relay(uid_t user);
+
+/*
  * Root process: delivers the client's signals to the program, and reports the program's stops and exit to the
  * client.
  */

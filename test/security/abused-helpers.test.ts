@@ -44,6 +44,10 @@ test("krg-restart leaves another session's terminal alone after the caller's ter
   expect(attack('terminal')).toBe(true);
 });
 
+test('krg-restart does not make a write-only terminal readable through /dev/tty', () => {
+  expect(attack('write_only_terminal')).toEqual(['opened=yes.', 'opened=no.']);
+});
+
 test('krg-locks runs only lock commands for the file server', () => {
   expect(attack('locks')).toEqual([0, 0, constants.errno.EINVAL, constants.errno.EINVAL]);
 });

@@ -100,6 +100,25 @@ async function expectNoProcess(node: string, commandLine: string): Promise<void>
 }
 
 describe("a user's dump", () => {
+  test("gets neither the agent's session nor its environment", async () => {
+    const { run, pid } = await startGuest();
+    const agent = (await lab.output('n2', ['pgrep', '-x', 'krgd'])).trim();
+    expect(await lab.output('n2', ['cat', `/proc/${agent}/environ`])).toContain('HOME=');
+    controlCriu('n2', 'dump', 'echo "${HOME-none}" >$NOTES; while [ -s $NOTES ]; do sleep 0.05; done');
+    const migrating = migrateTo(lab, pid, 'n1');
+    const notes = await eventually(
+      async () => (await lab.exec('n2', ['cat', NOTES])).stdout,
+      (text) => text.endsWith('\n'),
+    );
+    const criuPid = (await lab.output('n2', ['pgrep', '-of', '^/bin/bash /tmp/evil-criu'])).trim();
+    const sessions = await lab.output('n2', ['ps', '-o', 'sid=', '-p', `${agent},${criuPid}`]);
+    restoreCriu();
+    rmSync(pathOn('n2', NOTES));
+    await migrating;
+    run.kill('SIGKILL');
+    expect([new Set(sessions.trim().split(/\s+/)).size, notes.trim()]).toEqual([2, 'none']);
+  });
+
   test('fails if it contains anything but plain images, and the process keeps running', async () => {
     const { run, pid } = await startGuest();
     for (const [attack, error] of [

@@ -75,7 +75,9 @@ export class CriuWorker {
       ...command,
       ...(sandbox === undefined ? [] : VALIDATE_BY_SIZE),
     ];
-    this.program = startProgram(program, args, { streams: ['stdin', 'stdout'] });
+    // A user's CRIU must not have the controlling terminal of an agent that root has started from a shell.
+    const ownSession = sandbox !== undefined;
+    this.program = startProgram(program, args, { streams: ['stdin', 'stdout'], ownSession });
     this.ended = this.program
       .then(async ({ stdout, ended }) => {
         const closed = new Promise((resolve) => stdout.once('close', resolve));
