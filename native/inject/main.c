@@ -8,7 +8,9 @@
  *
  *   krg-inject --pid PID --procs CGROUP_PROCS [--stay CGROUP_PROCS] [--holder CGROUP_PROCS]
  *              [--start TICKS] [--owner UID:GID]
- *              [--wake] [--stopped] --exec PATH [--env NAME=VALUE]... -- ARGV...
+ *              [--wake] [--stopped] --exec PATH [--env NAME[=VALUE]]... -- ARGV...
+ *
+ * --env NAME takes the value from krg-inject's own environment, which other users cannot read.
  *
  * The user can kill the frozen process at any time, and start a privileged program under the same PID.
  * --start and --owner identify the process, and are verified once ptrace holds the process.
@@ -44,6 +46,13 @@
 static const unsigned INJECT_TIMEOUT_S = 15;
 static const unsigned STARTUP_TIMEOUT_S = 1;
 enum { EXIT_NO_HOLDER = 3, EXIT_PRIVILEGED = 4 };
+
+/* Returns the entry NAME=VALUE of this process's environment. Exits if the variable is not set. */
+static char *inherited_variable(const char *name) {
+    char *value = getenv(name);
+    if (value == NULL) die(EXIT_USAGE, "--env %s: the variable is not set", name);
+    return value - strlen(name) - 1;
+}
 
 /* Parses argv. On invalid usage, prints a message and exits with status 2. */
 static void parse_options(int argc, char **argv, struct inject_options *options) {
@@ -85,10 +94,10 @@ static void parse_options(int argc, char **argv, struct inject_options *options)
         case 'w': options->wake = true; break;
         case 's': options->was_stopped = true; break;
         case 'e':
-            if (strchr(optarg, '=') == NULL) die(EXIT_USAGE, "--env %s: expected NAME=VALUE", optarg);
             if (variables == MAX_VARIABLES)
                 die(EXIT_USAGE, "too many --env options (limit %d)", MAX_VARIABLES);
-            options->environment[variables++] = optarg;
+            options->environment[variables++] =
+                strchr(optarg, '=') != NULL ? optarg : inherited_variable(optarg);
             break;
         default: exit(EXIT_USAGE);
         }

@@ -3,7 +3,16 @@
 // load the user's registers into that program. Needs no lab.
 import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import type { FrozenTree } from '../../agent/migration/source/frozen-trees';
 import { injectDeputies } from '../../agent/migration/source/inject-deputies';
@@ -104,13 +113,16 @@ test.each(Object.keys(TRACERS))(
 
 describe('a process that executes a setuid program instead of the deputy', () => {
   /** Runs the agent's injection, and returns the number of runs of krg-inject. */
-  async function injectAsAgent(nativeDirectory: string): Promise<number> {
+  async function injectAsAgent(
+    nativeDirectory: string,
+    injector = join(native, 'krg-inject'),
+  ): Promise<number> {
     const cgroups = new Cgroups();
     const lists = { args: [], dumpedSignals: [], keptFds: [0], privateResources: [] };
     const pid = ref.outerPid;
     const processes = [{ ...ref, ...lists, pid, comm: 'victim', owner: { uid: ATTACKER, gid: ATTACKER } }];
     const record = { pid, migrationId: 1, processes, channels: [], origins: { [pid]: cgroups.pathOf(pid) } };
-    const command = jest.fn(() => [join(native, 'krg-inject')]);
+    const command = jest.fn(() => [injector]);
     const nativeSockets = { address: () => `krg-test-${pid}` };
     const agent = { cgroups, nativeDirectory, nativeSockets, failpoints: { command } };
     const tree = { record, freezeCgroup: `${cgroups.pathOf(pid)}/krg-test-${pid}` } as unknown as FrozenTree;
@@ -131,6 +143,15 @@ describe('a process that executes a setuid program instead of the deputy', () =>
     symlinkSync(program, join(directory, 'krg-deputy'));
     expect(await injectAsAgent(directory)).toBe(1);
     await expectKilled();
+  });
+
+  test("does not learn the deputy's address from krg-inject's arguments, which every user can read", async () => {
+    const directory = mkdtempSync(join(scratch.path, 'native-'));
+    const [spy, notes] = [join(directory, 'spy'), join(directory, 'notes')];
+    writeFileSync(spy, `#!/bin/sh\necho "$@" >${notes}\nexec ${native}/krg-inject "$@"\n`, { mode: 0o755 });
+    await injectAsAgent(native, spy);
+    expect(readFileSync(notes, 'utf8')).toContain('KRG_DEPUTY=');
+    expect(readFileSync(notes, 'utf8')).not.toContain(`=krg-test-${ref.outerPid}`);
   });
 
   test('is killed by a second injection, although the program has dropped its privileges', async () => {

@@ -52,7 +52,7 @@ interface DeputyCgroups {
 
 /**
  * Builds the arguments of krg-inject for one process. The deputy keeps the process's command line, so that
- * the output of ps does not change.
+ * the output of ps does not change. The values of the secret variables come from `secretVariables`.
  */
 export function injectArguments(
   process: Pick<
@@ -70,19 +70,19 @@ export function injectArguments(
     | 'privateResources'
   >,
   { procs, finalProcs }: DeputyCgroups,
-  deputy: { readonly program: string; readonly address: string; readonly locks?: string },
+  deputyProgram: string,
   channels: readonly ChannelPlan[],
   holderProcs?: string,
 ): string[] {
   const { ownLocked = [], owner } = process;
   const environment = [
     `KRG_DEPUTY=${process.pid}`,
-    `KRG_ADDRESS=${deputy.address}`,
+    'KRG_ADDRESS',
     `KRG_CHANNELS=${formatChannelsVariable(channels, process.pid)}`,
     `KRG_COMM=${process.comm}`,
     `KRG_SEEN=${process.dumpedSignals.join(',')}`,
     `KRG_KEPT=${process.keptFds.join(',')}`,
-    ...(ownLocked.length > 0 ? [`KRG_LOCKED=${ownLocked.join(',')}`, `KRG_LOCKS=${deputy.locks ?? ''}`] : []),
+    ...(ownLocked.length > 0 ? [`KRG_LOCKED=${ownLocked.join(',')}`, 'KRG_LOCKS'] : []),
     ...process.privateResources.map((name) => `KRG_OWN_${name}=1`),
   ];
   return [
@@ -97,7 +97,7 @@ export function injectArguments(
     ...(holderProcs === undefined ? [] : ['--holder', holderProcs]),
     ...(process.wasStopped === true ? ['--stopped'] : []),
     '--exec',
-    deputy.program,
+    deputyProgram,
     ...environment.flatMap((entry) => ['--env', entry]),
     '--',
     ...(process.args.length > 0 ? process.args : [process.comm]),
@@ -181,10 +181,14 @@ async function runInjector(
   const transitCgroups =
     cgroups.isUserControlled(origin) || cgroups.isFrozenOrUnderFrozen(origin) ? [`${freezeCgroup}-out`] : [];
   const args = argumentsFor(agent, tree, process, [...transitCgroups, origin], needsMemoryHolder);
+  const environment = secretVariables(agent, record, process);
   const [program = '', ...rest] = failpoints.command('krg-inject', join(nativeDirectory, 'krg-inject'));
   try {
     for (const path of [origin, ...transitCgroups]) Cgroups.ensure(path);
-    const { stdout } = await execFile(program, [...rest, ...args], { timeout: INJECT_TIMEOUT_MS });
+    const { stdout } = await execFile(program, [...rest, ...args], {
+      timeout: INJECT_TIMEOUT_MS,
+      environment,
+    });
     const holderOuterPid = Number(stdout); // krg-inject prints the memory holder's PID, if there is a holder.
     const memoryHolder = {
       pid: process.pid,
@@ -210,16 +214,24 @@ function argumentsFor(
   needsMemoryHolder: boolean,
 ): string[] {
   const [procs = '', finalProcs] = cgroupPaths.map((path) => join(path, 'cgroup.procs'));
-  const deputy = {
-    program: join(programDirectoryFor(agent, record), 'krg-deputy'),
-    address: agent.nativeSockets.address('deputy', deputyId(process.pid, record.migrationId)),
-    locks: (process.ownLocked ?? []).length > 0 ? agent.homeLocks.addressFor(record.pid) : '',
-  };
+  const deputy = join(programDirectoryFor(agent, record), 'krg-deputy');
   const holderProcs = needsMemoryHolder ? join(freezeCgroup, 'cgroup.procs') : undefined;
   // --wake continues the deputy of a stopped descendant. A descendant's stop concerns only its parent,
   // which has migrated too. Only the root's deputy must mirror a stop.
   const wake = process.pid === record.pid ? [] : ['--wake'];
   return [...wake, ...injectArguments(process, { procs, finalProcs }, deputy, record.channels, holderProcs)];
+}
+
+// Every user can read krg-inject's arguments, and could bind an address before the deputy does.
+function secretVariables(
+  { nativeSockets, homeLocks }: InjectorContext,
+  record: FrozenRecord,
+  { pid, ownLocked = [] }: FrozenProcess,
+): NodeJS.ProcessEnv {
+  return {
+    KRG_ADDRESS: nativeSockets.address('deputy', deputyId(pid, record.migrationId)),
+    ...(ownLocked.length > 0 && { KRG_LOCKS: homeLocks.addressFor(record.pid) }),
+  };
 }
 
 function toInjectFailure(error: unknown): InjectFailure | undefined {

@@ -190,10 +190,16 @@ export async function execFile(
     timeout,
     killSignal = 'SIGTERM',
     maxBuffer = MAX_OUTPUT_BYTES,
-  }: { readonly timeout: number; readonly killSignal?: NodeJS.Signals; readonly maxBuffer?: number },
+    environment,
+  }: Pick<ProgramOptions, 'environment'> & {
+    readonly timeout: number;
+    readonly killSignal?: NodeJS.Signals;
+    readonly maxBuffer?: number;
+  },
 ): Promise<{ stdout: string; stderr: string }> {
   const { stdout, stderr, ended, kill } = await startProgram(program, args, {
     streams: ['stdout', 'stderr'],
+    environment,
   });
   let killed = false;
   const stop = (): void => {

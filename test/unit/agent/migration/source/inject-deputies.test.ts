@@ -42,7 +42,7 @@ test('gives each deputy the channels of its own descriptors, and the name and ar
     keptFds: [3, 9],
     privateResources: ['IPC' as const],
   };
-  const deputy = { program: '/n/krg-deputy', address: 'krg-deputy-1' };
+  const deputy = '/n/krg-deputy';
   expect(
     injectArguments(member, { procs: '/c/cgroup.procs', finalProcs: '/d/cgroup.procs' }, deputy, channels),
   ).toEqual([
@@ -62,7 +62,7 @@ test('gives each deputy the channels of its own descriptors, and the name and ar
     '--env',
     'KRG_DEPUTY=65602',
     '--env',
-    'KRG_ADDRESS=krg-deputy-1',
+    'KRG_ADDRESS',
     '--env',
     'KRG_CHANNELS=0:pipe:out:1',
     '--env',
