@@ -76,13 +76,13 @@ static void print_open(OpenDescriptor *open, const char *name, const struct stat
 }
 
 /*
- * Prints a mount's ID before the first access to the mount, so that the agent knows which mount is to blame
- * if this process hangs. Returns false for a mount that is known to be unresponsive.
+ * Prints a mount's ID unless the previous access was to the same mount, so that the agent knows which mount
+ * is to blame if this process hangs. Returns false for a mount that is known to be unresponsive.
  */
-static bool announce_mount(const struct mount_set *unresponsive, struct mount_set *announced, long mount) {
+static bool announce_mount(const struct mount_set *unresponsive, long *announced, long mount) {
     if (contains_mount(unresponsive, mount)) return false;
-    if (contains_mount(announced, mount)) return true;
-    add_mount(announced, mount);
+    if (*announced == mount) return true;
+    *announced = mount;
     print_result(CONTROL(descriptors_result, .has_checking_mount = true, .checking_mount = mount));
     return fflush(stdout) == 0;
 }
@@ -188,7 +188,7 @@ static enum access_check check_access(const struct process_handle *process, int 
 }
 
 static void print_descriptor(const struct process_handle *process, const char *name,
-                             const struct mount_set *unresponsive, struct mount_set *announced) {
+                             const struct mount_set *unresponsive, long *announced) {
     char path[32], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
     struct stat file_stat = {0};
     snprintf(path, sizeof path, "fd/%.12s", name);
@@ -247,43 +247,41 @@ static bool is_in_private_sandbox(int directory, struct stat *process) {
            found.st_uid == process->st_uid && fstatat(directory, "root", &found, 0) != 0 && errno == EACCES;
 }
 
-static void print_descriptors(const struct process_handle *process, const struct mount_set *unresponsive,
-                              struct mount_set *announced) {
+static void print_descriptors(const struct process_handle *process, const struct mount_set *unresponsive) {
+    long announced = LONG_MIN;
     int fd = openat(process->directory, "fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *descriptors = fd < 0 ? NULL : fdopendir(fd);
     for (struct dirent *entry; descriptors != NULL && (entry = readdir(descriptors)) != NULL;)
-        if (entry->d_name[0] != '.') print_descriptor(process, entry->d_name, unresponsive, announced);
+        if (entry->d_name[0] != '.') print_descriptor(process, entry->d_name, unresponsive, &announced);
     if (descriptors != NULL) closedir(descriptors);
     else if (fd >= 0) close(fd);
 }
 
 static void print_descriptors_as_owner(const struct process_handle *process,
-                                       const struct mount_set *unresponsive, struct mount_set *announced) {
+                                       const struct mount_set *unresponsive) {
     struct stat owner;
     int status;
-    if (!is_in_private_sandbox(process->directory, &owner))
-        return print_descriptors(process, unresponsive, announced);
+    if (!is_in_private_sandbox(process->directory, &owner)) return print_descriptors(process, unresponsive);
     if (fork_and_wait(&status)) {
-        if (become_owner(&owner)) print_descriptors(process, unresponsive, announced);
+        if (become_owner(&owner)) print_descriptors(process, unresponsive);
         exit(0);
     }
     if (status != 0)
         die(EXIT_REFUSED, "the listing of the open files of process %d was interrupted", process->ref.pid);
 }
 
-static void print_process(const ExpectedProcess *expected, const struct mount_set *unresponsive,
-                          struct mount_set *announced) {
+static void print_process(const ExpectedProcess *expected, const struct mount_set *unresponsive) {
     struct process_handle process;
     print_result(CONTROL(descriptors_result, .has_outer_pid = true, .outer_pid = expected->outer_pid));
     bool is_open = open_expected_process(&process, expected);
-    if (is_open) print_descriptors_as_owner(&process, unresponsive, announced);
+    if (is_open) print_descriptors_as_owner(&process, unresponsive);
     if (!is_open || !verify_process(&process))
         print_result(CONTROL(descriptors_result, .has_is_rejected = true, .is_rejected = true));
     close_process(&process);
 }
 
 void query_descriptors(const DescriptorsQuery *query) {
-    struct mount_set unresponsive = {0}, announced = {0};
+    struct mount_set unresponsive = {0};
     long left = (long)query->max_descriptors + 1;
     for (size_t i = 0; i < query->n_unresponsive_mounts; i++)
         add_mount(&unresponsive, query->unresponsive_mounts[i]);
@@ -291,6 +289,5 @@ void query_descriptors(const DescriptorsQuery *query) {
         left -= count_descriptors(query->processes[i]->outer_pid, left);
     if (left <= 0)
         return print_result(CONTROL(descriptors_result, .has_is_too_many = true, .is_too_many = true));
-    for (size_t i = 0; i < query->n_processes; i++)
-        print_process(query->processes[i], &unresponsive, &announced);
+    for (size_t i = 0; i < query->n_processes; i++) print_process(query->processes[i], &unresponsive);
 }

@@ -18,11 +18,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-void query_lock_numbers(const DescriptorRefs *query) {
+void query_lock_numbers(const ExpectedDescriptors *query) {
     for (size_t i = 0; i < query->n_descriptors; i++) {
         struct flock range = {
             .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = LOCK_ID_PROBE_OFFSET, .l_len = 1};
-        int fd = copy_descriptor(query->descriptors[i]->outer_pid, query->descriptors[i]->fd);
+        int fd = copy_expected_descriptor(query->descriptors[i]);
         bool is_locked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &range) == 0 && range.l_type != F_UNLCK;
         print_result(CONTROL(lock_number, .has_number = is_locked, .number = range.l_start));
         if (fd >= 0) close(fd);

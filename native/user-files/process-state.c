@@ -25,7 +25,7 @@ static const uint32_t EXTPROC_FLAG = 0x10000;
  * Caches the pidfd, because callers often copy a thousand descriptors of one process in a row. On ESRCH the
  * pidfd is reopened, because another process may have the PID by now.
  */
-int copy_descriptor(long pid, long number) {
+static int copy_descriptor(long pid, long number) {
     static long cached_pid;
     static int pidfd = -1;
     int fd = pid == cached_pid ? pidfd_getfd(pidfd, (int)number) : -1;
@@ -36,16 +36,33 @@ int copy_descriptor(long pid, long number) {
     return pidfd < 0 ? -1 : pidfd_getfd(pidfd, (int)number);
 }
 
-/* Caches the handle, because callers often copy a thousand descriptors of one process in a row. */
+/* Callers often copy a thousand descriptors of one process in a row. */
+static struct process_handle cached = {.pidfd = -1, .directory = -1};
+
+void forget_verified_process(void) {
+    close_process(&cached);
+}
+
+static int copy_from_process(struct process_ref ref, long number) {
+    bool is_cached = cached.pidfd >= 0 && cached.ref.pid == ref.pid &&
+                     cached.ref.start_ticks == ref.start_ticks && cached.ref.uid == ref.uid;
+    if (!is_cached) close_process(&cached);
+    return is_cached || open_process(&cached, ref) ? copy_process_descriptor(&cached, (int)number) : -1;
+}
+
+int copy_expected_descriptor(const ExpectedDescriptor *expected) {
+    const ExpectedProcess *process = expected->process;
+    return copy_from_process((struct process_ref){.pid = process->outer_pid,
+                                                  .start_ticks = process->start_ticks,
+                                                  .uid = process->uid},
+                             expected->fd);
+}
+
 int copy_verified_descriptor(long pid, long number, const char *argument) {
-    static struct process_handle process = {.pidfd = -1, .directory = -1};
     struct process_ref ref;
     if (!parse_process_ref((pid_t)pid, argument, &ref))
         die(EXIT_USAGE, "%s: expected the suffix @START_TICKS/UID", argument);
-    bool is_cached = process.pidfd >= 0 && process.ref.pid == ref.pid &&
-                     process.ref.start_ticks == ref.start_ticks && process.ref.uid == ref.uid;
-    if (!is_cached) close_process(&process);
-    return is_cached || open_process(&process, ref) ? copy_process_descriptor(&process, (int)number) : -1;
+    return copy_from_process(ref, number);
 }
 
 int copy_socket(const char *argument) {

@@ -25,9 +25,14 @@ static void clear_robust_list(int memory, long tid) {
     if (pwrite(memory, &empty, sizeof empty, at) < 0) return; /* best effort */
 }
 
+/* Unlike open_process_memory(), also accepts a non-dumpable process, because the user gets no data. */
 static void clear_lists_of(const struct process_handle *process) {
-    int memory = open_process_memory(process, "mem", O_RDWR);
+    int memory = openat(process->directory, "mem", O_RDWR | O_CLOEXEC);
     if (memory < 0) return;
+    if (!verify_process(process)) {
+        close(memory);
+        return;
+    }
     DIR *tasks = fdopendir(openat(process->directory, "task", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     for (struct dirent *task; tasks != NULL && (task = readdir(tasks)) != NULL;)
         if (atol(task->d_name) > 0) clear_robust_list(memory, atol(task->d_name));

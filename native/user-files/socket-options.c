@@ -102,9 +102,9 @@ static void print_options(int fd) {
     print_result(CONTROL(socket_options, .n_options = count, .options = list));
 }
 
-void query_socket_options(const DescriptorRefs *query) {
+void query_socket_options(const ExpectedDescriptors *query) {
     for (size_t i = 0; i < query->n_descriptors; i++) {
-        int fd = copy_descriptor(query->descriptors[i]->outer_pid, query->descriptors[i]->fd);
+        int fd = copy_expected_descriptor(query->descriptors[i]);
         print_options(fd);
         if (fd >= 0) close(fd);
     }

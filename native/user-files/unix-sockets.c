@@ -122,22 +122,31 @@ static void print_socket(void *unused, const struct unix_socket *found) {
                          .name = control_bytes(found->name, found->name_size)));
 }
 
-static bool is_current_netns(const char *path) {
+static bool is_current_netns(int network) {
     struct stat current, target;
-    return stat("/proc/self/ns/net", &current) == 0 && stat(path, &target) == 0 &&
+    return stat("/proc/self/ns/net", &current) == 0 && fstat(network, &target) == 0 &&
            current.st_ino == target.st_ino && current.st_dev == target.st_dev;
 }
 
-void query_unix_sockets(const ProcessId *query) {
-    char path[64];
-    int status = 0;
-    snprintf(path, sizeof path, "/proc/%d/ns/net", query->outer_pid);
-    if (is_current_netns(path)) {
-        status = !list_unix_sockets(print_socket, NULL);
-    } else if (fork_and_wait(&status)) {
-        int network = open(path, O_RDONLY | O_CLOEXEC);
-        if (network < 0) exit(0); /* the process has exited */
-        exit(setns(network, CLONE_NEWNET) != 0 || !list_unix_sockets(print_socket, NULL));
+/* Returns the network namespace of the process, or -1 if the process has exited or gained privileges. */
+static int open_network(const ExpectedProcess *expected) {
+    struct process_handle process;
+    if (!open_expected_process(&process, expected)) return -1;
+    int network = openat(process.directory, "ns/net", O_RDONLY | O_CLOEXEC);
+    if (network >= 0 && !verify_process(&process)) {
+        close(network);
+        network = -1;
     }
+    close_process(&process);
+    return network;
+}
+
+void query_unix_sockets(const ExpectedProcess *query) {
+    int status = 0, network = open_network(query);
+    if (network < 0) return;
+    if (is_current_netns(network)) status = !list_unix_sockets(print_socket, NULL);
+    else if (fork_and_wait(&status))
+        exit(setns(network, CLONE_NEWNET) != 0 || !list_unix_sockets(print_socket, NULL));
+    close(network);
     if (status != 0) die(EXIT_REFUSED, "cannot list Unix sockets with sock_diag");
 }

@@ -31,11 +31,11 @@ void query_boot_id(void);
 void query_proc_files(const ProcFilesQuery *query);
 void query_terminal(const DescriptorRef *query);
 void query_timespecs(const MemoryAddresses *query);
-void query_lock_numbers(const DescriptorRefs *query);
+void query_lock_numbers(const ExpectedDescriptors *query);
 void query_resident_ranges(const ProcessIds *query);
 void query_socket_files(const SocketFilesQuery *query);
-void query_unix_sockets(const ProcessId *query);
-void query_socket_options(const DescriptorRefs *query);
+void query_unix_sockets(const ExpectedProcess *query);
+void query_socket_options(const ExpectedDescriptors *query);
 
 /*
  * Passes lock descriptors to the krg-homefs file server at address `to`, for processes that migrate to that
@@ -159,17 +159,17 @@ void restore_temp_files(char *user, const char *archive, const char *images);
  */
 void prefetch_files(const char *sandbox_holder, unsigned uid, unsigned gid);
 
-/*
- * Duplicates descriptor `number` of the current holder of `pid`, for a query that only reads. Returns -1 with
- * errno on failure.
- */
-int copy_descriptor(long pid, long number);
+/* Duplicates a descriptor of a verified process (lib/process-handle.h). Returns -1 with errno on failure. */
+int copy_expected_descriptor(const ExpectedDescriptor *expected);
 
 /*
- * Like copy_descriptor(), for a descriptor that root changes or passes on. `argument` ends with
- * "@START_TICKS/UID", by which the process is verified (lib/process-handle.h).
+ * Like copy_expected_descriptor(), for a command. `argument` ends with "@START_TICKS/UID", by which the
+ * process is verified.
  */
 int copy_verified_descriptor(long pid, long number, const char *argument);
+
+/* Makes the next copy of a descriptor verify the process anew. Call after each query. */
+void forget_verified_process(void);
 
 /* Calls copy_verified_descriptor() for an argument that starts with PID:DESCRIPTOR. Exits on failure. */
 int copy_socket(const char *argument);

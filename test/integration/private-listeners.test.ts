@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readFdLinks, readStat } from '../../agent/platform/linux/proc/proc';
+import { anyUserRef } from '../../agent/platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import type { ProcessFd } from '../../agent/platform/native/channel';
 import { UserFiles } from '../../agent/platform/native/user-files';
@@ -34,11 +35,11 @@ const pathsInTestDir = (paths: ReadonlyMap<number, string>): string[] =>
   [...paths.values()].filter((socketPath) => socketPath.startsWith(directory));
 
 test('treats a listener as private only in a private directory that is newer than the tree', async () => {
-  expect(pathsInTestDir(findListeners(openFds(), await files.unixSockets(process.pid)))).toEqual([path]);
+  expect(pathsInTestDir(findListeners(openFds(), await files.unixSockets(anyUserRef(root))))).toEqual([path]);
   const found = async (sinceMs: number): Promise<string[]> => {
     const since = { privateSince: (): Promise<number[]> => Promise.resolve([sinceMs]) };
     return pathsInTestDir(
-      await findPrivateListeners(since, root, 'root', openFds(), await files.unixSockets(process.pid)),
+      await findPrivateListeners(since, root, 'root', openFds(), await files.unixSockets(anyUserRef(root))),
     );
   };
   expect(await found(Date.now())).toEqual([path]);

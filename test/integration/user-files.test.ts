@@ -15,6 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { identifyProcesses, NO_PROCESS } from '../../agent/platform/linux/proc/process-ref';
 import { UserFiles } from '../../agent/platform/native/user-files';
 
 const OTHER_USER = { uid: 4711, gid: 4711, groups: [4712] };
@@ -105,7 +106,8 @@ time.sleep(60)`;
   });
   const [output] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
   const [inode = 0, peer = 0] = output.split(' ').map(Number);
-  const sockets = await files.unixSockets(child.pid ?? 0);
+  const [started = NO_PROCESS] = identifyProcesses([child.pid ?? 0]);
+  const sockets = await files.unixSockets({ ...started, uid: 0 });
   child.kill();
   expect(sockets.size).toBe(3);
   expect(sockets.get(inode)).toEqual({

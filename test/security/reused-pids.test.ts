@@ -101,6 +101,48 @@ test("krg-inject leaves alone a process with the user's IDs and a capability", a
   expect(isDeputy(pid)).toBe(false);
 });
 
+describe('krg-user-files', () => {
+  const files = new UserFiles(native);
+  afterAll(() => files.close());
+
+  test('reads no socket option, lock or socket table of another process than the expected one', async () => {
+    const scratch = scratchDirectory();
+    const program = `import fcntl, os, socket, struct, sys
+udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); os.dup2(udp.fileno(), 9)
+udp.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 7); pair = socket.socketpair()
+holder = open(sys.argv[1], 'w'); os.dup2(os.open(sys.argv[1], os.O_RDWR), 8)
+fcntl.fcntl(holder, fcntl.F_OFD_SETLK, struct.pack('hhqqi4x', fcntl.F_WRLCK, 0, 5, 0, 0))
+print(flush=True); input()`;
+    const command = ['unshare', '--net', 'python3', '-c', program, join(scratch.path, 'locked')];
+    const real = { ...(await replaceVictim(command)), uid: 0 };
+    scratch.remove();
+    const read = async (ref: ProcessRef): Promise<unknown[]> => [
+      ...(await files.socketOptions([{ ...ref, fd: 9 }])),
+      ...(await files.lockNumbers([{ ...ref, fd: 8 }])),
+      (await files.unixSockets(ref)).size,
+    ];
+    expect(await read(real)).toEqual([expect.stringContaining('=7'), '5', 2]);
+    expect(await read({ ...real, startTicks: startTicks - 1 })).toEqual(['', '', 0]);
+    expect(await read({ ...real, uid: ATTACKER })).toEqual(['', '', 0]);
+  });
+
+  test("clears no robust list of a process that is no longer the user's", async () => {
+    const program = `import ctypes
+head = (ctypes.c_long * 3)(1, 0, 0); ctypes.CDLL(None).syscall(273, head, 24)
+while True: print(end=str(head[0] != 1), flush=True); input()`;
+    let ref = await replaceVictim(['python3', '-c', program]);
+    const isClearedAs = async (uid: number): Promise<string> => {
+      await files.clearRobustLists([{ ...ref, uid }]);
+      victim.stdin?.write('\n');
+      return String(await nextLine());
+    };
+    expect([await isClearedAs(ATTACKER), await isClearedAs(0)]).toEqual(['False', 'True']);
+    const hidden = program.replace('while', 'ctypes.CDLL(None).prctl(4, 0)\nwhile'); // not dumpable
+    ref = await replaceVictim([...setprivFor(ATTACKER), '/usr/bin/python3', '-c', hidden]);
+    expect(await isClearedAs(ATTACKER)).toBe('True');
+  });
+});
+
 describe('the listing that justifies a root-opened file', () => {
   const files = new UserFiles(native);
   const scratch = scratchDirectory();

@@ -3,7 +3,8 @@
 import type { TreeDescription__Output } from '../../../proto';
 import type { TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
-import type { ProcessRef } from '../../platform/linux/proc/process-ref';
+import { toOwner } from '../../platform/linux/proc/credentials';
+import { NO_PROCESS, processRefs, type ProcessRef } from '../../platform/linux/proc/process-ref';
 import { formatDescriptorArg } from './socket-argument';
 
 type SocketOptions = TreeDescription__Output['socketOptions'];
@@ -11,12 +12,12 @@ type SocketOptions = TreeDescription__Output['socketOptions'];
 /** Reads the options of a frozen tree's Internet sockets. Omits sockets that have only default values. */
 export async function readSocketOptions(
   { files }: Pick<AgentContext, 'files'>,
-  { processes, internetSockets }: Pick<TreeFacts, 'processes' | 'internetSockets'>,
+  { processes, internetSockets, user }: Pick<TreeFacts, 'processes' | 'internetSockets' | 'user'>,
 ): Promise<SocketOptions> {
-  const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
+  const refs = processRefs(processes, toOwner(user));
   const sockets = internetSockets.map(({ pid, fd: { fd } }) => ({
     pid,
-    outerPid: outerPids.get(pid) ?? 0,
+    ...(refs.get(pid) ?? NO_PROCESS),
     fd,
   }));
   const reported = await files.socketOptions(sockets);

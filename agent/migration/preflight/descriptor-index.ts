@@ -4,6 +4,7 @@
 import type { ProcessFd } from '../../platform/native/channel';
 import { compareOpenFiles, type DescriptorRef } from '../../platform/native/open-files';
 import { readFdAccess, readFdLinks, readProcLink, type ProcFd } from '../../platform/linux/proc/proc';
+import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readOtherSockets, type OtherSockets, type UnixSockets } from '../../platform/linux/sockets';
 import { TimeSlice } from '../../platform/daemon/time-slice';
@@ -146,12 +147,15 @@ export class DescriptorIndex {
   }
 
   /**
-   * Returns the Unix sockets in the network namespace of `pid`, or an empty map if `descriptors` contains no
+   * Returns the Unix sockets in the network namespace of `process`, or an empty map if `descriptors` contains no
    * socket. Each namespace's table is read at most once.
    */
-  async unixSockets(pid: number, descriptors: readonly ProcessFd[]): Promise<UnixSockets> {
-    if (!descriptors.some(({ fd }) => isSocket(fd))) return new Map();
-    return (this.networkOf(pid).unix ??= this.agent.files.unixSockets(pid));
+  async unixSockets(
+    process: NodeProcess | undefined,
+    descriptors: readonly ProcessFd[],
+  ): Promise<UnixSockets> {
+    if (process === undefined || !descriptors.some(({ fd }) => isSocket(fd))) return new Map();
+    return (this.networkOf(process.outerPid).unix ??= this.agent.files.unixSockets(anyUserRef(process)));
   }
 
   otherSockets(pid: number): OtherSockets {

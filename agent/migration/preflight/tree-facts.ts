@@ -271,7 +271,7 @@ async function gatherFacts(
     withoutLocks(withLocalMountId(item, foreignMountFiles), context.ignoresLock),
   );
   const { maps, isComplete } = await readMaps(context.files, processes, owner);
-  const sockets = await index.unixSockets(root.outerPid, descriptors);
+  const sockets = await index.unixSockets(root, descriptors);
   const sharing = await sharingOf({ processes, descriptors, maps }, user, sockets);
   const services = findServiceSockets(descriptors, context, sockets, channelKeys);
   const homeSockets = findHomeSockets(processes, descriptors, context, services);
@@ -566,7 +566,7 @@ async function gatherOutsideFacts(
   const links = new Set(descriptors.map((entry) => entry.fd.link));
   const pipes = new Set(descriptors.filter((entry) => isPipe(entry.fd)).map((entry) => entry.fd.link));
   const sockets = descriptors.filter(({ fd }) => isSocket(fd));
-  const unix = await index.unixSockets(root?.outerPid ?? 0, sockets);
+  const unix = await index.unixSockets(root, sockets);
   const unixEntries = sockets.flatMap(({ fd }) => unix.get(fd.inode) ?? []);
   const isGuest = root?.kind === 'guest';
   const otherSocketTexts =

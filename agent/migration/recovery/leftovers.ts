@@ -34,7 +34,12 @@ export async function removeLeftovers(agent: Dependencies, adopted: AdoptedState
   for (const name of agent.cgroups.childNames('guests')) {
     const [pid = 0, generation = 0] = name.split('.').map(Number);
     if (recordedGuests.has(name)) continue;
-    await agent.files.clearRobustLists(identifyProcesses(agent.guests.outerPidsOf({ pid, generation })));
+    await agent.files.clearRobustLists(
+      identifyProcesses(agent.guests.outerPidsOf({ pid, generation })).map((process) => ({
+        ...process,
+        uid: 0,
+      })),
+    );
     await agent.guests.erase(pid, generation);
   }
   killStrayHelpers(agent, recordedGuests, adopted);

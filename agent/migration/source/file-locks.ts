@@ -345,10 +345,10 @@ async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise
   const found = await agent.files.descriptors(processes.map(anyUserRef));
   if ('reason' in found) throw new RefusalError(found.reason);
   const inodes = new Set(locks.map(({ inode }) => inode));
-  const openFiles = processes.flatMap(({ pid, outerPid }, index) =>
+  const openFiles = processes.flatMap((process, index) =>
     (found.open[index] ?? [])
       .filter(({ inode }) => inodes.has(inode))
-      .map((file) => ({ ...file, pid, outerPid })),
+      .map((file) => ({ ...file, pid: process.pid, ...anyUserRef(process) })),
   );
   const numbers = await agent.files.lockNumbers(openFiles);
   const treeLocks = locks.flatMap((lock) => {

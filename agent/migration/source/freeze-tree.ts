@@ -17,6 +17,7 @@ import { checkCgroups, checkForLandlock } from './hidden-confinement';
 import { findPrivateResources } from './private-resources';
 import { readPosixLocks } from '../../platform/linux/proc/machine';
 import { hasSocket, listTasks, readArgs, readFdLinks, readStat } from '../../platform/linux/proc/proc';
+import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { recordInterruptedWaits } from './thread-waits';
@@ -252,7 +253,7 @@ async function hasUnacceptedConnection(
 ): Promise<boolean> {
   const [root] = processes;
   if (root === undefined || !processes.some(({ outerPid }) => hasSocket(outerPid))) return false;
-  const listenersWithBacklog = [...(await files.unixSockets(root.outerPid)).values()].filter(
+  const listenersWithBacklog = [...(await files.unixSockets(anyUserRef(root))).values()].filter(
     ({ pendingConnections }) => pendingConnections > 0,
   );
   if (listenersWithBacklog.length === 0) return false;

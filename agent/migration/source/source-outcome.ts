@@ -177,7 +177,7 @@ export class SourceOutcome {
       this.agent.guests.leaveBehind({ pid, generation }, outerPids);
       const keepsMemory = isMemoryNeeded(tree); // If so, the guest stays frozen for post-copy.
       if (!keepsMemory) {
-        await this.agent.files.clearRobustLists(tree.record.processes);
+        await this.agent.files.clearRobustLists(tree.record.processes.map(refOfFrozen));
         await Cgroups.kill(tree.freezeCgroup);
       }
       await this.agent.failpoints.trigger('source-ended');

@@ -25,7 +25,9 @@ export async function rollBackArrival(
   isReplaced: () => boolean,
 ): Promise<void> {
   const clearRobustLists = (): Promise<void> =>
-    agent.files.clearRobustLists(identifyProcesses(agent.guests.outerPidsOf(tree)));
+    agent.files.clearRobustLists(
+      identifyProcesses(agent.guests.outerPidsOf(tree)).map((process) => ({ ...process, uid: 0 })),
+    );
   // krg-pages kills a paused post-copy guest as soon as the page transfer ends.
   if (phase.name === 'paused') await clearRobustLists();
   tree.pages?.end();

@@ -22,10 +22,10 @@ import {
 import { encodeFrame, FRAME, FrameReader, type Frame } from './frames';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 import { ProcMemoryReader, type MemoryFile } from './proc-memory-reader';
-import { readStat, type ProcFd } from '../linux/proc/proc';
+import { readFileCredentials, readStat, type ProcFd } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
-import { refSuffix, type ProcessRef, type StartedProcess } from '../linux/proc/process-ref';
+import { refSuffix, type ProcessRef } from '../linux/proc/process-ref';
 
 // Per query. Most queries take less than a millisecond, and the command-line tools wait only 3 s for the
 // agent.
@@ -63,6 +63,15 @@ export interface SocketOwner {
   readonly gid: number;
 }
 
+/** A descriptor of a process that the helper verifies. */
+type ProcessDescriptor = ProcessRef & { readonly fd: number };
+
+function encodeDescriptors(descriptors: readonly ProcessDescriptor[]): Buffer {
+  return encodeControl('ExpectedDescriptors', {
+    descriptors: descriptors.map((descriptor) => ({ process: descriptor, fd: descriptor.fd })),
+  });
+}
+
 export type { FoundFile };
 
 /** A query timed out. `partialResults` are the encoded results that had arrived. */
@@ -82,7 +91,7 @@ export class UserFiles {
   private readonly waiters: ((helper: Helper) => void)[] = [];
   private readonly restarts: HelperRestarts;
   private stuckCount = 0;
-  private readonly backoffUntilMs = new Map<number, number>();
+  private readonly backoffUntilMs = new Map<`${number}:${number}`, number>(); // by UID:MOUNT
   private kernelId: Promise<string> | undefined;
   /** Reads the /proc files that depend on a process's memory, such as cmdline. */
   readonly procMemory = new ProcMemoryReader((...args) => this.readProcFiles(...args));
@@ -96,13 +105,15 @@ export class UserFiles {
 
   /**
    * Lists the open descriptors of each process, in order. The helper verifies each process before and
-   * after the listing. On a timeout, returns a refusal and skips the responsible mount for a while.
+   * after the listing. On a timeout, returns a refusal and skips the responsible mount for a while,
+   * but only for the same user, who may have stopped the helper.
    */
   async descriptors(processes: readonly ProcessRef[]): Promise<OpenFiles> {
+    const { uid } = readFileCredentials(processes[0]?.outerPid ?? 0);
     const request = encodeControl('DescriptorsQuery', {
       processes,
       maxDescriptors: MAX_DESCRIPTORS,
-      unresponsiveMounts: this.unresponsiveMounts(),
+      unresponsiveMounts: this.unresponsiveMounts(uid),
     });
     try {
       return readDescriptors(await this.query(FRAME.queryDescriptors, request, 'DescriptorsResult'));
@@ -112,15 +123,17 @@ export class UserFiles {
         error.partialResults
           .flatMap((result) => decodeControl('DescriptorsResult', result).checkingMount ?? [])
           .at(-1) ?? -1;
-      this.backoffUntilMs.set(mount, performance.now() + BACKOFF_MS);
+      this.backoffUntilMs.set(`${uid}:${mount}`, performance.now() + BACKOFF_MS);
       return { reason: refusal('file-system-timeout', { path: 'an open file' }) };
     }
   }
 
-  private unresponsiveMounts(): number[] {
-    for (const [mount, untilMs] of this.backoffUntilMs)
-      if (untilMs < performance.now()) this.backoffUntilMs.delete(mount);
-    return [...this.backoffUntilMs.keys()];
+  private unresponsiveMounts(uid: number): number[] {
+    for (const [key, untilMs] of this.backoffUntilMs)
+      if (untilMs < performance.now()) this.backoffUntilMs.delete(key);
+    return [...this.backoffUntilMs.keys()]
+      .filter((key) => key.startsWith(`${uid}:`))
+      .map((key) => Number(key.split(':')[1]));
   }
 
   /**
@@ -185,9 +198,9 @@ export class UserFiles {
    * that the file server has assigned to the locks of each open file. An entry is empty if there are no
    * locks.
    */
-  async lockNumbers(descriptors: readonly DescriptorRef[]): Promise<readonly string[]> {
+  async lockNumbers(descriptors: readonly ProcessDescriptor[]): Promise<readonly string[]> {
     if (descriptors.length === 0) return [];
-    const request = encodeControl('DescriptorRefs', { descriptors });
+    const request = encodeDescriptors(descriptors);
     return (await this.query(FRAME.queryLockNumbers, request, 'LockNumber')).map(({ number }) =>
       String(number ?? ''),
     );
@@ -219,8 +232,8 @@ export class UserFiles {
   }
 
   /** Lists the Unix sockets in the network namespace of a process. */
-  async unixSockets(outerPid: number): Promise<UnixSockets> {
-    const request = encodeControl('ProcessId', { outerPid });
+  async unixSockets(process: ProcessRef): Promise<UnixSockets> {
+    const request = encodeControl('ExpectedProcess', process);
     return parseUnixSockets(await this.query(FRAME.queryUnixSockets, request, 'UnixSocketInfo'));
   }
 
@@ -228,9 +241,9 @@ export class UserFiles {
    * Returns the socket options that CRIU does not preserve, in the format that the `options` command of
    * krg-user-files accepts. An entry is empty if the socket has no such options.
    */
-  async socketOptions(descriptors: readonly DescriptorRef[]): Promise<readonly string[]> {
+  async socketOptions(descriptors: readonly ProcessDescriptor[]): Promise<readonly string[]> {
     if (descriptors.length === 0) return [];
-    const request = encodeControl('DescriptorRefs', { descriptors });
+    const request = encodeDescriptors(descriptors);
     return (await this.query(FRAME.queryOptions, request, 'SocketOptions')).map(({ options }) =>
       options.map(({ level, name, value }) => `${level}.${name}=${value}`).join(','),
     );
@@ -267,9 +280,8 @@ export class UserFiles {
    * copies elsewhere. Otherwise, other processes would get EOWNERDEAD for the mutexes that these processes
    * hold in shared memory. Errors are ignored.
    */
-  async clearRobustLists(processes: readonly StartedProcess[]): Promise<void> {
-    // The processes are killed next, whichever credentials they have by now.
-    const args = processes.map((process) => `${process.outerPid}${refSuffix({ ...process, uid: 0 })}`);
+  async clearRobustLists(processes: readonly ProcessRef[]): Promise<void> {
+    const args = processes.map((process) => `${process.outerPid}${refSuffix(process)}`);
     if (args.length > 0) await this.run(['clear-robust-lists', ...args]).catch(() => undefined);
   }
 

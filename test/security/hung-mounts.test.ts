@@ -1,0 +1,46 @@
+// Security test for the mounts that the agent skips after a timeout. A user who makes a listing of open files
+// hang must not have an innocent mount skipped, nor any mount for other users. Needs no lab.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
+import { UserFiles } from '../../agent/platform/native/user-files';
+import { ATTACKER } from '../helpers/attacker';
+import { compileFixture, scratchDirectory } from '../helpers/migration';
+
+// Prints the PIDs of a file server that answers one stat(2), and of three processes with open files.
+const PROGRAM = `import os, subprocess, sys
+server = subprocess.Popen([sys.argv[1], sys.argv[2], 'once'], stdout=subprocess.PIPE); server.stdout.readline()
+far, null = sys.argv[2], '/dev/null'
+def hold(uid, *paths):
+    fds = [os.open(path, os.O_PATH) for path in paths]
+    return subprocess.Popen(['sleep', '600'], user=uid, pass_fds=fds, stderr=subprocess.STDOUT)
+children = [server, hold(${ATTACKER}, far, null, far), hold(${ATTACKER}, null), hold(${ATTACKER + 1}, far)]
+print(' '.join(str(child.pid) for child in children), flush=True); sys.stdin.read()
+for child in children: child.kill()`;
+
+test('skips only the mount that has hung, and only for the user whose process had it open', async () => {
+  const scratch = scratchDirectory();
+  const files = new UserFiles(join(__dirname, '../../native/build'));
+  const mountPoint = join(scratch.path, 'far');
+  writeFileSync(mountPoint, '');
+  const args = ['--mount', 'python3', '-c', PROGRAM, compileFixture('silent-fs', scratch.path), mountPoint];
+  const parent = spawn('unshare', args, { stdio: ['pipe', 'pipe', 'inherit'] });
+  const outcomeOf = async (pid = 0): Promise<string> => {
+    const found = await files.descriptors(identifyProcesses([pid]).map((ref) => ({ ...ref, uid: 0 })));
+    return 'reason' in found ? found.reason.code : 'listed';
+  };
+  try {
+    const pids = String(await once(parent.stdout, 'data')).split(' ');
+    const [server, attacker, sameUser, otherUser] = pids.map(Number);
+    expect(await outcomeOf(attacker)).toBe('file-system-timeout');
+    process.kill(server ?? Number.NaN, 'SIGCONT');
+    expect([await outcomeOf(sameUser), await outcomeOf(otherUser)]).toEqual(['listed', 'listed']);
+  } finally {
+    parent.stdin.end();
+    await once(parent, 'exit');
+    files.close();
+    scratch.remove();
+  }
+});
