@@ -27,7 +27,7 @@ test('skips only the mount that has hung, and only for the user whose process ha
   writeFileSync(mountPoint, '');
   const args = ['--mount', 'python3', '-c', PROGRAM, compileFixture('silent-fs', scratch.path), mountPoint];
   const parent = spawn('unshare', args, { stdio: ['pipe', 'pipe', 'inherit'] });
-  const outcomeOf = async (pid = 0): Promise<string> => {
+  const outcomeOf = async (pid = 0): Promise<string | undefined> => {
     const found = await files.descriptors(identifyProcesses([pid]).map((ref) => ({ ...ref, uid: 0 })));
     return 'reason' in found ? found.reason.code : 'listed';
   };
