@@ -14,17 +14,21 @@ int open_sock_diag(void) {
     return socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
 }
 
-static bool send_request(int diag_fd, uint16_t flags, const void *request, size_t size) {
-    struct nlmsghdr header = {.nlmsg_len = (uint32_t)NLMSG_LENGTH(size),
-                              .nlmsg_type = SOCK_DIAG_BY_FAMILY,
-                              .nlmsg_flags = NLM_F_REQUEST | flags};
+static bool send_request(int diag_fd, uint16_t type, uint16_t flags, const void *request, size_t size) {
+    struct nlmsghdr header = {
+        .nlmsg_len = (uint32_t)NLMSG_LENGTH(size), .nlmsg_type = type, .nlmsg_flags = NLM_F_REQUEST | flags};
     struct iovec parts[] = {{&header, sizeof header}, {(void *)(uintptr_t)request, size}};
     return writev(diag_fd, parts, 2) >= 0;
 }
 
 bool dump_sockets(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context) {
+    return dump_netlink(diag_fd, SOCK_DIAG_BY_FAMILY, request, size, handle, context);
+}
+
+bool dump_netlink(int diag_fd, uint16_t type, const void *request, size_t size, sock_diag_handler *handle,
+                  void *context) {
     static _Alignas(8) char response[1 << 15];
-    if (!send_request(diag_fd, NLM_F_DUMP, request, size)) return false;
+    if (!send_request(diag_fd, type, NLM_F_DUMP, request, size)) return false;
     for (;;) {
         ssize_t remaining = recv(diag_fd, response, sizeof response, 0);
         if (remaining <= 0) return false;
@@ -43,7 +47,7 @@ bool dump_sockets(int diag_fd, const void *request, size_t size, sock_diag_handl
 bool look_up_socket(int diag_fd, const void *request, size_t size, void *found, size_t found_size) {
     _Alignas(8) char response[512];
     const struct nlmsghdr *header = (const void *)response;
-    if (!send_request(diag_fd, 0, request, size) ||
+    if (!send_request(diag_fd, SOCK_DIAG_BY_FAMILY, 0, request, size) ||
         recv(diag_fd, response, sizeof response, 0) < (ssize_t)NLMSG_LENGTH(found_size) ||
         header->nlmsg_type != SOCK_DIAG_BY_FAMILY)
         return false;

@@ -19,6 +19,10 @@ int open_sock_diag(void);
  */
 bool dump_sockets(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context);
 
+/* Like dump_sockets(), for any netlink socket and the message type `type`. */
+bool dump_netlink(int diag_fd, uint16_t type, const void *request, size_t size, sock_diag_handler *handle,
+                  void *context);
+
 /*
  * Finds the one socket that `request` identifies, and copies the start of the kernel's description to
  * `found`. Returns false if no such socket exists.

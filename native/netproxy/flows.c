@@ -10,6 +10,7 @@
 #include "netproxy/flows.h"
 
 #include "lib/clock.h"
+#include "netproxy/tcp-relay.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -102,13 +103,13 @@ static struct flow *make_flow(uint32_t id, const struct endpoints *endpoints) {
     flow->id = id;
     flow->endpoints = *endpoints;
     flow->socket = flow->watched_fd = -1;
-    flow->channel = (struct channel){
-        .kind = KIND_SOCK,
-        .directions = DIRECTION_IN | DIRECTION_OUT,
-        .operations = endpoints->remote.family == FAMILY_UNIX ? &unix_operations : &plain_operations,
-        .io = {.fd = -1, .private_fd = -1},
-        .sender = {.exists = true, .linked = true},
-        .receiver = {.exists = true}};
+    flow->channel = (struct channel){.kind = KIND_SOCK,
+                                     .directions = DIRECTION_IN | DIRECTION_OUT,
+                                     .operations = endpoints->remote.family == FAMILY_UNIX ? &unix_operations
+                                                                                           : &tcp_operations,
+                                     .io = {.fd = -1, .private_fd = -1},
+                                     .sender = {.exists = true, .linked = true},
+                                     .receiver = {.exists = true}};
     flow->older = newest_entry;
     if (newest_entry != NULL) newest_entry->newer = flow;
     return flow_table[id % MAX_FLOWS] = newest_entry = flow;
@@ -152,8 +153,9 @@ static void unwatch_flow(struct flow *flow) {
     flow->watched_fd = -1;
 }
 
-static void update_flow_watch(struct flow *flow) {
+void update_flow_watch(struct flow *flow) {
     struct pollfd wanted = channel_poll(&flow->channel);
+    if (is_awaited_by_partner(flow)) wanted.events |= POLLOUT;
     struct epoll_event event = {.events = (uint32_t)wanted.events, .data.ptr = flow};
     if ((wanted.events & POLLIN) != 0) event.events |= EPOLLRDHUP;
     if (flow->channel.io.fd < 0 || flow->is_paused) {
@@ -183,10 +185,12 @@ static void update_flow_watch(struct flow *flow) {
 }
 
 static void open_flow(struct flow *flow, int fd) {
+    static const int ENABLED = 1;
     flow->socket = -1;
     fdio_adopt(&flow->channel.io, fd);
     flow->channel.io.socket = true;
     if (flow->endpoints.remote.family == FAMILY_UNIX) disable_fd_passing(fd);
+    else setsockopt(fd, SOL_SOCKET, SO_OOBINLINE, &ENABLED, sizeof ENABLED);
     update_flow_watch(flow);
 }
 
@@ -231,7 +235,7 @@ void set_flow_paused(struct flow *flow, bool paused) {
 /* Closes the flow's socket so that the other side of the socket gets a TCP reset. */
 static void reset_socket_now(struct flow *flow) {
     static const struct linger ABORTIVE_CLOSE = {.l_onoff = 1};
-    int fd = flow->socket >= 0 ? flow->socket : flow->channel.io.fd;
+    int fd = socket_of_flow(flow);
     if (fd < 0) return;
     setsockopt(fd, SOL_SOCKET, SO_LINGER, &ABORTIVE_CLOSE, sizeof ABORTIVE_CLOSE);
     if (flow->socket >= 0) {
@@ -260,6 +264,7 @@ static void free_ring(struct ring *ring) {
 
 static void free_flow(struct flow *flow) {
     if (flow->reset_deadline_ms != 0) reset_count--;
+    unpair_flow(flow);
     reset_socket_now(flow);
     unwatch_flow(flow);
     free_ring(&flow->channel.sender.ring);
@@ -282,11 +287,14 @@ static bool has_error(const struct flow *flow) {
 
 static void handle_flow_event(struct event_handler *self, uint32_t events) {
     struct flow *flow = (struct flow *)self;
-    if (events != EPOLLOUT) has_new_output = true;
+    const struct sender *sender = &flow->channel.sender;
+    uint64_t previous_end = sender_end(sender) + sender->eof;
     if ((events & EPOLLERR) != 0 && has_error(flow)) flow->channel.failed = true;
     /* After a hangup, EOF follows the data, so one read is not enough. */
     flow->channel.read_drains = (events & (EPOLLRDHUP | EPOLLHUP)) == 0;
     channel_work(&flow->channel, (short)events);
+    if (sender_end(sender) + sender->eof != previous_end) has_new_output = true;
+    if ((events & (EPOLLOUT | EPOLLERR | EPOLLHUP)) != 0) end_bypass_wait(flow->partner);
     update_flow_watch(flow);
     schedule_flow(flow);
 }
@@ -322,6 +330,8 @@ void handle_flow_message(enum message type, uint32_t id, struct reader *reader) 
         size_t queued_bytes = receiver->ring.length;
         if (queued_bytes > receiver->received) queued_bytes = (size_t)receiver->received;
         if (queued_bytes > MAX_QUEUED_BYTES + WINDOW_BYTES) return abort_flow(flow);
+    } else if (type == MESSAGE_URGENT && offset >= receiver->received) {
+        flow->urgent_in = (struct urgent_mark){flow->channel.operations == &tcp_operations, offset};
     } else if (type == MESSAGE_ACK) {
         flow->is_eof_acked = offset == sender_end(&flow->channel.sender) + 1;
         sender_acknowledged(&flow->channel.sender, offset - flow->is_eof_acked);
@@ -410,6 +420,8 @@ static bool send_flow_data(struct flow *flow) {
         const unsigned char *data = ring_span(&sender->ring, (size_t)(sender->sent - sender->base), &size);
         if (size > left) size = left;
         if (size > MAX_DATA_BYTES) size = MAX_DATA_BYTES;
+        if (flow->urgent_out.is_set && flow->urgent_out.offset - sender->sent < size)
+            send_offset(flow, MESSAGE_URGENT, flow->urgent_out.offset);
         write_u64(offset, sender->sent);
         link_send(&peer, MESSAGE_DATA, flow->id, offset, sizeof offset, data, size);
         sender->sent += size;
@@ -506,6 +518,7 @@ void send_scheduled_flows(void) {
         send_queue_head = flow->next_queued;
         if (send_queue_head == NULL) send_queue_tail = &send_queue_head;
         flow->is_queued = false;
+        check_bypass(flow);
         bool more = !flow->is_aborted && send_flow(flow);
         if (flow->is_aborted) link_send(&peer, MESSAGE_RESET, flow->id, NULL, 0, NULL, 0);
         bool refused = !flow->is_initiator && flow->is_answered && flow->error != 0;

@@ -14,6 +14,20 @@ struct event_handler {
     void (*handle)(struct event_handler *self, uint32_t events);
 };
 
+/* The stream offset of the most recent urgent (MSG_OOB) byte. */
+struct urgent_mark {
+    bool is_set;
+    uint64_t offset;
+};
+
+/* The state of the direction from a flow to its partner; see tcp-relay.h. */
+struct pairing {
+    bool is_announced;     /* home endpoint: MESSAGE_PAIRED was sent on the current link */
+    bool has_bypass;       /* remote endpoint: MESSAGE_PAIRED has arrived */
+    bool is_waiting;       /* reading has stopped until the partner's socket can take the data */
+    uint64_t offset_shift; /* a byte's offset in the partner, minus its offset in this flow */
+};
+
 struct flow {
     struct event_handler handler;
     uint32_t id;
@@ -43,9 +57,15 @@ struct flow {
      * guest leaves behind must not end the connection that continues on the next node.
      */
     bool is_paused;
-    bool is_peer_read_closed; /* the other endpoint sent MESSAGE_READ_CLOSED */
-    bool is_unaccepted;       /* the migrating guest had not accepted the connection */
-    struct ring unread;       /* home endpoint: data that the migrating guest had not read */
+    bool is_peer_read_closed;      /* the other endpoint sent MESSAGE_READ_CLOSED */
+    bool is_unaccepted;            /* the migrating guest had not accepted the connection */
+    struct ring unread;            /* home endpoint: data that the migrating guest had not read */
+    struct urgent_mark urgent_out; /* read from the socket */
+    struct urgent_mark urgent_in;  /* to be written to the socket */
+    struct flow *partner;          /* has the other end of the connection; else NULL */
+    struct pairing pairing;
+    uint64_t bypassed_bytes;         /* written to the socket directly by the partner */
+    struct endpoints real_endpoints; /* home endpoint: the socket's addresses, once read */
     struct flow *next_queued, *older, *newer;
 };
 
@@ -97,6 +117,14 @@ void start_flow(struct flow *flow, int fd);
 /* Gives a socket to a flow that was answered without one. Other processes may still hold the socket. */
 void attach_flow_socket(struct flow *flow, int fd);
 
+/* Returns the flow's socket, even if the flow is not open yet, or -1. */
+static inline int socket_of_flow(const struct flow *flow) {
+    return flow->socket >= 0 ? flow->socket : flow->channel.io.fd;
+}
+
+/* Makes the event loop wait for the events that the flow's state calls for. */
+void update_flow_watch(struct flow *flow);
+
 /* Suspends or resumes all reads and writes on the flow's socket. */
 void set_flow_paused(struct flow *flow, bool paused);
 
@@ -113,7 +141,7 @@ void abort_all_flows(void);
 /* Queues the flow for send_scheduled_flows(), because the flow may have messages to send. */
 void schedule_flow(struct flow *flow);
 
-/* Handles a stream message: DATA, ACK, RESYNC, EOF, READ_CLOSED or RESET. */
+/* Handles a stream message: DATA, URGENT, ACK, RESYNC, EOF, READ_CLOSED or RESET. */
 void handle_flow_message(enum message type, uint32_t id, struct reader *reader);
 
 /*

@@ -62,6 +62,13 @@ enum message {
      * number, to confirm that every later MESSAGE_PORTS reflects the tree's sockets.
      */
     MESSAGE_PORTS_ADOPTED,
+    MESSAGE_URGENT, /* u64 offset of an urgent byte; precedes the byte's MESSAGE_DATA */
+    /*
+     * home: u32 ID of the flow that has the other end of this flow's connection, u64 difference between a
+     * byte's offset in that flow and in this flow. See tcp-relay.h.
+     */
+    MESSAGE_PAIRED,
+    MESSAGE_ADDRESSES, /* home: an array of struct home_address */
 };
 
 enum { MESSAGE_HEADER_BYTES = 9, MAX_MESSAGE_BYTES = 1 << 17 };
@@ -81,6 +88,14 @@ struct address {
     uint16_t port; /* network byte order */
     uint8_t bytes[16];
 };
+
+/* An IP address of the home node. */
+struct home_address {
+    struct address address;
+    uint16_t is_broadcast;
+};
+
+enum { MAX_HOME_ADDRESSES = 256 };
 
 /* The two addresses of a connection or datagram. `local` is the guest's side. */
 struct endpoints {

@@ -28,6 +28,7 @@
     ALLOW_IF_BOTH(getsockopt, 1, IPPROTO_IPV6, 2, IPV6_V6ONLY),                                                \
     ALLOW_IF(setsockopt, 1, IPPROTO_TCP),                                                                      \
     ALLOW_IF(ioctl, 1, SIOCINQ), ALLOW_IF(ioctl, 1, SIOCOUTQ), ALLOW_IF(fcntl, 1, F_DUPFD_CLOEXEC), ALLOW(dup), \
+    ALLOW_IF(ioctl, 1, SIOCATMARK),                                                                            \
     ALLOW(epoll_create1), ALLOW(epoll_ctl), ALLOW(epoll_wait), ALLOW(pread64), ALLOW(sysinfo),               \
     ALLOW_IF(ioctl, 1, TCGETS) /* isatty(3) */, ALLOW_IF_BOTH(prlimit64, 0, 0, 1, RLIMIT_DATA)
 
@@ -52,6 +53,7 @@ static const struct syscall_rule RESTRICTED_HOME_RULES[] = {
     ALLOW_PROTOCOL(AF_INET, IPPROTO_ICMP), ALLOW_PROTOCOL(AF_INET6, IPPROTO_ICMPV6),
     ALLOW_OPTION(SOL_SOCKET, SO_LINGER), ALLOW_OPTION(SOL_SOCKET, SO_RCVLOWAT),
     ALLOW_OPTION(SOL_SOCKET, SO_KEEPALIVE), ALLOW_OPTION(SOL_SOCKET, SO_BROADCAST),
+    ALLOW_OPTION(SOL_SOCKET, SO_OOBINLINE),
     ALLOW_OPTION(IPPROTO_IP, IP_PKTINFO), ALLOW_OPTION(IPPROTO_IP, IP_RECVERR),
     ALLOW_OPTION(IPPROTO_IPV6, IPV6_RECVPKTINFO), ALLOW_OPTION(IPPROTO_IPV6, IPV6_RECVERR),
     ALLOW_OPTION(IPPROTO_IPV6, IPV6_V6ONLY),
@@ -72,6 +74,10 @@ static const struct syscall_rule REMOTE_RULES[] = {
     ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_IP, 2, IP_FREEBIND),
     /* The services in the sandbox's /run. */
     ALLOW_IF(socket, 0, AF_UNIX), ALLOW(listen), ALLOW(mkdir), ALLOW(unlink),
+};
+
+static const struct syscall_rule ADDRESS_HELPER_RULES[] = {
+    ALLOW_PROTOCOL(AF_NETLINK, NETLINK_ROUTE), ALLOW(recvfrom), ALLOW_IF(sendto, 5, 0),
 };
 
 static const struct syscall_rule PORT_HOLDER_RULES[] = {
@@ -98,4 +104,8 @@ bool allow_remote_syscalls(void) {
 
 bool allow_port_holder_syscalls(void) {
     return ALLOW_ONLY_SYSCALLS(PORT_HOLDER_RULES);
+}
+
+bool allow_address_helper_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(ADDRESS_HELPER_RULES);
 }

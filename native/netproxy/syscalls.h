@@ -19,3 +19,6 @@ bool allow_port_holder_syscalls(void);
 
 /* For the broker of a restricted home endpoint (home/broker.h). */
 bool allow_broker_syscalls(void);
+
+/* For the process that adds the home node's addresses to the sandbox (remote/addresses.h). */
+bool allow_address_helper_syscalls(void);

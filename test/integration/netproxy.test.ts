@@ -7,6 +7,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from '../helpers/cluster-port';
@@ -262,6 +263,92 @@ for _ in range(20):
 print(results)`;
   expect(await runInSandbox(announce, port)).toBe("{b'true,false'}\n");
   server.close();
+});
+
+withTun.each([
+  ['127.0.0.1', 65_507],
+  ['::1', 65_527],
+])('carries the largest datagram to %s and back', async (address, size) => {
+  const server = createSocket(address.includes(':') ? 'udp6' : 'udp4').bind(0, address);
+  await once(server, 'listening');
+  server.on('message', (data, from) => server.send(data, from.port, from.address));
+  const request = `
+made = socket.socket(socket.AF_INET6 if ':' in sys.argv[1] else socket.AF_INET, socket.SOCK_DGRAM)
+made.settimeout(20); data = os.urandom(int(sys.argv[3]))
+made.sendto(data, (sys.argv[1], int(sys.argv[2]))); print(made.recv(70000) == data)`;
+  expect(await runInSandbox(request, address, server.address().port, size)).toBe('True\n');
+  server.close();
+});
+
+withTun.each(['127.0.0.1', '::1', 'fd00::7'])(
+  'delivers a datagram to %s inside the sandbox before send returns',
+  async (address) => {
+    const exchange = `
+family = socket.AF_INET6 if ':' in sys.argv[1] else socket.AF_INET
+for _ in range(50):
+    one, other = (socket.socket(family, socket.SOCK_DGRAM) for _ in range(2)); other.bind((sys.argv[1], 0))
+    one.sendto(b'x', other.getsockname()); data, who = other.recvfrom(9, socket.MSG_DONTWAIT)
+    other.sendto(data * 9000, who); assert len(one.recv(70000, socket.MSG_DONTWAIT)) == 9000
+print('delivered')`;
+    expect(await runInSandbox(exchange, address)).toBe('delivered\n');
+  },
+);
+
+/** Sends an urgent byte between ordinary data, and prints what arrives from the other end. */
+const EXCHANGE_URGENT = `
+import select
+def send(made): made.send(b'ab'); made.send(b'!', socket.MSG_OOB); made.send(b'cd')
+def receive(made):
+    select.select([], [], [made], 10); urgent = made.recv(1, socket.MSG_OOB)
+    return urgent, made.recv(9), made.recv(9)`;
+
+withTun('relays urgent data to the home node, from the home node and inside the sandbox', async () => {
+  const server = `import socket\n${EXCHANGE_URGENT}
+made = socket.create_server(('127.0.0.1', 0)); print(made.getsockname()[1], flush=True)
+other = made.accept()[0]; send(other); print(*receive(other))`;
+  const atHome = spawn('/usr/bin/python3', ['-c', server]);
+  const port = Number(((await once(atHome.stdout, 'data')) as [Buffer])[0]);
+  const homeOutput = collectOutput(atHome);
+  const client = `${EXCHANGE_URGENT}
+made = socket.create_connection(('127.0.0.1', int(sys.argv[1]))); print(*receive(made)); send(made)
+server = socket.create_server(('127.0.0.1', 0)); one = socket.create_connection(server.getsockname())
+send(one); print(*receive(server.accept()[0]))`;
+  const expected = "b'!' b'ab' b'cd'\n";
+  expect(await runInSandbox(client, port)).toBe(expected.repeat(2));
+  expect((await homeOutput).trimStart()).toBe(expected);
+});
+
+withTun("binds only the home node's addresses, including those that the agent did not name", async () => {
+  const attempt = `
+import errno
+try: socket.socket().bind((sys.argv[1], 0)); print('bound')
+except OSError as error: print(errno.errorcode[error.errno])`;
+  expect(await runInSandbox(attempt, '203.0.113.77')).toBe('EADDRNOTAVAIL\n');
+  const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  for (const { address } of own.filter(({ family }) => family === 'IPv4').slice(0, 2))
+    await eventually(
+      () => runInSandbox(attempt, address),
+      (output) => output === 'bound\n',
+    );
+});
+
+withTun('keeps the data of a connection inside the sandbox away from the home node', async () => {
+  const transfer = `
+import subprocess, threading
+server = socket.create_server(('127.0.0.1', 0)); one = socket.create_connection(server.getsockname())
+other = server.accept()[0]; data = os.urandom(8 << 20)
+for source, target in (one, other), (other, one):
+    threading.Thread(target=source.sendall, args=(data,)).start()
+    assert target.recv(len(data), socket.MSG_WAITALL) == data
+print(server.getsockname()[1], flush=True); input(); one.close(); assert other.recv(1) == b''; print('closed')`;
+  const program = startInSandbox(transfer);
+  const port = Number(((await once(program.stdout ?? program, 'data')) as [Buffer])[0]);
+  const atHome = execFileSync('ss', ['-tiH', `sport = :${port} or dport = :${port}`], { encoding: 'utf8' });
+  const output = collectOutput(program);
+  program.stdin?.end('\n');
+  expect(atHome.match(/ESTAB/g)).toHaveLength(2);
+  expect(atHome).not.toMatch(/bytes_received:\d{7}/);
+  expect((await output).trim()).toBe('closed');
 });
 
 withTun('refuses to bind a port that is in use on the home node', async () => {

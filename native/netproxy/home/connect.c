@@ -7,6 +7,7 @@
 
 #include "netproxy/home/address-filter.h"
 #include "netproxy/home/broker.h"
+#include "netproxy/home/flow-pairs.h"
 #include "netproxy/home/ports.h"
 #include "netproxy/sockets.h"
 
@@ -22,6 +23,7 @@ static void finish_connect(struct flow *flow, int error) {
     flow->socket = -1;
     if (error == 0) {
         answer_flow(flow, fd, 0);
+        pair_flow(flow);
         return;
     }
     if (fd >= 0) close(fd);

@@ -13,9 +13,11 @@
 #include "lib/privileges.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/home/address-filter.h"
+#include "netproxy/home/addresses.h"
 #include "netproxy/home/broker.h"
 #include "netproxy/home/connect.h"
 #include "netproxy/home/file-barrier.h"
+#include "netproxy/home/flow-pairs.h"
 #include "netproxy/home/ping.h"
 #include "netproxy/home/ports.h"
 #include "netproxy/home/services.h"
@@ -81,7 +83,14 @@ static void handle_hello(struct reader *reader) {
     link_send(&peer, MESSAGE_HELLO, 0, bytes, sizeof bytes, NULL, 0);
     resync_flows();
     announce_adopted_ports();
+    reannounce_pairs();
+    send_addresses(true);
     report_status(FRAME_CONNECTED, NULL);
+}
+
+static void send_network_state(void) {
+    send_addresses(false);
+    send_used_ports();
 }
 
 /*
@@ -92,7 +101,7 @@ static struct throttled_query {
     void (*send_reply)(void);
     bool is_pending;
     long long replied_ms;
-} services = {.send_reply = send_service_list}, used_ports = {.send_reply = send_used_ports};
+} services = {.send_reply = send_service_list}, used_ports = {.send_reply = send_network_state};
 
 static void reply_if_due(struct throttled_query *query) {
     if (!query->is_pending || now_ms() - query->replied_ms < POLL_INTERVAL_MS) return;
@@ -129,6 +138,7 @@ static void handle_opened(uint32_t id, struct reader *reader) {
     if (flow == NULL || !flow->is_initiator || flow->is_answered || !reader->ok) return;
     if (error == 0) start_flow(flow, flow->socket);
     else abort_flow(flow);
+    pair_flow(flow);
 }
 
 static void handle_message(enum message type, uint32_t id, struct reader *reader) {
@@ -174,6 +184,7 @@ static int tick(void) {
     reply_if_due(&services);
     reply_if_due(&used_ports);
     poll_used_ports();
+    announce_pairs();
     return next_ms < POLL_INTERVAL_MS ? next_ms : POLL_INTERVAL_MS;
 }
 
@@ -183,6 +194,7 @@ static void init_home(void) {
         report_fatal("the address of the handover socket is already in use");
     if (config->file_barrier != NULL) connect_file_barrier(config->file_barrier);
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
+    if (!init_addresses()) report_fatal(failure());
     if (config->filter_addresses && !restrict_network(config->cluster_device)) report_fatal(failure());
     /* Keep CAP_NET_BIND_SERVICE for root, whose programs may listen on any port. */
     if (!switch_credentials(&user, user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0))
@@ -193,6 +205,7 @@ static void init_home(void) {
     acceptor_start(&acceptor);
     init_flows(epoll_fd, 1);
     watch_file_barrier(epoll_fd);
+    set_output_hook(announce_pairs);
     init_ports(epoll_fd);
     init_log_forwarding(epoll_fd);
     if (config->sockets != NULL) watch_migration_listener(epoll_fd);

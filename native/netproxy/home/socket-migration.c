@@ -14,8 +14,10 @@
 #include "netproxy/event-loop.h"
 #include "netproxy/home/address-filter.h"
 #include "netproxy/home/connect.h"
+#include "netproxy/home/flow-pairs.h"
 #include "netproxy/home/ports.h"
 #include "netproxy/sockets.h"
+#include "netproxy/tcp-relay.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -57,8 +59,9 @@ static int loop_epoll_fd, listener;
 static bool peek_unread(struct incoming_socket *incoming) {
     int size = 0;
     size_t before = incoming->header.unread, after = incoming->header.unsent;
+    struct pollfd urgent = {.fd = incoming->fd, .events = POLLPRI}; /* a copy would lose the urgent mark */
     if (incoming->header.peer != 0 || before >= WINDOW_BYTES || ioctl(incoming->fd, SIOCINQ, &size) != 0 ||
-        size <= 0)
+        size <= 0 || (poll(&urgent, 1, 0) == 1 && (urgent.revents & POLLPRI) != 0))
         return true;
     if ((size_t)size > WINDOW_BYTES - before) size = (int)(WINDOW_BYTES - before);
     unsigned char *bytes = malloc(before + (size_t)size + after);
@@ -230,7 +233,9 @@ static struct incoming_socket copy_connection(const struct flow *flow) {
     return copy;
 }
 
+/* Fails for a flow with buffered urgent data, because the handover carries only ordinary bytes. */
 static bool send_connection(int to, struct flow *flow) {
+    if (has_urgent_data(flow)) return false;
     flow->is_shared = true; /* the flow is paused, and so is not watched now */
     struct incoming_socket copy = copy_connection(flow);
     bool sent = send_migrated_socket(to, &copy.header, copy.fd, copy.bytes) == 0;
@@ -299,6 +304,8 @@ void finish_tree_migration(uint32_t tree_pid, bool is_on_remote) {
         if (flow->tree_pid != 0 && (tree_pid == 0 || flow->tree_pid == tree_pid))
             (is_on_remote ? cancel_departure : detach_flow)(flow);
     finish_port_migration(tree_pid, is_on_remote);
+    for (struct flow *flow = newest_flow(); flow != NULL && is_on_remote; flow = flow->older)
+        if (flow->is_shared) pair_flow(flow);
 }
 
 /* ---- requests from krg-user-files ---- */

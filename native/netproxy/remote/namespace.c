@@ -11,6 +11,8 @@
 #include "lib/privileges.h"
 #include "lib/syscall-filter.h"
 #include "lib/text-files.h"
+#include "netproxy/remote/addresses.h"
+#include "netproxy/remote/local-udp.h"
 #include "netproxy/remote/packets.h"
 #include "netproxy/remote/routing.h"
 #include "netproxy/sockets.h"
@@ -36,7 +38,8 @@ enum { LOCAL_FWMARK = 0x6b7267 };
 static const char EPHEMERAL_PORT_RANGE[] = "61000 65535";
 
 #define TUN_DEVICE "krg0"
-enum { TUN_MTU = 65000 };
+/* The largest MTU of a TUN device, and the size of the largest IPv6 packet. */
+enum { TUN_MTU = 65535, LOOPBACK_MTU = 65575 };
 
 static int open_tun(void) {
     struct ifreq request = {.ifr_name = TUN_DEVICE, .ifr_flags = IFF_TUN | IFF_NO_PI | IFF_VNET_HDR};
@@ -51,21 +54,21 @@ static int open_tun(void) {
 
 /*
  * Installs the routing rules. Outgoing packets bypass the local table, so they leave through the TUN device
- * regardless of their destination. Only packets from the TUN device or with LOCAL_FWMARK use the local table,
- * where every address is local. An earlier endpoint of the sandbox may have installed the rules already.
+ * regardless of their destination. Only packets from the TUN device or with LOCAL_FWMARK use `table`, where
+ * every address is local. An earlier endpoint of the sandbox may have installed the rules already.
  */
-static bool set_routes(uint8_t family) {
+static bool set_routes(uint8_t family, uint8_t table) {
     const struct address localhost = {.family = 4, .bytes = {127, 0, 0, 1}};
     const struct address loopback_net = {.family = 4, .bytes = {127}};
     int device = (int)if_nametoindex(TUN_DEVICE), loopback = (int)if_nametoindex("lo");
     bool ok = family == 6 ||
               add_route(&(struct route){
                   .family = 4, .prefix = 8, .to = loopback_net, .from = localhost, .device = device});
-    return ok && change_rule(family, true, 1, TUN_DEVICE, 0) &&
-           change_rule(family, true, 2, NULL, LOCAL_FWMARK) &&
-           (change_rule(family, false, 0, NULL, 0) || errno == ENOENT) &&
+    return ok && change_rule(family, true, 1, table, TUN_DEVICE, 0) &&
+           change_rule(family, true, 2, table, NULL, LOCAL_FWMARK) &&
+           (change_rule(family, false, 0, LOCAL_TABLE, NULL, 0) || errno == ENOENT) &&
            add_route(&(struct route){.family = family, .device = device}) &&
-           add_route(&(struct route){.family = family, .device = loopback, .is_local = true});
+           add_route(&(struct route){.family = family, .device = loopback, .local_table = table});
 }
 
 /* Assigns the home node's addresses to the TUN device. Invalid addresses are skipped. */
@@ -112,15 +115,32 @@ static int open_loopback(void) {
     return -1;
 }
 
-bool open_network(struct network *network, char *const *addresses, size_t count) {
+/* With LOCAL_TABLE as `ipv4_table`, sockets can bind any IPv4 address. */
+static bool open_network(struct network *network, uint8_t ipv4_table, char *const *addresses, size_t count) {
     network->loopback = open_loopback();
     network->tun = network->loopback < 0 ? -1 : open_tun();
     if (network->tun < 0) return false;
     apply_sysctls();
-    if (!bring_up_device("lo", 0) || !bring_up_device(TUN_DEVICE, TUN_MTU))
+    if (!bring_up_device("lo", LOOPBACK_MTU) || !bring_up_device(TUN_DEVICE, TUN_MTU))
         return fail("cannot set up the sandbox's TUN device: %m");
     add_addresses(addresses, count);
-    return (set_routes(4) && set_routes(6)) || fail("cannot set up the sandbox's routes: %m");
+    return (set_routes(4, ipv4_table) && set_routes(6, LOCAL_TABLE)) ||
+           fail("cannot set up the sandbox's routes: %m");
+}
+
+bool open_guest_network(struct network *network, char *const *addresses, size_t count) {
+    if (!open_network(network, DELIVERY_TABLE, addresses, count)) return false;
+    /* In a kernel without BPF, the remote endpoint delivers such datagrams itself, a moment later. */
+    attach_local_udp_filter((int)if_nametoindex(TUN_DEVICE), LOCAL_FWMARK);
+    return true;
+}
+
+bool follow_home_addresses(void) {
+    return start_address_helper((int)if_nametoindex(TUN_DEVICE)) || fail("cannot fork: %m");
+}
+
+bool open_peer_network(struct network *network) {
+    return open_network(network, LOCAL_TABLE, NULL, 0);
 }
 
 void inject_packet(const struct network *network, unsigned char *packet, size_t size) {

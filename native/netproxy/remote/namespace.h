@@ -15,10 +15,16 @@ struct network {
 };
 
 /*
- * Configures the current network namespace and opens its TUN device. Call as root. `addresses` are the home
- * node's IP addresses. Returns false on error, with the reason in failure().
+ * Configures the current network namespace for the guests and opens its TUN device. Call as root. `addresses`
+ * are the home node's IP addresses. Returns false on error, with the reason in failure().
  */
-bool open_network(struct network *network, char *const *addresses, size_t count);
+bool open_guest_network(struct network *network, char *const *addresses, size_t count);
+
+/* Starts the helper of addresses.h. Call after open_guest_network(). Returns false after fail(). */
+bool follow_home_addresses(void);
+
+/* Like open_guest_network(), for the namespace of the peer sockets, which can bind any address. */
+bool open_peer_network(struct network *network);
 
 /* Delivers a packet to the namespace. `packet` starts with the TUN header, which `size` includes. */
 void inject_packet(const struct network *network, unsigned char *packet, size_t size);

@@ -70,6 +70,27 @@ static size_t parse_ipv6(const unsigned char *bytes, size_t size, struct packet 
     return IPV6_HEADER_BYTES;
 }
 
+bool add_fragment(struct reassembly *reassembly, const unsigned char *bytes, size_t size) {
+    enum { HEADERS_BYTES = IPV6_HEADER_BYTES + 8 };
+    if (size < HEADERS_BYTES || bytes[0] >> 4 != 6 || bytes[6] != IPPROTO_FRAGMENT) return false;
+    const unsigned char *fragment = bytes + IPV6_HEADER_BYTES;
+    unsigned char *packet = reassembly->bytes + TUN_HEADER_BYTES;
+    size_t offset = get16(fragment + 2) & ~7U, data_size = size - HEADERS_BYTES;
+    if (offset == 0) {
+        memcpy(packet, bytes, IPV6_HEADER_BYTES);
+        packet[6] = fragment[0];
+        reassembly->id = get32(fragment + 4);
+        reassembly->size = IPV6_HEADER_BYTES;
+    }
+    if (get32(fragment + 4) != reassembly->id || IPV6_HEADER_BYTES + offset != reassembly->size ||
+        offset + data_size > UINT16_MAX)
+        return false;
+    memcpy(packet + reassembly->size, bytes + HEADERS_BYTES, data_size);
+    reassembly->size += data_size;
+    put16(packet + 4, (unsigned)(offset + data_size));
+    return (fragment[3] & 1) == 0; /* "more fragments" */
+}
+
 bool parse_packet(const unsigned char *bytes, size_t size, struct packet *packet) {
     *packet = (struct packet){.window_scale = -1, .raw = bytes, .raw_size = size};
     if (size < IPV4_HEADER_BYTES) return false;

@@ -11,6 +11,19 @@
 /* Each TUN packet starts with a struct virtio_net_hdr. An all-zero header requests no offloading. */
 enum { TUN_HEADER_BYTES = 10, MAX_PACKET_BYTES = 65535 + TUN_HEADER_BYTES };
 
+/* Collects the fragments of one IPv6 packet. */
+struct reassembly {
+    unsigned char bytes[MAX_PACKET_BYTES + 40]; /* starts with an empty TUN header */
+    size_t size;                                /* from the IP header on */
+    uint32_t id;
+};
+
+/*
+ * Adds an IPv6 fragment, and returns true if the fragment completes the packet. Ignores other packets. The
+ * local kernel sends the fragments in order. Only the largest IPv6 datagrams exceed the MTU of a TUN device.
+ */
+bool add_fragment(struct reassembly *reassembly, const unsigned char *bytes, size_t size);
+
 enum { FLAG_FIN = 1, FLAG_SYN = 2, FLAG_RST = 4, FLAG_ACK = 16 };
 
 struct packet {

@@ -17,6 +17,7 @@
 #include "lib/sandbox.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/listening-ports.h"
+#include "netproxy/remote/addresses.h"
 #include "netproxy/remote/guest-ports.h"
 #include "netproxy/remote/namespace.h"
 #include "netproxy/remote/peer-socket.h"
@@ -26,6 +27,7 @@
 #include "netproxy/remote/socket-migration.h"
 #include "netproxy/sockets.h"
 #include "netproxy/syscalls.h"
+#include "netproxy/tcp-relay.h"
 #include "transport/dialer.h"
 
 #include <arpa/inet.h>
@@ -107,7 +109,12 @@ static void handle_guest_datagram(const struct packet *packet, unsigned char *by
 }
 
 static void handle_guest_packet(unsigned char *bytes, size_t size) {
+    static struct reassembly reassembly;
     struct packet packet;
+    if (add_fragment(&reassembly, bytes + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES)) {
+        bytes = reassembly.bytes;
+        size = TUN_HEADER_BYTES + reassembly.size;
+    }
     if (parse_echo(bytes + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES, &packet))
         return forward_datagram(MESSAGE_ECHO, &packet);
     if (!parse_packet(bytes + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES, &packet)) return;
@@ -228,7 +235,7 @@ static void handle_datagram(enum message type, struct reader *reader) {
     static unsigned char packet[MAX_PACKET_BYTES + 64];
     struct endpoints endpoints;
     read_field(reader, &endpoints, sizeof endpoints);
-    if (!reader->ok || bytes_left(reader) > 65507) return;
+    if (!reader->ok || bytes_left(reader) > (endpoints.local.family == 4 ? 65507U : 65527U)) return;
     size_t size = bytes_left(reader);
     size = (type == MESSAGE_ECHO ? make_echo : make_datagram)(packet, &endpoints, reader->pos, size);
     inject_packet(&guest_network, packet, size);
@@ -292,6 +299,8 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     case MESSAGE_ECHO: handle_datagram(type, reader); break;
     case MESSAGE_SERVICES: handle_service_list(reader); break;
     case MESSAGE_USED_PORTS: handle_used_ports(reader); break;
+    case MESSAGE_ADDRESSES: handle_addresses(reader); break;
+    case MESSAGE_PAIRED: handle_paired(flow, reader); break;
     case MESSAGE_LOG: acknowledge_log_messages(false); break;
     case MESSAGE_UNREACHABLE: handle_unreachable(reader); break;
     case MESSAGE_ECHO_ERROR: handle_echo_error(reader); break;
@@ -391,8 +400,8 @@ static void init_remote(void) {
     if (!start_port_holder()) report_fatal("cannot fork");
     int holder = config->sandbox_holder == NULL ? start_namespace_holder() : atoi(config->sandbox_holder);
     long long start_ticks = read_start_ticks(holder);
-    if (holder < 0 || !open_network(&guest_network, config->home_addresses, address_count) ||
-        unshare(CLONE_NEWNET) != 0 || !open_network(&peer_network, NULL, 0))
+    if (holder < 0 || !open_guest_network(&guest_network, config->home_addresses, address_count) ||
+        !follow_home_addresses() || unshare(CLONE_NEWNET) != 0 || !open_peer_network(&peer_network))
         report_fatal(failure());
     while (session == 0)
         if (getrandom(&session, sizeof session, 0) < 0) report_fatal("cannot generate random bytes");

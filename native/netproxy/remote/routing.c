@@ -4,10 +4,13 @@
  */
 #include "netproxy/remote/routing.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <linux/fib_rules.h>
 #include <linux/if_addr.h>
 #include <linux/netlink.h>
+#include <linux/pkt_cls.h>
+#include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
 #include <stdio.h>
@@ -23,6 +26,7 @@ struct request {
         struct ifaddrmsg address;
         struct rtmsg route;
         struct fib_rule_hdr rule;
+        struct tcmsg traffic;
         char bytes[MAX_BYTES];
     };
 };
@@ -96,15 +100,15 @@ bool add_address(int device, const struct address *address) {
 
 bool add_route(const struct route *route) {
     struct request request = make_request(RTM_NEWROUTE, sizeof request.route);
-    bool is_ipv4 = route->family == 4;
+    bool is_ipv4 = route->family == 4, is_local = route->local_table != 0;
     request.route = (struct rtmsg){.rtm_family = family_number(route->family),
                                    .rtm_dst_len = route->prefix,
-                                   .rtm_table = route->is_local ? RT_TABLE_LOCAL : RT_TABLE_MAIN,
+                                   .rtm_table = is_local ? route->local_table : RT_TABLE_MAIN,
                                    .rtm_protocol = RTPROT_BOOT,
-                                   .rtm_scope = !is_ipv4          ? RT_SCOPE_UNIVERSE
-                                                : route->is_local ? RT_SCOPE_HOST
-                                                                  : RT_SCOPE_LINK,
-                                   .rtm_type = route->is_local ? RTN_LOCAL : RTN_UNICAST};
+                                   .rtm_scope = !is_ipv4   ? RT_SCOPE_UNIVERSE
+                                                : is_local ? RT_SCOPE_HOST
+                                                           : RT_SCOPE_LINK,
+                                   .rtm_type = is_local ? RTN_LOCAL : RTN_UNICAST};
     if (route->prefix > 0) add_attribute(&request, RTA_DST, route->to.bytes, size_of(&route->to));
     if (route->from.family != 0)
         add_attribute(&request, RTA_PREFSRC, route->from.bytes, size_of(&route->from));
@@ -112,13 +116,34 @@ bool add_route(const struct route *route) {
     return send_request(&request);
 }
 
-bool change_rule(uint8_t family, bool add, uint32_t priority, const char *device, uint32_t mark) {
+bool change_rule(uint8_t family, bool add, uint32_t priority, uint8_t table, const char *device,
+                 uint32_t mark) {
     struct request request = make_request(add ? RTM_NEWRULE : RTM_DELRULE, sizeof request.rule);
     if (add) request.header.nlmsg_flags |= NLM_F_EXCL;
-    request.rule = (struct fib_rule_hdr){
-        .family = family_number(family), .table = RT_TABLE_LOCAL, .action = FR_ACT_TO_TBL};
+    request.rule =
+        (struct fib_rule_hdr){.family = family_number(family), .table = table, .action = FR_ACT_TO_TBL};
     add_attribute(&request, FRA_PRIORITY, &priority, sizeof priority);
     if (device != NULL) add_attribute(&request, FRA_IIFNAME, device, strlen(device) + 1);
     if (mark != 0) add_attribute(&request, FRA_FWMARK, &mark, sizeof mark);
     return send_request(&request);
+}
+
+bool add_egress_filter(int device, uint16_t protocol, int program) {
+    struct request queue = make_request(RTM_NEWQDISC, sizeof queue.traffic);
+    struct request filter = make_request(RTM_NEWTFILTER, sizeof filter.traffic);
+    const struct {
+        struct rtattr header;
+        uint32_t value;
+    } options[] = {{{sizeof *options, TCA_BPF_FD}, (uint32_t)program},
+                   {{sizeof *options, TCA_BPF_FLAGS}, TCA_BPF_FLAG_ACT_DIRECT}};
+    queue.header.nlmsg_flags |= NLM_F_EXCL;
+    queue.traffic = (struct tcmsg){
+        .tcm_ifindex = device, .tcm_handle = TC_H_MAKE(TC_H_CLSACT, 0), .tcm_parent = TC_H_CLSACT};
+    add_attribute(&queue, TCA_KIND, "clsact", sizeof "clsact");
+    filter.traffic = (struct tcmsg){.tcm_ifindex = device,
+                                    .tcm_parent = TC_H_MAKE(TC_H_CLSACT, TC_H_MIN_EGRESS),
+                                    .tcm_info = htons(protocol)};
+    add_attribute(&filter, TCA_KIND, "bpf", sizeof "bpf");
+    add_attribute(&filter, TCA_OPTIONS, options, sizeof options);
+    return send_request(&queue) && send_request(&filter);
 }

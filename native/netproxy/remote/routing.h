@@ -5,12 +5,18 @@
 #pragma once
 #include "netproxy/protocol.h"
 
+/*
+ * Routing tables for local delivery. bind(2) accepts the addresses that LOCAL_TABLE, the kernel's own table,
+ * contains, and ignores DELIVERY_TABLE.
+ */
+enum { LOCAL_TABLE = 255, DELIVERY_TABLE = 100 };
+
 /* A route to add with add_route(). */
 struct route {
     uint8_t family, prefix;  /* 4 or 6; prefix length of `to` */
     struct address to, from; /* `from`: preferred source address; family 0: the kernel chooses */
     int device;
-    bool is_local; /* deliver matching packets locally (local table) */
+    uint8_t local_table; /* a route for local delivery in this table; 0: an ordinary route */
 };
 
 /*
@@ -23,7 +29,11 @@ bool add_address(int device, const struct address *address);
 bool add_route(const struct route *route);
 
 /*
- * Adds a routing rule, or deletes it if `add` is false. At `priority`, the rule looks up the local table for
- * packets that arrive on `device` (NULL: any) and have the firewall mark `mark` (0: any).
+ * Adds a routing rule, or deletes it if `add` is false. At `priority`, the rule looks up `table` for packets
+ * that arrive on `device` (NULL: any) and have the firewall mark `mark` (0: any).
  */
-bool change_rule(uint8_t family, bool add, uint32_t priority, const char *device, uint32_t mark);
+bool change_rule(uint8_t family, bool add, uint32_t priority, uint8_t table, const char *device,
+                 uint32_t mark);
+
+/* Runs the BPF `program` on the device's outgoing packets of the Ethernet type `protocol`; see tc-bpf(8). */
+bool add_egress_filter(int device, uint16_t protocol, int program);

@@ -17,6 +17,7 @@
 #include "netproxy/remote/peer-socket.h"
 #include "netproxy/remote/services.h"
 #include "netproxy/sockets.h"
+#include "netproxy/tcp-relay.h"
 
 #include <errno.h>
 #include <linux/sockios.h>
@@ -96,6 +97,7 @@ static int add_outgoing_connection(uint32_t tree_pid, int socket, uint32_t servi
     outgoing->departure.is_unaccepted = is_unaccepted;
     flow->tree_pid = tree_pid;
     flow->channel.write_paused = true;
+    check_bypass(flow);
     return 0;
 }
 
@@ -115,6 +117,11 @@ static uint64_t received_bytes(int socket) {
     struct tcp_info info = {0};
     socklen_t size = sizeof info;
     return getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_bytes_received : 0;
+}
+
+/* Returns the number of bytes that were written to the flow's peer socket. */
+static uint64_t delivered_bytes(const struct flow *flow) {
+    return written_bytes(&flow->channel.receiver) + flow->bypassed_bytes;
 }
 
 static void send_unread(struct flow *flow, struct ring *unread) {
@@ -139,7 +146,7 @@ static struct ring gather_unread(const struct flow *flow, int socket) {
     struct ring unread = {0};
     int size = 0;
     bool is_service = flow->endpoints.local.family == FAMILY_UNIX; /* a Unix socket has no data in flight */
-    uint64_t written = written_bytes(&flow->channel.receiver);
+    uint64_t written = delivered_bytes(flow);
     uint64_t received = is_service ? written : received_bytes(socket);
     if (ioctl(socket, SIOCINQ, &size) == 0 && size > 0) {
         size_t capacity;
@@ -159,7 +166,7 @@ static struct ring gather_unread(const struct flow *flow, int socket) {
  */
 static bool is_drained(struct flow *flow, int socket) {
     int unsent = 0;
-    if (flow->channel.io.fd < 0) return received_bytes(socket) >= written_bytes(&flow->channel.receiver);
+    if (flow->channel.io.fd < 0) return received_bytes(socket) >= delivered_bytes(flow);
     flow->channel.read_drains = false; /* keep reading, to see EOF if it has arrived */
     channel_read(&flow->channel, MAX_QUEUED_BYTES);
     return flow->channel.sender.ring.length < MAX_QUEUED_BYTES &&

@@ -361,6 +361,43 @@ while True:
   run.kill();
 });
 
+withTun('keeps a busy localhost connection on the node that both ends share, and loses no byte', async () => {
+  // Both processes send without pause, and slow readers keep all buffers full.
+  const pump = `
+import os, random, socket, sys, threading, time
+made = socket.create_server(('127.0.0.1', 7012)) if sys.argv[1] == 'server' else None
+print(os.getpid(), flush=True)
+made = made.accept()[0] if made else socket.create_connection(('127.0.0.1', 7012))
+def send(source):
+    while True: made.sendall(source.randbytes(50000))
+threading.Thread(target=send, args=(random.Random(1),), daemon=True).start()
+stream, expected = made.makefile('rb'), random.Random(1)
+while stream.read(50000) == expected.randbytes(50000): print(os.readlink('/run/krg/node'), flush=True); time.sleep(0.005)
+print('corrupt', flush=True)`;
+  const server = lab.spawn('n1', python(pump, 'server'));
+  await server.waitForOutput(/^\d+\n/);
+  const client = lab.spawn('n1', python(pump, 'client'));
+  await client.waitForOutput(/n1\n/);
+  const readsMore = async (): Promise<void> => {
+    for (const run of [server, client]) {
+      const lines = run.stdout.split('\n').length + 150; // more than all buffers hold
+      await run.waitForOutput(new RegExp(`^(.*\\n){${lines}}|corrupt`));
+      expect(run.stdout + run.stderr).not.toMatch(/corrupt|Error/);
+    }
+  };
+  const bytesAtHome = async (): Promise<string> =>
+    String((await lab.output('n1', ['ss', '-tiH', 'src :7012 or dst :7012'])).match(/bytes_received:\d+/g));
+  for (const run of [server, client]) await migrateTo(lab, Number.parseInt(run.stdout), 'n2');
+  await eventually(
+    async () => [await bytesAtHome(), await readsMore().then(bytesAtHome)],
+    ([before, after]) => before === after,
+  );
+  await migrateTo(lab, Number.parseInt(client.stdout), 'n3');
+  await readsMore();
+  client.kill();
+  server.kill();
+});
+
 withTun('migrates unconnected, connecting and netlink sockets', async () => {
   const open = `
 import os, socket, time

@@ -6,7 +6,7 @@
  * Replaces: tls_read tls_write tls_flush SSL_has_pending drain_agent_frames report_status
  * Covers: netproxy/link.c netproxy/flows.c netproxy/remote/packets.c netproxy/remote/peer-socket.c
  * Covers: netproxy/remote/remote.c netproxy/remote/services.c netproxy/remote/port-reservations.c
- * Covers: netproxy/remote/guest-ports.c
+ * Covers: netproxy/remote/guest-ports.c netproxy/remote/addresses.c netproxy/tcp-relay.c
  */
 #include "netproxy/remote/remote.c"
 
@@ -16,8 +16,8 @@ static void start_endpoint(void) {
     static const NetproxyConnect NO_SETTINGS;
     config = &NO_SETTINGS;
     enter_private_network();
-    if (!init_listening_ports() || !open_network(&guest_network, NULL, 0)) die(1, "%s", failure());
-    if (unshare(CLONE_NEWNET) != 0 || !open_network(&peer_network, NULL, 0)) die(1, "%s", failure());
+    if (!init_listening_ports() || !open_guest_network(&guest_network, NULL, 0)) die(1, "%s", failure());
+    if (unshare(CLONE_NEWNET) != 0 || !open_peer_network(&peer_network)) die(1, "%s", failure());
     epoll_fd = epoll_create1(0);
     init_flows(epoll_fd, 2);
     watch_network(&guest_network);

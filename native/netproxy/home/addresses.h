@@ -1,0 +1,9 @@
+/* Reports the home node's IP addresses to the remote endpoint of krg-netproxy. Guests can bind only these. */
+#pragma once
+#include <stdbool.h>
+
+/* Call before the system calls are restricted. Returns false after fail(). */
+bool init_addresses(void);
+
+/* Sends MESSAGE_ADDRESSES if the addresses have changed, or in any case for a new link. */
+void send_addresses(bool is_new_link);

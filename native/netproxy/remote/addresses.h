@@ -1,0 +1,12 @@
+/*
+ * Adds the home node's new IP addresses to the sandbox, in the remote endpoint of krg-netproxy. A helper
+ * process makes the changes, so that the endpoint has no access to rtnetlink(7).
+ */
+#pragma once
+#include "lib/frames.h"
+
+/* Starts the helper for the current network namespace and its TUN device. Returns false on failure. */
+bool start_address_helper(int device);
+
+/* Handles MESSAGE_ADDRESSES. Addresses are never removed, because connections may still use them. */
+void handle_addresses(const struct reader *reader);
