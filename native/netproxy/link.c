@@ -50,6 +50,18 @@ void link_send(struct link *link, enum message type, uint32_t flow, const void *
     if (link->release_output != NULL) link->held_bytes += sizeof header + head_size + size;
 }
 
+void link_send_unheld(struct link *link, enum message type, uint32_t flow, const void *data, size_t size) {
+    size_t held_bytes = link->held_bytes;
+    unsigned char *held = malloc(held_bytes + 1);
+    if (held == NULL) kill_self();
+    if (held_bytes > 0) ring_copy(&link->output, link->output.length - held_bytes, held, held_bytes);
+    link->output.length -= held_bytes;
+    link_send(link, type, flow, data, size, NULL, 0);
+    if (held_bytes > 0) ring_append(&link->output, held, held_bytes);
+    link->held_bytes = held_bytes;
+    free(held);
+}
+
 bool link_has_capacity(const struct link *link) {
     return link->is_established && link->output.length < QUEUE_BYTES;
 }

@@ -53,6 +53,9 @@ bool link_transfer(struct link *link, bool is_ready, message_handler *handle);
 void link_send(struct link *link, enum message type, uint32_t flow, const void *head, size_t head_size,
                const void *data, size_t size);
 
+/* Like link_send(), but the message is never held, and overtakes the messages that are held. */
+void link_send_unheld(struct link *link, enum message type, uint32_t flow, const void *data, size_t size);
+
 /*
  * Returns true if more bulk data should be queued. The queue is kept short so that new messages do not wait
  * behind a long backlog.

@@ -250,7 +250,11 @@ void handle_port_list(uint32_t sequence, struct reader *reader) {
         if (!mark_port_wanted(&port)) bind_port(&port);
     }
     for (int i = 0; i < count; i++) reply_ports[i] = ports[i]->port;
-    link_send(&peer, MESSAGE_PORTS, sequence, reply_ports, (size_t)count * sizeof *reply_ports, NULL, 0);
+    /*
+     * The reply must not wait for the file barrier. A file change may be waiting for this reply, with a
+     * kernel lock that the barrier's cache invalidation needs.
+     */
+    link_send_unheld(&peer, MESSAGE_PORTS, sequence, reply_ports, (size_t)count * sizeof *reply_ports);
 }
 
 /*
