@@ -75,9 +75,16 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
   return withContext(`${node} cannot accept ${pid}`, cause);
 }
 
+// Besides directory walks: a monitor such as ps reads /proc, and an exiting process loses its main thread first.
+const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
+  'directory-open',
+  'kernel-file-open',
+  'main-thread-exited',
+]);
+
 /** Whether the refusal only means that the process has yet to reach a safe point, so that waiting can help. */
 export function isAwaitingSafePoint(refusal: Pick<Refusal, 'code'> | undefined): boolean {
-  return refusal?.code === 'directory-open';
+  return refusal?.code !== undefined && TRANSIENT_CODES.has(refusal.code);
 }
 
 /** Formats a refusal for users as `message [code]`. */

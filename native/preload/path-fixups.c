@@ -1,7 +1,9 @@
 /*
  * Part of krg-skip.so, which is preloaded into `criu dump`. Handles files that CRIU could not otherwise
- * locate: POSIX semaphores, files mapped from nested overlay mounts, and the files of Unix sockets.
+ * locate: POSIX semaphores, renamed and watched files on homefs, files mapped from nested overlay mounts, and
+ * the files of Unix sockets.
  */
+#include "lib/homefs-path.h"
 #include "preload/no-libc.h"
 #include "preload/skip.h"
 
@@ -61,9 +63,57 @@ static size_t find_shm_name(uint64_t inode, char *name, size_t size) {
     return length;
 }
 
+static bool is_in_sandbox(void) {
+    return preload_getenv("KRG_SANDBOX=") != NULL;
+}
+
+static bool leads_to(const char *path, const struct stat *file) {
+    struct stat named;
+    return preload_syscall(SYS_lstat, (long)path, (long)&named, 0, 0) == 0 && named.st_dev == file->st_dev &&
+           named.st_ino == file->st_ino;
+}
+
 /*
- * sem_open(3) creates a semaphore under a temporary name, and the kernel keeps reporting that name as
- * deleted. This wrapper returns the semaphore's current name to CRIU instead.
+ * If the descriptor `path` is a file on homefs that was renamed on the home node, replaces the `length` bytes
+ * of `link` with the current path. Returns the length of `link`.
+ */
+static ssize_t follow_rename(const char *path, char *link, ssize_t length, size_t size) {
+    static const char FD_DIR[] = "/proc/self/fd/";
+    char current[MAX_PATH];
+    struct stat file;
+    if (length <= 0 || (size_t)length >= size || link[0] != '/' || !is_in_sandbox() ||
+        !bytes_equal(path, FD_DIR, sizeof FD_DIR - 1) ||
+        preload_syscall(SYS_stat, (long)path, (long)&file, 0, 0) != 0 || file.st_nlink == 0)
+        return length;
+    link[length] = '\0';
+    if (leads_to(link, &file)) return length;
+    long count =
+        preload_syscall(SYS_getxattr, (long)path, (long)HOMEFS_PATH_XATTR, (long)current, sizeof current - 1);
+    if (count <= 0 || (size_t)count >= size) return length;
+    current[count] = '\0';
+    if (!leads_to(current, &file)) return length;
+    for (long at = 0; at <= count; at++) ((volatile char *)link)[at] = current[at]; /* no memcpy() */
+    return count;
+}
+
+long open_homefs_handle(int mount, const void *handle) {
+    /* The layout of struct file_handle, with the handle that FUSE encodes. */
+    const struct {
+        uint32_t size, type, node_high, node_low;
+    } *fuse = handle;
+    char name[] = HOMEFS_PATH_XATTR ".00000000", path[MAX_PATH];
+    if (!is_in_sandbox() || fuse->size < 2 * sizeof(uint32_t) || fuse->node_high != 0) return -ESTALE;
+    for (size_t digit = 0; digit < 8; digit++)
+        name[sizeof name - 2 - digit] = "0123456789abcdef"[fuse->node_low >> 4 * digit & 15];
+    long length = preload_syscall(SYS_fgetxattr, mount, (long)name, (long)path, sizeof path - 1);
+    if (length <= 0) return -ESTALE;
+    path[length] = '\0';
+    return preload_syscall(SYS_open, (long)path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0, 0);
+}
+
+/*
+ * Returns the current name of a renamed file to CRIU. sem_open(3), for example, creates a semaphore under a
+ * temporary name, and the kernel keeps reporting that name as deleted.
  */
 ssize_t readlink(const char *path, char *link, size_t size) {
     struct stat file;
@@ -73,7 +123,8 @@ ssize_t readlink(const char *path, char *link, size_t size) {
                       preload_syscall(SYS_stat, (long)path, (long)&file, 0, 0) == 0 && file.st_nlink > 0;
     size_t name_length =
         is_renamed ? find_shm_name(file.st_ino, link + SHM_DIR_BYTES, size - SHM_DIR_BYTES) : 0;
-    return name_length == 0 ? length : (ssize_t)(SHM_DIR_BYTES + name_length);
+    return name_length == 0 ? follow_rename(path, link, length, size)
+                            : (ssize_t)(SHM_DIR_BYTES + name_length);
 }
 
 static bool is_same_content(const struct stat *a, const struct stat *b) {

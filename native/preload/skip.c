@@ -96,7 +96,7 @@ ssize_t pread64(int fd, void *buffer, size_t size, off_t offset) {
 /*
  * Resource limits. CRIU reads a process's limits with prlimit(2), which needs CAP_SYS_RESOURCE for another
  * user's process, and root in a container often lacks that capability. On EPERM, this wrapper reads the
- * values from /proc/PID/limits instead.
+ * values from /proc/PID/limits instead. The wrapper also opens the files of inotify watches.
  */
 
 __attribute__((visibility("default"))) long syscall(long number, ...);
@@ -181,7 +181,9 @@ long syscall(long number, ...) {
     va_start(arguments, number);
     for (int i = 0; i < 6; i++) a[i] = va_arg(arguments, long);
     va_end(arguments);
-    long result = syscall6(number, a);
+    /* The kernel may know a stale name of a file on homefs, so ask the file server first, even as root. */
+    long result = number == SYS_open_by_handle_at ? open_homefs_handle((int)a[0], (const void *)a[1]) : -1;
+    if (result < 0) result = syscall6(number, a);
     if (result == -EPERM && number == SYS_prlimit64 && a[2] == 0)
         result = read_proc_limits(a[0], a[1], (struct limits *)a[3]);
     return preload_set_errno(result);

@@ -31,3 +31,9 @@ int reopen_on_visible_mount(int fd);
  * the socket's bound path. Returns a descriptor or -errno.
  */
 long open_socket_file(int fd);
+
+/*
+ * Emulates open_by_handle_at(2), which needs CAP_DAC_READ_SEARCH, for the file of an inotify watch on homefs.
+ * `mount` is a descriptor on the file's mount. Returns an O_PATH descriptor or -errno.
+ */
+long open_homefs_handle(int mount, const void *handle);

@@ -7,6 +7,7 @@
  * verified process (lib/process-handle.h), and never through a PID.
  */
 #include "lib/errors.h"
+#include "lib/homefs-path.h"
 #include "lib/linux-calls.h"
 #include "lib/process-handle.h"
 #include "user-files/user-files.h"
@@ -27,6 +28,7 @@
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 enum { MAX_MOUNTS = 64, INFO_BYTES = 4096, MAX_LOCKS = INFO_BYTES / 32 };
@@ -187,6 +189,31 @@ static enum access_check check_access(const struct process_handle *process, int 
     return is_same ? ACCESS_VERIFIED : DESCRIPTOR_REPLACED;
 }
 
+/*
+ * If a file on homefs was renamed on the home node, replaces `link` (PATH_MAX bytes) with the current path.
+ * The kernel shows the old path until a lookup finds it stale, and then marks the path as deleted. Root
+ * neither looks up a path nor believes a file system on behalf of a user.
+ */
+static void follow_rename(const struct process_handle *process, const char *path, const struct stat *file,
+                          char *link) {
+    char name[PATH_MAX + 32], current[PATH_MAX];
+    struct stat named;
+    const bool is_owner = geteuid() == process->ref.uid;
+    if (!is_owner || file->st_nlink == 0 || !(S_ISREG(file->st_mode) || S_ISDIR(file->st_mode))) return;
+    snprintf(name, sizeof name, "root%s", link);
+    if (geteuid() == 0 ? strstr(link, " (deleted)") == NULL
+                       : fstatat(process->directory, name, &named, AT_SYMLINK_NOFOLLOW) == 0 &&
+                             named.st_dev == file->st_dev && named.st_ino == file->st_ino)
+        return;
+    int fd = openat(process->directory, path, O_PATH | O_CLOEXEC);
+    if (fd < 0) return;
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    ssize_t length = getxattr(name, HOMEFS_PATH_XATTR, current, sizeof current - 1);
+    close(fd);
+    if (length > 0 && current[0] == '/') snprintf(link, PATH_MAX, "%.*s", (int)length, current);
+    else if ((length = readlinkat(process->directory, path, link, PATH_MAX - 1)) > 0) link[length] = '\0';
+}
+
 static void print_descriptor(const struct process_handle *process, const char *name,
                              const struct mount_set *unresponsive, long *announced) {
     char path[32], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
@@ -216,6 +243,7 @@ static void print_descriptor(const struct process_handle *process, const char *n
     enum access_check access =
         link[0] == '/' ? check_access(process, atoi(name), &file_stat, flags) : ACCESS_UNVERIFIED;
     if (access == DESCRIPTOR_REPLACED) return;
+    if (link[0] == '/' && error == 0) follow_rename(process, path, &file_stat, link);
     OpenDescriptor *open =
         CONTROL(open_descriptor, .error = error, .link = link, .pos = read_fdinfo_number(info, "pos:", 10),
                 .flags = flags, .mount_id = mount, .tty_index = read_fdinfo_number(info, "tty-index:", 10),

@@ -65,6 +65,28 @@ static void print_mappings(struct output *output, int fd, size_t max_bytes, bool
 }
 
 /*
+ * Prints the first line of smaps that names a protection key. Ignores execute-only mappings, to which the
+ * kernel itself assigns a key.
+ */
+static void print_protection_key(struct output *output, int fd) {
+    static char *line;
+    static size_t size;
+    ssize_t length;
+    char mode[5] = "";
+    unsigned key = 0;
+    FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
+    while (file != NULL && (length = getline(&line, &size, file)) > 0) {
+        if (line[0] < 'A' || line[0] > 'Z') sscanf(line, "%*s %4s", mode); /* the first line of a mapping */
+        if (sscanf(line, "ProtectionKey: %u", &key) != 1 || key == 0 || strncmp(mode, "--x", 3) == 0)
+            continue;
+        append_output(output, line, (size_t)length);
+        break;
+    }
+    if (file != NULL) fclose(file);
+    else if (fd >= 0) close(fd);
+}
+
+/*
  * Opens the file of the query's process number `index`, or returns -1. An open maps file stays bound to one
  * address space, so the verification after the open also holds for every later read.
  */
@@ -86,10 +108,12 @@ static int open_proc_file(const ProcFilesQuery *query, size_t index, const char 
 void query_proc_files(const ProcFilesQuery *query) {
     static struct output output;
     bool shared = strcmp(query->name, "shared") == 0;
-    const char *name = shared ? "maps" : query->name;
+    bool wants_key = strcmp(query->name, "protection-keys") == 0;
+    const char *name = shared ? "maps" : wants_key ? "smaps" : query->name;
     for (output.index = 0; output.index < query->n_outer_pids; output.index++) {
         int fd = open_proc_file(query, output.index, name);
         if (strcmp(name, "maps") == 0) print_mappings(&output, fd, query->max_bytes, shared);
+        else if (wants_key) print_protection_key(&output, fd);
         else print_file(&output, fd, query->max_bytes);
         flush_output(&output);
     }

@@ -15,6 +15,57 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process has a directory open, and may be walking it.',
     remedy: 'Retry later, or use `migrate --force` if the program only keeps the directory open.',
   },
+  'uses-protection-keys': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} guards memory with a protection key, which a migration would remove`,
+    summary: 'The process uses memory protection keys, as Node.js does for WebAssembly.',
+    remedy: 'Run the program on this node, or use `migrate --force` if the program can do without the key.',
+  },
+  'uses-numa-policy': {
+    kind: 'cannot-move',
+    message: ({ pid, policy }: { pid: number; policy: string }) =>
+      `process ${pid} has the NUMA memory policy ${policy}, which applies only to this machine`,
+    summary: 'The process has a NUMA memory policy, as from numactl.',
+    remedy: 'Start the program without numactl, or use `migrate --force` to drop the policy.',
+  },
+  '32-bit-program': {
+    kind: 'cannot-move',
+    message: ({ pid, comm }: { pid: number; comm: string }) =>
+      `process ${pid} (${comm}) is a 32-bit program, and only 64-bit programs can leave their home node`,
+    summary: 'The process is a 32-bit program.',
+    remedy: 'Use a 64-bit build, or start the program on the target with `krgrun --node`.',
+  },
+  'main-thread-exited': {
+    kind: 'cannot-move',
+    message: ({ pid, comm }: { pid: number; comm: string }) =>
+      `the main thread of process ${pid} (${comm}) has exited while other threads run, ` +
+      'and a process cannot be restored without its main thread',
+    summary: 'The main thread has exited, and other threads are still running.',
+    remedy: 'Let the program finish on this node, or make its main thread wait for the others.',
+  },
+  'address-space-too-large': {
+    kind: 'cannot-move',
+    message: ({ pid, tib }: { pid: number; tib: number }) =>
+      `process ${pid} has reserved ${tib} TiB of writable memory, which is more than can be restored`,
+    summary: 'The process has reserved 8 TiB or more of writable memory, as sanitizers do.',
+    remedy: 'Run the program on this node, or build it without AddressSanitizer.',
+  },
+  'kernel-file-open': {
+    kind: 'cannot-move',
+    message: ({ pid, fd, path }: { pid: number; fd: number; path: string }) =>
+      `process ${pid} has ${path} open (descriptor ${fd}), which describes a cgroup or process of this node`,
+    summary: 'The process has a cgroup file, or the /proc file of an outside process, open.',
+    remedy: 'Retry after the program closes the file. For Go programs, set GODEBUG=containermaxprocs=0.',
+  },
+  'inotify-watch-unsupported': {
+    kind: 'cannot-move',
+    message: ({ pid, fd, type, path }: { pid: number; fd: number; type: string; path: string }) =>
+      `process ${pid} has an inotify watch (descriptor ${fd}) on the ${type} file system at ${path}, ` +
+      'where a watched file cannot be found again',
+    summary: 'The process watches a file on an overlay or kernel file system.',
+    remedy: 'Retry after the program removes the watch.',
+  },
   'uses-io-uring': {
     kind: 'cannot-move',
     message: ({ pid, fd }: { pid: number; fd?: number }) =>

@@ -119,3 +119,11 @@ time.sleep(60)`;
     path: '',
   });
 });
+
+test('does not take a helper that waits for a busy child for a hung file system', async () => {
+  const helper = join(__dirname, '../../native/build/krg-user-files');
+  const script = `#!/bin/sh\ntimeout 2 sh -c 'while :; do :; done'\nexec ${helper} "$@"\n`;
+  writeFileSync(join(directory, 'krg-user-files'), script, { mode: 0o755 });
+  const slowFiles = new UserFiles(directory);
+  expect(await slowFiles.follow(['/']).finally(() => slowFiles.close())).toMatchObject([{ path: '/' }]);
+});

@@ -24,6 +24,8 @@ import { type ChannelPlan, type ProcessFd } from '../../platform/native/channel'
 import type { FoundFile, OpenFiles, UserFiles } from '../../platform/native/user-files';
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findListeners, findPrivateListeners } from './private-listeners';
+import { kernelFilesReason } from './kernel-files';
+import { addressSpaceReason, mainThreadReason, wordSizeReason } from './process-limits';
 import { openDirectories } from './safe-points';
 import { ipcReason } from './sysv-ipc';
 import { hasHome, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
@@ -44,7 +46,6 @@ import {
   readProcLink,
   readStat,
   readStatus,
-  readEpollTargets,
   readWorkingDirectory,
   rootOf,
   type NetworkSocket,
@@ -260,7 +261,7 @@ async function gatherFacts(
     user,
     reason,
   });
-  const processReason = processesReason(processes, context) ?? credentials.reason;
+  const processReason = earlyReason(processes, context, credentials.reason, channelKeys !== undefined);
   if (processReason !== undefined) return blockedFacts(processReason);
   const owner = toOwner(user);
   const found = await listDescriptors(context.files, processes, owner);
@@ -290,7 +291,8 @@ async function gatherFacts(
   const reason =
     plan.reason ??
     (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
-    kernelObjectsReason(processes, descriptors) ??
+    terminalsReason(descriptors, processes) ??
+    kernelFilesReason(processes, descriptors, reference) ??
     unlinkedFileReason(migratingFds) ??
     (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
     ipcReason({ processes, maps, user }, table, reference) ??
@@ -322,6 +324,21 @@ async function gatherFacts(
     reason,
     isLocked: plan.isLock === true,
   };
+}
+
+// Runs the checks that need no descriptors.
+function earlyReason(
+  processes: readonly NodeProcess[],
+  context: PreflightContext,
+  credentialsReason: Refusal | undefined,
+  hasDeputies: boolean,
+): Refusal | undefined {
+  return (
+    processesReason(processes, context) ??
+    credentialsReason ??
+    (hasDeputies || context.isCheckpoint === true ? undefined : wordSizeReason(processes)) ??
+    addressSpaceReason(processes)
+  );
 }
 
 // Refuses a tree in which a process has gained privileges since the check of the credentials.
@@ -478,28 +495,6 @@ function findServiceSockets(
   });
 }
 
-// Checks terminals and inherited epoll descriptors. A process may inherit an epoll descriptor without the
-// watched files, and CRIU then cannot identify those files.
-function kernelObjectsReason(
-  processes: readonly NodeProcess[],
-  descriptors: readonly ProcessFd[],
-): Refusal | undefined {
-  const terminals = terminalsReason(descriptors, processes);
-  if (terminals !== undefined) return terminals;
-  const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
-  const inheritedEpoll = descriptors.find(({ pid, fd }) => {
-    if (fd.link !== 'anon_inode:[eventpoll]') return false;
-    const processFds = descriptors.filter((other) => other.pid === pid);
-    return readEpollTargets(outerPids.get(pid) ?? 0, fd.fd).some(
-      (watched) =>
-        !processFds.some((other) => other.fd.fd === watched.fd || other.fd.inode === watched.inode),
-    );
-  });
-  return inheritedEpoll === undefined
-    ? undefined
-    : refusal('inherited-epoll', { pid: inheritedEpoll.pid, fd: inheritedEpoll.fd.fd });
-}
-
 // Finds open files whose mount ID belongs to another mount namespace. A tree that returns home with a file
 // lock gets the descriptor from the home node's file server, which has its own mount namespace.
 async function findForeignMountFiles(
@@ -652,6 +647,8 @@ export function processesReason(
   processes: readonly NodeProcess[],
   context: PreflightContext,
 ): Refusal | undefined {
+  const withoutMainThread = mainThreadReason(processes, context.table);
+  if (withoutMainThread !== undefined) return withoutMainThread;
   for (const proc of processes) {
     const reason = singleProcessReason(proc, context);
     // Ignore a child that has exited, because the data read from /proc is meaningless.

@@ -94,6 +94,7 @@ export async function runDump(
   }
   const dumping = requestDump(frozen, criu, tree, {
     pid: isGuest ? root.pid : root.outerPid,
+    threadCount: waits.size,
     channels,
     externalKeys: [...foreignMountFiles.keys(), ...[...serviceSocketInodes].map((inode) => `unix[${inode}]`)],
     hasFileLocks: transferredLocks.length > 0 || processes.some((process) => process.keptFds.length > 0),

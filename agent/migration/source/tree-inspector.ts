@@ -47,6 +47,7 @@ import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../pla
 import { isNonCanonical } from '../../platform/linux/terminal';
 import { findDatabaseSharer, isSqliteShm, isLmdbLockFile } from '../preflight/databases';
 import { DescriptorIndex } from '../preflight/descriptor-index';
+import { memoryPolicyReason } from '../preflight/memory-policies';
 import { directoryFingerprints, unsafePointReason } from '../preflight/safe-points';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 
@@ -134,7 +135,9 @@ export class TreeInspector {
     try {
       const residentRanges = await this.residentFiles(facts);
       const servedFiles = this.servedFiles(root, facts);
-      const unsafePoint = toRefusalMessage(this.whyUnsafe(root, facts));
+      const unsafePoint = toRefusalMessage(
+        this.whyUnsafe(root, facts) ?? (await memoryPolicyReason(this.agent.files, facts.processes)),
+      );
       const description = await this.description(ref, root, facts);
       return ok({ ...description, lockObstacle, residentRanges, servedFiles, unsafePoint });
     } catch (error) {

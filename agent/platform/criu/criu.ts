@@ -46,7 +46,14 @@ export function deletedFileReason(
 // the network proxy (native/netproxy). CRIU therefore restores fresh, unconnected sockets in their place.
 const SOCKET_OPTIONS = { tcp_close: true, tcp_skip_in_flight: true } as const;
 
+// How long CRIU may take to attach to all threads: its own default, plus the time that a busy machine needs for
+// many threads.
+const SEIZE_TIMEOUT_S = 10;
+const THREADS_PER_SECOND = 100;
+
 export interface DumpOptions {
+  /** The approximate number of threads in the tree. */
+  readonly threadCount?: number;
   /** PID of the tree's root process, in the PID namespace in which CRIU runs. */
   readonly pid: number;
   readonly directory: string;
@@ -99,6 +106,7 @@ export function dumpRequest(options: DumpOptions): Buffer {
     ...SOCKET_OPTIONS,
     leave_running: true,
     freeze_cgroup: options.freezeCgroup,
+    timeout: SEIZE_TIMEOUT_S + Math.floor((options.threadCount ?? 0) / THREADS_PER_SECOND),
     manage_cgroups_mode: CGROUPS_IGNORED,
     ghost_limit: GHOST_LIMIT_MIB << 20,
     ...(options.hasFileLocks ? { file_locks: true } : {}),

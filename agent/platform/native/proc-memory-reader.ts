@@ -4,10 +4,10 @@
 import type { ProcessRef } from '../linux/proc/process-ref';
 
 /**
- * The files in /proc/PID whose reads can block on the process. `shared` is not a real file; it selects the
- * mappings that other processes may share.
+ * The files in /proc/PID whose reads can block on the process. Two are not real files: `shared` selects the
+ * mappings that other processes may share, and `protection-keys` is empty unless a mapping has such a key.
  */
-export type MemoryFile = 'cmdline' | 'environ' | 'io' | 'maps' | 'shared';
+export type MemoryFile = 'cmdline' | 'environ' | 'io' | 'maps' | 'numa_maps' | 'protection-keys' | 'shared';
 
 // After a read times out, all processes of the same user are skipped for this long.
 const BACKOFF_MS = 10_000;

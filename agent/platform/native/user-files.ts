@@ -2,6 +2,7 @@
 // The agent never opens or stats a user's file itself, because a file system can block a caller forever. A
 // blocked helper is killed after a timeout.
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -22,12 +23,13 @@ import {
 import { encodeFrame, FRAME, FrameReader, type Frame } from './frames';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 import { ProcMemoryReader, type MemoryFile } from './proc-memory-reader';
-import { readFileCredentials, readStat, type ProcFd } from '../linux/proc/proc';
+import { attempt, readFileCredentials, readStat, type ProcFd } from '../linux/proc/proc';
+import { readThreadTimes } from '../linux/proc/threads';
 import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
 import { refSuffix, type ProcessRef } from '../linux/proc/process-ref';
 
-// Per query. Most queries take less than a millisecond, and the command-line tools wait only 3 s for the
+// How long a query may stay blocked. Most queries take less than a millisecond, and the command-line tools wait only 3 s for the
 // agent.
 const QUERY_TIMEOUT_MS = 1_000;
 const POLL_INTERVAL_MS = 100;
@@ -423,21 +425,20 @@ class Helper {
         reject(new Error(this.readStderr() || 'krg-user-files exited'));
       };
       const startedMs = performance.now();
-      let wasWaiting = false;
-      // Times out only if the helper is blocked at two consecutive checks, or after `MAX_QUERY_MS`. A
-      // runnable helper is waiting for a CPU, not for a file system. A helper that sleeps at only one check
-      // may have sent a reply that the busy agent has not read yet.
+      let [activity, activeAtMs] = ['', startedMs];
+      // Times out only after `timeoutMs` without any activity, or after `MAX_QUERY_MS`. On a busy machine,
+      // a healthy query can spend seconds waiting for a CPU.
       const checkProgress = (): void => {
-        const isWaiting = readStat(this.child.pid ?? 0)?.state !== 'R';
-        if ((!isWaiting || !wasWaiting) && performance.now() - startedMs < MAX_QUERY_MS) {
-          wasWaiting = isWaiting;
+        const [current, nowMs] = [activityOf(this.child.pid ?? 0), performance.now()];
+        if (current === undefined || current !== activity) [activity, activeAtMs] = [current ?? '', nowMs];
+        if (nowMs - activeAtMs < timeoutMs && nowMs - startedMs < Math.max(MAX_QUERY_MS, timeoutMs)) {
           timer = setTimeout(checkProgress, POLL_INTERVAL_MS);
           return;
         }
         this.child.off('exit', fail).off('error', fail).kill('SIGKILL');
         reject(new HelperTimeout(results));
       };
-      let timer = setTimeout(checkProgress, timeoutMs);
+      let timer = setTimeout(checkProgress, POLL_INTERVAL_MS);
       this.child.once('exit', fail).once('error', fail);
       this.onFrame = ({ type, payload }) => {
         if (type === FRAME.queryResult) return void results.push(payload);
@@ -452,6 +453,15 @@ class Helper {
   end(): void {
     this.child.stdin.end();
   }
+}
+
+// Returns a value that changes whenever the helper or one of its children has run, or undefined while one of
+// them is runnable. The helper forks a child for each lookup with a user's credentials.
+function activityOf(pid: number): string | undefined {
+  if (readStat(pid)?.state === 'R') return undefined;
+  const children = attempt(() => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')) ?? '';
+  const activities = (children.match(/\d+/g) ?? []).map((child) => activityOf(Number(child)));
+  return activities.includes(undefined) ? undefined : JSON.stringify([readThreadTimes(pid, pid), activities]);
 }
 
 function statFailureReason(link: string, errno: number): Refusal {

@@ -11,9 +11,12 @@
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
+#include "lib/homefs-path.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/statfs.h>
 #include <sys/syscall.h>
@@ -136,11 +139,32 @@ int do_setxattr(struct request *request) {
     return request->is_in_doubt && result == -EEXIST ? 0 : result;
 }
 
+/* Answers the query of lib/homefs-path.h. Reports only a path under which this server serves the file. */
+static int report_path(struct request *request, size_t capacity) {
+    const char *suffix = request->name + strlen(HOMEFS_PATH_XATTR);
+    uint64_t id = suffix[0] == '.' ? strtoull(suffix + 1, NULL, 16) : request->in.nodeid;
+    char path[PATH_MAX];
+    struct stat file, named;
+    int fd = pin_node(id);
+    if (fd < 0) return fd;
+    ssize_t length = readlink(proc_path(fd), path, sizeof path - 1);
+    path[length > 0 ? length : 0] = '\0';
+    bool is_found = path[0] == '/' && fstat(fd, &file) == 0 && lstat(path, &named) == 0 &&
+                    named.st_dev == file.st_dev && named.st_ino == file.st_ino;
+    unpin_node(id);
+    if (!is_found) return -ENODATA;
+    if ((size_t)length > capacity) return -ERANGE;
+    memcpy(request->reply->body, path, (size_t)length);
+    return (int)length;
+}
+
 /* Handles FUSE_GETXATTR and FUSE_LISTXATTR. A request with size 0 asks only for the length of the result. */
 int do_getxattr(struct request *request) {
     const struct fuse_getxattr_in *in = (const void *)request->argument;
     size_t capacity = in->size < XATTR_SIZE_MAX ? in->size : XATTR_SIZE_MAX;
     char *body = request->reply->body;
+    if (request->in.opcode == FUSE_GETXATTR && is_path_query(request->name))
+        return report_path(request, capacity);
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
     ssize_t length = request->in.opcode == FUSE_GETXATTR

@@ -8,6 +8,7 @@
 
 #include "homefs/protocol.h"
 #include "lib/byte-queue.h"
+#include "lib/homefs-path.h"
 #include "lib/privileges.h"
 #include "lib/supervisor.h"
 
@@ -224,7 +225,9 @@ static bool *lock_owner_slot(uint64_t node, uint64_t owner) {
 
 int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body) {
     const void *argument = in + 1;
+    const char *name = (const char *)argument + sizeof(struct fuse_getxattr_in);
     if (in->opcode == FUSE_IOCTL) return -ENOTTY;
+    if (in->opcode == FUSE_GETXATTR && is_path_query(name)) return CACHE_MISS;
     /*
      * Report no extended attributes for /, so that no ACL applies, only the mode bits. Path lookups into
      * /proc and /sys must not depend on the home node.
@@ -234,7 +237,6 @@ int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body) {
     /*
      * The kernel requests a security attribute before each write, and the value has no effect on this mount.
      */
-    const char *name = (const char *)argument + sizeof(struct fuse_getxattr_in);
     if (in->opcode == FUSE_GETXATTR && strncmp(name, "security.", 9) == 0)
         /* EOPNOTSUPP makes ls ask for the SELinux label only once. */
         return strcmp(name, "security.selinux") == 0 ? -EOPNOTSUPP : -ENODATA;

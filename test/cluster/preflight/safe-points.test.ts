@@ -1,7 +1,9 @@
 // Tests that a user's program migrates only at a safe point, and that state which cannot migrate is refused
-// before the freeze with its true reason.
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+// before the freeze with its true reason. State that has left home must be able to migrate again.
+import { execFileSync } from 'node:child_process';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { RefusalCode } from '../../../proto/errors';
 import type { Lab } from '../../helpers/lab';
 import { eventually, locateProcess, migrateTo, scratchDirectory } from '../../helpers/migration';
 import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
@@ -115,6 +117,105 @@ d = os.scandir(); step('open'); d.close(); step('closed')`),
       stdout: expect.not.stringContaining('not migrated'),
     });
     expect(await locateProcess(lab, program.pid)).toBe('n1');
+    await finish(program);
+  });
+});
+
+describe('true refusals', () => {
+  const EXITED_MAIN_THREAD = `
+import threading, time
+def work():
+    while open('/proc/self/stat').read().split()[2] != 'Z': time.sleep(0.01)
+    step('ready'); os._exit(0)
+threading.Thread(target=work).start(); libc.syscall(60, 0)`;
+  const CGROUP_FILE = `
+mount = [line.split()[1] for line in open('/proc/mounts') if ' cgroup2 ' in line][0]
+f = open(mount + '/cgroup.procs'); step('ready')`;
+  const PROTECTION_KEY = `
+import mmap; page = mmap.mmap(-1, 4096, mmap.MAP_PRIVATE); address = ctypes.addressof(ctypes.c_char.from_buffer(page))
+assert libc.pkey_mprotect(ctypes.c_void_p(address), 4096, 3, libc.pkey_alloc(0, 0)) == 0; step('ready')`;
+  const NUMA_POLICY = `assert libc.syscall(238, 2, ctypes.byref(ctypes.c_long(1)), 64) == 0; step('ready')`;
+  const SHADOW_MEMORY = `import mmap; m = mmap.mmap(-1, 14 << 40, mmap.MAP_PRIVATE | 0x4000); step('ready')`;
+  const PROC_WATCH = `assert libc.inotify_add_watch(libc.inotify_init(), b'/proc/stat', 2) > 0; step('ready')`;
+  const cases: [string, RefusalCode, string[]][] = [
+    ['an exited main thread', 'main-thread-exited', python(EXITED_MAIN_THREAD)],
+    [
+      'a child that has lost its main thread',
+      'main-thread-exited',
+      ['sh', '-c', '"$@"; true', 'sh', ...python(EXITED_MAIN_THREAD)],
+    ],
+    ['an open cgroup file', 'kernel-file-open', python(CGROUP_FILE)],
+    ["a sanitizer's shadow memory", 'address-space-too-large', python(SHADOW_MEMORY)],
+    ['an inotify watch in /proc', 'inotify-watch-unsupported', python(PROC_WATCH)],
+  ];
+  // No program can have this state on a machine without the feature.
+  if (readFileSync('/proc/cpuinfo', 'utf8').includes(' ospke'))
+    cases.push(['a protection key', 'uses-protection-keys', python(PROTECTION_KEY)]);
+  if (existsSync('/proc/self/numa_maps'))
+    cases.push(['a NUMA policy', 'uses-numa-policy', python(NUMA_POLICY)]);
+
+  test.each(cases)('refuses a program with %s', async (_name, code, argv) => {
+    const program = await start(argv);
+    expect(await refusalOf(program, 'n2')).toMatch(refusalStderr('migrate', code));
+    await finish(program);
+  });
+
+  test('refuses a 32-bit program even with --force, but lets one that started remotely return', async () => {
+    const path = join(freshDirectory(), 'i386');
+    const source = join(__dirname, '../../fixtures/i386.c');
+    execFileSync('gcc', ['-m32', '-static', '-nostdlib', '-fno-pie', '-no-pie', '-o', path, source]);
+    const local = await start([path]);
+    expect(await refusalOf(local, '--force', 'n2')).toMatch(refusalStderr('migrate', '32-bit-program'));
+    await finish(local);
+    const remote = await start(['krgrun', '--node', 'n2', path]);
+    await migrateTo(lab, remote.pid, 'n1');
+    await finish(remote);
+  });
+});
+
+describe('no one-way trips', () => {
+  test('keeps the inotify watches of a file and a directory on every node', async () => {
+    const program = await start(
+      python(`os.mkdir('d'); open('f', 'w').close(); watcher = libc.inotify_init()
+watches = [libc.inotify_add_watch(watcher, name, 2) for name in (b'f', b'd')]; step('ready')
+for watch, name in zip(watches, ('f', 'd/g')):
+    with open(name, 'w') as file: file.write('x')
+    assert os.read(watcher, 4096)[0] == watch`),
+    );
+    for (const node of ['n2', 'n3', 'n1']) await migrateTo(lab, program.pid, node);
+    await finish(program);
+  });
+
+  test('follows an open log, a mapped file and the working directory that are renamed at home', async () => {
+    const directory = freshDirectory();
+    const program = await start(
+      python(`log = open('log', 'a'); open('data', 'w').write('mapped'); data = os.open('data', 0)
+libc.mmap.restype = ctypes.c_void_p; address = libc.mmap(None, 6, 1, 2, data, 0); os.close(data)
+os.mkdir('cwd'); os.chdir('cwd'); step('ready')
+log.write(ctypes.string_at(address, 6).decode() + ' ' + os.path.basename(os.getcwd())); log.close()`),
+      directory,
+    );
+    const rename = (from: string, to: string): Promise<string> =>
+      lab.output('n1', ['sh', '-ec', `for name in log data cwd; do mv $name${from} $name${to}; done`], {
+        cwd: directory,
+      });
+    await migrateTo(lab, program.pid, 'n2');
+    await rename('', '.1');
+    await migrateTo(lab, program.pid, 'n3');
+    await rename('.1', '.2');
+    await migrateTo(lab, program.pid, 'n1');
+    await finish(program);
+    expect(await lab.output('n1', ['cat', join(directory, 'log.2')])).toBe('mapped cwd.2');
+  });
+
+  test('migrates an epoll instance that got more targets after a worker was forked', async () => {
+    const program = await start(
+      python(`import select; poll = select.epoll(); stop, stopper = os.pipe()
+if os.fork() == 0: os.read(stop, 1); os._exit(0)
+r, w = os.pipe(); poll.register(r, select.EPOLLIN); step('ready')
+os.write(w, b'x'); assert poll.poll() == [(r, select.EPOLLIN)]; os.write(stopper, b'x'); os.wait()`),
+    );
+    for (const node of ['n2', 'n1']) await migrateTo(lab, program.pid, node);
     await finish(program);
   });
 });

@@ -375,6 +375,23 @@ export function readEpollTargets(pid: number, fd: number): { readonly fd: number
   }));
 }
 
+/** Returns the devices of the files that an inotify descriptor watches, in the format of `Mount.device`. */
+export function readWatchedDevices(pid: number, fd: number): Set<string> {
+  const info = attempt(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8')) ?? '';
+  return new Set(
+    [...info.matchAll(/^inotify .*? sdev:([0-9a-f]+) /gm)].map(([, hex = '']) => {
+      const device = Number.parseInt(hex, 16); // the kernel's format, with a minor number of 20 bits
+      return `${device >>> 20}:${device & 0xfffff}`;
+    }),
+  );
+}
+
+/** Returns the address at which the stack of the main thread starts, or 0 if the process has exited. */
+export function readStackStart(pid: number): number {
+  const text = attempt(() => readProcFile(`/proc/${pid}/stat`)) ?? '';
+  return Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[25] ?? 0); // field 28 in proc(5)
+}
+
 /** Whether a lock on exactly the byte at `offset` is held through the descriptor. */
 export function hasLockAt(pid: number, fd: number, type: 'READ' | 'WRITE', offset: number): boolean {
   const info = attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '';
