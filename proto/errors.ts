@@ -75,11 +75,13 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
   return withContext(`${node} cannot accept ${pid}`, cause);
 }
 
-// Besides directory walks: a monitor such as ps reads /proc, and an exiting process loses its main thread first.
+// Besides directory walks: a monitor such as ps reads /proc, an exiting process loses its main thread first, and
+// a watcher is about to read its events.
 const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'directory-open',
   'kernel-file-open',
   'main-thread-exited',
+  'unread-inotify-events',
 ]);
 
 /** Whether the refusal only means that the process has yet to reach a safe point, so that waiting can help. */

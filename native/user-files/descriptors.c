@@ -23,6 +23,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -32,6 +33,8 @@
 #include <unistd.h>
 
 enum { MAX_MOUNTS = 64, INFO_BYTES = 4096, MAX_LOCKS = INFO_BYTES / 32 };
+
+static const char INOTIFY_LINK[] = "anon_inode:inotify";
 
 struct mount_set {
     long ids[MAX_MOUNTS];
@@ -214,6 +217,21 @@ static void follow_rename(const struct process_handle *process, const char *path
     else if ((length = readlinkat(process->directory, path, link, PATH_MAX - 1)) > 0) link[length] = '\0';
 }
 
+/*
+ * Returns the size of the unread events of an inotify descriptor. The descriptor may have been replaced, so
+ * the copy is checked before root sends it an ioctl.
+ */
+static int count_unread_events(const struct process_handle *process, int number) {
+    char name[32], link[sizeof INOTIFY_LINK + 1] = "";
+    int bytes = 0, copy = copy_process_descriptor(process, number);
+    if (copy < 0) return 0;
+    snprintf(name, sizeof name, "/proc/self/fd/%d", copy);
+    if (readlink(name, link, sizeof link - 1) > 0 && strcmp(link, INOTIFY_LINK) == 0)
+        ioctl(copy, FIONREAD, &bytes);
+    close(copy);
+    return bytes;
+}
+
 static void print_descriptor(const struct process_handle *process, const char *name,
                              const struct mount_set *unresponsive, long *announced) {
     char path[32], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
@@ -243,6 +261,7 @@ static void print_descriptor(const struct process_handle *process, const char *n
     enum access_check access =
         link[0] == '/' ? check_access(process, atoi(name), &file_stat, flags) : ACCESS_UNVERIFIED;
     if (access == DESCRIPTOR_REPLACED) return;
+    if (strcmp(link, INOTIFY_LINK) == 0) file_stat.st_size = count_unread_events(process, atoi(name));
     if (link[0] == '/' && error == 0) follow_rename(process, path, &file_stat, link);
     OpenDescriptor *open =
         CONTROL(open_descriptor, .error = error, .link = link, .pos = read_fdinfo_number(info, "pos:", 10),

@@ -71,6 +71,7 @@ function watchReason(
 ): Refusal | undefined {
   for (const { pid, fd } of descriptors) {
     if (!INOTIFY_LINK.test(fd.link)) continue;
+    if (fd.size > 0) return refusal('unread-inotify-events', { pid });
     const devices = readWatchedDevices(byPid.get(pid)?.outerPid ?? 0, fd.fd);
     const mount = [...mounts.values()].find(
       ({ device, type }) => devices.has(device) && UNWATCHABLE_TYPE.test(type),

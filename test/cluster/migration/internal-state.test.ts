@@ -94,6 +94,10 @@ test('refuses to migrate a process with unread inotify events, so that none are 
     code: 1,
     stderr: expect.stringMatching(refusalText('unread-inotify-events')) as string,
   });
+  // krgps never freezes a process, so the preflight has found the events.
+  expect(await lab.output('n1', ['krgps', '-o', 'cantmove', '-p', String(pid)])).toMatch(
+    refusalText('unread-inotify-events'),
+  );
   await lab.exec('n1', ['kill', String(pid)]);
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\noutside 1\nok\n` });
 });

@@ -91,7 +91,7 @@ export interface ProcFd {
   readonly pos: number;
   /**
    * The file size. For a socket, 1 means an unused TCP or UDP socket: not bound, not connected and without
-   * unread data.
+   * unread data. For inotify, the size of the unread events.
    */
   readonly size: number;
   readonly mountId: number;
