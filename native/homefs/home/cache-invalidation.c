@@ -190,7 +190,7 @@ static void drop_if_deleted(uint32_t id) {
     uint32_t directory = is_deleted ? name_of_node(id, name) : 0;
     if (directory != 0 && find_named_nodes(directory, name, &latest, 1) == 1 && latest == id)
         drop_entry(directory, name);
-    if (directory != 0 && fd >= 0) rename_node(id, directory, "");
+    if (directory != 0 && fd >= 0) unlist_node(id);
     if (fd >= 0) unpin_node(id);
 }
 

@@ -336,6 +336,12 @@ size_t find_named_nodes(uint32_t parent, const char *name, uint32_t *into, size_
     return count;
 }
 
+void unlist_node(uint32_t id) {
+    pthread_mutex_lock(&state_lock);
+    unindex_name(id);
+    pthread_mutex_unlock(&state_lock);
+}
+
 void rename_node(uint32_t id, uint32_t parent, const char *name) {
     pthread_mutex_lock(&state_lock);
     if (nodes->entries[id].used && nodes->entries[parent].used) rename_locked(id, parent, name);

@@ -47,6 +47,12 @@ uint32_t find_node(const struct stat *file);
 size_t find_named_nodes(uint32_t parent, const char *name, uint32_t *into, size_t capacity);
 
 /*
+ * Omits a node from find_named_nodes(), after another process has deleted the file. The node keeps its name,
+ * because a rollback treats a file without a name as removed by the sandbox.
+ */
+void unlist_node(uint32_t id);
+
+/*
  * Records a node's new name. An empty name means that the file was unlinked, so its descriptor must stay
  * open.
  */
