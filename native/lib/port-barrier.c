@@ -68,12 +68,12 @@ static bool is_sandbox_idle(struct port_barrier *barrier) {
     return counts.tcp == 0 && counts.udp == barrier->idle_udp_count;
 }
 
-static bool send_request(struct port_barrier *barrier) {
+static bool send_request(struct port_barrier *barrier, bool is_refresh) {
     struct sockaddr_un address = PORT_BARRIER_ADDRESS;
     barrier->requested_ms = now_ms();
     barrier->sequence = (uint32_t)now_us() | 1; /* differs from the requests of a killed predecessor */
     barrier->idle_udp_count = -1;
-    struct port_barrier_message request = {.sequence = barrier->sequence};
+    struct port_barrier_message request = {.sequence = barrier->sequence, .is_refresh = is_refresh};
     struct iovec part = {&request, sizeof request};
     const struct msghdr message = {
         .msg_name = &address, .msg_namelen = PORT_BARRIER_ADDRESS_BYTES, .msg_iov = &part, .msg_iovlen = 1};
@@ -86,7 +86,15 @@ void await_port_barrier(struct port_barrier *barrier) {
     if (!barrier->is_open || is_sandbox_idle(barrier)) return;
     if (barrier->is_pending) receive_messages(barrier);
     if (barrier->is_pending && now_ms() - barrier->requested_ms < RETRY_AFTER_MS) return;
-    barrier->is_pending = send_request(barrier);
+    barrier->is_pending = send_request(barrier, false);
+    await_port_reply(barrier);
+}
+
+void start_port_refresh(struct port_barrier *barrier) {
+    barrier->is_pending = barrier->is_open && send_request(barrier, true);
+}
+
+void await_port_reply(struct port_barrier *barrier) {
     while (barrier->is_pending) {
         struct pollfd ready = {.fd = barrier->socket, .events = POLLIN};
         long long left_ms = barrier->requested_ms + PORT_BARRIER_TIMEOUT_MS - now_ms();

@@ -32,6 +32,7 @@ struct port_barrier_message {
      * reservations. The caller needs no request while the sandbox has no other TCP or UDP socket.
      */
     int32_t idle_udp_count;
+    uint32_t is_refresh; /* the request is from start_port_refresh() */
 };
 
 /* A zeroed struct is a barrier that never waits. */
@@ -61,3 +62,12 @@ size_t list_port_barrier_descriptors(const struct port_barrier *barrier, int *fd
 
 /* Blocks until the home node reflects all earlier changes of the sandbox's ports. */
 void await_port_barrier(struct port_barrier *barrier);
+
+/*
+ * Requests that the sandbox's port reservations be updated, so that a new program can bind a port that was
+ * closed at home before the program started. Does not wait.
+ */
+void start_port_refresh(struct port_barrier *barrier);
+
+/* Blocks until the last request, if any, has been answered. */
+void await_port_reply(struct port_barrier *barrier);

@@ -69,6 +69,11 @@ enum message {
      */
     MESSAGE_PAIRED,
     MESSAGE_ADDRESSES, /* home: an array of struct home_address */
+    /*
+     * remote: a program is about to start. home: repeats the flow ID, a sequence number, after sending any
+     * change of MESSAGE_USED_PORTS.
+     */
+    MESSAGE_REFRESH_USED_PORTS,
 };
 
 enum { MESSAGE_HEADER_BYTES = 9, MAX_MESSAGE_BYTES = 1 << 17 };

@@ -323,6 +323,7 @@ static void handle_plan(struct shim *shim, const struct frame *frame) {
               internal_ptys_create(&shim->own, &shim->plan) &&
               make_ends(&shim->ends, &shim->plan, &shim->relay.streams) &&
               (shim->plan.is_launch || start_criu(&shim->restore, &shim->plan, &shim->ends, &shim->own));
+    if (ok && shim->plan.is_launch) start_port_refresh(&shim->ports);
     if (ok) queue_frame(&shim->relay.connection, FRAME_PLANNED, NULL, 0, NULL, 0);
     else fail_restore(shim, -1, failure());
 }
@@ -350,6 +351,7 @@ static void handle_release(struct shim *shim) {
     /* A repeated RELEASE means that the agent missed the RUNNING reply. */
     if (shim->phase == PHASE_RUNNING) shim->phase_sent = false;
     if (shim->phase != PHASE_PAUSED) return;
+    await_port_reply(&shim->ports);
     if (!release_guest(&shim->restore)) return; /* CRIU has died; its exit handler reports the failure */
     shim->ordered_events = count_guest_events(shim);
     enter_phase(shim, PHASE_RELEASED, RESUME_TIMEOUT_MS);

@@ -32,7 +32,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-enum { POLL_INTERVAL_MS = 200 };
+enum { POLL_INTERVAL_MS = 200, MIN_REFRESH_INTERVAL_MS = 2 };
 
 /* Settings from the agent's LISTEN frame. */
 static const NetproxyListen *config;
@@ -115,6 +115,20 @@ static void request_reply(struct throttled_query *query) {
     reply_if_due(query);
 }
 
+static uint32_t pending_refresh; /* the ID of the latest unanswered MESSAGE_REFRESH_USED_PORTS; else 0 */
+
+/* One scan answers all requests that have arrived. Returns false if a request must wait. */
+static bool refresh_if_due(void) {
+    static long long refreshed_ms;
+    if (pending_refresh == 0) return true;
+    if (now_ms() - refreshed_ms < MIN_REFRESH_INTERVAL_MS) return false;
+    send_changed_used_ports();
+    link_send(&peer, MESSAGE_REFRESH_USED_PORTS, pending_refresh, NULL, 0, NULL, 0);
+    pending_refresh = 0;
+    refreshed_ms = now_ms();
+    return true;
+}
+
 /*
  * Handles a guest's request to connect. A request for an existing flow ID is a repetition after a
  * reconnection of the link, and is ignored.
@@ -153,6 +167,10 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     case MESSAGE_SERVICES: request_reply(&services); break;
     case MESSAGE_ECHO: send_echo(reader, epoll_fd); break;
     case MESSAGE_USED_PORTS: request_reply(&used_ports); break;
+    case MESSAGE_REFRESH_USED_PORTS:
+        pending_refresh = id;
+        if (!refresh_if_due()) schedule_tick_now();
+        break;
     case MESSAGE_LOG: forward_log_message(reader); break;
     case MESSAGE_PORT_DEPARTURE: handle_port_departure(reader); break;
     case MESSAGE_UNREAD:
@@ -185,6 +203,7 @@ static int tick(void) {
     reply_if_due(&used_ports);
     poll_used_ports();
     announce_pairs();
+    if (!refresh_if_due()) return MIN_REFRESH_INTERVAL_MS;
     return next_ms < POLL_INTERVAL_MS ? next_ms : POLL_INTERVAL_MS;
 }
 

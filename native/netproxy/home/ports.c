@@ -294,6 +294,10 @@ void send_used_ports(void) {
     send_used_port_list(false);
 }
 
+void send_changed_used_ports(void) {
+    if (!is_network_restricted()) send_used_port_list(true);
+}
+
 void poll_used_ports(void) {
     if (peer.is_established && have_ports_changed()) send_used_port_list(true);
 }

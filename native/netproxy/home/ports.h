@@ -25,6 +25,9 @@ void confirm_adopted_ports(uint32_t adoption);
 /* Sends the ports that other processes use on the home node. Guests must not be able to bind these ports. */
 void send_used_ports(void);
 
+/* Like send_used_ports(), but sends nothing if the list is unchanged. */
+void send_changed_used_ports(void);
+
 /*
  * Sends the list of used ports if it has changed. Call this often: a user who stops a service at home may
  * immediately start it on the remote node.

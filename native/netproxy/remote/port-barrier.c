@@ -9,6 +9,7 @@
 #include "lib/port-barrier.h"
 #include "netproxy/listening-ports.h"
 #include "netproxy/remote/guest-ports.h"
+#include "netproxy/remote/port-reservations.h"
 
 #include <sys/epoll.h>
 
@@ -19,13 +20,16 @@ struct caller {
     struct sockaddr_un address;
     socklen_t address_size;
     uint32_t sequence;
-    uint32_t report;    /* the port report for which the caller waits */
+    bool is_refresh;
+    uint32_t report;    /* the port report or the refresh for which the caller waits */
     long long lease_ms; /* when the lease was granted; 0: the caller waits */
 };
 
 static struct caller callers[MAX_CALLERS];
 static size_t count;
-static int barrier_socket = -1;
+static int barrier_socket = -1, loop_epoll_fd;
+static bool has_reservations = true;           /* the reservation process runs as the user, who can kill it */
+static uint32_t last_refresh, applied_refresh; /* IDs of MESSAGE_REFRESH_USED_PORTS */
 static void (*flush_guest_packets)(void);
 
 bool open_barrier_socket(void) {
@@ -37,9 +41,15 @@ bool open_barrier_socket(void) {
 }
 
 static void send_to_caller(const struct caller *caller, uint32_t sequence, int32_t idle_udp_count) {
-    const struct port_barrier_message message = {sequence, idle_udp_count};
+    const struct port_barrier_message message = {.sequence = sequence, .idle_udp_count = idle_udp_count};
     sendto(barrier_socket, &message, sizeof message, MSG_NOSIGNAL, (const void *)&caller->address,
            caller->address_size);
+}
+
+static bool is_answerable(const struct caller *caller) {
+    if (!peer.is_established || (caller->is_refresh && !has_reservations)) return true;
+    return caller->is_refresh ? (int32_t)(applied_refresh - caller->report) >= 0
+                              : is_report_confirmed(caller->report);
 }
 
 void answer_barrier_requests(void) {
@@ -47,8 +57,8 @@ void answer_barrier_requests(void) {
         struct caller *caller = &callers[at];
         if (caller->lease_ms != 0) {
             if (now_ms() - caller->lease_ms > PORT_LEASE_MS) *caller = callers[--count];
-        } else if (!peer.is_established || is_report_confirmed(caller->report)) {
-            bool is_idle = has_no_ports();
+        } else if (is_answerable(caller)) {
+            bool is_idle = !caller->is_refresh && has_no_ports(); /* a refresh changes the count */
             send_to_caller(caller, caller->sequence, is_idle ? (int32_t)listed_udp_sockets() : -1);
             if (is_idle) caller->lease_ms = now_ms();
             else *caller = callers[--count];
@@ -86,19 +96,35 @@ static void handle_requests(struct event_handler *self, uint32_t events) {
                      &caller->address_size) != (ssize_t)sizeof request)
             break;
         caller->sequence = request.sequence;
+        caller->is_refresh = request.is_refresh != 0;
     }
     flush_guest_packets(); /* a waiting datagram would bind its closed source port at home again */
     report_ports();
     for (size_t i = 0; i < size; i++) {
-        batch[i].report = latest_report();
+        if (batch[i].is_refresh && link_has_capacity(&peer))
+            link_send(&peer, MESSAGE_REFRESH_USED_PORTS, ++last_refresh, NULL, 0, NULL, 0);
+        batch[i].report = batch[i].is_refresh ? last_refresh : latest_report();
         add_caller(&batch[i]);
     }
     answer_barrier_requests();
 }
 
+static void handle_applied_refresh(struct event_handler *self, uint32_t events) {
+    (void)self;
+    (void)events;
+    if (recv(reservation_socket(), &applied_refresh, sizeof applied_refresh, MSG_DONTWAIT) == 0) {
+        has_reservations = false;
+        epoll_ctl(loop_epoll_fd, EPOLL_CTL_DEL, reservation_socket(), NULL);
+    }
+    answer_barrier_requests();
+}
+
 void watch_barrier_socket(int epoll_fd, void (*flush_packets)(void)) {
-    static struct event_handler handler = {.handle = handle_requests};
-    struct epoll_event event = {.events = EPOLLIN, .data.ptr = &handler};
+    static struct event_handler requests = {.handle = handle_requests};
+    static struct event_handler refreshes = {.handle = handle_applied_refresh};
     flush_guest_packets = flush_packets;
-    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, barrier_socket, &event);
+    loop_epoll_fd = epoll_fd;
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, barrier_socket, &(struct epoll_event){EPOLLIN, {.ptr = &requests}});
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, reservation_socket(),
+              &(struct epoll_event){EPOLLIN, {.ptr = &refreshes}});
 }

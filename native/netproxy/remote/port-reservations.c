@@ -31,7 +31,7 @@ struct reservation {
     int fd;
 };
 
-static int holder_socket;
+static int holder_socket = -1;
 
 static int compare_ports(const void *left, const void *right) {
     return memcmp(left, right, sizeof(struct port));
@@ -100,6 +100,10 @@ _Noreturn static void run_port_holder(int list_socket) {
     bool has_switched_user = false;
     if (!allow_port_holder_syscalls()) _exit(1);
     for (ssize_t size; (size = recv(list_socket, &chunk, sizeof chunk, 0)) > 0;) {
+        if (size == sizeof(uint32_t)) { /* from confirm_reservations() */
+            if (write(list_socket, &chunk, sizeof(uint32_t)) < 0) break;
+            continue;
+        }
         const struct user user = {.uid = chunk.user, .gid = UNPRIVILEGED_UID};
         size_t chunk_count = ((size_t)size - offsetof(struct port_list_chunk, ports)) / sizeof *wanted;
         if (!has_switched_user && !switch_credentials(&user, 1ULL << CAP_NET_BIND_SERVICE)) break;
@@ -140,4 +144,12 @@ void handle_used_ports(const struct reader *reader) {
     size_t size = bytes_left(reader);
     if (size >= offsetof(struct port_list_chunk, ports) && size <= sizeof(struct port_list_chunk))
         send(holder_socket, reader->pos, size, MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+void confirm_reservations(uint32_t id) {
+    send(holder_socket, &id, sizeof id, MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+int reservation_socket(void) {
+    return holder_socket;
 }

@@ -18,3 +18,8 @@ void request_used_ports(void);
  * reservations.
  */
 void handle_used_ports(const struct reader *reader);
+
+/* Makes `id` readable on reservation_socket() as soon as all earlier lists have been applied. */
+void confirm_reservations(uint32_t id);
+
+int reservation_socket(void);

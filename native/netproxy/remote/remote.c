@@ -301,6 +301,7 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     case MESSAGE_USED_PORTS: handle_used_ports(reader); break;
     case MESSAGE_ADDRESSES: handle_addresses(reader); break;
     case MESSAGE_PAIRED: handle_paired(flow, reader); break;
+    case MESSAGE_REFRESH_USED_PORTS: confirm_reservations(id); break;
     case MESSAGE_LOG: acknowledge_log_messages(false); break;
     case MESSAGE_UNREACHABLE: handle_unreachable(reader); break;
     case MESSAGE_ECHO_ERROR: handle_echo_error(reader); break;

@@ -124,6 +124,20 @@ for _ in range(9): made.send(b'hello'); print(made.recv(99).decode())`;
   server.kill();
 });
 
+withTun('starts a remote program with the ports that are taken and free at home', async () => {
+  const attempt = `
+import socket
+try: socket.socket().bind(('127.0.0.1', 7013)); print('free')
+except OSError: print('taken')`;
+  // The number of sockets at home never changes, so the periodic check of that number notices nothing.
+  const driver = `
+import socket, subprocess, sys
+for port in 7013, 7014, 7013, 7014:
+    server = socket.create_server(('127.0.0.1', port))
+    subprocess.run(['krgrun', '--node', 'n2', '/usr/bin/python3', '-Sc', sys.argv[1]])`;
+  expect(await lab.output('n1', python(driver, attempt))).toBe('taken\nfree\ntaken\nfree');
+});
+
 withTun('promptly frees a port remotely when it is closed at home', async () => {
   const probe = `
 import socket, time
@@ -380,7 +394,7 @@ print('corrupt', flush=True)`;
   await client.waitForOutput(/n1\n/);
   const readsMore = async (): Promise<void> => {
     for (const run of [server, client]) {
-      const lines = run.stdout.split('\n').length + 150; // more than all buffers hold
+      const lines = run.stdout.split('\n').length + 100; // more than all buffers hold
       await run.waitForOutput(new RegExp(`^(.*\\n){${lines}}|corrupt`));
       expect(run.stdout + run.stderr).not.toMatch(/corrupt|Error/);
     }
