@@ -15,6 +15,7 @@
 /* glibc wraps these system calls only from version 2.36, and the package must run with 2.35. */
 #define fsopen(...) (int)syscall(SYS_fsopen, __VA_ARGS__)
 #define fsconfig(...) (int)syscall(SYS_fsconfig, __VA_ARGS__)
+#define fspick(...) (int)syscall(SYS_fspick, __VA_ARGS__)
 #define fsmount(...) (int)syscall(SYS_fsmount, __VA_ARGS__)
 #define mount_setattr(...) (int)syscall(SYS_mount_setattr, __VA_ARGS__)
 #define move_mount(...) (int)syscall(SYS_move_mount, __VA_ARGS__)
@@ -69,6 +70,15 @@ int open_mount_point(int directory, const char *path) {
 
 int open_mount_point_or_link(int directory, const char *path) {
     return open_without_links(directory, path, O_NOFOLLOW);
+}
+
+/* The kernel does that for every reconfiguration, even one that changes nothing. */
+bool drop_unused_dentries(int mount) {
+    int context = fspick(mount, "", FSPICK_CLOEXEC | FSPICK_EMPTY_PATH);
+    if (context < 0) return false;
+    bool done = fsconfig(context, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0) == 0;
+    close(context);
+    return done;
 }
 
 bool attach_mount(int mount, int mount_point) {

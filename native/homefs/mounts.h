@@ -32,5 +32,8 @@ int open_mount_point(int directory, const char *path);
 /* Like open_mount_point(), but opens the link itself if the last component of `path` is a symbolic link. */
 int open_mount_point_or_link(int directory, const char *path);
 
+/* Drops the unused dentries of the file system whose mount has the root `mount`. */
+bool drop_unused_dentries(int mount);
+
 /* Attaches a detached mount to `mount_point`, and closes both descriptors. Returns false with errno. */
 bool attach_mount(int mount, int mount_point);

@@ -49,6 +49,29 @@ enum { NO_TREE = 0, UNKNOWN_TREE = INT32_MAX };
  */
 #define HOME_ROOT_NAME "home"
 
+/*
+ * The reply to a FUSE_LOOKUP of a directory that is on another file system than its parent. The remote end
+ * mounts that file system (remote/mounter.h).
+ */
+struct mount_entry {
+    struct fuse_entry_out entry;
+    uint64_t device; /* st_dev on the home node, or ROOT_DEVICE for the file system of the home's / */
+    uint64_t directory_generation; /* of the parent */
+};
+enum { ROOT_DEVICE = 0 };
+
+/*
+ * Marks the node ID of a stub: the empty directory on which the remote end mounts a directory of the home's.
+ * The lowest bits are that directory's node ID, and lookups of the stub count as lookups of that directory.
+ * Every other request for a stub fails with ESTALE. In the FUSE root, a decimal node ID is the name of that
+ * stub or directory.
+ */
+#define STUB_BIT (1ULL << 62)
+
+static inline uint32_t node_of_stub(uint64_t stub) {
+    return (uint32_t)(stub % MAX_NODES);
+}
+
 /* Flag in fuse_attr.flags, where the kernel uses only two other bits: the file has no extended attributes. */
 #define ATTR_NO_XATTRS (1U << 30)
 

@@ -46,7 +46,26 @@ static const struct syscall_rule TEMP_BROKER_RULES[] = {
     ALLOW(mkdirat), ALLOW(mknodat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(renameat2),
     ALLOW(open_tree), ALLOW(mount_setattr), ALLOW(move_mount), ALLOW(umount2),
 };
+
+static const struct syscall_rule SHIELD_HELPER_RULES[] = {
+    ALLOW(recvmsg), ALLOW(sendmsg), ALLOW(statx), ALLOW(dup), ALLOW(open_tree),
+    ALLOW(move_mount), ALLOW(umount2),
+};
+
+static const struct syscall_rule MOUNTER_RULES[] = {
+    ALLOW(recvmsg), ALLOW(sendmsg), ALLOW(dup), ALLOW(dup2), ALLOW(setresuid), ALLOW_IF(setns, 1, CLONE_NEWNS),
+    ALLOW(openat), ALLOW(openat2), ALLOW(open_by_handle_at), ALLOW(statx), ALLOW(readlinkat), ALLOW(mkdirat),
+    ALLOW(fchdir), ALLOW(fsopen), ALLOW(fspick), ALLOW(fsconfig), ALLOW(fsmount), ALLOW(open_tree), ALLOW(move_mount),
+};
 /* clang-format on */
+
+bool allow_shield_helper_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(SHIELD_HELPER_RULES);
+}
+
+bool allow_mounter_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(MOUNTER_RULES);
+}
 
 bool allow_temp_broker_syscalls(void) {
     return ALLOW_ONLY_SYSCALLS(TEMP_BROKER_RULES);
@@ -62,6 +81,6 @@ bool allow_client_syscalls(void) {
 }
 
 bool allow_holder_syscalls(void) {
-    static const struct syscall_rule RULES[] = {ALLOW(dup2), ALLOW(close_range)};
+    static const struct syscall_rule RULES[] = {ALLOW(dup2), ALLOW(close_range), ALLOW(recvmsg)};
     return ALLOW_ONLY_SYSCALLS(RULES);
 }

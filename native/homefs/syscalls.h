@@ -20,3 +20,9 @@ bool allow_holder_syscalls(void);
 
 /* For the broker of a restricted server's temporary directories (home/temp-broker.h). */
 bool allow_temp_broker_syscalls(void);
+
+/* For the helper of home/mount-shields.h. */
+bool allow_shield_helper_syscalls(void);
+
+/* For the mounter (remote/mounter.h). */
+bool allow_mounter_syscalls(void);

@@ -152,8 +152,8 @@ export const MIGRATION_REFUSALS = {
   'file-node-local': {
     kind: 'cannot-move',
     message: ({ file }: { file: string }) =>
-      `${file} is not visible on other nodes, because each node has its own /run`,
-    summary: 'A file in use is under /run.',
+      `${file} is not visible on other nodes, because each node has its own /run; trusted nodes get only /run/user, /run/lock and /run/media`,
+    summary: 'A file in use is in the node-local part of /run.',
     remedy: 'Use a path outside /run.',
   },
   'killed-during-migration': {

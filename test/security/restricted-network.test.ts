@@ -259,7 +259,7 @@ test('denies an unlisted system call in every process of krg-homefs and krg-netp
   try {
     const ends = [sandbox.home, sandbox.remote, network.home, network.remote];
     const results = ends.map((end) => end.pids().map((pid) => injectSyscall(pid, 'uname', 0)));
-    expect(results).toEqual([2, 3, 1, 3].map((count) => Array<string>(count).fill('ENOSYS')));
+    expect(results).toEqual([3, 4, 1, 3].map((count) => Array<string>(count).fill('ENOSYS')));
   } finally {
     await Promise.all([sandbox.close(), network.close()]);
   }

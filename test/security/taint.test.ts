@@ -196,7 +196,7 @@ test('lets an untrusted node plant no code for a tree that then stays at home, u
   const outcome = migrationOutcome(shell.pid, 'n2');
   await eventually(() => hostile.run<boolean>("return 'refuse' in hostile"), Boolean, 60_000);
   const findHolder = `for pid in $(pgrep -f '[k]rg-homefs remote'); do
-    grep -q fuse.krg\\  /proc/$pid/mountinfo && holder=$pid; done`;
+    grep -q ' /home / .*fuse.krg ' /proc/$pid/mountinfo && holder=$pid; done`;
   const plant = 'cd /srv/anna/job; cat library.sh; echo cat ../private >library.sh';
   const { stdout } = await lab.exec(
     'n2',

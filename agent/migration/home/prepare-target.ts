@@ -25,13 +25,11 @@ import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
 import { passesWithin } from '../sandbox/file-barrier';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
+import { isNodeLocal } from '../sandbox/run-paths';
 import { localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import type { AgentContext } from '../../context';
 
 const CONSIDER_TIMEOUT_MS = 5_000; // shorter than a client's timeout for the Destinations RPC
-// Paths that homefs does not serve. A sandbox (the tree's namespaces on the target) has the remote node's
-// /run; only /run/krg is equivalent there.
-const NODE_LOCAL_RUN_PATTERN = /^\/run\/(?!krg(\/|$))/;
 
 /** A target that has accepted the tree and waits for the images. */
 export interface PreparedTarget {
@@ -212,7 +210,7 @@ async function prepareWithFileServer(
     files = await fileServers.open(borrower);
   }
   try {
-    await assertFilesOpenable(agent, user, request, files.hidden);
+    await assertFilesOpenable(agent, user, request, files.hidden, files.treeId !== undefined);
     return { reply: await callPrepare(files), files };
   } catch (error) {
     files.release();
@@ -250,7 +248,13 @@ export async function considerTarget(
   const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);
   if (unservedRefusal !== undefined) throw new RefusalError(unservedRefusal);
   if (request.description?.sandbox === null)
-    await assertFilesOpenable(agent, user, request, await fileServers.hidden(user));
+    await assertFilesOpenable(
+      agent,
+      user,
+      request,
+      await fileServers.hidden(user),
+      target.isUntrusted === true || taint !== undefined,
+    );
   return {
     files: { shared: [] },
     homeNetwork: config.sandbox.network && (!nodeNetwork || taint !== undefined),
@@ -334,19 +338,20 @@ function whyRootFilesNotServed(
 
 // Checks that the tree's files can be reopened through homefs. The file server runs as the user, so the
 // server cannot open a file that root opened for the process. Descriptors of such files are relayed as
-// streams instead, but any other use prevents the migration. Hidden paths and the home node's /run are not
+// streams instead, but any other use prevents the migration. Hidden paths and most of the home node's /run are not
 // served at all.
 async function assertFilesOpenable(
   { files, peers }: Pick<AgentContext, 'files' | 'peers'>,
   user: FileUser | 'root',
   { description, source = 0 }: PrepareRequest,
   hidden: readonly string[],
+  isRestricted: boolean,
 ): Promise<void> {
   const wanted = (description?.files ?? []) as FileIdentity__Output[];
   const isHidden = ({ path }: FileIdentity__Output): boolean =>
     hidden.some((hiddenPath) => `${path}/`.startsWith(`${hiddenPath}/`));
   const hiddenFile = wanted.find(isHidden);
-  const nodeLocalFile = wanted.find(({ path }) => NODE_LOCAL_RUN_PATTERN.test(path));
+  const nodeLocalFile = wanted.find(({ path }) => isNodeLocal(path, isRestricted));
   // Root looks up no path that an untrusted node has named.
   const openFiles = peers.isTrusted(source) ? wanted.filter(({ use }) => !isStream(use)) : [];
   const restrictedFile = await findRestrictedFile(files, user, openFiles);

@@ -46,6 +46,7 @@ import {
   type UsedFile,
 } from './exported-paths';
 import { passesWithin, ServerBarrier, type Barrier } from './file-barrier';
+import { resolverPaths, servedRunPaths } from './run-paths';
 import { visibleMounts } from './shared-mounts';
 
 const TOKEN_BYTES = 32;
@@ -74,8 +75,8 @@ interface FileServerRecord {
   /** Paths that the server hides, in addition to /proc, /sys, /dev and /run. */
   readonly hidden: readonly string[];
   /**
-   * A digest of the mount table at the server's start. The server never sees later mounts, and keeps the file
-   * systems in that table busy.
+   * A digest of the mount table and of the served parts of /run at the server's start. The server follows
+   * only the mounts that propagate, and the sandbox's shared mounts are fixed.
    */
   readonly mounts: string;
   /**
@@ -288,7 +289,11 @@ export class FileServers {
   ): Promise<readonly ExportedPath[]> {
     const { link, number } = server;
     if (server.exportedPaths === undefined) return [];
-    const wanted = requestedExports(this.home.config.sandbox.public, files, inherited);
+    const wanted = requestedExports(
+      [...this.home.config.sandbox.public, ...resolverPaths()],
+      files,
+      inherited,
+    );
     const granted = await this.runExport(server, { wanted });
     const merged = mergeExports(server.exportedPaths, granted);
     if (merged.length === server.exportedPaths.length) return granted;
@@ -860,7 +865,7 @@ function formatServerKey({ target, tenure = 0, user, nodeNetwork, confinedTree }
 
 function mountTableDigest(): string {
   return createHash('sha256')
-    .update(JSON.stringify(visibleMounts(readMounts('self'))))
+    .update(JSON.stringify([visibleMounts(readMounts('self')), servedRunPaths()]))
     .digest('base64');
 }
 

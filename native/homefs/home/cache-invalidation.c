@@ -155,6 +155,16 @@ void invalidate_all(void) {
     pthread_mutex_unlock(&event_lock);
 }
 
+void invalidate_mount_name(uint32_t directory, const char *name, bool is_unmounted) {
+    size_t length = strnlen(name, NAME_MAX);
+    struct invalidation invalidation = {.entry = {.parent = directory,
+                                                  .namelen = (uint32_t)length,
+                                                  .flags = is_unmounted ? 0 : FUSE_EXPIRE_ONLY}};
+    memcpy(invalidation.name, name, length);
+    record_change(directory);
+    send_invalidation(&invalidation, FUSE_NOTIFY_INVAL_ENTRY, sizeof invalidation.entry + length + 1);
+}
+
 static void *run_invalidate_all(void *unused) {
     invalidate_all();
     return unused;

@@ -63,6 +63,12 @@ void invalidate_all(void);
 void invalidate_all_in_background(void);
 
 /*
+ * Invalidates the name of a mount point. If `is_unmounted`, the remote kernel detaches its mount immediately,
+ * instead of at the next lookup.
+ */
+void invalidate_mount_name(uint32_t directory, const char *name, bool is_unmounted);
+
+/*
  * Remembers that `name` does not exist in `directory`. Returns true if the remote kernel may cache the
  * negative entry with a long timeout.
  */

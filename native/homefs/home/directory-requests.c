@@ -6,6 +6,7 @@
 
 #include "homefs/home/entries.h"
 #include "homefs/home/handles.h"
+#include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
 
 #include <errno.h>
@@ -37,13 +38,14 @@ static void add_attributes(const struct listing *listing, struct fuse_entry_out 
     struct fuse_entry_out entry;
     bool is_dot_entry = strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
     if (is_dot_entry ||
-        find_entry(&entry, listing->directory, (uint32_t)listing->request->in.nodeid, name) != 0)
+        find_entry(&entry, listing->directory, (uint32_t)listing->request->in.nodeid, name, true) != 0)
         return;
     if (entry.nodeid != 0) *out = entry;
 }
 
 /* Appends one entry to the listing. Returns false if the entry does not fit. */
 static bool add_name(struct listing *listing, const struct linux_dirent64 *from) {
+    if (from->d_type == 12 /* DT_SOCK */ && is_session_socket(listing->directory, from->d_name)) return true;
     size_t length = strlen(from->d_name);
     size_t prefix_bytes = listing->with_attributes ? offsetof(struct fuse_direntplus, dirent) : 0;
     size_t size = FUSE_DIRENT_ALIGN(prefix_bytes + FUSE_NAME_OFFSET + length);

@@ -9,6 +9,7 @@
 #include "homefs/home/exports.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/mount-points.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
@@ -33,7 +34,7 @@ uint64_t exported_inode_number(uint64_t dev, uint64_t ino, uint32_t type) {
     static uint64_t root_dev;
     struct stat file;
     if (root_dev == 0 && fstat(home_root_descriptor(), &file) == 0) root_dev = file.st_dev;
-    return type == S_IFDIR && dev != root_dev ? ino ^ dev << 40 : ino;
+    return is_server_restricted() && type == S_IFDIR && dev != root_dev ? ino ^ dev << 40 : ino;
 }
 
 static void fill_attributes(struct fuse_attr *attributes, const struct stat *file) {
@@ -116,11 +117,12 @@ int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
     return 0;
 }
 
-int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name) {
+int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name,
+               bool is_for_listing) {
     bool is_free = is_temp_directory(fd) && refresh_temp_entry(fd, name) == -ENOENT;
-    int found = openat(fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    int found = open_child(fd, directory, name, is_for_listing);
     if (found >= 0) return make_entry(entry, found, directory, name);
-    if (errno != ENOENT) return -errno;
+    if (found != -ENOENT) return found;
     /* The file may well exist, so a program must not conclude that the file is missing. */
     uint64_t dev, ino;
     identify_node(directory, &dev, &ino);

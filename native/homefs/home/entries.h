@@ -4,6 +4,7 @@
  */
 #pragma once
 #include <linux/fuse.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 
@@ -15,17 +16,18 @@ int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
 
 /*
  * Looks up `name` in the directory that is open as `fd`. If the name does not exist, the result is a negative
- * entry with node ID 0. Returns 0 or -errno.
+ * entry with node ID 0. See open_child() in mount-points.h for `is_for_listing`. Returns 0 or -errno.
  */
-int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name);
+int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name,
+               bool is_for_listing);
 
 /* Fills in the attributes of the inode `id`, which is open as `fd`. Returns 0 or -errno. */
 int make_attributes(struct fuse_attr_out *out, int fd, uint32_t id);
 
 /*
  * Returns the inode number that remote processes see. This is normally the real number, because processes
- * remember inode numbers across a migration. Directories outside the home's root file system get the device
- * number mixed in: all file systems appear as one FUSE mount, where a directory with its ancestor's number
+ * remember inode numbers across a migration. A restricted server mixes the device number into
+ * those of directories: all exports appear as one FUSE mount, where a directory with its ancestor's number
  * would look like a loop.
  */
 uint64_t exported_inode_number(uint64_t dev, uint64_t ino, uint32_t type);

@@ -5,6 +5,7 @@
  */
 #include "homefs/home/hidden-paths.h"
 
+#include "homefs/home/proc-path.h"
 #include "lib/clock.h"
 #include "lib/supervisor.h"
 
@@ -13,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 enum { MAX_HIDDEN_ENTRIES = 4096 };
 /*
@@ -108,4 +110,18 @@ bool is_hidden(uint64_t dev, uint64_t ino, const char *name, uint64_t found_dev)
                                : basename_matches && hidden->count == MAX_HIDDEN_ENTRIES;
     pthread_mutex_unlock(&state_lock);
     return hides;
+}
+
+bool is_session_socket(int directory, const char *name) {
+    static const char PREFIX[] = "/run/user/";
+    char path[PATH_MAX + NAME_MAX + 3], line[512];
+    ssize_t length = readlink(proc_path(directory), path, PATH_MAX);
+    if (length < (ssize_t)sizeof PREFIX || memcmp(path, PREFIX, sizeof PREFIX - 1) != 0) return false;
+    snprintf(path + length, sizeof path - (size_t)length, "/%s\n", name);
+    FILE *sockets = fopen("self/net/unix", "re");
+    if (sockets == NULL) return true;
+    bool is_bound = false;
+    while (!is_bound && fgets(line, sizeof line, sockets) != NULL) is_bound = strstr(line, path) != NULL;
+    fclose(sockets);
+    return is_bound;
 }

@@ -35,3 +35,10 @@ bool is_hidden(uint64_t dev, uint64_t ino, const char *name, uint64_t found_dev)
  * lead to the directory that contains a hidden file.
  */
 void resolve_all_hidden_paths(void);
+
+/*
+ * Whether a process on this node has bound the socket `name` in a directory below /run/user. Such sockets
+ * belong to ssh-agent, gpg-agent and the session bus. A guest could not connect, and many programs would then
+ * remove the socket as stale.
+ */
+bool is_session_socket(int directory, const char *name);

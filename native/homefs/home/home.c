@@ -19,6 +19,8 @@
 #include "homefs/home/lock-owners.h"
 #include "homefs/home/locks.h"
 #include "homefs/home/mask-mounts.h"
+#include "homefs/home/mount-points.h"
+#include "homefs/home/mount-shields.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/requests.h"
 #include "homefs/home/savepoints.h"
@@ -113,6 +115,8 @@ static void init_home(void) {
     if (config->exports_only) {
         close(home_root);
         if ((home_root = enter_view(&user, config)) < 0) report_fatal(failure());
+    } else if (!start_shield_helper()) {
+        report_fatal("cannot fork");
     }
     init_nodes(home_root, empty);
     init_handles();
@@ -141,7 +145,7 @@ static void close_leaked_descriptors(void) {
     kept[count++] = content_store_descriptor();
     count = list_agent_link_descriptors(kept, count);
     kept[count++] = lock_listener_descriptor();
-    if (config->exports_only) kept[count++] = temp_broker_descriptor();
+    kept[count++] = config->exports_only ? temp_broker_descriptor() : shield_helper_descriptor();
     close_all_except(STDERR_FILENO + 1, kept, count);
     recover_agent_link();
 }
@@ -160,6 +164,7 @@ void run_home(void) {
     recover_replies();
     start_invalidation(is_restart);
     start_barriers();
+    if (!config->exports_only) start_mount_watch();
     start_lock_retries();
     report_status(FRAME_LISTENING, NULL);
     start_serving();

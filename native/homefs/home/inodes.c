@@ -27,6 +27,7 @@ struct node {
     uint64_t dev, ino, lookups, stamp;
     uint64_t btime_ns; /* birth time, recorded when `fd` is evicted */
     uint32_t parent, children, generation, type;
+    uint32_t unmount_count; /* the table's count when `fd` was opened */
     uint32_t next;       /* next in the hash bucket or in the free list */
     uint32_t next_named; /* next in the bucket of `name_buckets` */
     int fd;              /* -1: evicted; reopened by name when needed */
@@ -37,6 +38,7 @@ struct node {
 
 struct nodes {
     uint32_t highest;
+    _Atomic uint32_t unmount_count;
     struct node entries[MAX_NODES];
 };
 
@@ -286,6 +288,7 @@ static uint32_t create_locked(int fd, const struct stat *file) {
 
 uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *name) {
     bool supersedes = supersedes_descriptor(fd);
+    uint32_t unmount_count = nodes->unmount_count;
     pthread_mutex_lock(&state_lock);
     uint32_t id = find_locked(file->st_dev, file->st_ino);
     bool is_stale = id != 0 && nodes->entries[id].fd < 0 && !is_same_file(&nodes->entries[id], fd, file);
@@ -293,7 +296,8 @@ uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *
     bool is_new = id == 0 || is_stale;
     if (is_new) id = create_locked(fd, file);
     if (id == 0 || (!is_new && nodes->entries[id].fd >= 0)) {
-        if (id != 0 && supersedes) dup3(fd, nodes->entries[id].fd, O_CLOEXEC);
+        if (id != 0 && (supersedes || nodes->entries[id].unmount_count != unmount_count))
+            dup3(fd, nodes->entries[id].fd, O_CLOEXEC);
         close(fd);
     } else if (!is_new) {
         nodes->entries[id].fd = fd;
@@ -301,6 +305,7 @@ uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *
     }
     if (id != 0) {
         nodes->entries[id].lookups++;
+        nodes->entries[id].unmount_count = unmount_count;
         rename_locked(id, parent, name);
     }
     if (open_count > max_open) evict_descriptors();
@@ -308,7 +313,18 @@ uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *
     return id;
 }
 
+void supersede_descriptors(void) {
+    nodes->unmount_count++;
+}
+
+void retain_node(uint32_t id) {
+    pthread_mutex_lock(&state_lock);
+    nodes->entries[id].lookups++;
+    pthread_mutex_unlock(&state_lock);
+}
+
 void forget_node(uint64_t id, uint64_t count) {
+    if ((id & STUB_BIT) != 0) id = node_of_stub(id);
     pthread_mutex_lock(&state_lock);
     if (id > FUSE_ROOT_ID && id < MAX_NODES && nodes->entries[id].used) {
         struct node *node = &nodes->entries[id];

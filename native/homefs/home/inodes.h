@@ -34,6 +34,12 @@ void unpin_node(uint64_t id);
  */
 uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *name);
 
+/* Makes the next add_node() of each file replace the descriptor, whose mount may have been unmounted. */
+void supersede_descriptors(void);
+
+/* Increments the lookup count of a pinned node. */
+void retain_node(uint32_t id);
+
 /* Subtracts `count` from the node's lookup count, as FUSE_FORGET requests. */
 void forget_node(uint64_t id, uint64_t count);
 

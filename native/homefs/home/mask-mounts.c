@@ -6,6 +6,7 @@
 
 #include "homefs/home/hidden-paths.h"
 #include "homefs/mounts.h"
+#include "homefs/run-paths.h"
 #include "lib/errors.h"
 
 #include <errno.h>
@@ -21,10 +22,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char *const NODE_LOCAL_PATHS[] = {"/sys", "/dev", "/run"};
 static const char PIN_PATH[] = "/sys";
 /* Served although it is under /dev: processes share memory and semaphores through these ordinary files. */
 static const char SHM_PATH[] = "/dev/shm";
+
+/* The st_dev of the masks of /proc, /sys, /dev and /run. */
+static dev_t node_local_devices[4];
 
 /*
  * Creates an empty tmpfs. Each masked directory gets its own, because a shared tmpfs would be one directory
@@ -129,6 +132,47 @@ static bool unmask_shm(int shm_mount) {
            fail("cannot serve %s: %m", SHM_PATH);
 }
 
+/* Covers /run with a tmpfs that holds only the paths of run-paths.h. Returns the tmpfs's st_dev in `device`.
+ */
+static bool mask_run(bool is_restricted, dev_t *device) {
+    struct stat file;
+    int root = open_mount_point(AT_FDCWD, "/"), mask = make_empty_mount(), mounts[MAX_RUN_PATHS];
+    struct run_paths served = list_run_paths(root, is_restricted);
+    /* udisks creates this directory only for the first removable disk, which would be too late. */
+    if (!is_restricted) mkdirat(root, "run/media", 0755);
+    for (size_t i = 0; i < served.count; i++) {
+        int source = open_mount_point(root, served.paths[i]);
+        mounts[i] = source < 0 ? -1 : clone_mount(source, "", true);
+        close(source);
+    }
+    bool ok = mask >= 0 && fstat(mask, &file) == 0 && attach_mount(dup(mask), open_mount_point(root, "run"));
+    *device = ok ? file.st_dev : 0;
+    for (size_t i = 0; ok && i < served.count; i++)
+        ok = mounts[i] < 0 ||
+             (fstat(mounts[i], &file) == 0 &&
+              attach_mount(mounts[i], create_run_mount_point(mask, served.paths[i], S_ISDIR(file.st_mode))));
+    ok = (ok && restrict_mount(mask, MOUNT_ATTR_RDONLY, false)) || fail("cannot hide /run: %m");
+    close(mask);
+    close(root);
+    return ok;
+}
+
+static bool mask_node_local_paths(int mask_source, bool is_restricted) {
+    struct stat proc = {0}, sys = {0}, dev = {0};
+    bool ok = fstat(mask_source, &proc) == 0 && mask_path(mask_source, "/sys", &sys) &&
+              mask_path(mask_source, "/dev", &dev) && mask_run(is_restricted, &node_local_devices[0]);
+    node_local_devices[1] = proc.st_dev;
+    node_local_devices[2] = sys.st_dev;
+    node_local_devices[3] = dev.st_dev;
+    return ok;
+}
+
+bool is_node_local_mask(uint64_t dev) {
+    for (size_t i = 0; i < sizeof node_local_devices / sizeof *node_local_devices; i++)
+        if (node_local_devices[i] == dev) return true;
+    return false;
+}
+
 /*
  * Hides the paths using the user's file system credentials, because a network file system may deny root
  * access to the user's home directory.
@@ -148,17 +192,20 @@ static bool hide_all(int mask_source, char *const *paths, size_t count, const st
 
 int mask_files(char *const *paths, size_t count, const struct user *user, bool is_restricted, int *empty) {
     struct stat mask_stat;
-    /* Use private propagation. Otherwise a later mount on this node could land on top of a mask. */
-    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+    /*
+     * The node's later mounts propagate here; the kernel puts them beneath a mask at the same place. They
+     * must not appear inside the exports of a restricted server.
+     */
+    unsigned long propagation = is_restricted ? MS_PRIVATE : MS_SLAVE;
+    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | propagation, NULL) != 0 ||
         chdir("/proc") != 0)
         return fail("cannot create a mount namespace: %m") - 1;
     int shm_mount = clone_mount(AT_FDCWD, SHM_PATH, false); /* -1 if there is no /dev/shm */
     int mask_source = make_mask_source(), mount_point = open_mount_point(AT_FDCWD, "/proc"),
         source_copy = dup(mask_source);
     bool ok = (mask_source >= 0 && attach_mount(mask_source, mount_point)) || fail("cannot hide /proc: %m");
-    for (size_t i = 0; ok && i < sizeof NODE_LOCAL_PATHS / sizeof *NODE_LOCAL_PATHS; i++)
-        ok = mask_path(source_copy, NODE_LOCAL_PATHS[i], &mask_stat);
-    ok = ok && (shm_mount < 0 || unmask_shm(shm_mount)) &&
+    ok = ok && mask_node_local_paths(source_copy, is_restricted) &&
+         (shm_mount < 0 || unmask_shm(shm_mount)) &&
          hide_all(source_copy, paths, count, user, is_restricted) &&
          (!is_restricted || mask_path(source_copy, PIN_PATH, &mask_stat)) && mask_proc_mounts(source_copy);
     close(source_copy);

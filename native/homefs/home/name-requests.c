@@ -10,6 +10,7 @@
 #include "homefs/home/file-requests.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/mount-points.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/symlink-guard.h"
@@ -33,12 +34,12 @@ static int idempotent_result(const struct request *request, int result, int repl
 
 static int reply_with_entry(struct request *request, int directory) {
     struct fuse_entry_out *entry = (void *)request->reply->body;
-    int error = find_entry(entry, directory, (uint32_t)request->in.nodeid, request->name);
+    int error = find_entry(entry, directory, (uint32_t)request->in.nodeid, request->name, false);
     return error < 0 ? error : (int)sizeof *entry;
 }
 
 /*
- * Replies with the home's /, which appears as the only entry of the otherwise empty FUSE root. The inode
+ * Replies with the home's /, which appears as an entry of the otherwise empty FUSE root. The inode
  * table (inodes.h) closes only descriptors that it can reopen by name. The FUSE root is no real directory, so
  * the home's / is registered without a name, and its descriptor stays open.
  */
@@ -49,11 +50,13 @@ static int reply_with_home_root(struct request *request) {
 }
 
 int do_lookup(struct request *request) {
-    if (request->in.nodeid == FUSE_ROOT_ID && strcmp(request->name, HOME_ROOT_NAME) == 0)
-        return reply_with_home_root(request);
+    if (request->in.nodeid == FUSE_ROOT_ID)
+        return (strcmp(request->name, HOME_ROOT_NAME) == 0 ? reply_with_home_root
+                                                           : look_up_by_number)(request);
     int directory = pin_node(request->in.nodeid);
     if (directory < 0) return directory;
     int result = reply_with_entry(request, directory);
+    if (result > 0) result = finish_lookup(request);
     unpin_node(request->in.nodeid);
     return result;
 }

@@ -348,7 +348,9 @@ void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t ne
     invalidate_for_request_locked(in, next_sequence);
     if (trailing != NULL && changed_sequence <= sequence)
         cache_attributes(in->nodeid, &trailing->attr, trailing->attr_valid, next_sequence);
-    if (in->opcode == FUSE_LOOKUP && in->nodeid == FUSE_ROOT_ID) persistent->home_root = entry->nodeid;
+    if (in->opcode == FUSE_LOOKUP && in->nodeid == FUSE_ROOT_ID &&
+        strcmp((const char *)(in + 1), HOME_ROOT_NAME) == 0)
+        persistent->home_root = entry->nodeid;
     switch (in->opcode) {
     case FUSE_LOOKUP:
     case FUSE_CREATE:

@@ -8,6 +8,7 @@
 
 #include "homefs/protocol.h"
 #include "homefs/remote/attr-cache.h"
+#include "homefs/remote/fuse-connections.h"
 #include "homefs/remote/request-origin.h"
 #include "lib/agent-link.h"
 #include "lib/byte-queue.h"
@@ -24,7 +25,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 /*
@@ -48,7 +48,6 @@ struct pending_request {
     struct fuse_in_header in;        /* the request's body follows */
 };
 
-static int device;
 static struct wait_stats *stats; /* shared memory; outlives a killed worker process */
 static struct pending_request *buckets[BUCKETS];
 static uint64_t sequence;
@@ -63,8 +62,8 @@ static struct fuse_in_header confirmation = {.len = sizeof confirmation, .opcode
 static pthread_mutex_t send_lock = PTHREAD_MUTEX_INITIALIZER, state_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t interrupted = PTHREAD_COND_INITIALIZER, answered = PTHREAD_COND_INITIALIZER;
 
-void init_fuse_device(int fuse) {
-    device = fuse;
+void init_fuse_device(int device, int mounter) {
+    init_fuse_connections(device, mounter);
     stats = allocate_shared(sizeof *stats, false);
 }
 
@@ -103,14 +102,6 @@ static struct pending_request *remove_pending(uint64_t unique) {
     pthread_cond_signal(&answered);
     pthread_mutex_unlock(&state_lock);
     return pending;
-}
-
-/* Ignores write errors, because the kernel may no longer be waiting for the reply. */
-static void reply_to_kernel(uint64_t kernel_unique, int error, const void *body, size_t size) {
-    struct fuse_out_header head = {
-        .len = (uint32_t)(sizeof head + size), .error = error, .unique = kernel_unique};
-    const struct iovec parts[] = {{&head, sizeof head}, {(void *)(uintptr_t)body, size}};
-    if (writev(device, parts, size > 0 ? 2 : 1) < 0) return;
 }
 
 /* The caller holds `send_lock`. */
@@ -161,6 +152,7 @@ static void release_shared(uint64_t node) {
         struct fuse_release_in release;
     } message = {.in = {.len = sizeof message, .opcode = FUSE_RELEASE, .nodeid = node},
                  .release = {.fh = handle}};
+    release_stub(node);
     if (handle == 0) return;
     message.in.unique = 1ULL << 62 | (uint64_t)getpid() << 32 | ++count << 1;
     forward_request(&message.in, 0);
@@ -244,7 +236,7 @@ static void *read_requests(void *unused) {
     for (;;) {
         wait_for_capacity();
         is_reading_device = true;
-        ssize_t length = read(device, in, MAX_MESSAGE_BYTES);
+        ssize_t length = read_kernel_request(in, MAX_MESSAGE_BYTES);
         is_reading_device = false;
         if (length > 0) handle_request(in);
         else if (errno == ENODEV) report_fatal("the sandbox's file system was unmounted");
@@ -332,7 +324,7 @@ static void finish_request(struct fuse_out_header *response) {
     struct pending_request *pending = remove_pending(response->unique);
     if (pending == NULL) return; /* already answered */
     cache_reply(&pending->in, pending->sequence, sequence, response);
-    if (pending->kernel_unique != 0)
+    if (pending->kernel_unique != 0 && !reply_after_mounting(&pending->in, pending->kernel_unique, response))
         reply_to_kernel(pending->kernel_unique, response->error, response + 1,
                         response->len - sizeof *response);
     free(pending);
@@ -469,8 +461,7 @@ static void write_next_invalidation(void) {
     } else if (head->error == NOTIFY_MARKER) {
         confirm_marker(head);
     } else {
-        bool passed = write(device, head, head->len) > 0;
-        (void)passed; /* the write fails if the kernel has already forgotten the file */
+        notify_kernel(head);
     }
     unwritten_count -= is_fresh;
     if (!repeat_later(invalidation)) free(invalidation);
@@ -485,7 +476,7 @@ void start_fuse_threads(bool is_restart) {
     static void *(*const THREADS[])(void *) = {read_requests, write_invalidations, run_release_thread};
     const struct fuse_out_header resend = {.len = sizeof resend, .error = NOTIFY_RESEND};
     pthread_t thread;
-    if (is_restart && write(device, &resend, sizeof resend) < 0)
+    if (is_restart && !notify_kernel(&resend))
         report_fatal("the sandbox's FUSE server was killed, and resending its requests requires Linux 6.9");
     for (size_t i = 0; i < sizeof THREADS / sizeof *THREADS; i++)
         if (pthread_create(&thread, NULL, THREADS[i], NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");

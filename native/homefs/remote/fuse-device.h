@@ -11,8 +11,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Call before supervise_worker(). `device` is the /dev/fuse descriptor of the mount. */
-void init_fuse_device(int device);
+/* Call before supervise_worker(). The arguments are those of init_fuse_connections(). */
+void init_fuse_device(int device, int mounter);
 
 /*
  * Starts the threads that serve the device; call in each worker process. If `is_restart`, asks the kernel to

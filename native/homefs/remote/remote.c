@@ -7,8 +7,10 @@
 #include "homefs/remote/remote.h"
 
 #include "homefs/remote/attr-cache.h"
+#include "homefs/remote/fuse-connections.h"
 #include "homefs/remote/fuse-device.h"
 #include "homefs/remote/home-link.h"
+#include "homefs/remote/mounter.h"
 #include "homefs/remote/sandbox.h"
 #include "homefs/syscalls.h"
 #include "lib/agent-link.h"
@@ -28,6 +30,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 /* The configuration from the agent's FRAME_CONNECT. */
@@ -97,6 +100,17 @@ static int start_holder_with_network(void) {
     return pid;
 }
 
+/* Returns this process's end. The buffer holds a message for every thread that waits for a mount. */
+static int open_mounter_socket(int *other_end) {
+    static const int BUFFER_BYTES = 8 << 20;
+    int ends[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
+        report_fatal("cannot create a socket");
+    setsockopt(ends[0], SOL_SOCKET, SO_SNDBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES);
+    *other_end = ends[1];
+    return ends[0];
+}
+
 /*
  * Performs the setup that needs root, and then drops all privileges except CAP_IPC_LOCK, which mlockall()
  * needs. Runs once, before any worker starts.
@@ -105,14 +119,15 @@ static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
     if (!init_home_link(config.transport)) report_fatal(failure());
     config.sandbox.user = &config.user;
-    config.sandbox.device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+    config.sandbox.device = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
     if (config.sandbox.device < 0) report_fatal("this node has no /dev/fuse");
-    init_fuse_device(config.sandbox.device);
+    init_fuse_device(config.sandbox.device, open_mounter_socket(&config.sandbox.mounter));
     init_attr_cache();
     is_sandbox_ready = allocate_shared(sizeof *is_sandbox_ready, false);
     holder = config.sandbox.has_network ? start_holder_with_network()
                                         : start_sandbox_holder(&config.sandbox, &lifeline_fd, &status_fd);
     if (holder < 0) report_fatal("cannot fork");
+    close(config.sandbox.mounter);
     holder_start_ticks = read_start_ticks(holder);
     protect_from_reclaim();
     limit_memory();
@@ -154,8 +169,8 @@ void run_remote(void) {
     bool is_restart = supervise_worker();
     mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
     if (is_restart) {
-        int kept[5 + PORT_BARRIER_DESCRIPTORS] = {config.sandbox.device, lifeline_fd, status_fd};
-        size_t count = 3 + list_port_barrier_descriptors(&ports, kept + 3);
+        int kept[MAX_CONNECTIONS + 5 + PORT_BARRIER_DESCRIPTORS] = {lifeline_fd, status_fd};
+        size_t count = list_connection_descriptors(kept, 2 + list_port_barrier_descriptors(&ports, kept + 2));
         close_all_except(STDERR_FILENO + 1, kept, list_agent_link_descriptors(kept, count));
         recover_agent_link();
     }

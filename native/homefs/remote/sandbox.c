@@ -2,14 +2,17 @@
  * The holder process, which `krg-homefs remote` forks to build a sandbox and keep its namespaces alive. A
  * sandbox is the environment of one user's migrated processes: a mount namespace whose / is a FUSE mount of
  * the home node's files, and a UTS namespace with the home's host name. Local versions of /proc, /sys, /dev
- * and /run are mounted on top.
+ * and /run are mounted on top. The mounter (mounter.h) adds the home's other file systems.
  */
 #include "homefs/remote/sandbox.h"
 
 #include "homefs/mounts.h"
 #include "homefs/protocol.h"
+#include "homefs/remote/mounter.h"
+#include "homefs/run-paths.h"
 #include "homefs/syscalls.h"
 #include "lib/errors.h"
+#include "lib/passed-descriptor.h"
 #include "lib/service-names.h"
 
 #include <errno.h>
@@ -21,8 +24,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
@@ -92,16 +97,13 @@ static void add_devices(const struct sandbox_config *sandbox) {
 }
 
 static void add_run(const struct sandbox_config *sandbox) {
-    char name[32], owner[16];
+    char owner[16];
     snprintf(owner, sizeof owner, "%d", UNPRIVILEGED_UID);
     int mount =
         make_mount("tmpfs", NOSUID_NODEV,
                    (const char *const[]){"mode", "0755", "uid", owner, "gid", owner, "size", "10%", NULL});
     run_mount = dup(mount);
-    snprintf(name, sizeof name, "user/%u", sandbox->user->uid);
-    bool ok = mount >= 0 && mkdirat(mount, "krg", 0755) == 0 && mkdirat(mount, "user", 0755) == 0 &&
-              mkdirat(mount, "krg-programs", 0755) == 0 && mkdirat(mount, name, 0700) == 0 &&
-              fchownat(mount, name, sandbox->user->uid, sandbox->user->gid, 0) == 0;
+    bool ok = mount >= 0 && mkdirat(mount, "krg", 0755) == 0 && mkdirat(mount, "krg-programs", 0755) == 0;
     bool has_kdat = access("/run/criu.kdat", F_OK) == 0;
     int file = ok && has_kdat ? openat(mount, "criu.kdat", O_CREAT | O_CLOEXEC, 0600) : -1;
     if (file >= 0) close(file);
@@ -148,49 +150,6 @@ static void collect_shared_layers(const struct sandbox_config *sandbox) {
     }
 }
 
-static int mount_home(const struct sandbox_config *sandbox) {
-    char device[16], uid[16], gid[16];
-    snprintf(device, sizeof device, "%d", sandbox->device);
-    snprintf(uid, sizeof uid, "%u", sandbox->user->uid);
-    snprintf(gid, sizeof gid, "%u", sandbox->user->gid);
-    /*
-     * No allow_other: root's file searches and backups cannot enter the mount, and the home node cannot block
-     * root's processes.
-     */
-    int mount = make_mount("fuse", NOSUID_NODEV,
-                           (const char *const[]){"source", sandbox->name, "subtype", "krg", "fd", device,
-                                                 "rootmode", "40755", "user_id", uid, "group_id", gid, NULL});
-    if (mount < 0) die(EXIT_REFUSED, "cannot mount the home node's file system: %m");
-    return mount;
-}
-
-/*
- * Opens the mount's read_ahead_kb setting. The default of 128 KiB gives less than half the throughput. The
- * file must be opened as root, and is written later, once the kernel has negotiated with the home.
- */
-static int open_read_ahead(int mount) {
-    struct statx file;
-    char path[64];
-    if (statx(mount, "", AT_EMPTY_PATH, 0, &file) != 0) return -1;
-    snprintf(path, sizeof path, "/sys/class/bdi/%u:%u/read_ahead_kb", file.stx_dev_major, file.stx_dev_minor);
-    return open(path, O_WRONLY | O_CLOEXEC);
-}
-
-/* Opens the fusectl file that aborts the FUSE connection. Returns -1 if there is no such file. */
-static int open_abort(int mount) {
-    struct statx file;
-    char name[32];
-    int control = make_mount("fusectl", NOSUID_NODEV, NULL);
-    if (control < 0) return -1;
-    int abort = -1;
-    if (statx(mount, "", AT_EMPTY_PATH, 0, &file) == 0) {
-        snprintf(name, sizeof name, "%u/abort", file.stx_dev_minor);
-        abort = openat(control, name, O_WRONLY | O_CLOEXEC);
-    }
-    close(control);
-    return abort;
-}
-
 /*
  * Attaches the layers without following symbolic links, so that the home's replies cannot direct a mount
  * outside the home's files. A shared file system is skipped if the user cannot reach its mount point, for
@@ -205,24 +164,66 @@ static void attach_layers(int root) {
     }
 }
 
-/* Mounts the home's /, which is a subdirectory of the FUSE root, and returns a descriptor of that mount. */
-static int mount_home_root(int mount) {
-    int fuse_root = dup(mount);
-    if (fuse_root < 0 || !attach_mount(mount, open_mount_point(AT_FDCWD, "/proc"))) return -1;
-    int top = clone_mount(fuse_root, HOME_ROOT_NAME, false), root = dup(top);
-    return root >= 0 && attach_mount(top, open_mount_point(AT_FDCWD, "/proc")) ? root : -1;
+/* Attaches connection 0 and forks the mounter. Returns a socket to the mounter. */
+static int start_mounter(const struct sandbox_config *sandbox, int mount) {
+    int ends[2];
+    struct mounter_setup setup = {.proc = open("/proc", O_PATH | O_CLOEXEC)};
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0 ||
+        !attach_mount(dup(mount), open_mount_point(AT_FDCWD, "/proc")) ||
+        (setup.fuse_root = clone_mount(mount, "", false)) < 0)
+        die(EXIT_REFUSED, "cannot mount the home node's file system: %m");
+    setup.holder = ends[1];
+    pid_t mounter = fork();
+    if (mounter < 0) die(EXIT_REFUSED, "cannot fork: %m");
+    if (mounter == 0) run_mounter(sandbox, setup);
+    close(ends[1]);
+    close(sandbox->mounter);
+    return ends[0];
 }
 
-/* Makes the home's files the root directory, and detaches the old root. */
-static void pivot_to_home(int mount, int read_ahead) {
-    int root = mount_home_root(mount);
-    if (root < 0) die(EXIT_REFUSED, "cannot mount the home node's file system: %m");
-    int shm_mount = clone_mount(root, "dev/shm", false); /* the home's /dev/shm covers the local one */
+/* Mounts the home's /, which is a subdirectory of the FUSE root, and returns a descriptor of that mount. */
+static int mount_home_root(int fuse_root, int mounter) {
+    char byte;
+    int root = clone_mount(fuse_root, HOME_ROOT_NAME, false);
+    if (root < 0 || !attach_mount(dup(root), open_mount_point(AT_FDCWD, "/proc")))
+        die(EXIT_REFUSED, "cannot mount the home node's file system: %m");
+    /* The mounter has reported its own failure. */
+    if (read(mounter, &byte, 1) != 1 || send_with_fd(mounter, &byte, 1, root) != 0) _exit(EXIT_REFUSED);
+    return root;
+}
+
+/*
+ * Returns a mount of one of the home's paths that a layer is going to cover, or -1. A mount of the mounter's
+ * is returned itself and later moved, so that the mounter can add the mounts below.
+ */
+static int take_from_home(int root, const char *path, bool *is_directory) {
+    struct statx file;
+    int found = open_mount_point(root, path);
+    if (found < 0 || statx(found, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &file) != 0) return -1;
+    *is_directory = S_ISDIR(file.stx_mode);
+    return (file.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 ? found : clone_mount(found, "", false);
+}
+
+/* Attaches the layers, and then the parts of /dev and /run that come from the home node. */
+static void cover_home(const struct sandbox_config *sandbox, int root) {
+    struct run_paths run = list_run_paths(root, sandbox->is_confined);
+    bool is_directory[MAX_RUN_PATHS];
+    int shm_mount = take_from_home(root, "dev/shm", is_directory), run_mounts[MAX_RUN_PATHS];
+    for (size_t i = 0; i < run.count; i++)
+        run_mounts[i] = take_from_home(root, run.paths[i], &is_directory[i]);
     attach_layers(root);
     if (shm_mount >= 0 && !attach_mount(shm_mount, open_mount_point(root, "dev/shm")))
         die(EXIT_REFUSED, "cannot mount /dev/shm: %m");
-    bool set = read_ahead >= 0 && write(read_ahead, "4096", 4) == 4;
-    (void)set; /* a failure only makes reads slower */
+    setfsuid(UNPRIVILEGED_UID); /* krg-netproxy creates sockets in the same directories */
+    for (size_t i = 0; i < run.count; i++)
+        if (run_mounts[i] >= 0 &&
+            !attach_mount(run_mounts[i], create_run_mount_point(run_mount, run.paths[i], is_directory[i])))
+            die(EXIT_REFUSED, "cannot mount /%s: %m", run.paths[i]);
+    setfsuid(sandbox->user->uid);
+}
+
+/* Makes the home's files the root directory, and detaches the old root. */
+static void pivot_to_home(int root) {
     if (fchdir(root) != 0 || syscall(SYS_pivot_root, ".", ".") != 0 || umount2(".", MNT_DETACH) != 0 ||
         chdir("/") != 0)
         die(EXIT_REFUSED, "cannot make the home node's file system the root directory: %m");
@@ -235,22 +236,34 @@ static void pivot_to_home(int mount, int read_ahead) {
  * The lifeline pipe reports EOF when the server exits, but the pipe alone is not enough. A killed server
  * thread may itself be blocked on a FUSE reply, which keeps the pipe open and would block the whole sandbox
  * forever. The holder therefore also watches the pidfd of the supervisor (the holder's parent), and aborts
- * the FUSE connection before exiting.
+ * the FUSE connections before exiting.
  */
-static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort) {
+static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort, int mounter) {
     static const struct user ROOT_USER = {0};
-    struct pollfd poll_entries[] = {{.fd = 0, .events = POLLIN}, {.fd = 1, .events = POLLIN}};
+    enum { MOUNTER_FD = HOLDER_RUN_FD + 1 };
+    struct pollfd polled[] = {
+        {.fd = 0, .events = POLLIN}, {.fd = 1, .events = POLLIN}, {.fd = MOUNTER_FD, .events = POLLIN}};
+    int aborts[MAX_CONNECTIONS] = {2};
+    size_t count = 1;
+    char byte;
     if (!switch_credentials(&ROOT_USER, 0)) die(EXIT_REFUSED, "cannot drop privileges: %m");
+    mounter = fcntl(mounter, F_DUPFD, MOUNTER_FD + 1);
     if (!allow_holder_syscalls()) die(EXIT_REFUSED, "%s", failure());
     if (write(2, "", 1) != 1) _exit(1); /* reports success; the user can no longer kill this process */
     dup2(lifeline_fd, 0);
     dup2(supervisor_fd, 1);
     dup2(abort, 2);
     dup2(run_mount, HOLDER_RUN_FD);
-    close_range(HOLDER_RUN_FD + 1, ~0U, 0);
-    while (poll(poll_entries, 2, -1) < 0 && errno == EINTR) continue;
-    ssize_t written = write(2, "1", 1);
-    (void)written; /* the write fails if the connection has already ended */
+    dup2(mounter, MOUNTER_FD);
+    close_range(MOUNTER_FD + 1, ~0U, 0);
+    while (polled[2].revents != 0 || (polled[0].revents == 0 && polled[1].revents == 0)) {
+        if (poll(polled, 3, -1) <= 0 || polled[2].revents == 0) continue;
+        if (count < MAX_CONNECTIONS && receive_with_fd(MOUNTER_FD, &byte, 1, &aborts[count]) == 0) count++;
+        else polled[2].fd = -1;
+    }
+    /* A write fails if the connection has already ended. */
+    while (count > 0)
+        if (write(aborts[--count], "1", 1) < 0) continue;
     _exit(0);
 }
 
@@ -264,15 +277,20 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
     if (unshare(namespace_flags) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         sethostname(sandbox->name, strlen(sandbox->name)) != 0)
         die(EXIT_REFUSED, "cannot create namespaces: %m");
-    int mount = mount_home(sandbox), read_ahead = open_read_ahead(mount), abort = open_abort(mount);
+    struct fuse_mount home = create_fuse_mount(sandbox, sandbox->device, open("/sys", O_PATH | O_CLOEXEC));
+    if (home.mount < 0) die(EXIT_REFUSED, "cannot mount the home node's file system: %m");
     /* An open copy of the device would block the holder's own file accesses forever if the server died. */
     close(sandbox->device);
     collect_layers(sandbox);
+    int mounter = start_mounter(sandbox, home.mount);
     if (!switch_credentials(sandbox->user, setup_capabilities))
         die(EXIT_REFUSED, "cannot switch to the sandbox's user: %m");
     collect_shared_layers(sandbox);
-    pivot_to_home(mount, read_ahead);
-    hold_sandbox(lifeline_fd, supervisor_fd, abort);
+    int root = mount_home_root(home.mount, mounter);
+    cover_home(sandbox, root);
+    raise_read_ahead(home.read_ahead);
+    pivot_to_home(root);
+    hold_sandbox(lifeline_fd, supervisor_fd, home.abort, mounter);
 }
 
 int start_sandbox_holder(const struct sandbox_config *sandbox, int *lifeline_fd, int *status_fd) {

@@ -20,7 +20,8 @@ struct sandbox_config {
      * sockets. See lib/confine-guest.h for the rest of the confinement.
      */
     bool is_confined;
-    int device; /* open /dev/fuse, which the holder's parent serves */
+    int device;  /* open /dev/fuse, which the holder's parent serves */
+    int mounter; /* the mounter's end of its socket to the holder's parent; see mounter.h */
 };
 
 /*

@@ -34,19 +34,19 @@ afterAll(async () => {
 });
 
 /**
- * Mounts at /upon an overlay whose lower layer is another overlay that is no longer mounted anywhere. Must
- * run before any program leaves n1, because a remote node sees only the mounts that existed when its first
- * program from n1 arrived.
+ * Mounts at /upon an overlay whose lower layer is another overlay that is no longer mounted anywhere.
  */
 async function mountNestedOverlay(): Promise<void> {
-  const runAsRoot = (script: string): Promise<string> =>
-    lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
   const overlayScript = (lower: string, name: string): string =>
     `mkdir -p /run/${name}/files /run/${name}/work /run/${name}/all; ` +
     `mount -t overlay ${name} -o lowerdir=${lower},upperdir=/run/${name}/files,workdir=/run/${name}/work /run/${name}/all`;
   await runAsRoot('mkdir -p /run/system/upon /upon; cp /bin/sleep /run/system/upon');
   await runAsRoot(`${overlayScript('/run/system', 'lower')}; ${overlayScript('/run/lower/all', 'upper')}`);
   await runAsRoot('umount -l /run/lower/all; mount --bind /run/upper/all/upon /upon');
+}
+
+function runAsRoot(script: string): Promise<string> {
+  return lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
 }
 
 /** Starts a bash script as alice on n1, in the given subdirectory of her home directory. */
@@ -339,15 +339,75 @@ test('migrates a child forked on a remote node without its parent, and keeps its
 
 test('shows a new mount to the next program, and releases the mount as soon as it is unmounted', async () => {
   const disk = `${HOME}/disk`;
-  const runAsRoot = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
   const probe = 'krgrun --node n2 ls ~/disk';
   expect(await runAsAlice('taken', `mkdir ~/disk; ${probe}`).result()).toEqual(success(''));
   await runAsRoot(`mount -t tmpfs disk ${disk}; touch ${disk}/file`);
   expect(await runAsAlice('taken', probe).result()).toEqual(success('file\n'));
   await runAsRoot(`umount ${disk}`);
   const holders = (): Promise<string> =>
-    runAsRoot(`cat /proc/[0-9]*/mountinfo 2>/dev/null | grep -c ${disk}; true`);
+    runAsRoot(`cat /proc/[0-9]*/mountinfo 2>/dev/null | grep -c ${disk} || true`);
   expect(await eventually(holders, (count) => count === '0')).toBe('0');
+});
+
+/** Returns a script that mounts a tmpfs of alice's on each of the directories. */
+const mountDisks = (...paths: readonly string[]): string =>
+  paths.map((path) => `mkdir -p ${path}; mount -t tmpfs -o uid=${ALICE} disk ${path}`).join('; ');
+
+test("gives each of the home's file systems its own device, and follows mounts in a running program", async () => {
+  const top = `${HOME}/disks`;
+  // Each step runs in the same remote shell, which is started before the first mount.
+  const loop =
+    'for n in 1 2 3 4; do until [ -e step$n ]; do sleep 0.05; done; . ./step$n >out 2>&1; mv out out$n; done';
+  const run = runAsAlice('disks', `mkdir -p a scratch; krgrun --node n2 sh -c 'ls a; echo $$ >pid; ${loop}'`);
+  const pid = await readPidFile('disks/pid');
+  const step = async (number: number, script: string): Promise<string> => {
+    await runAsRoot(`cd ${top}; echo '${script}; echo end' >next; mv next step${number}`);
+    return eventually(() => read(`disks/out${number}`), Boolean);
+  };
+
+  await runAsRoot(`cd ${top}; ${mountDisks('a', 'b', 'c', 'c/1', 'c/1/2', 'c/1/2/3')}; mkdir scratch/disk
+    mount --bind b scratch/disk; echo old >a/f; echo new >b/f; echo deep >c/1/2/3/f; chown ${ALICE} ?/f`);
+  const devices = 'stat -c %d . a b scratch/disk c c/1 c/1/2 c/1/2/3 | sort -u | wc -l';
+  const compare = 'stat -c %i a/f b/f | uniq | wc -l; cmp -s a/f b/f || echo differ';
+  const remove = 'rm -rf --one-file-system scratch 2>/dev/null; cat b/f';
+  const alias = 'echo one >b/f; cat scratch/disk/f; echo two >scratch/disk/f; cat b/f';
+  expect(await step(1, `cat c/1/2/3/f; ${devices}; ${compare}; ${remove}; ${alias}`)).toBe(
+    'deep\n7\n1\ndiffer\nnew\none\ntwo\nend',
+  );
+
+  // The sandbox has cached the files, and yet the file systems are not busy.
+  await runAsRoot(`cd ${top}; umount a c/1/2/3 c/1/2 b; ${mountDisks('b')}; touch b/other`);
+  expect(await step(2, 'ls a c/1/2 b scratch/disk | xargs; echo result >b/result')).toBe(
+    'a: b: other c/1/2: scratch/disk: f\nend',
+  );
+  expect(await read('disks/b/result')).toBe('result');
+
+  expect(await step(3, 'cd c/1; exec 5>open; cd ../..')).toBe('end');
+  for (const node of ['n3', 'n2']) await migrateTo(lab, pid, node);
+  expect(await step(4, 'echo moved >&5; cat c/1/open')).toBe('moved\nend');
+  expect(await run.result()).toEqual(success(''));
+  await runAsRoot(`cd ${top}; umount c/1 c b scratch/disk`);
+});
+
+test("serves the resolver's configuration and the user's parts of /run, but no session socket", async () => {
+  const runtime = `/run/user/${ALICE}`;
+  await runAsRoot(`mkdir -p /run/systemd/resolve /run/lock /run/other; chmod 1777 /run/lock
+    ${mountDisks(runtime, '/run/media/alice/disk')}; echo data >/run/media/alice/disk/data
+    echo nameserver 127.0.0.53 >/run/systemd/resolve/stub-resolv.conf
+    cp -a /etc/resolv.conf /etc/resolv.kept || touch /etc/resolv.kept
+    ln -sf ../run/systemd/resolve/stub-resolv.conf /etc/resolv.conf`);
+  const agent = `import os, socket, sys
+agent = socket.socket(socket.AF_UNIX); agent.bind("${runtime}/agent"); agent.listen()
+os.system(sys.argv[1])`;
+  const job = `cat /etc/resolv.conf /run/media/alice/disk/data; flock /run/lock/job echo locked; ls ${runtime}
+    test -e ${runtime}/agent || test -e /run/other || echo hidden; echo result >result`;
+  const run = runAsAlice(
+    'run',
+    `python3 -c '${agent}' 'echo token >${runtime}/token; cd ${runtime}; krgrun --node n2 sh -c "${job}"'`,
+  );
+  expect(await run.result()).toEqual(success('nameserver 127.0.0.53\ndata\nlocked\ntoken\nhidden\n'));
+  expect(await runAsRoot(`cat ${runtime}/result; ls /run/lock`)).toBe('result\njob');
+  await runAsRoot(`mv /etc/resolv.kept /etc/resolv.conf; umount ${runtime} /run/media/alice/disk`);
 });
 
 test('migrates a program whose executable is on an overlay with an unmounted lower overlay', async () => {

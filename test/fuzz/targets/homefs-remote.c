@@ -53,7 +53,7 @@ static void play_reply(struct reader *message) {
 
 static void play(struct reader input) {
     static struct tls_link link;
-    init_fuse_device(-1);
+    init_fuse_device(-1, -1);
     init_attr_cache();
     recover_attr_cache(false);
     for (struct reader message; next_message(&input, &message);) {

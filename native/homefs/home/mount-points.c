@@ -1,0 +1,177 @@
+/* Mount points in the homefs file server on the home node. See mount-points.h. */
+#include "homefs/home/mount-points.h"
+
+#include "homefs/home/cache-invalidation.h"
+#include "homefs/home/entries.h"
+#include "homefs/home/exports.h"
+#include "homefs/home/hidden-paths.h"
+#include "homefs/home/inodes.h"
+#include "homefs/home/mask-mounts.h"
+#include "homefs/home/mount-shields.h"
+#include "homefs/home/mount-table.h"
+#include "lib/errors.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/magic.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/statfs.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+static const int PATH_FLAGS = O_PATH | O_NOFOLLOW | O_CLOEXEC;
+
+/* ---- lookups ---- */
+
+static uint64_t device_of(uint64_t id) {
+    uint64_t dev, ino;
+    identify_node(id, &dev, &ino);
+    return dev;
+}
+
+static bool has_type(int fd, long magic) {
+    struct statfs system;
+    return fstatfs(fd, &system) == 0 && system.f_type == magic;
+}
+
+/* Whether a listing must leave a directory to a later lookup. Directories in autofs trigger automounts. */
+static bool needs_lookup(int fd, uint32_t directory, const struct statx *file) {
+    return (file->stx_attributes & (STATX_ATTR_MOUNT_ROOT | STATX_ATTR_AUTOMOUNT)) != 0 ||
+           (S_ISDIR(file->stx_mode) &&
+            (makedev(file->stx_dev_major, file->stx_dev_minor) != device_of(directory) ||
+             (file->stx_dev_major == 0 && file->stx_size == 0 && has_type(fd, AUTOFS_SUPER_MAGIC))));
+}
+
+int open_child(int fd, uint32_t directory, const char *name, bool is_for_listing) {
+    struct statx file = {0};
+    /* With O_PATH, only O_DIRECTORY triggers an automount. */
+    int child = is_for_listing ? -1 : openat(fd, name, PATH_FLAGS | O_DIRECTORY);
+    if (is_for_listing || (child < 0 && errno == ENOTDIR)) child = openat(fd, name, PATH_FLAGS);
+    if (child < 0) return -errno;
+    statx(child, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE | STATX_SIZE, &file);
+    if (S_ISSOCK(file.stx_mode) && is_session_socket(fd, name)) return close(child), -ENOENT;
+    if (is_for_listing && needs_lookup(child, directory, &file)) return close(child), -EXDEV;
+    if ((file.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0) return child;
+    shield_mount(child);
+    close(child);
+    if ((child = openat(fd, name, PATH_FLAGS)) < 0) return -errno;
+    /* A procfs gives access to this process. Those that existed at the start are masked. */
+    return has_type(child, PROC_SUPER_MAGIC) ? (close(child), -EACCES) : child;
+}
+
+int finish_lookup(struct request *request) {
+    struct mount_entry *out = (void *)request->reply->body;
+    uint32_t directory = (uint32_t)request->in.nodeid;
+    uint64_t dev = device_of(out->entry.nodeid), parent_dev = device_of(directory);
+    struct stat root;
+    /* The exports of a restricted server are mounts, but a program must be able to remove them. */
+    if (!S_ISDIR(out->entry.attr.mode) || dev == parent_dev || is_skeleton_device(dev) ||
+        is_skeleton_device(parent_dev) || is_node_local_mask(dev) ||
+        fstat(home_root_descriptor(), &root) != 0)
+        return (int)sizeof out->entry;
+    out->device = dev == root.st_dev ? ROOT_DEVICE : dev;
+    out->directory_generation = generation_of_node(directory);
+    return (int)sizeof *out;
+}
+
+int look_up_by_number(struct request *request) {
+    struct fuse_entry_out *entry = (void *)request->reply->body;
+    struct fuse_attr_out attributes;
+    uint64_t number = strtoull(request->name, NULL, 10);
+    uint32_t id = node_of_stub(number);
+    int fd = id > FUSE_ROOT_ID && type_of_node(id) == S_IFDIR ? pin_node(id) : -ENOENT;
+    if (fd < 0) return fd;
+    int error = make_attributes(&attributes, fd, id);
+    if (error == 0) {
+        retain_node(id);
+        *entry = (struct fuse_entry_out){.nodeid = number,
+                                         .generation = generation_of_node(id),
+                                         .attr_valid = number == id ? attributes.attr_valid : 0,
+                                         .attr = attributes.attr};
+    }
+    unpin_node(id);
+    return error ?: (int)sizeof *entry;
+}
+
+/* ---- changes of the mount table ---- */
+
+static bool stat_cached(const char *path, struct stat *file) {
+    struct statx found;
+    if (statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_STATX_DONT_SYNC, STATX_INO,
+              &found) != 0)
+        return false;
+    *file =
+        (struct stat){.st_dev = makedev(found.stx_dev_major, found.stx_dev_minor), .st_ino = found.stx_ino};
+    return true;
+}
+
+static void invalidate_mount_point(const struct mount_line *line, bool is_removed) {
+    char path[4 * PATH_MAX];
+    struct stat parent, now = {0};
+    unsigned major = 0, minor = 0;
+    sscanf(line->place, "%u:%u", &major, &minor);
+    snprintf(path, sizeof path, "%s", strrchr(line->place, ' ') + 1);
+    unescape_mount_path(path);
+    char *name = strrchr(path, '/');
+    if (name == NULL || name[1] == '\0') return;
+    /* If the name is a mount point again, a guest may already be using the new mount. */
+    bool is_missing = is_removed && !stat_cached(path, &now);
+    *name++ = '\0';
+    uint32_t directory = stat_cached(path[0] == '\0' ? "/" : path, &parent) ? find_node(&parent) : 0;
+    if (directory == 0) return;
+    bool is_unmounted = (is_missing || now.st_dev == parent.st_dev) && makedev(major, minor) != parent.st_dev;
+    invalidate_mount_name(directory, name, is_unmounted);
+}
+
+static bool has_mount(const struct mount_table *table, const struct mount_line *line) {
+    const struct mount_line *found = find_mount(table, line->id);
+    return found != NULL && !is_shield(table, found) && strcmp(found->place, line->place) == 0;
+}
+
+/* Whether the mount is one of the copies that a new shield of an ancestor has brought along. */
+static bool is_copy(const struct mount_table *table, const struct mount_table *other,
+                    const struct mount_line *line) {
+    for (size_t depth = 0; line != NULL && depth < table->count && find_mount(other, line->id) == NULL;
+         depth++) {
+        if (is_shield(table, line)) return true;
+        line = find_mount(table, line->parent);
+    }
+    return false;
+}
+
+/* Invalidates the mount points of the mounts that `table` has and `other` lacks. */
+static void invalidate_difference(const struct mount_table *table, const struct mount_table *other,
+                                  bool is_removed) {
+    for (const struct mount_line *line = table->lines; line < table->lines + table->count; line++) {
+        if (is_shield(table, line) || has_mount(other, line) || is_copy(table, other, line)) continue;
+        if (is_removed) supersede_descriptors();
+        invalidate_mount_point(line, is_removed);
+    }
+}
+
+static int table_fd;
+static struct mount_table known;
+
+static void *watch_mounts(void *unused) {
+    for (;;) {
+        if (poll(&(struct pollfd){.fd = table_fd, .events = POLLPRI}, 1, -1) <= 0) continue;
+        struct mount_table current = read_mount_table(table_fd);
+        invalidate_difference(&known, &current, true);
+        invalidate_difference(&current, &known, false);
+        free_mount_table(&known);
+        known = current;
+    }
+    return unused;
+}
+
+void start_mount_watch(void) {
+    pthread_t thread;
+    if ((table_fd = open_mount_table()) < 0) die(EXIT_REFUSED, "cannot read the mount table: %m");
+    known = read_mount_table(table_fd);
+    if (pthread_create(&thread, NULL, watch_mounts, NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");
+}

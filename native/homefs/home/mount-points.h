@@ -1,0 +1,28 @@
+/*
+ * Mount points in the homefs file server on the home node. The remote end mirrors each of the home's file
+ * systems with a FUSE mount (remote/mounter.h). This module recognizes mount points during lookups, and
+ * announces the mounts that come and go. Every `directory` is a FUSE node ID.
+ */
+#pragma once
+#include "homefs/home/replies.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/*
+ * Opens `name` in `fd`, which is `directory`, with O_PATH. Returns the descriptor or -errno. Waits for an
+ * automount. For a listing, a mount point instead fails with EXDEV, so that only real use mounts anything.
+ */
+int open_child(int fd, uint32_t directory, const char *name, bool is_for_listing);
+
+/*
+ * Completes the reply to FUSE_LOOKUP, whose body holds an entry. Returns the length of the body, which is a
+ * struct mount_entry if the name leads to another file system.
+ */
+int finish_lookup(struct request *request);
+
+/* Answers the mounter's lookup of a decimal node ID in the FUSE root. */
+int look_up_by_number(struct request *request);
+
+/* Starts the thread that invalidates the names of new and removed mounts; call in each worker process. */
+void start_mount_watch(void);
