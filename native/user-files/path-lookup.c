@@ -78,14 +78,14 @@ static void print_file(int path_fd, bool wants_head, bool is_root_controlled) {
     bool is_regular = S_ISREG(file_stat.stx_mode);
     snprintf(changed, sizeof changed, "%lld.%09u", (long long)file_stat.stx_mtime.tv_sec,
              file_stat.stx_mtime.tv_nsec);
-    FoundFile *file =
-        CONTROL(found_file, .mount_id = file_stat.stx_mnt_id,
-                .dev = makedev(file_stat.stx_dev_major, file_stat.stx_dev_minor), .inode = file_stat.stx_ino,
-                .mode = file_stat.stx_mode, .uid = file_stat.stx_uid, .gid = file_stat.stx_gid,
-                .size_bytes = file_stat.stx_size, .changed = changed, .path = path,
-                .is_executable = is_regular && has_access(path_fd, X_OK),
-                .may_read = is_root_controlled && has_access(path_fd, R_OK),
-                .may_write = is_root_controlled && has_access(path_fd, W_OK));
+    FoundFile *file = CONTROL(
+        found_file, .mount_id = file_stat.stx_mnt_id,
+        .dev = makedev(file_stat.stx_dev_major, file_stat.stx_dev_minor), .inode = file_stat.stx_ino,
+        .mode = file_stat.stx_mode, .uid = file_stat.stx_uid, .gid = file_stat.stx_gid,
+        .size_bytes = file_stat.stx_size, .changed = changed, .path = path, .has_is_deleted = true,
+        .is_deleted = file_stat.stx_nlink == 0, .is_executable = is_regular && has_access(path_fd, X_OK),
+        .may_read = is_root_controlled && has_access(path_fd, R_OK),
+        .may_write = is_root_controlled && has_access(path_fd, W_OK));
     if (wants_head && is_regular) file->head = read_head(name);
     print_result(CONTROL(path_result, .file = file));
 }

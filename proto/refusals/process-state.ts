@@ -439,6 +439,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'An open file was unlinked but has another hard link.',
     remedy: 'Retry after the program closes the descriptor.',
   },
+  'working-directory-deleted': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `the working directory ${path} has been deleted, and after a restore ".." would lead to another directory`,
+    summary: 'The working directory has been deleted.',
+    remedy: 'Retry after the program changes to another directory.',
+  },
   'deleted-file-too-large': {
     kind: 'cannot-move',
     message: ({

@@ -77,11 +77,12 @@ export class SandboxEndpoint {
     return reply;
   }
 
-  /** Returns the PIDs of all processes that belong to this end. */
-  pids(): string[] {
+  /** Returns the PIDs of all processes that belong to this end, or only of those that run as `uid`. */
+  pids(uid?: number): string[] {
     return readdirSync('/proc')
       .filter((name) => /^\d+$/.test(name))
-      .filter((pid) => readProc(pid, 'cmdline').endsWith(`\0${this.kind}\0${this.id}\0`));
+      .filter((pid) => readProc(pid, 'cmdline').endsWith(`\0${this.kind}\0${this.id}\0`))
+      .filter((pid) => uid === undefined || readProc(pid, 'status').includes(`\nUid:\t${uid}\t`));
   }
 
   /** Returns the worker's PID. The worker is multithreaded, whereas its supervisor has a single thread. */

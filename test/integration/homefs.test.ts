@@ -90,7 +90,7 @@ test('shows no stale state of a deleted file in a new file of the same name', as
 
 test('shows no stale data of a deleted file in a new file that reuses the inode number', async () => {
   const privateSandbox = await Sandbox.open({ uid: UID });
-  for (const pid of privateSandbox.home.pids())
+  for (const pid of privateSandbox.home.pids(UID))
     execFileSync('prlimit', ['--nofile=100', '--pid', pid], { uid: UID, gid: UID });
   // Kill the file server's worker process. Its replacement adapts to the new limit and keeps at most half
   // that many files open.
@@ -529,7 +529,7 @@ test('ends the sandbox when the server on the home node shuts down', async () =>
   );
   await temporarySandbox.home.end();
   await ended;
-  expect(await program).toMatch(/connect/);
+  expect(await program).toMatch(/connect|Error 107/); // the dynamic loader prints ENOTCONN as a number
   await temporarySandbox.close();
 });
 

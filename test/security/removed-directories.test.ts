@@ -1,11 +1,12 @@
-// Security tests for deleted directories. An attacker deletes the working directory of a process, replaces
+// Security tests for deleted directories. An attacker deletes a directory that a process has open, replaces
 // the parent directory with a symlink to a root-owned directory, and has the process migrated or restarted.
 // The restore recreates deleted files and directories by name, and must not follow the symlink.
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, asUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
-import { migrateTo, scratchDirectory, locateProcess } from '../helpers/migration';
+import { migrateTo, scratchDirectory, locateProcess, tryMigrate } from '../helpers/migration';
+import { refusalLike } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
 
@@ -34,10 +35,10 @@ const statRootDirs = (): unknown =>
     return { uid, mode, mtimeMs, ctimeMs };
   });
 
-const PROGRAM = 'exec 7<>../../f/new; echo $$; read; echo >&7 && echo goes on; read';
+const PROGRAM = 'exec 7<>../../f/new 8<.; cd /; echo $$; read; echo >&7 && echo goes on; read';
 
 /**
- * Starts PROGRAM as `uid`. The attacker then deletes the working directory and the open file of the process,
+ * Starts PROGRAM as `uid`. The attacker then deletes the open directory and the open file of the process,
  * and replaces their parent directories with symlinks to root's directory.
  */
 async function start(uid: number, linkPrefix: string): Promise<{ running: TestProcess; pid: number }> {
@@ -85,4 +86,22 @@ test.each([
   const restarted = lab.spawn('n1', ['restart', String(pid)]);
   await expectToContinue(restarted);
   expect(statRootDirs()).toEqual(before);
+});
+
+test('keeps a process whose working directory is deleted where ".." is still its parent', async () => {
+  const parent = mkdtempSync(join(scratch.path, 'own-'));
+  chownSync(parent, ATTACKER, ATTACKER);
+  const program =
+    'mkdir build; cd build; rmdir ../build; echo $$; read; echo 42 >../result; cd ..; cat result; read';
+  const user = ['setpriv', '--reuid', String(ATTACKER), '--regid', String(ATTACKER), '--clear-groups'];
+  const running = lab.spawn('n1', [...user, 'bash', '-c', program], { cwd: parent });
+  const pid = Number((await running.waitForOutput(/^(\d+)\n/))[1]);
+  expect(await tryMigrate(lab, pid, 'n2')).toMatchObject({
+    error: refusalLike('working-directory-deleted', `${parent}/build`),
+  });
+  running.stdin.write('\n');
+  await running.waitForOutput(/^42$/m);
+  await migrateTo(lab, pid, 'n2');
+  running.stdin.end('\n');
+  await running.result();
 });

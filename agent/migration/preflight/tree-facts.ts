@@ -60,7 +60,7 @@ import { findRestrictedFiles, findRenamedStreams } from './restricted-files';
 import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
 import { overlayReason } from './overlays';
-import { unreadableUnlinkedFileReason } from './unlinked-files';
+import { deletedWorkingDirectoryReason, unreadableUnlinkedFileReason } from './unlinked-files';
 import { coreDumpReason } from './zombie-children';
 import { unsupportedObjectReason } from './unsupported';
 import { unlinkedFileReason, listTreeFiles, type TreeFile } from './tree-files';
@@ -288,6 +288,7 @@ async function gatherFacts(
       (context.isServed !== false || sharing.restrictedFiles.has(descriptorKey(item))));
   // Omits the descriptors whose files stay on the home node and are relayed as streams.
   const migratingFds = descriptors.filter((item) => !staysAtHome(item));
+  const workingDirectories = processes.flatMap((proc) => readWorkingDirectory(proc.outerPid) ?? []);
   const reason =
     plan.reason ??
     (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
@@ -297,8 +298,8 @@ async function gatherFacts(
     (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
     ipcReason({ processes, maps, user }, table, reference) ??
     (await sharedResourceReason({ processes, descriptors: migratingFds, maps }, index.sharedResources)) ??
-    (await unreadableUnlinkedFileReason(context.files, user, migratingFds, maps));
-  const workingDirectories = processes.flatMap((proc) => readWorkingDirectory(proc.outerPid) ?? []);
+    (await unreadableUnlinkedFileReason(context.files, user, migratingFds, maps)) ??
+    (await deletedWorkingDirectoryReason(context.files, workingDirectories));
   const transferredLocks = all.filter(
     ({ fd }, index) => fd.locks.length > (descriptors[index]?.fd.locks.length ?? 0),
   );

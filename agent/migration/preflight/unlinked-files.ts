@@ -6,7 +6,7 @@ import { mayOwnGhost, unreadableReason } from '../../platform/criu/image-ghosts'
 import type { ProcMap } from '../../platform/linux/proc/proc';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { UserFiles } from '../../platform/native/user-files';
-import type { Refusal } from '../../../proto/errors';
+import { refusal, type Refusal } from '../../../proto/errors';
 
 const UNLINKED_PATTERN = /^\/(?!memfd:|dev\/zero |SYSV).* \(deleted\)$/;
 
@@ -30,4 +30,20 @@ export async function unreadableUnlinkedFileReason(
   const found = await files.follow(unlinked.map(([at]) => at));
   const index = found.findIndex((file) => file !== undefined && !mayOwnGhost(user, file));
   return index < 0 ? undefined : unreadableReason((unlinked[index]?.[1] ?? '').replace(/ \(deleted\)$/, ''));
+}
+
+/**
+ * Returns a refusal if one of the working directories has been deleted, and undefined otherwise. The restore
+ * recreates such a directory elsewhere (image-ghosts.ts), where ".." would lead to other files. Rejects if a
+ * file system does not respond.
+ */
+export async function deletedWorkingDirectoryReason(
+  files: Pick<UserFiles, 'follow'>,
+  directories: readonly { readonly path: string; readonly procPath: string }[],
+): Promise<Refusal | undefined> {
+  const unlinked = directories.filter(({ path }) => UNLINKED_PATTERN.test(path));
+  if (unlinked.length === 0) return undefined;
+  const found = await files.follow(unlinked.map(({ procPath }) => procPath));
+  const deleted = unlinked.find((_, index) => found[index]?.isDeleted === true);
+  return deleted && refusal('working-directory-deleted', { path: deleted.path.replace(/ \(deleted\)$/, '') });
 }

@@ -5,6 +5,7 @@
 #include "homefs/home/barrier.h"
 
 #include "homefs/home/cache-invalidation.h"
+#include "homefs/home/mount-table.h"
 #include "homefs/home/replies.h"
 #include "homefs/home/watches.h"
 #include "lib/clock.h"
@@ -21,7 +22,7 @@
 
 /* The agent and krg-netproxy, and their predecessors for a moment after a restart. */
 enum { MAX_CLIENTS = 8 };
-enum { SLOT_LISTENER = MAX_CLIENTS, SLOT_EVENTS, SLOT_PROGRESS, SLOT_COUNT };
+enum { SLOT_LISTENER = MAX_CLIENTS, SLOT_EVENTS, SLOT_MOUNTS, SLOT_PROGRESS, SLOT_COUNT };
 
 /*
  * A barrier passes after waiting this long without a connection. A remote end that can reach this node
@@ -39,7 +40,7 @@ struct barrier {
 /* 0: free slot. Shared memory, because krg-netproxy cannot connect again after a worker was killed. */
 static int *clients;
 static struct barrier barriers[MAX_CLIENTS];
-static int listener = -1, indicator, unapplied, progress;
+static int listener = -1, indicator, unapplied, progress, mount_table;
 
 static bool add_to_indicator(int fd) {
     return epoll_ctl(indicator, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = EPOLLIN}) == 0;
@@ -105,6 +106,7 @@ static bool advance_barrier(int slot) {
 static void *serve_barriers(void *unused) {
     struct pollfd slots[SLOT_COUNT] = {[SLOT_LISTENER] = {.fd = listener, .events = POLLIN},
                                        [SLOT_EVENTS] = {.fd = fanotify_descriptor(), .events = POLLIN},
+                                       [SLOT_MOUNTS] = {.fd = mount_table, .events = POLLPRI},
                                        [SLOT_PROGRESS] = {.fd = progress, .events = POLLIN}};
     for (;;) {
         bool is_waiting = false;
@@ -116,7 +118,7 @@ static void *serve_barriers(void *unused) {
         settle_invalidations();
         if (poll(slots, SLOT_COUNT, is_waiting ? RECHECK_INTERVAL_MS : -1) <= 0) continue;
         if (slots[SLOT_PROGRESS].revents != 0) eventfd_read(progress, &count);
-        if (slots[SLOT_EVENTS].revents != 0) read_changes();
+        if (slots[SLOT_EVENTS].revents != 0 || slots[SLOT_MOUNTS].revents != 0) read_changes();
         for (int i = 0; i < MAX_CLIENTS; i++)
             if (slots[i].revents != 0) begin_barrier(i, slots[i].revents);
         if (slots[SLOT_LISTENER].revents != 0) accept_client();
@@ -126,5 +128,8 @@ static void *serve_barriers(void *unused) {
 
 void start_barriers(void) {
     pthread_t thread;
+    /* Polling a mount table consumes its event, so each poller has a descriptor of its own. */
+    mount_table = open_mount_table();
+    epoll_ctl(indicator, EPOLL_CTL_ADD, open_mount_table(), &(struct epoll_event){.events = EPOLLPRI});
     if (pthread_create(&thread, NULL, serve_barriers, NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");
 }

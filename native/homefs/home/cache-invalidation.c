@@ -8,6 +8,7 @@
 
 #include "homefs/home/content-log.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/mount-points.h"
 #include "homefs/home/replies.h"
 #include "homefs/home/watches.h"
 #include "lib/errors.h"
@@ -156,13 +157,8 @@ void invalidate_all(void) {
 }
 
 void invalidate_mount_name(uint32_t directory, const char *name, bool is_unmounted) {
-    size_t length = strnlen(name, NAME_MAX);
-    struct invalidation invalidation = {.entry = {.parent = directory,
-                                                  .namelen = (uint32_t)length,
-                                                  .flags = is_unmounted ? 0 : FUSE_EXPIRE_ONLY}};
-    memcpy(invalidation.name, name, length);
     record_change(directory);
-    send_invalidation(&invalidation, FUSE_NOTIFY_INVAL_ENTRY, sizeof invalidation.entry + length + 1);
+    (is_unmounted ? drop_entry : invalidate_entry)(directory, name);
 }
 
 static void *run_invalidate_all(void *unused) {
@@ -311,8 +307,11 @@ static void set_unapplied(bool value) {
 static bool read_events_locked(void) {
     static char buffer[1 << 16];
     int queued = 0; /* FIONREAD counts FAN_EVENT_METADATA_LEN for each event */
-    if (ioctl(fanotify_descriptor(), FIONREAD, &queued) != 0 || queued == 0) return false;
+    bool has_new_mounts = has_mount_table_changed();
+    if ((ioctl(fanotify_descriptor(), FIONREAD, &queued) != 0 || queued == 0) && !has_new_mounts)
+        return false;
     set_unapplied(true);
+    if (has_new_mounts) invalidate_changed_mounts();
     for (ssize_t length; queued > 0 && (length = read(fanotify_descriptor(), buffer, sizeof buffer)) > 0;)
         queued -= handle_events(buffer, buffer + length, getpid()) * (int)FAN_EVENT_METADATA_LEN;
     return true;

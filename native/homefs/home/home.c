@@ -163,8 +163,8 @@ void run_home(void) {
     if (is_restart) close_leaked_descriptors();
     recover_replies();
     start_invalidation(is_restart);
+    if (!config->exports_only) init_mount_watch();
     start_barriers();
-    if (!config->exports_only) start_mount_watch();
     start_lock_retries();
     report_status(FRAME_LISTENING, NULL);
     start_serving();

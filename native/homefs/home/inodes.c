@@ -28,9 +28,9 @@ struct node {
     uint64_t btime_ns; /* birth time, recorded when `fd` is evicted */
     uint32_t parent, children, generation, type;
     uint32_t unmount_count; /* the table's count when `fd` was opened */
-    uint32_t next;       /* next in the hash bucket or in the free list */
-    uint32_t next_named; /* next in the bucket of `name_buckets` */
-    int fd;              /* -1: evicted; reopened by name when needed */
+    uint32_t next;          /* next in the hash bucket or in the free list */
+    uint32_t next_named;    /* next in the bucket of `name_buckets` */
+    int fd;                 /* -1: evicted; reopened by name when needed */
     int pins;
     bool used, recent;
     char name[NAME_MAX + 1];

@@ -16,7 +16,6 @@
 #include <limits.h>
 #include <linux/magic.h>
 #include <poll.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -154,24 +153,22 @@ static void invalidate_difference(const struct mount_table *table, const struct 
     }
 }
 
-static int table_fd;
+static int table_fd = -1;
 static struct mount_table known;
 
-static void *watch_mounts(void *unused) {
-    for (;;) {
-        if (poll(&(struct pollfd){.fd = table_fd, .events = POLLPRI}, 1, -1) <= 0) continue;
-        struct mount_table current = read_mount_table(table_fd);
-        invalidate_difference(&known, &current, true);
-        invalidate_difference(&current, &known, false);
-        free_mount_table(&known);
-        known = current;
-    }
-    return unused;
-}
-
-void start_mount_watch(void) {
-    pthread_t thread;
+void init_mount_watch(void) {
     if ((table_fd = open_mount_table()) < 0) die(EXIT_REFUSED, "cannot read the mount table: %m");
     known = read_mount_table(table_fd);
-    if (pthread_create(&thread, NULL, watch_mounts, NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");
+}
+
+bool has_mount_table_changed(void) {
+    return table_fd >= 0 && poll(&(struct pollfd){.fd = table_fd, .events = POLLPRI}, 1, 0) > 0;
+}
+
+void invalidate_changed_mounts(void) {
+    struct mount_table current = read_mount_table(table_fd);
+    invalidate_difference(&known, &current, true);
+    invalidate_difference(&current, &known, false);
+    free_mount_table(&known);
+    known = current;
 }

@@ -24,5 +24,11 @@ int finish_lookup(struct request *request);
 /* Answers the mounter's lookup of a decimal node ID in the FUSE root. */
 int look_up_by_number(struct request *request);
 
-/* Starts the thread that invalidates the names of new and removed mounts; call in each worker process. */
-void start_mount_watch(void);
+/* Starts to follow the mount table; call in each worker process, before start_barriers(). */
+void init_mount_watch(void);
+
+/* Whether the mount table has changed since the previous call. Never true without init_mount_watch(). */
+bool has_mount_table_changed(void);
+
+/* Invalidates the names of the mounts that were added or removed. Not thread-safe. */
+void invalidate_changed_mounts(void);
