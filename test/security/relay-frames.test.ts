@@ -1,7 +1,10 @@
 // Tests that an untrusted node cannot exhaust its home's CPU or memory by repeating frames on a relay.
 import { EventEmitter } from 'node:events';
 import { Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { budgetOf } from '../../agent/cluster/rpc/peer-budget';
 import { RelaySocket } from '../../agent/cluster/rpc/relay-socket';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
@@ -44,4 +47,38 @@ test('tells a deputy only once to keep O_APPEND, however often the exit is repor
   for (const type of [FRAME.joined, FRAME.exit, FRAME.exit, FRAME.exit])
     relay.emit('frame', new ReceivedFrame(type, [encodeFrame(type, payload)]));
   expect(sent.filter((type) => type === FRAME.keepAppend)).toHaveLength(1);
+});
+
+test('keeps nothing of a dropped relay while the node withholds a file barrier', async () => {
+  const relay = Object.assign(new EventEmitter(), { send: () => true, close: () => undefined });
+  const deputy = Object.assign(new EventEmitter(), { send: () => true, resume: () => undefined });
+  const tree = new RemoteTree(
+    { pid: process.pid, pids: [process.pid], channels: [], generation: 1, migrationId: '1' } as never,
+    { open: () => Promise.resolve(deputy) } as never,
+    { has: () => false },
+    { relay: () => relay.removeAllListeners() } as never,
+    { remote_timeout_s: 60 },
+    {} as never,
+  );
+  const waits: (() => void)[] = [];
+  tree.barriers = () => ({ toGuest: () => new Promise((resolve) => waits.push(resolve)) });
+  await tree.connectDeputies(() => false);
+  const sendSignal = (): WeakRef<object> => {
+    const numbers = Buffer.from(Uint32Array.of(1, process.pid).buffer);
+    const frame = new ReceivedFrame(FRAME.signal, [encodeFrame(FRAME.signal, numbers)]);
+    deputy.emit('frame', frame);
+    return new WeakRef(frame);
+  };
+  const frames: WeakRef<object>[] = [];
+  for (let round = 0; round < 3; round++) {
+    tree.resume();
+    relay.emit('frame', new ReceivedFrame(FRAME.joined, [encodeFrame(FRAME.joined, payload)]));
+    frames.push(sendSignal());
+    await nextTurn();
+    tree.suspend();
+  }
+  setFlagsFromString('--expose-gc');
+  (runInNewContext('gc') as () => void)();
+  expect(frames.filter((frame) => frame.deref() !== undefined)).toHaveLength(0);
+  expect(waits).toHaveLength(1);
 });

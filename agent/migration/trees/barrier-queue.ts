@@ -9,12 +9,23 @@ const PIECE_OVERHEAD_BYTES = 512; // the objects that represent a held frame
 // These frames report no action of a program, so they wait only for the frames ahead of them.
 const BOOKKEEPING: ReadonlySet<number> = new Set([FRAME.hello, FRAME.ack, FRAME.signalAck, FRAME.demand]);
 
-/** Delivers frames in order, each after a barrier that started after the frame had arrived. */
+interface HeldFrame {
+  readonly bytes: number;
+  readonly deliver: () => void;
+  /** The frame is due once this many barriers have passed. */
+  readonly barrierCount: number;
+}
+
+/**
+ * Delivers frames in order, each after a barrier that started after the frame had arrived. The other node can
+ * keep a barrier from ever passing, so the queue waits for one barrier at a time, and no barrier refers to a frame.
+ */
 export class BarrierQueue {
-  private last = Promise.resolve();
+  private held: HeldFrame[] = [];
   private heldBytes = 0;
   private lastAllocation: ArrayBufferLike | undefined;
-  private isClosed = false;
+  private startedCount = 0;
+  private isWaiting = false;
 
   /** @param barrier undefined if frames need not wait */
   constructor(private readonly barrier?: Barrier) {}
@@ -24,17 +35,35 @@ export class BarrierQueue {
     return this.heldBytes > MAX_HELD_BYTES;
   }
 
-  /** Calls `deliver` when the frame is due, unless the queue has been closed by then. */
+  /** Calls `deliver` when the frame is due, unless the queue has been cleared by then. */
   add({ type, pieces }: Pick<ReceivedFrame, 'type' | 'pieces'>, deliver: () => void): void {
-    const passed = BOOKKEEPING.has(type) ? undefined : this.barrier?.();
-    if (passed === undefined && this.heldBytes === 0) return deliver();
+    const needsBarrier = this.barrier !== undefined && !BOOKKEEPING.has(type);
+    if (!needsBarrier && this.heldBytes === 0) return deliver();
     const bytes = pieces.reduce((sum, piece) => sum + this.memoryOf(piece), 0);
     this.heldBytes += bytes;
-    this.last = this.last.then(async () => {
-      await passed;
+    this.held.push({ bytes, deliver, barrierCount: needsBarrier ? this.startedCount + 1 : 0 });
+    if (this.isWaiting) return;
+    this.isWaiting = true;
+    queueMicrotask(() => void this.deliverAll()); // the frames of one chunk share a barrier
+  }
+
+  private async deliverAll(): Promise<void> {
+    while (this.held.length > 0) {
+      this.startedCount++;
+      await this.barrier?.();
+      this.deliverDue();
+    }
+    this.isWaiting = false;
+  }
+
+  private deliverDue(): void {
+    const { held } = this;
+    const end = held.findIndex(({ barrierCount }) => barrierCount > this.startedCount);
+    for (const { bytes, deliver } of held.splice(0, end < 0 ? held.length : end)) {
+      if (this.held !== held) return; // a delivery has cleared the queue
       this.heldBytes -= bytes;
-      if (!this.isClosed) deliver();
-    });
+      deliver();
+    }
   }
 
   // A piece is a view that keeps the socket's whole chunk in memory. Consecutive pieces can share a chunk.
@@ -45,7 +74,8 @@ export class BarrierQueue {
   }
 
   /** Drops the held frames. Their senders retransmit them on the next relay. */
-  close(): void {
-    this.isClosed = true;
+  clear(): void {
+    this.held = [];
+    this.heldBytes = 0;
   }
 }

@@ -96,7 +96,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private relay: RelaySocket | undefined;
   private toGuest = new BarrierQueue();
   private toDeputies = new BarrierQueue();
-  /** Returns the barriers that the frames of a new relay wait for. */
+  private queueGeneration: number | undefined;
+  /** Returns the barriers that the frames wait for at the tree's current location. */
   barriers = (): RelayBarriers => ({});
   private joined = false;
   private retryMs = INITIAL_RETRY_DELAY_MS;
@@ -356,6 +357,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   private unpauseDeputies(): void {
+    if (this.toGuest.isFull) return; // the delivery of the frame that filled the queue calls this again
     for (const deputyLink of this.deputies.values()) deputyLink.resume();
   }
 
@@ -395,8 +397,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private dropRelay(): void {
     const relay = this.relay;
     this.relay = undefined;
-    this.toGuest.close();
-    this.toDeputies.close();
+    this.toGuest.clear();
+    this.toDeputies.clear();
     if (this.joined) for (const deputyLink of this.readingDeputies) deputyLink.send(FRAME.unlink);
     this.joined = false;
     this.unpauseDeputies();
@@ -408,13 +410,20 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     // gone once the guest is certain to be frozen.
     if (this.record.fencedGeneration === this.record.generation) return;
     const relay = this.peers.relay(this.record.node, this.record);
-    const { toGuest, toDeputies } = this.barriers();
-    this.toGuest = new BarrierQueue(toGuest);
-    this.toDeputies = new BarrierQueue(toDeputies);
+    this.prepareQueues();
     this.relay = relay;
     relay.on('frame', (frame) => this.onRemoteFrame(relay, frame));
     relay.on('drain', () => this.unpauseDeputies());
     relay.on('close', () => this.onRelayClosed(relay));
+  }
+
+  // A reconnection keeps the queues, because every new queue would leave one more wait on a stuck barrier.
+  private prepareQueues(): void {
+    if (this.queueGeneration === this.record.generation) return;
+    this.queueGeneration = this.record.generation;
+    const { toGuest, toDeputies } = this.barriers();
+    this.toGuest = new BarrierQueue(toGuest);
+    this.toDeputies = new BarrierQueue(toDeputies);
   }
 
   private onRelayClosed(relay: RelaySocket): void {
