@@ -60,7 +60,7 @@ import { findRestrictedFiles, findRenamedStreams } from './restricted-files';
 import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
 import { overlayReason } from './overlays';
-import { deletedWorkingDirectoryReason, unreadableUnlinkedFileReason } from './unlinked-files';
+import { ghostReason } from './unlinked-files';
 import { coreDumpReason } from './zombie-children';
 import { unsupportedObjectReason } from './unsupported';
 import { unlinkedFileReason, listTreeFiles, type TreeFile } from './tree-files';
@@ -298,8 +298,7 @@ async function gatherFacts(
     (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
     ipcReason({ processes, maps, user }, table, reference) ??
     (await sharedResourceReason({ processes, descriptors: migratingFds, maps }, index.sharedResources)) ??
-    (await unreadableUnlinkedFileReason(context.files, user, migratingFds, maps)) ??
-    (await deletedWorkingDirectoryReason(context.files, workingDirectories));
+    (await ghostReason(context.files, user, { descriptors: migratingFds, maps, workingDirectories }));
   const transferredLocks = all.filter(
     ({ fd }, index) => fd.locks.length > (descriptors[index]?.fd.locks.length ?? 0),
   );

@@ -10,6 +10,24 @@ import { refusal, type Refusal } from '../../../proto/errors';
 
 const UNLINKED_PATTERN = /^\/(?!memfd:|dev\/zero |SYSV).* \(deleted\)$/;
 
+interface DeletedCandidates {
+  readonly descriptors: readonly ProcessFd[];
+  readonly maps: readonly ProcMap[];
+  readonly workingDirectories: readonly { readonly path: string; readonly procPath: string }[];
+}
+
+/** Returns why a tree's deleted files or directories cannot be restored, or undefined if they can. */
+export async function ghostReason(
+  files: Pick<UserFiles, 'follow'>,
+  user: FileUser | 'root',
+  { descriptors, maps, workingDirectories }: DeletedCandidates,
+): Promise<Refusal | undefined> {
+  return (
+    (await unreadableUnlinkedFileReason(files, user, descriptors, maps)) ??
+    (await deletedWorkingDirectoryReason(files, workingDirectories))
+  );
+}
+
 /**
  * Returns a refusal if `user` may not read one of the tree's deleted files, and undefined
  * otherwise. Rejects if a file system does not respond.
@@ -37,9 +55,9 @@ export async function unreadableUnlinkedFileReason(
  * recreates such a directory elsewhere (image-ghosts.ts), where ".." would lead to other files. Rejects if a
  * file system does not respond.
  */
-export async function deletedWorkingDirectoryReason(
+async function deletedWorkingDirectoryReason(
   files: Pick<UserFiles, 'follow'>,
-  directories: readonly { readonly path: string; readonly procPath: string }[],
+  directories: DeletedCandidates['workingDirectories'],
 ): Promise<Refusal | undefined> {
   const unlinked = directories.filter(({ path }) => UNLINKED_PATTERN.test(path));
   if (unlinked.length === 0) return undefined;
