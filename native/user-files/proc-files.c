@@ -65,8 +65,8 @@ static void print_mappings(struct output *output, int fd, size_t max_bytes, bool
 }
 
 /*
- * Prints the first line of smaps that names a protection key. Ignores execute-only mappings, to which the
- * kernel itself assigns a key.
+ * Prints the first line of smaps that names a protection key. Ignores executable mappings, whose keys only
+ * harden code: the kernel assigns one to execute-only memory, and Node.js to compiled WebAssembly.
  */
 static void print_protection_key(struct output *output, int fd) {
     static char *line;
@@ -77,8 +77,7 @@ static void print_protection_key(struct output *output, int fd) {
     FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
     while (file != NULL && (length = getline(&line, &size, file)) > 0) {
         if (line[0] < 'A' || line[0] > 'Z') sscanf(line, "%*s %4s", mode); /* the first line of a mapping */
-        if (sscanf(line, "ProtectionKey: %u", &key) != 1 || key == 0 || strncmp(mode, "--x", 3) == 0)
-            continue;
+        if (sscanf(line, "ProtectionKey: %u", &key) != 1 || key == 0 || mode[2] == 'x') continue;
         append_output(output, line, (size_t)length);
         break;
     }

@@ -19,7 +19,7 @@ export const PROCESS_STATE_REFUSALS = {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>
       `process ${pid} guards memory with a protection key, which a migration would remove`,
-    summary: 'The process uses memory protection keys, as Node.js does for WebAssembly.',
+    summary: 'The process guards data with a memory protection key.',
     remedy: 'Run the program on this node, or use `migrate --force` if the program can do without the key.',
   },
   'uses-numa-policy': {
