@@ -93,19 +93,32 @@ export function failuresOf({ mode, defects, differences }: Comparison): string[]
   ];
 }
 
+const codeOf = (refusal: string): string => /\[([a-z0-9-]+)\]\s*$/.exec(refusal)?.[1] ?? 'without a code';
+
 const headline = (mode: RemoteMode, { test, home, away }: Difference): string =>
   `${mode}: ${test}: ${away.outcome}, at home ${home.outcome}`;
 
-/** Formats the score of a module in one mode, followed by every defect and difference. */
+/** Formats the outcomes at home, and names the failed tests, because those tests cannot show a fault of krg. */
+export function formatHomeRuns(runs: readonly ModuleRun[]): string {
+  const results = runs.flatMap((run) => [...run.results]);
+  const named = (outcome: string): string[] =>
+    results.filter(([, result]) => result.outcome === outcome).map(([test]) => test);
+  const failed = named('fail');
+  const counts = `home: ${named('pass').length} passed, ${named('skip').length} skipped, ${failed.length} failed`;
+  return [counts, ...failed.map((test) => `    ${test}`)].join('\n');
+}
+
+/** Formats the score of a module in one mode, followed by every defect and difference, and one refusal of each code. */
 export function formatComparison(module: string, comparison: Comparison): string {
-  const { mode, defects, differences } = comparison;
+  const { mode, defects, differences, refusals } = comparison;
+  const examples = new Map(refusals.map((message) => [codeOf(message), `for example, ${message}`]));
   const lines = differences.flatMap((difference) => {
     const { allowedBecause, home, away } = difference;
     if (allowedBecause !== undefined) return [`${headline(mode, difference)} (allowed: ${allowedBecause})`];
     const detail = away.detail || home.detail;
     return [headline(mode, difference), ...(detail ? detail.split('\n').map((line) => `    ${line}`) : [])];
   });
-  return [`${module}, ${formatScore(mode, [comparison])}`, ...defects, ...lines].join('\n  ');
+  return [`${module}, ${formatScore(mode, [comparison])}`, ...examples.values(), ...defects, ...lines].join('\n  ');
 }
 
 /** Formats the totals of those `comparisons` that belong to `mode`, with the refusals counted by code. */
@@ -118,9 +131,7 @@ export function formatScore(mode: RemoteMode, comparisons: readonly Comparison[]
   const score = `${mode}: ${differences.length} of ${tests} tests differ (${allowed} allowed, ${hangs} hung)`;
   if (mode === 'remote') return score;
   const migrations = ofMode.reduce((sum, comparison) => sum + comparison.migrations, 0);
-  const codes = ofMode
-    .flatMap(({ refusals }) => refusals)
-    .map((message) => /\[([a-z0-9-]+)\]\s*$/.exec(message)?.[1] ?? 'without a code');
+  const codes = ofMode.flatMap(({ refusals }) => refusals).map(codeOf);
   const counts = [...new Set(codes)].map((code) => `${codes.filter((each) => each === code).length} ${code}`);
   return `${score}; ${migrations} migrations; refused: ${counts.join(', ') || 'none'}`;
 }

@@ -100,6 +100,8 @@ def main():
 
     support.verbose = 0
     support.use_resources = ["subprocess", "walltime"]  # no Internet, audio or huge files
+    if name.startswith("test_socketserver"):  # asks for the Internet, but uses only the loopback interface
+        support.use_resources.append("network")
     loader = unittest.TestLoader()
     try:
         tests = list(flatten(loader.loadTestsFromName(f"test.{name}" if name.startswith("test_") else name)))

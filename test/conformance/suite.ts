@@ -6,9 +6,11 @@ import {
   compareRuns,
   failuresOf,
   formatComparison,
+  formatHomeRuns,
   formatScore,
   REMOTE_MODES,
   type Comparison,
+  type ModuleRun,
 } from './compare';
 import { missingPackages, MODULES } from './modules';
 import { runModule } from './run-module';
@@ -18,6 +20,7 @@ const namedModes = REMOTE_MODES.filter((mode) => words.includes(`--${mode}`));
 const modes = namedModes.length > 0 ? namedModes : REMOTE_MODES;
 const namedModules = words.filter((word) => !word.startsWith('--'));
 const comparisons: Comparison[] = [];
+const homeRuns: ModuleRun[] = [];
 let lab: Lab;
 
 // Jest would add a stack trace to each message of console.log.
@@ -30,19 +33,19 @@ beforeAll(async () => {
 });
 
 afterAll(() => {
-  print(`\nTotal\n${modes.map((mode) => `  ${formatScore(mode, comparisons)}`).join('\n')}\n`);
+  const scores = [formatHomeRuns(homeRuns), ...modes.map((mode) => formatScore(mode, comparisons))];
+  print(`\nTotal\n  ${scores.join('\n  ')}\n`);
 });
 
 test.concurrent.each(namedModules.length > 0 ? namedModules : MODULES)('%s', async (module) => {
   const home = await runModule(lab, module, 'home');
+  homeRuns.push(home);
+  print(`${module}, ${formatHomeRuns([home])}`);
   const failures = [];
   for (const mode of modes) {
     const comparison = compareRuns(mode, home, await runModule(lab, module, mode), ALLOWED_DIFFERENCES);
     comparisons.push(comparison);
     print(formatComparison(module, comparison));
-    // A refusal is no difference, but these codes mean that the checks before the freeze missed something.
-    for (const message of comparison.refusals)
-      if (/\[(criu-[a-z]+-failed|unexpected-error)\]$/.test(message)) print(`  note: ${message}`);
     failures.push(...failuresOf(comparison));
   }
   if (failures.length > 0) throw new Error(failures.join('\n'));

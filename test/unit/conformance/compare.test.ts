@@ -4,6 +4,7 @@ import {
   compareRuns,
   failuresOf,
   formatComparison,
+  formatHomeRuns,
   REMOTE_MODES,
   type AllowedDifference,
   type ModuleRun,
@@ -55,12 +56,20 @@ test('rejects a run that never left home, or that has no passing test to compare
   ]);
 });
 
+test('names the tests that fail at home', () => {
+  expect(formatHomeRuns([home, runOn('n1', { c: 'skip', d: 'pass' })])).toBe(
+    'home: 2 passed, 1 skipped, 1 failed\n    b',
+  );
+});
+
 test('counts the refusals by code', () => {
   const run = runOn('n2', { a: 'pass', b: 'fail' }, 3);
   run.refusals.push('migrate: x [shared-socket]', 'migrate: y [shared-socket]', 'killed');
-  expect(formatComparison('m', compareRuns('migrated', home, run, []))).toBe(
+  expect(formatComparison('m', compareRuns('migrated', home, run, [])).split('\n  ')).toEqual([
     'm, migrated: 0 of 2 tests differ (0 allowed, 0 hung); 3 migrations; refused: 2 shared-socket, 1 without a code',
-  );
+    'for example, migrate: y [shared-socket]',
+    'for example, killed',
+  ]);
 });
 
 test.each(REMOTE_MODES)('at most five differences are allowed in the mode %s', (mode) => {
