@@ -4,4 +4,10 @@
 import type { AllowedDifference } from './compare';
 
 /** At most five entries for each mode. A hang or a crash is never allowed, even for a listed test. */
-export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [];
+export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
+  {
+    test: 'test_selectors.EpollSelectorTestCase.test_register_file',
+    modes: ['remote', 'migrated'],
+    reason: 'Linux lets epoll watch any FUSE file, and a FUSE server cannot make epoll_ctl fail with EPERM',
+  },
+];

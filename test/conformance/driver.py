@@ -112,8 +112,10 @@ def main():
 
     reporter = Reporter(first, pause_every, gate)
     reporter.indexes = {id(test): index for index, test in enumerate(tests)}
+    suite = unittest.TestSuite(tests[first:])
+    del tests  # the suite frees each finished test, which keeps the tests' many garbage collections fast
     reporter.pause()
-    unittest.TestSuite(tests[first:]).run(reporter)
+    suite.run(reporter)
     report("end")
 
 
