@@ -118,7 +118,9 @@ export function formatComparison(module: string, comparison: Comparison): string
     const detail = away.detail || home.detail;
     return [headline(mode, difference), ...(detail ? detail.split('\n').map((line) => `    ${line}`) : [])];
   });
-  return [`${module}, ${formatScore(mode, [comparison])}`, ...examples.values(), ...defects, ...lines].join('\n  ');
+  return [`${module}, ${formatScore(mode, [comparison])}`, ...examples.values(), ...defects, ...lines].join(
+    '\n  ',
+  );
 }
 
 /** Formats the totals of those `comparisons` that belong to `mode`, with the refusals counted by code. */

@@ -8,6 +8,7 @@ import { coreOf, interruptionOf, replaceCore, withSignalsAssigned } from '../../
 import {
   registersToResumeSyscall,
   syscallToReissue,
+  withRestartMark,
   type FrozenThread,
 } from '../../platform/criu/syscall-restart';
 import { listTasks } from '../../platform/linux/proc/proc';
@@ -169,7 +170,7 @@ function patchProcess(directory: string, threads: readonly (readonly [number, Th
     if (image.core !== dumped[index]?.core) replaceCore(directory, tid, image.core);
     const interruption = interruptionOf(image, leader);
     rewriteRegisters(directory, tid, (registers) =>
-      registersToResumeSyscall(registers, thread, interruption),
+      withRestartMark(registers, thread, registersToResumeSyscall(registers, thread, interruption)),
     );
   }
 }

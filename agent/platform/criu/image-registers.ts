@@ -9,6 +9,7 @@ const GENERAL_REGISTERS = 2; // field of thread_info_x86
 
 /** Field numbers of user_x86_regs_entry. */
 const FIELDS: Readonly<Record<keyof Registers, number>> = {
+  r11: 7,
   r10: 8,
   ax: 11,
   dx: 13,

@@ -13,6 +13,8 @@ export interface Registers {
   readonly si: bigint;
   readonly dx: bigint;
   readonly r10: bigint;
+  /** The syscall instruction overwrites this register, so the register can carry a restart mark. */
+  readonly r11?: bigint;
 }
 
 export interface FrozenThread {
@@ -92,6 +94,13 @@ const MAX_INT = 0x7fffffff;
 const FUTEX_TIMEOUT_ARG = 3; // index of the timeout argument
 const FUTEX_COMMAND = 0x7fn; // masks out the flags of a futex operation
 const FUTEX_WAIT_BITSET = 9n; // takes an absolute timeout
+
+/** FUTEX_LOCK_PI, FUTEX_WAIT_REQUEUE_PI and FUTEX_LOCK_PI2, which no signal handler interrupts. */
+const UNINTERRUPTIBLE_FUTEX_COMMANDS: ReadonlySet<bigint> = new Set([6n, 11n, 13n]);
+/** The upper bits of a restart mark. Must match RESTART_MARK in native/preload/detach.c. */
+const RESTART_MARK = 0x6b72_6772_7374_0000n;
+const ERESTARTSYS = 512n;
+const ERESTARTNOHAND = 514n;
 
 /** A system call number and its first arguments. */
 interface Syscall {
@@ -213,11 +222,12 @@ export function registersToResumeSyscall(
   interruption: Interruption,
 ): Partial<Registers> | undefined {
   const registers = withOriginalSyscall(image, thread);
-  const { ax, origAx, ip } = registers;
-  if (ax === origAx && ip + INSTRUCTION_BYTES === thread.ip) {
+  const { ax, ip } = registers;
+  if (isRewound(registers, thread)) {
+    const code = restartCodeOf(registers);
     const isInterrupted =
-      (interruption !== 'none' && ERESTARTNOHAND_SYSCALLS.has(origAx)) ||
-      (interruption === 'ends' && ERESTARTSYS_SYSCALLS.has(origAx));
+      (interruption !== 'none' && code === ERESTARTNOHAND) ||
+      (interruption === 'ends' && code === ERESTARTSYS);
     return isInterrupted ? { ax: EINTR, ip: ip + INSTRUCTION_BYTES } : undefined;
   }
   if (ax !== EINTR || interruption !== 'none') return undefined;
@@ -225,6 +235,35 @@ export function registersToResumeSyscall(
   return changes === undefined
     ? undefined
     : { ax: registers.origAx, ip: registers.ip - INSTRUCTION_BYTES, ...changes };
+}
+
+/**
+ * Adds a restart mark to `changes`, the result of `registersToResumeSyscall`, if the thread is about to repeat
+ * a call that signals interrupt. A signal can also arrive after the dump, for example from a restored timer.
+ * The handler would run before the repeated call, and the call would then block. For a marked thread,
+ * krg-ctty.so lets the kernel decide between EINTR and a restart at the moment when the thread resumes.
+ */
+export function withRestartMark(
+  image: Registers,
+  thread: FrozenThread,
+  changes: Partial<Registers> | undefined,
+): Partial<Registers> | undefined {
+  if (changes !== undefined)
+    return changes.ax === EINTR ? changes : { ...changes, r11: RESTART_MARK | ERESTARTNOHAND };
+  const code = isRewound(image, thread) ? restartCodeOf(image) : undefined;
+  return code === undefined ? undefined : { r11: RESTART_MARK | code };
+}
+
+function isRewound({ ax, origAx, ip }: Registers, thread: FrozenThread): boolean {
+  return ax === origAx && ip + INSTRUCTION_BYTES === thread.ip;
+}
+
+// Returns the kernel's internal error code for a call that CRIU has rewound, or undefined if no signal handler
+// interrupts the call.
+function restartCodeOf({ origAx, si }: Registers): bigint | undefined {
+  if (origAx === SYSCALL.futex && UNINTERRUPTIBLE_FUTEX_COMMANDS.has(si & FUTEX_COMMAND)) return undefined;
+  if (ERESTARTNOHAND_SYSCALLS.has(origAx)) return ERESTARTNOHAND;
+  return ERESTARTSYS_SYSCALLS.has(origAx) ? ERESTARTSYS : undefined;
 }
 
 // Replaces restart_syscall by the call from before the thread's first freeze. The kernel changes only the

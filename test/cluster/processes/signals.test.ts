@@ -3,7 +3,7 @@
 // runs, with and without migrations.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { compileFixture, pidOf, scratchDirectory } from '../../helpers/migration';
+import { compileFixture, migrateTo, pidOf, scratchDirectory } from '../../helpers/migration';
 import { sample } from '../../helpers/sample';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -193,4 +193,13 @@ test('delivers exactly one signal for a timer that expires during the dump', asy
   });
   writeFileSync(stop, '');
   expect(await running).toMatchObject({ code: 0, stdout: '' });
+});
+
+test('interrupts a blocking system call when a timer expires during the restore', async () => {
+  const running = lab.spawn('n1', [compileFixture('alarms', scratch.path)], { stdin: '' });
+  await running.waitForOutput(/ready/);
+  const { stdout: pid } = await lab.exec('n1', ['pgrep', '--oldest', '--exact', 'alarms']);
+  for (const node of ['n2', 'n3', 'n1']) await migrateTo(lab, Number(pid), node);
+  await lab.exec('n1', ['kill', pid.trim()]);
+  expect(await running.result()).toMatchObject({ code: 0, stdout: 'ready\n' });
 });

@@ -6,6 +6,7 @@ import {
   type FrozenThread,
   type Registers,
   syscallToReissue,
+  withRestartMark,
   wouldFailWithEintr,
 } from '../../../../../agent/platform/criu/syscall-restart';
 
@@ -187,4 +188,19 @@ test.each<[string, { number: number; args: bigint[] }, FrozenThread, ReturnType<
   ['a call that was already restarted', { number: 219, args: [1n, 2n, 3n, 4n] }, frozenThread(), undefined],
 ])('chooses the call to reissue after a rolled-back dump: %s', (_name, call, threadState, expected) => {
   expect(syscallToReissue(call, threadState)).toEqual(expected);
+});
+
+test.each<[string, Registers, Interruption, bigint | undefined]>([
+  ['read', rewoundRegisters(0n), 'none', 512n],
+  ['pause', rewoundRegisters(34n), 'none', 514n],
+  ['poll', interruptedRegisters(7n, { dx: 3000n }), 'none', 514n],
+  ['a read that a pending signal ends', rewoundRegisters(0n), 'ends', undefined],
+  ['a completed read', { ...rewoundRegisters(0n), ip: 1000n }, 'none', undefined],
+  ['fork', rewoundRegisters(57n), 'none', undefined],
+  ['FUTEX_LOCK_PI', { ...rewoundRegisters(202n), si: 134n }, 'none', undefined],
+])('marks a repeated call with its restart code: %s', (_name, registers, interruption, code) => {
+  const thread = frozenThread({ ip: 1000n });
+  const changes = registersToResumeSyscall(registers, thread, interruption);
+  const mark = withRestartMark(registers, thread, changes)?.r11;
+  expect(mark === undefined ? undefined : mark & 0xffffn).toBe(code);
 });
