@@ -10,4 +10,9 @@ export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
     modes: ['remote', 'migrated'],
     reason: 'Linux lets epoll watch any FUSE file, and a FUSE server cannot make epoll_ctl fail with EPERM',
   },
+  {
+    test: 'stress_ng.Stressors.test_fiemap',
+    modes: ['remote', 'migrated'],
+    reason: 'FUSE has no request for FS_IOC_FIEMAP, so the optional ioctl fails with EOPNOTSUPP',
+  },
 ];
