@@ -69,6 +69,7 @@ import { Failover } from './migration/recovery/failover';
 import { OrphanedGuests } from './migration/recovery/orphaned-guests';
 import { Spawner } from './platform/native/spawner';
 import { UserFiles } from './platform/native/user-files';
+import { ParentLinks } from './migration/trees/parent-links';
 import { StoppedDeputies } from './migration/trees/stopped-deputies';
 import { readBootId } from './platform/linux/proc/machine';
 import { raiseAgentPriority } from './platform/linux/agent-priority';
@@ -567,6 +568,8 @@ function periodicWork(
   const { remoteTrees, fileServers, peers, sandboxes, taskHost } = agent;
   const orphans = new OrphanedGuests(agent, frozenTrees);
   const stoppedDeputies = new StoppedDeputies(remoteTrees, agent.table, agent.nativeDirectory);
+  const parentLinks = new ParentLinks(agent.table, agent.nativeDirectory);
+  remoteTrees.signalParent = (tree, signal) => parentLinks.signalParent(tree, signal);
   return [
     {
       intervalMs: RESERVE_INTERVAL_MS,
@@ -576,6 +579,12 @@ function periodicWork(
     {
       intervalMs: 200,
       work: () => stoppedDeputies.forwardStops(),
+      isActive: () => remoteTrees.all().length > 0,
+    },
+    // Bounds how long a guest keeps its parent's PID after the parent has exited.
+    {
+      intervalMs: 1000,
+      work: () => parentLinks.reportOrphans(remoteTrees.all()),
       isActive: () => remoteTrees.all().length > 0,
     },
     // Resolves frozen trees whose migration outcome is unknown. The trees stay frozen until then.

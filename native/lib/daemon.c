@@ -13,7 +13,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static pid_t fork_with_pid(pid_t preferred_pid) {
+pid_t fork_with_pid(pid_t preferred_pid) {
     struct clone_args args = {
         .exit_signal = SIGCHLD, .set_tid = (uint64_t)(uintptr_t)&preferred_pid, .set_tid_size = 1};
     pid_t child = preferred_pid > 1 ? (pid_t)syscall(SYS_clone3, &args, sizeof args) : -1;
@@ -28,13 +28,16 @@ void daemonize_with_pid(int kept_fd, pid_t preferred_pid) {
     pid_t child = fork_with_pid(preferred_pid);
     if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (child > 0) _exit(0);
+    detach_daemon(&kept_fd, 1);
+}
+
+void detach_daemon(int *kept, size_t count) {
     setsid();
     umask(077);
     int null = open("/dev/null", O_RDWR);
     for (int fd = 0; fd <= 2; fd++)
         if (null >= 0) dup2(null, fd);
-    for (int fd = 3; fd < kept_fd; fd++) close(fd);
-    syscall(SYS_close_range, kept_fd + 1, ~0U, 0);
+    close_all_except(3, kept, count);
     if (chdir("/") != 0) return;
 }
 

@@ -13,6 +13,12 @@ void daemonize(int kept_fd);
 /* Like daemonize(), but gives the daemon `preferred_pid` if that PID is free. 0 means any PID. */
 void daemonize_with_pid(int kept_fd, pid_t preferred_pid);
 
+/* Like fork(2), but gives the child `preferred_pid` if that PID is free. 0 means any PID. */
+pid_t fork_with_pid(pid_t preferred_pid);
+
+/* Performs the steps of daemonize() that follow the fork, and keeps `count` descriptors. */
+void detach_daemon(int *kept, size_t count);
+
 /* Raises the soft limit on open descriptors to the hard limit. */
 void raise_descriptor_limit(void);
 

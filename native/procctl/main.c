@@ -4,8 +4,8 @@
  * the permissions. All PIDs are in this process's own PID namespace.
  */
 #include "lib/errors.h"
+#include "lib/exit-status.h"
 #include "lib/linux-calls.h"
-#include "lib/proc.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -18,7 +18,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/types.h>
 #include <unistd.h>
@@ -27,32 +26,6 @@
  * Waiting for the exit of a process that is not a child of this process. The wait is abandoned when the agent
  * closes this process's standard output.
  */
-
-/* The result of the PIDFD_GET_INFO ioctl, from linux/pidfd.h of Linux 6.15. */
-struct exit_info {
-    uint64_t mask, cgroup;
-    uint32_t ids[11];
-    int32_t exit_code;
-};
-enum { PIDFD_WANT_EXIT = 1 << 3 };
-#define GET_EXIT_INFO _IOWR(0xFF, 11, struct exit_info)
-
-/* The pidfd provides the exit status only after the parent has reaped the process. */
-static bool exit_status_from_pidfd(int pidfd, int *status) {
-    struct exit_info info = {.mask = PIDFD_WANT_EXIT};
-    if (ioctl(pidfd, GET_EXIT_INFO, &info) != 0 || (info.mask & PIDFD_WANT_EXIT) == 0) return false;
-    *status = info.exit_code;
-    return true;
-}
-
-/* Until the process is reaped, the last field of /proc/PID/stat holds the exit status. */
-static bool exit_status_from_zombie(pid_t pid, int *status) {
-    char text[1024];
-    const char *fields = read_stat(pid, text, sizeof text);
-    if (fields == NULL || (*fields != 'Z' && *fields != 'X')) return false;
-    *status = atoi(strrchr(fields, ' ') + 1);
-    return true;
-}
 
 /*
  * Returns 1 if `user` may signal the process, 0 if not, and -1 if the process has exited. Switches back to
@@ -86,8 +59,7 @@ static int wait_for_exit(uid_t user, pid_t pid) {
     do poll(pollfds, 2, -1);
     while ((pollfds[0].revents & POLLIN) == 0 && pollfds[1].revents == 0);
     if (pollfds[1].revents != 0) return 0;
-    if (exit_status_from_zombie(pid, &status) || exit_status_from_pidfd(pollfds[0].fd, &status))
-        printf("ended %d\n", status);
+    if (read_exit_status(pid, pollfds[0].fd, &status)) printf("ended %d\n", status);
     else printf("ended\n");
     return 0;
 }

@@ -7,6 +7,7 @@
 #include "lib/linux-calls.h"
 #include "lib/proc.h"
 #include "lib/text-files.h"
+#include "shim/stand-in.h"
 
 #include <dirent.h>
 #include <limits.h>
@@ -157,11 +158,30 @@ static bool is_listed(const char *path, uint32_t pid) {
     return found;
 }
 
+/*
+ * cgroup.procs omits a process that is exiting, but /proc still names its cgroup, relative to the mount
+ * point. The last component of the name encodes capabilities.
+ */
+static bool names_guest_cgroup(const struct plan *plan, uint32_t pid) {
+    char text[4096];
+    const char *plan_end = plan->cgroup == NULL ? NULL : strrchr(plan->cgroup, '/');
+    if (plan_end == NULL || read_proc((pid_t)pid, "cgroup", text, sizeof text) <= 0) return false;
+    const char *line = strncmp(text, "0::", 3) == 0 ? text : strstr(text, "\n0::");
+    const char *name = line == NULL ? NULL : strchr(line, '/');
+    if (name == NULL) return false;
+    const size_t length = (size_t)(strrchr(name, '/') - name);
+    return memmem(name, length, "/guests/", strlen("/guests/")) != NULL &&
+           length <= (size_t)(plan_end - plan->cgroup) && memcmp(plan_end - length, name, length) == 0;
+}
+
 bool is_guest_process(const struct plan *plan, uint32_t pid) {
     char path[PATH_MAX + 300];
     /* cgroup.procs shows a process of another PID namespace as 0. */
     if (pid <= 1 || pid > INT32_MAX || pid == (uint32_t)getpid()) return false;
-    if (is_descendant(pid, (uint32_t)getpid())) return true;
+    if (stand_in_pid() == 0 && is_descendant(pid, (uint32_t)getpid())) return true;
+    if (stand_in_pid() > 0 &&
+        ((is_descendant(pid, plan->root) && is_root_alive()) || names_guest_cgroup(plan, pid)))
+        return true;
     bool found = false;
     for (struct cgroups cgroups = open_cgroups(plan);
          next_cgroup(&cgroups, "cgroup.procs", path, sizeof path);)

@@ -26,8 +26,9 @@ bool is_descendant(uint32_t pid, uint32_t ancestor);
 int copy_guest_socket(const struct plan *plan, ino_t inode);
 
 /*
- * Returns whether the kernel shows `pid` as a descendant of the caller or as a member of the guest's cgroups.
- * A PID in the plan proves nothing, because the plan repeats the claims of the source node.
+ * Returns whether the kernel shows `pid` as a member of the guest's cgroups, or as a descendant of the caller
+ * or of the root that the caller watches (stand-in.h). A PID in the plan proves nothing, because the plan
+ * repeats the claims of the source node.
  */
 bool is_guest_process(const struct plan *plan, uint32_t pid);
 

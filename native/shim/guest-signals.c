@@ -10,6 +10,7 @@
 #include "lib/linux-calls.h"
 #include "shim/guest-proc.h"
 #include "shim/monitor-calls.h"
+#include "shim/stand-in.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -39,11 +40,8 @@ _Noreturn static void run_sender(uint32_t pid, const struct delivered_signal *de
     for (;;) syscall(SYS_exit_group, sent ? 0 : 1);
 }
 
-/*
- * Sends the signal from the shim itself. The sender is the guest's original parent at home, whose PID the
- * shim has on this node.
- */
-static bool send_as_parent(uint32_t pid, const struct delivered_signal *delivered) {
+/* Sends the signal from the shim itself, which has the sender's PID. */
+static bool send_as_shim(uint32_t pid, const struct delivered_signal *delivered) {
     uid_t own_uid = getuid();
     bool sent = send_as_user(pid, delivered);
     syscall(SYS_setresuid, own_uid, UNCHANGED, UNCHANGED);
@@ -58,7 +56,8 @@ static bool send_as_sender(uint32_t pid, const struct delivered_signal *delivere
     pid_t sender_pid = (pid_t)delivered->sender;
     int status;
     if (sender_pid <= 1) return false;
-    if (sender_pid == getpid()) return send_as_parent(pid, delivered);
+    if (sender_pid == getpid()) return send_as_shim(pid, delivered);
+    if (sender_pid == stand_in_pid() && signal_from_stand_in(pid, delivered)) return true;
     /* The child has no exit signal, so that the shim gets no SIGCHLD as it does when the guest exits. */
     struct clone_args args = {
         .flags = CLONE_VFORK, .set_tid = (uint64_t)(uintptr_t)&sender_pid, .set_tid_size = 1};

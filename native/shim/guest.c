@@ -53,7 +53,8 @@ void guest_watch(struct guest *guest) {
     guest->running_ms = now_ms();
     for (int i = 0; i < guest->count; i++) {
         struct guest_process *process = &guest->processes[i];
-        process->group = getpgid((pid_t)process->pid);
+        const pid_t group = getpgid((pid_t)process->pid);
+        if (group > 0) process->group = group; /* the stand-in may already have reaped the root */
         process->user = monitor_inspect(process->pid).user;
         if (i > 0 && !process->exited) process->pidfd = pidfd_open((pid_t)process->pid);
         if (i > 0 && process->pidfd < 0 && !process->exited) mark_exited(guest, process, 0);
@@ -61,7 +62,7 @@ void guest_watch(struct guest *guest) {
 }
 
 void guest_root_changed(struct guest *guest, int status) {
-    /* only the root is a child of the shim and has a wait status */
+    /* the shim learns the wait status of the root only */
     struct guest_process *root = &guest->processes[0];
     if (WIFSTOPPED(status)) {
         bool restored = !guest->watched || now_ms() - guest->running_ms < RESTORED_STOP_GRACE_MS;
@@ -197,6 +198,61 @@ static void send_pid_frame(struct relay *relay, enum frame_type type, uint32_t p
     queue_frame(&relay->connection, type, payload, sizeof payload, NULL, 0);
 }
 
+/*
+ * Signals for the parent on the home node are sent one at a time, and repeated on each link until the home
+ * agent has confirmed them. The table of sequence numbers, which the next shim inherits, holds the number of
+ * waiting instances under the signal's number with this bit set. Signal 0 holds the sequence number and the
+ * signal of the unconfirmed frame, or only the last sequence number.
+ */
+static const uint32_t PARENT_SIGNAL_FLAG = 1U << 30;
+enum {
+    SIGNAL_BITS = 8,
+    SIGNAL_MASK = (1 << SIGNAL_BITS) - 1,
+    FIRST_REAL_TIME_SIGNAL = 32,
+    MAX_WAITING = 256
+};
+
+void guest_queue_parent_signal(struct streams *streams, uint32_t number) {
+    if (number < 1 || number > MAX_SIGNAL_NUMBER || last_seq_slot(streams, PARENT_SIGNAL_FLAG) == NULL)
+        return;
+    uint32_t *waiting = last_seq_slot(streams, PARENT_SIGNAL_FLAG | number);
+    if (waiting != NULL && *waiting < (number < FIRST_REAL_TIME_SIGNAL ? 1 : MAX_WAITING)) ++*waiting;
+}
+
+/* Returns the slot of signal 0 if a frame is unconfirmed or has just become due, and otherwise NULL. */
+static uint32_t *current_parent_signal(struct streams *streams) {
+    struct signal_count *current = NULL, *next = NULL;
+    for (struct signal_count *at = streams->signal_counts;
+         at < streams->signal_counts + streams->signal_counts_length; at++) {
+        if (at->pid == PARENT_SIGNAL_FLAG) current = at;
+        else if (next == NULL && (at->pid & ~(uint32_t)SIGNAL_MASK) == PARENT_SIGNAL_FLAG && at->last_seq > 0)
+            next = at;
+    }
+    if (current == NULL) return NULL;
+    if ((current->last_seq & SIGNAL_MASK) == 0 && next != NULL) {
+        next->last_seq = next->last_seq > MAX_WAITING ? 0 : next->last_seq - 1;
+        current->last_seq += (1 << SIGNAL_BITS) + (next->pid & SIGNAL_MASK);
+    }
+    return (current->last_seq & SIGNAL_MASK) == 0 ? NULL : &current->last_seq;
+}
+
+void guest_handle_parent_ack(struct guest *guest, struct streams *streams, const struct frame *frame) {
+    struct reader reader = make_reader(frame->payload, frame->size);
+    uint32_t *current = current_parent_signal(streams);
+    read_u32(&reader);
+    if (current == NULL || read_u32(&reader) != *current || !reader.ok) return;
+    *current &= ~(uint32_t)SIGNAL_MASK;
+    guest->parent_signal_sent = false;
+}
+
+/* Returns whether a signal is unconfirmed. */
+static bool send_parent_signal(struct guest *guest, struct relay *relay) {
+    const uint32_t *current = current_parent_signal(&relay->streams);
+    if (current != NULL && !guest->parent_signal_sent)
+        send_pid_frame(relay, FRAME_PARENT_SIGNAL, guest->processes[0].pid, *current);
+    return guest->parent_signal_sent = current != NULL;
+}
+
 void guest_send_status(struct guest *guest, struct relay *relay) {
     for (int i = 0; i < guest->count && guest->watched; i++) {
         struct guest_process *process = &guest->processes[i];
@@ -242,6 +298,7 @@ bool has_unreported_exit(const struct guest *guest) {
 void guest_send_events(struct guest *guest, struct relay *relay) {
     if (!guest->watched || !may_send(&relay->streams)) return;
     send_stops(guest, relay);
+    if (send_parent_signal(guest, relay)) return; /* the parent gets the signal before the exit */
     if (!guest->output_ends_known || !has_unreported_exit(guest) || !is_output_sent(guest, &relay->streams))
         return;
     send_offsets(relay);
@@ -254,12 +311,13 @@ void guest_send_events(struct guest *guest, struct relay *relay) {
 }
 
 void guest_rewind(struct guest *guest) {
+    guest->parent_signal_sent = false;
     for (int i = 0; i < guest->count; i++) guest->processes[i].exit_sent = false;
 }
 
-void guest_kill(const struct guest *guest) {
+void guest_kill(const struct guest *guest, const struct plan *plan) {
     uint32_t root = guest->processes[0].pid;
-    if (guest->count == 0 || !is_descendant(root, (uint32_t)getpid())) return;
+    if (guest->count == 0 || !is_guest_process(plan, root)) return;
     for (int i = guest->count - 1; i > 0; i--)
         if (is_descendant(guest->processes[i].pid, root)) kill((pid_t)guest->processes[i].pid, SIGKILL);
     kill((pid_t)root, SIGKILL);

@@ -38,8 +38,9 @@ struct guest_process {
 struct guest {
     struct guest_process processes[MAX_TREE_PROCESSES + 1]; /* the root comes first */
     int count;
-    bool watched;         /* the guest runs and the pidfds are open */
-    long long running_ms; /* when the guest started running */
+    bool watched;            /* the guest runs and the pidfds are open */
+    long long running_ms;    /* when the guest started running */
+    bool parent_signal_sent; /* the unconfirmed PARENT_SIGNAL was sent on the current link */
     bool stop_due;
     uint32_t stop_signal;
     bool expects_deputy_stop;    /* the root stopped first, so its deputy's next stop is only a consequence */
@@ -85,6 +86,12 @@ void guest_handle_stop(struct guest *guest, const struct pty *pty, struct stream
  */
 int guest_timeout_ms(const struct guest *guest);
 
+/* Records a signal that the guest has sent to its parent. guest_send_events() forwards the signal. */
+void guest_queue_parent_signal(struct streams *streams, uint32_t number);
+
+/* Handles the PARENT_SIGNAL frame with which the home agent confirms a signal. */
+void guest_handle_parent_ack(struct guest *guest, struct streams *streams, const struct frame *frame);
+
 /* Returns whether a process has exited and its EXIT has not been sent on the current link. */
 bool has_unreported_exit(const struct guest *guest);
 
@@ -101,7 +108,7 @@ void guest_send_events(struct guest *guest, struct relay *relay);
 void guest_rewind(struct guest *guest);
 
 /* Kills the root and each listed process that is still a descendant of the root. Call in the monitor. */
-void guest_kill(const struct guest *guest);
+void guest_kill(const struct guest *guest, const struct plan *plan);
 
 /* Ordering of exits and output: an exit is reported only after the output that preceded the exit. */
 

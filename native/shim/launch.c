@@ -2,9 +2,9 @@
  * Remote exec in the shim: starts a new program on this node instead of restoring a migrated program with
  * CRIU.
  *
- * The shim creates a child with the PID that the requesting process (such as krgrun) has on the home node,
- * and gives the child the state that the launch specification describes. The child pauses before execve until
- * the agent releases the child.
+ * The shim creates a process (the child) with the PID that the requesting process (such as krgrun) has on the
+ * home node, and gives the child the state that the launch specification describes. The child pauses before
+ * execve until the agent releases the child.
  */
 #include "shim/launch.h"
 
@@ -18,6 +18,8 @@
 #include "lib/sandbox.h"
 #include "lib/text-files.h"
 #include "lib/trusted-links.h"
+#include "shim/group-leader.h"
+#include "shim/stand-in.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -30,7 +32,6 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -40,11 +41,12 @@ static bool enter_cgroup(const struct plan *plan) {
 }
 
 /*
- * Makes the child a group or session leader if it was one at home. Otherwise the child stays in the group of
- * the exited helper (see clone_with_pid), just as it belonged to another process's group at home.
+ * Makes the child a group or session leader if it was one at home. Otherwise the child joins the group of
+ * group-leader.h, just as it belonged to another process's group at home.
  */
 static bool apply_leadership(SessionRole role, const struct ends *ends) {
-    if (role == SESSION_ROLE__LEADS_NOTHING) return true;
+    if (role == SESSION_ROLE__LEADS_NOTHING)
+        return setpgid(0, leader_group()) == 0 || fail("cannot join a process group: %s", strerror(errno));
     if (role == SESSION_ROLE__LEADS_GROUP)
         return setpgid(0, 0) == 0 || fail("cannot create a process group: %s", strerror(errno));
     if (setsid() < 0) return fail("cannot create a session: %s", strerror(errno));
@@ -110,22 +112,8 @@ _Noreturn static void run_launched_child(const struct plan *plan, const struct e
     exec_or_die(program->args);
 }
 
-/*
- * Runs in a short-lived helper. Creates a process group and clones the program's process into the group, as a
- * child of the shim. The helper exists because a program that is not a group leader needs a group that
- * another process created.
- */
-_Noreturn static void clone_with_pid(const struct plan *plan, const struct ends *ends, int socket) {
-    pid_t pid = (pid_t)plan->root;
-    struct clone_args args = {.flags = CLONE_PARENT, .set_tid = (uint64_t)(uintptr_t)&pid, .set_tid_size = 1};
-    setpgid(0, 0);
-    pid_t child = clone3(&args);
-    if (child == 0) run_launched_child(plan, ends, socket);
-    _exit(child < 0 ? errno : 0);
-}
-
 int start_launch(const struct plan *plan, struct ends *ends) {
-    int shim_end, child_end, status = 0;
+    int shim_end, child_end;
     if (!swrk_pair(&shim_end, &child_end)) {
         fail("cannot create a socket: %s", strerror(errno));
         return -1;
@@ -135,16 +123,12 @@ int start_launch(const struct plan *plan, struct ends *ends) {
      * flag has to be correct before the program starts.
      */
     if (plan->privileged->is_background) ends->pty.foreground = false;
-    pid_t helper = fork();
-    if (helper == 0) clone_with_pid(plan, ends, child_end);
-    while (helper > 0 && waitpid(helper, &status, 0) < 0 && errno == EINTR) continue;
+    const pid_t child = clone_sibling(SIBLING_ROOT, 0, (pid_t)plan->root);
+    if (child == 0) run_launched_child(plan, ends, child_end);
+    if (child < 0) fail("cannot create process %u: %s", plan->root, strerror(errno));
     close(child_end);
     close_guest_ends(ends);
-    if (helper > 0 && status == 0) return shim_end;
-    fail("cannot create process %u: %s", plan->root,
-         strerror(helper < 0          ? errno
-                  : WIFEXITED(status) ? WEXITSTATUS(status)
-                                      : EAGAIN));
+    if (child > 0) return shim_end;
     close(shim_end);
     return -1;
 }

@@ -1,5 +1,5 @@
 /*
- * krg-shim: the parent of one migrated process tree (the guest) on a remote node.
+ * krg-shim: the supervisor of one migrated process tree (the guest) on a remote node.
  *
  * The shim starts CRIU to restore the guest, and keeps the guest paused until the agent sends RELEASE. The
  * shim then relays the guest's streams and signals, through the agents, to the deputies that replace the
@@ -8,7 +8,9 @@
  * The shim starts as root. At START, the shim splits into a privileged monitor and an unprivileged relay, and
  * only the relay continues with the code in this file; see monitor.h.
  *
- *   krg-shim PID GENERATION [SHIM_PID]
+ *   krg-shim PID GENERATION [SHIM_PID [PARENT_PID UID SOCKET]]
+ *
+ * With the last three arguments, the guest's parent is a stand-in (stand-in.h) instead of the shim itself.
  *
  * The shim survives a restart of the agent, and exits when the agent sends QUIT. See
  * docs/reference/native-protocol.md for the frames.
@@ -22,10 +24,12 @@
 #include "lib/linux-calls.h"
 #include "lib/root-socket.h"
 #include "lib/text-files.h"
+#include "shim/group-leader.h"
 #include "shim/guest.h"
 #include "shim/monitor-calls.h"
 #include "shim/monitor.h"
 #include "shim/socket-ends.h"
+#include "shim/stand-in.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -211,9 +215,7 @@ static const struct relay_role ROLE = {
 };
 
 static void open_child_signalfd(struct shim *shim) {
-    sigset_t all, children;
-    sigfillset(&all);
-    sigprocmask(SIG_SETMASK, &all, NULL);
+    sigset_t children;
     sigemptyset(&children);
     sigaddset(&children, SIGCHLD);
     shim->child_events = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
@@ -227,16 +229,35 @@ static int listen_or_die(void) {
     return fd;
 }
 
+/* Returns the listening socket, in the process that continues as the shim. */
+static int start_daemon(const struct shim_request *request, const struct stand_in_spec *stand_in) {
+    sigset_t all;
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, NULL);
+    if (getenv(STAND_IN_VARIABLE) != NULL) {
+        adopt_stand_in();
+        return INHERITED_LISTENER_FD;
+    }
+    int listener = listen_or_die();
+    if (stand_in->pid == 0 || !daemonize_under_stand_in(stand_in, request, listener))
+        daemonize_with_pid(listener, request->preferred_pid);
+    return listener;
+}
+
 int main(int argc, char **argv) {
     static struct shim shim;
-    long pid, generation, shim_pid = 0;
+    long pid, generation, shim_pid = 0, parent_pid = 0, uid = 0;
     program_name = "krg-shim";
-    if (argc < 3 || argc > 4 || !parse_number(argv[1], 2, 4194304, &pid) ||
+    if ((argc != 3 && argc != 4 && argc != 7) || !parse_number(argv[1], 2, 4194304, &pid) ||
         !parse_number(argv[2], 0, INT32_MAX, &generation) ||
-        (argc == 4 && !parse_number(argv[3], 0, 4194304, &shim_pid)))
-        die(EXIT_USAGE, "usage: krg-shim PID GENERATION [SHIM_PID]");
-    int listener = listen_or_die();
-    daemonize_with_pid(listener, (pid_t)shim_pid);
+        (argc >= 4 && !parse_number(argv[3], 0, 4194304, &shim_pid)) ||
+        (argc == 7 &&
+         (!parse_number(argv[4], 2, 4194304, &parent_pid) ||
+          !parse_number(argv[5], 0, UINT32_MAX - 1, &uid) || *argv[0] != '/' || *argv[6] != '/')))
+        die(EXIT_USAGE, "usage: krg-shim PID GENERATION [SHIM_PID [PARENT_PID UID SOCKET]]");
+    const struct shim_request request = {(int32_t)pid, (int32_t)generation, (int32_t)shim_pid};
+    const struct stand_in_spec stand_in = {argv[0], argv[argc - 1], (pid_t)parent_pid, (uid_t)uid};
+    int listener = start_daemon(&request, &stand_in);
     open_child_signalfd(&shim);
     monitor_prepare(&shim);
     shim.restore.socket = shim.restore.log = -1;
@@ -317,7 +338,7 @@ static void handle_plan(struct shim *shim, const struct frame *frame) {
      * Create the guest's internal ptys first. They need specific numbers, whereas a channel's pty can have
      * any number.
      */
-    bool ok = read_plan(frame, &shim->plan) &&
+    bool ok = read_plan(frame, &shim->plan) && start_group_leader() &&
               (shim->plan.criu.sandbox_holder == NULL ||
                open_sandbox_port_barrier(&shim->ports, shim->plan.criu.sandbox_holder)) &&
               internal_ptys_create(&shim->own, &shim->plan) &&
@@ -375,6 +396,7 @@ static void handle_detach(struct shim *shim) {
     struct relay *relay = &shim->relay;
     if (shim->phase != PHASE_RUNNING && shim->phase != PHASE_DETACHED) return;
     if (shim->phase == PHASE_RUNNING) {
+        reap_children(shim); /* signals for the parent travel in the state */
         relay->paused = true;
         relay->streams.ready = false;
         unlink_streams(&relay->streams);
@@ -415,6 +437,8 @@ void handle_shim_frame(struct relay *relay, const struct frame *frame) {
     case FRAME_GROUP_SIGNAL:
     case FRAME_SIGNAL: guest_handle_signal(&shim->guest, &shim->ends.pty, relay, frame); break;
     case FRAME_STOP: guest_handle_stop(&shim->guest, &shim->ends.pty, &relay->streams, frame); break;
+    case FRAME_PARENT_SIGNAL: guest_handle_parent_ack(&shim->guest, &relay->streams, frame); break;
+    case FRAME_ORPHANED: monitor_do(MONITOR_DISMISS_STAND_IN); break;
     case FRAME_LEASE: lease_handle(&shim->lease, frame); break;
     case FRAME_TTY: pty_handle(&shim->ends.pty, frame); break;
     default: break;
@@ -446,7 +470,7 @@ void handle_restore_events(struct shim *shim) {
     monitor_do(MONITOR_FINISH_RESTORE);
     receive_guest_files(&shim->relay.streams);
     enter_phase(shim, PHASE_PAUSED, 0);
-    shim->ends.pty.guest_group = getpgid((pid_t)shim->plan.root);
+    shim->ends.pty.guest_group = shim->guest.processes[0].group = getpgid((pid_t)shim->plan.root);
     pty_update_foreground(&shim->ends.pty);
 }
 
@@ -503,6 +527,7 @@ void reap_children(struct shim *shim) {
     for (;;) {
         pid_t pid = monitor_wait(&status);
         if (pid <= 0) return;
+        if (pid == PARENT_SIGNALED) guest_queue_parent_signal(&shim->relay.streams, (uint32_t)status);
         if (pid == root && root != 0) guest_root_changed(&shim->guest, status);
         if (pid == root && root != 0 && shim->guest.processes[0].exited) handle_root_exit(shim);
         if (pid == shim->restore.criu && !WIFSTOPPED(status) && !WIFCONTINUED(status))

@@ -20,12 +20,16 @@ void monitor_connect(int socket);
  * - MONITOR_FINISH_RESTORE: performs the steps that need root on the paused guest. Works only once.
  * - MONITOR_CANCEL_RESTORE: releases the terminals and channels of a restore that will not finish.
  * - MONITOR_FREEZE, MONITOR_THAW: freezes or thaws the guest's cgroups.
+ * - MONITOR_DISMISS_STAND_IN: ends the guest's parent on this node (stand-in.h).
  * - MONITOR_AWAIT_RESUMED: waits until the restored threads have resumed (resumed-threads.h). Works only
  * once.
  */
 void monitor_do(enum monitor_operation operation);
 
-/* Like waitpid(2) for any state change of the monitor's children, without blocking. */
+/*
+ * Like waitpid(2) for any state change of CRIU or the guest's root, without blocking. Can also return
+ * PARENT_SIGNALED (lib/stand-in-protocol.h).
+ */
 pid_t monitor_wait(int *status);
 
 /* Returns the state of a process. If the process is not the guest's, all flags are false and the user is -1.

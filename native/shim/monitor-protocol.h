@@ -30,6 +30,7 @@ enum monitor_operation {
     MONITOR_READ_CPU_USAGE,
     MONITOR_READ_IO_COUNTERS,
     MONITOR_AWAIT_RESUMED,
+    MONITOR_DISMISS_STAND_IN,
 };
 
 struct monitor_request {

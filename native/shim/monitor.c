@@ -7,12 +7,15 @@
 
 #include "lib/daemon.h"
 #include "lib/errors.h"
+#include "lib/exit-status.h"
 #include "lib/passed-descriptor.h"
 #include "lib/privileges.h"
 #include "lib/syscall-filter.h"
+#include "shim/group-leader.h"
 #include "shim/guest-proc.h"
 #include "shim/monitor-calls.h"
 #include "shim/resumed-threads.h"
+#include "shim/stand-in.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -42,7 +45,7 @@ static const uint64_t RESTORE_CAPABILITIES = 1ULL << CAP_CHOWN | 1ULL << CAP_FOW
                                              1ULL << CAP_SYS_RESOURCE;
 
 static struct {
-    bool is_criu_reaped;
+    uid_t root_user; /* at the end of the restore */
     bool is_restore_over;
     bool are_threads_resumed;
     struct thread last_reader; /* the thread that was last seen waiting for input */
@@ -54,11 +57,17 @@ static void wait_for_child(struct shim *shim, struct monitor_reply *reply) {
     pid_t pid;
     do pid = waitpid(-1, &reply->wait_status, WNOHANG | WUNTRACED | WCONTINUED | __WALL);
     while (pid < 0 && errno == EINTR);
+    if (pid <= 0) {
+        const struct child_event event = next_sibling_event();
+        pid = event.pid;
+        reply->wait_status = event.status;
+    }
     reply->pid = pid;
-    if (pid <= 0 || WIFSTOPPED(reply->wait_status) || WIFCONTINUED(reply->wait_status)) return;
+    if (pid <= PARENT_SIGNALED || WIFSTOPPED(reply->wait_status) || WIFCONTINUED(reply->wait_status)) return;
     /* Any process can get the PID of a reaped child, so the monitor must not signal that PID again. */
-    if (pid == shim->restore.criu) monitor.is_criu_reaped = true;
+    forget_group_leader(pid);
     if (pid == shim->own.holder) shim->own.holder = 0;
+    if (pid == (pid_t)shim->plan.root) end_group_leader(); /* the root's exit orphans its group */
 }
 
 /* Closes the monitor's copies of the relayed descriptors, which would keep the guest from seeing EOF. */
@@ -75,6 +84,10 @@ static void finish_restore(struct shim *shim) {
     const struct plan *plan = &shim->plan;
     if (monitor.is_restore_over) return;
     leave_restricted_directory(&shim->restore);
+    await_stand_in();
+    watch_restored_root((pid_t)plan->root, is_guest_process(plan, plan->root));
+    follow_root_group((pid_t)plan->root);
+    read_process_owner(plan->root, &monitor.root_user, &(gid_t){0});
     for (int i = 0; i < plan->sched_attribute_count; i++)
         if (is_guest_process(plan, (uint32_t)atoi(plan->sched_attributes[i])))
             apply_sched_attributes(plan->sched_attributes[i]);
@@ -91,6 +104,18 @@ static bool inspect_process(const struct plan *plan, uint32_t pid, struct proces
     facts->is_zombie = is_zombie((pid_t)pid);
     facts->is_killed = is_killed((pid_t)pid);
     return true;
+}
+
+/* The stand-in reaps CRIU and the root before the relay learns of their exits. */
+static bool inspect_exited(uint32_t pid, struct process_facts *facts) {
+    if (!has_sibling_exited((pid_t)pid)) return false;
+    *facts = (struct process_facts){.is_zombie = true, .is_killed = true, .user = monitor.root_user};
+    return true;
+}
+
+static void inspect(const struct plan *plan, uint32_t pid, struct monitor_reply *reply) {
+    reply->ok = inspect_process(plan, pid, &reply->facts);
+    if (inspect_exited(pid, &reply->facts)) reply->ok = true;
 }
 
 static bool send_signal(const struct shim *shim, const struct monitor_request *request) {
@@ -180,16 +205,18 @@ int perform_request(struct shim *shim, const struct monitor_request *request, st
     reply->ok = true;
     switch (request->operation) {
     case MONITOR_WAIT: wait_for_child(shim, reply); break;
-    case MONITOR_KILL_CRIU:
-        if (shim->restore.criu > 0 && !monitor.is_criu_reaped) kill(shim->restore.criu, SIGKILL);
+    case MONITOR_KILL_CRIU: kill_sibling(SIBLING_CRIU); break;
+    case MONITOR_KILL_GUEST:
+        guest_kill(&shim->guest, &shim->plan);
+        if (shim->plan.is_launch) kill_sibling(SIBLING_ROOT); /* may not have joined the cgroup yet */
         break;
-    case MONITOR_KILL_GUEST: guest_kill(&shim->guest); break;
+    case MONITOR_DISMISS_STAND_IN: dismiss_stand_in(); break;
     case MONITOR_ENTER_DIRECTORY: enter_restricted_directory(&shim->restore); break;
     case MONITOR_FINISH_RESTORE: finish_restore(shim); break;
     case MONITOR_CANCEL_RESTORE: end_restore(shim); break;
     case MONITOR_FREEZE: write_to_cgroups(&shim->plan, "cgroup.freeze", "1"); break;
     case MONITOR_THAW: write_to_cgroups(&shim->plan, "cgroup.freeze", "0"); break;
-    case MONITOR_INSPECT: reply->ok = inspect_process(&shim->plan, request->pid, &reply->facts); break;
+    case MONITOR_INSPECT: inspect(&shim->plan, request->pid, reply); break;
     case MONITOR_SIGNAL:
     case MONITOR_SIGNAL_GROUP: reply->ok = send_signal(shim, request); break;
     case MONITOR_OPEN_GUEST_END: return open_guest_end(shim, request->channel_id);
@@ -231,6 +258,8 @@ static bool confine_monitor(void) {
         ALLOW(process_vm_readv), ALLOW(pidfd_open), ALLOW(pidfd_getfd),
         /* Signals. Only clone3(2) can create a process with the PID of the original sender. */
         ALLOW(kill), ALLOW(tgkill), ALLOW(rt_sigqueueinfo), ALLOW(setresuid), ALLOW(clone3),
+        /* The stand-in, and its children after its exit. */
+        ALLOW(sendto), ALLOW(pipe2), ALLOW(pidfd_send_signal), ALLOW_IF(ioctl, 1, GET_EXIT_INFO), ALLOW(setpgid),
         /* The end of the restore. */
         ALLOW(fchdir), ALLOW(chdir), ALLOW_IF(unshare, 0, CLONE_FS), ALLOW(umask), ALLOW(setpriority),
         ALLOW(sched_setscheduler), ALLOW(fchown), ALLOW(fchmod), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
@@ -242,8 +271,8 @@ static bool confine_monitor(void) {
 /* Serves the relay, and reports each SIGCHLD to the relay through the eventfd `child_events`. */
 _Noreturn static void run_monitor(struct shim *shim, int socket, int child_events) {
     static const uint64_t ONE_EVENT = 1;
-    struct pollfd pollfds[] = {{.fd = socket, .events = POLLIN},
-                               {.fd = shim->child_events, .events = POLLIN}};
+    struct pollfd pollfds[2 + SIBLING_COUNT] = {{.fd = socket, .events = POLLIN},
+                                                {.fd = shim->child_events, .events = POLLIN}};
     struct signalfd_siginfo info;
     close(shim->relay.listener);
     connection_close(&shim->relay.connection);
@@ -254,13 +283,19 @@ _Noreturn static void run_monitor(struct shim *shim, int socket, int child_event
     for (int i = 0; i < shim->relay.streams.count; i++)
         monitor.relay_fds[i] = shim->relay.streams.channels[i].io.fd;
     if (!confine_monitor()) _exit(EXIT_REFUSED);
-    for (;;) {
-        if (poll(pollfds, 2, -1) < 0) continue;
-        if (pollfds[1].revents != 0 && read(shim->child_events, &info, sizeof info) > 0 &&
-            write(child_events, &ONE_EVENT, sizeof ONE_EVENT) < 0)
+    for (bool is_exit_announced = false;;) {
+        poll_orphaned_siblings(pollfds + 2);
+        /* An announced exit stays readable until the relay has requested it. */
+        if (poll(pollfds, is_exit_announced ? 2 : 2 + SIBLING_COUNT, -1) < 0) continue;
+        const bool has_exit = (pollfds[2 + SIBLING_CRIU].revents | pollfds[2 + SIBLING_ROOT].revents) != 0;
+        const bool has_signal = pollfds[1].revents != 0 && read(shim->child_events, &info, sizeof info) > 0;
+        if ((has_exit || has_signal) && write(child_events, &ONE_EVENT, sizeof ONE_EVENT) < 0)
             _exit(EXIT_REFUSED);
-        if (pollfds[0].revents != 0 && !serve_request(shim, socket)) _exit(0);
+        is_exit_announced = (is_exit_announced || has_exit) && pollfds[0].revents == 0;
+        if (pollfds[0].revents != 0 && !serve_request(shim, socket)) break;
     }
+    end_group_leader();
+    _exit(0);
 }
 
 static void close_monitor_descriptors(const struct shim *shim, int socket) {

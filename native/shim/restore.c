@@ -14,8 +14,10 @@
 #include "lib/linux-calls.h"
 #include "lib/root-opened-file.h"
 #include "lib/text-files.h"
+#include "shim/group-leader.h"
 #include "shim/launch.h"
 #include "shim/monitor-calls.h"
+#include "shim/stand-in.h"
 #include "shim/user-criu.h"
 
 #include <errno.h>
@@ -193,18 +195,14 @@ static void keep_guest_ends(const struct ends *ends) {
 
 static const char *prepare_criu(const struct plan *plan, const struct ends *ends,
                                 const struct internal_ptys *ptys, int log) {
-    /*
-     * Use a new process group whose parent is in the same session. Such a group is not orphaned, so job
-     * control works for the guest.
-     */
-    setpgid(0, 0);
+    setpgid(0, leader_group()); /* the guest inherits the group, unless its root leads one */
     join_new_keyring();
     umask(022);
     if (!open_streams(ends, log)) return "cannot open the log";
     const char *problem = guard_user_restore(&plan->criu, -1);
     if (problem != NULL) return problem;
     if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
-    pid_t holder = ptys->holder > 0 ? ptys->holder : getppid();
+    pid_t holder = ptys->holder > 0 ? ptys->holder : getsid(0); /* the shim leads the session */
     if (!internal_ptys_export(ptys, plan, holder, ends->pty.channel == NULL ? -1 : ends->pty.channel->io.fd))
         return "cannot pass the terminals to CRIU";
     if (!place_ends(ends)) return "cannot install the descriptors";
@@ -273,13 +271,12 @@ bool start_criu(struct restore *restore, const struct plan *plan, struct ends *e
     int log = open_log(restore, plan);
     if (log < 0) return fail("cannot open the log: %s", strerror(errno));
     restore->directory = restricted_cwd_fd(plan, ends);
-    restore->criu = restore->directory > 0 ? fork_sharing_cwd() : fork();
+    restore->criu = clone_sibling(SIBLING_CRIU, restore->directory > 0 ? CLONE_FS : 0, 0);
     if (restore->criu < 0) return fail("cannot fork: %s", strerror(errno));
     if (restore->criu == 0) exec_criu(plan, ends, ptys, child_end, log);
     close(log);
-    setpgid(restore->criu, restore->criu);
     close(child_end);
-    ends->pty.guest_group = restore->criu;
+    ends->pty.guest_group = leader_group();
     pty_update_foreground(&ends->pty);
     return true;
 }

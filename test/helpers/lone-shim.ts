@@ -4,6 +4,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { attempt } from '../../agent/platform/linux/proc/proc';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME, type Frame } from '../../agent/platform/native/frames';
 import type { NativeLink } from '../../agent/platform/native/native-link';
@@ -28,7 +29,8 @@ export function statusOf(pid: number): Record<string, string> {
 }
 
 function descendantsOf(pid: number): number[] {
-  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
+  const children =
+    attempt(() => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'))?.match(/\d+/g) ?? [];
   return children.map(Number).flatMap((child) => [child, ...descendantsOf(child)]);
 }
 
@@ -94,8 +96,10 @@ export class LoneShim {
 
   /** Returns the outer PID of the live process with this name, or 0. */
   outerPidOf(name: string): number {
-    const isMatch = (pid: number): boolean =>
-      statusOf(pid)['Name'] === name && !statusOf(pid)['State']?.startsWith('Z');
+    const isMatch = (pid: number): boolean => {
+      const status = attempt(() => statusOf(pid)); // any process may just have been reaped
+      return status?.['Name'] === name && !status['State']?.startsWith('Z');
+    };
     return descendantsOf(this.namespace.pid ?? 0).find(isMatch) ?? 0;
   }
 

@@ -118,7 +118,7 @@ export function applyHomeRecord(
     limits: limits as TreeDescription__Output['limits'],
     hardLimits: [...hardLimits],
     ppid: record.ppid,
-    // A shim that did not get the parent's PID has a PID that its own node assigned.
-    shimPid: isGuestRangePid(reported.shimPid, record.node) ? reported.shimPid : record.ppid,
+    // The untrusted node may only claim a PID that it has assigned itself.
+    shimPid: isGuestRangePid(reported.shimPid, record.node) ? reported.shimPid : 0,
   });
 }

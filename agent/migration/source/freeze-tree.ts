@@ -261,20 +261,19 @@ async function hasUnacceptedConnection(
   return listenersWithBacklog.some(({ inode }) => links.has(`socket:[${inode}]`));
 }
 
-// Returns whether the CRIU that restored this guest is still running. CRIU and the guest are both children of
-// the shim, and so is the shim's relay, which alone stays in the shim's process group. A tree that started on
-// this node has no shim.
-function isRestorerStillRunning({ table, guests }: Dependencies, root: NodeProcess): boolean {
+// Returns whether the CRIU that restored this guest is still running. CRIU has the guest's parent and cgroup. A
+// tree that started on this node has no such CRIU.
+function isRestorerStillRunning({ table, guests, cgroups }: Dependencies, root: NodeProcess): boolean {
   return (
     guests.get(root.pid) !== undefined &&
     table
-      .all()
+      .childrenOf(root.parentOuterPid)
       .some(
-        (process) =>
-          process.kind === 'krg' &&
-          process.parentOuterPid === root.parentOuterPid &&
-          process.stat.pgrp !== root.parentOuterPid &&
-          process.stat.state !== 'Z',
+        ({ kind, outerPid, stat }) =>
+          kind === 'krg' &&
+          !stat.comm.startsWith('krg-') &&
+          stat.state !== 'Z' &&
+          guests.ofCgroup(cgroups.nameOf(outerPid))?.record.pid === root.pid,
       )
   );
 }

@@ -26,6 +26,7 @@ import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
 import { compareFiles, identifyFiles, type FileComparison } from '../preflight/file-identity';
+import { describeParent } from '../common/describe-parent';
 import { transferableLockFilter, classifyPersistentLocks, canLeaveLocksAtHome } from './file-locks';
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
@@ -455,7 +456,7 @@ export class TreeInspector {
       clocks: clocksOf(root.outerPid),
       sandbox: foreignSandboxOf(this.agent, root),
       limits: this.limitsOf(ref.pid, root),
-      shimPid: this.shimPidFor(root),
+      ...describeParent(root, toOwner(facts.user), guest !== undefined),
     };
   }
 
@@ -510,14 +511,6 @@ export class TreeInspector {
    */
   capabilityName(rootPid: number, process: NodeProcess): string {
     return this.agent.cgroups.recordAt(this.cgroupOf(rootPid, process));
-  }
-
-  // Returns the PID for the tree's next shim, its parent on the target. Every shim takes the PID of the
-  // tree's original parent, so that getppid(2) never changes.
-  private shimPidFor({ pid, parentOuterPid }: NodeProcess): number {
-    const isGuest = this.agent.guests.get(pid) !== undefined;
-    const parentPid = this.agent.table.byOuterPid(parentOuterPid)?.pid;
-    return (isGuest ? readStatus(parentOuterPid)?.nsPids.at(-1) : parentPid) ?? 0;
   }
 
   // Returns the resource limits of the tree's cgroups on the home node, which apply on every node.

@@ -1,6 +1,7 @@
 // The target node's checks of whether an incoming process tree can run here: PIDs, CRIU version, CPU
 // features, users, memory, disk space and files. Most checks run during the Prepare RPC, before the source
 // freezes the tree.
+import { setTimeout as pause } from 'node:timers/promises';
 import {
   userOf,
   isWithinCredentials,
@@ -26,10 +27,13 @@ import { diskFullReason } from '../../platform/daemon/private-directory';
 import { restrictedFileRefusal, compareFiles, type FileComparison } from '../preflight/file-identity';
 import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/cpu-features';
 import { readMemory } from '../../platform/linux/proc/machine';
+import { STAND_IN_COMM, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import { userMismatchReason } from '../../platform/linux/user-names';
 import { claimUid } from '../../platform/linux/visiting-users';
 
+const STAND_IN_POLL_INTERVAL_MS = 10;
+const MAX_STAND_IN_POLLS = 200;
 const MEMORY_MARGIN = 1.1; // Allows for page tables and the shim in addition to the resident memory.
 
 /**
@@ -42,7 +46,7 @@ export async function checkArrival(
 ): Promise<Refusal | undefined> {
   const criuObstacle = await criuMismatchReason(agent.criuHealth, tree.criuVersion);
   const userObstacle = userMismatchRefusal(tree) ?? (await accountRefusal(agent, tree));
-  agent.table.refreshChanged();
+  await waitForStandIns(agent.table, tree);
   const conflicting = tree.processes.find((process) => agent.table.isGuestPidTaken(process.pid));
   if (conflicting !== undefined && isGuestRangePid(conflicting.pid, agent.peers.self.id))
     return refusal('pid-held-by-deputy', { pid: conflicting.pid });
@@ -69,6 +73,18 @@ export async function checkLocalFiles(
 ): Promise<Result<readonly RootOpenedFile[]>> {
   const { reason, rootOpened } = await compareWithLocalFiles(agent, tree);
   return reason === undefined ? ok(rootOpened) : refused(reason);
+}
+
+// Refreshes the table. A parent can follow its last child immediately, while its stand-in is still exiting.
+async function waitForStandIns(table: ProcessTable, { processes }: TreeDescription__Output): Promise<void> {
+  const pids = new Set(processes.map(({ pid }) => pid));
+  const isInTheWay = ({ pid, kind, stat }: NodeProcess): boolean =>
+    pids.has(pid) && stat.comm === STAND_IN_COMM && (kind === 'krg' || stat.state === 'Z');
+  for (let polls = 0; polls < MAX_STAND_IN_POLLS; polls++) {
+    table.refreshChanged();
+    if (!table.all().some(isInTheWay)) return;
+    await pause(STAND_IN_POLL_INTERVAL_MS);
+  }
 }
 
 async function criuMismatchReason(criu: CriuHealth, sourceVersion: string): Promise<Refusal | undefined> {

@@ -1,9 +1,9 @@
 // Starts and configures krg-shim for an incoming process tree. The shim runs in the guest PID namespace,
-// starts CRIU's restore, and remains the tree's parent on this node. This module builds the shim's PLAN and
+// starts CRIU's restore, and supervises the tree on this node. This module builds the shim's PLAN and
 // START frames; see proto/native/control.proto.
 import { makeTraversable, makePrivateDirectory } from '../../platform/daemon/private-directory';
 import { join } from 'node:path';
-import type { Owner, TreeDescription__Output } from '../../../proto';
+import { homeNode, ownerUid, type Owner, type TreeDescription__Output } from '../../../proto';
 import type { AgentContext } from '../../context';
 import { holderArgument } from '../sandbox/holder';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
@@ -37,6 +37,7 @@ type Dependencies = Pick<
 // Channel N uses descriptor 200 + N. CRIU's own descriptors are far above or below this range.
 const FIRST_CHANNEL_FD = 200;
 const RESTORE_MEMORY_FACTOR = 1.5; // CRIU's peak memory during a restore, as a multiple of the tree's memory.
+const PID_LIMIT = 2 ** 22; // the kernel's PID_MAX_LIMIT
 const PLAN_TIMEOUT_MS = 3000;
 const PROGRAM_CHUNK_BYTES = 512 << 10; // the maximum frame size is 1 MiB
 
@@ -122,15 +123,32 @@ export async function reuseOrStartShim(
 }
 
 async function startShim(
-  { guestNamespace, nativeDirectory, nativeSockets }: Dependencies,
+  { config, guestNamespace, nativeDirectory, nativeSockets }: Dependencies,
   plan: ShimPlan,
 ): Promise<NativeLink> {
   const id = pagesId(plan);
   const { pid, generation, description } = plan;
-  const command = [join(nativeDirectory, 'krg-shim'), ...[pid, generation, description.shimPid].map(String)];
+  const command = [
+    join(nativeDirectory, 'krg-shim'),
+    ...[pid, generation, description.shimPid, ...standInArguments(config.paths.state, plan)].map(String),
+  ];
   const environment = { KRG_ADDRESS: nativeSockets.address('shim', id) };
   await startDaemon('krg-shim', [...guestNamespace.commandPrefix, ...command], environment);
   return nativeSockets.open('shim', id);
+}
+
+// Only trees of one user and one home node share a stand-in, because the user can kill the stand-in. No process
+// can stand in for init.
+function standInArguments(
+  stateDirectory: string,
+  { pid, description, owner }: ShimPlan,
+): (number | string)[] {
+  const { ppid, hasStandIn, maySignalParent } = description;
+  if (!hasStandIn || ppid <= 1 || ppid >= PID_LIMIT) return [];
+  const directory = join(stateDirectory, 'stand-ins');
+  makePrivateDirectory(directory);
+  const uid = ownerUid(owner);
+  return [ppid, maySignalParent ? uid : 0, join(directory, `${ppid}.${homeNode(pid)}.${uid}`)];
 }
 
 // CRIU restores all processes into the cgroup that encodes the root process's Kerrighed capabilities.

@@ -15,7 +15,9 @@ const SHIM_FRAMES: ReadonlyMap<number, number> = new Map([
   ...[FRAME.data, FRAME.ack, FRAME.eof, FRAME.hup, FRAME.tty, FRAME.offset, FRAME.demand].map(
     (type) => [type, 2] as const,
   ),
-  ...[FRAME.signalAck, FRAME.stopped, FRAME.continued, FRAME.exit].map((type) => [type, 8] as const),
+  ...[FRAME.signalAck, FRAME.stopped, FRAME.continued, FRAME.exit, FRAME.parentSignal].map(
+    (type) => [type, 8] as const,
+  ),
 ]);
 
 /** Returns whether the shim of a tree may send this frame. A shim may refer only to the tree's `pids`. */

@@ -9,6 +9,7 @@ import { EventEmitter } from 'node:events';
 import { getPriority } from 'node:os';
 import type { UserCredentials__Output } from '../../../proto';
 import { printable } from '../../../proto/printable';
+import { isSignalNumber } from '../../platform/criu/image-signals';
 import { awakeMs } from '../../platform/daemon/awake-clock';
 import { encodeControl } from '../../platform/native/control';
 import {
@@ -99,6 +100,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private queueGeneration: number | undefined;
   /** Returns the barriers that the frames wait for at the tree's current location. */
   barriers = (): RelayBarriers => ({});
+  /** The last signal for the root's parent: the sequence number and signal of its frame. */
+  private parentSignal: { readonly id: number; readonly isDone: boolean } | undefined;
+  private isOrphanReported = false;
   private joined = false;
   private retryMs = INITIAL_RETRY_DELAY_MS;
   private retryTimer: NodeJS.Timeout | undefined;
@@ -116,6 +120,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   isLost = false;
   /** Why the tree cannot be restarted after its remote node has died. */
   problem: string | undefined;
+  /** Sends a signal to the root's parent, and never rejects. */
+  signalParent: (signal: number) => Promise<void> = () => Promise.resolve();
 
   constructor(
     public record: HomeRecord,
@@ -337,6 +343,29 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return this.continuedStops.delete(pid);
   }
 
+  /** Whether the relay is up, and has not carried the news that the root's parent has exited. */
+  get mayReportOrphaned(): boolean {
+    return this.joined && !this.isOrphanReported;
+  }
+
+  /** Tells the shim that the root's parent has exited. */
+  reportOrphaned(): void {
+    this.relay?.send(FRAME.orphaned);
+    this.isOrphanReported = true;
+  }
+
+  // The shim sends one signal at a time, and repeats the signal on a new relay until it gets the confirmation.
+  private async onParentSignal({ payload }: ReceivedFrame): Promise<void> {
+    if (this.parentSignal?.isDone === false) return;
+    const id = payload.readUInt32LE(4);
+    if (this.parentSignal?.id !== id) {
+      this.parentSignal = { id, isDone: false };
+      if (isSignalNumber(id & 0xff)) await this.signalParent(id & 0xff);
+      this.parentSignal = { id, isDone: true };
+    }
+    if (this.joined) this.relay?.reply(FRAME.parentSignal, packNumbers([this.record.pid, id]));
+  }
+
   // An untrusted node must not undo the user's SIGSTOP.
   private recordContinued({ payload }: ReceivedFrame): void {
     if (payload.length >= 8 && this.record.taint === undefined)
@@ -526,6 +555,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   private onShimFrame(frame: ReceivedFrame): void {
+    if (frame.type === FRAME.parentSignal) return void this.onParentSignal(frame);
     if (frame.type === FRAME.continued) return this.recordContinued(frame);
     if (frame.type === FRAME.stopped && this.isDeputyStopped(frame)) return;
     if (frame.type === FRAME.exit) this.recordExit(frame);
@@ -542,6 +572,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private onJoined(): void {
     this.joined = true;
     this.problem = undefined;
+    this.isOrphanReported = false;
     this.forwardedStops.clear(); // the last stop frames may have been lost
     this.disconnectedSinceMs = undefined;
     this.retryMs = INITIAL_RETRY_DELAY_MS;

@@ -65,6 +65,8 @@ export class RemoteTrees {
   beforeTaint: (record: HomeRecord) => void = () => undefined;
   /** Returns the barriers for a tree's relay. Set by the root agent. */
   barriersOf: (record: HomeRecord) => RelayBarriers = () => ({});
+  /** Sends a guest's signal to the tree's parent, and never rejects. Set by the agent (parent-links.ts). */
+  signalParent: (tree: RemoteTree, signal: number) => Promise<void> = () => Promise.resolve();
   /** The number of frames dropped because a deputy sent them on behalf of another process. */
   foreignFrames = 0;
   private readonly treesWithFullBuffer = new WeakSet<RemoteTree>();
@@ -260,6 +262,7 @@ export class RemoteTrees {
     const tree = new RemoteTree(record, this.sockets, this.appended, this.peers, this.limits, this.log);
     tree.barriers = () => this.barriersOf(tree.record);
     this.trees.set(record.pid, tree);
+    tree.signalParent = (signal) => this.signalParent(tree, signal);
     tree.on('ended', (pid, status, withGroup) => {
       this.onProcessEnded(tree, pid, status, withGroup).catch((error: unknown) =>
         this.log.error({ pid, error: String(error) }, 'cannot end a process of the tree'),

@@ -6,10 +6,9 @@ import { changeEntries, changeImage, entriesOf, numberIn, withFields } from './i
 export const PSTREE_FIELD = { pid: 1, group: 3, session: 4 } as const;
 
 /**
- * Moves the tree from its external process group and session into those of the shim, the tree's parent on the
+ * Moves the tree from its external process group and session into those of the shim on the
  * target node. CRIU normally makes this substitution itself, but refuses if the shim has the same PID as the
- * original leader. That case is common, because the shim stands in for the original parent, which is often
- * the leader.
+ * original leader. That case is common, because each shim takes the PID of the previous shim.
  */
 export function joinShimSession(directory: string, shimPid: number): void {
   changeImage(directory, 'pstree.img', (image) => withShimSession(image, shimPid));

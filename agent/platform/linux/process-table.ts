@@ -44,6 +44,8 @@ interface ProcessFacts {
 
 // Matches krg's helper programs. Excludes krg-command and krg-proc-view, which users run under names such as
 // migrate and krgps.
+/** The name of the process that has the PID of guests' parent (native/stand-in/main.c). */
+export const STAND_IN_COMM = 'krg-stand-in';
 const KRG_PROGRAM_PATTERN = /\/(krg-(?!command|proc-view)[a-z-]+)( \(deleted\))?$/;
 
 /**

@@ -153,6 +153,7 @@ export function routeOf(frame: Frame): Route {
     case FRAME.continued:
     case FRAME.exit:
     case FRAME.signalAck:
+    case FRAME.parentSignal:
       return { pid: frame.payload.readUInt32LE(0) };
     default:
       return 'all';

@@ -21,6 +21,7 @@ import type { ProgramSpec } from './program';
 import type { RunRequest } from './run-request';
 import type { ProcessFd } from '../../platform/native/channel';
 import { resolveExecutables } from './executable';
+import { describeParent } from '../../migration/common/describe-parent';
 import { findRestrictedFiles } from '../../migration/preflight/restricted-files';
 import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
 import { identifyFiles } from '../../migration/preflight/file-identity';
@@ -249,6 +250,7 @@ export async function describeLaunch(
     criuVersion: '',
     cpuMs: 0,
     ppid,
+    ...describeParent(process, toOwner(facts.user), false),
     relations: processRelationsOf(agent, process),
     limits: agent.cgroups.limitsAt(agent.cgroups.pathOf(outerPid)),
     startTimeMs: Math.round(Date.now() - readUptimeMs() + stat.startTicks * TICK_MS),

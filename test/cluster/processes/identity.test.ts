@@ -1,5 +1,6 @@
 // Tests that an ordinary user's program keeps its identity across migrations: its parent, the statuses of its
 // unreaped children, the thread that receives a signal, and the remaining time of its waits.
+import { release } from 'node:os';
 import type { Lab } from '../../helpers/lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -12,6 +13,10 @@ beforeAll(async () => {
 });
 
 afterAll(() => lab.stop());
+
+function isKernelAtLeast(major: number, minor: number): boolean {
+  return release().localeCompare(`${major}.${minor}`, 'en', { numeric: true }) >= 0;
+}
 
 // Helpers for a driver, which stays on n1. start() runs Python code in a child whose streams are pipes.
 const PRELUDE = `
@@ -90,3 +95,67 @@ print("ready"); time.sleep(1000)""")
     except subprocess.TimeoutExpired: print("ignored"); child.kill(); break`);
   expect(lines).toEqual(['3', '3', '3', '3']);
 }, 120_000);
+
+const REPORTS_PARENT = `
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR2]); print(os.getppid())
+while input() == "":
+    info = signal.sigwaitinfo([signal.SIGUSR2])
+    print(os.getppid(), info.si_pid, info.si_uid)
+sys.exit(7)`;
+
+test('keeps the parent of several children on one node, whether they migrate or start there', async () => {
+  const lines = await drive(`
+code = """${REPORTS_PARENT}"""
+children = [start(code), start(code), start(code, "krgrun", "--node", "n2")]
+def say(line): print(line.replace(str(os.getpid()), "parent"))
+def check():
+    for child in children: child.send_signal(signal.SIGUSR2); say(ask(child))
+for child in children: say(read(child))
+for child in children[:2]: move(child, "n2")
+check()
+for child in children: move(child, "n3")
+check()
+for child in children: child.stdin.write("end\\n"); print(child.wait())`);
+  const times = (count: number, line: string): string[] => Array.from({ length: count }, () => line);
+  expect(lines).toEqual([...times(3, 'parent'), ...times(6, 'parent parent 51000'), ...times(3, '7')]);
+}, 120_000);
+
+test('lets a guest probe and signal its parent, which gets the signal before the exit', async () => {
+  const lines = await drive(`
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, 40])
+child = start("os.kill(os.getppid(), 0)\\nfor number in (10, 40, 40): os.kill(os.getppid(), number)", "krgrun", "--node", "n2")
+print(child.wait())
+while info := signal.sigtimedwait([signal.SIGUSR1, 40], 0): print(info.si_signo, info.si_pid == child.pid)`);
+  expect(lines).toEqual(['0', '10 True', '40 True', '40 True']);
+}, 120_000);
+
+test("denies a guest's signal to a parent that belongs to another user", async () => {
+  const script = `${AS_USER.join(' ')} krgrun --node n2 sh -c 'kill -0 $PPID'; exit`;
+  expect((await lab.exec('n1', ['sh', '-c', script], { cwd: '/' })).stderr).toMatch(/not permitted/);
+});
+
+// The driver is a subreaper, and so gets the status of the orphan.
+(isKernelAtLeast(6, 15) ? test : test.skip)(
+  'orphans a guest whose parent exits, and still reports its status',
+  async () => {
+    const lines = await drive(`
+import ctypes
+ctypes.CDLL(None).prctl(36, 1, 0, 0, 0) # PR_SET_CHILD_SUBREAPER
+child = start("""
+import subprocess
+subprocess.Popen(["krgrun", "--node", "n2", "sh", "-c", "echo up; while kill -0 $PPID 2>&-; do sleep 0.1; done; exit 9"])
+input(); os._exit(0)""")
+print(read(child)); child.stdin.write("\\n"); child.wait()
+while (status := os.wait()[1]) in (0, 9): pass # the deputy's sentinel
+print(os.waitstatus_to_exitcode(status))`);
+    expect(lines).toEqual(['up', '9']);
+  },
+  120_000,
+);
+
+test('lets a program start on the node where its last child has just run', async () => {
+  const script = 'krgrun --node n2 true; exec krgrun --node n2 echo started';
+  expect(await lab.exec('n1', [...AS_USER, 'sh', '-c', script], { cwd: '/' })).toMatchObject({
+    stdout: 'started\n',
+  });
+});

@@ -71,10 +71,10 @@ test('lets a program read when fg arrives before the home node learns of its bac
       (state) => expected.test(state),
     );
   await waitForState('n1', ['-p', String(pid)], /^S/);
-  await lab.output('n2', ['kill', '-STOP', shim]); // the shim, perl's parent on n2, reports stops to n1
+  await lab.output('n2', ['kill', '-STOP', shim]); // the shim reports perl's stops to n1
   await waitForState('n2', ['-p', shim], /^T/);
   await lab.output('n1', ['touch', triggerFile]);
-  await waitForState('n2', ['--ppid', shim], /^T/m);
+  await waitForState('n2', ['-C', 'perl'], /^T/m);
   terminal.type('fg', 'Enter'); // the shell still sees perl as running, and sends no SIGCONT
   await waitForState('n1', ['-p', String(pid)], /\+/);
   await lab.output('n2', ['kill', '-CONT', shim]);

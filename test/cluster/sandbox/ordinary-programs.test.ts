@@ -227,8 +227,8 @@ test("starts CRIU early for a user's program, and makes it wait for the images",
   const failpoint = '/run/krg/failpoints/target-arrived';
   await lab.output('n2', ['sh', '-c', `echo pause >${failpoint}`], { cwd: '/' });
   const migration = migrateTo(lab, pid, 'n2');
-  // CRIU is the shim's only descendant that is not one of krg's own programs.
-  const criu = `[ -e ${failpoint}.reached ] && for child in $(pgrep -P $(pgrep -d, -f "^[^ ]*krg-shim ${pid} ")); do
+  // CRIU is the only process in the shim's session that is not one of krg's own programs.
+  const criu = `[ -e ${failpoint}.reached ] && for child in $(pgrep -s $(pgrep -d, -f "^[^ ]*krg-shim ${pid} ")); do
     grep -q ^krg- /proc/$child/comm || cat /proc/$child/syscall; done`;
   await eventually(
     () => lab.exec('n2', ['sh', '-c', criu], { cwd: '/' }),

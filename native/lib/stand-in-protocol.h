@@ -1,0 +1,51 @@
+/*
+ * The interface between krg-stand-in, the parent of guests on a remote node, and the shims of those guests.
+ * Both ends are root's, and each message is one fixed-size structure of numbers.
+ *
+ * A starting shim connects to the stand-in's socket, waits for one byte, and sends `shim_request` with its
+ * listening socket. The stand-in then executes the shim again as its own child, connected by a socket pair.
+ */
+#pragma once
+#include <stdint.h>
+#include <sys/types.h>
+
+/* The descriptors with which krg-stand-in and a shim that is its child start. */
+enum { INHERITED_LISTENER_FD = 3, INHERITED_LINK_FD = 4 };
+/* Set in the environment of a shim that a stand-in has executed. */
+#define STAND_IN_VARIABLE "KRG_STAND_IN_CHILD"
+
+struct shim_request {
+    int32_t root, generation;
+    int32_t preferred_pid; /* for the shim; 0: any PID */
+};
+
+/* In place of a child's PID: a guest has sent the signal in `status` to the stand-in. No child has this PID.
+ */
+enum { PARENT_SIGNALED = 1 };
+
+/* From the stand-in, followed by SIGCHLD: a result of waitpid(2), or PARENT_SIGNALED. */
+struct child_event {
+    int32_t pid, status;
+};
+
+enum stand_in_operation {
+    /*
+     * Sends `signal`, unless 0, to `pid` with the real user ID `user`. The request carries a pipe, to which
+     * the stand-in then writes one byte.
+     */
+    STAND_IN_SIGNAL,
+    STAND_IN_SIGNAL_THREAD, /* as STAND_IN_SIGNAL, with tgkill(2) for the main thread */
+    STAND_IN_EXIT,          /* the parent on the home node has exited */
+};
+
+struct stand_in_request {
+    uint32_t operation;
+    int32_t pid, signal;
+    uid_t user;
+};
+
+/*
+ * Executes `argv` with only the standard streams, `listener` and `link`, which get the numbers above. Exits
+ * on failure.
+ */
+_Noreturn void exec_with_link(char *const *argv, int listener, int link);
