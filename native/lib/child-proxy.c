@@ -87,9 +87,12 @@ static void continue_child(pid_t pid) {
  * stops itself, so that the parent shell sees a stopped job and can continue the job. A stop by SIGSTOP is
  * not mirrored, because the child could be continued without the proxy's knowledge.
  */
-static void check_child(pid_t pid) {
+static void check_child(pid_t pid, void (*on_exit_status)(int)) {
     int status;
-    while (waitpid(pid, &status, WNOHANG | WUNTRACED) == pid) {
+    for (pid_t changed;
+         (changed = waitpid(on_exit_status == NULL ? pid : -1, &status, WNOHANG | WUNTRACED)) > 0;) {
+        if (changed != pid) continue;
+        if (!WIFSTOPPED(status) && on_exit_status != NULL) on_exit_status(status);
         if (!WIFSTOPPED(status)) exit_with_wait_status(status);
         if (!is_job_control_stop(WSTOPSIG(status))) continue;
         if (WSTOPSIG(status) != SIGTSTP && !child_has_terminal) give_terminal_to(pid);
@@ -108,15 +111,19 @@ static bool child_already_received(const siginfo_t *signal_info, pid_t pid) {
 }
 
 void proxy_child(pid_t pid) {
+    proxy_child_as_reaper(pid, NULL);
+}
+
+void proxy_child_as_reaper(pid_t pid, void (*on_exit_status)(int)) {
     sigset_t all;
     sigfillset(&all);
     for (int signal_number = 1; signal_number < NSIG; signal_number++)
         if (is_job_control_stop(signal_number)) sigdelset(&all, signal_number);
-    check_child(pid);
+    check_child(pid, on_exit_status);
     for (;;) {
         siginfo_t info;
         int signal_number = sigwaitinfo(&all, &info);
-        if (signal_number == SIGCHLD) check_child(pid);
+        if (signal_number == SIGCHLD) check_child(pid, on_exit_status);
         else if (signal_number == SIGCONT) continue_child(pid);
         else if (signal_number > 0 && !child_already_received(&info, pid)) kill(pid, signal_number);
     }

@@ -26,5 +26,11 @@ void give_terminal_to(pid_t pid);
 /* Forwards signals to the child `pid` until the child terminates, and then terminates in the same way. */
 _Noreturn void proxy_child(pid_t pid);
 
+/*
+ * Like proxy_child(), but also reaps all other children, and calls `on_exit_status` with the wait(2) status
+ * of `pid` before terminating.
+ */
+_Noreturn void proxy_child_as_reaper(pid_t pid, void (*on_exit_status)(int));
+
 /* Terminates this process with the exit code or signal in the wait(2) `status`. */
 _Noreturn void exit_with_wait_status(int status);

@@ -17,10 +17,10 @@ import { answerHelp, newCommand } from '../../in-agent/command-line';
 const CLOSE_FDS_AND_EXEC =
   'for fd in /proc/$$/fd/*; do fd=${fd##*/}; [ "$fd" -le 2 ] || eval "exec $fd>&-"; done; exec "$@"';
 
-// krg-parent wraps an rsh-style command whose target is the local node, so that the command is its parent's
-// only child, as under sshd. Only then does the command keep the same parent PID wherever it migrates. GNU
-// parallel's wrapper exits if the parent PID changes.
+// krg-parent runs an rsh-style command, and hangs up its remaining processes if a signal ends the command.
 const PARENT = join(__dirname, '../../../../native/build/krg-parent');
+// Another node may have krg in another directory.
+const EXEC_IF_PRESENT = '[ -x "$1" ] || shift; exec "$@"';
 
 /**
  * Prints the shell code for the wrapper script. Returns exit status 0, or the status for the refusal if the
@@ -115,9 +115,12 @@ function planSingleNode(
     node === undefined ? [] : ['--node', String(node.id), '--files', files, '--network', network];
   const run = [krgCommand('krgrun'), ...placementArgs, '--'];
   if (command.length > 0 && !isRemote) return execCommand([...run, ...command]);
-  const parent = node !== undefined && node.id === localNodeId ? [PARENT] : [];
+  const isLocal = node !== undefined && node.id === localNodeId;
+  const runWithParent = isLocal
+    ? [PARENT, ...run]
+    : [...run, '/bin/sh', '-c', EXEC_IF_PRESENT, 'krgsh', PARENT];
   if (command.length > 0)
-    return `cd ${quote(homedir)}; ${execCommand(['bash', '-c', CLOSE_FDS_AND_EXEC, 'krgsh', 'env', ...remoteEnvironment(login, homedir, username), ...parent, ...run, login, '-c', command.join(' ')])}`;
+    return `cd ${quote(homedir)}; ${execCommand(['bash', '-c', CLOSE_FDS_AND_EXEC, 'krgsh', 'env', ...remoteEnvironment(login, homedir, username), ...runWithParent, login, '-c', command.join(' ')])}`;
   // Without a node, the login shell stays on the node of its terminal. CAN_MIGRATE is set only as an
   // inheritable capability, so only the shell's children may migrate.
   if (node === undefined)

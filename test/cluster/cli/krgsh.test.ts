@@ -71,6 +71,18 @@ test("keeps the parent PID of commands started on the caller's node constant acr
   expect((await run.result()).stdout).toMatch(/\nstatus 7\nstatus 7\n$/);
 });
 
+// GNU parallel's wrapper puts the job in a new process group, and parallel's timeout terminates the remote shell.
+// The job holds the pipe, so cat ends only after the job has ended.
+test.each(['n1', 'n2'])('ends the remaining processes of a terminated command on %s', async (node) => {
+  const job = 'setpgrp; \\$SIG{HUP} = sub { print qq(hangup\\n); exit }; print qq(up\\n); sleep 1000';
+  const wrapper = `exec perl -e "\\$| = 1; unless (fork) { ${job} } wait"`;
+  const script = `{ krgsh ${node} '${wrapper}' & read -r _; kill $!; wait $!; echo "status $?" >&2; } | cat`;
+  const run = lab.spawn('n1', ['bash', '-c', script]);
+  await run.waitForOutput(/^up$/m);
+  run.stdin.end('\n');
+  expect(await run.result()).toMatchObject({ stdout: 'up\nhangup\n', stderr: 'status 143\n' });
+});
+
 test('makes the children of an interactive krgsh migratable, but not the shell itself', async () => {
   const run = lab.spawn('n1', ['env', 'SHELL=/bin/bash', 'krgsh']);
   run.stdin.write('sleep 1000 & echo "child $! of $$"\n');

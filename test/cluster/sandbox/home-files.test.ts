@@ -223,7 +223,7 @@ test('gives a remote shell the files of its own node, unless --files home is spe
 
 test('migrates a program started by a remote shell only to a node that has the same files', async () => {
   const until = 'while [ ! -e /tmp/go ]; do sleep 0.1; done; hostname';
-  const run = runAsAlice('own', `krgsh n2 '>/tmp/mine; exec 5</tmp/mine; echo $$; ${until}'`);
+  const run = runAsAlice('own', `krgsh n2 '>/tmp/mine; exec 5</tmp/mine; echo $PPID; ${until}'`);
   const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/m);
   const refused = await lab.exec('n1', ['migrate', pid, 'home'], { cwd: '/' });
   expect(refused.stderr).toMatch(refusalStderr('migrate', 'file-missing', 'n1', pid, 'open file /tmp/mine '));
