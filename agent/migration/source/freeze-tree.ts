@@ -20,7 +20,7 @@ import { hasSocket, listTasks, readArgs, readFdLinks, readStat } from '../../pla
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { StepTimer } from '../../platform/daemon/step-timer';
-import { recordInterruptedWaits } from './thread-waits';
+import { confirmSleeps, recordInterruptedWaits } from './thread-waits';
 import { hasEnded, type TreeFacts } from '../preflight/tree-facts';
 
 type Dependencies = Pick<
@@ -215,6 +215,10 @@ async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: Nod
     table.refreshChanged();
     // The CRIU that restored a guest stays in the guest's cgroup for a few milliseconds.
     if (!isRestorerStillRunning(agent, root)) {
+      confirmSleeps(
+        agent.sleepTimes,
+        table.treeOf(root).map(({ outerPid }) => outerPid),
+      );
       await Cgroups.freeze(cgroup);
       table.refreshAfterFreeze();
       const processes = table.treeOf(root);

@@ -16,6 +16,7 @@ import {
   readThreadSyscall,
   readSignals,
   readThreadTimes,
+  readVoluntarySwitches,
   type ThreadSyscall,
 } from '../../platform/linux/proc/threads';
 import type { SleepTimes } from '../../platform/linux/sleep-times';
@@ -34,6 +35,16 @@ export interface ThreadWait extends FrozenThread {
   readonly call: ThreadSyscall | undefined;
   /** The mask of blocked signals, with signal 1 as the lowest bit. */
   readonly blocked: bigint;
+}
+
+/** Notes which threads are still in the sleep of the last sample. Call just before each freeze. */
+export function confirmSleeps(sleepTimes: SleepTimes, outerPids: readonly number[]): void {
+  for (const outerPid of outerPids)
+    for (const tid of listTasks(outerPid)) {
+      const switches = readVoluntarySwitches(outerPid, tid);
+      const times = readThreadTimes(outerPid, tid);
+      if (times !== undefined) sleepTimes.confirm(times, switches);
+    }
 }
 
 /**
@@ -79,10 +90,8 @@ export function recordRunningWait(sleepTimes: SleepTimes, outerPid: number, tid:
   const call = readThreadSyscall(outerPid, tid, 1);
   if (call === undefined) return 0;
   const earlier = sleepTimes.interruptedCall(tid, call);
-  // `sleepTimes.asleepMs` expects a frozen thread, and a freeze schedules a thread once more. This thread is
-  // not frozen, so add one to `runs`, the number of times that the thread has been scheduled.
-  const runs = (readThreadTimes(outerPid, tid)?.runs ?? 0) + 1;
-  const startMs = earlier?.startMs ?? nowMs - sleepTimes.asleepMs(tid, runs, nowMs);
+  const times = readThreadTimes(outerPid, tid);
+  const startMs = earlier?.startMs ?? nowMs - (times === undefined ? 0 : sleepTimes.observe(times, nowMs));
   sleepTimes.recordInterrupted(tid, { call: earlier?.call ?? call, startMs });
   return nowMs - startMs;
 }
@@ -97,8 +106,9 @@ function readWait(
   const earlier = call === undefined ? undefined : sleepTimes.interruptedCall(tid, call);
   if (earlier !== undefined)
     return { call, restartedSyscall: earlier.call.number, asleepMs: nowMs - earlier.startMs };
-  const runs = readThreadTimes(outerPid, tid)?.runs ?? 0;
-  return { call, restartedSyscall: undefined, asleepMs: sleepTimes.asleepMs(tid, runs, nowMs) };
+  const asleepMs =
+    call === undefined ? 0 : sleepTimes.asleepMs(tid, readVoluntarySwitches(outerPid, tid), nowMs);
+  return { call, restartedSyscall: undefined, asleepMs };
 }
 
 /**

@@ -35,6 +35,7 @@ import { pagesId, type NativeLink } from '../../platform/native/native-link';
 import { PagesLink } from '../../platform/native/pages-link';
 import { confineDescription } from '../trees/taint';
 import type { AgentContext } from '../../context';
+import { sampleResumedWaits } from './resumed-waits';
 import type { PostcopyClient } from './postcopy-client';
 import { checkFrozenTree, confirmedRootOpened } from './arrival-checks';
 import { resolveArrivalFiles, type ArrivalFiles } from './arrival-files';
@@ -78,6 +79,7 @@ type Dependencies = Pick<
   | 'peers'
   | 'remoteTrees'
   | 'sandboxes'
+  | 'sleepTimes'
   | 'table'
 >;
 
@@ -561,6 +563,7 @@ export class IncomingMigrations {
       shim.send(FRAME.release);
       await running;
       this.invalidateRestoredProcesses(record);
+      sampleResumedWaits(this.agent, record);
       this.finishArrival(ref.pid, true);
       await this.agent.failpoints.trigger('target-running');
     } finally {

@@ -1,7 +1,8 @@
 // Estimates how long each thread has been asleep, which the kernel does not report. The agent needs that time
 // to resume a timed wait with the remaining timeout after a migration
 // (agent/platform/criu/syscall-restart.ts). Threads are sampled once a second, so the estimated start of a
-// sleep is at most one second late and never early.
+// sleep is at most one second late and never early. Extra samples after a restore keep that error from adding
+// up over several migrations.
 import type { ThreadSyscall, ThreadTimes } from './proc/threads';
 
 const RESTART_SYSCALL = 219;
@@ -9,7 +10,10 @@ const RESTART_SYSCALL = 219;
 interface Sleep {
   /** The number of times that the thread had been scheduled. */
   readonly runs: number;
+  readonly cpuNs: number;
   readonly sinceMs: number;
+  /** The thread's voluntary context switches, if the sleep was confirmed just before a freeze. */
+  readonly switches?: number | undefined;
 }
 
 /** A system call that a freeze interrupted, and that the thread resumed after the thaw. */
@@ -32,10 +36,30 @@ export class SleepTimes {
    * the agent's namespace.
    */
   record(threads: readonly ThreadTimes[], nowMs: number): void {
-    for (const { tid, runs } of threads) {
-      const before = this.threads.get(tid);
-      this.seen.set(tid, before?.runs === runs ? before : { runs, sinceMs: nowMs });
-    }
+    for (const thread of threads) this.seen.set(thread.tid, this.sleepOf(thread) ?? newSleep(thread, nowMs));
+  }
+
+  /** Records a sample between two rounds, and returns a lower bound of the time that the thread has slept. */
+  observe(thread: ThreadTimes, nowMs: number): number {
+    const sleep = this.sleepOf(thread) ?? newSleep(thread, nowMs);
+    this.threads.set(thread.tid, sleep);
+    return Math.max(0, nowMs - sleep.sinceMs);
+  }
+
+  /**
+   * Call just before a freeze, for `asleepMs`. Read `switches`, the thread's voluntary context switches, before
+   * `thread`.
+   */
+  confirm(thread: ThreadTimes, switches: number): void {
+    const sleep = this.sleepOf(thread);
+    if (sleep === undefined) this.threads.delete(thread.tid);
+    else this.threads.set(thread.tid, { ...sleep, switches });
+  }
+
+  // A thread that computes without being preempted changes only its CPU time.
+  private sleepOf({ tid, runs, cpuNs }: ThreadTimes): Sleep | undefined {
+    const sleep = this.threads.get(tid);
+    return sleep?.runs === runs && sleep.cpuNs === cpuNs ? sleep : undefined;
   }
 
   /** Ends a sampling round, and forgets the threads that were not recorded in the round. */
@@ -66,11 +90,16 @@ export class SleepTimes {
   }
 
   /**
-   * Returns a lower bound of the time for which a just-frozen thread had slept, or 0 if unknown. The freeze
-   * itself schedules the thread once, so `runs` must be exactly one more than in the last sample.
+   * Returns a lower bound of the time for which a just-frozen thread had slept, or 0 if unknown. The freeze is one
+   * voluntary context switch. The number of runs would not do, because a busy node can preempt the thread on its
+   * way into the freezer.
    */
-  asleepMs(tid: number, runs: number, nowMs: number): number {
+  asleepMs(tid: number, switches: number, nowMs: number): number {
     const sleep = this.threads.get(tid);
-    return sleep?.runs === runs - 1 ? Math.max(0, nowMs - sleep.sinceMs) : 0;
+    return sleep?.switches === switches - 1 ? Math.max(0, nowMs - sleep.sinceMs) : 0;
   }
+}
+
+function newSleep({ runs, cpuNs }: ThreadTimes, sinceMs: number): Sleep {
+  return { runs, cpuNs, sinceMs };
 }

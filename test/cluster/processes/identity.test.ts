@@ -159,3 +159,22 @@ test('lets a program start on the node where its last child has just run', async
     stdout: 'started\n',
   });
 });
+
+// The kernel shows the timeout with which the call was repeated. Each stay is too short for the regular samples.
+test('shortens the timeout of a poll at each of several quick migrations, and never by too much', async () => {
+  const lines = await drive(`
+began = time.monotonic()
+child = start("""
+import select, threading
+thread = threading.Thread(target=select.poll().poll, args=(1000000,), daemon=True); thread.start()
+while True:
+    input()
+    while not (call := open(f"/proc/self/task/{thread.native_id}/syscall").read().split())[0] == "7": time.sleep(0.01)
+    print(int(call[3], 16))""")
+timeouts = [int(ask(child))]
+for node in ("n2", "n3", "n2", "n3", "n2"):
+    move(child, node); timeouts.append(int(ask(child))); time.sleep(0.2)
+print(timeouts[1:] == sorted(timeouts[1:], reverse=True), timeouts[-1] < timeouts[1])
+print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()`);
+  expect(lines).toEqual(['True True', 'True']);
+}, 120_000);

@@ -28,6 +28,12 @@ export function readThreadTimes(pid: number, tid: number): ThreadTimes | undefin
   return attempt(() => parseThreadTimes(tid, readProcFile(`/proc/${pid}/task/${tid}/schedstat`)));
 }
 
+/** Returns how often a thread has gone to sleep, or -1 if the thread has exited. */
+export function readVoluntarySwitches(pid: number, tid: number): number {
+  const text = attempt(() => readStatusFile(`/proc/${pid}/task/${tid}`)) ?? '';
+  return Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(text)?.[1] ?? -1);
+}
+
 /** Parses the text of a schedstat file. */
 export function parseThreadTimes(tid: number, text: string): ThreadTimes {
   const [cpuNs = 0, waitNs = 0, runs = 0] = text.split(' ').map(Number);

@@ -1,4 +1,5 @@
 // Tests the estimate of how long a thread has slept, based on when the thread last ran on a CPU.
+import type { ThreadTimes } from '../../../../../agent/platform/linux/proc/threads';
 import { SleepTimes } from '../../../../../agent/platform/linux/sleep-times';
 
 const recordPoll = (
@@ -13,22 +14,42 @@ const recordPoll = (
   sleepTimes.endRound();
 };
 
+const times = (tid: number, runs: number, cpuNs = 0): ThreadTimes => ({ tid, runs, cpuNs, waitNs: 0 });
+
 test('counts the sleep from the first poll after which the thread has not run', () => {
   const sleepTimes = new SleepTimes();
   recordPoll(sleepTimes, 0, { tid: 5, runs: 1 });
   recordPoll(sleepTimes, 1000, { tid: 5, runs: 2 });
   recordPoll(sleepTimes, 2000, { tid: 5, runs: 2 });
+  sleepTimes.confirm(times(5, 2), 2);
   expect(sleepTimes.asleepMs(5, 3, 2500)).toBe(1500);
 });
 
 test('counts no uncertain time for a thread that has woken up, is new, or was missing from a poll', () => {
   const sleepTimes = new SleepTimes();
   recordPoll(sleepTimes, 0, { tid: 5, runs: 1 });
+  sleepTimes.confirm(times(5, 1), 1);
   expect(sleepTimes.asleepMs(5, 3, 2500)).toBe(0);
   expect(sleepTimes.asleepMs(6, 1, 2500)).toBe(0);
   recordPoll(sleepTimes, 1000);
   recordPoll(sleepTimes, 2000, { tid: 5, runs: 1 });
+  sleepTimes.confirm(times(5, 1), 1);
   expect(sleepTimes.asleepMs(5, 2, 2500)).toBe(500);
+});
+
+test('does not count the time in which a thread computed without being preempted', () => {
+  const sleepTimes = new SleepTimes();
+  recordPoll(sleepTimes, 0, { tid: 5, runs: 1 });
+  sleepTimes.confirm(times(5, 1, 900e6), 1);
+  expect(sleepTimes.asleepMs(5, 2, 950)).toBe(0);
+});
+
+test('counts the sleep from a sample between two polls', () => {
+  const sleepTimes = new SleepTimes();
+  sleepTimes.observe(times(5, 1), 10);
+  recordPoll(sleepTimes, 1000, { tid: 5, runs: 1 });
+  sleepTimes.confirm(times(5, 1), 1);
+  expect(sleepTimes.asleepMs(5, 2, 1500)).toBe(1490);
 });
 
 test('remembers the call behind restart_syscall while the arguments match and the thread exists', () => {
