@@ -33,6 +33,7 @@ static const struct planned_channel CHANNELS[] = {{0, KIND_PIPE, DIRECTION_IN, 3
 static struct shim shim;
 static char current_syscall[256] = "running";
 static unsigned char memory[1 << 16];
+static long long cpu_time_ns; /* grows, so that the monitor does not wait for a thread to run */
 
 DIR *__real_opendir(const char *path);
 FILE *__real_fopen(const char *path, const char *mode);
@@ -63,7 +64,7 @@ long __wrap_read_text(const char *path, char *text, size_t size) {
     if (sscanf(path, "/proc/%d/%15s", &pid, file) != 2 || pid < MONITOR_PID || pid > OUTSIDER_PID) return -1;
     if (strcmp(file, "syscall") == 0) return snprintf(text, size, "%s", current_syscall);
     if (strcmp(file, "stat") == 0) return snprintf(text, size, "%d (x) S 1", pid);
-    if (strcmp(file, "schedstat") == 0) return snprintf(text, size, "1 1 1");
+    if (strcmp(file, "schedstat") == 0) return snprintf(text, size, "%lld 1 1", cpu_time_ns += 1000000);
     if (strcmp(file, "io") == 0) return snprintf(text, size, "rchar: 1 wchar: 1 syscr: 1");
     return snprintf(text, size, "\nPPid: %d\nUid: 5 5 5\nGid: 5 5 5\nflags: 0",
                     pid == ROOT_PID ? MONITOR_PID : 1);
