@@ -28,6 +28,7 @@ import { Checkpoints } from './checkpoint/checkpoints';
 import { Jobs, openJobStore } from './checkpoint/jobs/jobs';
 import type { Config } from './platform/config/config';
 import { runtimeOverrides } from './scheduling/balancing/overrides';
+import { serveRecalls } from './migration/home/recalls';
 import { Coordinator } from './migration/home/coordinator';
 import { CriuFeatures } from './platform/criu/features';
 import { CriuHealth } from './platform/criu/health';
@@ -296,6 +297,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   );
   const failedNodes = new Failover(agent, coordinator, (isFit) => findLeastLoadedNode(balancer, isFit));
   const migrations: MigrationRequests = new MigrationRequests(agent, coordinator, requests);
+  serveRecalls(agent, (pid, target, reason) => migrations.migrateAsSystem(pid, target, reason));
   const preExecMigrations = new PreExecMigrations(
     agent,
     migrations,

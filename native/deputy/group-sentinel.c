@@ -12,6 +12,7 @@
 #include "deputy/group-sentinel.h"
 
 #include "lib/clock.h"
+#include "lib/daemon.h"
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
 #include "lib/root-socket.h"
@@ -46,15 +47,6 @@ static const int STOP_TIMEOUT_MS = 200;
 enum { DEPUTY_FD, SIGNAL_FD, LISTENER_FD, FD_COUNT };
 
 /* The functions from here through run_sentinel() run in the sentinel process. */
-
-void set_process_title(char **arguments, const char *name) {
-    char *end = arguments[0];
-    for (char **at = arguments; *at != NULL; at++) end = *at + strlen(*at);
-    size_t capacity = (size_t)(end - arguments[0]);
-    memset(arguments[0], 0, capacity);
-    memcpy(arguments[0], name, capacity <= strlen(name) ? capacity : strlen(name));
-    prctl(PR_SET_NAME, name);
-}
 
 static bool keep_only_fds(const int fds[FD_COUNT]) {
     int copies[FD_COUNT];

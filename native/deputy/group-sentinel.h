@@ -22,12 +22,6 @@ struct sentinel {
 };
 
 /*
- * Overwrites argv and the process name with `name`. A helper forked from the deputy inherits the command line
- * of the user's program, and must not be mistaken for that program in ps.
- */
-void set_process_title(char **arguments, const char *name);
-
-/*
  * Call once per loop iteration. Keeps a sentinel running if this deputy forwards the signals of its process
  * group, and queues a group signal for each signal that both processes have received. `listener` is the
  * deputy's listening socket, which the sentinel inherits.

@@ -10,7 +10,7 @@
  */
 #include "deputy/locks.h"
 
-#include "deputy/group-sentinel.h"
+#include "lib/daemon.h"
 #include "lib/linux-calls.h"
 #include "lib/lock-copies.h"
 #include "lib/root-socket.h"

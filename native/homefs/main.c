@@ -6,6 +6,7 @@
  */
 #include "homefs/home/export-command.h"
 #include "homefs/home/home.h"
+#include "homefs/mapping-helper.h"
 #include "homefs/remote/remote.h"
 #include "lib/errors.h"
 
@@ -17,6 +18,7 @@
  */
 int main(int argc, char **argv) {
     program_name = "krg-homefs";
+    init_mapping_helper(argv);
     if (argc == 3 && strcmp(argv[1], "home") == 0) run_home();
     if (argc == 3 && strcmp(argv[1], "remote") == 0) run_remote();
     if (argc == 2 && strcmp(argv[1], "export") == 0) run_export();

@@ -4,6 +4,7 @@
  * the extensions defined here.
  */
 #pragma once
+#include <errno.h>
 #include <linux/fuse.h>
 #include <stdint.h>
 
@@ -80,6 +81,21 @@ static inline uint32_t node_of_stub(uint64_t stub) {
  * remote end must not keep this handle open to share among readers.
  */
 #define OPEN_NOT_SHAREABLE (1U << 30)
+
+/*
+ * Flag in fuse_read_in.read_flags, set by the remote end: the process has a shared writable mapping of the
+ * file, so the sandbox must own the file first (home/mapped-files.h).
+ */
+#define READ_FOR_MAPPING (1U << 30)
+
+/* The error for a page fault on another node's file, and for a writeback of bytes that another node changed.
+ */
+enum { MAPPING_CONFLICT = EBUSY };
+
+/* Whether the remote kernel caches the reply to a read. Only direct I/O names a lock owner. */
+static inline int fills_page_cache(const struct fuse_read_in *read) {
+    return (read->read_flags & FUSE_READ_LOCKOWNER) == 0;
+}
 
 /* Constants from linux/fuse.h of newer kernels. */
 #define FUSE_DIRECT_IO_ALLOW_MMAP_ (1ULL << 36)

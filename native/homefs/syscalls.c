@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 /* clang-format off */
 /* The supervisor (lib/supervisor.h), and the connections to the agent and to the other end. */
@@ -65,6 +66,19 @@ bool allow_shield_helper_syscalls(void) {
 
 bool allow_mounter_syscalls(void) {
     return ALLOW_ONLY_SYSCALLS(MOUNTER_RULES);
+}
+
+/* clang-format off */
+static const struct syscall_rule MAPPING_HELPER_RULES[] = {
+    ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY), ALLOW(getdents64), ALLOW(getppid),
+    /* Must be last: only the helper of the remote end writes to the standard error of a process. */
+    ALLOW(pidfd_open), ALLOW_IF(pidfd_getfd, 1, STDERR_FILENO),
+};
+/* clang-format on */
+
+bool allow_mapping_helper_syscalls(bool is_home) {
+    size_t count = sizeof MAPPING_HELPER_RULES / sizeof *MAPPING_HELPER_RULES;
+    return allow_only_syscalls(MAPPING_HELPER_RULES, is_home ? count - 2 : count);
 }
 
 bool allow_temp_broker_syscalls(void) {

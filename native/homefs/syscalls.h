@@ -26,3 +26,6 @@ bool allow_shield_helper_syscalls(void);
 
 /* For the mounter (remote/mounter.h). */
 bool allow_mounter_syscalls(void);
+
+/* For krg-mappings (mapping-helper.h), of the home end or of the remote end. */
+bool allow_mapping_helper_syscalls(bool is_home);

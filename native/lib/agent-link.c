@@ -99,6 +99,16 @@ void report_status(enum frame_type type, const void *message) {
     pthread_mutex_unlock(&state_lock);
 }
 
+void notify_agent(enum frame_type type, const void *message) {
+    struct saved_report report = {.type = type};
+    report.payload = pack_control(message, &report.size);
+    pthread_mutex_lock(&state_lock);
+    resend_report(&report);
+    agent_flush(&agent);
+    pthread_mutex_unlock(&state_lock);
+    free(report.payload);
+}
+
 void report_status_text(enum frame_type type, const char *text) {
     report_status(type, CONTROL(failure, .reason = control_string(text)));
 }

@@ -45,6 +45,9 @@ void report_status(enum frame_type type, const void *message);
 /* Calls report_status() with a Failure message. */
 void report_status_text(enum frame_type type, const char *text);
 
+/* Sends a message if an agent is connected; thread-safe. */
+void notify_agent(enum frame_type type, const void *message);
+
 /* Queues a reply to the agent. Call only from within a frame_handler. */
 void reply_to_agent(enum frame_type type, const void *message);
 /* Like reply_to_agent(), for a message that is already encoded. */

@@ -8,6 +8,8 @@
 #include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -60,4 +62,13 @@ void close_all_except(int first, int *kept, size_t count) {
         if (kept[i] >= next) next = kept[i] + 1;
     }
     close_range((unsigned)next, ~0U, 0);
+}
+
+void set_process_title(char **arguments, const char *name) {
+    char *end = arguments[0];
+    for (char **at = arguments; *at != NULL; at++) end = *at + strlen(*at);
+    size_t capacity = (size_t)(end - arguments[0]);
+    memset(arguments[0], 0, capacity);
+    memcpy(arguments[0], name, capacity <= strlen(name) ? capacity : strlen(name));
+    prctl(PR_SET_NAME, name);
 }

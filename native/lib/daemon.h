@@ -24,3 +24,9 @@ void raise_descriptor_limit(void);
 
 /* Closes `first` and every higher descriptor that is not in `kept`. Sorts `kept` in place. */
 void close_all_except(int first, int *kept, size_t count);
+
+/*
+ * Overwrites argv and the process name with `name`. A forked helper inherits the command line of its parent,
+ * and must not be mistaken for the parent in ps.
+ */
+void set_process_title(char **arguments, const char *name);

@@ -52,12 +52,6 @@ struct lock_list {
 #define LOCK_ID_PROBE_OFFSET (INT64_MAX - 0x6b7267)
 
 /*
- * UNIX_SHM_DMS in SQLite's os_unix.c. Every process that has a database open holds a lock on this byte of the
- * database's shared-memory file.
- */
-enum { SQLITE_DMS_OFFSET = 128 };
-
-/*
  * Sends one message with the descriptor `fd`, or without a descriptor if `fd` is -1. Waits at most one
  * second. Returns 0, or -1 with errno.
  */

@@ -42,19 +42,16 @@ static int fetch_lock_copy(int server, struct lock_copy *lock) {
 }
 
 /*
- * Downgrades the file server's exclusive SQLite locks to read locks, so that a process that migrates home can
- * take the same read lock. The server upgrades the locks again if the process does not arrive.
+ * Makes the file server give up the mapped files of a process that migrates home, so that the process can
+ * take its read locks there. A request with PID 0 has that effect; see copy_lock() in homefs/home/locks.h.
  */
-static void downgrade_database_locks(const char *from, char *const *locks) {
-    struct flock range = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = SQLITE_DMS_OFFSET, .l_len = 1};
+static void surrender_mapped_files(const char *from, char *const *locks) {
     int source = connect_file_server(from);
     confine_command(HANDOVER);
     for (; *locks != NULL; locks++) {
         struct lock_copy lock = {0};
-        if (sscanf(*locks, "%u:%u", &lock.pid, &lock.id) != 2) die(EXIT_USAGE, "invalid lock %s", *locks);
+        if (sscanf(*locks, "%*u:%u", &lock.id) != 1) die(EXIT_USAGE, "invalid lock %s", *locks);
         int fd = fetch_lock_copy(source, &lock);
-        if (fd >= 0 && fcntl(fd, F_OFD_SETLK, &range) != 0)
-            die(EXIT_REFUSED, "cannot send a lock to the file server: %m");
         if (fd >= 0) close(fd);
     }
 }
@@ -93,7 +90,7 @@ static bool may_enter_view(int fd, bool is_delegated, char *const *writable) {
 
 void hand_over_locks(const char *to, const char *from, char *const *locks) {
     if (*to == '\0') {
-        downgrade_database_locks(from, locks);
+        surrender_mapped_files(from, locks);
         return;
     }
     char *const *writable = strcmp(*locks, "--writable") == 0 ? ++locks : NULL;

@@ -6,8 +6,6 @@
  *   serve                                      answer queries from standard input (queries.c)
  *   append PID:FD                              set O_APPEND, print "appending"; clear the flag on any input
  *   locks TO FROM [--writable PATH...] LOCK... hand over the file locks of migrating processes
- *   lock-exclusive DATABASE...                 lock an LMDB database exclusively
- *   lock-shared DATABASE...                    allow other processes into the LMDB database again
  *   clear-robust-lists PID...                  clear the robust futex lists of frozen processes
  *   hand-over-local TO TREE SOCKET...          hand a migrating tree's sockets to krg-netproxy at home
  *   hand-over-remote TO TREE SOCKET...         hand over the sockets of a tree that leaves a remote node
@@ -72,8 +70,6 @@ static void run_command(int argc, char **argv) {
         force_append_mode(argv[2]);
     } else if (argc > 4 && strcmp(argv[1], "locks") == 0) {
         hand_over_locks(argv[2], argv[3], argv + 4);
-    } else if (argc > 2 && (strcmp(argv[1], "lock-exclusive") == 0 || strcmp(argv[1], "lock-shared") == 0)) {
-        set_lmdb_exclusive(strcmp(argv[1], "lock-exclusive") == 0, argv + 2);
     } else if (argc > 2 && strcmp(argv[1], "clear-robust-lists") == 0) {
         clear_robust_lists(argv + 2);
     } else if (argc > 4 && strcmp(argv[1], "hand-over-local") == 0) {
@@ -105,7 +101,7 @@ static void run_command(int argc, char **argv) {
         run_prefetch(argv + 2);
     } else {
         die(EXIT_USAGE,
-            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, lock-exclusive, lock-shared, clear-robust-lists, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, save-temporary, restore-temporary or prefetch");
+            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, clear-robust-lists, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, save-temporary, restore-temporary or prefetch");
     }
 }
 

@@ -41,19 +41,12 @@ void query_socket_options(const ExpectedDescriptors *query);
  * Passes lock descriptors to the krg-homefs file server at address `to`, for processes that migrate to that
  * server's remote node. Each lock is PID:NUMBER, held by the file server at `from`, with a NUMBER from
  * query_lock_numbers(). If `from` is empty, each lock is PID:DESCRIPTOR:HOLDER:KIND, held by the local
- * process HOLDER. If `to` is empty, the process migrates home. The call then only downgrades the server's
- * exclusive locks on the process's SQLite databases to read locks, so that the process can lock them too.
+ * process HOLDER. If `to` is empty, the process migrates home. The call then only makes the server give
+ * up the mapped files to which the locks belong, so that the process can lock the files at home.
  *
  * For a restricted server, `--writable` and the absolute paths of the writable exports precede the locks.
  */
 void hand_over_locks(const char *to, const char *from, char *const *locks);
-
-/*
- * Each argument is PID:OUTER_PID:DESCRIPTOR, for a process that has the lock file of one LMDB database open.
- * If `exclusive`, reserves the database for these processes with open file description locks. Otherwise
- * shares the database with other local processes again.
- */
-void set_lmdb_exclusive(bool exclusive, char *const *args);
 
 /*
  * Clears the robust futex lists of frozen processes that will be killed but continue as copies elsewhere.

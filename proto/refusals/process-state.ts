@@ -530,19 +530,12 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'An open file could not be inspected.',
     remedy: 'Check the mount and the permissions of the file.',
   },
-  'shared-sqlite-database': {
-    kind: 'cannot-move',
-    message: ({ other }: { other: number }) =>
-      `process ${other} has just opened the same SQLite database in WAL mode, which requires shared memory`,
-    summary: 'Another process uses the same SQLite WAL database.',
-    remedy: 'Retry after the other process closes the database.',
-  },
-  'shared-lmdb-database': {
+  'shared-mapped-file': {
     kind: 'cannot-move',
     message: ({ other, path }: { other: number; path: string }) =>
-      `process ${other} also has the LMDB database ${path} open, which requires shared memory`,
-    summary: 'Another process uses the same LMDB database.',
-    remedy: 'Retry after the other process closes the database.',
+      `process ${other} also holds a lock on ${path}, which the process tree has mapped as shared memory`,
+    summary: 'Another process has locked a file that the process has mapped writable.',
+    remedy: 'Retry after the other process closes the file.',
   },
   'cgroup-frozen': {
     kind: 'cannot-move',
@@ -642,13 +635,6 @@ export const PROCESS_STATE_REFUSALS = {
     message: () => 'the file locks of the previous migration are still being transferred',
     summary: 'File locks are still being transferred.',
     remedy: 'Retry in a moment.',
-  },
-  'lmdb-lock-failed': {
-    kind: 'cannot-move',
-    message: ({ path, error }: { path: string; error: string }) =>
-      `exclusive access to the LMDB database ${path} could not be obtained: ${error}`,
-    summary: 'An LMDB database could not be locked for the migration.',
-    remedy: 'Retry when no other process uses the database.',
   },
   'socket-transfer-failed': {
     kind: 'cannot-move',

@@ -249,7 +249,7 @@ import mmap, os, sys
 part = slice(4 << 20, 5 << 20)
 with open(sys.argv[1], 'rb') as file:
     memory = mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ)
-    shared = mmap.mmap(os.open(sys.argv[1] + '.shared', os.O_RDWR), 0); shared[0]
+    shared = mmap.mmap(os.open(sys.argv[1] + '.shared', os.O_RDWR), 0, prot=mmap.PROT_READ); shared[0]
     for wanted in sys.argv[2:]:
         print(memory[part].count(b'x') if wanted == 'read' else wanted, flush=True)
         sys.stdin.readline()
@@ -385,15 +385,15 @@ test('hands over the locks of a migrating process only after the server has ackn
   signal('SIGSTOP');
   const taken = locks.takeFromLocal(
     new Map([[70_001, { outerPid: process.pid, startTicks: 0, uid: 0 }]]),
+    [{ pid: 70_001, fd: { fd: 1, locks: ['FLOCK'] } as never }],
     [],
-    ['70001:1'],
   );
   await delay(100);
   const early = handedOver.length;
   signal('SIGCONT');
   await taken;
   expect(early).toBe(0);
-  expect(handedOver).toEqual([['locks', 'homefs-locks-sbox', '', '70001:1']]);
+  expect(handedOver).toEqual([['locks', 'homefs-locks-sbox', '', `70001:1:${process.pid}:1@0/0`]]);
 });
 
 test('lets a blocked process be killed while the home node is unreachable, and resumes the others afterwards', async () => {

@@ -19,7 +19,7 @@ import { injectDeputies } from '../../agent/migration/source/inject-deputies';
 import { defaults } from '../../agent/platform/config/defaults';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { readProcLink, readStat } from '../../agent/platform/linux/proc/proc';
-import { refSuffix, type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
+import { type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
 import { encodeControl } from '../../agent/platform/native/control';
 import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
 import { ATTACKER } from '../helpers/attacker';
@@ -29,7 +29,7 @@ import { compileFixture, scratchDirectory } from '../helpers/migration';
 const native = join(__dirname, '../../native/build');
 const scratch = scratchDirectory();
 const library = join(scratch.path, 'swap-stub.so');
-// Holds a read lock as descriptor 9, like an LMDB database, and has no other descriptor.
+// Holds a read lock as descriptor 9, and has no other descriptor.
 const VICTIM = `import fcntl, os, time
 os.dup2(os.open('/etc/passwd', os.O_RDONLY), 9); fcntl.lockf(9, fcntl.LOCK_SH, 1)
 os.closerange(2, 9); os.close(0); os.close(1); time.sleep(600)`;
@@ -81,8 +81,6 @@ const TRACERS: Record<string, (pid: number) => void> = {
       ...['--procs', join(new Cgroups().pathOf(pid) ?? '', 'cgroup.procs')],
       ...['--exec', join(native, 'krg-deputy'), '--', 'victim'],
     ]),
-  'krg-user-files': (pid) =>
-    run(join(native, 'krg-user-files'), ['lock-exclusive', `${pid}:${pid}:9${refSuffix(ref)}`]),
   CRIU: (pid) =>
     run(
       defaults.criu.command,

@@ -12,7 +12,6 @@ import { identifyFiles } from '../../agent/migration/preflight/file-identity';
 import { readMaps, verifiedLookup } from '../../agent/migration/preflight/tree-facts';
 import { listTreeFiles, type TreeFile } from '../../agent/migration/preflight/tree-files';
 import { FileServers } from '../../agent/migration/sandbox/file-servers';
-import { lmdbHandoverArgs } from '../../agent/migration/source/lmdb-locks';
 import { RemoteTrees } from '../../agent/migration/trees/remote-trees';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
@@ -80,18 +79,12 @@ test('krg-inject leaves alone a process with another start time or other credent
 
 test('root runs no code outside the seccomp filter of a process that the preflight has not seen', async () => {
   const program = `import ctypes, os, struct; libc = ctypes.CDLL(None)
-os.dup2(os.open('/etc/passwd', os.O_RDONLY), 9)
 deny_execve = [(0x20, 0, 0, 0), (0x15, 0, 1, 59), (6, 0, 0, 0x50001), (6, 0, 0, 0x7FFF0000)]
 code = ctypes.create_string_buffer(b''.join(struct.pack('HBBI', *line) for line in deny_execve))
 assert libc.prctl(22, 2, struct.pack('HP', 4, ctypes.addressof(code)), 0, 0) == 0
 print(flush=True); input()`;
   await replaceVictim(['/usr/bin/python3', '-c', program]);
-  const lmdb = spawnSync(join(native, 'krg-user-files'), [
-    'lock-exclusive',
-    `${pid}:${pid}:9@${startTicks}/0`,
-  ]);
   expect(inject(startTicks, '0:0')).toMatch(/cannot execute .*: Operation not permitted/);
-  expect(lmdb.stderr.toString()).toContain('has a seccomp filter');
 });
 
 test("krg-inject leaves alone a process with the user's IDs and a capability", async () => {
@@ -274,7 +267,6 @@ test.each([
     ['connect', `${process.pid}@${readStat(process.pid)?.startTicks}/0`, 'PID:9:rREF', '', ''],
   ],
   ['krg-user-files', ['append', 'PID:9REF']],
-  ['krg-user-files', ['lock-shared', 'PID:PID:9REF']],
   ['krg-resume-wait', ['PIDREF']],
   ['krg-nsenter', ['PIDREF', 'true']],
 ])('%s %j rejects another start time or other credentials', (program, args) => {
@@ -358,18 +350,6 @@ test("renames no socket file of root's through a process that has become root", 
     files.close();
     scratch.remove();
   }
-});
-
-test('hands over no LMDB lock of a process that left the tree before the freeze', () => {
-  const holders = [7, 8].map((id) => ({
-    pid: id,
-    outerPid: id,
-    startTicks: 55,
-    uid: 9,
-    fd: { fd: 3, inode: id },
-  }));
-  const frozen = new Map([[8, { outerPid: 8, startTicks: 55, uid: 9 }]]);
-  expect(lmdbHandoverArgs(holders as never, frozen)).toEqual(['8:3:8:2@55/9']);
 });
 
 test('leaves a later holder of the PID in its own cgroup, even if the PID changes hands during the move', () => {

@@ -7,7 +7,7 @@ import type {
   PrepareReply__Output,
   TreeDescription__Output,
 } from '../../../proto';
-import { refusal, RefusalError } from '../../../proto/errors';
+import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import { userOf, ownerOf } from '../../../proto/owner';
 import { sourceCleanupKind, type MigrationPlan } from '../protocol/home-record';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
@@ -15,7 +15,7 @@ import { unwrapReply } from '../../cluster/rpc/peer-client';
 import type { HomeRecord, NodeLocalResources, FileServerSavepoint } from '../../platform/daemon/record-store';
 import { msBefore, StepTimer } from '../../platform/daemon/step-timer';
 import { yieldToSend } from '../../platform/daemon/ticker';
-import { findDatabaseSharer, sharedDatabaseError } from '../preflight/databases';
+import { mappedFileLockerReason } from '../preflight/shared-resources';
 import { checkUserRestrictions } from '../preflight/node-affinity';
 import type { RemoteTree } from '../trees/remote-tree';
 import { hasOptedIn, taintAfterPlacement, userSettingsOf, withHomeSettings } from '../trees/taint';
@@ -257,18 +257,16 @@ export class TreeMigration {
     const killed =
       this.previousRecord === undefined ? this.originals.findKilledProcess(pid) : hasDeputy ? undefined : pid;
     if (killed !== undefined) throw new RefusalError(refusal('killed-during-migration', { pid: killed }));
-    this.assertNoSharedDatabase();
+    this.assertNoSharedMappedFile();
   }
 
-  // When a tree first leaves home and will use homefs, checks that no other local process shares one of the
-  // tree's SQLite databases. After the commit, no local process can open those databases. A process that
-  // opened a database since the freeze forces the tree to stay.
-  private assertNoSharedDatabase(): void {
-    const { table } = this.agent;
-    const root =
-      this.previousRecord === undefined && this.fileServer !== undefined ? table.byPid(this.pid) : undefined;
-    const sharer = root === undefined ? undefined : findDatabaseSharer(table.treeOf(root));
-    if (root !== undefined && sharer !== undefined) throw sharedDatabaseError(root, sharer);
+  // A process that has locked one of the tree's mapped files since the preflight keeps the tree at home.
+  private assertNoSharedMappedFile(): void {
+    const { table, homeLocks } = this.agent;
+    const root = table.byPid(this.pid);
+    const reason = root && mappedFileLockerReason(table.treeOf(root), homeLocks.mappedFilesOf(this.pid));
+    if (root !== undefined && reason !== undefined)
+      throw new RefusalError(cannotMigrate(root.pid, root.stat.comm, reason));
   }
 
   private commit(dumped: DumpReply__Output, description: TreeDescription__Output): RemoteTree {

@@ -15,6 +15,7 @@ import {
   type ProcFd,
   type ProcMap,
 } from '../../platform/linux/proc/proc';
+import { readPosixLockedFiles } from '../../platform/linux/proc/machine';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
 const PF_KTHREAD = 0x00200000; // a kernel thread has no memory map and no files
@@ -151,8 +152,10 @@ async function sharedMemoryReason(
   for (const map of maps) if (map.perms[1] === 'w') shared.set(`${map.dev}:${map.inode}`, true);
   for (const [other, otherMaps] of await sharedResources.sharedMaps()) {
     if (treePids.has(other.outerPid)) continue;
-    const common = otherMaps.find((map) =>
-      isWritten(shared.get(`${map.dev}:${map.inode}`), map.perms[1] === 'w'),
+    const common = otherMaps.find(
+      (map) =>
+        !isOwnershipMarker(other, map) &&
+        isWritten(shared.get(`${map.dev}:${map.inode}`), map.perms[1] === 'w'),
     );
     if (common !== undefined)
       return refusal('shared-memory', {
@@ -160,6 +163,42 @@ async function sharedMemoryReason(
         other: other.pid,
         comm: other.stat.comm,
       });
+  }
+  return undefined;
+}
+
+// A file server maps the files that its sandbox owns (native/homefs/home/mapped-files.h), and still does so
+// for a moment after the tree that used the file has returned home.
+function isOwnershipMarker({ stat }: NodeProcess, { perms }: ProcMap): boolean {
+  return perms === '---s' && stat.comm === 'krg-homefs';
+}
+
+/** Returns one shared writable mapping for each file that other processes could open by name. */
+export function sharedWritableMaps(maps: readonly ProcMap[]): ProcMap[] {
+  const writable = maps.filter(
+    (map) => isShared(map) && map.perms[1] === 'w' && !UNLINKED_PATTERN.test(map.path),
+  );
+  return [...new Map(writable.map((map) => [`${map.dev}:${map.inode}`, map])).values()];
+}
+
+/**
+ * Returns a refusal if both the tree and another local process have POSIX locks on a file that the tree has
+ * mapped. After a migration, the tree could not use the mapping until the other process releases its locks.
+ *
+ * @param mapped the result of `sharedWritableMaps`
+ */
+export function mappedFileLockerReason(
+  processes: readonly NodeProcess[],
+  mapped: readonly Pick<ProcMap, 'inode' | 'path'>[],
+): Refusal | undefined {
+  if (mapped.length === 0) return undefined;
+  const locks = readPosixLockedFiles();
+  const isInTree = (pid: number): boolean => processes.some(({ outerPid }) => outerPid === pid);
+  const treeFiles = new Set(locks.filter(({ pid }) => isInTree(pid)).map(({ file }) => file));
+  for (const { pid, file, inode } of locks) {
+    const map =
+      treeFiles.has(file) && !isInTree(pid) ? mapped.find((item) => item.inode === inode) : undefined;
+    if (map !== undefined) return refusal('shared-mapped-file', { path: map.path, other: pid });
   }
   return undefined;
 }

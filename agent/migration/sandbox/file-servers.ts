@@ -194,6 +194,8 @@ export class FileServers {
    * files.
    */
   hasServedFiles = false;
+  /** Receives the payload of each FRAME.recall, with the number of the server that sent the frame. */
+  onRecall: (server: number, payload: Buffer) => void = () => undefined;
 
   /**
    * @param remoteRecords returns the records of this node's migrated trees, each with the number of the
@@ -620,6 +622,9 @@ export class FileServers {
       isAbandoned: false,
       lastSavepoint: 0,
     };
+    link.on('frame', ({ type, payload }: Frame) => {
+      if (type === FRAME.recall) this.onRecall(server.number, payload);
+    });
     link.on('close', () => {
       running.barrier.close();
       if (running.network !== undefined && !this.isClosing)

@@ -13,9 +13,11 @@ import type { NativeSockets } from '../../platform/native/native-sockets';
 import type { UserFiles } from '../../platform/native/user-files';
 import type { FileServers, RunningServer } from './file-servers';
 import { sendArrivalOutcome } from './endpoint';
+import type { ProcMap } from '../../platform/linux/proc/proc';
 import { NO_PROCESS, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 
 const LOCKS_TIMEOUT_MS = 2000;
+const MAX_ANNOUNCED_MAPPINGS = 256; // the server claims any further file at its first page fault
 
 /** A process of a migrating tree. */
 type Server = Pick<RunningServer, 'exportedPaths' | 'id' | 'number' | 'link'>;
@@ -27,10 +29,13 @@ interface Servers extends Pick<FileServers, 'sandboxIdOf'> {
   pendingServerOf(pid: number): Server | undefined;
 }
 
+type MappedFile = Pick<ProcMap, 'inode' | 'path'>;
+
 /** A lock handover whose migration is still undecided. */
 interface PendingHandover {
   readonly server: Server;
   readonly processes: readonly number[];
+  readonly mapped: readonly MappedFile[];
 }
 
 /** Transfers the file locks of this node's migrating process trees to and between file servers. */
@@ -61,12 +66,12 @@ export class HomeLocks {
    * Hands the locks of a frozen tree on this node to the file server for the tree's target.
    *
    * @param holders the tree's processes by PID
-   * @param extraArgs further locks, as arguments for `krg-user-files locks`
+   * @param mapped the files of the tree's shared writable mappings, which the server claims after the commit
    */
   async takeFromLocal(
     holders: ReadonlyMap<number, ProcessRef>,
     descriptors: readonly ProcessFd[],
-    extraArgs: readonly string[],
+    mapped: readonly MappedFile[],
   ): Promise<void> {
     // Skip POSIX locks, which belong to a process and cannot be passed on. Two processes can hold the same
     // read lock, so the guest can acquire its own.
@@ -76,7 +81,12 @@ export class HomeLocks {
         const holder = holders.get(pid) ?? NO_PROCESS;
         return `${pid}:${fd.fd}:${holder.outerPid}:${Number(fd.locks.includes('FLOCK'))}${refSuffix(holder)}`;
       });
-    await this.handOver([...holders.keys()], undefined, [...wanted, ...extraArgs]);
+    await this.handOver([...holders.keys()], undefined, wanted, mapped);
+  }
+
+  /** Returns the mapped files of a tree that is leaving this node, until the migration is settled. */
+  mappedFilesOf(pid: number): readonly MappedFile[] {
+    return this.pendingHandovers.get(pid)?.mapped ?? [];
   }
 
   /**
@@ -107,12 +117,17 @@ export class HomeLocks {
     processes: readonly number[],
     from: Server | undefined,
     wanted: readonly string[],
+    mapped: readonly MappedFile[] = [],
   ): Promise<void> {
     const [root = 0] = processes;
     const server = this.servers.pendingServerOf(root);
     if (server === undefined) throw new Error('the home node runs no file server for that node');
-    this.pendingHandovers.set(root, { server, processes });
-    server.link.send(FRAME.migrationBegin, encodeControl('MigrationBegin', { pids: processes }));
+    this.pendingHandovers.set(root, { server, processes, mapped });
+    const mappedInodes = mapped.slice(0, MAX_ANNOUNCED_MAPPINGS).map(({ inode }) => inode);
+    server.link.send(
+      FRAME.migrationBegin,
+      encodeControl('MigrationBegin', { pids: processes, mappedInodes }),
+    );
     if (wanted.length === 0) return;
     // The reply proves that the server has processed FRAME.migrationBegin. The server accepts locks only for
     // announced PIDs.

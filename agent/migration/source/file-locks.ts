@@ -16,14 +16,8 @@ import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import type { ImageLock } from '../../platform/criu/image-locks';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readPosixLocks, warmUpProcLocks } from '../../platform/linux/proc/machine';
-import type { ProcFd } from '../../platform/linux/proc/proc';
-import {
-  isSqliteShm,
-  isLmdbLockFile,
-  SQLITE_DMS_LOCK_OFFSET,
-  sharedDatabaseError,
-} from '../preflight/databases';
-import { lmdbHandoverArgs, lmdbImageLocks, type LmdbLockHolder } from './lmdb-locks';
+import type { ProcFd, ProcMap } from '../../platform/linux/proc/proc';
+import { sharedWritableMaps } from '../preflight/shared-resources';
 import type { IgnoredLocks, TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 import { foreignSandboxOf, hasHomeFiles, sandboxRefOf } from '../trees/tree-sandbox';
@@ -88,8 +82,8 @@ export async function createBlockingLockFinder(
   }
   if (files !== null) return () => Promise.resolve(undefined);
   return async () => {
-    const { treeLocks, lmdbLocks } = await homeLockQuery.refresh();
-    return treeLocks.find(({ kind, write, inode }) => kind === 'POSIX' && write && !lmdbLocks.has(inode));
+    const { treeLocks } = await homeLockQuery.refresh();
+    return treeLocks.find(({ kind, write }) => kind === 'POSIX' && write);
   };
 }
 
@@ -207,70 +201,80 @@ export async function handOverLocks(
   facts: TreeFacts,
   tree: TreeRef,
   { target, isServed }: { readonly target: number; readonly isServed: boolean },
-  lmdbLocks: readonly LmdbLockHolder[],
   homeLockQuery: HomeLockQuery,
 ): Promise<LockHandover> {
   const pids = facts.processes.map(({ pid }) => pid);
-  if (!hasHomeFiles(agent, root)) {
-    if (facts.transferredLocks.length > 0) await handOverLocalLocks(agent, root, facts, lmdbLocks);
-    return { toAcquire: lmdbImageLocks(lmdbLocks), toInherit: [] };
+  // The target's file server must know the tree before the restore opens the tree's mapped files.
+  const mapped = isServed ? sharedWritableMaps(facts.maps) : [];
+  const usesHomefs = hasHomeFiles(agent, root);
+  const announcesMappings = mapped.length > 0 && isServedByHome(agent, root, usesHomefs);
+  if (!usesHomefs) {
+    if (facts.transferredLocks.length > 0 || announcesMappings)
+      await handOverLocalLocks(agent, root, facts, mapped);
+    return { toAcquire: [], toInherit: [] };
   }
-  const { treeLocks, sandboxLocks, lmdbLocks: lmdbLockNumbers, sharer } = await homeLockQuery.get();
-  if (sharer !== undefined)
-    throw sharedDatabaseError(root, sharer.pid, isSqliteShm(sharer) ? undefined : sharer.path);
-  assertNoForeignLocks(agent, root, [...treeLocks, ...sandboxLocks]);
+  const held = await homeLockQuery.get();
+  assertTransferable(agent, root, held);
   // A tainted tree uses homefs even at home, so its locks pass from one file server to the next.
   const isReturningHome = target === homeNode(root.pid) && !isServed;
-  // The file server also holds database locks for the sandbox as a whole. Of those, only the lock on SQLite's
-  // shared-memory file conflicts with a tree that returns home.
-  const locks = isReturningHome
-    ? sandboxLocks.filter(({ start }) => start === SQLITE_DMS_LOCK_OFFSET)
-    : [...treeLocks, ...sandboxLocks];
-  // For an LMDB database, the tree inherits the lock that the server held for the whole sandbox.
-  const files = treeLocks.map((lock) => ({
-    ...lock,
-    ownerId: lmdbLockNumbers.get(lock.inode) ?? lock.ownerId,
-  }));
-  const isInherited = ({ kind, inode }: (typeof treeLocks)[number]): boolean =>
-    kind !== 'POSIX' || lmdbLockNumbers.has(inode);
-  const toAcquire = isReturningHome ? treeLocks.filter((lock) => !isInherited(lock)) : treeLocks;
-  const toInherit = isReturningHome ? files.filter(isInherited) : [];
-  if (locks.length === 0) return { toAcquire, toInherit };
+  const { locks, toAcquire, toInherit } = planHandover(held, isReturningHome);
+  if (locks.length === 0 && !announcesMappings) return { toAcquire, toInherit };
   const request = { tree, target, treePids: pids, locks };
-  const refusal = refusalOfResult(
+  const failure = refusalOfResult(
     await agent.peers.call(homeNode(root.pid) ?? 0, 'TransferLocks', request, HANDOVER_TIMEOUT_MS),
   );
-  if (refusal !== undefined) throw new RefusalError(refusal);
+  if (failure !== undefined) throw new RefusalError(failure);
   return { toAcquire, toInherit };
 }
 
-// Hands over the locks of a tree that does not use homefs yet. Locks on the shared-memory file of an LMDB or
-// SQLite database are meaningful only among the processes that share the memory, so krg-locks cannot keep
-// such locks for a remote tree.
+// Returns whether the target's files come from the tree's own home node, and not from another node.
+function isServedByHome(agent: Dependencies, root: NodeProcess, usesHomefs: boolean): boolean {
+  return usesHomefs ? foreignSandboxOf(agent, root) === null : homeNode(root.pid) === agent.peers.self.id;
+}
+
+function assertTransferable(
+  agent: Dependencies,
+  root: NodeProcess,
+  { treeLocks, sandboxLocks, sharer }: LocksAtHome,
+): void {
+  if (sharer !== undefined) {
+    const cause = refusal('shared-mapped-file', { path: sharer.path, other: sharer.pid });
+    throw new RefusalError(cannotMigrate(root.pid, root.stat.comm, cause));
+  }
+  assertNoForeignLocks(agent, root, [...treeLocks, ...sandboxLocks]);
+}
+
+// `locks` lists the locks for the TransferLocks call. For a tree that returns home, the file server only has
+// to give up the sandbox's locks on mapped files.
+function planHandover(
+  { treeLocks, sandboxLocks }: LocksAtHome,
+  isReturningHome: boolean,
+): LockHandover & { readonly locks: FileLock__Output[] } {
+  if (!isReturningHome)
+    return { locks: [...treeLocks, ...sandboxLocks], toAcquire: treeLocks, toInherit: [] };
+  return {
+    locks: [...sandboxLocks],
+    toAcquire: treeLocks.filter(({ kind }) => kind === 'POSIX'),
+    toInherit: treeLocks.filter(({ kind }) => kind !== 'POSIX'),
+  };
+}
+
+// Hands over the locks of a tree that does not use homefs yet.
 async function handOverLocalLocks(
   agent: Dependencies,
   root: NodeProcess,
   { processes, user, transferredLocks, ownLocked }: TreeFacts,
-  lmdbLocks: readonly LmdbLockHolder[],
+  mapped: readonly ProcMap[],
 ): Promise<void> {
-  const writer = findLocalPosixLock(agent, root, 'WRITE');
-  const shared = transferredLocks.find(
-    ({ fd }) => fd.locks.includes('POSIX') && (isLmdbLockFile(fd) || isSqliteShm({ path: fd.link })),
-  );
-  if (writer !== undefined && shared !== undefined)
-    throw new RefusalError(lockRefusal(root, { pid: writer.pid, path: shared.fd.link }));
-  if (writer !== undefined && ownLocked.length > MAX_LOCKED_FILES)
+  if (ownLocked.length > MAX_LOCKED_FILES && findLocalPosixLock(agent, root, 'WRITE') !== undefined)
     throw new RefusalError(
       withContext(
         `${root.pid} (${root.stat.comm}) cannot migrate`,
         refusal('too-many-locked-files', { limit: MAX_LOCKED_FILES }),
       ),
     );
-  const otherLocks = transferredLocks.filter(
-    ({ pid, fd }) => !lmdbLocks.some((item) => item.pid === pid && item.fd.fd === fd.fd),
-  );
   const holders = processRefs(processes, toOwner(user));
-  await agent.homeLocks.takeFromLocal(holders, otherLocks, lmdbHandoverArgs(lmdbLocks, holders));
+  await agent.homeLocks.takeFromLocal(holders, transferredLocks, mapped);
 }
 
 // Refuses to migrate a tree that holds a lock in the sandbox of another home node. The tree's own home node
@@ -287,13 +291,9 @@ function assertNoForeignLocks(
 interface LocksAtHome {
   /** The tree's locks, each with a descriptor of the locked file. */
   readonly treeLocks: readonly (FileLock__Output & ImageLock)[];
-  /** The locks that the file server holds on behalf of all sandbox processes that have a database open. */
+  /** The locks that the file server holds for the whole sandbox, on files with shared writable mappings. */
   readonly sandboxLocks: readonly FileLock__Output[];
-  /** Maps the inode of each LMDB lock file to the owner ID of its entry in `sandboxLocks`. */
-  readonly lmdbLocks: ReadonlyMap<number, number>;
-  /**
-   * A lock held by a process outside the tree that has one of the tree's databases open in the same sandbox.
-   */
+  /** A lock that a process outside the tree, in the same sandbox, holds on one of those files. */
   readonly sharer: FileLock__Output | undefined;
 }
 
@@ -332,7 +332,7 @@ async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise
   const reply = await agent.peers.call(sandbox?.home ?? 0, 'FileLocks', { id: sandbox?.id }, RPC_TIMEOUT_MS);
   if (!reply.ok) throw new RefusalError(reply.error);
   const { locks } = reply.value;
-  if (locks.length === 0) return { treeLocks: [], sandboxLocks: [], lmdbLocks: new Map(), sharer: undefined };
+  if (locks.length === 0) return { treeLocks: [], sandboxLocks: [], sharer: undefined };
   const processes = agent.table.treeOf(root);
   if (
     locks.some(
@@ -366,17 +366,13 @@ async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise
     const matchingLocks = treeLocks.filter(({ inode }) => lock.pid === 0 && inode === lock.inode);
     return [...new Set(matchingLocks.map(({ pid }) => pid))].map((pid) => ({ ...lock, pid }));
   });
-  const lmdbLocks = new Map(
-    sandboxLocks.filter(({ start }) => start === 0).map(({ inode, ownerId }) => [inode, ownerId]),
-  );
   const sharer = locks.find(
     (lock) =>
-      (lmdbLocks.has(lock.inode) || (lock.start === SQLITE_DMS_LOCK_OFFSET && isSqliteShm(lock))) &&
-      treeLocks.some(({ inode }) => inode === lock.inode) &&
+      sandboxLocks.some(({ inode }) => inode === lock.inode) &&
       lock.pid !== 0 &&
       !processes.some(({ pid }) => pid === lock.pid),
   );
-  return { treeLocks, sandboxLocks, lmdbLocks, sharer };
+  return { treeLocks, sandboxLocks, sharer };
 }
 
 function accessModeAllowsLock({ flags }: Pick<ProcFd, 'flags'>, { write }: FileLock__Output): boolean {

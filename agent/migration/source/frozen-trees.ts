@@ -90,11 +90,6 @@ export interface FrozenRecord {
   readonly data: DataLink;
   /** Paths of listening Unix sockets whose files are temporarily renamed until the migration is decided. */
   readonly sockets?: readonly string[];
-  /**
-   * LMDB databases that are locked exclusively until the migration is decided, in the argument format of
-   * krg-user-files.
-   */
-  readonly lmdbLocks?: readonly string[];
   /** Whether the target still fetches memory from this copy after the commit. */
   readonly isPostcopy: boolean;
   /** The memory holders left behind by processes that have already become deputies. */

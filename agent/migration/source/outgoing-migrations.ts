@@ -28,7 +28,6 @@ import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
 import { connectSender } from '../common/data-link';
 import { dumpOwnerReason, runDump } from './dump';
-import { lockLmdbExclusively } from './lmdb-locks';
 import type { SourceOutcome } from './source-outcome';
 import { markInDoubt, refOfFrozen, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { beginFreezing, freezeTree, describeFrozenProcesses, checkCanFreeze } from './freeze-tree';
@@ -287,14 +286,7 @@ export class OutgoingMigrations {
     mode: MigrationMode,
     stepTimer: StepTimer,
   ): Promise<Result<TreeDescription>> {
-    const { root, owner, noPostcopyReason, target, hasRestrictedFiles } = candidate;
-    const lmdbLocks = await lockLmdbExclusively(
-      this.agent,
-      this.frozen,
-      tree,
-      { root, owner },
-      transferableLockFilter(files),
-    );
+    const { root, noPostcopyReason, target, hasRestrictedFiles } = candidate;
     const homeLockQuery = new HomeLockQuery(this.agent, root);
     const findLock = await createBlockingLockFinder(this.agent, root, files, homeLockQuery);
     await freezeTree(this.agent, this.frozen, tree, root, stepTimer, findLock);
@@ -319,7 +311,6 @@ export class OutgoingMigrations {
       facts,
       ref,
       { target, isServed: files !== null },
-      lmdbLocks,
       homeLockQuery,
     );
     const socketHandover = handOverSockets(this.agent, root, facts, ref);

@@ -6,7 +6,6 @@ import type { TreeRef__Output } from '../../../proto';
 import { acceptsDiscard, acceptsThaw } from '../protocol/source-copy';
 import type { AgentContext } from '../../context';
 import { Cgroups } from '../../platform/linux/cgroups';
-import { restoreSharedLmdbLocks } from './lmdb-locks';
 import type { PostcopyServer } from './postcopy-server';
 import {
   refOfFrozen,
@@ -60,17 +59,16 @@ export class SourceOutcome {
   /**
    * Resumes a frozen tree on this node. The caller must know that the migration is not committed and never
    * will be. Resolves once the tree runs, so that a reply sent afterward lets the next migration start. A
-   * tree without socket files and LMDB locks resumes before this method returns.
+   * tree without socket files resumes before this method returns.
    *
    * Never rejects: after a failure, the in-doubt resolver retries.
    */
   async rollBack(tree: FrozenTree): Promise<void> {
-    const { pid, sockets, lmdbLocks } = tree.record;
+    const { pid, sockets } = tree.record;
     try {
-      if (sockets !== undefined || lmdbLocks !== undefined) {
+      if (sockets !== undefined) {
         tree.phase = 'ending';
         await settleSocketFiles(this.agent, tree, 'restore');
-        await restoreSharedLmdbLocks(this.agent, tree);
       }
       this.resumeLocally(tree);
     } catch (error) {

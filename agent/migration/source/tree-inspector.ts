@@ -46,7 +46,7 @@ import { readHardLimits } from '../../platform/linux/proc/hard-limits';
 import { clocksOf } from '../../platform/linux/proc/clocks';
 import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { isNonCanonical } from '../../platform/linux/terminal';
-import { findDatabaseSharer, isSqliteShm, isLmdbLockFile } from '../preflight/databases';
+import { mappedFileLockerReason, sharedWritableMaps } from '../preflight/shared-resources';
 import { DescriptorIndex } from '../preflight/descriptor-index';
 import { memoryPolicyReason } from '../preflight/memory-policies';
 import { directoryFingerprints, unsafePointReason } from '../preflight/safe-points';
@@ -227,20 +227,12 @@ export class TreeInspector {
     if (facts.isLocked !== true || homeNode(root.pid) !== this.agent.peers.self.id)
       return { facts, lock: '' };
     const isTransferable = transferableLockFilter({ shared: [] });
-    const sharer = findDatabaseSharer(first.processes, 0);
-    const blocksMigration = (path: string): boolean =>
-      isLmdbLockFile({ link: path })
-        ? sharer !== undefined
-        : persistentLocks === 'WRITE' && (!canLeaveLocksAtHome(this.agent, root) || isSqliteShm({ path }));
+    const canKeepPosixLocks = persistentLocks !== 'WRITE' || canLeaveLocksAtHome(this.agent, root);
     const ignoresLock: IgnoredLocks = (kind, path) =>
-      isTransferable(kind, path) && (kind !== 'POSIX' || !blocksMigration(path));
-    const factsIgnoringLocks = await this.facts(root, { ignoresLock });
-    const lmdbLock = factsIgnoringLocks.locked.find(({ fd }) => isLmdbLockFile(fd));
-    const reason =
-      lmdbLock === undefined
-        ? factsIgnoringLocks.reason
-        : refusal('shared-lmdb-database', { path: lmdbLock.fd.link, other: sharer ?? 0 });
-    return { facts: { ...factsIgnoringLocks, reason }, lock: facts.reason?.message ?? '' };
+      isTransferable(kind, path) && (kind !== 'POSIX' || canKeepPosixLocks);
+    const last = await this.facts(root, { ignoresLock });
+    const reason = last.reason ?? mappedFileLockerReason(last.processes, sharedWritableMaps(last.maps));
+    return { facts: { ...last, reason }, lock: facts.reason?.message ?? '' };
   }
 
   /**

@@ -10,6 +10,7 @@
 #include "homefs/home/exports.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/page-twins.h"
 #include "homefs/home/proc-path.h"
 #include "lib/homefs-path.h"
 
@@ -84,6 +85,7 @@ int do_setattr(struct request *request) {
     int result = change_attributes(in, request->in.pid, fd, is_directory) != 0
                      ? -errno
                      : reply_with_attributes(request, fd);
+    if (result >= 0 && (changes & FATTR_SIZE) != 0) record_zeroed(request->in.nodeid, in->size, INT64_MAX);
     if (changes != 0) finish_file_change(request->in.pid, fd);
     unpin_node(request->in.nodeid);
     return result;

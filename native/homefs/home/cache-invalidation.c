@@ -9,6 +9,7 @@
 #include "homefs/home/content-log.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/mount-points.h"
+#include "homefs/home/recalls.h"
 #include "homefs/home/replies.h"
 #include "homefs/home/watches.h"
 #include "lib/errors.h"
@@ -146,6 +147,10 @@ static void invalidate_file(uint32_t id, bool data) {
     if (type_of_node(id) != 0) invalidate_inode(id, data);
 }
 
+void invalidate_pages(uint32_t id) {
+    invalidate_inode(id, true);
+}
+
 void invalidate_all(void) {
     pthread_mutex_lock(&event_lock);
     record_change(0);
@@ -214,7 +219,7 @@ static void invalidate_former_file(uint32_t id) {
     drop_if_deleted(id);
 }
 
-static void invalidate_child(uint32_t directory, const char *name, uint64_t event_mask) {
+static void invalidate_child(uint32_t directory, const char *name, uint64_t event_mask, uint32_t pid) {
     struct stat file;
     uint32_t named[MAX_FORMER_FILES];
     record_change(directory);
@@ -236,6 +241,7 @@ static void invalidate_child(uint32_t directory, const char *name, uint64_t even
     for (size_t i = 0; i < named_count && (found || is_absent); i++)
         if (named[i] != id && (changes_name || !is_watched(named[i]))) invalidate_former_file(named[i]);
     if (id == 0) return;
+    if ((event_mask & FAN_CLOSE_WRITE) != 0) note_foreign_close(pid, id);
     record_change(id);
     /* A renamed file may have been written under its previous name. */
     invalidate_inode(id, (event_mask & (DATA_EVENTS | FAN_MOVED_TO)) != 0);
@@ -265,13 +271,16 @@ static void handle_event(const struct fanotify_event_metadata *event, pid_t self
     }
     /* The remote kernel already knows about changes that this server made on its behalf. */
     if (event->pid == self) return;
+    if ((event->mask & FAN_OPEN) != 0) note_foreign_open((uint32_t)event->pid);
+    if (event->mask == FAN_OPEN) return;
     /* An event identifies both the parent directory, with the name, and the file. Either may be watched. */
     for (; at + sizeof *info < end; at += info->hdr.len) {
         info = (const void *)at;
         const struct file_handle *handle = (const void *)info->handle;
         for (uint32_t id = 0; (id = find_watch(handle, id)) != 0;)
             if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_DFID_NAME)
-                invalidate_child(id, (const char *)handle->f_handle + handle->handle_bytes, event->mask);
+                invalidate_child(id, (const char *)handle->f_handle + handle->handle_bytes, event->mask,
+                                 (uint32_t)event->pid);
             else invalidate_watched_file(id, event->mask);
     }
 }

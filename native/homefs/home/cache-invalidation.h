@@ -56,6 +56,9 @@ void record_applied(uint64_t number);
  */
 void invalidate_all(void);
 
+/* Drops the pages of a file from the remote cache. */
+void invalidate_pages(uint32_t id);
+
 /*
  * Runs invalidate_all() in a new thread. For the thread that serves the agent: an untrusted node could
  * otherwise postpone the server's shutdown for as long as it likes, by reading slowly.

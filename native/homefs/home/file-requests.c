@@ -10,6 +10,7 @@
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/locks.h"
+#include "homefs/home/page-twins.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
@@ -49,7 +50,12 @@ int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, i
     else if ((flags & O_ACCMODE) == O_RDONLY && is_unchanged(id, file)) out->open_flags = FOPEN_KEEP_CACHE;
     if (is_near_handle_limit()) out->open_flags |= OPEN_NOT_SHAREABLE;
     out->fh = add_handle(file, (struct mapper){(flags & O_ACCMODE) == O_RDWR ? id : 0, tree_pid});
-    return out->fh == 0 ? -ENFILE : 0;
+    if (out->fh == 0) return -ENFILE;
+    if ((flags & O_ACCMODE) == O_RDWR) {
+        start_twins(id);
+        note_mappable_open(id, tree_pid);
+    }
+    return 0;
 }
 
 /* Handles FUSE_OPEN and FUSE_OPENDIR. */
@@ -84,11 +90,14 @@ int do_open(struct request *request) {
 
 int do_read(struct request *request) {
     const struct fuse_read_in *in = (const void *)request->argument;
-    int file = pin_handle(in->fh);
+    int file = (in->read_flags & READ_FOR_MAPPING) != 0 ? await_mapped_file(request->in.nodeid) : 0;
+    if (file == 0) file = pin_handle(in->fh);
     if (file < 0) return file;
     size_t size = in->size < MAX_DATA_BYTES ? in->size : MAX_DATA_BYTES;
     ssize_t length = pread(file, request->reply->body, size, (off_t)in->offset);
     int result = length < 0 ? -errno : (int)length;
+    if (length > 0 && fills_page_cache(in))
+        record_read(request->in.nodeid, in->offset, request->reply->body, (size_t)length);
     unpin_handle(in->fh);
     return result;
 }
@@ -133,9 +142,12 @@ int do_write(struct request *request) {
     /* The kernel writes mapped pages back at any time, so the request itself names no process tree. */
     if (mapped) request->in.pid = mapping_tree_pid(in->fh);
     if (!appends) log_overwrite(request->in.pid, file, in->offset, in->offset + in->size);
-    ssize_t length = appends ? append_once(request, file, data, in->size)
-                             : pwrite(file, data, in->size, (off_t)in->offset);
+    ssize_t length = appends  ? append_once(request, file, data, in->size)
+                     : mapped ? write_back_pages(request->in.nodeid, file, in->offset, data, in->size)
+                              : pwrite(file, data, in->size, (off_t)in->offset);
     int result = length < 0 ? -errno : (int)sizeof *out;
+    if (length > 0 && !appends && !mapped)
+        record_write(request->in.nodeid, file, in->offset, data, (size_t)length);
     finish_file_change(request->in.pid, file);
     unpin_handle(in->fh);
     *out = (struct fuse_write_out){.size = (uint32_t)length};
@@ -148,6 +160,8 @@ int do_release(struct request *request) {
     if ((in->release_flags & FUSE_RELEASE_FLOCK_UNLOCK) != 0) drop_locks(request->in.nodeid, in->lock_owner);
     drop_handle_locks(in->fh);
     close_handle(in->fh);
+    release_twins(request->in.nodeid);
+    if ((in->flags & O_ACCMODE) == O_RDWR) note_mappable_close(request->in.nodeid);
     return 0;
 }
 
@@ -169,6 +183,8 @@ int do_fallocate(struct request *request) {
     uint64_t to = (in->mode & ~(uint32_t)FALLOC_FL_KEEP_SIZE) == 0 ? in->offset : END_OF_FILE;
     log_overwrite(request->in.pid, file, in->offset, to);
     int result = fallocate(file, (int)in->mode, (off_t)in->offset, (off_t)in->length) != 0 ? -errno : 0;
+    if (result == 0 && (in->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0)
+        record_zeroed(request->in.nodeid, in->offset, in->offset + in->length);
     finish_file_change(request->in.pid, file);
     unpin_handle(in->fh);
     return result;

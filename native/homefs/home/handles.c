@@ -111,6 +111,29 @@ uint32_t mapping_tree_pid(uint64_t number) {
     return is_ambiguous ? NO_TREE : mapper.tree_pid;
 }
 
+uint64_t find_mappable_handle(uint64_t node) {
+    uint64_t number = 0;
+    pthread_mutex_lock(&state_lock);
+    for (uint32_t i = 1; node != 0 && number == 0 && i <= highest; i++)
+        if (handles[i].mapper.node == node && handles[i].generation % 2 == 1 && !handles[i].closing)
+            number = (uint64_t)handles[i].generation << 32 | i;
+    pthread_mutex_unlock(&state_lock);
+    return number;
+}
+
+size_t list_mapping_trees(uint32_t node, uint32_t *trees, size_t capacity) {
+    size_t count = 0;
+    pthread_mutex_lock(&state_lock);
+    for (const struct handle *at = handles; count < capacity && at <= handles + highest; at++) {
+        if (at->mapper.node != node || at->generation % 2 == 0) continue;
+        size_t i = 0;
+        while (i < count && trees[i] != at->mapper.tree_pid) i++;
+        if (i == count) trees[count++] = at->mapper.tree_pid;
+    }
+    pthread_mutex_unlock(&state_lock);
+    return count;
+}
+
 /*
  * Frees a closed handle after its last use. The descriptor is closed last, so that a crash here at worst
  * leaks the descriptor.

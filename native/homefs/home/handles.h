@@ -30,6 +30,12 @@ uint64_t add_handle(int fd, struct mapper mapper);
  */
 uint32_t mapping_tree_pid(uint64_t handle);
 
+/* Returns any open O_RDWR handle of the file with this FUSE node ID, or 0. */
+uint64_t find_mappable_handle(uint64_t node);
+
+/* Stores the trees that have O_RDWR handles of the file, at most `capacity`. Returns their number. */
+size_t list_mapping_trees(uint32_t node, uint32_t *trees, size_t capacity);
+
 /* Whether so many files are open that the remote end should not keep unused handles open. */
 bool is_near_handle_limit(void);
 

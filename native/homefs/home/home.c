@@ -22,11 +22,13 @@
 #include "homefs/home/mount-points.h"
 #include "homefs/home/mount-shields.h"
 #include "homefs/home/name-log.h"
+#include "homefs/home/recalls.h"
 #include "homefs/home/requests.h"
 #include "homefs/home/savepoints.h"
 #include "homefs/home/server.h"
 #include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
+#include "homefs/mapping-helper.h"
 #include "homefs/protocol.h"
 #include "homefs/syscalls.h"
 #include "lib/agent-link.h"
@@ -103,6 +105,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 /* Performs the setup that needs root, and then drops privileges. Runs once, before any worker starts. */
 static void init_home(void) {
     umask(0); /* each request carries the umask of the requesting process */
+    if (!start_mapping_helper(true, user.uid)) report_fatal("cannot start krg-mappings");
     if (!open_listener(config->transport)) report_fatal(failure());
     if (config->locks != NULL && !open_lock_listener(config->locks))
         report_fatal("cannot listen on the lock handover socket");
@@ -146,6 +149,7 @@ static void close_leaked_descriptors(void) {
     count = list_agent_link_descriptors(kept, count);
     kept[count++] = lock_listener_descriptor();
     kept[count++] = config->exports_only ? temp_broker_descriptor() : shield_helper_descriptor();
+    kept[count++] = mapping_helper_descriptor();
     close_all_except(STDERR_FILENO + 1, kept, count);
     recover_agent_link();
 }
@@ -166,6 +170,7 @@ void run_home(void) {
     if (!config->exports_only) init_mount_watch();
     start_barriers();
     start_lock_retries();
+    start_recalls();
     report_status(FRAME_LISTENING, NULL);
     start_serving();
     if (config->locks != NULL) start_lock_listener();

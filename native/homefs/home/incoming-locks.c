@@ -9,7 +9,7 @@
 #include <pthread.h>
 #include <unistd.h>
 
-enum { MAX_INCOMING = 4096, MAX_COPIES = 1024 };
+enum { MAX_INCOMING = 4096, MAX_COPIES = 1024, MAX_MAPPINGS = 1024 };
 
 struct stored_copy {
     struct lock_copy lock;
@@ -19,6 +19,10 @@ struct stored_copy {
 
 static uint32_t incoming_pids[MAX_INCOMING]; /* 0: free slot */
 static struct stored_copy copies[MAX_COPIES];
+static struct {
+    uint32_t pid; /* 0: free slot */
+    uint64_t inode;
+} mappings[MAX_MAPPINGS];
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 bool store_lock_copy(const struct lock_copy *lock, int fd) {
@@ -61,6 +65,8 @@ int claim_lock_copy(uint32_t pid, enum lock_kind kind, const struct stat *file) 
 static void remove_incoming_locked(uint32_t pid) {
     for (int i = 0; i < MAX_INCOMING; i++)
         if (incoming_pids[i] == pid) incoming_pids[i] = 0;
+    for (int i = 0; i < MAX_MAPPINGS; i++)
+        if (mappings[i].pid == pid) mappings[i].pid = 0;
     for (int i = 0; i < MAX_COPIES; i++) {
         if (!copies[i].used || copies[i].lock.pid != pid) continue;
         copies[i].used = false;
@@ -80,6 +86,26 @@ void add_incoming_process(uint32_t pid) {
     pthread_mutex_lock(&state_lock);
     add_incoming_locked(pid);
     pthread_mutex_unlock(&state_lock);
+}
+
+void add_incoming_mapping(uint32_t pid, uint64_t inode) {
+    int i = 0;
+    pthread_mutex_lock(&state_lock);
+    while (i < MAX_MAPPINGS && mappings[i].pid != 0) i++;
+    if (i < MAX_MAPPINGS) {
+        mappings[i].pid = pid;
+        mappings[i].inode = inode;
+    }
+    pthread_mutex_unlock(&state_lock);
+}
+
+bool is_incoming_mapping(uint32_t pid, uint64_t inode) {
+    bool found = false;
+    pthread_mutex_lock(&state_lock);
+    for (int i = 0; i < MAX_MAPPINGS; i++)
+        found = found || (mappings[i].pid == pid && mappings[i].inode == inode);
+    pthread_mutex_unlock(&state_lock);
+    return found;
 }
 
 void remove_incoming_process(uint32_t pid) {

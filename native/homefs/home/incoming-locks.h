@@ -14,6 +14,10 @@
 /* Records that the restore of `pid` has started. */
 void add_incoming_process(uint32_t pid);
 
+/* Records that the tree of `pid` has a shared writable mapping of a file with this inode number at home. */
+void add_incoming_mapping(uint32_t pid, uint64_t inode);
+bool is_incoming_mapping(uint32_t pid, uint64_t inode);
+
 /* Records that the restore of `pid` has ended, and closes the process's unclaimed lock descriptors. */
 void remove_incoming_process(uint32_t pid);
 

@@ -42,6 +42,8 @@ void handle_migration_frame(const struct frame *frame) {
     if (frame->type == FRAME_MIGRATION_BEGIN) {
         MigrationBegin *begin = UNPACK_OR_EXIT(migration_begin, frame);
         for (size_t i = 0; i < begin->n_pids; i++) add_incoming_process(begin->pids[i]);
+        for (size_t i = 0; i < begin->n_mapped_inodes && begin->n_pids > 0; i++)
+            add_incoming_mapping(begin->pids[0], begin->mapped_inodes[i]);
         return free_control(begin);
     }
     MigrationEnd *end = UNPACK_OR_EXIT(migration_end, frame);
@@ -50,6 +52,7 @@ void handle_migration_frame(const struct frame *frame) {
         if (end->arrival != ARRIVAL__ARRIVED)
             drop_process_locks(end->pids[i], end->arrival == ARRIVAL__RETURNED_HOME);
     }
+    if (end->arrival == ARRIVAL__ARRIVED) wake_lock_retries();
     free_control(end);
 }
 

@@ -47,10 +47,16 @@ struct owner *find_owner(uint64_t node, uint64_t owner) {
     return NULL;
 }
 
-struct owner *find_sandbox_owner(uint64_t node, enum owner_kind kind) {
+struct owner *find_cover(uint64_t node) {
     for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
-        if (at->kind == kind && at->node == node) return at;
+        if (at->kind == OWNER_COVER && at->node == node) return at;
     return NULL;
+}
+
+bool has_lock_owners(uint64_t node) {
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
+        if (at->node == node && at->has_used_ranges) return true;
+    return false;
 }
 
 struct owner *add_owner(const struct owner *owner, int fd) {
@@ -97,6 +103,11 @@ int delegate_lock_call(const struct owner *owner, int command, struct flock *ran
     return -call.error;
 }
 
+int set_owner_lock(const struct owner *owner, struct flock range) {
+    if (owner->is_delegated) return delegate_lock_call(owner, F_SETLK, &range);
+    return fcntl(owner->fd, F_OFD_SETLK, &range) == 0 ? 0 : -errno;
+}
+
 /* Returns the owner's locks as text in the format of /proc/PID/fdinfo. */
 static const char *read_locks(const struct owner *owner) {
     static struct lock_list list;
@@ -109,6 +120,31 @@ static const char *read_locks(const struct owner *owner) {
     bool has_list = owner->is_delegated &&
                     call_lock_holder(owner->fd, &list.call, sizeof list - 1) >= (ssize_t)sizeof list.call;
     return has_list ? list.text : PENDING_LOCK_TEXT;
+}
+
+/* Parses a "lock:" line of fdinfo into `kind` (16 bytes) and the range that the process has requested. */
+static bool parse_lock(const char *line, char *kind, struct flock *range) {
+    char type[16], end[24];
+    long long start, last;
+    if (sscanf(line, "\nlock: %*d: %15s %*s %15s %*d %*s %lld %23s", kind, type, &start, end) != 4 ||
+        start < 0)
+        return false;
+    bool has_end = sscanf(end, "%lld", &last) == 1 && last >= start && last < INT64_MAX; /* else "EOF" */
+    *range = (struct flock){.l_type = strcmp(type, "WRITE") == 0 ? F_WRLCK : F_RDLCK,
+                            .l_whence = SEEK_SET,
+                            .l_start = start % SHADOW_OFFSET,
+                            .l_len = has_end ? last - start + 1 : 0};
+    return true;
+}
+
+int list_owner_ranges(const struct owner *owner, struct flock *ranges) {
+    char kind[16];
+    int count = 0;
+    const char *locks = read_locks(owner);
+    if (locks == PENDING_LOCK_TEXT || strlen(locks) + 1 >= sizeof((struct lock_list *)NULL)->text) return -1;
+    for (const char *at = locks; count < MAX_OWNER_RANGES && (at = strstr(at, "\nlock:")) != NULL; at++)
+        count += parse_lock(at, kind, &ranges[count]) && strcmp(kind, "FLOCK") != 0;
+    return count;
 }
 
 /*
@@ -125,8 +161,8 @@ static int stat_owner_file(const struct owner *owner, char *path, ssize_t *size,
 }
 
 static size_t describe_owner(const struct owner *owner, unsigned char *into, size_t capacity) {
-    char path[PATH_MAX + 1], kind[16], type[16], end[24];
-    long long start, last;
+    char path[PATH_MAX + 1], kind[16];
+    struct flock range;
     struct stat file;
     size_t length = 0;
     ssize_t size;
@@ -135,13 +171,11 @@ static size_t describe_owner(const struct owner *owner, unsigned char *into, siz
     const char *locks = read_locks(owner);
     uint64_t inode = exported_inode_number(file.st_dev, file.st_ino, file.st_mode & S_IFMT);
     for (const char *at = locks; (at = strstr(at, "\nlock:")) != NULL; at++) {
-        if (sscanf(at, "\nlock: %*d: %15s %*s %15s %*d %*s %lld %23s", kind, type, &start, end) != 4)
-            continue;
-        uint64_t bytes = sscanf(end, "%lld", &last) == 1 ? (uint64_t)(last - start) + 1 : 0; /* else "EOF" */
-        if (start >= SHADOW_OFFSET) start -= SHADOW_OFFSET;
+        if (!parse_lock(at, kind, &range)) continue;
+        if (owner->kind == OWNER_COVER) range.l_len = 0; /* the agent cannot represent the true length */
         HeldLock *lock = CONTROL(held_lock, .owner_id = owner->number, .pid = owner->pid, .kind = kind,
-                                 .write = strcmp(type, "WRITE") == 0, .start = (uint64_t)start,
-                                 .length = bytes, .inode = inode, .path = path);
+                                 .write = range.l_type == F_WRLCK, .start = (uint64_t)range.l_start,
+                                 .length = (uint64_t)range.l_len, .inode = inode, .path = path);
         /* The concatenation of encoded messages is one message with all the locks. */
         const HeldLocks *list = CONTROL(held_locks, .n_locks = 1, .locks = &lock);
         if (held_locks__get_packed_size(list) > capacity - length) return length;

@@ -10,18 +10,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/*
- * When a sandbox (one user's processes on one remote node) holds a database exclusively, its processes lock
- * against each other at this offset beyond the bytes that they request. See database-locks.h.
- */
+/* The start of the shadow range. See shadow-locks.h. */
 #define SHADOW_OFFSET (1LL << 62)
 
 enum owner_kind {
     OWNER_PROCESS,
-    /* Held for the whole sandbox: the -shm file of a SQLite database, and the database file. */
-    OWNER_SQLITE_SHM,
-    OWNER_SQLITE_DATABASE,
-    OWNER_LMDB, /* held for the whole sandbox: an LMDB lock file */
+    OWNER_COVER, /* holds the lock that excludes everybody outside the sandbox; see shadow-locks.h */
 };
 
 struct owner {
@@ -37,14 +31,12 @@ struct owner {
      * a socket to krg-locks, which holds the locks (see lib/lock-copies.h).
      */
     bool awaits_handover, is_delegated;
-    /*
-     * `is_exclusive` (OWNER_SQLITE_SHM): no process at home can use the database. `is_migrating`: the locks
-     * are expected to leave with a migrating process, or to stay with the source of a failed migration.
+    /* The locks are expected to leave with a migrating process, or to stay with the source of a failed one.
      */
-    bool is_exclusive, is_migrating;
-    bool is_returned_home; /* OWNER_LMDB: handed to a process that migrates home */
-    /* OWNER_SQLITE_SHM: node ID of the database file. */
-    uint64_t database;
+    bool is_migrating;
+    bool
+        is_shared; /* `fd` came with a migration, so other processes may have the open file description too */
+    bool has_used_flock, has_used_ranges;
     /* When the wait for a process at home to release its lock began; 0: not waiting. */
     long long wait_started_us;
 };
@@ -58,8 +50,11 @@ struct owner *next_owner(struct owner *at);
 /* Finds an OWNER_PROCESS entry by file and FUSE lock owner; NULL if there is none. */
 struct owner *find_owner(uint64_t node, uint64_t owner);
 
-/* Finds a sandbox-wide entry by file and kind; NULL if there is none. */
-struct owner *find_sandbox_owner(uint64_t node, enum owner_kind kind);
+/* Finds the OWNER_COVER entry of a file; NULL if there is none. */
+struct owner *find_cover(uint64_t node);
+
+/* Whether the file has an OWNER_PROCESS entry that has used range locks. */
+bool has_lock_owners(uint64_t node);
 
 /* Adds a copy of `owner`, which takes over `fd`. If the table is full, closes `fd` and returns NULL. */
 struct owner *add_owner(const struct owner *owner, int fd);
@@ -72,6 +67,16 @@ void drop_owner(struct owner *owner);
  * krg-locks did not reply in time, and the call can be retried.
  */
 int delegate_lock_call(const struct owner *owner, int command, struct flock *range);
+
+/* Locks or unlocks exactly this range for the owner, without blocking. Returns 0 or -errno. */
+int set_owner_lock(const struct owner *owner, struct flock range);
+
+enum { MAX_OWNER_RANGES = 256 };
+/*
+ * Stores the owner's range locks in `ranges` (MAX_OWNER_RANGES entries), as the process has requested them.
+ * Returns their number, or -1 if the locks are too many or cannot be listed at the moment.
+ */
+int list_owner_ranges(const struct owner *owner, struct flock *ranges);
 
 /* Implements describe_locks() of locks.h. */
 size_t describe_owners(unsigned char *into, size_t capacity);

@@ -6,12 +6,16 @@
  */
 #include "homefs/home/locks.h"
 
-#include "homefs/home/database-locks.h"
+#include "homefs/home/cache-invalidation.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/incoming-locks.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/lock-conflicts.h"
 #include "homefs/home/lock-owners.h"
+#include "homefs/home/mapped-files.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/savepoints.h"
+#include "homefs/home/shadow-locks.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/text-files.h"
@@ -33,11 +37,14 @@ enum { MAX_WAITERS = 1024, MAX_EARLY_INTERRUPTS = 64 };
  */
 static const long MIN_RETRY_NS = 1000000, MAX_RETRY_NS = 20000000;
 static const long long HANDOVER_TIMEOUT_US = 5000000;
+/* A local process can close a cycle of waiting processes at any time, without any notification. */
+static const long long DEADLOCK_CHECK_INTERVAL_US = 1000000;
 
 struct lock_waiter {
     struct request request; /* its reply buffer is not valid */
     struct fuse_lk_in lock;
     bool used, interrupted;
+    long long check_at_us; /* when to look for a deadlock again */
 };
 
 static struct lock_waiter waiters[MAX_WAITERS];
@@ -86,11 +93,15 @@ static struct owner *create_owner_locked(uint64_t node, const struct fuse_lk_in 
     struct stat found;
     int fd = claim_migrated_lock(node, in);
     bool is_delegated = fd >= 0 && fstat(fd, &found) == 0 && S_ISSOCK(found.st_mode);
+    bool is_shared = fd >= 0;
     if (fd < 0) fd = open_to_lock(node, in);
     if (fd < 0) return NULL;
-    return add_owner(
-        &(struct owner){.owner = in->owner, .node = node, .handle = in->fh, .is_delegated = is_delegated},
-        fd);
+    struct owner owner = {.owner = in->owner,
+                          .node = node,
+                          .handle = in->fh,
+                          .is_delegated = is_delegated,
+                          .is_shared = is_shared};
+    return add_owner(&owner, fd);
 }
 
 /* Whether a kernel could have sent the range. The arithmetic on any other range could overflow. */
@@ -110,22 +121,13 @@ static int flock_operation(uint32_t type) {
     return (type == F_UNLCK ? LOCK_UN : type == F_WRLCK ? LOCK_EX : LOCK_SH) | LOCK_NB;
 }
 
-static int set_lock(const struct owner *owner, struct flock range) {
-    if (owner->is_delegated) return delegate_lock_call(owner, F_SETLK, &range);
-    return fcntl(owner->fd, F_OFD_SETLK, &range) == 0 ? 0 : -errno;
-}
-
-/* Locks or unlocks a range. Returns 0 or -errno. */
-static int lock_range(const struct owner *owner, const struct flock *range) {
-    struct flock shadow_range = *range;
-    bool has_shadow = !__builtin_add_overflow(range->l_start, SHADOW_OFFSET, &shadow_range.l_start);
-    /*
-     * Unlock the shadow range too. While the sandbox holds a database exclusively (database-locks.h), its
-     * processes lock at SHADOW_OFFSET beyond the requested bytes, and the sandbox may have acquired or
-     * released the database since the lock was taken.
-     */
-    if (range->l_type == F_UNLCK && range->l_len != 0 && has_shadow) set_lock(owner, shadow_range);
-    return set_lock(owner, *range);
+/* Shifts `range` into the shadow range if the file has a cover. Returns false if the range does not fit. */
+static bool shift_if_covered(uint64_t node, struct flock *range) {
+    if (find_cover(node) == NULL) return true;
+    if (range->l_start >= SHADOW_OFFSET) return false;
+    if (range->l_len >= SHADOW_OFFSET - range->l_start) range->l_len = 0;
+    range->l_start += SHADOW_OFFSET;
+    return true;
 }
 
 /*
@@ -174,14 +176,18 @@ static int try_locked(const struct request *request, const struct fuse_lk_in *in
     bool is_flock = (in->lk_flags & FUSE_LK_FLOCK) != 0, is_unlock = in->lk.type == F_UNLCK;
     if (owner == NULL && is_unlock) return 0;
     if (owner != NULL && owner->awaits_handover && !is_being_restored(in->lk.pid)) return RETRY_LATER;
-    int result = is_flock || is_unlock
-                     ? 0
-                     : prepare_database_lock(request->in.nodeid, in->lk.pid, owner != NULL, &range);
+    int result = is_flock || is_unlock ? 0
+                                       : prepare_range_lock(request->in.nodeid, in->lk.pid,
+                                                            owner != NULL && owner->has_used_ranges);
     if (result != 0) return result;
     if (owner == NULL) owner = create_owner_locked(request->in.nodeid, in);
+    if (owner == NULL) drop_unused_cover(request->in.nodeid);
     if (owner == NULL) return -ENOLCK;
+    owner->has_used_flock |= is_flock;
+    owner->has_used_ranges |= !is_flock;
+    if (!is_flock && !shift_if_covered(request->in.nodeid, &range)) return -ENOLCK;
     owner->is_migrating = false; /* the process has not migrated away after all */
-    if (!is_flock) result = lock_range(owner, &range);
+    if (!is_flock) result = set_owner_lock(owner, range);
     else if (flock(owner->fd, flock_operation(in->lk.type)) != 0) result = -errno;
     if (result == -EAGAIN && !is_flock && is_held_by_frozen_copy(owner, range, in->lk.pid)) {
         owner->awaits_handover = true;
@@ -201,11 +207,34 @@ static bool was_interrupted(uint64_t unique) {
     return false;
 }
 
+static struct wanted_lock wanted_lock_of(uint64_t node, const struct fuse_lk_in *in) {
+    return (struct wanted_lock){node, in->owner, range_of(&in->lk)};
+}
+
+static bool waits_for_range(const struct request *request, const struct fuse_lk_in *in) {
+    return request->in.opcode == FUSE_SETLKW && (in->lk_flags & FUSE_LK_FLOCK) == 0;
+}
+
+static bool would_deadlock_locked(const struct request *request, const struct fuse_lk_in *in,
+                                  bool follows_local) {
+    static struct wanted_lock waiting[MAX_WAITERS];
+    const struct wanted_lock wanted = wanted_lock_of(request->in.nodeid, in);
+    size_t count = 0;
+    if (!waits_for_range(request, in)) return false;
+    for (const struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++)
+        if (at->used && !at->interrupted && waits_for_range(&at->request, &at->lock))
+            waiting[count++] = wanted_lock_of(at->request.in.nodeid, &at->lock);
+    return (count > 0 || follows_local) && is_deadlock(&wanted, waiting, count, follows_local);
+}
+
 static int enqueue_waiter_locked(const struct request *request, const struct fuse_lk_in *in) {
     if (was_interrupted(request->in.unique)) return -EINTR;
     for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++) {
         if (at->used) continue;
-        *at = (struct lock_waiter){.request = *request, .lock = *in, .used = true};
+        *at = (struct lock_waiter){.request = *request,
+                                   .lock = *in,
+                                   .used = true,
+                                   .check_at_us = now_us() + DEADLOCK_CHECK_INTERVAL_US};
         pthread_cond_signal(&changed);
         return REPLY_DEFERRED;
     }
@@ -222,6 +251,7 @@ int do_setlk(struct request *request) {
     if (!is_valid_range(&in->lk)) return -EINVAL;
     pthread_mutex_lock(&state_lock);
     int result = try_locked(request, in);
+    if (result == -EAGAIN && would_deadlock_locked(request, in, false)) result = -EDEADLK;
     if (must_wait(request, result)) result = enqueue_waiter_locked(request, in);
     pthread_mutex_unlock(&state_lock);
     return result;
@@ -247,6 +277,10 @@ static int retry_waiters_locked(void) {
     for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++) {
         if (!at->used) continue;
         int result = at->interrupted ? -EINTR : try_locked(&at->request, &at->lock);
+        if (result == -EAGAIN && now_us() >= at->check_at_us) {
+            if (would_deadlock_locked(&at->request, &at->lock, true)) result = -EDEADLK;
+            at->check_at_us = now_us() + DEADLOCK_CHECK_INTERVAL_US;
+        }
         bool waits = must_wait(&at->request, result);
         left += waits;
         if (waits) continue;
@@ -262,7 +296,7 @@ static void *run_retry_thread(void *unused) {
     pthread_mutex_lock(&state_lock);
     for (;;) {
         struct timespec until;
-        if (retry_waiters_locked() == 0) {
+        if (claim_arrived_files() + retry_waiters_locked() == 0) {
             pthread_cond_wait(&changed, &state_lock);
             delay_ns = MIN_RETRY_NS;
             continue;
@@ -301,14 +335,22 @@ static int find_lock_locked(uint64_t node, const struct fuse_lk_in *in, struct f
         report_lock_number(owner, range);
         return 0;
     }
-    bool is_exclusive = prepare_database_query(node, range);
+    if (!shift_if_covered(node, range)) return -ENOLCK;
     if (owner != NULL && owner->is_delegated) return delegate_lock_call(owner, F_GETLK, range);
     int file = owner != NULL ? owner->fd : open_to_lock(node, in);
     int result = file < 0 ? -ENOLCK : fcntl(file, F_OFD_GETLK, range) != 0 ? -errno : 0;
     if (owner == NULL && file >= 0) close(file);
-    if (is_exclusive && range->l_type != F_UNLCK) range->l_type = F_WRLCK;
     if (range->l_start >= SHADOW_OFFSET) range->l_start -= SHADOW_OFFSET;
     return result;
+}
+
+/* Replaces the PID in the result of F_GETLK with that of the holder, if the holder is in the sandbox. */
+static void name_holder_locked(uint64_t node, const struct fuse_lk_in *in, struct flock *found) {
+    if (found->l_type == F_UNLCK || in->lk.start == LOCK_ID_PROBE_OFFSET) return;
+    struct wanted_lock wanted = {node, in->owner, *found};
+    wanted.range.l_type = found->l_type == F_WRLCK ? F_RDLCK : F_WRLCK;
+    const struct owner *holder = find_blocker(&wanted);
+    if (holder != NULL) found->l_pid = (pid_t)holder->pid;
 }
 
 int do_getlk(struct request *request) {
@@ -318,6 +360,7 @@ int do_getlk(struct request *request) {
     struct flock range = range_of(&in->lk);
     pthread_mutex_lock(&state_lock);
     int result = find_lock_locked(request->in.nodeid, in, &range);
+    if (result == 0) name_holder_locked(request->in.nodeid, in, &range);
     pthread_mutex_unlock(&state_lock);
     uint64_t end = range.l_len == 0 ? INT64_MAX : (uint64_t)range.l_start + (uint64_t)range.l_len - 1;
     *out = (struct fuse_lk_out){.lk = {.start = (uint64_t)range.l_start,
@@ -334,9 +377,9 @@ static void release_owner(struct owner *owner) {
      * Unlock synchronously, so that a process that waits for the owner's exit finds the locks free. If the
      * owner has migrated elsewhere, the locks are no longer this server's to release.
      */
-    if (owner->is_delegated && !owner->is_migrating) set_lock(owner, UNLOCK_ALL);
+    if (owner->is_delegated && !owner->is_migrating) set_owner_lock(owner, UNLOCK_ALL);
     drop_owner(owner);
-    release_database(node);
+    drop_unused_cover(node);
     pthread_cond_signal(&changed);
 }
 
@@ -413,8 +456,39 @@ int copy_lock(uint32_t number, struct lock_copy *lock) {
     bool goes_home = lock->pid == 0; /* a migration to another remote node sets the PID */
     pthread_mutex_lock(&state_lock);
     int fd = copy_owner_descriptor(number, lock, &owner);
-    if (fd >= 0 && owner->kind == OWNER_LMDB) owner->is_returned_home = false;
-    if (fd >= 0 && owner->kind == OWNER_LMDB && goes_home) return_lmdb_to_home(owner);
+    uint32_t surrendered = fd >= 0 && owner->kind == OWNER_COVER && goes_home ? (uint32_t)owner->node : 0;
+    if (surrendered != 0) surrender_mapped_file(surrendered);
     pthread_mutex_unlock(&state_lock);
+    /* If the migration fails, the next access must fault, and so claim the file again. */
+    if (surrendered != 0) invalidate_pages(surrendered);
     return fd;
+}
+
+void wake_lock_retries(void) {
+    pthread_mutex_lock(&state_lock);
+    pthread_cond_signal(&changed);
+    pthread_mutex_unlock(&state_lock);
+}
+
+void note_mappable_open(uint64_t node, uint32_t tree_pid) {
+    pthread_mutex_lock(&state_lock);
+    add_mappable_file(node, tree_pid);
+    pthread_mutex_unlock(&state_lock);
+}
+
+void note_mappable_close(uint64_t node) {
+    pthread_mutex_lock(&state_lock);
+    release_mappable_file(node);
+    pthread_mutex_unlock(&state_lock);
+}
+
+int await_mapped_file(uint64_t node) {
+    static const struct timespec RETRY_DELAY = {.tv_nsec = 2000000};
+    for (;; nanosleep(&RETRY_DELAY, NULL)) {
+        pthread_mutex_lock(&state_lock);
+        int result = claim_mapped_file(node);
+        pthread_mutex_unlock(&state_lock);
+        if (result != RETRY_LATER) return result;
+        if (is_server_fenced()) return -EIO;
+    }
 }

@@ -14,6 +14,16 @@
 /* Starts the thread that retries blocked lock requests. */
 void start_lock_retries(void);
 
+/* Makes that thread retry now. Call when a migration has committed. */
+void wake_lock_retries(void);
+
+/* Call after opening a file with O_RDWR for the tree `tree_pid`, and after closing such a handle. */
+void note_mappable_open(uint64_t node, uint32_t tree_pid);
+void note_mappable_close(uint64_t node);
+
+/* Waits until the sandbox owns a file that a process has mapped (mapped-files.h). Returns 0 or -errno. */
+int await_mapped_file(uint64_t node);
+
 /* Releases the locks of a FUSE lock owner that has closed the file with this node ID. */
 void drop_locks(uint64_t node, uint64_t owner);
 
@@ -40,7 +50,8 @@ bool adopt_process_locks(const struct lock_copy *lock, int fd);
 
 /*
  * Returns a duplicate of the descriptor that holds the locks of owner `number`, and fills in their kind and
- * file in `lock`. Returns -1 if there is no such owner.
+ * file in `lock`. Returns -1 if there is no such owner. A request for a cover (shadow-locks.h) with PID 0
+ * means that the file's users migrate home, and makes the sandbox give up the file.
  */
 int copy_lock(uint32_t number, struct lock_copy *lock);
 

@@ -9,6 +9,7 @@
 #include "homefs/protocol.h"
 #include "homefs/remote/attr-cache.h"
 #include "homefs/remote/fuse-connections.h"
+#include "homefs/remote/mapped-reads.h"
 #include "homefs/remote/request-origin.h"
 #include "lib/agent-link.h"
 #include "lib/byte-queue.h"
@@ -221,6 +222,7 @@ static void handle_request(struct fuse_in_header *in) {
     if (in->opcode == FUSE_INTERRUPT) record_interrupt(in);
     if (in->opcode == FUSE_FORGET || in->opcode == FUSE_BATCH_FORGET) forget_files(in);
     if (ports != NULL && is_observable(in)) await_port_barrier(ports);
+    mark_mapped_read(in);
     forward_request(in, kernel_unique);
 }
 
@@ -323,6 +325,7 @@ static void *run_release_thread(void *unused) {
 static void finish_request(struct fuse_out_header *response) {
     struct pending_request *pending = remove_pending(response->unique);
     if (pending == NULL) return; /* already answered */
+    inspect_mapping_reply(&pending->in, pending->thread, response);
     cache_reply(&pending->in, pending->sequence, sequence, response);
     if (pending->kernel_unique != 0 && !reply_after_mounting(&pending->in, pending->kernel_unique, response))
         reply_to_kernel(pending->kernel_unique, response->error, response + 1,

@@ -6,10 +6,12 @@
  */
 #include "homefs/remote/remote.h"
 
+#include "homefs/mapping-helper.h"
 #include "homefs/remote/attr-cache.h"
 #include "homefs/remote/fuse-connections.h"
 #include "homefs/remote/fuse-device.h"
 #include "homefs/remote/home-link.h"
+#include "homefs/remote/mapped-reads.h"
 #include "homefs/remote/mounter.h"
 #include "homefs/remote/sandbox.h"
 #include "homefs/syscalls.h"
@@ -117,12 +119,14 @@ static int open_mounter_socket(int *other_end) {
  */
 static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
+    if (!start_mapping_helper(false, config.user.uid)) report_fatal("cannot start krg-mappings");
     if (!init_home_link(config.transport)) report_fatal(failure());
     config.sandbox.user = &config.user;
     config.sandbox.device = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
     if (config.sandbox.device < 0) report_fatal("this node has no /dev/fuse");
     init_fuse_device(config.sandbox.device, open_mounter_socket(&config.sandbox.mounter));
     init_attr_cache();
+    init_mapped_reads();
     is_sandbox_ready = allocate_shared(sizeof *is_sandbox_ready, false);
     holder = config.sandbox.has_network ? start_holder_with_network()
                                         : start_sandbox_holder(&config.sandbox, &lifeline_fd, &status_fd);
@@ -169,8 +173,9 @@ void run_remote(void) {
     bool is_restart = supervise_worker();
     mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
     if (is_restart) {
-        int kept[MAX_CONNECTIONS + 5 + PORT_BARRIER_DESCRIPTORS] = {lifeline_fd, status_fd};
-        size_t count = list_connection_descriptors(kept, 2 + list_port_barrier_descriptors(&ports, kept + 2));
+        int kept[MAX_CONNECTIONS + 6 + PORT_BARRIER_DESCRIPTORS] = {lifeline_fd, status_fd,
+                                                                    mapping_helper_descriptor()};
+        size_t count = list_connection_descriptors(kept, 3 + list_port_barrier_descriptors(&ports, kept + 3));
         close_all_except(STDERR_FILENO + 1, kept, list_agent_link_descriptors(kept, count));
         recover_agent_link();
     }

@@ -130,6 +130,7 @@ while done < count or (count == 0 and not os.path.exists("stop")):
         db.execute("insert into t values (?, ?)", (name, done)); done += 1
         if done == 1: open(name, "w").write(str(os.getpid()))
     except sqlite3.Error as error:
+        if name == "local" and "protocol" in str(error): continue  # SQLite waits only 10 s for the recall
         errors.add(str(error))
         if count: break
     time.sleep(0.001)
@@ -141,17 +142,17 @@ test('restricts a SQLite database in WAL mode to one node, and migrates it with 
 ${WRITER}END
 python3 -c 'import sqlite3; db = sqlite3.connect("data"); db.execute("pragma journal_mode=wal"); db.execute("create table t (a, b)")'
 krgrun --home python3 writer.py mover 0 & while [ ! -s mover ]; do sleep 0.02; done
-for node in n2 n3; do migrate $(cat mover) $node || exit; python3 writer.py other 1; done
+for node in n2 n3; do migrate $(cat mover) $node || exit; done; krgrun --node n2 python3 writer.py other 1
 krgrun --node n3 python3 writer.py guest 1
-for node in n1 n2; do migrate $(cat mover) $node || exit; done
+for node in n1 n2; do migrate $(cat mover) $node || exit; done; python3 writer.py local 1
 echo >stop; wait; python3 writer.py home 1
 python3 -c 'import sqlite3; print(*sqlite3.connect("data").execute("select a, count(*) = max(b) + 1 from t group by a"))
 print(sqlite3.connect("data").execute("select count(*) from t where a = ?", ("mover",)).fetchone()[0] - int(open("mover.done").read()))'`;
-  const { stdout, stderr } = await lab.exec('n1', ['bash', '-c', script], { timeoutMs: 50_000 });
+  const { stdout, stderr } = await lab.exec('n1', ['bash', '-c', script], { timeoutMs: 110_000 });
   expect(stdout + stderr).toBe(
-    `${'other database is locked\n'.repeat(2)}guest\nmover\nhome\n('guest', 1) ('home', 1) ('mover', 1)\n0\n`,
+    `other locking protocol\nguest\nlocal\nmover\nhome\n('guest', 1) ('home', 1) ('local', 1) ('mover', 1)\n0\n`,
   );
-});
+}, 120_000);
 
 // FUSE passes no locks on directories or named pipes to the home node.
 test.each(['mkdir', 'mkfifo'])('never drops the lock on a %s object in a migration', async (create) => {
@@ -166,4 +167,82 @@ ${create === 'mkdir' ? 'krgrun --home flock object sh -c "$wait_for_end" & try' 
   const { stdout } = await runAsUser(script);
   // The parent of `flock DIRECTORY COMMAND` keeps the lock at home, so the command can migrate.
   expect(stdout).toBe(`holds-file-lock\nBlocking\n${create === 'mkdir' ? 'Blocking\n' : ''}`);
+});
+
+// Maps the file `data` and closes the descriptor. For each input line "OFFSET TEXT", writes the text through
+// the mapping and prints the first eight bytes. If the file is longer, a thread keeps incrementing and
+// verifying a counter behind those bytes.
+const MAPPER = `
+import ctypes, os, sys, threading, time
+libc = ctypes.CDLL(None); libc.mmap.restype = ctypes.c_void_p; file = os.open("data", os.O_RDWR)
+memory = (ctypes.c_char * 8).from_address(libc.mmap(None, 4096, 3, 1, file, ctypes.c_long(0))); os.close(file)
+print(os.getpid(), flush=True)
+def count(counter=ctypes.c_long.from_address(ctypes.addressof(memory) + 8), expected=0):
+    while counter.value == expected: expected += 1; counter.value = expected; time.sleep(0.0001)
+    print("lost an update", flush=True)
+if os.path.getsize("data") > 8: threading.Thread(target=count, daemon=True).start()
+for offset, text in map(str.split, sys.stdin):
+    memory[int(offset):int(offset) + len(text)] = text.encode(); print(memory.raw.decode(), flush=True)
+`;
+// `start NAME NODE` starts a mapper, `put NAME OFFSET TEXT` writes, and `stop NAME` prints the exit status.
+const MAPPER_SETUP = `printf ........ >data; declare -A pids jobs inputs outputs
+start() { mkfifo $1.in $1.out; (for fd in \${inputs[@]}; do exec {fd}>&-; done
+  cat $1.in | krgrun --node $2 python3 -c '${MAPPER}' 2>&1 | cat >$1.out; exit \${PIPESTATUS[1]}) 2>/dev/null & jobs[$1]=$!
+  exec {fd}>$1.in; inputs[$1]=$fd; exec {fd}<$1.out; outputs[$1]=$fd; read -u $fd "pids[$1]"; }
+put() { echo $2 $3 >&\${inputs[$1]}; read -u \${outputs[$1]} line; echo "\${line//$PWD/.}"; }
+stop() { fd=\${inputs[$1]}; exec {fd}>&-; unset "inputs[$1]"; cat <&\${outputs[$1]}; wait \${jobs[$1]}; echo $1 $?; }
+`;
+
+test('lets only one node at a time use a shared writable mapping, and tells the second node why', async () => {
+  const refused = 'krg: cannot use the shared writable mapping of ./data';
+  const { stdout } = await runAsUser(`${MAPPER_SETUP}
+start a n1; put a 0 a; start b n2; put b 1 b; stop b; stop a
+start c n2; put c 2 c; start d n3; put d 3 d; stop d; start e n2; put e 4 e; stop c; stop e
+start f n3; put f 5 f; stop f; cat data`);
+  expect(stdout.split('\n').map((line) => line.split(',')[0])).toEqual([
+    ...['a.......', refused, 'b 135', 'a 0'],
+    ...['a.c.....', refused, 'd 135', 'a.c.e...', 'c 0', 'e 0'],
+    ...['a.c.ef..', 'f 0', 'a.c.ef..'],
+  ]);
+}, 120_000);
+
+test('loses no bytes if a local process writes a file that a remote process has mapped', async () => {
+  const { stdout } = await runAsUser(`${MAPPER_SETUP}
+start a 'n2 --lock'; put a 0 a; start b n1; put b 1 b >/dev/null; put a 2 a >/dev/null; put b 3 b >/dev/null
+stop a; stop b; cat data`);
+  expect(stdout).toBe('a.......\na 0\nb 0\nabab....');
+});
+
+test('takes the unwritten changes of a mapping along in a migration', async () => {
+  const { stdout } = await runAsUser(`${MAPPER_SETUP}
+truncate -s 16 data; start a n1; put a 0 a; offset=0
+for node in n2 n3 n1 n2 n1; do migrate \${pids[a]} $node; put a $((++offset)) $offset; done; stop a; head -c 8 data`);
+  expect(stdout).toBe('a.......\na1......\na12.....\na123....\na1234...\na12345..\na 0\na12345..');
+});
+
+test('brings the owner of a mapped file home when a local process maps the file', async () => {
+  const { stdout } = await runAsUser(`${MAPPER_SETUP}
+start a n2; put a 0 a; start b n1; put b 1 b >/dev/null
+until [ $(krgps -o node= -p \${pids[a]}) = n1 ]; do sleep 0.1; done; put a 2 a; put b 3 b; stop a; stop b`);
+  expect(stdout).toBe('a.......\naba.....\nabab....\na 0\nb 0\n');
+});
+
+// Locks the byte argv[1], and waits until the other process has locked the other byte. Prints whether F_GETLK
+// names that process, and then waits for the other byte.
+const CROSSWISE = `
+import errno, fcntl, os, struct, sys, time
+mine = int(sys.argv[1]); other = 1 - mine; file = os.open("bytes", os.O_RDWR)
+fcntl.lockf(file, fcntl.LOCK_EX, 1, mine); os.symlink(str(os.getpid()), f"locked{mine}")
+while not os.path.lexists(f"locked{other}"): time.sleep(0.01)
+query = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, other, 1, 0)
+holder = struct.unpack("hhqqi4x", fcntl.fcntl(file, fcntl.F_GETLK, query))[4]
+if len(sys.argv) > 2: print("holder", str(holder) == os.readlink(f"locked{other}"), flush=True)
+try: fcntl.lockf(file, fcntl.LOCK_EX, 1, other)
+except OSError as error: print(errno.errorcode[error.errno])
+`;
+
+test('detects a deadlock within a remote node and with the home node, and names a holder on the same node', async () => {
+  const { stdout } = await runAsUser(`: >bytes; run() { krgrun --node $1 python3 -c '${CROSSWISE}' $2 $3; }
+(run n2 0 query & run n2 1 query; wait) | sort; rm locked*; run n1 0 & run n2 1; wait`);
+  expect(stdout).toBe('EDEADLOCK\nholder True\nholder True\nEDEADLOCK\n');
 });

@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, migrateTo, scratchDirectory, tryMigrate } from '../../helpers/migration';
 import type { CommandResult, TestProcess } from '../../helpers/running';
-import { refusalLike } from '../../helpers/refusal-matchers';
 
 const ALICE = '51000';
 const HOME = '/home/alice';
@@ -97,7 +96,7 @@ if __name__ == '__main__':
 const LMDB = `
 import ctypes, fcntl, mmap, os, time
 libc = ctypes.CDLL(None); file = open('lock.mdb', 'w+b'); file.truncate(4096); memory = mmap.mmap(file.fileno(), 4096)
-fcntl.lockf(file, fcntl.LOCK_SH, 1, 0); fcntl.lockf(file, fcntl.LOCK_EX, 1, os.getpid())
+fcntl.lockf(file, fcntl.LOCK_SH, 1, 0)
 kind, mutex = ctypes.create_string_buffer(8), ctypes.byref(ctypes.c_char.from_buffer(memory))
 libc.pthread_mutexattr_init(kind); libc.pthread_mutexattr_setpshared(kind, 1); libc.pthread_mutexattr_setrobust(kind, 1)
 libc.pthread_mutex_init(mutex, kind); codes, count = set(), 0
@@ -169,33 +168,48 @@ async function abortMigration(pid: number, node: string): Promise<void> {
   await lab.output('n1', ['rm', failpoint], { cwd: '/' });
 }
 
-// Takes the locks that LMDB takes when it opens a database (mdb_env_setup_locks), and holds them until its
-// input ends.
-const LMDB_LOCKER = `
-import fcntl, sys
-lock = open('/var/tmp/lock.mdb', 'a+b')
-try: fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 0)
-except OSError: pass
-fcntl.lockf(lock, fcntl.LOCK_SH, 1, 0); print('open', flush=True); sys.stdin.read()`;
+// Opens a database as LMDB does (mdb_env_setup_locks), prints the counter in the shared memory, and
+// increments the counter. Keeps the database open until its input ends.
+const LMDB_OPENER = `
+import fcntl, mmap, os, sys
+lock = os.open('/var/tmp/lock.mdb', os.O_RDWR | os.O_CREAT); print('pid', os.getpid(), flush=True)
+try: fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 0); os.ftruncate(lock, 4096); state = 'alone'
+except OSError: print('busy', flush=True); fcntl.lockf(lock, fcntl.LOCK_SH, 1, 0); state = 'waited'
+memory = mmap.mmap(lock, 4096); count = memory[0]; fcntl.lockf(lock, fcntl.LOCK_SH, 1, 0)
+fcntl.lockf(lock, fcntl.LOCK_EX, 1, os.getpid()); print('open', state, count, flush=True)
+sys.stdin.read(); memory[0] += 1`;
 
-test('allows an LMDB database to be open on only one node at a time', async () => {
-  const python = ['python3', '-c', LMDB_LOCKER];
-  const remoteCommand = [join(__dirname, '../../../native/build/krgrun'), '--node', 'n2', ...python];
-  const atHome = lab.spawn('n1', [...AS_ALICE, ...python], { cwd: '/' });
-  await atHome.waitForOutput(/open/);
-  const other = lab.spawn('n1', [...AS_ALICE, ...python], { cwd: '/' });
-  await other.waitForOutput(/open/);
-  const pid = Number(await lab.output('n1', ['pgrep', '-nf', 'lock.mdb'], { cwd: '/' }));
-  expect(await tryMigrate(lab, pid, 'n2')).toMatchObject({
-    error: refusalLike('shared-lmdb-database', /process [1-9]\d*/, 'lock.mdb'),
-  });
-  other.stdin.end();
-  await other.result();
-  const refused = await lab.exec('n1', [...AS_ALICE, ...remoteCommand], { cwd: '/' });
-  expect(refused.stderr).toContain('Resource deadlock avoided');
-  atHome.stdin.end();
-  await atHome.result();
-  expect(await lab.output('n1', [...AS_ALICE, ...remoteCommand], { cwd: '/' })).toBe('open');
+test('allows an LMDB database to be open on only one node at a time, and makes the other nodes wait', async () => {
+  const krgrun = join(__dirname, '../../../native/build/krgrun');
+  const open = (node: string, ...flags: string[]): TestProcess =>
+    lab.spawn('n1', [...AS_ALICE, krgrun, '--node', node, ...flags, 'python3', '-c', LMDB_OPENER], {
+      cwd: '/',
+    });
+  const close = async (program: TestProcess): Promise<string> => {
+    program.stdin.end();
+    const { stdout, stderr } = await program.result();
+    return stdout.replace(/^pid \d+\n/, '') + stderr;
+  };
+  const first = open('n1');
+  const pid = Number((await first.waitForOutput(/pid (\d+)\nopen/))[1]);
+  const sharer = open('n1');
+  await sharer.waitForOutput(/open/);
+  expect(await tryMigrate(lab, pid, 'n2')).toMatchObject({ error: { code: 'shared-memory' } });
+  expect(await close(sharer)).toBe('busy\nopen waited 0\n');
+  for (const node of ['n2', 'n3']) await migrateTo(lab, pid, node);
+  let previous = first;
+  const outputs = [];
+  for (const node of ['n2', 'n3', 'n1', 'n2']) {
+    const next = open(node, '--lock');
+    await next.waitForOutput(/busy/);
+    outputs.push(await close(previous));
+    await next.waitForOutput(/open/);
+    previous = next;
+  }
+  expect([...outputs, await close(previous)]).toEqual([
+    'open alone 0\n',
+    ...[2, 3, 4, 5].map((count) => `busy\nopen waited ${count}\n`),
+  ]);
 });
 
 test("keeps the files that root opened for a user's program across migrations", async () => {

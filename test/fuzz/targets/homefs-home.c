@@ -7,7 +7,8 @@
  * Replaces: allocate_shared fanotify_init reply_to_agent
  * Covers: homefs/home/requests.c homefs/home/attribute-requests.c homefs/home/directory-requests.c
  * Covers: homefs/home/file-requests.c homefs/home/name-requests.c homefs/home/entries.c homefs/home/inodes.c
- * Covers: homefs/home/handles.c homefs/home/replies.c homefs/home/locks.c homefs/home/database-locks.c
+ * Covers: homefs/home/handles.c homefs/home/replies.c homefs/home/locks.c homefs/home/mapped-files.c
+ * Covers: homefs/home/shadow-locks.c homefs/home/page-twins.c homefs/home/lock-conflicts.c
  * Covers: homefs/home/append-log.c homefs/home/content-log.c homefs/home/name-log.c
  */
 #include "homefs/home/locks.c"
@@ -29,7 +30,7 @@ enum event { EVENT_SAVEPOINT = 60, EVENT_ROLLBACK, EVENT_RETRY_LOCKS, EVENT_INCO
 enum { HOME_NODE = 2 };
 
 /* The files in the home's /, which get the node IDs from 3 on, and the handles from 1 on. */
-static const char *const FILES[] = {"a", "b", "b-shm", "lock.mdb"};
+static const char *const FILES[] = {"a", "b", "c", "e"};
 
 void *__wrap_allocate_shared(size_t size, bool survives_reset) {
     return map_for_input(size);

@@ -4,7 +4,7 @@
  *
  * Links: homefs
  * Replaces: allocate_shared tls_link_send
- * Covers: homefs/remote/attr-cache.c homefs/remote/fuse-device.c
+ * Covers: homefs/remote/attr-cache.c homefs/remote/fuse-device.c homefs/remote/mapped-reads.c
  */
 #include "homefs/remote/fuse-device.c"
 
@@ -55,6 +55,7 @@ static void play(struct reader input) {
     static struct tls_link link;
     init_fuse_device(-1, -1);
     init_attr_cache();
+    init_mapped_reads();
     recover_attr_cache(false);
     for (struct reader message; next_message(&input, &message);) {
         uint8_t event = read_u8(&message);

@@ -59,19 +59,11 @@ export function readPosixLocks(): Map<number, boolean> {
   return holders;
 }
 
-/** A POSIX lock on a single byte. `file` has the kernel's format MAJOR:MINOR:INODE. */
-export interface ByteLock {
-  readonly pid: number;
-  readonly file: string;
-}
-
-/** Returns the POSIX locks, on any file, that cover exactly the byte at `offset`. */
-export function readByteLocks(offset: number): ByteLock[] {
+/** Lists the holder and the file of every POSIX lock. `file` has the kernel's format MAJOR:MINOR:INODE. */
+export function readPosixLockedFiles(): { pid: number; file: string; inode: number }[] {
   const text = attempt(() => readFileSync('/proc/locks', 'latin1')) ?? '';
-  const locks = text.matchAll(/^\d+: POSIX +\S+ +\S+ +(\d+) (\S+) (\d+) (\d+)$/gm);
-  return [...locks].flatMap(([, pid, file = '', start, end]) =>
-    Number(start) === offset && start === end ? [{ pid: Number(pid), file }] : [],
-  );
+  const locks = text.matchAll(/^\d+: POSIX +\S+ +\S+ +(\d+) (\S+:(\d+)) /gm);
+  return [...locks].map(([, pid, file = '', inode]) => ({ pid: Number(pid), file, inode: Number(inode) }));
 }
 
 /** Returns the machine's memory statistics in bytes. Only huge pages of the default size are counted. */

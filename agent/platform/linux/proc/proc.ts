@@ -392,12 +392,6 @@ export function readStackStart(pid: number): number {
   return Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[25] ?? 0); // field 28 in proc(5)
 }
 
-/** Whether a lock on exactly the byte at `offset` is held through the descriptor. */
-export function hasLockAt(pid: number, fd: number, type: 'READ' | 'WRITE', offset: number): boolean {
-  const info = attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '';
-  return new RegExp(`^lock:.* ${type} .* ${offset} ${offset}$`, 'm').test(info);
-}
-
 // Lists at most `MAX_FDS` descriptors, so that a process with very many descriptors cannot stall the agent.
 // Since Linux 6.2, the size of the fd directory is the number of descriptors.
 function listFds(pid: number): string[] {

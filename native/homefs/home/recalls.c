@@ -1,0 +1,124 @@
+/* Recall of mapped files that a local process opens. See recalls.h. */
+#include "homefs/home/recalls.h"
+
+#include "homefs/home/handles.h"
+#include "homefs/home/inodes.h"
+#include "homefs/home/proc-path.h"
+#include "homefs/home/watches.h"
+#include "homefs/mapping-helper.h"
+#include "lib/agent-link.h"
+#include "lib/errors.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sys/fanotify.h>
+
+enum {
+    MAX_OWNED_FILES = 256,
+    MAX_OPENERS = 64,
+    MAX_TREES = 16,
+    /*
+     * An opener is checked repeatedly, at doubling intervals. The event precedes the opener's descriptor, and
+     * the first migration may be refused for a temporary reason.
+     */
+    TICK_MS = 10,
+    LAST_CHECK_TICKS = 512,
+};
+
+static struct owned_file {
+    uint32_t node; /* 0: free slot */
+    const void *marker;
+} files[MAX_OWNED_FILES];
+
+static struct opener {
+    uint32_t pid; /* 0: free slot */
+    unsigned ticks;
+    uint32_t closed_node; /* a file that the process had open for writing, or 0 */
+} openers[MAX_OPENERS];
+
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t opened = PTHREAD_COND_INITIALIZER;
+
+static void change_mark(uint32_t node, unsigned operation) {
+    int fd = pin_node(node);
+    if (fd < 0) return;
+    fanotify_mark(fanotify_descriptor(), operation, FAN_OPEN, AT_FDCWD, proc_path(fd));
+    unpin_node(node);
+}
+
+static void replace_entry(uint32_t node, struct owned_file replacement) {
+    struct owned_file *at = files;
+    pthread_mutex_lock(&state_lock);
+    while (at < files + MAX_OWNED_FILES && at->node != node) at++;
+    if (at < files + MAX_OWNED_FILES) *at = replacement;
+    pthread_mutex_unlock(&state_lock);
+}
+
+void watch_owned_file(uint32_t node, const void *marker) {
+    replace_entry(0, (struct owned_file){node, marker});
+    change_mark(node, FAN_MARK_ADD);
+}
+
+void unwatch_owned_file(uint32_t node) {
+    change_mark(node, FAN_MARK_REMOVE);
+    replace_entry(node, (struct owned_file){0});
+}
+
+void note_foreign_open(uint32_t pid) {
+    static unsigned next;
+    struct opener *at = openers;
+    pthread_mutex_lock(&state_lock);
+    while (at < openers + MAX_OPENERS && at->pid != pid) at++;
+    if (at == openers + MAX_OPENERS) openers[next++ % MAX_OPENERS] = (struct opener){.pid = pid};
+    else if (at->ticks > 1) at->ticks = 0;
+    pthread_cond_signal(&opened);
+    pthread_mutex_unlock(&state_lock);
+}
+
+void note_foreign_close(uint32_t pid, uint32_t node) {
+    pthread_mutex_lock(&state_lock);
+    for (struct opener *at = openers; at < openers + MAX_OPENERS; at++)
+        for (const struct owned_file *file = files; at->pid == pid && file < files + MAX_OWNED_FILES; file++)
+            if (file->node == node) at->closed_node = node;
+    pthread_mutex_unlock(&state_lock);
+}
+
+/* Releases `state_lock` during the queries. */
+static void check_opener_locked(uint32_t pid, uint32_t closed_node) {
+    uint32_t trees[MAX_TREES];
+    for (const struct owned_file *at = files; at < files + MAX_OWNED_FILES; at++) {
+        const struct owned_file file = *at;
+        if (file.node == 0) continue;
+        pthread_mutex_unlock(&state_lock);
+        size_t count = is_local_writer(pid, file.marker, file.node == closed_node)
+                           ? list_mapping_trees(file.node, trees, MAX_TREES)
+                           : 0;
+        if (count > 0) notify_agent(FRAME_RECALL, CONTROL(recall, .n_pids = count, .pids = trees));
+        pthread_mutex_lock(&state_lock);
+    }
+}
+
+static void *run_recall_thread(void *unused) {
+    pthread_mutex_lock(&state_lock);
+    for (bool is_idle = false;;) {
+        if (is_idle) pthread_cond_wait(&opened, &state_lock);
+        pthread_mutex_unlock(&state_lock);
+        poll(NULL, 0, TICK_MS);
+        pthread_mutex_lock(&state_lock);
+        for (struct opener *at = openers; at < openers + MAX_OPENERS; at++) {
+            uint32_t pid = at->pid, ticks = ++at->ticks;
+            if (ticks >= LAST_CHECK_TICKS) at->pid = 0;
+            if (pid != 0 && (ticks & (ticks - 1)) == 0) check_opener_locked(pid, at->closed_node);
+        }
+        is_idle = true;
+        for (const struct opener *at = openers; at < openers + MAX_OPENERS; at++) is_idle &= at->pid == 0;
+    }
+    return unused;
+}
+
+void start_recalls(void) {
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, run_recall_thread, NULL) != 0)
+        die(EXIT_REFUSED, "cannot create a thread");
+}

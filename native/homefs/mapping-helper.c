@@ -1,0 +1,267 @@
+/* krg-mappings, which inspects the shared mappings of processes for krg-homefs. See mapping-helper.h. */
+#include "homefs/mapping-helper.h"
+
+#include "homefs/syscalls.h"
+#include "lib/daemon.h"
+#include "lib/privileges.h"
+#include "lib/text-files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <linux/capability.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+/* A process may hold its mmap lock while it waits for the very endpoint that waits for the helper. */
+enum { REPLY_TIMEOUT_MS = 2000 };
+
+enum query_type { QUERY_THREAD, QUERY_OTHERS, QUERY_OPENER, QUERY_WRITER, REPORT_FAULT, REPORT_WRITE };
+
+/* A query, and also its reply. */
+struct query {
+    uint32_t serial, type, pid, answer;
+    uint64_t subject; /* from the remote end: an inode number; from the home end: an address in `pid` */
+    uint64_t opener;  /* the PID for QUERY_OPENER and QUERY_WRITER */
+};
+
+/* A line of /proc/PID/maps. */
+struct mapping {
+    uint64_t address, inode;
+    char mode[5], device[16];
+    const char *path; /* valid until the next search */
+};
+
+typedef bool mapping_matcher(const struct mapping *found, const struct mapping *wanted);
+
+static char **command_line;
+static int helper = -1;
+
+/* Returns 1 and fills in `found` if the process has a matching mapping, 0 if not, and -1 if /proc fails. */
+static int find_mapping(uint32_t pid, mapping_matcher *matches, const struct mapping *wanted,
+                        struct mapping *found) {
+    static char *line;
+    static size_t capacity;
+    char path[32];
+    int result = 0, offset;
+    snprintf(path, sizeof path, "/proc/%u/maps", pid);
+    FILE *maps = fopen(path, "re");
+    if (maps == NULL) return -1;
+    while (result == 0 && getline(&line, &capacity, maps) > 0) {
+        /* Skip the usual kinds of private mappings without the cost of parsing. */
+        const char *mode = strchr(line, ' ');
+        if (mode == NULL || strncmp(mode, " r--p", 5) == 0 || strncmp(mode, " rw-p", 5) == 0 ||
+            strncmp(mode, " r-xp", 5) == 0)
+            continue;
+        line[strcspn(line, "\n")] = '\0';
+        if (sscanf(line, "%" SCNx64 "-%*x %4s %*x %15s %" SCNu64 " %n", &found->address, found->mode,
+                   found->device, &found->inode, &offset) != 4)
+            continue;
+        found->path = line + offset;
+        result = matches(found, wanted);
+    }
+    fclose(maps);
+    return result;
+}
+
+static bool is_shared_writable(const struct mapping *found) {
+    return found->mode[1] == 'w' && found->mode[3] == 's';
+}
+
+/* Device 00:01 holds anonymous shared memory, whose inode numbers are unrelated to those of files. */
+static bool writes_inode(const struct mapping *found, const struct mapping *wanted) {
+    return is_shared_writable(found) && found->inode == wanted->inode && strcmp(found->device, "00:01") != 0;
+}
+
+static bool is_probe(const struct mapping *found, const struct mapping *wanted) {
+    return found->address == wanted->address && strncmp(found->mode, "---", 3) == 0 && found->inode != 0;
+}
+
+static bool holds_file(const struct mapping *found, const struct mapping *wanted) {
+    return found->inode == wanted->inode && strcmp(found->device, wanted->device) == 0 &&
+           (is_shared_writable(found) || strcmp(found->mode, "---s") == 0);
+}
+
+/* Returns the first number of a line in /proc/PID/status, or -1. */
+static long read_status_field(uint32_t pid, const char *label) {
+    char path[32], text[1024];
+    snprintf(path, sizeof path, "/proc/%u/status", pid);
+    const char *line = read_text(path, text, sizeof text) > 0 ? strstr(text, label) : NULL;
+    return line == NULL ? -1 : strtol(line + strlen(label), NULL, 10);
+}
+
+static bool find_other_holder(uint32_t worker, const struct mapping *file) {
+    struct mapping found;
+    bool is_held = false;
+    DIR *processes = opendir("/proc");
+    if (processes == NULL) return false;
+    for (const struct dirent *entry; !is_held && (entry = readdir(processes)) != NULL;) {
+        uint32_t pid = (uint32_t)strtoul(entry->d_name, NULL, 10);
+        is_held = pid != 0 && pid != worker && find_mapping(pid, holds_file, file, &found) == 1;
+    }
+    closedir(processes);
+    return is_held;
+}
+
+static bool is_user_program(uint32_t pid) {
+    char path[32], name[32];
+    snprintf(path, sizeof path, "/proc/%u/comm", pid);
+    return read_text(path, name, sizeof name) > 0 && strncmp(name, "krg-", 4) != 0;
+}
+
+static bool has_read_write_descriptor(uint32_t pid, uint64_t inode) {
+    char path[NAME_MAX + 32], text[256], inode_line[32];
+    bool is_open = false;
+    snprintf(inode_line, sizeof inode_line, "\nino:\t%" PRIu64 "\n", inode);
+    snprintf(path, sizeof path, "/proc/%u/fdinfo", pid);
+    DIR *descriptors = opendir(path);
+    if (descriptors == NULL) return false;
+    for (const struct dirent *entry; !is_open && (entry = readdir(descriptors)) != NULL;) {
+        snprintf(path, sizeof path, "/proc/%u/fdinfo/%s", pid, entry->d_name);
+        const char *flags = read_text(path, text, sizeof text) > 0 ? strstr(text, "\nflags:") : NULL;
+        is_open = flags != NULL && (strtoul(flags + strlen("\nflags:"), NULL, 8) & O_ACCMODE) == O_RDWR &&
+                  strstr(text, inode_line) != NULL;
+    }
+    closedir(descriptors);
+    return is_open;
+}
+
+/*
+ * Takes the file's identity from the worker's own line in /proc, because stat(2) reports another device on
+ * btrfs and overlayfs. The worker can thus ask only about files that the worker can open.
+ */
+static bool answer_home_end(const struct query *query) {
+    struct mapping file, found;
+    uint32_t opener = (uint32_t)query->opener;
+    if (read_status_field(query->pid, "\nPPid:") != getppid() ||
+        find_mapping(query->pid, is_probe, &(struct mapping){.address = query->subject}, &file) != 1)
+        return false;
+    if (query->type == QUERY_OTHERS) return find_other_holder(query->pid, &file);
+    if (!is_user_program(opener)) return false;
+    return query->type == QUERY_WRITER || has_read_write_descriptor(opener, file.inode) ||
+           find_mapping(opener, writes_inode, &file, &found) == 1;
+}
+
+static void write_to_standard_error(uint32_t thread, uid_t uid, const char *text) {
+    long pid = read_status_field(thread, "\nTgid:");
+    int process = (int)syscall(SYS_pidfd_open, pid, 0);
+    if (process < 0) return;
+    int fd = (int)syscall(SYS_pidfd_getfd, process, STDERR_FILENO, 0);
+    /* Check the user afterward, because the process may have executed a setuid program in between. */
+    char path[32], status[1024], ids[64];
+    snprintf(path, sizeof path, "/proc/%ld/status", pid);
+    snprintf(ids, sizeof ids, "\nUid:\t%u\t%u\t%u\t", uid, uid, uid);
+    if (fd >= 0 && read_text(path, status, sizeof status) > 0 && strstr(status, ids) != NULL &&
+        poll(&(struct pollfd){.fd = process, .events = POLLIN}, 1, 0) == 0 &&
+        poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, 0) == 1)
+        dprintf(fd, "%s", text);
+    if (fd >= 0) close(fd);
+    close(process);
+}
+
+static bool answer_remote_end(const struct query *query, uid_t uid) {
+    static const char ADVICE[] = "Run the programs that share the file on one node.";
+    const struct mapping wanted = {.inode = query->subject};
+    struct mapping found;
+    char text[PIPE_BUF];
+    if (read_status_field(query->pid, "\nUid:") != (long)uid) return false;
+    if (query->type == REPORT_WRITE) {
+        /* The process may be in munmap(2), so its list of mappings is not available. */
+        snprintf(text, sizeof text,
+                 "krg: changes to a mapped file (inode %" PRIu64 ") were discarded, because a process on "
+                 "another node has changed the file too. %s\n",
+                 query->subject, ADVICE);
+    } else {
+        if (find_mapping(query->pid, writes_inode, &wanted, &found) != 1) return false;
+        if (query->type == QUERY_THREAD) return true;
+        snprintf(text, sizeof text,
+                 "krg: cannot use the shared writable mapping of %.1024s, because a process on another node "
+                 "has mapped or locked the file. %s\n",
+                 found.path, ADVICE);
+    }
+    write_to_standard_error(query->pid, uid, text);
+    return true;
+}
+
+static _Noreturn void run_helper(int endpoint, bool is_home, uid_t uid) {
+    static const struct user HELPER_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
+    struct query query;
+    set_process_title(command_line, "krg-mappings");
+    signal(SIGPIPE, SIG_IGN);
+    close_all_except(STDIN_FILENO, &endpoint, 1);
+    if (!switch_credentials(&HELPER_USER, 1ULL << CAP_SYS_PTRACE) || !allow_mapping_helper_syscalls(is_home))
+        _exit(1);
+    while (read(endpoint, &query, sizeof query) == (ssize_t)sizeof query) {
+        query.answer = is_home ? answer_home_end(&query) : answer_remote_end(&query, uid);
+        if (write(endpoint, &query, sizeof query) < 0) break;
+    }
+    _exit(0);
+}
+
+void init_mapping_helper(char **arguments) {
+    command_line = arguments;
+}
+
+bool start_mapping_helper(bool is_home, uid_t uid) {
+    int ends[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return false;
+    pid_t child = fork();
+    if (child == 0) run_helper(ends[1], is_home, uid);
+    close(ends[1]);
+    helper = ends[0];
+    return child > 0;
+}
+
+int mapping_helper_descriptor(void) {
+    return helper;
+}
+
+/* Returns the helper's answer, or `fallback`. Discards late replies to earlier queries. */
+static bool query_helper(struct query query, bool fallback) {
+    static pthread_mutex_t query_lock = PTHREAD_MUTEX_INITIALIZER;
+    static uint32_t count;
+    struct query reply = {0};
+    if (helper < 0) return fallback;
+    pthread_mutex_lock(&query_lock);
+    query.serial = (uint32_t)getpid() << 16 ^ ++count; /* differs from those of a killed worker */
+    bool is_waiting = send(helper, &query, sizeof query, MSG_NOSIGNAL | MSG_DONTWAIT) > 0, has_reply = false;
+    while (is_waiting && !has_reply) {
+        is_waiting = poll(&(struct pollfd){.fd = helper, .events = POLLIN}, 1, REPLY_TIMEOUT_MS) == 1 &&
+                     read(helper, &reply, sizeof reply) == (ssize_t)sizeof reply;
+        has_reply = is_waiting && reply.serial == query.serial;
+    }
+    pthread_mutex_unlock(&query_lock);
+    return has_reply ? reply.answer != 0 : fallback;
+}
+
+bool is_mapped_by_thread(uint32_t thread, uint64_t inode) {
+    return query_helper((struct query){.type = QUERY_THREAD, .pid = thread, .subject = inode}, true);
+}
+
+void report_mapping_conflict(uint32_t thread, uint64_t inode, bool is_write) {
+    enum query_type type = is_write ? REPORT_WRITE : REPORT_FAULT;
+    query_helper((struct query){.type = type, .pid = thread, .subject = inode}, false);
+}
+
+bool is_mapped_by_others(const void *address) {
+    return query_helper(
+        (struct query){.type = QUERY_OTHERS, .pid = (uint32_t)getpid(), .subject = (uintptr_t)address},
+        false);
+}
+
+bool is_local_writer(uint32_t pid, const void *address, bool has_written) {
+    struct query query = {.type = has_written ? QUERY_WRITER : QUERY_OPENER,
+                          .pid = (uint32_t)getpid(),
+                          .subject = (uintptr_t)address,
+                          .opener = pid};
+    return query_helper(query, false);
+}

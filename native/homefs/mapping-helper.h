@@ -1,0 +1,48 @@
+/*
+ * krg-mappings, a helper process of each end of krg-homefs. FUSE does not report mmap(2), so the helper finds
+ * shared writable mappings in /proc/PID/maps. Reading those files needs CAP_SYS_PTRACE, which the endpoints
+ * must not have, because they parse data from other nodes. The helper accepts only fixed-size queries, and
+ * each answer is one bit.
+ */
+#pragma once
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+/* Records the command line of krg-homefs, which the helper overwrites with its own name. */
+void init_mapping_helper(char **arguments);
+
+/*
+ * Starts the helper, which exits with the endpoint. Call as root, before supervise_worker(). The helper of a
+ * remote end answers only queries about the processes of `uid`. Returns false with errno.
+ */
+bool start_mapping_helper(bool is_home, uid_t uid);
+
+int mapping_helper_descriptor(void);
+
+/*
+ * For the remote end: whether the process of `thread` has a shared writable mapping of the file with this
+ * inode number. Returns true if the helper does not reply in time.
+ */
+bool is_mapped_by_thread(uint32_t thread, uint64_t inode);
+
+/*
+ * For the remote end: explains on the standard error of the thread's process that the file belongs to another
+ * node, or with `is_write` that changes to the file were discarded.
+ */
+void report_mapping_conflict(uint32_t thread, uint64_t inode, bool is_write);
+
+/*
+ * For the home end: whether another process on this node has a shared writable mapping of a file, or a
+ * shared mapping with PROT_NONE, by which a file server marks the file as its sandbox's. The caller names the
+ * file by the address of its own mapping with PROT_NONE. Returns false if the helper does not reply in time,
+ * because any user could otherwise fail all remote mappings by blocking the reads of /proc/PID/maps.
+ */
+bool is_mapped_by_others(const void *address);
+
+/*
+ * For the home end: whether the process `pid` is not one of krg's own, and has a file open with O_RDWR or
+ * mapped writable. With `has_written`, only the first condition applies. `address` names the file as for
+ * is_mapped_by_others().
+ */
+bool is_local_writer(uint32_t pid, const void *address, bool has_written);
