@@ -134,10 +134,9 @@ test("denies a guest's signal to a parent that belongs to another user", async (
   expect((await lab.exec('n1', ['sh', '-c', script], { cwd: '/' })).stderr).toMatch(/not permitted/);
 });
 
-// The driver is a subreaper, and so gets the status of the orphan.
-(isKernelAtLeast(6, 15) ? test : test.skip)(
-  'orphans a guest whose parent exits, and still reports its status',
-  async () => {
+// The driver is a subreaper, and so gets the status of the orphan. Older kernels would lose that status.
+if (isKernelAtLeast(6, 15))
+  test('orphans a guest whose parent exits, and still reports its status', async () => {
     const lines = await drive(`
 import ctypes
 ctypes.CDLL(None).prctl(36, 1, 0, 0, 0) # PR_SET_CHILD_SUBREAPER
@@ -149,9 +148,7 @@ print(read(child)); child.stdin.write("\\n"); child.wait()
 while (status := os.wait()[1]) in (0, 9): pass # the deputy's sentinel
 print(os.waitstatus_to_exitcode(status))`);
     expect(lines).toEqual(['up', '9']);
-  },
-  120_000,
-);
+  }, 120_000);
 
 test('lets a program start on the node where its last child has just run', async () => {
   const script = 'krgrun --node n2 true; exec krgrun --node n2 echo started';
