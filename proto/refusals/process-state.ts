@@ -29,7 +29,7 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process has a NUMA memory policy, as from numactl.',
     remedy: 'Start the program without numactl, or use `migrate --force` to drop the policy.',
   },
-  '32-bit-program': {
+  'program-is-32-bit': {
     kind: 'cannot-move',
     message: ({ pid, comm }: { pid: number; comm: string }) =>
       `process ${pid} (${comm}) is a 32-bit program, and only 64-bit programs can leave their home node`,

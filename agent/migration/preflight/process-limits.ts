@@ -24,7 +24,7 @@ export function wordSizeReason(processes: readonly NodeProcess[]): Refusal | und
     const address = readStackStart(outerPid);
     return address > 0 && address < ADDRESS_LIMIT_32_BIT;
   });
-  return found && refusal('32-bit-program', { pid: found.pid, comm: found.stat.comm });
+  return found && refusal('program-is-32-bit', { pid: found.pid, comm: found.stat.comm });
 }
 
 /** Refuses a process with more private writable address space than CRIU can map during a restore. */

@@ -165,7 +165,7 @@ assert libc.pkey_mprotect(ctypes.c_void_p(address), 4096, 3, libc.pkey_alloc(0, 
     const source = join(__dirname, '../../fixtures/i386.c');
     execFileSync('gcc', ['-m32', '-static', '-nostdlib', '-fno-pie', '-no-pie', '-o', path, source]);
     const local = await start([path]);
-    expect(await refusalOf(local, '--force', 'n2')).toMatch(refusalStderr('migrate', '32-bit-program'));
+    expect(await refusalOf(local, '--force', 'n2')).toMatch(refusalStderr('migrate', 'program-is-32-bit'));
     await finish(local);
     const remote = await start(['krgrun', '--node', 'n2', path]);
     await migrateTo(lab, remote.pid, 'n1');

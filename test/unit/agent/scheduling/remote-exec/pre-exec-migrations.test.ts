@@ -33,6 +33,7 @@ test('migrates with the permissions of the caller, and does not signal a program
   hangUp();
   await new Promise((resolve) => setTimeout(resolve, 50));
   expect(migrateAs).toHaveBeenCalledWith({ uid: 1000, gid: 100, pid: 0 }, 65_700, 'n2', 'krgrun', {
+    force: true,
     nodeFiles: true,
     nodeNetwork: true,
   });
