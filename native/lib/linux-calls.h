@@ -1,8 +1,10 @@
 /* Wrappers for Linux system calls that glibc 2.35 does not provide. */
 #pragma once
+#include <errno.h>
 #include <linux/close_range.h>
 #include <linux/keyctl.h>
 #include <linux/sched.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/syscall.h>
 #include <sys/types.h>
@@ -14,6 +16,16 @@ static inline int pidfd_open(pid_t pid) {
 
 static inline int pidfd_getfd(int pidfd, int fd) {
     return (int)syscall(SYS_pidfd_getfd, pidfd, fd, 0);
+}
+
+/*
+ * Like kill(2), or with `to_thread` like tgkill(2) for the main thread. Before Linux 6.9, a pidfd can address
+ * only the whole process.
+ */
+static inline bool signal_pidfd(int pidfd, int number, bool to_thread) {
+    enum { SIGNAL_THREAD = 1 }; /* PIDFD_SIGNAL_THREAD */
+    if (syscall(SYS_pidfd_send_signal, pidfd, number, NULL, to_thread ? SIGNAL_THREAD : 0) == 0) return true;
+    return to_thread && errno == EINVAL && syscall(SYS_pidfd_send_signal, pidfd, number, NULL, 0) == 0;
 }
 
 /* Like fork(2), with the options in `args`. The child continues on a copy of the caller's stack. */

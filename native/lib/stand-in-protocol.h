@@ -42,6 +42,8 @@ struct stand_in_request {
     uint32_t operation;
     int32_t pid, signal;
     uid_t user;
+    int64_t
+        start_ticks; /* of `pid`, because the user can delay the request until another process has the PID */
 };
 
 /*

@@ -25,25 +25,24 @@ static const uid_t UNCHANGED = (uid_t)-1;
 
 /*
  * Sends the signal with the sender's real user ID, which the kernel reports in si_uid. The effective user
- * stays root, so the permission check succeeds.
+ * stays root, so the permission check succeeds. That user can now stop the caller until another process has
+ * the recipient's PID, so only a pidfd names the recipient.
  */
-static bool send_as_user(uint32_t pid, const struct delivered_signal *delivered) {
-    bool to_thread = delivered->code == SI_TKILL;
+static bool send_as_user(int pidfd, const struct delivered_signal *delivered) {
     return syscall(SYS_setresuid, delivered->user, UNCHANGED, UNCHANGED) == 0 &&
-           (to_thread ? syscall(SYS_tgkill, pid, pid, delivered->number)
-                      : syscall(SYS_kill, pid, delivered->number)) == 0;
+           signal_pidfd(pidfd, (int)delivered->number, delivered->code == SI_TKILL);
 }
 
 /* Runs in the short-lived child that has the sender's PID. */
-_Noreturn static void run_sender(uint32_t pid, const struct delivered_signal *delivered) {
-    bool sent = send_as_user(pid, delivered);
+_Noreturn static void run_sender(int pidfd, const struct delivered_signal *delivered) {
+    bool sent = send_as_user(pidfd, delivered);
     for (;;) syscall(SYS_exit_group, sent ? 0 : 1);
 }
 
 /* Sends the signal from the shim itself, which has the sender's PID. */
-static bool send_as_shim(uint32_t pid, const struct delivered_signal *delivered) {
+static bool send_as_shim(int pidfd, const struct delivered_signal *delivered) {
     uid_t own_uid = getuid();
-    bool sent = send_as_user(pid, delivered);
+    bool sent = send_as_user(pidfd, delivered);
     syscall(SYS_setresuid, own_uid, UNCHANGED, UNCHANGED);
     return sent;
 }
@@ -52,18 +51,18 @@ static bool send_as_shim(uint32_t pid, const struct delivered_signal *delivered)
  * Sends the signal from a process with the sender's PID. Returns false if that PID is unavailable: the sender
  * was outside the PID namespace (PID 0), the PID is out of range, or the PID is in use on this node.
  */
-static bool send_as_sender(uint32_t pid, const struct delivered_signal *delivered) {
+static bool send_as_sender(uint32_t pid, int pidfd, const struct delivered_signal *delivered) {
     pid_t sender_pid = (pid_t)delivered->sender;
     int status;
     if (sender_pid <= 1) return false;
-    if (sender_pid == getpid()) return send_as_shim(pid, delivered);
+    if (sender_pid == getpid()) return send_as_shim(pidfd, delivered);
     if (sender_pid == stand_in_pid() && signal_from_stand_in(pid, delivered)) return true;
     /* The child has no exit signal, so that the shim gets no SIGCHLD as it does when the guest exits. */
     struct clone_args args = {
         .flags = CLONE_VFORK, .set_tid = (uint64_t)(uintptr_t)&sender_pid, .set_tid_size = 1};
     pid_t child = clone3(&args);
     if (child < 0) return false;
-    if (child == 0) run_sender(pid, delivered);
+    if (child == 0) run_sender(pidfd, delivered);
     while (wait4(child, &status, __WALL, NULL) < 0)
         if (errno != EINTR) return false;
     return WIFEXITED(status) && WEXITSTATUS(status) == 0;
@@ -107,11 +106,15 @@ static bool may_deliver(const struct plan *plan, uint32_t pid, const struct deli
 }
 
 void deliver_signal(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered) {
-    bool plain = delivered->code == SI_USER || delivered->code == SI_TKILL;
-    if (!may_deliver(plan, pid, delivered)) return;
-    if (plain && send_as_sender(pid, delivered)) return;
-    if (!plain && delivered->code < 0 && send_queued(pid, delivered)) return;
-    kill((pid_t)pid, (int)delivered->number);
+    const bool plain = delivered->code == SI_USER || delivered->code == SI_TKILL;
+    const int pidfd = pidfd_open((pid_t)pid);
+    if (pidfd < 0) return;
+    const bool is_sent =
+        may_deliver(plan, pid, delivered) &&
+        (plain ? send_as_sender(pid, pidfd, delivered) : delivered->code < 0 && send_queued(pid, delivered));
+    /* The user decides how long a failed attempt takes, so the permission is checked again. */
+    if (!is_sent && may_deliver(plan, pid, delivered)) signal_pidfd(pidfd, (int)delivered->number, false);
+    close(pidfd);
 }
 
 /*

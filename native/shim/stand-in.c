@@ -260,7 +260,8 @@ bool signal_from_stand_in(uint32_t pid, const struct delivered_signal *delivered
                                                                                      : STAND_IN_SIGNAL,
                                             .pid = (int32_t)pid,
                                             .signal = (int32_t)delivered->number,
-                                            .user = delivered->user});
+                                            .user = delivered->user,
+                                            .start_ticks = read_start_ticks((pid_t)pid)});
     return await_reply(REPLY_TIMEOUT_MS) != REPLY_NEVER;
 }
 

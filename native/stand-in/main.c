@@ -14,6 +14,7 @@
  */
 #include "lib/daemon.h"
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 #include "lib/passed-descriptor.h"
 #include "lib/proc.h"
 #include "lib/stand-in-protocol.h"
@@ -147,12 +148,17 @@ static void start_shim(struct client *client) {
     if (listener >= 0) close(listener);
 }
 
-/* The kernel reports the real user ID in si_uid. */
+/*
+ * The kernel reports the real user ID in si_uid. The user can stop this process at any instruction, so only a
+ * pidfd names the recipient.
+ */
 static void send_signal(const struct stand_in_request *request) {
-    if (request->signal == 0 || request->pid <= 1 || setresuid(request->user, UNCHANGED, UNCHANGED) != 0)
-        return;
-    if (request->operation == STAND_IN_SIGNAL) kill(request->pid, request->signal);
-    else syscall(SYS_tgkill, request->pid, request->pid, request->signal);
+    const int pidfd = request->signal == 0 || request->pid <= 1 ? -1 : pidfd_open(request->pid);
+    if (pidfd < 0) return;
+    if (has_start_ticks(request->pid, request->start_ticks) &&
+        setresuid(request->user, UNCHANGED, UNCHANGED) == 0)
+        signal_pidfd(pidfd, request->signal, request->operation == STAND_IN_SIGNAL_THREAD);
+    close(pidfd);
     if (setresuid(0, UNCHANGED, UNCHANGED) != 0) finish();
 }
 

@@ -3,7 +3,7 @@
 // gain nothing beyond what kill(2) and file permissions already allow.
 import { chmodSync, copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ATTACKER, asUser, startAsUser } from '../helpers/attacker';
+import { ATTACKER, asUser, setprivFor, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { eventually, migrateTo, scratchDirectory, locateProcess } from '../helpers/migration';
 import { callAgent } from '../helpers/node-client';
@@ -104,4 +104,47 @@ test("forgets a deputy whose connection the user keeps open, once root's process
   victim.stdin.write('\n');
   await victim.waitForOutput(/^status 143$/m);
   holder.kill();
+});
+
+// The child's first signal waits in the stopped stand-in, and the second signal ends the child.
+const STOPS_ITS_PARENT = `import os, signal
+signal.signal(signal.SIGUSR1, lambda *_: None)
+child = os.fork()
+while child == 0: signal.pause()
+print(child); input()
+os.kill(os.getppid(), signal.SIGSTOP); print()
+os.wait(); print(); input()
+os.kill(os.getppid(), signal.SIGCONT)`;
+const SIGNALS_ITS_GRANDCHILD = `import os, signal, subprocess, sys
+tree = subprocess.Popen([sys.executable, "-uc", sys.argv[1]], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+child = int(tree.stdout.readline()); print(tree.pid, child, "started"); input()
+tree.stdin.write(b"\\n"); tree.stdout.readline()
+os.kill(child, signal.SIGUSR1); os.kill(child, signal.SIGTERM); tree.stdout.readline(); print("reaped"); input()
+tree.stdin.write(b"\\n"); tree.wait()`;
+// Creates a process with the PID in argv[1]. After a line of input, that process prints its pending signals.
+const TAKES_PID = `import ctypes, os, signal, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+pid = ctypes.c_int(int(sys.argv[1]))
+arguments = (ctypes.c_uint64 * 10)(0, 0, 0, 0, signal.SIGCHLD, 0, 0, 0, ctypes.addressof(pid), 1)
+if ctypes.PyDLL(None).syscall(435, arguments, 80) != 0: os.wait(); sys.exit()
+print("taken"); input(); print(len(signal.sigpending()), "pending")`;
+
+test("sends no signal to root's later holder of a guest's PID, although the user has delayed the sender", async () => {
+  const python = ['/usr/bin/python3', '-uc'];
+  const command = [...setprivFor(ATTACKER), ...python, SIGNALS_ITS_GRANDCHILD, STOPS_ITS_PARENT];
+  const run = lab.spawn('n1', command, { cwd: '/' });
+  const [, root, child = ''] = await run.waitForOutput(/^(\d+) (\d+) started$/m);
+  await migrateTo(lab, Number(root), 'n2');
+  const standIn = (await lab.output('n2', ['pgrep', '-nx', 'krg-stand-in'])).trim();
+  run.stdin.write('\n');
+  await run.waitForOutput(/^reaped$/m);
+  const victim = lab.spawn('n2', ['nsenter', '--target', standIn, '--pid', ...python, TAKES_PID, child]);
+  await victim.waitForOutput(/^taken$/m);
+  run.stdin.write('\n');
+  await eventually(
+    () => lab.exec('n2', ['test', '-s', `/proc/${standIn}/exe`]),
+    ({ code }) => code !== 0,
+  );
+  victim.stdin.write('\n');
+  expect((await victim.waitForOutput(/^(\d+) pending$/m))[1]).toBe('0');
 });
