@@ -83,12 +83,14 @@ static bool writes_inode(const struct mapping *found, const struct mapping *want
 }
 
 static bool is_probe(const struct mapping *found, const struct mapping *wanted) {
-    return found->address == wanted->address && strncmp(found->mode, "---", 3) == 0 && found->inode != 0;
+    return found->address == wanted->address && found->inode != 0 &&
+           (strcmp(found->mode, "---p") == 0 || strcmp(found->mode, "-w-s") == 0);
 }
 
+/* Any other kind of mapping needs only read access, with which a user must not fail the file's writers. */
 static bool holds_file(const struct mapping *found, const struct mapping *wanted) {
     return found->inode == wanted->inode && strcmp(found->device, wanted->device) == 0 &&
-           (is_shared_writable(found) || strcmp(found->mode, "---s") == 0);
+           is_shared_writable(found);
 }
 
 /* Returns the first number of a line in /proc/PID/status, or -1. */

@@ -33,10 +33,11 @@ bool is_mapped_by_thread(uint32_t thread, uint64_t inode);
 void report_mapping_conflict(uint32_t thread, uint64_t inode, bool is_write);
 
 /*
- * For the home end: whether another process on this node has a shared writable mapping of a file, or a
- * shared mapping with PROT_NONE, by which a file server marks the file as its sandbox's. The caller names the
- * file by the address of its own mapping with PROT_NONE. Returns false if the helper does not reply in time,
- * because any user could otherwise fail all remote mappings by blocking the reads of /proc/PID/maps.
+ * For the home end: whether another process on this node has a shared writable mapping of a file. A file
+ * server marks a file as its sandbox's with such a mapping, which is write-only. The caller names the file by
+ * the address of its own marker, or of a private mapping with PROT_NONE. Returns false if the helper does not
+ * reply in time, because any user could otherwise fail all remote mappings by blocking the reads of
+ * /proc/PID/maps.
  */
 bool is_mapped_by_others(const void *address);
 

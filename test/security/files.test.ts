@@ -203,6 +203,18 @@ os.close(far)`);
   await lab.output('n1', ['umount', '--lazy', fusePath]);
 });
 
+test("lets root's guest write through a mapping, although the attacker has mapped the file for reading", async () => {
+  const file = `${scratch.path}/mapped`;
+  writeFileSync(file, 'old', { mode: 0o644 });
+  const { run } = await startPython(`import mmap
+mappings = [mmap.mmap(os.open("${file}", os.O_RDONLY), 3, prot=prot) for prot in (0, mmap.PROT_READ)]`);
+  const script = `import mmap, os; mmap.mmap(os.open("${file}", os.O_RDWR), 3)[:] = b"new"`;
+  const result = await lab.exec('n1', ['krgrun', '--node', 'n2', 'python3', '-c', script], { cwd: '/' });
+  run.kill('SIGKILL');
+  expect(result).toMatchObject({ code: 0, stderr: '' });
+  expect(readFileSync(file, 'utf8')).toBe('new');
+});
+
 test('refuses a migration when the UID belongs to a different user on the target', async () => {
   const bob = `bob:x:${ATTACKER}:${ATTACKER}::/:/bin/sh`;
   await lab.output('n2', [

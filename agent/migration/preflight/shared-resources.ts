@@ -170,7 +170,7 @@ async function sharedMemoryReason(
 // A file server maps the files that its sandbox owns (native/homefs/home/mapped-files.h), and still does so
 // for a moment after the tree that used the file has returned home.
 function isOwnershipMarker({ stat }: NodeProcess, { perms }: ProcMap): boolean {
-  return perms === '---s' && stat.comm === 'krg-homefs';
+  return perms === '-w-s' && stat.comm === 'krg-homefs';
 }
 
 /** Returns one shared writable mapping for each file that other processes could open by name. */

@@ -90,9 +90,12 @@ void release_mappable_file(uint64_t node) {
     files[node] = NULL;
 }
 
-/* Returns NULL if the file system supports no mappings. `sharing` is MAP_SHARED or MAP_PRIVATE. */
-static void *map_inaccessible(int fd, int sharing) {
-    void *address = mmap(NULL, 1, PROT_NONE, sharing, fd, 0);
+/*
+ * Returns NULL if the file system supports no mappings. `sharing` is MAP_SHARED for a marker, or MAP_PRIVATE.
+ * A marker is never accessed, but is writable, so that nobody without write access can imitate a marker.
+ */
+static void *map_first_page(int fd, int sharing) {
+    void *address = mmap(NULL, 1, sharing == MAP_SHARED ? PROT_WRITE : PROT_NONE, sharing, fd, 0);
     return address == MAP_FAILED ? NULL : address;
 }
 
@@ -105,7 +108,7 @@ static bool try_to_own(struct mappable_file *file) {
     uint64_t handle = find_mappable_handle(file->node);
     int fd = pin_handle(handle);
     if (fd < 0) return true; /* no mapping is left */
-    if (fstat(fd, &status) != 0 || status.st_nlink > 0) file->marker = map_inaccessible(fd, MAP_SHARED);
+    if (fstat(fd, &status) != 0 || status.st_nlink > 0) file->marker = map_first_page(fd, MAP_SHARED);
     file->was_mapped_elsewhere = file->marker != NULL && is_mapped_by_others(file->marker);
     file->probed_us = now_us();
     file->is_owned =
@@ -170,7 +173,7 @@ void surrender_mapped_file(uint64_t node) {
 static bool is_mapped_elsewhere(struct mappable_file *file, int fd) {
     if (file->probed_us != 0 && now_us() - file->probed_us < MAX_SCAN_INTERVAL_US)
         return file->was_mapped_elsewhere;
-    void *probe = map_inaccessible(fd, MAP_PRIVATE);
+    void *probe = map_first_page(fd, MAP_PRIVATE);
     file->was_mapped_elsewhere = probe != NULL && is_mapped_by_others(probe);
     file->probed_us = now_us();
     if (probe != NULL) munmap(probe, 1);
