@@ -232,6 +232,8 @@ static void wait_for_capacity(void) {
     pthread_mutex_unlock(&state_lock);
 }
 
+static void (*handle_unmount)(void);
+
 static void *read_requests(void *unused) {
     struct fuse_in_header *in = malloc(MAX_MESSAGE_BYTES);
     if (in == NULL) kill_self();
@@ -241,7 +243,7 @@ static void *read_requests(void *unused) {
         ssize_t length = read_kernel_request(in, MAX_MESSAGE_BYTES);
         is_reading_device = false;
         if (length > 0) handle_request(in);
-        else if (errno == ENODEV) report_fatal("the sandbox's file system was unmounted");
+        else if (errno == ENODEV) handle_unmount();
         else if (errno == EPERM) poll(NULL, 0, MOUNT_RETRY_MS); /* not mounted yet */
         else if (errno != EINTR && errno != EAGAIN && errno != ENOENT)
             report_fatal("cannot read from /dev/fuse");
@@ -475,10 +477,11 @@ static void *write_invalidations(void *unused) {
     return unused;
 }
 
-void start_fuse_threads(bool is_restart) {
+void start_fuse_threads(bool is_restart, void (*on_unmount)(void)) {
     static void *(*const THREADS[])(void *) = {read_requests, write_invalidations, run_release_thread};
     const struct fuse_out_header resend = {.len = sizeof resend, .error = NOTIFY_RESEND};
     pthread_t thread;
+    handle_unmount = on_unmount;
     if (is_restart && !notify_kernel(&resend))
         report_fatal("the sandbox's FUSE server was killed, and resending its requests requires Linux 6.9");
     for (size_t i = 0; i < sizeof THREADS / sizeof *THREADS; i++)

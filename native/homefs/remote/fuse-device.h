@@ -16,9 +16,10 @@ void init_fuse_device(int device, int mounter);
 
 /*
  * Starts the threads that serve the device; call in each worker process. If `is_restart`, asks the kernel to
- * resend the requests that the killed worker had read.
+ * resend the requests that the killed worker had read. `on_unmount` is called when the file system is gone,
+ * and must exit.
  */
-void start_fuse_threads(bool is_restart);
+void start_fuse_threads(bool is_restart, void (*on_unmount)(void));
 
 /*
  * Sets the connection to the home and resends all pending requests. NULL means that the connection is gone.

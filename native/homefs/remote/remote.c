@@ -25,6 +25,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <poll.h>
 #include <pthread.h>
 #include <sched.h>
 #include <stdlib.h>
@@ -145,24 +146,36 @@ static void report_sandbox(void) {
                                          .holder_start_ticks = holder_start_ticks));
 }
 
-/*
- * Waits until the holder process (sandbox.h) has built the sandbox or failed, and reports the result to the
- * agent.
- */
-static void *await_holder(void *unused) {
+/* Exits with the reason unless the holder (sandbox.h) has reported success. Does not wait. */
+static void read_holder_status(void) {
     char text[1024];
-    ssize_t length = 0, more;
-    while ((more = read(status_fd, text + length, sizeof text - 1 - (size_t)length)) != 0)
-        if (more > 0) length += more;
-        else if (errno != EINTR) break;
+    struct pollfd status = {.fd = status_fd, .events = POLLIN};
+    ssize_t length = poll(&status, 1, 0) > 0 ? read(status_fd, text, sizeof text - 1) : 0;
+    if (length <= 0) report_fatal("the process that builds the sandbox was killed");
     text[length] = '\0';
     text[strcspn(text, "\n")] = '\0';
     const char *message = strstr(text, ": ");
-    if (length == 0) report_fatal("the process that builds the sandbox was killed");
     if (text[0] != '\0') report_fatal(message != NULL ? message + 2 : text);
+}
+
+static void check_holder_status(void) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, read_holder_status);
+}
+
+/* Waits until the holder has built the sandbox or failed, and reports the result to the agent. */
+static void *await_holder(void *unused) {
+    while (poll(&(struct pollfd){.fd = status_fd}, 1, -1) < 0) continue; /* until the pipe has no writer */
+    check_holder_status();
     *is_sandbox_ready = true;
     report_sandbox();
     return unused;
+}
+
+/* A failed setup also unmounts the file system, and the agent must learn the cause instead. */
+static void report_unmount(void) {
+    if (!*is_sandbox_ready) check_holder_status();
+    report_fatal("the sandbox's file system was unmounted");
 }
 
 void run_remote(void) {
@@ -180,7 +193,7 @@ void run_remote(void) {
         recover_agent_link();
     }
     recover_attr_cache(is_restart);
-    start_fuse_threads(is_restart);
+    start_fuse_threads(is_restart, report_unmount);
     start_home_link(is_restart);
     if (*is_sandbox_ready) report_sandbox();
     else if (pthread_create(&thread, NULL, await_holder, NULL) != 0)
