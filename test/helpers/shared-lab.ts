@@ -28,6 +28,8 @@ const NODES = 3;
  */
 const SYSTEM_PROCESS_COUNT = 2;
 const SYSTEM_PROCESS = /krgd --config|krg-init --mount-proc/;
+/** The paths in a node's /run that belong to the lab, krg or CRIU. */
+const SYSTEM_FILES = '/run/(krg|media|devices|boot_id|criu[.]kdat)(/.*)?';
 const CLEANUP_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 50;
 const { krgKept: workerState } = globalThis as unknown as { readonly krgKept: WorkerState };
@@ -36,8 +38,9 @@ const { krgKept: workerState } = globalThis as unknown as { readonly krgKept: Wo
  * Returns the worker's shared lab, and starts the lab if necessary. Use this only in test files that leave
  * the settings and the nodes' own files unchanged; restarting agents is allowed.
  *
- * stop() kills the remaining processes and keeps the lab for the next file. If a test has failed, or the lab
- * does not return to its initial state, stop() really stops the lab and the next file gets a new one.
+ * stop() kills the remaining processes, deletes the tests' files in /run and /dev/shm, and keeps the lab for
+ * the next file. If a test has failed, or the lab does not return to its initial state, stop() really stops
+ * the lab and the next file gets a new one.
  */
 export async function sharedLab(): Promise<Lab> {
   const { idle } = workerState;
@@ -77,11 +80,19 @@ async function cleanUp(lab: Lab): Promise<boolean> {
     if (programs.length > 0)
       await lab.exec('n1', ['krgkill', '-KILL', ...programs.map((line) => line.trim().replace(/ .*/, ''))]);
     else if (processes.length === SYSTEM_PROCESS_COUNT * NODES && (await isIdle(lab))) {
+      await deleteTestFiles(lab);
       await waitUntilConnected(lab, ['n1', 'n2', 'n3']);
       return true;
     }
   }
   return false;
+}
+
+// Throws if a test has left a mount behind.
+async function deleteTestFiles(lab: Lab): Promise<void> {
+  const find = ['find', '/run', '/dev/shm', '-xdev', '-mindepth', '1', '-regextype', 'posix-extended'];
+  for (let id = 1; id <= NODES; id++)
+    await lab.output(`n${id}`, [...find, '!', '-regex', SYSTEM_FILES, '-delete']);
 }
 
 async function isIdle(lab: Lab): Promise<boolean> {
