@@ -230,8 +230,9 @@ print('done', shared[:], *(os.pread(file.fileno(), 4, 0) for file in files), ope
 }, 90_000);
 
 test('hands the file server no descriptor of a lock outside the writable exports', async () => {
-  const shell = await startShell('krgrun --home --allow-untrusted');
-  await shell.run('exec 6<.. 7<../private 8>lock; flock 6; flock 7; flock 8');
+  // The shell inherits a locked directory from flock, which stays at home.
+  const shell = await startShell('flock .. krgrun --home --allow-untrusted');
+  await shell.run('exec 7<../private 8>lock; flock 7; flock 8');
   expect(await migrationOutcome(shell.pid, 'n2')).toMatch(/exclusive lock on .srv.anna.private/);
   await shell.run('flock -s 7');
   await hostile.forge(
@@ -248,8 +249,8 @@ test('hands the file server no descriptor of a lock outside the writable exports
   expect(await outcome).toBe('migrated');
   expect(new Set(held.match(/^\/srv.*/gm))).toEqual(new Set(['/srv/anna/job/lock']));
   expect(
-    await onHome('cd /srv/anna; for f in private job/lock; do flock -n $f true || echo held; done'),
-  ).toBe('held\nheld');
+    await onHome('cd /srv/anna; for f in . private job/lock; do flock -n $f true || echo held; done'),
+  ).toBe('held\nheld\nheld');
 }, 120_000);
 
 test('exports the working directory of a tree that comes from a trusted remote node', async () => {
