@@ -1,9 +1,9 @@
 // Verifies what an untrusted node claims about other nodes' processes. Such a claim counts only if the
 // process's home node states that the process runs there. Otherwise a forged listing could make `krgpkill`
 // signal any process of the cluster.
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Placement__Output } from '../../../proto';
 import { homeNode, homeOf, isGuestRangePid } from '../../../proto/pid';
+import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import { isTrustedKind, type ClusterNode } from './member-names';
 
@@ -40,10 +40,10 @@ export class ProcessClaims {
       (node) => isTrustedKind(node) && (asksAllNodes || homeIds.has(node.id)),
     );
     if (homes.length === 0) return new Map();
-    const timeout = delay(timeoutMs, [], { ref: false });
-    const lists = homes.map(({ id }) =>
-      Promise.race([this.queries.run(String(id), () => this.fetchPlacements(id)), timeout]),
-    );
+    const lists = homes.map(async ({ id }) => {
+      const query = this.queries.run(String(id), () => this.fetchPlacements(id));
+      return (await settlesWithin(query, timeoutMs)) ? query : [];
+    });
     return guestsOf(claimant, await Promise.all(lists));
   }
 

@@ -23,7 +23,7 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
-import { passesWithin } from '../sandbox/file-barrier';
+import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { isNodeLocal } from '../sandbox/run-paths';
 import { localConnectionRefusal, userSettingsOf } from '../trees/taint';
@@ -101,7 +101,7 @@ export async function awaitCurrentFiles(
   { filesHome, uid }: { readonly filesHome: number | undefined; readonly uid: number },
 ): Promise<void> {
   if (filesHome !== undefined) await passForeignBarrier(peers, filesHome, { target: target.id, uid });
-  if (files !== undefined && !(await passesWithin(files.barrier(), PREPARE_TIMEOUT_MS)))
+  if (files !== undefined && !(await settlesWithin(files.barrier(), PREPARE_TIMEOUT_MS)))
     throw new Error(
       `${target.name} did not update its cache of this node's files within ${PREPARE_TIMEOUT_MS / 1000} s`,
     );

@@ -6,7 +6,10 @@ import type { NativeLink } from '../../platform/native/native-link';
 /** Starts a barrier, and resolves when the barrier has passed. Never rejects. */
 export type Barrier = () => Promise<void>;
 
-/** Runs one barrier at a time. The calls that arrive in the meantime share the next barrier. */
+/**
+ * Runs one barrier at a time. The calls that arrive in the meantime share the promise of the next barrier, which
+ * may never pass. Wait for that promise with settlesWithin().
+ */
 export function coalesce(barrier: Barrier): Barrier {
   let latest = Promise.resolve();
   let hasStarted = true;
@@ -18,14 +21,6 @@ export function coalesce(barrier: Barrier): Barrier {
       return barrier();
     }));
   };
-}
-
-/** Resolves with whether `barrier` has passed within the timeout. */
-export function passesWithin(barrier: Promise<unknown>, timeoutMs: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(() => resolve(false), timeoutMs).unref();
-    void barrier.then(() => (clearTimeout(timer), resolve(true)));
-  });
 }
 
 /** The barriers of one file server. A barrier passes immediately if the server has exited. */

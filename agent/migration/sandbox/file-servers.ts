@@ -45,7 +45,8 @@ import {
   type ExportedPath,
   type UsedFile,
 } from './exported-paths';
-import { passesWithin, ServerBarrier, type Barrier } from './file-barrier';
+import { settlesWithin } from '../../platform/daemon/bounded-wait';
+import { ServerBarrier, type Barrier } from './file-barrier';
 import { resolverPaths, servedRunPaths } from './run-paths';
 import { visibleMounts } from './shared-mounts';
 
@@ -257,7 +258,7 @@ export class FileServers {
         throw error;
       },
     );
-    await passesWithin(server.barrier.pass(), BRIEF_BARRIER_MS); // the target is about to open the tree's files
+    await settlesWithin(server.barrier.pass(), BRIEF_BARRIER_MS); // the target is about to open the tree's files
     this.pendingByPid.set(pid, server);
     const release = (): void => {
       this.pendingByPid.delete(pid);
@@ -362,7 +363,7 @@ export class FileServers {
       nodeNetwork: nodeNetwork || sourceServer.nodeNetwork === true,
     });
     setTimeout(pin(server), SHARE_GRACE_MS).unref();
-    await passesWithin(server.barrier.pass(), BRIEF_BARRIER_MS);
+    await settlesWithin(server.barrier.pass(), BRIEF_BARRIER_MS);
     const { token, hasNetwork } = server;
     return ok({ files: { ...files, token, hasNetwork }, userName });
   }
@@ -714,15 +715,18 @@ export class FileServers {
   }
 
   /**
-   * Waits for a barrier (file-barrier.ts) on the servers for the user `uid` on the node `target`. Resolves with
-   * false after the timeout.
+   * Waits for a barrier (file-barrier.ts) on the servers for the user `uid` on the node `target`. Also resolves
+   * after the timeout.
    */
-  passBarriers(target: number, uid: number, timeoutMs = BRIEF_BARRIER_MS): Promise<boolean> {
-    const barriers = this.all().map(async (starting) => {
-      const server = await starting;
-      if (server?.target === target && Number.parseInt(server.user) === uid) await server.barrier.pass();
+  async passBarriers(target: number, uid: number, timeoutMs = BRIEF_BARRIER_MS): Promise<void> {
+    const deadlineMs = performance.now() + timeoutMs;
+    const barriers = [...this.servers.values()].map(async (starting) => {
+      if (!(await settlesWithin(starting, timeoutMs))) return;
+      const server = await starting.catch(() => undefined);
+      if (server?.target === target && Number.parseInt(server.user) === uid)
+        await settlesWithin(server.barrier.pass(), Math.max(1, Math.ceil(deadlineMs - performance.now())));
     });
-    return passesWithin(Promise.all(barriers), timeoutMs);
+    await Promise.all(barriers);
   }
 
   /** Returns the server that the migrated tree `pid` uses. */

@@ -1,7 +1,7 @@
 // The source node's part of a migration, up to the commit: freezes a process tree, dumps the tree with CRIU,
 // and sends the images to the target. The tree's home node drives these steps by RPC. source-outcome.ts
 // handles the frozen tree after the home node's decision.
-import { setTimeout as pause } from 'node:timers/promises';
+import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import {
   ownerOf,
   parseRequestedMode,
@@ -155,7 +155,7 @@ export class OutgoingMigrations {
    */
   async endProcess(request: TerminateRequest__Output): Promise<Outcome> {
     const { dumped } = this.frozen.get(request.tree?.pid ?? 0) ?? {};
-    await Promise.race([dumped, pause(DUMP_WAIT_TIMEOUT_MS, undefined, { ref: false })]);
+    if (dumped !== undefined) await settlesWithin(dumped, DUMP_WAIT_TIMEOUT_MS);
     return endGuestProcess(this.agent, request);
   }
 

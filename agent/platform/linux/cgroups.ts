@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
+import { settlesWithin } from '../daemon/bounded-wait';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { bytesOf, isValidUtf8 } from '../../../proto/byte-text';
 import { homeNode } from '../../../proto/pid';
@@ -159,13 +159,13 @@ export class Cgroups {
    * succession, only the first waits for an RCU grace period, which takes about 10 ms. This method takes that
    * wait off the main thread, by moving the agent into the agent's own cgroup. Never rejects.
    */
-  warmUp(): Promise<void> {
+  async warmUp(): Promise<void> {
     const path = this.warmingUp === undefined ? this.pathOf(process.pid) : undefined;
     if (path !== undefined)
       this.warmingUp = writeFile(cgroupFile(path, 'cgroup.procs'), String(process.pid))
         .catch(() => undefined)
         .finally(() => (this.warmingUp = undefined));
-    return Promise.race([this.warmingUp, pause(WARM_UP_TIMEOUT_MS, undefined, { ref: false })]);
+    if (this.warmingUp !== undefined) await settlesWithin(this.warmingUp, WARM_UP_TIMEOUT_MS);
   }
 
   /** Returns the nearest cgroup around a process that can hold a capability record cgroup, if there is one. */
