@@ -35,6 +35,7 @@
 enum { MAX_MOUNTS = 64, INFO_BYTES = 4096, MAX_LOCKS = INFO_BYTES / 32 };
 
 static const char INOTIFY_LINK[] = "anon_inode:inotify";
+static const char EPOLL_LINK[] = "anon_inode:[eventpoll]";
 
 struct mount_set {
     long ids[MAX_MOUNTS];
@@ -267,6 +268,10 @@ static void print_descriptor(const struct process_handle *process, const char *n
         CONTROL(open_descriptor, .error = error, .link = link, .pos = read_fdinfo_number(info, "pos:", 10),
                 .flags = flags, .mount_id = mount, .tty_index = read_fdinfo_number(info, "tty-index:", 10),
                 .size = file_stat.st_size, .is_access_verified = access == ACCESS_VERIFIED);
+    uint64_t watched[MAX_WATCHED];
+    open->watched = watched;
+    if (strcmp(link, INOTIFY_LINK) == 0) open->n_watched = list_watched_devices(process, file, watched);
+    if (strcmp(link, EPOLL_LINK) == 0) open->n_watched = list_closed_targets(process, file, watched);
     open->locks = read_lock_kinds(info, &open->n_locks);
     print_open(open, name, &file_stat);
 }

@@ -23,6 +23,15 @@ typedef void command_runner(int argc, char **argv);
  */
 void serve_queries(command_runner *runner);
 
+/*
+ * These functions read the fdinfo file `info_path` of a process, store up to MAX_WATCHED values for the field
+ * `watched` of OpenDescriptor, and return the number of values.
+ */
+enum { MAX_WATCHED = 32 };
+struct process_handle;
+size_t list_watched_devices(const struct process_handle *process, const char *info_path, uint64_t *devices);
+size_t list_closed_targets(const struct process_handle *process, const char *info_path, uint64_t *inodes);
+
 /* Query handlers, which reply with print_result(). The schema describes the requests and the results. */
 void query_same_files(const DescriptorGroups *query);
 void query_descriptors(const DescriptorsQuery *query);

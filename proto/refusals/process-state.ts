@@ -66,6 +66,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process watches a file on an overlay or kernel file system.',
     remedy: 'Retry after the program removes the watch.',
   },
+  'too-many-watched-file-systems': {
+    kind: 'cannot-move',
+    message: ({ pid, fd, limit }: { pid: number; fd: number; limit: number }) =>
+      `process ${pid} has inotify watches (descriptor ${fd}) on more than ${limit} file systems`,
+    summary: 'The process watches files on too many file systems.',
+    remedy: 'Retry after the program removes some watches.',
+  },
   'uses-io-uring': {
     kind: 'cannot-move',
     message: ({ pid, fd }: { pid: number; fd?: number }) =>

@@ -10,7 +10,7 @@ import { readOtherSockets, type OtherSockets, type UnixSockets } from '../../pla
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { AgentContext } from '../../context';
 import { SharedResources } from './shared-resources';
-import { isSocket } from './plan-descriptors';
+import { descriptorKey, isSocket } from './plan-descriptors';
 
 // Matches the /proc/PID/fd links that the index tracks: pipes, sockets, and paths outside /proc and /dev (but
 // including /dev/shm).
@@ -136,6 +136,21 @@ export class DescriptorIndex {
         ]),
       ),
     );
+  }
+
+  /** Lists the descriptors of `processes` again, and returns those of `descriptors` that hold no lock now. */
+  async withoutLocks(
+    processes: readonly NodeProcess[],
+    descriptors: readonly ProcessFd[],
+  ): Promise<ProcessFd[]> {
+    if (descriptors.length === 0) return [];
+    const pids = new Set(descriptors.map(({ pid }) => pid));
+    const holders = processes.filter(({ pid }) => pids.has(pid));
+    const found = await this.agent.files.descriptors(holders.map(anyUserRef));
+    if ('reason' in found) return [];
+    const current = holders.flatMap(({ pid }, at) => (found.open[at] ?? []).map((fd) => ({ pid, fd })));
+    const locked = new Set(current.filter(({ fd }) => fd.locks.length > 0).map(descriptorKey));
+    return descriptors.filter((descriptor) => !locked.has(descriptorKey(descriptor)));
   }
 
   /**

@@ -1,13 +1,7 @@
 // Preflight checks for descriptors that refer to something that CRIU cannot find again: the targets of an
 // epoll instance, the files of inotify watches, and files that exist only in this node's kernel.
 import { refusal, type Refusal } from '../../../proto/errors';
-import {
-  hasLink,
-  readEpollTargets,
-  readMounts,
-  readWatchedDevices,
-  type Mount,
-} from '../../platform/linux/proc/proc';
+import { MAX_WATCHED, readMounts, type Mount } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import { descriptorKey } from './plan-descriptors';
@@ -32,7 +26,7 @@ export function kernelFilesReason(
   const mounts = readMounts(reference);
   return (
     epollReason(byPid, descriptors) ??
-    watchReason(byPid, descriptors, mounts) ??
+    watchReason(descriptors, mounts) ??
     nodeFileReason(byPid, descriptors, mounts)
   );
 }
@@ -48,38 +42,41 @@ function epollReason(
   if (epolls.length === 0) return undefined;
   const keys = new Set(epolls.map(descriptorKey));
   const pids = new Map([...byPid.values()].map(({ pid, outerPid }) => [outerPid, pid]));
+  const openInodes = new Set(descriptors.map(({ pid, fd }) => `${pid}:${fd.inode}`));
   const found = epolls.find(({ pid, fd }) => {
-    const { outerPid = 0, parentOuterPid = 0 } = byPid.get(pid) ?? {};
+    const { parentOuterPid = 0 } = byPid.get(pid) ?? {};
     const parent = pids.get(parentOuterPid) ?? Infinity;
     if (parent < pid && keys.has(descriptorKey({ pid: parent, fd }))) return false;
-    const own = descriptors.filter((other) => other.pid === pid);
-    const missing = readEpollTargets(outerPid, fd.fd).find(
-      (target) =>
-        !own.some((other) => other.fd.fd === target.fd || other.fd.inode === target.inode) &&
-        !hasLink(`/proc/${outerPid}/fd/${target.fd}`), // a running process may have just opened the target
-    );
-    // A running process may also have just closed the target.
-    return missing !== undefined && readEpollTargets(outerPid, fd.fd).some(({ fd }) => fd === missing.fd);
+    const { watched = [] } = fd;
+    return watched.length >= MAX_WATCHED || watched.some((inode) => !openInodes.has(`${pid}:${inode}`));
   });
   return found && refusal('inherited-epoll', { pid: found.pid, fd: found.fd.fd });
 }
 
 function watchReason(
-  byPid: ReadonlyMap<number, NodeProcess>,
   descriptors: readonly ProcessFd[],
   mounts: ReadonlyMap<number, Mount>,
 ): Refusal | undefined {
-  for (const { pid, fd } of descriptors) {
-    if (!INOTIFY_LINK.test(fd.link)) continue;
+  const watchers = descriptors.filter(({ fd }) => INOTIFY_LINK.test(fd.link));
+  if (watchers.length === 0) return undefined;
+  const unwatchable = [...mounts.values()].filter(({ type }) => UNWATCHABLE_TYPE.test(type));
+  const byDevice = new Map(unwatchable.reverse().map((mount) => [kernelDevice(mount), mount]));
+  for (const { pid, fd } of watchers) {
+    const { watched = [] } = fd;
     if (fd.size > 0) return refusal('unread-inotify-events', { pid });
-    const devices = readWatchedDevices(byPid.get(pid)?.outerPid ?? 0, fd.fd);
-    const mount = [...mounts.values()].find(
-      ({ device, type }) => devices.has(device) && UNWATCHABLE_TYPE.test(type),
-    );
+    if (watched.length >= MAX_WATCHED)
+      return refusal('too-many-watched-file-systems', { pid, fd: fd.fd, limit: MAX_WATCHED - 1 });
+    const mount = byDevice.get(watched.find((device) => byDevice.has(device)) ?? -1);
     if (mount !== undefined)
       return refusal('inotify-watch-unsupported', { pid, fd: fd.fd, type: mount.type, path: mount.path });
   }
   return undefined;
+}
+
+// The kernel's format has a minor number of 20 bits.
+function kernelDevice({ device }: Mount): number {
+  const [major = 0, minor = 0] = device.split(':').map(Number);
+  return major * 2 ** 20 + minor;
 }
 
 // A file in a cgroup file system, or in the /proc directory of a process outside the tree, is either missing on

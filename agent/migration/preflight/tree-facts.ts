@@ -40,7 +40,6 @@ import {
 } from '../../platform/linux/sockets';
 import {
   PF_EXITING,
-  holdsLocks,
   parseMaps,
   readMounts,
   readProcLink,
@@ -627,13 +626,12 @@ async function sharingOfLocal(
       const name = openFileOf(entry);
       return name === undefined ? [] : [[descriptorKey(entry), name]];
     });
-  const keptLocks = descriptors.filter(
-    (entry) =>
-      entry.fd.locks.length > 0 &&
-      // Before the freeze, the process may have exited or closed the file since the scan, which would explain
-      // why no other holder was found.
-      (openFileOf(entry) !== undefined || !holdsLocks(outerPids.get(entry.pid) ?? 0, entry.fd.fd)),
-  );
+  const locked = descriptors.filter(({ fd }) => fd.locks.length > 0);
+  const unshared = locked.filter((entry) => openFileOf(entry) === undefined);
+  // Before the freeze, the process may have exited or closed the file since the scan, which would explain why no
+  // other holder was found.
+  const released = await index.withoutLocks(processes, unshared);
+  const keptLocks = [...locked.filter((entry) => openFileOf(entry) !== undefined), ...released];
   const appended = descriptors.filter(({ fd }) => isRegular(fd) && index.isAppended(channelKey('file', fd)));
   return {
     sharedFiles: new Map(shared),

@@ -104,6 +104,11 @@ export interface ProcFd {
   readonly internet?: InternetSocket | undefined;
   /** The kinds of locks held through this descriptor: FLOCK, POSIX, OFDLCK or LEASE. */
   readonly locks: readonly string[];
+  /**
+   * For inotify, the distinct devices of the watched files, in the kernel's format. For epoll, the inodes of the
+   * targets whose descriptor number is not open in the process. A list of `MAX_WATCHED` entries may be incomplete.
+   */
+  readonly watched?: readonly number[];
 }
 
 /**
@@ -118,6 +123,8 @@ export interface ProcMap {
   readonly path: string;
 }
 
+/** As in native/user-files/user-files.h. */
+export const MAX_WATCHED = 32;
 export const TICK_MS = 10;
 const PAGE_BYTES = 4096;
 const MAX_FDS = 4096;
@@ -356,34 +363,6 @@ export function rootOf(pid: number | 'self'): string {
 export function readCgroupPath(pid: number | 'self'): string | undefined {
   const text = attempt(() => readProcFile(`/proc/${pid}/cgroup`, 'names')) ?? '';
   return /(?:^|\n)0::([^\n]*)/.exec(text)?.[1];
-}
-
-/** Whether any file lock is held through a descriptor. Returns false for a closed descriptor. */
-export function holdsLocks(pid: number, fd: number): boolean {
-  return /^lock:/m.test(attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '');
-}
-
-/**
- * Lists the targets of an epoll descriptor: the descriptor number with which each target was registered, and
- * its inode.
- */
-export function readEpollTargets(pid: number, fd: number): { readonly fd: number; readonly inode: number }[] {
-  const info = attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '';
-  return [...info.matchAll(/^tfd: *(\d+) .* ino:([0-9a-f]+) /gm)].map(([, watched, inode = '']) => ({
-    fd: Number(watched),
-    inode: Number.parseInt(inode, 16),
-  }));
-}
-
-/** Returns the devices of the files that an inotify descriptor watches, in the format of `Mount.device`. */
-export function readWatchedDevices(pid: number, fd: number): Set<string> {
-  const info = attempt(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8')) ?? '';
-  return new Set(
-    [...info.matchAll(/^inotify .*? sdev:([0-9a-f]+) /gm)].map(([, hex = '']) => {
-      const device = Number.parseInt(hex, 16); // the kernel's format, with a minor number of 20 bits
-      return `${device >>> 20}:${device & 0xfffff}`;
-    }),
-  );
 }
 
 /** Returns the address at which the stack of the main thread starts, or 0 if the process has exited. */

@@ -1,0 +1,74 @@
+// Tests that the agent's main thread does not read the /proc files that a user can make arbitrarily large. The
+// kernel's count of the bytes that the thread has read is the measure. Needs no lab.
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
+import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
+import type { ProcessFd } from '../../agent/platform/native/channel';
+import { UserFiles } from '../../agent/platform/native/user-files';
+import { scratchDirectory } from '../helpers/scratch';
+
+jest.setTimeout(60_000);
+
+const MAX_READ_BYTES = 256 << 10;
+const files = new UserFiles(join(__dirname, '../../native/build'));
+const scratch = scratchDirectory();
+const children: ChildProcess[] = [];
+
+afterEach(() => children.splice(0).forEach((child) => child.kill('SIGKILL')));
+afterAll(() => (files.close(), scratch.remove()));
+
+/** Runs Python code in the scratch directory, and resolves with the PID of the process, which then sleeps. */
+async function start(code: string): Promise<number> {
+  const program = `import ctypes, fcntl, os, select, sys\nlibc = ctypes.CDLL(None)\n${code}
+print(flush=True); sys.stdin.read()`;
+  const child = spawn('python3', ['-c', program], { cwd: scratch.path, stdio: ['pipe', 'pipe', 'inherit'] });
+  children.push(child);
+  await once(child.stdout, 'data');
+  return child.pid ?? 0;
+}
+
+async function descriptorsOf(pid: number): Promise<ProcessFd[]> {
+  const found = await files.descriptors(identifyProcesses([pid]).map((ref) => ({ ...ref, uid: 0 })));
+  if ('reason' in found) throw new Error(found.reason.message);
+  return found.open.flat().map((fd) => ({ pid, fd }));
+}
+
+/** Returns the result of a call, and fails if the call has read much before it returned. */
+function withoutLongReads<T>(call: () => T): T {
+  const readBytes = (): number => Number(/\d+/.exec(readFileSync('/proc/thread-self/io', 'latin1'))?.[0]);
+  const before = readBytes();
+  const result = call();
+  expect(readBytes() - before).toBeLessThan(MAX_READ_BYTES);
+  return result;
+}
+
+const WATCHES = `watcher = libc.inotify_init()
+for name in map(str, range(500)): open(name, 'w').close(); libc.inotify_add_watch(watcher, name.encode(), 2)
+for _ in range(50): os.dup(watcher)`;
+const TARGETS = `poll = select.epoll(); targets = [libc.eventfd(0, 0) for _ in range(900)]
+for target in targets: poll.register(target)
+for _ in range(50): os.dup(poll.fileno())`;
+// The socket stays registered, because the message in flight keeps the socket open.
+const LOST_TARGET = `import socket
+ends = socket.socketpair(); lost = socket.socket(socket.AF_UNIX); poll.register(lost)
+socket.send_fds(ends[0], [b'x'], [lost.fileno()])`;
+
+test.each([
+  ['inotify watches', WATCHES, undefined],
+  [
+    'inotify watches, one in /proc',
+    `${WATCHES}\nlibc.inotify_add_watch(watcher, b'/proc', 2)`,
+    'inotify-watch-unsupported',
+  ],
+  ['epoll targets', TARGETS, undefined],
+  ['epoll targets, one renumbered', `${TARGETS}\n${LOST_TARGET}; copy = lost.dup(); lost.close()`, undefined],
+  ['epoll targets, one not open', `${TARGETS}\n${LOST_TARGET}; lost.close()`, 'inherited-epoll'],
+])('the preflight judges duplicated descriptors with many %s', async (_, code, expected) => {
+  const pid = await start(code);
+  const descriptors = await descriptorsOf(pid);
+  const processes = [{ pid, outerPid: pid }] as never;
+  expect(withoutLongReads(() => kernelFilesReason(processes, descriptors, 'self'))?.code).toBe(expected);
+});
