@@ -380,7 +380,8 @@ export class CheckpointWriter {
       agent,
       facts.processes.map(({ outerPid }) => outerPid),
     );
-    frozenTrees.update(tree, { processes: describeFrozenProcesses(facts, []), channels: facts.channels });
+    const processes = await describeFrozenProcesses(facts, []);
+    frozenTrees.update(tree, { processes, channels: facts.channels });
     await agent.failpoints.trigger('source-frozen');
     const criu = this.warmWorkers.take(pid, root.kind === 'guest');
     tree.waits = { threads, atMs: performance.now() };

@@ -637,6 +637,12 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'Too many open files are locked.',
     remedy: 'Retry when the program holds fewer locks.',
   },
+  'lock-table-too-long': {
+    kind: 'cannot-move',
+    message: () => 'the processes of this node hold too many file locks for the locks to be checked',
+    summary: 'The node has too many file locks.',
+    remedy: 'Find their holder with `lslocks`, and retry when the holder has released them.',
+  },
   'lock-transfer-in-progress': {
     kind: 'busy',
     message: () => 'the file locks of the previous migration are still being transferred',

@@ -19,7 +19,7 @@ import { PYTHON, startHome, type StartedHome } from '../helpers/sandbox';
 const UID = 1234;
 const [READ, WRITE] = [0, 1];
 const [SET_MODE, SET_SIZE, BY_HANDLE] = [1, 8, 64]; // FATTR_MODE, FATTR_SIZE and FATTR_FH
-const { EACCES, EBUSY, EINVAL, EPERM, EROFS, EXDEV } = constants.errno;
+const { EACCES, EBUSY, EINVAL, ENOLCK, EPERM, EROFS, EXDEV } = constants.errno;
 const AT_FDCWD = -100;
 let scratch: ReturnType<typeof scratchDirectory>;
 let server: StartedHome;
@@ -416,6 +416,28 @@ test('rejects lock ranges that would overflow', async () => {
     for (const body of [request, reversed])
       expect(await errnoOf(opcode, 'anna/job/result', body)).toBe(EINVAL);
 });
+
+test('limits the lock ranges of all owners together, including those that unlocking splits off', async () => {
+  const [READ_LOCK, UNLOCK, END] = [0, 2, 2n ** 63n - 1n];
+  const node = await nodeIdOf('opt/public');
+  const lock = async (owner: number, type: number, start: bigint, end = start): Promise<number> => {
+    const body = [encodeUint64s(0n, BigInt(owner), start, end), encodeUint32s(type, 1, 0, 0)];
+    return Math.abs((await fuse.request(FUSE.setlk, node, Buffer.concat(body))).error);
+  };
+  // Applies `type` to every second byte, and returns the number of requests that succeed.
+  const countAccepted = async (firstOwner: number, type: number): Promise<number> => {
+    let count = 0;
+    while (count < 5000 && (await lock(firstOwner + (count % 64), type, BigInt(2 * count + 1))) === 0)
+      count++;
+    return count;
+  };
+  for (let owner = 0; owner < 64; owner++) await lock(owner, READ_LOCK, 0n, END);
+  expect(await countAccepted(64, READ_LOCK)).toBe(4096 - 64);
+  expect(await countAccepted(0, UNLOCK)).toBe(4096);
+  expect(await lock(200, READ_LOCK, 0n)).toBe(ENOLCK);
+  for (let owner = 0; owner < 64; owner++) expect(await lock(owner, UNLOCK, 0n, END)).toBe(0);
+  expect(await lock(200, READ_LOCK, 0n)).toBe(0);
+}, 60_000);
 
 test('gives the next node only the same inodes, whatever the previous node has put in their place', async () => {
   createOwned('anna/job/output', 0o755);

@@ -113,6 +113,7 @@ export class TreeMigration {
       // The tree runs nowhere at this point, so all file changes after the savepoint come from the target.
       if (this.previousRecord?.checkpoint?.survives === true)
         this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
+      await this.assertNoSharedMappedFile();
       if (performance.now() - pausedAtMs >= PAUSED_RECHECK_AFTER_MS) await this.assertStillPaused();
       this.assertStillAliveAtHome();
       this.assertUserRestrictions(dumped); // The user may have changed the home record since the dump.
@@ -257,14 +258,14 @@ export class TreeMigration {
     const killed =
       this.previousRecord === undefined ? this.originals.findKilledProcess(pid) : hasDeputy ? undefined : pid;
     if (killed !== undefined) throw new RefusalError(refusal('killed-during-migration', { pid: killed }));
-    this.assertNoSharedMappedFile();
   }
 
   // A process that has locked one of the tree's mapped files since the preflight keeps the tree at home.
-  private assertNoSharedMappedFile(): void {
+  private async assertNoSharedMappedFile(): Promise<void> {
     const { table, homeLocks } = this.agent;
     const root = table.byPid(this.pid);
-    const reason = root && mappedFileLockerReason(table.treeOf(root), homeLocks.mappedFilesOf(this.pid));
+    const reason =
+      root && (await mappedFileLockerReason(table.treeOf(root), homeLocks.mappedFilesOf(this.pid)));
     if (root !== undefined && reason !== undefined)
       throw new RefusalError(cannotMigrate(root.pid, root.stat.comm, reason));
   }

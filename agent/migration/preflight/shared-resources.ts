@@ -15,7 +15,7 @@ import {
   type ProcFd,
   type ProcMap,
 } from '../../platform/linux/proc/proc';
-import { readPosixLockedFiles } from '../../platform/linux/proc/machine';
+import { readPosixLockedFiles } from '../../platform/linux/proc/lock-table';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
 const PF_KTHREAD = 0x00200000; // a kernel thread has no memory map and no files
@@ -187,12 +187,12 @@ export function sharedWritableMaps(maps: readonly ProcMap[]): ProcMap[] {
  *
  * @param mapped the result of `sharedWritableMaps`
  */
-export function mappedFileLockerReason(
+export async function mappedFileLockerReason(
   processes: readonly NodeProcess[],
   mapped: readonly Pick<ProcMap, 'inode' | 'path'>[],
-): Refusal | undefined {
+): Promise<Refusal | undefined> {
   if (mapped.length === 0) return undefined;
-  const locks = readPosixLockedFiles();
+  const locks = await readPosixLockedFiles();
   const isInTree = (pid: number): boolean => processes.some(({ outerPid }) => outerPid === pid);
   const treeFiles = new Set(locks.filter(({ pid }) => isInTree(pid)).map(({ file }) => file));
   for (const { pid, file, inode } of locks) {

@@ -15,7 +15,7 @@ import { cannotMigrate, refusal, RefusalError, withContext } from '../../../prot
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import type { ImageLock } from '../../platform/criu/image-locks';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { readPosixLocks, warmUpProcLocks } from '../../platform/linux/proc/machine';
+import { readPosixLocks, warmUpProcLocks } from '../../platform/linux/proc/lock-table';
 import type { ProcFd, ProcMap } from '../../platform/linux/proc/proc';
 import { sharedWritableMaps } from '../preflight/shared-resources';
 import type { IgnoredLocks, TreeFacts } from '../preflight/tree-facts';
@@ -75,9 +75,9 @@ export async function createBlockingLockFinder(
   const canStayAtHome = files !== null && canLeaveLocksAtHome(agent, root);
   if (!hasHomeFiles(agent, root)) {
     await warmUpProcLocks();
-    return () => {
-      const lock = findLocalPosixLock(agent, root, files === null ? 'READ' : 'WRITE');
-      return Promise.resolve(lock && { ...lock, canStayAtHome });
+    return async () => {
+      const lock = await findLocalPosixLock(agent, root, files === null ? 'READ' : 'WRITE');
+      return lock && { ...lock, canStayAtHome };
     };
   }
   if (files !== null) return () => Promise.resolve(undefined);
@@ -106,12 +106,22 @@ export function canLeaveLocksAtHome(
   return kind === 'local' && homeNode(pid) === peers.self.id;
 }
 
-function findLocalPosixLock(
-  agent: Dependencies,
+/**
+ * Finds a process of the tree that holds a POSIX lock of at least the given kind in this node's kernel.
+ *
+ * @throws {RefusalError} if the tree has POSIX locks and the node's table of locks is too long
+ */
+export async function findLocalPosixLock(
+  agent: Pick<Dependencies, 'files' | 'table'>,
   root: NodeProcess,
   weakestKind: 'READ' | 'WRITE',
-): BlockingLock | undefined {
-  const holders = readPosixLocks();
+): Promise<BlockingLock | undefined> {
+  const holders = await readPosixLocks().catch(async (error: unknown) => {
+    // Other users' locks must not keep a tree without locks from migrating.
+    const found = await agent.files.descriptors(agent.table.treeOf(root).map(anyUserRef));
+    if ('reason' in found || found.open.flat().some(({ locks }) => locks.includes('POSIX'))) throw error;
+    return new Map<number, boolean>();
+  });
   const holder = agent.table.treeOf(root).find(({ outerPid }) => {
     const writes = holders.get(outerPid);
     return writes === true || (writes === false && weakestKind === 'READ');
@@ -131,8 +141,8 @@ export async function classifyPersistentLocks(
 ): Promise<'none' | 'READ' | 'WRITE'> {
   let weakestKind: 'READ' | 'WRITE' = 'WRITE';
   for (let poll = 0; poll < MAX_LOCK_POLLS; poll++) {
-    if (findLocalPosixLock(agent, root, 'READ') === undefined) return 'none';
-    if (findLocalPosixLock(agent, root, 'WRITE') === undefined) weakestKind = 'READ';
+    if ((await findLocalPosixLock(agent, root, 'READ')) === undefined) return 'none';
+    if ((await findLocalPosixLock(agent, root, 'WRITE')) === undefined) weakestKind = 'READ';
     await pause(Math.random() * MAX_JITTER_MS);
   }
   return weakestKind;
@@ -266,7 +276,7 @@ async function handOverLocalLocks(
   { processes, user, transferredLocks, ownLocked }: TreeFacts,
   mapped: readonly ProcMap[],
 ): Promise<void> {
-  if (ownLocked.length > MAX_LOCKED_FILES && findLocalPosixLock(agent, root, 'WRITE') !== undefined)
+  if (ownLocked.length > MAX_LOCKED_FILES && (await findLocalPosixLock(agent, root, 'WRITE')) !== undefined)
     throw new RefusalError(
       withContext(
         `${root.pid} (${root.stat.comm}) cannot migrate`,

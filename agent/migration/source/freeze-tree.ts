@@ -15,7 +15,7 @@ import type { LazyProcess } from '../../platform/criu/lazy-pages';
 import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
 import { checkCgroups, checkForLandlock } from './hidden-confinement';
 import { findPrivateResources } from './private-resources';
-import { readPosixLocks } from '../../platform/linux/proc/machine';
+import { readPosixLocks } from '../../platform/linux/proc/lock-table';
 import { hasSocket, listTasks, readArgs, readFdLinks, readStat } from '../../platform/linux/proc/proc';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
@@ -304,15 +304,15 @@ function readSettledState(tid: number): string {
 }
 
 /** Builds the per-process entries of the recovery record. Call once the tree is frozen. */
-export function describeFrozenProcesses(
+export async function describeFrozenProcesses(
   { processes, locked, ownLocked, terminals, user }: TreeFacts,
   lazy: readonly LazyProcess[],
-): FrozenProcess[] {
+): Promise<FrozenProcess[]> {
   const privateByPid = findPrivateResources(
     processes,
     new Set(terminals?.internal?.map(({ index }) => index ?? 0)),
   );
-  const writers = ownLocked.length > 0 ? readPosixLocks() : new Map<number, boolean>();
+  const writers = ownLocked.length > 0 ? await readPosixLocks() : new Map<number, boolean>();
   return processes.map(({ pid, outerPid, stat }) => {
     const keptFds = locked
       .filter((descriptor) => descriptor.pid === pid)

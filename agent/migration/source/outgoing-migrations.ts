@@ -322,7 +322,7 @@ export class OutgoingMigrations {
     );
     const lazy = noPostcopyReason === '' ? selectLazyProcesses(facts, mode) : [];
     this.frozen.update(tree, {
-      processes: describeFrozenProcesses(facts, lazy),
+      processes: await describeFrozenProcesses(facts, lazy),
       channels: facts.channels,
       isPostcopy: mode === 'postcopy' && lazy.length > 0,
     });

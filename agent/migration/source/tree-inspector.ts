@@ -231,7 +231,8 @@ export class TreeInspector {
     const ignoresLock: IgnoredLocks = (kind, path) =>
       isTransferable(kind, path) && (kind !== 'POSIX' || canKeepPosixLocks);
     const last = await this.facts(root, { ignoresLock });
-    const reason = last.reason ?? mappedFileLockerReason(last.processes, sharedWritableMaps(last.maps));
+    const reason =
+      last.reason ?? (await mappedFileLockerReason(last.processes, sharedWritableMaps(last.maps)));
     return { facts: { ...last, reason }, lock: facts.reason?.message ?? '' };
   }
 

@@ -19,7 +19,7 @@ import type { CapabilityStore, MigrationPermissions } from '../../migration/tree
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
-import { readPosixLocks } from '../../platform/linux/proc/machine';
+import { findLocalPosixLock } from '../../migration/source/file-locks';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { readIoBytes } from '../../platform/linux/proc/threads';
 import type { LoadSample } from './sampler';
@@ -283,27 +283,25 @@ export class MigratableProcesses {
         ...(traffic === undefined ? {} : { traffic }),
       });
     storeBlocker(text, Infinity); // prevents a concurrent second check
-    this.treeInspector.quickCheck(root, index()).then(
-      ({ reason: obstacle, unsafePoint, socketBytes }) => {
+    this.treeInspector
+      .quickCheck(root, index())
+      .then(async ({ reason: obstacle, unsafePoint, socketBytes }) => {
         const reason = obstacle ?? unsafePoint;
         const traffic = { atMs: nowMs, bytes: socketBytes };
         const trafficReason = root.kind === 'local' ? trafficBlocker(cached?.traffic, traffic) : undefined;
         const isSettled = trafficReason !== NOT_INSPECTED_YET && !isAwaitingSafePoint(reason);
-        const text = (reason && formatRefusal(reason)) ?? trafficReason ?? this.fileLockBlocker(root);
+        const text = (reason && formatRefusal(reason)) ?? trafficReason ?? (await this.fileLockBlocker(root));
         storeBlocker(text, nowMs + (isSettled ? BLOCKER_TTL_MS : RECHECK_MS), traffic);
-      },
-      () => storeBlocker('it could not be inspected', nowMs + BLOCKER_TTL_MS),
-    );
+      })
+      .catch(() => storeBlocker('it could not be inspected', nowMs + BLOCKER_TTL_MS));
     return text;
   }
 
   // A local tree that holds a POSIX write lock could migrate away, but could not return until the lock is
   // released. The remote node could then not be drained.
-  private fileLockBlocker(root: NodeProcess): string | undefined {
+  private async fileLockBlocker(root: NodeProcess): Promise<string | undefined> {
     if (root.kind !== 'local') return undefined;
-    const writers = readPosixLocks();
-    const holdsLock = this.agent.table.treeOf(root).some(({ outerPid }) => writers.get(outerPid) === true);
-    return holdsLock
+    return (await findLocalPosixLock(this.agent, root, 'WRITE')) !== undefined
       ? 'it holds a file lock and could not return home until it releases the lock'
       : undefined;
   }

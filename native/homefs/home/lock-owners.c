@@ -20,7 +20,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { MAX_OWNERS = 4096, CALL_TIMEOUT_MS = 1000 };
+enum { MAX_OWNERS = 4096, MAX_LIMITED_RANGES = 4096, CALL_TIMEOUT_MS = 1000 };
 /*
  * Placeholder in fdinfo format, for the locks of an owner that still awaits their handover, or whose
  * krg-locks does not reply. agent/migration/source/file-locks.ts recognizes the kind PROMISED.
@@ -120,6 +120,38 @@ static const char *read_locks(const struct owner *owner) {
     bool has_list = owner->is_delegated &&
                     call_lock_holder(owner->fd, &list.call, sizeof list - 1) >= (ssize_t)sizeof list.call;
     return has_list ? list.text : PENDING_LOCK_TEXT;
+}
+
+/* Returns the number of lines in the fdinfo of `fd` that describe a lock, or -1. */
+static int count_locks(int fd) {
+    char line[256];
+    int count = 0;
+    snprintf(line, sizeof line, "self/fdinfo/%d", fd);
+    FILE *info = fopen(line, "re");
+    if (info == NULL) return -1;
+    while (fgets(line, sizeof line, info) != NULL) count += strncmp(line, "lock:", 5) == 0;
+    if (ferror(info)) count = -1;
+    fclose(info);
+    return count;
+}
+
+int set_limited_lock(struct owner *owner, struct flock range) {
+    struct flock ranges[MAX_OWNER_RANGES];
+    uint32_t total = 0;
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;) total += at->range_count;
+    /* An unlock must work at the limit, but adds a range if it splits one. */
+    bool is_unlock = range.l_type == F_UNLCK, can_split = range.l_start > 0 && range.l_len > 0;
+    if (is_unlock ? can_split && total >= 2 * MAX_LIMITED_RANGES : total >= MAX_LIMITED_RANGES)
+        return -ENOLCK;
+    int result = set_owner_lock(owner, range);
+    if (result != 0 && result != -ETIMEDOUT) return result;
+    int count = result != 0           ? -1
+                : owner->is_delegated ? list_owner_ranges(owner, ranges)
+                                      : count_locks(owner->fd);
+    bool is_exact = count >= 0 && (!owner->is_delegated || count < MAX_OWNER_RANGES);
+    /* A lock in the middle of a lock of the other type makes three ranges of one. */
+    owner->range_count = is_exact ? (uint32_t)count : owner->range_count + 2;
+    return result;
 }
 
 /* Parses a "lock:" line of fdinfo into `kind` (16 bytes) and the range that the process has requested. */

@@ -7,6 +7,7 @@
 #include "homefs/home/locks.h"
 
 #include "homefs/home/cache-invalidation.h"
+#include "homefs/home/exports.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/incoming-locks.h"
 #include "homefs/home/inodes.h"
@@ -187,7 +188,8 @@ static int try_locked(const struct request *request, const struct fuse_lk_in *in
     owner->has_used_ranges |= !is_flock;
     if (!is_flock && !shift_if_covered(request->in.nodeid, &range)) return -ENOLCK;
     owner->is_migrating = false; /* the process has not migrated away after all */
-    if (!is_flock) result = set_owner_lock(owner, range);
+    if (!is_flock)
+        result = is_server_restricted() ? set_limited_lock(owner, range) : set_owner_lock(owner, range);
     else if (flock(owner->fd, flock_operation(in->lk.type)) != 0) result = -errno;
     if (result == -EAGAIN && !is_flock && is_held_by_frozen_copy(owner, range, in->lk.pid)) {
         owner->awaits_handover = true;

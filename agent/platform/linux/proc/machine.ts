@@ -1,7 +1,6 @@
-// Reads and writes the system-wide files of /proc for the agent: PID settings, file locks, memory, load and
-// CPU features. Also reads the agent's own CPU affinity and descriptor limit. proc.ts covers other processes.
+// Reads and writes the system-wide files of /proc for the agent: PID settings, memory, load and CPU features.
+// Also reads the agent's own CPU affinity and descriptor limit. proc.ts covers other processes.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { attempt } from './proc';
 import { OpenProcFile, numberAfter, readProcFile } from './read-text';
 
@@ -39,31 +38,6 @@ export function readAllCapabilities(): bigint {
 
 export function readBootId(): string {
   return readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
-}
-
-/**
- * Await this function before freezing a process whose locks will be read, to keep a delay out of the
- * downtime. The first read of /proc/locks after a pause waits for all CPUs to synchronize, which takes 10 ms
- * or more. Reads within the next 20 ms do not wait.
- */
-export async function warmUpProcLocks(): Promise<void> {
-  await readFile('/proc/locks').catch(() => undefined);
-}
-
-/** Maps the PID of each holder of POSIX locks to whether any of its locks is a write lock. */
-export function readPosixLocks(): Map<number, boolean> {
-  const text = attempt(() => readFileSync('/proc/locks', 'latin1')) ?? '';
-  const holders = new Map<number, boolean>();
-  for (const [, type, holder] of text.matchAll(/^\d+: POSIX +\S+ +(\S+) +(\d+) /gm))
-    holders.set(Number(holder), type === 'WRITE' || holders.get(Number(holder)) === true);
-  return holders;
-}
-
-/** Lists the holder and the file of every POSIX lock. `file` has the kernel's format MAJOR:MINOR:INODE. */
-export function readPosixLockedFiles(): { pid: number; file: string; inode: number }[] {
-  const text = attempt(() => readFileSync('/proc/locks', 'latin1')) ?? '';
-  const locks = text.matchAll(/^\d+: POSIX +\S+ +\S+ +(\d+) (\S+:(\d+)) /gm);
-  return [...locks].map(([, pid, file = '', inode]) => ({ pid: Number(pid), file, inode: Number(inode) }));
 }
 
 /** Returns the machine's memory statistics in bytes. Only huge pages of the default size are counted. */
