@@ -19,11 +19,19 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/time.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 /* A process may hold its mmap lock while it waits for the very endpoint that waits for the helper. */
 enum { REPLY_TIMEOUT_MS = 2000 };
+/*
+ * Any user can make the reads of their own /proc/PID/maps slow. The second limit is for the processes of
+ * users without write permission, which can only have inherited or received the file.
+ */
+enum { SCAN_TIMEOUT_MS = 1700, UNLIKELY_SCAN_TIMEOUT_MS = 200 };
 
 enum query_type { QUERY_THREAD, QUERY_OTHERS, QUERY_OPENER, QUERY_WRITER, REPORT_FAULT, REPORT_WRITE };
 
@@ -36,9 +44,11 @@ struct query {
 
 /* A line of /proc/PID/maps. */
 struct mapping {
-    uint64_t address, inode;
+    uint32_t pid;
+    uint64_t address, end, inode;
     char mode[5], device[16];
-    const char *path; /* valid until the next search */
+    const char *path;  /* valid until the next search */
+    struct statx file; /* only for the probe of a query from the home end */
 };
 
 typedef bool mapping_matcher(const struct mapping *found, const struct mapping *wanted);
@@ -57,15 +67,14 @@ static int find_mapping(uint32_t pid, mapping_matcher *matches, const struct map
     FILE *maps = fopen(path, "re");
     if (maps == NULL) return -1;
     while (result == 0 && getline(&line, &capacity, maps) > 0) {
-        /* Skip the usual kinds of private mappings without the cost of parsing. */
+        /* Only a search by address can match a private mapping, so skip the cost of parsing. */
         const char *mode = strchr(line, ' ');
-        if (mode == NULL || strncmp(mode, " r--p", 5) == 0 || strncmp(mode, " rw-p", 5) == 0 ||
-            strncmp(mode, " r-xp", 5) == 0)
-            continue;
+        if (mode == NULL || (wanted->address == 0 && strnlen(mode, 5) == 5 && mode[4] == 'p')) continue;
         line[strcspn(line, "\n")] = '\0';
-        if (sscanf(line, "%" SCNx64 "-%*x %4s %*x %15s %" SCNu64 " %n", &found->address, found->mode,
-                   found->device, &found->inode, &offset) != 4)
+        if (sscanf(line, "%" SCNx64 "-%" SCNx64 " %4s %*x %15s %" SCNu64 " %n", &found->address, &found->end,
+                   found->mode, found->device, &found->inode, &offset) != 5)
             continue;
+        found->pid = pid;
         found->path = line + offset;
         result = matches(found, wanted);
     }
@@ -87,10 +96,32 @@ static bool is_probe(const struct mapping *found, const struct mapping *wanted) 
            (strcmp(found->mode, "---p") == 0 || strcmp(found->mode, "-w-s") == 0);
 }
 
-/* Any other kind of mapping needs only read access, with which a user must not fail the file's writers. */
+/* Never waits for the file system. With an empty `mask`, FUSE reports the device even to another user. */
+static bool stat_cached(const char *path, unsigned mask, struct statx *file) {
+    return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, mask, file) == 0;
+}
+
+static bool stat_mapped_file(const struct mapping *mapping, unsigned mask, struct statx *file) {
+    char path[80];
+    snprintf(path, sizeof path, "/proc/%u/map_files/%" PRIx64 "-%" PRIx64, mapping->pid, mapping->address,
+             mapping->end);
+    return stat_cached(path, mask, file);
+}
+
+static bool is_same_device(const struct statx *one, const struct statx *other) {
+    return one->stx_dev_major == other->stx_dev_major && one->stx_dev_minor == other->stx_dev_minor;
+}
+
+/*
+ * Any other kind of mapping needs only read access, with which a user must not fail the file's writers. The
+ * subvolumes of a btrfs repeat each other's inode numbers, and only stat(2) tells the subvolumes apart.
+ */
 static bool holds_file(const struct mapping *found, const struct mapping *wanted) {
-    return found->inode == wanted->inode && strcmp(found->device, wanted->device) == 0 &&
-           is_shared_writable(found);
+    struct statx file;
+    if (found->inode != wanted->inode || strcmp(found->device, wanted->device) != 0 ||
+        !is_shared_writable(found))
+        return false;
+    return stat_mapped_file(found, 0, &file) ? is_same_device(&file, &wanted->file) : errno != ENOENT;
 }
 
 /* Returns the first number of a line in /proc/PID/status, or -1. */
@@ -101,14 +132,34 @@ static long read_status_field(uint32_t pid, const char *label) {
     return line == NULL ? -1 : strtol(line + strlen(label), NULL, 10);
 }
 
-static bool find_other_holder(uint32_t worker, const struct mapping *file) {
+/* Ends the calling process after `ms`, even while the process waits for another process's mmap lock. */
+static void limit_time(long ms) {
+    setitimer(ITIMER_REAL, &(struct itimerval){.it_value = {ms / 1000, ms % 1000 * 1000}}, NULL);
+}
+
+/* Whether the process belongs to the server's user, to the file's owner or to root. */
+static bool is_likely_writer(uint32_t pid, uid_t uid, const struct mapping *file) {
+    char path[32];
+    struct statx process;
+    snprintf(path, sizeof path, "/proc/%u", pid);
+    return stat_cached(path, STATX_UID, &process) &&
+           (process.stx_uid == uid || process.stx_uid == file->file.stx_uid || process.stx_uid == 0);
+}
+
+static void limit_time_for_other_users(const struct mapping *file) {
+    if ((file->file.stx_mode & (S_IWGRP | S_IWOTH)) == 0) limit_time(UNLIKELY_SCAN_TIMEOUT_MS);
+}
+
+/* Searches either the likely writers, or all other processes. */
+static bool find_other_holder(const struct mapping *file, uid_t uid, bool is_likely) {
     struct mapping found;
     bool is_held = false;
     DIR *processes = opendir("/proc");
     if (processes == NULL) return false;
     for (const struct dirent *entry; !is_held && (entry = readdir(processes)) != NULL;) {
         uint32_t pid = (uint32_t)strtoul(entry->d_name, NULL, 10);
-        is_held = pid != 0 && pid != worker && find_mapping(pid, holds_file, file, &found) == 1;
+        is_held = pid != 0 && pid != file->pid && is_likely_writer(pid, uid, file) == is_likely &&
+                  find_mapping(pid, holds_file, file, &found) == 1;
     }
     closedir(processes);
     return is_held;
@@ -120,18 +171,21 @@ static bool is_user_program(uint32_t pid) {
     return read_text(path, name, sizeof name) > 0 && strncmp(name, "krg-", 4) != 0;
 }
 
-static bool has_read_write_descriptor(uint32_t pid, uint64_t inode) {
+static bool has_read_write_descriptor(uint32_t pid, const struct mapping *file) {
     char path[NAME_MAX + 32], text[256], inode_line[32];
+    struct statx found;
     bool is_open = false;
-    snprintf(inode_line, sizeof inode_line, "\nino:\t%" PRIu64 "\n", inode);
+    snprintf(inode_line, sizeof inode_line, "\nino:\t%" PRIu64 "\n", file->inode);
     snprintf(path, sizeof path, "/proc/%u/fdinfo", pid);
     DIR *descriptors = opendir(path);
     if (descriptors == NULL) return false;
     for (const struct dirent *entry; !is_open && (entry = readdir(descriptors)) != NULL;) {
         snprintf(path, sizeof path, "/proc/%u/fdinfo/%s", pid, entry->d_name);
         const char *flags = read_text(path, text, sizeof text) > 0 ? strstr(text, "\nflags:") : NULL;
+        snprintf(path, sizeof path, "/proc/%u/fd/%s", pid, entry->d_name);
         is_open = flags != NULL && (strtoul(flags + strlen("\nflags:"), NULL, 8) & O_ACCMODE) == O_RDWR &&
-                  strstr(text, inode_line) != NULL;
+                  strstr(text, inode_line) != NULL && stat_cached(path, 0, &found) &&
+                  is_same_device(&found, &file->file);
     }
     closedir(descriptors);
     return is_open;
@@ -141,16 +195,36 @@ static bool has_read_write_descriptor(uint32_t pid, uint64_t inode) {
  * Takes the file's identity from the worker's own line in /proc, because stat(2) reports another device on
  * btrfs and overlayfs. The worker can thus ask only about files that the worker can open.
  */
-static bool answer_home_end(const struct query *query) {
-    struct mapping file, found;
+static bool inspect_local_processes(const struct query *query, uid_t uid) {
+    struct mapping file = {0}, found;
     uint32_t opener = (uint32_t)query->opener;
-    if (read_status_field(query->pid, "\nPPid:") != getppid() ||
-        find_mapping(query->pid, is_probe, &(struct mapping){.address = query->subject}, &file) != 1)
+    if (find_mapping(query->pid, is_probe, &(struct mapping){.address = query->subject}, &file) != 1)
         return false;
-    if (query->type == QUERY_OTHERS) return find_other_holder(query->pid, &file);
+    if (!stat_mapped_file(&file, STATX_UID | STATX_MODE, &file.file)) stat_mapped_file(&file, 0, &file.file);
+    file.address = 0;
+    if (query->type == QUERY_OTHERS) {
+        if (find_other_holder(&file, uid, true)) return true;
+        limit_time_for_other_users(&file);
+        return find_other_holder(&file, uid, false);
+    }
+    if (!is_likely_writer(opener, uid, &file)) limit_time_for_other_users(&file);
     if (!is_user_program(opener)) return false;
-    return query->type == QUERY_WRITER || has_read_write_descriptor(opener, file.inode) ||
-           find_mapping(opener, writes_inode, &file, &found) == 1;
+    return query->type == QUERY_WRITER || has_read_write_descriptor(opener, &file) ||
+           find_mapping(opener, holds_file, &file, &found) == 1;
+}
+
+/* Uses a child with a time limit, so that a process that blocks one query does not block the next query. */
+static bool answer_home_end(const struct query *query, uid_t uid) {
+    enum { EXIT_YES = 100 };
+    int status = 0;
+    if (read_status_field(query->pid, "\nPPid:") != getppid()) return false;
+    pid_t child = fork();
+    if (child == 0) {
+        limit_time(SCAN_TIMEOUT_MS);
+        _exit(inspect_local_processes(query, uid) ? EXIT_YES : 0);
+    }
+    return child > 0 && waitpid(child, &status, 0) == child && WIFEXITED(status) &&
+           WEXITSTATUS(status) == EXIT_YES;
 }
 
 static void write_to_standard_error(uint32_t thread, uid_t uid, const char *text) {
@@ -196,14 +270,16 @@ static bool answer_remote_end(const struct query *query, uid_t uid) {
 
 static _Noreturn void run_helper(int endpoint, bool is_home, uid_t uid) {
     static const struct user HELPER_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
+    /* The home end's helper also follows the links in /proc/PID/fd and /proc/PID/map_files. */
+    uint64_t capabilities =
+        1ULL << CAP_SYS_PTRACE | (is_home ? 1ULL << CAP_DAC_READ_SEARCH | 1ULL << CAP_CHECKPOINT_RESTORE : 0);
     struct query query;
     set_process_title(command_line, "krg-mappings");
     signal(SIGPIPE, SIG_IGN);
     close_all_except(STDIN_FILENO, &endpoint, 1);
-    if (!switch_credentials(&HELPER_USER, 1ULL << CAP_SYS_PTRACE) || !allow_mapping_helper_syscalls(is_home))
-        _exit(1);
+    if (!switch_credentials(&HELPER_USER, capabilities) || !allow_mapping_helper_syscalls(is_home)) _exit(1);
     while (read(endpoint, &query, sizeof query) == (ssize_t)sizeof query) {
-        query.answer = is_home ? answer_home_end(&query) : answer_remote_end(&query, uid);
+        query.answer = is_home ? answer_home_end(&query, uid) : answer_remote_end(&query, uid);
         if (write(endpoint, &query, sizeof query) < 0) break;
     }
     _exit(0);

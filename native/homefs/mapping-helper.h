@@ -35,9 +35,9 @@ void report_mapping_conflict(uint32_t thread, uint64_t inode, bool is_write);
 /*
  * For the home end: whether another process on this node has a shared writable mapping of a file. A file
  * server marks a file as its sandbox's with such a mapping, which is write-only. The caller names the file by
- * the address of its own marker, or of a private mapping with PROT_NONE. Returns false if the helper does not
- * reply in time, because any user could otherwise fail all remote mappings by blocking the reads of
- * /proc/PID/maps.
+ * the address of its own marker, or of a private mapping with PROT_NONE. Returns false after a timeout,
+ * because any user could otherwise fail all remote mappings by blocking the reads of /proc/PID/maps. Other
+ * users cannot hide the processes of the server's user, of the file's owner or of root, which are read first.
  */
 bool is_mapped_by_others(const void *address);
 

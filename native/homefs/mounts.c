@@ -58,18 +58,22 @@ bool relax_mount(int mount, unsigned long long attributes) {
     return mount_setattr(mount, "", AT_EMPTY_PATH, &change, sizeof change) == 0;
 }
 
-static int open_without_links(int directory, const char *path, unsigned flags) {
+static int open_without_links(int directory, const char *path, unsigned flags, unsigned resolve) {
     struct open_how how = {.flags = O_PATH | O_CLOEXEC | flags,
-                           .resolve = RESOLVE_NO_SYMLINKS | RESOLVE_NO_MAGICLINKS};
+                           .resolve = resolve | RESOLVE_NO_SYMLINKS | RESOLVE_NO_MAGICLINKS};
     return (int)syscall(SYS_openat2, directory, path, &how, sizeof how);
 }
 
 int open_mount_point(int directory, const char *path) {
-    return open_without_links(directory, path, 0);
+    return open_without_links(directory, path, 0, 0);
 }
 
 int open_mount_point_or_link(int directory, const char *path) {
-    return open_without_links(directory, path, O_NOFOLLOW);
+    return open_without_links(directory, path, O_NOFOLLOW, 0);
+}
+
+int open_cached_path(const char *path) {
+    return open_without_links(AT_FDCWD, path, 0, RESOLVE_CACHED);
 }
 
 /* The kernel does that for every reconfiguration, even one that changes nothing. */

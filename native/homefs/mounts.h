@@ -32,6 +32,9 @@ int open_mount_point(int directory, const char *path);
 /* Like open_mount_point(), but opens the link itself if the last component of `path` is a symbolic link. */
 int open_mount_point_or_link(int directory, const char *path);
 
+/* Like open_mount_point(), but fails with EAGAIN instead of asking a file system, which might not answer. */
+int open_cached_path(const char *path);
+
 /* Drops the unused dentries of the file system whose mount has the root `mount`. */
 bool drop_unused_dentries(int mount);
 

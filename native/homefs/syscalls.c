@@ -20,7 +20,7 @@ static const struct syscall_rule SERVER_RULES[] = {
     ALLOW(epoll_create1), ALLOW(epoll_ctl), ALLOW(timerfd_create), ALLOW(timerfd_settime), ALLOW(alarm), ALLOW(pause),
     ALLOW_IF(prlimit64, 0, 0), ALLOW(dup), ALLOW(dup3),
     /* Names. */
-    ALLOW(openat), ALLOW(getdents64), ALLOW(readlink), ALLOW(readlinkat), ALLOW(mkdir), ALLOW(mkdirat),
+    ALLOW(openat), ALLOW(openat2), ALLOW(getdents64), ALLOW(readlink), ALLOW(readlinkat), ALLOW(mkdir), ALLOW(mkdirat),
     ALLOW(mknodat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(rmdir), ALLOW(renameat2),
     /* Attributes. */
     ALLOW(newfstatat), ALLOW(statx), ALLOW(fstatfs), ALLOW(faccessat2), ALLOW(chmod), ALLOW(fchmodat),
@@ -69,16 +69,20 @@ bool allow_mounter_syscalls(void) {
 }
 
 /* clang-format off */
-static const struct syscall_rule MAPPING_HELPER_RULES[] = {
+static const struct syscall_rule HOME_MAPPING_HELPER_RULES[] = {
     ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY), ALLOW(getdents64), ALLOW(getppid),
-    /* Must be last: only the helper of the remote end writes to the standard error of a process. */
+    ALLOW(statx), ALLOW_FORK, ALLOW(setitimer),
+};
+
+static const struct syscall_rule REMOTE_MAPPING_HELPER_RULES[] = {
+    ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY),
     ALLOW(pidfd_open), ALLOW_IF(pidfd_getfd, 1, STDERR_FILENO),
 };
 /* clang-format on */
 
 bool allow_mapping_helper_syscalls(bool is_home) {
-    size_t count = sizeof MAPPING_HELPER_RULES / sizeof *MAPPING_HELPER_RULES;
-    return allow_only_syscalls(MAPPING_HELPER_RULES, is_home ? count - 2 : count);
+    return is_home ? ALLOW_ONLY_SYSCALLS(HOME_MAPPING_HELPER_RULES)
+                   : ALLOW_ONLY_SYSCALLS(REMOTE_MAPPING_HELPER_RULES);
 }
 
 bool allow_temp_broker_syscalls(void) {

@@ -1,6 +1,7 @@
 // Security tests for files. An unprivileged attacker redirects file names, opens thousands of descriptors, or
 // uses a file on a hung file system. The attacker must neither reach other users' files on another node nor
 // stall the agent.
+import { spawnSync } from 'node:child_process';
 import { chmodSync, chownSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { ATTACKER, setprivFor, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
@@ -213,6 +214,87 @@ mappings = [mmap.mmap(os.open("${file}", os.O_RDONLY), 3, prot=prot) for prot in
   run.kill('SIGKILL');
   expect(result).toMatchObject({ code: 0, stderr: '' });
   expect(readFileSync(file, 'utf8')).toBe('new');
+});
+
+/** Python code that maps a file, writes to the mapping, and prints the process's PID. */
+const writeMapping = (file: string): string =>
+  `import mmap, os, time; m = mmap.mmap(os.open("${file}", os.O_RDWR), 3); m[:] = b"new"; print(os.getpid(), flush=True)`;
+
+/** Starts a process of root's on `node` that keeps the file mapped. */
+async function startMapper(node: string, file: string): Promise<{ run: TestProcess; pid: string }> {
+  const script = `${writeMapping(file)}; time.sleep(600)`;
+  const run = lab.spawn('n1', ['krgrun', '--node', node, 'python3', '-c', script], { cwd: '/' });
+  return { run, pid: (await run.waitForOutput(/^(\d+)$/m))[1] ?? '' };
+}
+
+const runAsRoot = (script: string): Promise<string> => lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
+
+// Each script makes `own` and `other` directories that repeat each other's inode numbers.
+const TWIN_DIRECTORIES = [
+  ['tmpfs', 'mount -t tmpfs a .; cd $PWD; mkdir own other; mount -t tmpfs b own; mount -t tmpfs c other'],
+];
+if (
+  spawnSync('mkfs.btrfs', ['--version']).status === 0 &&
+  readFileSync('/proc/filesystems', 'utf8').includes('btrfs')
+)
+  TWIN_DIRECTORIES.push([
+    'btrfs',
+    'truncate -s 128M ../image; mkfs.btrfs -q ../image; mount -o loop ../image .; cd $PWD; btrfs subvolume create own; btrfs subvolume create other',
+  ]);
+
+test.each(TWIN_DIRECTORIES)(
+  "does not take the attacker's file on %s for root's file with the same inode number",
+  async (type, create) => {
+    const top = `${scratch.path}/${type}`;
+    mkdirSync(top);
+    await runAsRoot(`cd ${top}; ${create}; for f in own/file other/file ${top}.control; do printf old >$f; done
+    chown ${ATTACKER} other/file; test $(stat -c %i own/file) = $(stat -c %i other/file)`);
+    const attacker = startAsUser(
+      lab,
+      'n1',
+      `exec python3 -c '${writeMapping(`${top}/other/file`)}
+while not os.path.exists("${top}/own/go"): time.sleep(0.02)
+file = open("${top}/own/file"); print("opened", flush=True); time.sleep(600)'`,
+    );
+    await attacker.waitForOutput(/^\d+$/m);
+    const victim = await startMapper('n2', `${top}/own/file`);
+    const control = await startMapper('n2', `${top}.control`);
+    await runAsRoot(`touch ${top}/own/go`);
+    await attacker.waitForOutput(/^opened$/m);
+    // A recall of the victim would precede this rightful recall.
+    const writer = await startMapper('n1', `${top}.control`);
+    const nodeOf = (pid: string): Promise<string> => runAsRoot(`echo $(krgps -o node= -p ${pid})`);
+    expect(
+      await eventually(
+        () => nodeOf(control.pid),
+        (node) => node === 'n1',
+      ),
+    ).toBe('n1');
+    expect(await nodeOf(victim.pid)).toBe('n2');
+    for (const run of [attacker, victim.run, control.run, writer.run]) run.kill('SIGKILL');
+    await runAsRoot(`umount --lazy ${top}`);
+  },
+);
+
+test("sees root's mapping at home, although the attacker's mappings take long to list", async () => {
+  const file = `${scratch.path}/contested`;
+  writeFileSync(file, 'old', { mode: 0o644 });
+  const deep = scratch.path + '/d'.repeat(900);
+  mkdirSync(deep, { recursive: true });
+  writeFileSync(`${deep}/file`, '');
+  // The kernel formats the long path again for each mapping, and the forks share the cost of the setup.
+  const { run, pid } = await startPython(`import ctypes
+os.getpgrp() == os.getpid() or os.setpgid(0, 0)
+fd = os.open("${deep}/file", os.O_RDONLY); libc = ctypes.CDLL(None)
+for _ in range(30000): libc.mmap(None, 4096, 0, 2, fd, 0)
+for _ in range(15): os.fork() or time.sleep(600)`);
+  const holder = await startMapper('n1', file);
+  const result = await lab.exec('n1', ['krgrun', '--node', 'n2', 'python3', '-c', writeMapping(file)], {
+    cwd: '/',
+  });
+  await runAsRoot(`kill -KILL -${pid}`);
+  for (const started of [run, holder.run]) started.kill('SIGKILL');
+  expect(result.stderr).toContain('cannot use the shared writable mapping');
 });
 
 test('refuses a migration when the UID belongs to a different user on the target', async () => {

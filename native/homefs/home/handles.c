@@ -6,6 +6,7 @@
  */
 #include "homefs/home/handles.h"
 
+#include "homefs/home/mount-shields.h"
 #include "homefs/home/savepoints.h"
 #include "homefs/protocol.h"
 #include "lib/supervisor.h"
@@ -18,6 +19,7 @@
 struct handle {
     uint32_t generation; /* odd while the handle is open */
     int fd, users;
+    int busy_mount; /* from keep_mount_busy(), or -1 */
     bool closing;
     struct mapper mapper;
     uint32_t next; /* next slot in the free list */
@@ -53,12 +55,14 @@ void recover_handles(void) {
 
 uint64_t add_handle(int fd, struct mapper mapper) {
     uint64_t number = 0;
+    int busy_mount = keep_mount_busy(fd);
     pthread_mutex_lock(&state_lock);
     uint32_t index = first_free;
     if (index != 0) {
         struct handle *handle = &handles[index];
         first_free = handle->next;
         handle->fd = fd;
+        handle->busy_mount = busy_mount;
         handle->closing = false;
         handle->mapper = mapper;
         if (index > highest) highest = index;
@@ -68,6 +72,7 @@ uint64_t add_handle(int fd, struct mapper mapper) {
     }
     pthread_mutex_unlock(&state_lock);
     if (number == 0) close(fd);
+    if (number == 0 && busy_mount >= 0) close(busy_mount);
     return number;
 }
 
@@ -139,13 +144,14 @@ size_t list_mapping_trees(uint32_t node, uint32_t *trees, size_t capacity) {
  * leaks the descriptor.
  */
 static void free_locked(struct handle *handle) {
-    int fd = handle->fd;
+    int fd = handle->fd, busy_mount = handle->busy_mount;
     if (!handle->closing || handle->users > 0) return;
     handle->generation++;
     open_count--;
     handle->next = first_free;
     first_free = (uint32_t)(handle - handles);
     close(fd);
+    if (busy_mount >= 0) close(busy_mount);
 }
 
 void unpin_handle(uint64_t number) {
@@ -169,7 +175,10 @@ void close_handle(uint64_t number) {
 }
 
 size_t list_handle_descriptors(int *into, size_t count) {
-    for (uint32_t i = 1; i < MAX_HANDLES; i++)
-        if (handles[i].generation % 2 == 1 && !handles[i].closing) into[count++] = handles[i].fd;
+    for (uint32_t i = 1; i < MAX_HANDLES; i++) {
+        if (handles[i].generation % 2 == 0 || handles[i].closing) continue;
+        into[count++] = handles[i].fd;
+        if (handles[i].busy_mount >= 0) into[count++] = handles[i].busy_mount;
+    }
     return count;
 }

@@ -121,7 +121,11 @@ bool is_session_socket(int directory, const char *name) {
     FILE *sockets = fopen("self/net/unix", "re");
     if (sockets == NULL) return true;
     bool is_bound = false;
-    while (!is_bound && fgets(line, sizeof line, sockets) != NULL) is_bound = strstr(line, path) != NULL;
+    while (!is_bound && fgets(line, sizeof line, sockets) != NULL) {
+        int start = 0; /* of the last column, the socket's address */
+        sscanf(line, "%*x: %*x %*x %*x %*x %*x %*u %n", &start);
+        is_bound = start > 0 && strcmp(line + start, path) == 0;
+    }
     fclose(sockets);
     return is_bound;
 }

@@ -111,6 +111,7 @@ static void init_home(void) {
         report_fatal("cannot listen on the lock handover socket");
     if (!init_invalidation()) report_fatal("cannot watch for file changes: fanotify is unavailable");
     if (!init_barriers(config->barrier)) report_fatal("cannot listen on the barrier socket");
+    int node_root = config->exports_only ? -1 : open("/", O_PATH | O_CLOEXEC);
     int empty, home_root = mask_files(config->hidden_paths, config->n_hidden_paths, &user,
                                       config->exports_only, &empty);
     if (home_root < 0) report_fatal(failure());
@@ -118,7 +119,7 @@ static void init_home(void) {
     if (config->exports_only) {
         close(home_root);
         if ((home_root = enter_view(&user, config)) < 0) report_fatal(failure());
-    } else if (!start_shield_helper()) {
+    } else if (!start_shield_helper(node_root)) {
         report_fatal("cannot fork");
     }
     init_nodes(home_root, empty);
@@ -138,7 +139,7 @@ static void init_home(void) {
 }
 
 static void close_leaked_descriptors(void) {
-    static int kept[MAX_NODES + MAX_HANDLES + (1 << 14)];
+    static int kept[MAX_NODES + 2 * MAX_HANDLES + (1 << 14)];
     size_t count = list_node_descriptors(kept, 0);
     count = list_handle_descriptors(kept, count);
     count = list_owner_descriptors(kept, count);
@@ -148,7 +149,8 @@ static void close_leaked_descriptors(void) {
     kept[count++] = content_store_descriptor();
     count = list_agent_link_descriptors(kept, count);
     kept[count++] = lock_listener_descriptor();
-    kept[count++] = config->exports_only ? temp_broker_descriptor() : shield_helper_descriptor();
+    if (config->exports_only) kept[count++] = temp_broker_descriptor();
+    else count = list_shield_descriptors(kept, count);
     kept[count++] = mapping_helper_descriptor();
     close_all_except(STDERR_FILENO + 1, kept, count);
     recover_agent_link();

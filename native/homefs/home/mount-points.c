@@ -9,6 +9,7 @@
 #include "homefs/home/mask-mounts.h"
 #include "homefs/home/mount-shields.h"
 #include "homefs/home/mount-table.h"
+#include "homefs/mounts.h"
 #include "lib/errors.h"
 
 #include <errno.h>
@@ -24,6 +25,7 @@
 #include <unistd.h>
 
 static const int PATH_FLAGS = O_PATH | O_NOFOLLOW | O_CLOEXEC;
+enum { CACHED_LOOKUP_ATTEMPTS = 8 };
 
 /* ---- lookups ---- */
 
@@ -99,31 +101,69 @@ int look_up_by_number(struct request *request) {
 
 /* ---- changes of the mount table ---- */
 
-static bool stat_cached(const char *path, struct stat *file) {
+/*
+ * Looks up a path that any user may have chosen, so follows no symbolic link and waits for no file system.
+ * Returns 0 or an errno, which is EAGAIN if the kernel's cache does not have the answer.
+ */
+static int stat_cached(const char *path, struct stat *file) {
     struct statx found;
-    if (statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_STATX_DONT_SYNC, STATX_INO,
-              &found) != 0)
-        return false;
+    int fd = -1;
+    /* Any concurrent change of a mount table also causes EAGAIN. */
+    for (int i = 0; i < CACHED_LOOKUP_ATTEMPTS && fd < 0; i++)
+        if ((fd = open_cached_path(path)) < 0 && errno != EAGAIN) return errno;
+    if (fd < 0) return EAGAIN;
+    int error = statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &found) == 0 ? 0 : errno;
+    close(fd);
+    if (error != 0) return error;
     *file =
         (struct stat){.st_dev = makedev(found.stx_dev_major, found.stx_dev_minor), .st_ino = found.stx_ino};
-    return true;
+    return 0;
 }
 
-static void invalidate_mount_point(const struct mount_line *line, bool is_removed) {
+/*
+ * Returns the node ID of a directory, or 0. Overwrites `path`. The names in the inode table are only the
+ * fallback, because the table has one name for each directory, and that name can be outdated.
+ */
+static uint32_t find_directory(char *path) {
+    struct stat file;
+    char *rest = NULL;
+    int error = stat_cached(path[0] == '\0' ? "/" : path, &file);
+    if (error != EAGAIN) return error == 0 ? find_node(&file) : 0;
+    uint32_t id = fstat(home_root_descriptor(), &file) == 0 ? find_node(&file) : 0;
+    for (char *name = strtok_r(path, "/", &rest); id != 0 && name != NULL; name = strtok_r(NULL, "/", &rest))
+        if (find_named_nodes(id, name, &id, 1) == 0) return 0;
+    return id;
+}
+
+static const char *mount_point_of(const struct mount_line *line) {
+    return strrchr(line->place, ' ') + 1;
+}
+
+static bool has_mount_point(const struct mount_table *table, const char *mount_point) {
+    for (const struct mount_line *line = table->lines; line < table->lines + table->count; line++)
+        if (strcmp(mount_point_of(line), mount_point) == 0) return true;
+    return false;
+}
+
+/* `remaining` is the table that has lost the mount, or NULL for a new mount. */
+static void invalidate_mount_point(const struct mount_line *line, const struct mount_table *remaining) {
     char path[4 * PATH_MAX];
-    struct stat parent, now = {0};
+    struct stat now;
     unsigned major = 0, minor = 0;
     sscanf(line->place, "%u:%u", &major, &minor);
-    snprintf(path, sizeof path, "%s", strrchr(line->place, ' ') + 1);
+    snprintf(path, sizeof path, "%s", mount_point_of(line));
     unescape_mount_path(path);
     char *name = strrchr(path, '/');
     if (name == NULL || name[1] == '\0') return;
-    /* If the name is a mount point again, a guest may already be using the new mount. */
-    bool is_missing = is_removed && !stat_cached(path, &now);
+    int error = stat_cached(path, &now);
     *name++ = '\0';
-    uint32_t directory = stat_cached(path[0] == '\0' ? "/" : path, &parent) ? find_node(&parent) : 0;
+    uint32_t directory = find_directory(path);
     if (directory == 0) return;
-    bool is_unmounted = (is_missing || now.st_dev == parent.st_dev) && makedev(major, minor) != parent.st_dev;
+    uint64_t parent_dev = device_of(directory);
+    /* If the name is a mount point again, a guest may already be using the new mount. */
+    bool is_unmounted =
+        remaining != NULL && makedev(major, minor) != parent_dev &&
+        (error == 0 ? now.st_dev == parent_dev : !has_mount_point(remaining, mount_point_of(line)));
     invalidate_mount_name(directory, name, is_unmounted);
 }
 
@@ -149,7 +189,7 @@ static void invalidate_difference(const struct mount_table *table, const struct 
     for (const struct mount_line *line = table->lines; line < table->lines + table->count; line++) {
         if (is_shield(table, line) || has_mount(other, line) || is_copy(table, other, line)) continue;
         if (is_removed) supersede_descriptors();
-        invalidate_mount_point(line, is_removed);
+        invalidate_mount_point(line, is_removed ? other : NULL);
     }
 }
 

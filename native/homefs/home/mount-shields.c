@@ -1,6 +1,7 @@
 /* Keeps the homefs file server from making umount(2) fail on the home node. See mount-shields.h. */
 #include "homefs/home/mount-shields.h"
 
+#include "homefs/home/inodes.h"
 #include "homefs/home/mount-table.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/mounts.h"
@@ -10,12 +11,17 @@
 #include "lib/privileges.h"
 
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/capability.h>
+#include <linux/magic.h>
 #include <poll.h>
 #include <pthread.h>
+#include <string.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 enum { MAX_SHIELDS = 4096 };
@@ -91,9 +97,12 @@ static _Noreturn void run_helper(int server) {
 /* ---- the server ---- */
 
 static int helper = -1;
+/* Lacks the masks of hidden paths, so no descriptor that is opened from here may ever be served. */
+static int node_root = -1;
 
-bool start_shield_helper(void) {
+bool start_shield_helper(int root) {
     int ends[2];
+    node_root = root;
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return false;
     pid_t pid = fork();
     if (pid == 0) run_helper(ends[1]);
@@ -102,18 +111,56 @@ bool start_shield_helper(void) {
     return pid > 0;
 }
 
-int shield_helper_descriptor(void) {
-    return helper;
+size_t list_shield_descriptors(int *into, size_t count) {
+    into[count++] = helper;
+    into[count++] = node_root;
+    return count;
+}
+
+static bool read_path(int fd, char path[PATH_MAX]) {
+    ssize_t length = readlink(proc_path(fd), path, PATH_MAX - 1);
+    path[length > 0 ? length : 0] = '\0';
+    return path[0] == '/';
+}
+
+/* udisks mounts in these directories. The user unplugs the disk as soon as the unmount has succeeded. */
+static bool is_writable_medium(int fd) {
+    char path[PATH_MAX];
+    struct statfs system;
+    return read_path(fd, path) && (strstr(path, "/run/media/") == path || strstr(path, "/media/") == path) &&
+           fstatfs(fd, &system) == 0 && system.f_type != TMPFS_MAGIC && (system.f_flags & ST_RDONLY) == 0;
 }
 
 void shield_mount(int fd) {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     static uint32_t count;
-    if (helper < 0) return;
+    if (helper < 0 || is_writable_medium(fd)) return;
     pthread_mutex_lock(&lock);
     /* The socket may still hold the reply to a killed worker process. */
     uint64_t request = (uint64_t)getpid() << 32 | ++count, reply = 0;
     if (send_with_fd(helper, &request, sizeof request, fd) == 0)
         while (reply != request && read(helper, &reply, sizeof reply) > 0) continue;
     pthread_mutex_unlock(&lock);
+}
+
+static struct statx identify_mount(int fd) {
+    struct statx file = {0};
+    statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &file);
+    return file;
+}
+
+/* Opens the file's directory, because the file itself may have no name. */
+int keep_mount_busy(int fd) {
+    char path[PATH_MAX];
+    if (node_root < 0 || (fcntl(fd, F_GETFL) & O_ACCMODE) == O_RDONLY) return -1;
+    const struct statx file = identify_mount(fd);
+    if (file.stx_mnt_id == identify_mount(home_root_descriptor()).stx_mnt_id || !read_path(fd, path))
+        return -1;
+    strrchr(path, '/')[1] = '\0';
+    /* The path of a file on a detached mount leads to an unrelated mount. */
+    int served = open_mount_point(home_root_descriptor(), path + 1);
+    if (served < 0) return -1;
+    bool is_attached = identify_mount(served).stx_mnt_id == file.stx_mnt_id;
+    close(served);
+    return is_attached ? open_mount_point(node_root, path + 1) : -1;
 }

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, migrateTo, tryMigrate, locateProcess } from '../../helpers/migration';
+import { compileFixture, eventually, migrateTo, tryMigrate, locateProcess } from '../../helpers/migration';
 import type { CommandResult, TestProcess } from '../../helpers/running';
 import { HOMEFS_FIXTURES } from '../../helpers/sandbox';
 import { makeSmallRoot } from '../../helpers/small-root';
@@ -398,6 +398,7 @@ test("serves the resolver's configuration and the user's parts of /run, but no s
     ln -sf ../run/systemd/resolve/stub-resolv.conf /etc/resolv.conf`);
   const agent = `import os, socket, sys
 agent = socket.socket(socket.AF_UNIX); agent.bind("${runtime}/agent"); agent.listen()
+socket.socket(socket.AF_UNIX).bind("${runtime}/own"); other = socket.socket(socket.AF_UNIX); other.bind("\\0${runtime}/own")
 os.system(sys.argv[1])`;
   const job = `cat /etc/resolv.conf /run/media/alice/disk/data; flock /run/lock/job echo locked; ls ${runtime}
     test -e ${runtime}/agent || test -e /run/other || echo hidden; echo result >result`;
@@ -405,9 +406,60 @@ os.system(sys.argv[1])`;
     'run',
     `python3 -c '${agent}' 'echo token >${runtime}/token; cd ${runtime}; krgrun --node n2 sh -c "${job}"'`,
   );
-  expect(await run.result()).toEqual(success('nameserver 127.0.0.53\ndata\nlocked\ntoken\nhidden\n'));
+  expect(await run.result()).toEqual(success('nameserver 127.0.0.53\ndata\nlocked\nown\ntoken\nhidden\n'));
   expect(await runAsRoot(`cat ${runtime}/result; ls /run/lock`)).toBe('result\njob');
   await runAsRoot(`mv /etc/resolv.kept /etc/resolv.conf; umount ${runtime} /run/media/alice/disk`);
+});
+
+test('keeps a file system busy while a remote program writes to it, and a removable disk while the disk is cached', async () => {
+  const [disk, stick] = [`${HOME}/busy/disk`, '/run/media/alice/stick'];
+  await runAsRoot(`${mountDisks(disk)}; mkdir -p ${stick}; mount -t ramfs -o mode=777 stick ${stick}`);
+  const unmount = (path: string): Promise<string> =>
+    runAsRoot(`umount ${path} 2>&1 | grep -o 'is busy' || echo unmounted`);
+  const job = `ls ${stick}; exec 5>out; cd ..; echo $$; until [ -e disk/close ]; do sleep 0.05; done
+    exec 5>&-; until [ -e end ]; do sleep 0.05; done`;
+  const run = runAsAlice('', `krgrun --node n2 sh -c 'cd ${disk}; ${job}'`);
+  await run.waitForOutput(/^\d+$/m);
+  expect([await unmount(disk), await unmount(stick)]).toEqual(['is busy', 'is busy']);
+  await runAsRoot(`touch ${disk}/close`);
+  expect(
+    await eventually(
+      () => unmount(disk),
+      (result) => result !== 'is busy',
+    ),
+  ).toBe('unmounted');
+  await runAsRoot(`touch ${HOME}/busy/end; umount --lazy ${stick}`);
+  expect((await run.result()).code).toBe(0);
+});
+
+test("is neither stalled nor misled by changes of another user's mounts", async () => {
+  const top = `${HOME}/misled`;
+  const loop = 'echo started; while read line; do echo $line $(readlink /proc/$$/cwd); done';
+  const run = runAsAlice('misled/x/name', `mkfifo ../../in; cat ../../in | krgrun --node n2 sh -c '${loop}'`);
+  await runAsRoot(`until [ -p ${top}/in ]; do sleep 0.05; done`);
+  const input = lab.spawn('n1', ['sh', '-c', `cat >${top}/in`], { cwd: '/' });
+  const ask = async (word: string): Promise<string | undefined> => {
+    input.stdin.write(`${word}\n`);
+    return (await run.waitForOutput(new RegExp(`^${word} (.*)\n`, 'm')))[1];
+  };
+  await runAsRoot('mkdir -p /eve/hung /eve/a/x/name; mount -t tmpfs eve /eve/a/x/name');
+  await ask('mounted');
+  await runAsRoot(`cd /eve; mv a moved; ln -s ${top} a; umount moved/x/name`);
+  expect(await ask('linked')).toBe(`${top}/x/name`);
+
+  const silentFs = compileFixture('silent-fs', smallRoot);
+  const server = lab.spawn('n1', ['sh', '-c', `echo $$; exec ${silentFs} /eve/hung`], { cwd: '/' });
+  const [, serverPid = ''] = await server.waitForOutput(/^(\d+)\nready$/m);
+  await runAsRoot('mount -t tmpfs eve /eve/hung/below');
+  await ask('nested');
+  try {
+    await runAsRoot(`exec 3</eve/hung/below; kill -STOP ${serverPid}; umount -lcn /proc/self/fd/3/.`);
+    expect(await ask('hung')).toBe(`${top}/x/name`);
+  } finally {
+    await runAsRoot(`kill -KILL ${serverPid}; umount -lc /eve/hung`);
+    input.stdin.end();
+  }
+  expect((await run.result()).code).toBe(0);
 });
 
 test('migrates a program whose executable is on an overlay with an unmounted lower overlay', async () => {
