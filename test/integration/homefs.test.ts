@@ -131,8 +131,8 @@ test('frees the space of cached files that are deleted on the home node', async 
     writeFileSync(path(name), `${name}\n`);
   linkSync(path('linked'), path('linked.too'));
   const heldFiles = async (): Promise<string[]> => {
-    const descriptors = `/proc/${sandbox.home.pids()[0]}/fd`;
-    const targets = spawnSync('find', [descriptors, '-lname', `${directory}/*`, '-printf', '%l\n']);
+    const descriptors = sandbox.home.pids(UID).map((pid) => `/proc/${pid}/fd`);
+    const targets = spawnSync('find', [...descriptors, '-lname', `${directory}/*`, '-printf', '%l\n']);
     return [...new Set(String(targets.stdout).split('\n'))].filter((line) => line.endsWith('(deleted)'));
   };
   const script = `cd ${directory}; cat * tree/* >/dev/null 2>&1; exec 4<in-use; echo; read x; cat <&4`;
@@ -726,9 +726,11 @@ describe('the server, facing a malicious client,', () => {
       () => fuse.request(FUSE.getattr, node, number(0, 0)),
       () => fuse.invalidations.some(isInvalidationOfFile),
     );
-    expect(
-      fuse.invalidations.slice(0, fuse.invalidations.findIndex(isInvalidationOfFile)).map(({ code }) => code),
-    ).toEqual([INVALIDATION.entry]);
+    // Other processes change the file's ancestors at any time.
+    const earlier = fuse.invalidations.slice(0, fuse.invalidations.findIndex(isInvalidationOfFile));
+    expect(earlier.filter(({ body }) => body.includes(name('changed')))).toMatchObject([
+      { code: INVALIDATION.entry },
+    ]);
     fuse.socket.destroy();
   });
 });

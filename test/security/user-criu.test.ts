@@ -102,7 +102,7 @@ async function expectNoProcess(node: string, commandLine: string): Promise<void>
 describe("a user's dump", () => {
   test("gets neither the agent's session nor its environment", async () => {
     const { run, pid } = await startGuest();
-    const agent = (await lab.output('n2', ['pgrep', '-x', 'krgd'])).trim();
+    const agent = (await lab.output('n2', ['pgrep', '-P', '1', '-x', 'krgd'])).trim();
     expect(await lab.output('n2', ['cat', `/proc/${agent}/environ`])).toContain('HOME=');
     controlCriu('n2', 'dump', 'echo "${HOME-none}" >$NOTES; while [ -s $NOTES ]; do sleep 0.05; done');
     const migrating = migrateTo(lab, pid, 'n1');
