@@ -132,9 +132,10 @@ test.each([1, 2, 3])(
     const transfer = await withSlowLink(100, async () => {
       const modified = await startPostCopy('surgery', 128, 'random');
       await modified.sendSignal('USR1');
-      await modified.waitForOutput(/^operated$/m);
-      // the changes did overlap with the transfer
+      // The changes do overlap with the transfer. On a busy machine, only the last changes may come later.
+      await modified.waitForOutput(/^operating$/m);
       expect(modified.serve.hasReceived(FRAME.complete)).toBe(false);
+      await modified.waitForOutput(/^operated$/m);
       return modified;
     });
     await transfer.waitForOutput(/^(right|wrong) \d+$/m);
