@@ -148,6 +148,7 @@ int do_write(struct request *request) {
     int result = length < 0 ? -errno : (int)sizeof *out;
     if (length > 0 && !appends && !mapped)
         record_write(request->in.nodeid, file, in->offset, data, (size_t)length);
+    if (mapped) note_mapped_write(request->in.nodeid);
     finish_file_change(request->in.pid, file);
     unpin_handle(in->fh);
     *out = (struct fuse_write_out){.size = (uint32_t)length};

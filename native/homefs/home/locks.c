@@ -484,6 +484,13 @@ void note_mappable_close(uint64_t node) {
     pthread_mutex_unlock(&state_lock);
 }
 
+void note_mapped_write(uint64_t node) {
+    pthread_mutex_lock(&state_lock);
+    bool is_unclaimed = has_unclaimed_mapping(node);
+    pthread_mutex_unlock(&state_lock);
+    if (is_unclaimed) invalidate_pages((uint32_t)node);
+}
+
 int await_mapped_file(uint64_t node) {
     static const struct timespec RETRY_DELAY = {.tv_nsec = 2000000};
     for (;; nanosleep(&RETRY_DELAY, NULL)) {

@@ -21,6 +21,9 @@ void wake_lock_retries(void);
 void note_mappable_open(uint64_t node, uint32_t tree_pid);
 void note_mappable_close(uint64_t node);
 
+/* Call after a writeback of mapped pages; see has_unclaimed_mapping(). */
+void note_mapped_write(uint64_t node);
+
 /* Waits until the sandbox owns a file that a process has mapped (mapped-files.h). Returns 0 or -errno. */
 int await_mapped_file(uint64_t node);
 

@@ -23,6 +23,8 @@
 static const long long CLAIM_TIMEOUT_US = 5000000;
 /* A scan reads the mappings of every process, so its result is reused for this long. */
 static const long long MIN_SCAN_INTERVAL_US = 5000, MAX_SCAN_INTERVAL_US = 1000000;
+/* One writeback consists of many requests, and one invalidation suffices for all of them. */
+static const long long INVALIDATION_INTERVAL_US = 1000000;
 
 /* A file that is open with O_RDWR in the sandbox. */
 struct mappable_file {
@@ -37,7 +39,7 @@ struct mappable_file {
     bool wants_claim; /* the tree had the file mapped at home; claim the file even before the first fault */
     long long wait_started_us, next_claim_us; /* 0: no claim has failed */
     bool was_mapped_elsewhere;                /* at `probed_us` */
-    long long probed_us;
+    long long probed_us, next_invalidation_us;
     struct mappable_file *next_arrived;
 };
 
@@ -147,6 +149,13 @@ static int claim(struct mappable_file *file) {
 int claim_mapped_file(uint64_t node) {
     struct mappable_file *file = find_or_add_file(node);
     return file == NULL ? 0 : claim(file);
+}
+
+bool has_unclaimed_mapping(uint64_t node) {
+    struct mappable_file *file = find_file(node);
+    if (file == NULL || file->is_owned || now_us() < file->next_invalidation_us) return false;
+    file->next_invalidation_us = now_us() + INVALIDATION_INTERVAL_US;
+    return true;
 }
 
 int claim_arrived_files(void) {

@@ -28,6 +28,13 @@ void release_mappable_file(uint64_t node);
 int claim_mapped_file(uint64_t node);
 
 /*
+ * Call for each writeback of mapped pages. Returns true if the remote cache must drop the file's pages,
+ * because the sandbox has written them without being the owner. The mapping then uses pages that were cached
+ * before mmap(2) or mprotect(2), and only a new page fault leads to a claim.
+ */
+bool has_unclaimed_mapping(uint64_t node);
+
+/*
  * Claims the files that migrated processes had mapped at home, as soon as the original processes are gone.
  * Returns the number of files that need another call.
  */

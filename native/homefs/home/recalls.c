@@ -20,10 +20,12 @@ enum {
     MAX_TREES = 16,
     /*
      * An opener is checked repeatedly, at doubling intervals. The event precedes the opener's descriptor, and
-     * the first migration may be refused for a temporary reason.
+     * the first migration may be refused for a temporary reason. The checks end after LAST_CHECK_TICKS,
+     * unless the opener still wants a file.
      */
     TICK_MS = 10,
     LAST_CHECK_TICKS = 512,
+    MAX_INTERVAL_TICKS = 2048,
 };
 
 static struct owned_file {
@@ -84,9 +86,10 @@ void note_foreign_close(uint32_t pid, uint32_t node) {
     pthread_mutex_unlock(&state_lock);
 }
 
-/* Releases `state_lock` during the queries. */
-static void check_opener_locked(uint32_t pid, uint32_t closed_node) {
+/* Returns whether a recall was requested. Releases `state_lock` during the queries. */
+static bool check_opener_locked(uint32_t pid, uint32_t closed_node) {
     uint32_t trees[MAX_TREES];
+    bool is_requested = false;
     for (const struct owned_file *at = files; at < files + MAX_OWNED_FILES; at++) {
         const struct owned_file file = *at;
         if (file.node == 0) continue;
@@ -95,8 +98,20 @@ static void check_opener_locked(uint32_t pid, uint32_t closed_node) {
                            ? list_mapping_trees(file.node, trees, MAX_TREES)
                            : 0;
         if (count > 0) notify_agent(FRAME_RECALL, CONTROL(recall, .n_pids = count, .pids = trees));
+        is_requested |= count > 0;
         pthread_mutex_lock(&state_lock);
     }
+    return is_requested;
+}
+
+static void advance_opener_locked(struct opener *opener) {
+    uint32_t pid = opener->pid, ticks = ++opener->ticks;
+    if (pid == 0 || (ticks & (ticks - 1)) != 0) return;
+    if (ticks > LAST_CHECK_TICKS) opener->closed_node = 0;
+    if (ticks > MAX_INTERVAL_TICKS) opener->ticks = MAX_INTERVAL_TICKS;
+    bool is_requested = check_opener_locked(pid, opener->closed_node);
+    /* The slot may have been reset during the check. */
+    if (!is_requested && opener->ticks >= LAST_CHECK_TICKS) opener->pid = 0;
 }
 
 static void *run_recall_thread(void *unused) {
@@ -106,11 +121,7 @@ static void *run_recall_thread(void *unused) {
         pthread_mutex_unlock(&state_lock);
         poll(NULL, 0, TICK_MS);
         pthread_mutex_lock(&state_lock);
-        for (struct opener *at = openers; at < openers + MAX_OPENERS; at++) {
-            uint32_t pid = at->pid, ticks = ++at->ticks;
-            if (ticks >= LAST_CHECK_TICKS) at->pid = 0;
-            if (pid != 0 && (ticks & (ticks - 1)) == 0) check_opener_locked(pid, at->closed_node);
-        }
+        for (struct opener *at = openers; at < openers + MAX_OPENERS; at++) advance_opener_locked(at);
         is_idle = true;
         for (const struct opener *at = openers; at < openers + MAX_OPENERS; at++) is_idle &= at->pid == 0;
     }

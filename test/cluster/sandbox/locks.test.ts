@@ -227,6 +227,33 @@ until [ $(krgps -o node= -p \${pids[a]}) = n1 ]; do sleep 0.1; done; put a 2 a; 
   expect(stdout).toBe('a.......\naba.....\nabab....\na 0\nb 0\n');
 });
 
+test('keeps recalling the owner of a mapped file for as long as a local process uses the file', async () => {
+  // The first series of attempts ends after 5 s.
+  const { stdout } = await runAsUser(`${MAPPER_SETUP}
+start a 'n2 --lock'; put a 0 a; start b n1; sleep 6; krgcapset --unlock --pid \${pids[a]} >/dev/null
+until [ $(krgps -o node= -p \${pids[a]}) = n1 ]; do sleep 0.1; done; put b 1 b; stop a; stop b`);
+  expect(stdout).toBe('a.......\nab......\na 0\nb 0\n');
+}, 120_000);
+
+// Gets a writable mapping of the page in the file `data` without a page fault that reaches the file server.
+// Writes the page back, waits for a line on stdin, and writes again.
+const CACHED_MAPPER = `
+import ctypes, os, sys
+libc = ctypes.CDLL(None); libc.mmap.restype = ctypes.c_void_p; file = os.open("data", os.O_RDWR)
+page = ctypes.c_void_p(libc.mmap(None, 4096, 1, 1, file, ctypes.c_long(0))); ctypes.string_at(page, 1)
+libc.mprotect(page, 4096, 3); ctypes.memmove(page, b"a", 1); libc.msync(page, 4096, 4); print("written", flush=True)
+input(); ctypes.memmove(page, b"b", 1); print("written", flush=True); sys.stdin.read()
+`;
+
+test('gives a file to the node that has made a mapping of cached pages writable', async () => {
+  const { stdout } = await runAsUser(`printf . >data; mkfifo in out
+cat in | krgrun --node n2 python3 -c '${CACHED_MAPPER}' | cat >out & exec 3>in 4<out
+read -u 4; echo >&3; read -u 4
+krgrun --node n3 python3 -c 'import mmap, os; mmap.mmap(os.open("data", os.O_RDWR), 1)[0] = 0' 3>&- 4<&-
+echo $?; exec 3>&-; wait; cat data`);
+  expect(stdout).toBe('135\nb');
+});
+
 // Locks the byte argv[1], and waits until the other process has locked the other byte. Prints whether F_GETLK
 // names that process, and then waits for the other byte.
 const CROSSWISE = `
