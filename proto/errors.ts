@@ -75,13 +75,15 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
   return withContext(`${node} cannot accept ${pid}`, cause);
 }
 
-// Besides directory walks: a monitor such as ps reads /proc, an exiting process loses its main thread first, and
-// a watcher is about to read its events.
+// Besides directory walks: a monitor such as ps reads /proc, an exiting process loses its main thread first, a
+// watcher is about to read its events, a write ends, and the next attempt provides for a new socket.
 const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'directory-open',
   'kernel-file-open',
   'main-thread-exited',
+  'socket-just-opened',
   'unread-inotify-events',
+  'write-in-progress',
 ]);
 
 /** Whether the refusal only means that the process has yet to reach a safe point, so that waiting can help. */

@@ -9,6 +9,7 @@
 
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <sys/sem.h>
 
 /* clang-format off */
 static const struct syscall_rule FILE_RULES[] = {
@@ -28,6 +29,8 @@ static const struct syscall_rule HANDOVER_RULES[] = {
     ALLOW(getsockopt), ALLOW(sendmsg), ALLOW(sendto), ALLOW(recvmsg), ALLOW(recvfrom), ALLOW_IF(fcntl, 1, F_OFD_SETLK),
     ALLOW(readlink),
 };
+
+static const struct syscall_rule SEMAPHORE_RULES[] = {ALLOW_IF(semctl, 2, GETPID)};
 /* clang-format on */
 
 static struct {
@@ -38,6 +41,7 @@ static struct {
     [OPEN_DESCRIPTORS] = {0, ALLOWLIST(SOCKET_RULES)},
     [SOCKET_REPAIR] = {1 << CAP_NET_ADMIN | 1 << CAP_NET_BIND_SERVICE, ALLOWLIST(SOCKET_RULES)},
     [HANDOVER] = {1 << CAP_SYS_PTRACE, ALLOWLIST(HANDOVER_RULES)},
+    [SEMAPHORES] = {1 << CAP_IPC_OWNER, ALLOWLIST(SEMAPHORE_RULES)},
 };
 
 void compile_allowlists(void) {

@@ -7,6 +7,7 @@
  *   append PID:FD                              set O_APPEND, print "appending"; clear the flag on any input
  *   locks TO FROM [--writable PATH...] LOCK... hand over the file locks of migrating processes
  *   clear-robust-lists PID...                  clear the robust futex lists of frozen processes
+ *   semaphore-user ,PID,..., SET...            print a PID that last changed a System V semaphore
  *   hand-over-local TO TREE SOCKET...          hand a migrating tree's sockets to krg-netproxy at home
  *   hand-over-remote TO TREE SOCKET...         hand over the sockets of a tree that leaves a remote node
  *   forward FROM TO TREE                       move a tree's sockets from one krg-netproxy to the next
@@ -72,6 +73,8 @@ static void run_command(int argc, char **argv) {
         hand_over_locks(argv[2], argv[3], argv + 4);
     } else if (argc > 2 && strcmp(argv[1], "clear-robust-lists") == 0) {
         clear_robust_lists(argv + 2);
+    } else if (argc > 3 && strcmp(argv[1], "semaphore-user") == 0) {
+        find_semaphore_user(argv[2], argv + 3);
     } else if (argc > 4 && strcmp(argv[1], "hand-over-local") == 0) {
         hand_over_sockets(argv[2], parse_tree_pid(argv[3]), argv + 4, false);
     } else if (argc > 4 &&
@@ -101,7 +104,7 @@ static void run_command(int argc, char **argv) {
         run_prefetch(argv + 2);
     } else {
         die(EXIT_USAGE,
-            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, clear-robust-lists, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, save-temporary, restore-temporary or prefetch");
+            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, save-temporary, restore-temporary or prefetch");
     }
 }
 

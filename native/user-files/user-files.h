@@ -64,6 +64,12 @@ void hand_over_locks(const char *to, const char *from, char *const *locks);
 void clear_robust_lists(char *const *processes);
 
 /*
+ * Prints one of `pids` (",1,2,3,") to standard error if that process was the last to change a semaphore in
+ * one of the System V `sets`.
+ */
+void find_semaphore_user(const char *pids, char *const *sets);
+
+/*
  * Passes the sockets of a frozen process tree to the krg-netproxy at address `to`, so that the sockets stay
  * open on the home node. Each socket is PID:DESCRIPTOR. A connection to a service in /run adds ":INODE", the
  * inode of the peer socket.
@@ -112,6 +118,7 @@ enum command_profile {
     OPEN_DESCRIPTORS, /* configure the sockets and files that are already open, without capabilities */
     SOCKET_REPAIR,    /* also use TCP_REPAIR and privileged ports */
     HANDOVER,         /* copy descriptors, and exchange them over connections that are already open */
+    SEMAPHORES,       /* read who last changed a System V semaphore */
 };
 
 /* Drops the capabilities and the system calls that the profile does not need. */

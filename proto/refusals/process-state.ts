@@ -15,6 +15,46 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process has a directory open, and may be walking it.',
     remedy: 'Retry later, or use `migrate --force` if the program only keeps the directory open.',
   },
+  'write-in-progress': {
+    kind: 'busy',
+    message: ({ pid, fd, bytes }: { pid: number; fd: number; bytes: number }) =>
+      `process ${pid} is blocked in a write of ${bytes} bytes (descriptor ${fd}), which a migration would end early`,
+    summary: 'The process is blocked in a write of more than 256 KiB to a pipe, socket or terminal.',
+    remedy: 'Retry later, or use `migrate --force` if the program handles short writes.',
+  },
+  'socket-just-opened': {
+    kind: 'busy',
+    message: () => 'the process tree opened a socket while the migration was being prepared',
+    summary: 'A socket was opened between the preflight and the freeze.',
+    remedy: 'Retry the migration.',
+  },
+  'in-vfork': {
+    kind: 'busy',
+    message: ({ pid, comm }: { pid: number; comm: string }) =>
+      `${pid} (${comm}) was in vfork() at every attempt to freeze it`,
+    summary: 'The process waits for a child to start a program.',
+    remedy: 'Retry after the child has started its program.',
+  },
+  'pipe-in-packet-mode': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd: number }) =>
+      `process ${pid} has a pipe in packet mode open (descriptor ${fd}), whose message boundaries would be lost`,
+    summary: 'The process has a pipe open with `O_DIRECT`.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'resource-limit-reached': {
+    kind: 'cannot-move',
+    message: ({ pid, limit }: { pid: number; limit: string }) =>
+      `process ${pid} has nearly reached its limit on ${limit}, and a migration needs a little more`,
+    summary: 'The process has nearly reached its limit on open files or address space.',
+    remedy: 'Raise the limit with `prlimit`, or retry later.',
+  },
+  'shared-address-space': {
+    kind: 'cannot-move',
+    message: () => 'two processes of the tree share one address space (CLONE_VM) without being threads',
+    summary: 'Two processes share one address space.',
+    remedy: 'Retry after one of the processes has exited.',
+  },
   'uses-protection-keys': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>

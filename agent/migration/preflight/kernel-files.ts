@@ -1,10 +1,12 @@
 // Preflight checks for descriptors that refer to something that CRIU cannot find again: the targets of an
-// epoll instance, the files of inotify watches, and files that exist only in this node's kernel.
+// epoll instance, the files of inotify watches, files that exist only in this node's kernel, and the message
+// boundaries in a pipe.
+import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { MAX_WATCHED, readMounts, type Mount } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
-import { descriptorKey } from './plan-descriptors';
+import { descriptorKey, isPipe } from './plan-descriptors';
 
 const EPOLL_LINK = 'anon_inode:[eventpoll]';
 const INOTIFY_LINK = /^anon_inode:\[?inotify\]?$/;
@@ -27,8 +29,14 @@ export function kernelFilesReason(
   return (
     epollReason(byPid, descriptors) ??
     watchReason(descriptors, mounts) ??
-    nodeFileReason(byPid, descriptors, mounts)
+    nodeFileReason(byPid, descriptors, mounts) ??
+    packetPipeReason(descriptors)
   );
+}
+
+function packetPipeReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  const found = descriptors.find(({ fd }) => isPipe(fd) && (fd.flags & constants.O_DIRECT) !== 0);
+  return found && refusal('pipe-in-packet-mode', { pid: found.pid, fd: found.fd.fd });
 }
 
 // CRIU identifies the targets of an epoll instance through the descriptors of one process: the first holder in

@@ -1,19 +1,26 @@
 // Preflight checks for kinds of processes that CRIU or the deputy cannot handle, and that would otherwise fail
-// only after the freeze: 32-bit programs, exited main threads and enormous address spaces.
+// only after the freeze: 32-bit programs, exited main threads, enormous address spaces and exhausted resource
+// limits.
 import { refusal, type Refusal } from '../../../proto/errors';
 import {
+  attempt,
   listTasks,
   PF_EXITING,
   readStackStart,
   readStat,
   readStatusText,
 } from '../../platform/linux/proc/proc';
+import { readProcFile } from '../../platform/linux/proc/read-text';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
+import type { ProcessFd } from '../../platform/native/channel';
 
 const ADDRESS_LIMIT_32_BIT = 2 ** 32;
 const TIB = 2 ** 40;
 // The shadow memory of AddressSanitizer, the smallest among the sanitizers, takes 14 TiB.
 const MAX_WRITABLE_TIB = 8;
+// CRIU makes each process map the code that dumps the process, and open a socket and a pipe.
+const DUMP_BYTES = 1 << 20;
+const DUMP_DESCRIPTORS = 3;
 
 /**
  * Refuses a 32-bit process, which cannot be made to execute the deputy. Applies only to a tree that has not
@@ -35,6 +42,34 @@ export function addressSpaceReason(processes: readonly NodeProcess[]): Refusal |
     if (tib >= MAX_WRITABLE_TIB) return refusal('address-space-too-large', { pid, tib });
   }
   return undefined;
+}
+
+/** Refuses a process whose soft resource limits leave no room for the dump. */
+export function exhaustedLimitReason(
+  processes: readonly NodeProcess[],
+  descriptors: readonly ProcessFd[],
+): Refusal | undefined {
+  const numbers = new Map(processes.map(({ pid }): [number, number[]] => [pid, []]));
+  for (const { pid, fd } of descriptors) numbers.get(pid)?.push(fd.fd);
+  for (const { pid, outerPid } of processes) {
+    const limits = attempt(() => readProcFile(`/proc/${outerPid}/limits`)) ?? '';
+    const maxFiles = softLimit(limits, 'open files');
+    const maxBytes = softLimit(limits, 'address space');
+    const used = numbers.get(pid)?.filter((fd) => fd < maxFiles).length ?? 0;
+    if (used + DUMP_DESCRIPTORS > maxFiles)
+      return refusal('resource-limit-reached', { pid, limit: 'open files (ulimit -n)' });
+    if (maxBytes !== Infinity && mappedBytes(outerPid) + DUMP_BYTES > maxBytes)
+      return refusal('resource-limit-reached', { pid, limit: 'address space (ulimit -v)' });
+  }
+  return undefined;
+}
+
+function softLimit(limits: string, name: string): number {
+  return Number(new RegExp(`^Max ${name} +(\\d+)`, 'm').exec(limits)?.[1] ?? Infinity);
+}
+
+function mappedBytes(outerPid: number): number {
+  return Number(/^VmSize:\s+(\d+)/m.exec(readStatusText(outerPid) ?? '')?.[1] ?? 0) * 1024;
 }
 
 /**

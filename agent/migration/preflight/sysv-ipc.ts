@@ -5,7 +5,12 @@ import type { UserCredentials } from '../../../proto';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import { readProcLink, type ProcMap } from '../../platform/linux/proc/proc';
-import { readIpcUsers } from '../../platform/linux/proc/sysvipc';
+import { readIpcUsers, readSemaphoreSets } from '../../platform/linux/proc/sysvipc';
+import type { UserFiles } from '../../platform/native/user-files';
+import { waitsForSemaphore } from './blocked-calls';
+
+// Any user can create thousands of sets. The sets of the tree's own user come first.
+const MAX_SETS_CHECKED = 256;
 
 interface TreeIpc {
   readonly processes: readonly NodeProcess[];
@@ -19,11 +24,11 @@ interface TreeIpc {
  *
  * @param reference a process in the IPC namespace that the tree would have without a private namespace
  */
-export function ipcReason(
+export async function ipcReason(
   tree: TreeIpc,
-  table: ProcessTable,
+  { table, files }: { readonly table: ProcessTable; readonly files: Pick<UserFiles, 'run'> },
   reference: number | 'self',
-): Refusal | undefined {
+): Promise<Refusal | undefined> {
   const namespaces = new Set(
     tree.processes
       .map((process) => readProcLink(process.outerPid, 'ns/ipc'))
@@ -32,7 +37,7 @@ export function ipcReason(
   const nodeNamespace = readProcLink(reference, 'ns/ipc');
   const [namespace = nodeNamespace] = namespaces;
   if (namespaces.size > 1) return refusal('mixed-ipc-namespaces');
-  if (namespace === nodeNamespace) return nodeIpcReason(tree);
+  if (namespace === nodeNamespace) return nodeIpcReason(tree) ?? (await semaphoreReason(files, tree));
   return tree.user === 'root'
     ? sharedNamespaceReason(tree, namespace, table)
     : refusal('ipc-namespace-needs-root');
@@ -45,6 +50,23 @@ function nodeIpcReason({ processes, maps }: TreeIpc): Refusal | undefined {
   const users = readIpcUsers();
   const used = processes.map((process) => users.get(process.outerPid)).find((name) => name !== undefined);
   return used === undefined ? undefined : refusal('uses-sysv-ipc', { object: used });
+}
+
+// Finds a process that waits for a semaphore, or was the last to change one.
+async function semaphoreReason(
+  files: Pick<UserFiles, 'run'>,
+  { processes, user }: TreeIpc,
+): Promise<Refusal | undefined> {
+  const sets = readSemaphoreSets();
+  if (sets.length === 0) return undefined;
+  const uid = user === 'root' ? 0 : user.uid;
+  const ids = sets
+    .sort((a, b) => Number(b.creator === uid) - Number(a.creator === uid))
+    .slice(0, MAX_SETS_CHECKED)
+    .map(({ id }) => id);
+  const pids = `,${processes.map(({ outerPid }) => outerPid).join(',')},`;
+  const isUsed = waitsForSemaphore(processes) || (await files.run(['semaphore-user', pids, ...ids])) !== '';
+  return isUsed ? refusal('uses-sysv-ipc', { object: 'a System V semaphore' }) : undefined;
 }
 
 function sharedNamespaceReason(

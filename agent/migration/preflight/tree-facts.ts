@@ -25,7 +25,7 @@ import type { FoundFile, OpenFiles, UserFiles } from '../../platform/native/user
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findListeners, findPrivateListeners } from './private-listeners';
 import { kernelFilesReason } from './kernel-files';
-import { addressSpaceReason, mainThreadReason, wordSizeReason } from './process-limits';
+import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeReason } from './process-limits';
 import { openDirectories } from './safe-points';
 import { ipcReason } from './sysv-ipc';
 import { hasHome, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
@@ -291,11 +291,10 @@ async function gatherFacts(
   const reason =
     plan.reason ??
     (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
-    terminalsReason(descriptors, processes) ??
-    kernelFilesReason(processes, descriptors, reference) ??
+    descriptorsReason(processes, descriptors, reference) ??
     unlinkedFileReason(migratingFds) ??
     (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
-    ipcReason({ processes, maps, user }, table, reference) ??
+    (await ipcReason({ processes, maps, user }, context, reference)) ??
     (await sharedResourceReason({ processes, descriptors: migratingFds, maps }, index.sharedResources)) ??
     (await ghostReason(context.files, user, { descriptors: migratingFds, maps, workingDirectories }));
   const transferredLocks = all.filter(
@@ -323,6 +322,19 @@ async function gatherFacts(
     reason,
     isLocked: plan.isLock === true,
   };
+}
+
+// Runs the checks of the descriptors that need no facts about other processes.
+function descriptorsReason(
+  processes: readonly NodeProcess[],
+  descriptors: readonly ProcessFd[],
+  reference: number | 'self',
+): Refusal | undefined {
+  return (
+    terminalsReason(descriptors, processes) ??
+    kernelFilesReason(processes, descriptors, reference) ??
+    exhaustedLimitReason(processes, descriptors)
+  );
 }
 
 // Runs the checks that need no descriptors.
@@ -716,7 +728,13 @@ function statusReason(proc: NodeProcess, table: ProcessTable, filtered: boolean)
     : coreDumpReason(proc, table);
 }
 
+// An exiting process has no links in /proc, which must not be mistaken for a chroot or a private namespace.
 function namespaceReason(proc: NodeProcess, reference: number | 'self'): Refusal | undefined {
+  const reason = foreignNamespaceReason(proc, reference);
+  return reason && hasEnded(proc) ? refusal('exited-during-preflight', { pid: proc.pid }) : reason;
+}
+
+function foreignNamespaceReason(proc: NodeProcess, reference: number | 'self'): Refusal | undefined {
   if (readProcLink(proc.outerPid, 'root') !== '/') return refusal('uses-chroot', { pid: proc.pid });
   const foreign = NAMESPACES.find(
     (name) => readProcLink(proc.outerPid, `ns/${name}`) !== readProcLink(reference, `ns/${name}`),

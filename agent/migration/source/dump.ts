@@ -1,7 +1,7 @@
 // Dumps a frozen process tree on the source node. Runs CRIU, and then edits the images to fix the state that
 // CRIU cannot carry over. See docs/design/criu-workarounds.md.
 import { isSameOwner, type Owner, type Refusal } from '../../../proto';
-import { refusal } from '../../../proto/errors';
+import { cannotMigrate, refusal } from '../../../proto/errors';
 import {
   dumpRequest,
   explainFailure,
@@ -104,12 +104,7 @@ export async function runDump(
   tree.dumped = dumping.catch(() => undefined);
   const status = await dumping;
   stepTimer.end('dump');
-  if (status !== 0)
-    return refusal('criu-dump-failed', {
-      pid,
-      comm: root.stat.comm,
-      error: explainFailure(tree.directory, 'dump', status),
-    });
+  if (status !== 0) return dumpRefusal(pid, root.stat.comm, explainFailure(tree.directory, 'dump', status));
   if (isLazy) clearLazyFlags(tree.directory);
   clearForeignSessions(
     tree.directory,
@@ -133,6 +128,13 @@ export async function runDump(
   for (const { outerPid } of processes)
     rearmDueTimers(tree.directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
   return rejection ?? imagesReason(tree, owner);
+}
+
+// Only kcmp(2) reveals a shared address space, and the case is too rare to check for each migration.
+function dumpRefusal(pid: number, comm: string, error: string): Refusal {
+  return error.startsWith("Can't make VM id")
+    ? cannotMigrate(pid, comm, refusal('shared-address-space'))
+    : refusal('criu-dump-failed', { pid, comm, error });
 }
 
 // Root reads the statuses, because a user's CRIU cannot read that of a zombie that is not dumpable.

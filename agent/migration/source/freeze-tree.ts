@@ -3,7 +3,7 @@
 // moment when CRIU can dump them.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Refusal, TreeRef__Output } from '../../../proto';
-import { refusal, RefusalError } from '../../../proto/errors';
+import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import { decideDump } from '../protocol/source-copy';
 import type { AgentContext } from '../../context';
 import { diskFullReason } from '../../platform/daemon/private-directory';
@@ -21,6 +21,7 @@ import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { confirmSleeps, recordInterruptedWaits } from './thread-waits';
+import { isReturningFromStat, largeWriteReason } from '../preflight/blocked-calls';
 import { hasEnded, type TreeFacts } from '../preflight/tree-facts';
 
 type Dependencies = Pick<
@@ -36,6 +37,7 @@ const POLL_DELAY_MS = 1;
 const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4));
 const MAX_STATE_POLLS = 50;
 const MAX_FREEZE_ROUNDS = 50;
+const MAX_ROUNDS_AFTER_STAT = 4; // A program that does nothing but call stat(2) must migrate too.
 // A vfork child usually calls exec within a fraction of this delay. The delay grows with each round, for
 // slower children.
 const RETRY_DELAY_MS = 4;
@@ -152,7 +154,7 @@ export async function freezeTree(
     stepTimer?.end('cgroup');
   }
   const recheckLandlock = await checkForLandlock(agent, root);
-  const freeze = (): Promise<void> => freezeWhenDumpable(agent, tree.freezeCgroup, root);
+  const freeze = (): Promise<void> => freezeWhenDumpable(agent, tree, root);
   const thaw = (): void => thawBriefly(agent, tree.freezeCgroup, root);
   await freeze();
   if (findLock !== undefined) await freezeWithoutLocks(root, { freeze, thaw }, findLock);
@@ -209,12 +211,14 @@ function readOriginCgroups(agent: Dependencies, processes: readonly NodeProcess[
 // Freezes the cgroup, and retries for about 5 s until the tree is in a state that CRIU can dump. A process
 // that waits for its vfork child counts as frozen, but ptrace cannot stop such a process, so CRIU would hang.
 // Freezes as rarely as possible, because every freeze makes epoll_wait(2) fail with EINTR.
-async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: NodeProcess): Promise<void> {
+async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: NodeProcess): Promise<void> {
   const { table } = agent;
+  const { freezeCgroup: cgroup, needsSafePoint } = tree;
   for (let round = 1; round <= MAX_FREEZE_ROUNDS; round++) {
     table.refreshChanged();
     // The CRIU that restored a guest stays in the guest's cgroup for a few milliseconds.
     if (!isRestorerStillRunning(agent, root)) {
+      if (needsSafePoint === true) assertNoLargeWrite(table, root);
       confirmSleeps(
         agent.sleepTimes,
         table.treeOf(root).map(({ outerPid }) => outerPid),
@@ -222,8 +226,10 @@ async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: Nod
       await Cgroups.freeze(cgroup);
       table.refreshAfterFreeze();
       const processes = table.treeOf(root);
-      if (findVforkParent(processes) === undefined && !(await hasUnacceptedConnection(agent, processes)))
-        return;
+      const isTooEarly =
+        findVforkParent(processes) !== undefined ||
+        (needsSafePoint === true && round <= MAX_ROUNDS_AFTER_STAT && isReturningFromStat(processes));
+      if (!isTooEarly && !(await hasUnacceptedConnection(agent, processes))) return;
       thawBriefly(agent, cgroup, root);
     }
     await pause(RETRY_DELAY_MS * round);
@@ -234,9 +240,12 @@ async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: Nod
   if (isRestorerStillRunning(agent, root))
     throw new Error(`the CRIU that restored ${root.pid} has not exited`);
   if (vforkParent !== undefined)
-    throw new Error(
-      `${vforkParent.pid} (${vforkParent.stat.comm}) was in vfork() at every attempt to freeze it`,
-    );
+    throw new RefusalError(refusal('in-vfork', { pid: vforkParent.pid, comm: vforkParent.stat.comm }));
+}
+
+function assertNoLargeWrite(table: ProcessTable, root: NodeProcess): void {
+  const reason = largeWriteReason(table.treeOf(root));
+  if (reason !== undefined) throw new RefusalError(cannotMigrate(root.pid, root.stat.comm, reason));
 }
 
 // Thaws a tree that will be frozen again shortly. First records the interrupted system calls, which the

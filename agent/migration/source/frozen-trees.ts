@@ -136,6 +136,8 @@ export interface FrozenTree {
    * A message for the user that explains why the tree is still frozen. Undefined during a normal migration.
    */
   problem: string | undefined;
+  /** Whether the freeze must wait for a safe point. False for a checkpoint and for a forced migration. */
+  needsSafePoint?: boolean;
   /** The threads' blocked system calls. Set when the dump starts. */
   waits: DumpedWaits | undefined;
   /** Resolves when CRIU has detached from the processes. */

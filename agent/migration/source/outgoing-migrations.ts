@@ -196,6 +196,7 @@ export class OutgoingMigrations {
         target,
         ...data,
       });
+      tree.needsSafePoint = !force;
       warmUpLockTable(this.agent, root);
       tree.pages = await connectSender(this.agent, tree.record.data);
       stepTimer.end('connect');
@@ -386,6 +387,9 @@ export class OutgoingMigrations {
   // Repeats the home node's checks for the frozen tree, before any memory or socket is handed over. An untrusted
   // target can delay the freeze until the tree has a local connection, or a process without the opt-in.
   private findObstacle(frozen: FrozenTree, candidate: OwnedCandidate, facts: TreeFacts): Refusal | undefined {
+    // The preflight before the freeze has found no such socket. The next attempt either offers the target the
+    // home node's network, or refuses before the freeze.
+    if (facts.reason?.code === 'socket-not-migratable') return refusal('socket-just-opened');
     const reason =
       facts.reason ??
       (candidate.force ? undefined : this.treeInspector.whyUnsafe(candidate.root, facts)) ??

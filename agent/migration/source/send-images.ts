@@ -29,16 +29,21 @@ const IMAGES_TIMEOUT_MS = 300_000;
 // In copy (stop-and-copy) mode, the least memory that krg-pages sends separately from the images. Below this
 // size, sending the memory in the images is faster than making CRIU skip the ranges.
 const MIN_LAZY_BYTES = 4 << 20;
+// During a user's restore with lazy memory, descriptor 4000 is /dev/userfaultfd (native/shim/user-criu.c). CRIU
+// puts its own descriptors just above the highest one of the process.
+const MAX_LAZY_DESCRIPTOR = 3800;
 
 /**
  * Selects the lazy memory: the ranges that the images omit and that krg-pages sends separately. Selects
  * nothing after pre-copy, which has already sent most pages, or for a small tree in copy mode. krg-pages
- * opens no memory that the tree's user may not read, so a non-dumpable process is omitted.
+ * opens no memory that the tree's user may not read, so a non-dumpable process is omitted. A user's tree
+ * with very high descriptor numbers has no lazy memory either.
  */
 export function selectLazyProcesses(
-  { processes, user }: Pick<TreeFacts, 'processes' | 'user'>,
+  { processes, user, highestDescriptor }: Pick<TreeFacts, 'processes' | 'user' | 'highestDescriptor'>,
   mode: MigrationMode,
 ): LazyProcess[] {
+  if (user !== 'root' && highestDescriptor > MAX_LAZY_DESCRIPTOR) return [];
   const isWorthwhile =
     mode === 'postcopy' || (mode === 'copy' && estimateMemory(processes).lazyBytes >= MIN_LAZY_BYTES);
   const readable = ({ outerPid }: NodeProcess): boolean =>

@@ -48,6 +48,7 @@ import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../pla
 import { isNonCanonical } from '../../platform/linux/terminal';
 import { mappedFileLockerReason, sharedWritableMaps } from '../preflight/shared-resources';
 import { DescriptorIndex } from '../preflight/descriptor-index';
+import { largeWriteReason } from '../preflight/blocked-calls';
 import { memoryPolicyReason } from '../preflight/memory-policies';
 import { directoryFingerprints, unsafePointReason } from '../preflight/safe-points';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
@@ -137,7 +138,7 @@ export class TreeInspector {
       const residentRanges = await this.residentFiles(facts);
       const servedFiles = this.servedFiles(root, facts);
       const unsafePoint = toRefusalMessage(
-        this.whyUnsafe(root, facts) ?? (await memoryPolicyReason(this.agent.files, facts.processes)),
+        this.whyUnsafeToFreeze(root, facts) ?? (await memoryPolicyReason(this.agent.files, facts.processes)),
       );
       const description = await this.description(ref, root, facts);
       return ok({ ...description, lockObstacle, residentRanges, servedFiles, unsafePoint });
@@ -149,6 +150,11 @@ export class TreeInspector {
   /** Returns why the tree is not at a safe point (preflight/safe-points.ts), or undefined if it is. */
   whyUnsafe(root: NodeProcess, { directories }: TreeFacts): Refusal | undefined {
     return unsafePointReason(directories, this.agent.guests.get(root.pid)?.record.openDirectories);
+  }
+
+  // Adds the check that is of use only while the tree still runs.
+  private whyUnsafeToFreeze(root: NodeProcess, facts: TreeFacts): Refusal | undefined {
+    return this.whyUnsafe(root, facts) ?? largeWriteReason(facts.processes);
   }
 
   private whyFrozenOrInJob(root: NodeProcess): Refusal | undefined {
@@ -191,7 +197,8 @@ export class TreeInspector {
         facts.reason ??
         this.whyTiedToParent(root) ??
         (this.migratesAutomatically(root) ? await this.whyInteractive(facts) : undefined);
-      return { reason, unsafePoint: this.whyUnsafe(root, facts), socketBytes: facts.socketBytes };
+      const unsafePoint = this.whyUnsafeToFreeze(root, facts);
+      return { reason, unsafePoint, socketBytes: facts.socketBytes };
     });
   }
 

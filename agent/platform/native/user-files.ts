@@ -424,14 +424,15 @@ class Helper {
         clearTimeout(timer);
         reject(new Error(this.readStderr() || 'krg-user-files exited'));
       };
-      const startedMs = performance.now();
-      let [activity, activeAtMs] = ['', startedMs];
+      const maxMs = Math.max(MAX_QUERY_MS, timeoutMs);
+      let [activity, idlePolls, polls] = ['', 0, 0];
       // Times out only after `timeoutMs` without any activity, or after `MAX_QUERY_MS`. On a busy machine,
-      // a healthy query can spend seconds waiting for a CPU.
+      // a healthy query can spend seconds waiting for a CPU. The helper also waits while the agent is
+      // too busy to read the results, so the idle time is counted in polls, between which the agent reads.
       const checkProgress = (): void => {
-        const [current, nowMs] = [activityOf(this.child.pid ?? 0), performance.now()];
-        if (current === undefined || current !== activity) [activity, activeAtMs] = [current ?? '', nowMs];
-        if (nowMs - activeAtMs < timeoutMs && nowMs - startedMs < Math.max(MAX_QUERY_MS, timeoutMs)) {
+        const current = activityOf(this.child.pid ?? 0);
+        [activity, idlePolls] = [current ?? '', current === activity ? idlePolls + 1 : 0];
+        if (idlePolls * POLL_INTERVAL_MS < timeoutMs && ++polls * POLL_INTERVAL_MS < maxMs) {
           timer = setTimeout(checkProgress, POLL_INTERVAL_MS);
           return;
         }

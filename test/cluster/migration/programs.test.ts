@@ -212,7 +212,7 @@ test('refuses to migrate a program that stays in vfork, and leaves the program r
   const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
   expect(refused.code).toBe(1);
   expect(refused.stderr).toMatch(
-    /\d+ \(vforks\) was in vfork\(\) at every attempt to freeze it\. .*\[unexpected-error\]\n$/,
+    /\d+ \(vforks\) was in vfork\(\) at every attempt to freeze it\. .*\[in-vfork\]\n$/,
   );
   writeFileSync(stop, '');
   expect(await running).toMatchObject({ code: 0, stdout: 'every child ran\n' });

@@ -66,6 +66,13 @@ async function refusalOf({ pid }: Program, ...args: readonly string[]): Promise<
   return stderr;
 }
 
+const failpoint = (name: string): string => `/proc/${lab.initPid('n1')}/root/run/krg/failpoints/${name}`;
+
+function resumeAtFailpoint(name: string): void {
+  rmSync(failpoint(name));
+  rmSync(failpoint(`${name}.reached`), { force: true });
+}
+
 describe('safe points', () => {
   test('leaves find alone in the middle of a walk, so that it lists every file', async () => {
     const directory = freshDirectory();
@@ -87,15 +94,42 @@ describe('safe points', () => {
     const program = await start(
       python(`step('ready'); d = os.scandir(); step('open'); d.close(); step('closed')`),
     );
-    const failpoint = (name: string): string => `/proc/${lab.initPid('n1')}/root/run/krg/failpoints/${name}`;
     writeFileSync(failpoint('home-prepared'), 'pause');
     const refused = refusalOf(program, 'n2');
     await eventually(() => Promise.resolve(existsSync(failpoint('home-prepared.reached'))), Boolean);
     await advance(program, /open/);
-    rmSync(failpoint('home-prepared'));
+    resumeAtFailpoint('home-prepared');
     expect(await refused).toMatch(refusalText('directory-open'));
     await advance(program, /closed/);
     await migrateTo(lab, program.pid, 'n2');
+    await finish(program);
+  });
+
+  test('waits for a large write, which the freeze would cut short', async () => {
+    const program = await start(
+      python(`import select, threading; r, w = os.pipe(); counts = []; size = 1 << 20
+writer = threading.Thread(target=lambda: (counts.append(os.write(w, bytes(size))), os.close(w))); writer.start()
+select.select([r], [], []); step('ready')
+while os.read(r, size): pass
+writer.join(); step(f'wrote {counts[0]}')`),
+    );
+    expect(await refusalOf(program, 'n2')).toMatch(refusalStderr('migrate', 'write-in-progress'));
+    await advance(program, /wrote 1048576/);
+    await finish(program);
+  });
+
+  test('provides for a socket that is opened just before the freeze', async () => {
+    const program = await start(
+      python(`import socket; step('ready'); server = socket.create_server(('127.0.0.1', 0)); step('open')
+socket.create_connection(server.getsockname()).send(b'x'); assert server.accept()[0].recv(1) == b'x'`),
+    );
+    await migrateTo(lab, program.pid, 'n2');
+    writeFileSync(failpoint('home-prepared'), 'pause');
+    const migrated = migrateTo(lab, program.pid, 'n1');
+    await eventually(() => Promise.resolve(existsSync(failpoint('home-prepared.reached'))), Boolean);
+    await advance(program, /open/);
+    resumeAtFailpoint('home-prepared');
+    await migrated;
     await finish(program);
   });
 
@@ -137,6 +171,10 @@ assert libc.pkey_mprotect(ctypes.c_void_p(address), 4096, 3, libc.pkey_alloc(0, 
   const NUMA_POLICY = `assert libc.syscall(238, 2, ctypes.byref(ctypes.c_long(1)), 64) == 0; step('ready')`;
   const SHADOW_MEMORY = `import mmap; m = mmap.mmap(-1, 14 << 40, mmap.MAP_PRIVATE | 0x4000); step('ready')`;
   const PROC_WATCH = `assert libc.inotify_add_watch(libc.inotify_init(), b'/proc/stat', 2) > 0; step('ready')`;
+  const SEMAPHORE = `
+id = libc.semget(0, 3, 0o600); assert libc.semctl(id, 2, 16, 1) == 0; step('ready'); libc.semctl(id, 0, 0)`;
+  const limited = (limit: string, value: string): string[] =>
+    python(`import resource; resource.setrlimit(resource.${limit}, (${value},) * 2); step('ready')`);
   const cases: [string, RefusalCode, string[]][] = [
     ['an exited main thread', 'main-thread-exited', python(EXITED_MAIN_THREAD)],
     [
@@ -147,6 +185,10 @@ assert libc.pkey_mprotect(ctypes.c_void_p(address), 4096, 3, libc.pkey_alloc(0, 
     ['an open cgroup file', 'kernel-file-open', python(CGROUP_FILE)],
     ["a sanitizer's shadow memory", 'address-space-too-large', python(SHADOW_MEMORY)],
     ['an inotify watch in /proc', 'inotify-watch-unsupported', python(PROC_WATCH)],
+    ['a System V semaphore', 'uses-sysv-ipc', python(SEMAPHORE)],
+    ['a pipe in packet mode', 'pipe-in-packet-mode', python(`os.pipe2(os.O_DIRECT); step('ready')`)],
+    ['no free descriptor', 'resource-limit-reached', limited('RLIMIT_NOFILE', '3')],
+    ['no free address space', 'resource-limit-reached', limited('RLIMIT_AS', '1 << 20')],
   ];
   // No program can have this state on a machine without the feature.
   if (readFileSync('/proc/cpuinfo', 'utf8').includes(' ospke'))
@@ -174,6 +216,15 @@ assert libc.pkey_mprotect(ctypes.c_void_p(address), 4096, 3, libc.pkey_alloc(0, 
 });
 
 describe('no one-way trips', () => {
+  test('migrates a large program with descriptor 4000', async () => {
+    const program = await start(
+      python(`import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (4096, 4096))
+data = b'x' * (8 << 20); os.dup2(os.open('/dev/zero', 0), 4000); step('ready'); assert os.read(4000, 1) == bytes(1)`),
+    );
+    await migrateTo(lab, program.pid, 'n2');
+    await finish(program);
+  });
+
   test('keeps the inotify watches of a file and a directory on every node', async () => {
     const program = await start(
       python(`os.mkdir('d'); open('f', 'w').close(); watcher = libc.inotify_init()

@@ -15,6 +15,8 @@ const SLICE: ReadonlyArray<[string, number]> = [
   ['test_mmap', 15],
   ['stress_ng.Stressors.test_rename', 1],
 ];
+/** Longer than HANG_TIMEOUT_MS, so that the suite reports a hang before Jest gives up. */
+const TIMEOUT_MS = 300_000;
 
 const missing = missingPackages().join(' ');
 if (missing !== '') console.warn(`krg-skip-ok: missing ${missing}; run scripts/setup-test`);
@@ -42,25 +44,33 @@ withPackages('the conformance suite', () => {
         if (failuresOf(comparison).length > 0) throw new Error(formatComparison(module, comparison));
       }
     },
-    300_000,
+    TIMEOUT_MS,
   );
 
-  test('reports a failure, a hang, a crash and a skip, and runs the remaining tests', async () => {
-    const module = 'self_check.AwayFromHome';
-    const home = await runModule(lab, module, 'home');
-    const hangTimeoutMs = (name: string): number => (name.endsWith('hangs') ? 500 : HANG_TIMEOUT_MS);
-    const remote = await runModule(lab, module, 'remote', { hangTimeoutMs });
-    expect(failuresOf(compareRuns('remote', home, remote, []))).toEqual([
-      `remote: ${module}.test_1_fails: fail, at home pass`,
-      `remote: ${module}.test_2_hangs: hang, at home pass`,
-      `remote: ${module}.test_3_crashes: crash, at home pass`,
-      `remote: ${module}.test_4_skips: skip, at home pass`,
-    ]);
-    expect(remote.results.get(`${module}.test_5_passes`)).toMatchObject({ outcome: 'pass', node: 'n2' });
-  });
+  test(
+    'reports a failure, a hang, a crash and a skip, and runs the remaining tests',
+    async () => {
+      const module = 'self_check.AwayFromHome';
+      const home = await runModule(lab, module, 'home');
+      const hangTimeoutMs = (name: string): number => (name.endsWith('hangs') ? 500 : HANG_TIMEOUT_MS);
+      const remote = await runModule(lab, module, 'remote', { hangTimeoutMs });
+      expect(failuresOf(compareRuns('remote', home, remote, []))).toEqual([
+        `remote: ${module}.test_1_fails: fail, at home pass`,
+        `remote: ${module}.test_2_hangs: hang, at home pass`,
+        `remote: ${module}.test_3_crashes: crash, at home pass`,
+        `remote: ${module}.test_4_skips: skip, at home pass`,
+      ]);
+      expect(remote.results.get(`${module}.test_5_passes`)).toMatchObject({ outcome: 'pass', node: 'n2' });
+    },
+    TIMEOUT_MS,
+  );
 
-  test('migrates a test while the test runs', async () => {
-    const { results } = await runModule(lab, 'self_check.Migrated', 'migrated');
-    expect([...results.values()]).toMatchObject([{ outcome: 'pass' }]);
-  });
+  test(
+    'migrates a test while the test runs',
+    async () => {
+      const { results } = await runModule(lab, 'self_check.Migrated', 'migrated');
+      expect([...results.values()]).toMatchObject([{ outcome: 'pass' }]);
+    },
+    TIMEOUT_MS,
+  );
 });

@@ -14,17 +14,22 @@ const TABLES = [
 
 /**
  * Maps each PID that a System V IPC object mentions to a description of the object. The PIDs are in the
- * agent's namespace. The semaphore table contains no PIDs.
+ * agent's namespace. The semaphore table contains no PIDs; see `readSemaphoreSets`.
  */
 export function readIpcUsers(): Map<number, string> {
   const users = new Map<number, string>();
-  for (const [table, name, columns] of TABLES) {
-    const lines = (attempt(() => readFileSync(`/proc/sysvipc/${table}`, 'latin1')) ?? '')
-      .trim()
-      .split('\n')
-      .slice(1);
-    for (const line of lines)
-      for (const column of columns) users.set(Number(line.trim().split(/\s+/)[column]), name);
-  }
+  for (const [table, name, columns] of TABLES)
+    for (const row of readTable(table)) for (const column of columns) users.set(Number(row[column]), name);
   return users;
+}
+
+/** Returns the ID of each semaphore set, and the UID of the set's creator. */
+export function readSemaphoreSets(): { readonly id: string; readonly creator: number }[] {
+  return readTable('sem').map((row) => ({ id: row[1] ?? '', creator: Number(row[6]) }));
+}
+
+function readTable(table: string): string[][] {
+  const text = attempt(() => readFileSync(`/proc/sysvipc/${table}`, 'latin1')) ?? '';
+  const [, ...lines] = text.trim().split('\n');
+  return lines.map((line) => line.trim().split(/\s+/));
 }
