@@ -6,6 +6,8 @@
  * listening socket. The stand-in then executes the shim again as its own child, connected by a socket pair.
  */
 #pragma once
+#include "lib/user-signals.h"
+
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -30,20 +32,18 @@ struct child_event {
 
 enum stand_in_operation {
     /*
-     * Sends `signal`, unless 0, to `pid` with the real user ID `user`. The request carries a pipe, to which
+     * Sends `signal`, unless its number is 0. The request carries a pipe, to which
      * the stand-in then writes one byte.
      */
     STAND_IN_SIGNAL,
-    STAND_IN_SIGNAL_THREAD, /* as STAND_IN_SIGNAL, with tgkill(2) for the main thread */
-    STAND_IN_EXIT,          /* the parent on the home node has exited */
+    STAND_IN_EXIT, /* the parent on the home node has exited */
 };
 
 struct stand_in_request {
     uint32_t operation;
-    int32_t pid, signal;
-    uid_t user;
-    int64_t
-        start_ticks; /* of `pid`, because the user can delay the request until another process has the PID */
+    struct user_signal signal;
+    /* Of the recipient, because the user can delay the request until another process has the PID. */
+    int64_t start_ticks;
 };
 
 /*

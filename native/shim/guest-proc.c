@@ -27,16 +27,6 @@ bool read_process_owner(uint32_t pid, uid_t *user, gid_t *group) {
            sscanf(groups, "\nGid: %*u %u", group) == 1;
 }
 
-bool may_user_signal(uid_t user, pid_t pid) {
-    char text[4096];
-    uid_t real, saved;
-    if (user == 0) return true;
-    if (read_proc(pid, "status", text, sizeof text) <= 0) return false;
-    const char *users = strstr(text, "\nUid:");
-    return users != NULL && sscanf(users, "\nUid: %u %*u %u", &real, &saved) == 2 &&
-           (user == real || user == saved);
-}
-
 bool is_descendant(uint32_t pid, uint32_t ancestor) {
     char text[4096];
     for (int i = 0; i < MAX_ANCESTOR_DEPTH && pid > 1; i++) {

@@ -13,9 +13,6 @@
 /* Reads the effective user and group of `pid`. Returns false if the process does not exist. */
 bool read_process_owner(uint32_t pid, uid_t *user, gid_t *group);
 
-/* Returns whether kill(2) would allow a process with the effective user ID `user` to signal `pid`. */
-bool may_user_signal(uid_t user, pid_t pid);
-
 /* Returns whether `pid` is `ancestor` or a descendant of `ancestor`. */
 bool is_descendant(uint32_t pid, uint32_t ancestor);
 

@@ -8,6 +8,7 @@
 #include "shim/guest-signals.h"
 
 #include "lib/linux-calls.h"
+#include "lib/user-signals.h"
 #include "shim/guest-proc.h"
 #include "shim/monitor-calls.h"
 #include "shim/stand-in.h"
@@ -21,54 +22,26 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static const uid_t UNCHANGED = (uid_t)-1;
-
-/*
- * Sends the signal with the sender's real user ID, which the kernel reports in si_uid. The effective user
- * stays root, so the permission check succeeds. That user can now stop the caller until another process has
- * the recipient's PID, so only a pidfd names the recipient.
- */
-static bool send_as_user(int pidfd, const struct delivered_signal *delivered) {
-    return syscall(SYS_setresuid, delivered->user, UNCHANGED, UNCHANGED) == 0 &&
-           signal_pidfd(pidfd, (int)delivered->number, delivered->code == SI_TKILL);
-}
-
-/* Runs in the short-lived child that has the sender's PID. */
-_Noreturn static void run_sender(int pidfd, const struct delivered_signal *delivered) {
-    bool sent = send_as_user(pidfd, delivered);
-    for (;;) syscall(SYS_exit_group, sent ? 0 : 1);
-}
-
-/* Sends the signal from the shim itself, which has the sender's PID. */
-static bool send_as_shim(int pidfd, const struct delivered_signal *delivered) {
-    uid_t own_uid = getuid();
-    bool sent = send_as_user(pidfd, delivered);
-    syscall(SYS_setresuid, own_uid, UNCHANGED, UNCHANGED);
-    return sent;
-}
-
 /*
  * Sends the signal from a process with the sender's PID. Returns false if that PID is unavailable: the sender
  * was outside the PID namespace (PID 0), the PID is out of range, or the PID is in use on this node.
  */
-static bool send_as_sender(uint32_t pid, int pidfd, const struct delivered_signal *delivered) {
-    pid_t sender_pid = (pid_t)delivered->sender;
+static bool send_as_sender(pid_t sender_pid, int pidfd, const struct user_signal *signal) {
     int status;
     if (sender_pid <= 1) return false;
-    if (sender_pid == getpid()) return send_as_shim(pidfd, delivered);
-    if (sender_pid == stand_in_pid() && signal_from_stand_in(pid, delivered)) return true;
+    if (sender_pid == stand_in_pid() && signal_from_stand_in(pidfd, signal)) return true;
     /* The child has no exit signal, so that the shim gets no SIGCHLD as it does when the guest exits. */
     struct clone_args args = {
         .flags = CLONE_VFORK, .set_tid = (uint64_t)(uintptr_t)&sender_pid, .set_tid_size = 1};
     pid_t child = clone3(&args);
     if (child < 0) return false;
-    if (child == 0) run_sender(pidfd, delivered);
+    while (child == 0) syscall(SYS_exit_group, send_user_signal(pidfd, signal) ? 0 : 1);
     while (wait4(child, &status, __WALL, NULL) < 0)
         if (errno != EINTR) return false;
     return WIFEXITED(status) && WEXITSTATUS(status) == 0;
 }
 
-static bool send_queued(uint32_t pid, const struct delivered_signal *delivered) {
+static bool send_queued(int pidfd, const struct delivered_signal *delivered) {
     siginfo_t info;
     memset(&info, 0, sizeof info);
     info.si_signo = (int)delivered->number;
@@ -76,7 +49,7 @@ static bool send_queued(uint32_t pid, const struct delivered_signal *delivered) 
     info.si_pid = (pid_t)delivered->sender;
     info.si_uid = delivered->user;
     info.si_value.sival_ptr = (void *)delivered->value;
-    return syscall(SYS_rt_sigqueueinfo, pid, delivered->number, &info) == 0;
+    return syscall(SYS_pidfd_send_signal, pidfd, delivered->number, &info, 0) == 0;
 }
 
 /* The kernel sends the signals of terminal keys (such as Ctrl-C) with SI_KERNEL. */
@@ -92,29 +65,44 @@ static bool has_terminal(const struct plan *plan) {
 }
 
 /*
+ * Returns the user who must be allowed to signal the recipient, or 0 if the signal needs no permission.
+ *
  * The guest's user controls the deputies, and can forge any sender. A guest that has become another user
  * through a setuid program therefore gets only the signals that the user could cause locally: SIGCONT, and
  * those of a terminal's keys and hangup.
  */
-static bool may_deliver(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered) {
+static uid_t authority_for(const struct plan *plan, const struct delivered_signal *delivered) {
     bool is_hangup = delivered->code == SI_KERNEL && delivered->number == SIGHUP;
-    if (plan->criu.is_root || delivered->number == SIGCONT) return true;
-    if ((is_keyboard_signal(delivered) || is_hangup) && has_terminal(plan)) return true;
-    uid_t user = plan->is_launch ? plan->privileged->credentials->uids->real
-                                 : (uid_t)strtoul(plan->criu.user, NULL, 10);
-    return may_user_signal(user, (pid_t)pid);
+    if (plan->criu.is_root || delivered->number == SIGCONT) return 0;
+    if ((is_keyboard_signal(delivered) || is_hangup) && has_terminal(plan)) return 0;
+    return plan->is_launch ? plan->privileged->credentials->uids->real
+                           : (uid_t)strtoul(plan->criu.user, NULL, 10);
 }
 
-void deliver_signal(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered) {
+static void deliver_to_pidfd(int pidfd, const struct user_signal *signal,
+                             const struct delivered_signal *delivered) {
     const bool plain = delivered->code == SI_USER || delivered->code == SI_TKILL;
-    const int pidfd = pidfd_open((pid_t)pid);
-    if (pidfd < 0) return;
-    const bool is_sent =
-        may_deliver(plan, pid, delivered) &&
-        (plain ? send_as_sender(pid, pidfd, delivered) : delivered->code < 0 && send_queued(pid, delivered));
+    if (!may_user_signal(signal->authority, signal->pid)) return;
+    const bool is_sent = plain ? send_as_sender((pid_t)delivered->sender, pidfd, signal)
+                               : delivered->code < 0 && send_queued(pidfd, delivered);
     /* The user decides how long a failed attempt takes, so the permission is checked again. */
-    if (!is_sent && may_deliver(plan, pid, delivered)) signal_pidfd(pidfd, (int)delivered->number, false);
+    if (!is_sent && may_user_signal(signal->authority, signal->pid))
+        signal_pidfd(pidfd, signal->number, false);
+}
+
+bool deliver_signal(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered) {
+    const struct user_signal signal = {.pid = (pid_t)pid,
+                                       .number = (int)delivered->number,
+                                       .to_thread = delivered->code == SI_TKILL,
+                                       .sender = delivered->user,
+                                       .authority = authority_for(plan, delivered)};
+    /* The pidfd comes first, so that the checks cannot describe an earlier holder of the PID. */
+    const int pidfd = pidfd_open(signal.pid);
+    const bool is_guest = is_guest_process(plan, pid);
+    if (pidfd < 0) return is_guest;
+    if (is_guest) deliver_to_pidfd(pidfd, &signal, delivered);
     close(pidfd);
+    return is_guest;
 }
 
 /*

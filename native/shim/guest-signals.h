@@ -23,9 +23,9 @@ struct delivered_signal {
 /*
  * Sends the signal to process `pid` in this PID namespace. If the original sender cannot be reproduced, the
  * signal comes from the shim through a plain kill(2). Drops a signal that the plan's user could not cause
- * locally. Call in the monitor (monitor.h).
+ * locally. Returns false if `pid` is not a process of the guest. Call in the monitor (monitor.h).
  */
-void deliver_signal(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered);
+bool deliver_signal(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered);
 
 /* Selects processes of the guest. The relay sends this structure to the monitor, so every value is valid. */
 struct group_recipients {

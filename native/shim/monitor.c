@@ -124,9 +124,7 @@ static bool send_signal(const struct shim *shim, const struct monitor_request *r
         deliver_to_group(&shim->guest, &shim->plan, &request->recipients, &request->signal);
         return true;
     }
-    if (!is_guest_process(&shim->plan, request->pid)) return false;
-    deliver_signal(&shim->plan, request->pid, &request->signal);
-    return true;
+    return deliver_signal(&shim->plan, request->pid, &request->signal);
 }
 
 /* Returns the position of a channel in the plan, which is also its position in the ends and streams, or -1.
@@ -257,7 +255,7 @@ static bool confine_monitor(void) {
         ALLOW_IF_MASKED(openat, 2, O_CREAT | O_TRUNC, 0), ALLOW(newfstatat), ALLOW(getdents64), ALLOW(getpgid),
         ALLOW(process_vm_readv), ALLOW(pidfd_open), ALLOW(pidfd_getfd),
         /* Signals. Only clone3(2) can create a process with the PID of the original sender. */
-        ALLOW(kill), ALLOW(tgkill), ALLOW(rt_sigqueueinfo), ALLOW(setresuid), ALLOW(clone3),
+        ALLOW(kill), ALLOW(tgkill), ALLOW(setresuid), ALLOW(clone3),
         /* The stand-in, and its children after its exit. */
         ALLOW(sendto), ALLOW(pipe2), ALLOW(pidfd_send_signal), ALLOW_IF(ioctl, 1, GET_EXIT_INFO), ALLOW(setpgid),
         /* The end of the restore. */

@@ -253,15 +253,13 @@ void poll_orphaned_siblings(struct pollfd *pollfds) {
             (struct pollfd){.fd = is_orphaned(i) ? stand_in.siblings[i].pidfd : -1, .events = POLLIN};
 }
 
-bool signal_from_stand_in(uint32_t pid, const struct delivered_signal *delivered) {
+bool signal_from_stand_in(int pidfd, const struct user_signal *signal) {
+    const struct stand_in_request request = {
+        .operation = STAND_IN_SIGNAL, .signal = *signal, .start_ticks = read_start_ticks(signal->pid)};
     /* The user can stop the stand-in, which must delay the shim only once. */
     if (stand_in.link < 0 || await_reply(0) == REPLY_LATE) return false;
-    send_request(&(struct stand_in_request){.operation = delivered->code == SI_TKILL ? STAND_IN_SIGNAL_THREAD
-                                                                                     : STAND_IN_SIGNAL,
-                                            .pid = (int32_t)pid,
-                                            .signal = (int32_t)delivered->number,
-                                            .user = delivered->user,
-                                            .start_ticks = read_start_ticks((pid_t)pid)});
+    if (!signal_pidfd(pidfd, 0, false)) return false; /* the start time may be that of a later process */
+    send_request(&request);
     return await_reply(REPLY_TIMEOUT_MS) != REPLY_NEVER;
 }
 

@@ -67,7 +67,7 @@ struct child_event next_sibling_event(void);
 void poll_orphaned_siblings(struct pollfd *pollfds);
 
 /* Has the stand-in send the signal. Returns false if the stand-in has exited or is stopped. */
-bool signal_from_stand_in(uint32_t pid, const struct delivered_signal *delivered);
+bool signal_from_stand_in(int pidfd, const struct user_signal *signal);
 
 /* Makes the stand-in exit, so that the root becomes a child of init, if its exit status will not be lost. */
 void dismiss_stand_in(void);

@@ -25,6 +25,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -33,7 +34,9 @@
 
 enum { MAX_CLIENTS = 8192, MAX_ANCESTOR_DEPTH = 64, PID_LIMIT = 4194304 };
 enum { WATCH_SIGNALS, WATCH_LISTENER, WATCH_CLIENTS };
-static const uid_t UNCHANGED = (uid_t)-1;
+/* The kernel charges queued signals to the recipient's real user, and all of root's processes share a quota.
+ */
+static const rlim_t MAX_PENDING_SIGNALS = 1024;
 
 struct client {
     int socket; /* -1: closed */
@@ -45,6 +48,8 @@ static struct client clients[MAX_CLIENTS];
 static int client_count, signal_fd;
 static char *shim_program;
 static const char *socket_path;
+static uid_t signaling_user;
+static struct rlimit inherited_signal_limit;
 
 _Noreturn static void finish(void) {
     unlink(socket_path);
@@ -127,7 +132,9 @@ _Noreturn static void exec_shim(const struct shim_request *request, int listener
     char root[16], generation[16];
     snprintf(root, sizeof root, "%d", request->root);
     snprintf(generation, sizeof generation, "%d", request->generation);
-    if (setresuid(0, 0, 0) != 0 || setenv(STAND_IN_VARIABLE, "1", 1) != 0) _exit(EXIT_REFUSED);
+    if (setresuid(0, 0, 0) != 0 || setrlimit(RLIMIT_SIGPENDING, &inherited_signal_limit) != 0 ||
+        setenv(STAND_IN_VARIABLE, "1", 1) != 0)
+        _exit(EXIT_REFUSED);
     exec_with_link((char *[]){shim_program, root, generation, NULL}, listener, link);
 }
 
@@ -148,18 +155,14 @@ static void start_shim(struct client *client) {
     if (listener >= 0) close(listener);
 }
 
-/*
- * The kernel reports the real user ID in si_uid. The user can stop this process at any instruction, so only a
- * pidfd names the recipient.
- */
+/* The user can stop this process at any instruction, so only a pidfd names the recipient. */
 static void send_signal(const struct stand_in_request *request) {
-    const int pidfd = request->signal == 0 || request->pid <= 1 ? -1 : pidfd_open(request->pid);
+    const struct user_signal *signal = &request->signal;
+    const int pidfd = signal->number == 0 || signal->pid <= 1 ? -1 : pidfd_open(signal->pid);
     if (pidfd < 0) return;
-    if (has_start_ticks(request->pid, request->start_ticks) &&
-        setresuid(request->user, UNCHANGED, UNCHANGED) == 0)
-        signal_pidfd(pidfd, request->signal, request->operation == STAND_IN_SIGNAL_THREAD);
+    if (has_start_ticks(signal->pid, request->start_ticks)) send_user_signal(pidfd, signal);
     close(pidfd);
-    if (setresuid(0, UNCHANGED, UNCHANGED) != 0) finish();
+    if (seteuid(0) != 0 || setresuid(0, 0, signaling_user) != 0) finish();
 }
 
 static void serve_shim(struct client *client) {
@@ -209,6 +212,13 @@ static void serve_once(void) {
     remove_closed_clients();
 }
 
+static bool limit_pending_signals(void) {
+    if (getrlimit(RLIMIT_SIGPENDING, &inherited_signal_limit) != 0) return false;
+    struct rlimit limit = inherited_signal_limit;
+    if (limit.rlim_cur > MAX_PENDING_SIGNALS) limit.rlim_cur = MAX_PENDING_SIGNALS;
+    return setrlimit(RLIMIT_SIGPENDING, &limit) == 0;
+}
+
 int main(int argc, char **argv) {
     static const uint64_t ALL_SIGNALS = ~0ULL; /* including those that the C library reserves */
     long uid, shim, root;
@@ -218,10 +228,11 @@ int main(int argc, char **argv) {
         die(EXIT_USAGE, "usage: krg-stand-in SHIM_PROGRAM SOCKET UID FIRST_SHIM_PID FIRST_ROOT_PID");
     shim_program = argv[1];
     socket_path = argv[2];
+    signaling_user = (uid_t)uid;
     syscall(SYS_rt_sigprocmask, SIG_SETMASK, &ALL_SIGNALS, NULL, sizeof ALL_SIGNALS);
     signal_fd = (int)syscall(SYS_signalfd4, -1, &ALL_SIGNALS, sizeof ALL_SIGNALS, SFD_CLOEXEC | SFD_NONBLOCK);
     /* The saved user ID lets the user send signals, but not trace the process or change its limits. */
-    if (signal_fd < 0 || setresuid(0, 0, (uid_t)uid) != 0) finish();
+    if (signal_fd < 0 || !limit_pending_signals() || setresuid(0, 0, signaling_user) != 0) finish();
     clients[client_count++] =
         (struct client){.socket = INHERITED_LINK_FD, .shim = (pid_t)shim, .root = (pid_t)root};
     while (client_count > 0) serve_once();

@@ -43,10 +43,15 @@ export class LoneShim {
   ) {}
 
   /** Starts a shim and sends a PLAN with an input pipe (channel 0) and an output pipe (channel 1). */
-  static async start(sockets: NativeSockets, cgroup?: string, sandboxHolder?: string): Promise<LoneShim> {
+  static async start(
+    sockets: NativeSockets,
+    cgroup?: string,
+    sandboxHolder?: string,
+    standInArguments = '',
+  ): Promise<LoneShim> {
     const id = String(++LoneShim.started);
     const bystander = 'sleep 1000 & until [[ $(</proc/$!/stat) == *"(sleep) S"* ]]; do sleep 0.01; done';
-    const script = `${bystander}; ${NATIVE_DIRECTORY}/krg-shim ${GUEST_PID} ${id} && echo; while :; do wait; sleep 1; done`;
+    const script = `${bystander}; ${NATIVE_DIRECTORY}/krg-shim ${GUEST_PID} ${id} ${standInArguments} && echo; while :; do wait; sleep 1; done`;
     const namespace = spawn('unshare', ['--pid', '--kill-child', '--mount-proc', 'bash', '-c', script], {
       env: { ...process.env, KRG_ADDRESS: sockets.address('shim', id) },
       stdio: ['ignore', 'pipe', 'ignore'],

@@ -148,3 +148,22 @@ test("sends no signal to root's later holder of a guest's PID, although the user
   victim.stdin.write('\n');
   expect((await victim.waitForOutput(/^(\d+) pending$/m))[1]).toBe('0');
 });
+
+const QUEUES_SIGNALS = `import ctypes, os, signal
+print(os.getpid(), "started"); input()
+os.kill(os.getppid(), signal.SIGSTOP)
+count = sum(ctypes.CDLL(None).sigqueue(os.getppid(), signal.SIGRTMIN, None) == 0 for _ in range(2000))
+print(count, "queued"); input()`;
+
+test("does not let a guest use up root's quota of pending signals through the stopped stand-in", async () => {
+  const parent = ['bash', '-c', 'trap "" RTMIN; /usr/bin/python3 -uc "$0"; true', QUEUES_SIGNALS];
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), ...parent], { cwd: '/' });
+  await migrateTo(lab, Number((await run.waitForOutput(/^(\d+) started$/m))[1]), 'n2');
+  const standIn = (await lab.output('n2', ['pgrep', '-nx', 'krg-stand-in'])).trim();
+  run.stdin.write('\n');
+  const queued = Number((await run.waitForOutput(/^(\d+) queued$/m))[1]);
+  await lab.output('n2', ['kill', '-CONT', standIn]);
+  run.stdin.write('\n');
+  expect(queued).toBeGreaterThan(0);
+  expect(queued).toBeLessThanOrEqual(1024);
+});

@@ -437,7 +437,7 @@ test('limits the lock ranges of all owners together, including those that unlock
   expect(await lock(200, READ_LOCK, 0n)).toBe(ENOLCK);
   for (let owner = 0; owner < 64; owner++) expect(await lock(owner, UNLOCK, 0n, END)).toBe(0);
   expect(await lock(200, READ_LOCK, 0n)).toBe(0);
-}, 60_000);
+}, 300_000);
 
 test('gives the next node only the same inodes, whatever the previous node has put in their place', async () => {
   createOwned('anna/job/output', 0o755);

@@ -54,4 +54,4 @@ test('an overlong table is not read on the main thread, and stops only the trees
   expect(locked).toMatchObject({
     reason: { message: expect.stringContaining('too many file locks') as string },
   });
-}, 120_000);
+}, 300_000);

@@ -292,6 +292,48 @@ describe('a shim without an agent', () => {
     expectUnsignaled(guest);
   });
 
+  test.each([ATTACKER, 0])(
+    'sends no delayed signal from UID %i to a guest that has become root since',
+    async (uid) => {
+      const [PARENT_PID, SIGUSR1] = [300, 10];
+      const python = join(scratch.path, `setuid-python-${uid}`);
+      copyFileSync('/usr/bin/python3', python);
+      chmodSync(scratch.path, 0o755);
+      chmodSync(python, 0o4755);
+      shim.stop();
+      shim = await LoneShim.start(
+        sockets,
+        undefined,
+        undefined,
+        `0 ${PARENT_PID} ${ATTACKER} ${scratch.path}/stand-in`,
+      );
+      const waitsForRoot = `import ctypes, os, signal, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, signal.SIGUSR2]); ctypes.CDLL(None).prctl(15, b"ready")
+signal.sigwait([signal.SIGUSR2]); os.execv(sys.argv[1], sys.argv[1:])`;
+      const becomesRoot = 'import os; os.setresuid(0, 0, 0); os.execv("/bin/cat", ["cat"])';
+      await shim.run(['/usr/bin/python3', '-c', waitsForRoot, python, '-c', becomesRoot]);
+      const find = (name: string): Promise<number> =>
+        eventually(() => Promise.resolve(shim.outerPidOf(name)), Boolean);
+      const awaitState = (pid: number, wanted: string): Promise<unknown> =>
+        eventually(
+          () => Promise.resolve(statusOf(pid)['State']),
+          (state) => state === wanted,
+        );
+      const [guest, standIn] = [await find('ready'), await find('krg-stand-in')];
+      process.kill(standIn, 'SIGSTOP');
+      await awaitState(standIn, 'T (stopped)');
+      const acknowledged = shim.link.expect([FRAME.signalAck], REPLY_TIMEOUT_MS);
+      shim.link.send(FRAME.signal, u32(1, GUEST_PID, SIGUSR1, 0, PARENT_PID, uid, 0, 0));
+      await acknowledged;
+      expect(statusOf(guest)['ShdPnd']).toBe(NO_CAPABILITIES); // the signal waits in the stand-in
+      process.kill(guest, 'SIGUSR2');
+      await awaitState(await find('cat'), 'S (sleeping)');
+      process.kill(standIn, 'SIGCONT');
+      await awaitState(standIn, 'S (sleeping)');
+      expectUnsignaled(guest);
+    },
+  );
+
   test('freezes the guest when the lease has expired, and thaws the guest on a renewal', async () => {
     const tree = join(cgroupRoot(), `krg-test-lease-${process.pid}`);
     const cgroup = join(tree, 'none');

@@ -83,13 +83,10 @@ int __wrap_kill(pid_t pid, int number) {
     return 0;
 }
 
-/* Only the calls of isolation.c, which set all three IDs, reach the kernel. */
 long __wrap_syscall(long number, long first, long second, long third) {
     enum { PIDFD_BASE = 1 << 24 }; /* a made-up pidfd is this number plus the PID */
-    if (number == SYS_rt_sigqueueinfo) return __wrap_kill((pid_t)first, (int)second);
     if (number == SYS_pidfd_send_signal) return __wrap_kill((int)first - PIDFD_BASE, (int)second);
     if (number == SYS_pidfd_open) return (uint32_t)first < PIDFD_BASE ? PIDFD_BASE + (pid_t)first : -1;
-    if (number == SYS_setresuid && (int)second == -1) return 0;
     if (number == SYS_clone3) return -1;
     return __real_syscall(number, first, second, third);
 }
