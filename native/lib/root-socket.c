@@ -1,6 +1,8 @@
 /* Abstract Unix sockets on which both ends can prove that they are root. See root-socket.h. */
 #include "lib/root-socket.h"
 
+#include "lib/shared-descriptor.h"
+
 #include <errno.h>
 #include <poll.h>
 #include <stddef.h>
@@ -36,11 +38,12 @@ static bool set_effective_group(gid_t gid) {
     return true;
 }
 
-static int open_abstract_socket(const char *name, bool is_listener) {
+static int open_abstract_socket(const char *name, bool is_listener, bool takes_descriptors) {
     struct sockaddr_un address;
     if (!make_abstract_address(&address, name)) return -1;
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) return -1;
+    if (!takes_descriptors) disable_fd_passing(fd); /* connections inherit the listener's setting */
     const struct sockaddr *generic_address = (struct sockaddr *)&address;
     const gid_t own_gid = getegid();
     const bool is_privileged = geteuid() == 0 && set_effective_group(CONTROL_GID);
@@ -71,17 +74,21 @@ int listen_at_env_address(void) {
 }
 
 int listen_abstract(const char *name) {
-    return open_abstract_socket(name, true);
+    return open_abstract_socket(name, true, false);
+}
+
+int listen_for_descriptors(const char *name) {
+    return open_abstract_socket(name, true, true);
 }
 
 int connect_abstract(const char *name) {
-    return open_abstract_socket(name, false);
+    return open_abstract_socket(name, false, false);
 }
 
 int connect_to_root(const char *name) {
     struct ucred peer = {.uid = 1};
     socklen_t size = sizeof peer;
-    int fd = connect_abstract(name);
+    int fd = open_abstract_socket(name, false, true);
     if (fd < 0 || (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && is_root_peer(&peer)))
         return fd;
     close(fd);

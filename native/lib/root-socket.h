@@ -26,19 +26,22 @@ int listen_at_env_address(void);
 
 /*
  * Listens on the abstract address `name`, as root if the caller is privileged. Returns the descriptor, or -1
- * with errno.
+ * with errno. Peers cannot pass descriptors, because discarding a socket with SO_LINGER blocks.
  */
 int listen_abstract(const char *name);
 
+/* Like listen_abstract(), but peers can pass descriptors. */
+int listen_for_descriptors(const char *name);
+
 /*
  * Connects to the abstract address `name` without blocking, as root if the caller is privileged. Returns the
- * descriptor, or -1 with errno.
+ * descriptor, or -1 with errno. The peer cannot pass descriptors.
  */
 int connect_abstract(const char *name);
 
 /*
  * Like connect_abstract(), but fails with ECONNREFUSED unless the listener was root when it called listen().
- * This rejects another process that has taken over the address.
+ * This rejects another process that has taken over the address. The peer can pass descriptors.
  */
 int connect_to_root(const char *name);
 

@@ -94,8 +94,15 @@ void fdio_close(struct fdio *io) {
     io->private_fd = io->fd = -1;
 }
 
-void disable_fd_passing(int socket) {
+static void set_fd_passing(int socket, int is_enabled) {
     enum { PASS_RIGHTS = 83 }; /* SO_PASSRIGHTS */
-    static const int DISABLED = 0;
-    setsockopt(socket, SOL_SOCKET, PASS_RIGHTS, &DISABLED, sizeof DISABLED);
+    setsockopt(socket, SOL_SOCKET, PASS_RIGHTS, &is_enabled, sizeof is_enabled);
+}
+
+void disable_fd_passing(int socket) {
+    set_fd_passing(socket, 0);
+}
+
+void enable_fd_passing(int socket) {
+    set_fd_passing(socket, 1);
 }

@@ -53,3 +53,6 @@ void fdio_close(struct fdio *io);
  * Has no effect before Linux 6.16.
  */
 void disable_fd_passing(int socket);
+
+/* Reverts disable_fd_passing(), also where a connection has inherited the setting from its listener. */
+void enable_fd_passing(int socket);

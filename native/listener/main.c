@@ -11,6 +11,7 @@
 #include "lib/node-ipc.h"
 #include "lib/proc.h"
 #include "lib/root-socket.h"
+#include "lib/shared-descriptor.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -46,6 +47,7 @@ static int listen_public(const char *path) {
     strcpy(address.sun_path, path);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) die(EXIT_REFUSED, "cannot create a socket: %m");
+    disable_fd_passing(fd); /* the agent would block while it discards a socket with SO_LINGER */
     if (unlink(path) != 0 && errno != ENOENT) die(EXIT_REFUSED, "cannot replace %s: %m", path);
     if (bind(fd, (struct sockaddr *)&address, sizeof address) != 0 || chmod(path, 0666) != 0 ||
         listen(fd, LISTEN_BACKLOG) != 0)

@@ -16,6 +16,7 @@
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
+#include "lib/shared-descriptor.h"
 #include "lib/terminal-relay.h"
 
 #include <errno.h>
@@ -240,6 +241,7 @@ bool adopt_caller_streams(int caller) {
     fcntl(caller, F_SETFL, 0); /* clear O_NONBLOCK, which the agent had set */
     fcntl(caller, F_SETFD, FD_CLOEXEC);
     setsockopt(caller, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    enable_fd_passing(caller); /* the agent's sockets refuse descriptors */
     if (!send_control(caller, FRAME_RESTART_ACCEPTED, NULL) || !receive_streams(caller)) return false;
     fork_under_session_leader();
     return true;

@@ -1,7 +1,8 @@
 // Tests the Unix sockets between the agent and krg's C helpers. Any user can bind an abstract socket name, so
 // the agent checks the peer's credentials with the kernel and sends nothing to an impostor.
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { chmodSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { FRAME } from '../../agent/platform/native/frames';
@@ -99,3 +100,60 @@ test('keeps serving one socket while a client floods another socket with connect
   flooder.kill();
   listener.close();
 });
+
+// The last close of a socket with SO_LINGER blocks for as long as the socket's creator chooses, even if the
+// receiver only discards the socket. Before Linux 6.16, a receiver cannot refuse descriptors.
+const HAS_PASS_RIGHTS =
+  spawnSync('python3', ['-c', 'import socket; socket.socket(socket.AF_UNIX).setsockopt(1, 83, 0)']).status ===
+  0;
+
+/** Runs Python code as the attacker, which prints whether it could pass a descriptor on its socket `s`. */
+function passDescriptor(address: string, code: string): ChildProcess {
+  const script = `import socket, sys
+s, address = socket.socket(socket.AF_UNIX), sys.argv[1].replace('@', chr(0))
+${code}
+try: socket.send_fds(s, [b'x'], [0]); print(end='passed')
+except PermissionError: print(end='refused')`;
+  const child = spawn('python3', ['-uc', script, address], { uid: ATTACKER, cwd: '/' });
+  squatters.push(child);
+  return child;
+}
+
+if (HAS_PASS_RIGHTS)
+  describe('a user cannot pass a descriptor', () => {
+    test("to the agent's public socket", async () => {
+      const path = join(scratch.path, 'public');
+      chmodSync(scratch.path, 0o755);
+      const keep = (socket: Socket): void => void socket.on('error', () => undefined).resume();
+      const endpoints = [{ path, service: { serve: keep, refuse: keep } }];
+      const listener = new SocketListener(nativeDirectory, endpoints, uncheckedCaller, console as never);
+      await listener.open();
+      const outcome = await nextReceived(passDescriptor(path, 's.connect(address)'));
+      listener.close();
+      expect(outcome).toBe('refused');
+    });
+
+    test('to the agent, in the role of a deputy', async () => {
+      const code = 's.bind(address); s.listen(); print(end="ready"); s = s.accept()[0]';
+      const deputy = passDescriptor(`@${sockets.address('deputy', '2')}`, code);
+      await nextReceived(deputy);
+      const outcome = nextReceived(deputy);
+      const link = await sockets.open('deputy', '2', { outerPid: deputy.pid });
+      expect(await outcome.finally(() => link.close())).toBe('refused');
+    });
+
+    test("to a helper's control socket", async () => {
+      const id = `rights-${process.pid}`;
+      const env = { KRG_ADDRESS: sockets.address('pages-serve', id) };
+      spawnSync(join(nativeDirectory, 'krg-pages'), ['serve', id], { env, stdio: 'ignore' });
+      // The helper closes each connection at once, so the attacker needs several attempts.
+      const code = `while True:
+    s = socket.socket(socket.AF_UNIX); s.connect(address)
+    try: socket.send_fds(s, [b'x'], [0]); print(end='passed'); sys.exit()
+    except PermissionError: print(end='refused'); sys.exit()
+    except ConnectionError: pass`;
+      const outcome = await nextReceived(passDescriptor(`@${env.KRG_ADDRESS}`, code));
+      (await sockets.open('pages-serve', id)).send(FRAME.shutdown);
+      expect(outcome).toBe('refused');
+    });
+  });

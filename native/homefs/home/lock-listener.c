@@ -20,7 +20,7 @@
 static int listener = -1;
 
 bool open_lock_listener(const char *address) {
-    listener = listen_abstract(address);
+    listener = listen_for_descriptors(address);
     return listener >= 0;
 }
 

@@ -389,7 +389,7 @@ static void handle_listener_event(struct event_handler *self, uint32_t events) {
 }
 
 bool open_departure_listener(const char *address) {
-    listener = listen_abstract(address);
+    listener = listen_for_descriptors(address);
     return listener >= 0;
 }
 
