@@ -18,6 +18,7 @@
 #include <limits.h>
 #include <linux/capability.h>
 #include <linux/kcmp.h>
+#include <linux/openat2.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -194,16 +195,35 @@ static enum access_check check_access(const struct process_handle *process, int 
 }
 
 /*
+ * Whether a path that a file system has reported is one that the kernel could report for the file. A lookup
+ * through ".." or a link would also tell the file system's owner which directories exist.
+ */
+static bool leads_to(const struct process_handle *process, const char *path, const struct stat *file) {
+    struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_SYMLINKS};
+    struct stat named;
+    if (path[0] != '/' || strstr(path, "/../") != NULL) return false;
+    int root = openat(process->directory, "root", O_PATH | O_CLOEXEC);
+    if (root < 0) return false;
+    int fd = (int)syscall(SYS_openat2, root, path, &how, sizeof how);
+    close(root);
+    if (fd < 0) return false;
+    bool is_same = fstat(fd, &named) == 0 && named.st_dev == file->st_dev && named.st_ino == file->st_ino;
+    close(fd);
+    return is_same;
+}
+
+/*
  * If a file on homefs was renamed on the home node, replaces `link` (PATH_MAX bytes) with the current path.
- * The kernel shows the old path until a lookup finds it stale, and then marks the path as deleted. Root
- * neither looks up a path nor believes a file system on behalf of a user.
+ * The kernel shows the old path until a lookup finds it stale, and then marks the path as deleted. Any FUSE
+ * file system can answer the query, so the answer is verified.
  */
 static void follow_rename(const struct process_handle *process, const char *path, const struct stat *file,
                           char *link) {
     char name[PATH_MAX + 32], current[PATH_MAX];
     struct stat named;
-    const bool is_owner = geteuid() == process->ref.uid;
-    if (!is_owner || file->st_nlink == 0 || !(S_ISREG(file->st_mode) || S_ISDIR(file->st_mode))) return;
+    const bool is_root_for_user = geteuid() == 0 && process->ref.uid != 0;
+    if (is_root_for_user || file->st_nlink == 0 || !(S_ISREG(file->st_mode) || S_ISDIR(file->st_mode)))
+        return;
     snprintf(name, sizeof name, "root%s", link);
     if (geteuid() == 0 ? strstr(link, " (deleted)") == NULL
                        : fstatat(process->directory, name, &named, AT_SYMLINK_NOFOLLOW) == 0 &&
@@ -214,7 +234,8 @@ static void follow_rename(const struct process_handle *process, const char *path
     snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
     ssize_t length = getxattr(name, HOMEFS_PATH_XATTR, current, sizeof current - 1);
     close(fd);
-    if (length > 0 && current[0] == '/') snprintf(link, PATH_MAX, "%.*s", (int)length, current);
+    current[length > 0 ? length : 0] = '\0';
+    if (leads_to(process, current, file)) strcpy(link, current);
     else if ((length = readlinkat(process->directory, path, link, PATH_MAX - 1)) > 0) link[length] = '\0';
 }
 
