@@ -101,6 +101,8 @@ static void handle_requests(struct event_handler *self, uint32_t events) {
     flush_guest_packets(); /* a waiting datagram would bind its closed source port at home again */
     report_ports();
     for (size_t i = 0; i < size; i++) {
+        /* A reply to a path would go to a socket of this node, outside the sandbox. */
+        if (batch[i].address.sun_path[0] != '\0') continue;
         if (batch[i].is_refresh && link_has_capacity(&peer))
             link_send(&peer, MESSAGE_REFRESH_USED_PORTS, ++last_refresh, NULL, 0, NULL, 0);
         batch[i].report = batch[i].is_refresh ? last_refresh : latest_report();
