@@ -8,6 +8,7 @@
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/exit-status.h"
+#include "lib/linux-calls.h"
 #include "lib/passed-descriptor.h"
 #include "lib/privileges.h"
 #include "lib/syscall-filter.h"
@@ -85,7 +86,9 @@ static void finish_restore(struct shim *shim) {
     if (monitor.is_restore_over) return;
     leave_restricted_directory(&shim->restore);
     await_stand_in();
-    watch_restored_root((pid_t)plan->root, is_guest_process(plan, plan->root));
+    /* The stand-in can reap the root at any time, so the check must follow the opening of the pidfd. */
+    const int root_pidfd = pidfd_open((pid_t)plan->root);
+    watch_restored_root((pid_t)plan->root, root_pidfd, is_guest_process(plan, plan->root));
     follow_root_group((pid_t)plan->root);
     read_process_owner(plan->root, &monitor.root_user, &(gid_t){0});
     for (int i = 0; i < plan->sched_attribute_count; i++)

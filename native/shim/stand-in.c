@@ -180,9 +180,11 @@ pid_t clone_sibling(enum sibling sibling, uint64_t flags, pid_t pid) {
     return child;
 }
 
-void watch_restored_root(pid_t root, bool is_guest) {
-    if (stand_in.pid == 0 || stand_in.siblings[SIBLING_ROOT].pid != 0) return;
-    stand_in.siblings[SIBLING_ROOT].pidfd = is_guest ? pidfd_open(root) : -1;
+void watch_restored_root(pid_t root, int pidfd, bool is_guest) {
+    const bool is_needed = stand_in.pid != 0 && stand_in.siblings[SIBLING_ROOT].pid == 0;
+    if (pidfd >= 0 && !(is_needed && is_guest)) close(pidfd);
+    if (!is_needed) return;
+    stand_in.siblings[SIBLING_ROOT].pidfd = is_guest ? pidfd : -1;
     stand_in.siblings[SIBLING_ROOT].pid = root;
 }
 

@@ -43,8 +43,8 @@ enum sibling { SIBLING_CRIU, SIBLING_ROOT, SIBLING_COUNT };
  */
 pid_t clone_sibling(enum sibling sibling, uint64_t flags, pid_t pid);
 
-/* Starts watching the root that CRIU has created. Unless `is_guest`, the root counts as exited. */
-void watch_restored_root(pid_t root, bool is_guest);
+/* Takes over the pidfd of the root that CRIU has created. Unless `is_guest`, the root counts as exited. */
+void watch_restored_root(pid_t root, int pidfd, bool is_guest);
 
 /* Returns whether the root is being watched and has not exited. */
 bool is_root_alive(void);
