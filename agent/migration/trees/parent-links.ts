@@ -36,9 +36,8 @@ export class ParentLinks {
     if (parent?.pid !== record.ppid || record.ppid <= INIT_PID) return;
     const { uid, gid } = user === 'root' ? { uid: 0, gid: 0 } : user;
     const args = ['kill', uid, gid, record.pid, signal, parent.outerPid].map(String);
-    await execFile(join(this.nativeDirectory, 'krg-procctl'), args, { timeout: SIGNAL_TIMEOUT_MS }).catch(
-      () => undefined,
-    );
+    const limits = { timeout: SIGNAL_TIMEOUT_MS, killSignal: 'SIGKILL' } as const; // the user can stop the helper
+    await execFile(join(this.nativeDirectory, 'krg-procctl'), args, limits).catch(() => undefined);
   }
 
   private currentParent(tree: RemoteTree): NodeProcess | undefined {

@@ -170,17 +170,39 @@ function hasHandler(actions: readonly Buffer[], signal: number): boolean {
  * main thread, `leader`, unless the main thread blocks them.
  */
 export function interruptionOf(thread: ThreadImage, leader: ThreadImage): Interruption {
-  const threadSignals = signalNumbersAt(thread.core, THREAD_SIGNALS);
-  const shared = signalNumbersAt(leader.core, SHARED_SIGNALS);
-  if (threadSignals.length + shared.length === 0) return 'none';
-  const actions = messagesAt(leader.core, ACTIONS);
-  const deliverableShared = shared.filter((signal) => thread === leader || isBlocked(leader, signal));
-  // Sort in the kernel's delivery order. The first signal with a handler determines the result.
-  const first = [...threadSignals.sort((a, b) => a - b), ...deliverableShared.sort((a, b) => a - b)].find(
+  const threadSignals = distinctSignalsAt(thread.core, THREAD_SIGNALS);
+  const { shared, delegated, actions } = processSignalsOf(leader);
+  // The first signal with a handler determines the result.
+  const first = [...threadSignals, ...(thread === leader ? shared : delegated)].find(
     (signal) => hasHandler(actions, signal) && !isBlocked(thread, signal),
   );
   if (first === undefined) return 'none';
   return ((numberIn(actionOf(actions, first), ACTION_FLAGS) ?? 0) & SA_RESTART) === 0 ? 'ends' : 'restarts';
+}
+
+interface ProcessSignals {
+  readonly shared: readonly number[];
+  /** The shared signals that the main thread blocks. */
+  readonly delegated: readonly number[];
+  readonly actions: readonly Buffer[];
+}
+
+// A user chooses both the number of threads and the length of the shared queue, so the queue is parsed only once.
+const signalsByLeader = new WeakMap<ThreadImage, ProcessSignals>();
+
+function processSignalsOf(leader: ThreadImage): ProcessSignals {
+  const known = signalsByLeader.get(leader);
+  if (known !== undefined) return known;
+  const shared = distinctSignalsAt(leader.core, SHARED_SIGNALS);
+  const delegated = shared.filter((signal) => isBlocked(leader, signal));
+  const signals = { shared, delegated, actions: messagesAt(leader.core, ACTIONS) };
+  signalsByLeader.set(leader, signals);
+  return signals;
+}
+
+// Returns the signals in the kernel's delivery order.
+function distinctSignalsAt(core: Buffer, path: readonly number[]): number[] {
+  return [...new Set(signalNumbersAt(core, path))].sort((a, b) => a - b);
 }
 
 function isBlocked({ core, blocked }: ThreadImage, signal: number): boolean {
