@@ -558,6 +558,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'Too many descriptors are open.',
     remedy: 'Retry when the program has fewer files open.',
   },
+  'kernel-table-too-large': {
+    kind: 'cannot-move',
+    message: ({ path, mib }: { path: string; mib: number }) =>
+      `the process tree cannot be checked, because ${path} has more than ${mib} MiB`,
+    summary: 'The node has too many raw, ping, packet or netlink sockets.',
+    remedy: 'Find their holder with ss, and retry after the holder has closed them.',
+  },
   'file-system-timeout': {
     kind: 'cannot-move',
     message: ({ path }: { path: string }) => `the file system of ${path} does not respond`,

@@ -6,6 +6,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
+import { readLazyProcesses } from '../../agent/platform/criu/lazy-pages';
+import { readOtherSockets } from '../../agent/platform/linux/sockets';
 import type { ProcessFd } from '../../agent/platform/native/channel';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { scratchDirectory } from '../helpers/scratch';
@@ -22,7 +24,7 @@ afterAll(() => (files.close(), scratch.remove()));
 
 /** Runs Python code in the scratch directory, and resolves with the PID of the process, which then sleeps. */
 async function start(code: string): Promise<number> {
-  const program = `import ctypes, fcntl, os, select, sys\nlibc = ctypes.CDLL(None)\n${code}
+  const program = `import ctypes, os, select, sys\nlibc = ctypes.CDLL(None)\n${code}
 print(flush=True); sys.stdin.read()`;
   const child = spawn('python3', ['-c', program], { cwd: scratch.path, stdio: ['pipe', 'pipe', 'inherit'] });
   children.push(child);
@@ -37,11 +39,11 @@ async function descriptorsOf(pid: number): Promise<ProcessFd[]> {
 }
 
 /** Returns the result of a call, and fails if the call has read much before it returned. */
-function withoutLongReads<T>(call: () => T): T {
+function withoutLongReads<T>(call: () => T, maxBytes = MAX_READ_BYTES): T {
   const readBytes = (): number => Number(/\d+/.exec(readFileSync('/proc/thread-self/io', 'latin1'))?.[0]);
   const before = readBytes();
   const result = call();
-  expect(readBytes() - before).toBeLessThan(MAX_READ_BYTES);
+  expect(readBytes() - before).toBeLessThan(maxBytes);
   return result;
 }
 
@@ -71,4 +73,18 @@ test.each([
   const descriptors = await descriptorsOf(pid);
   const processes = [{ pid, outerPid: pid }] as never;
   expect(withoutLongReads(() => kernelFilesReason(processes, descriptors, 'self'))?.code).toBe(expected);
+});
+
+test('the agent reads only the start of a huge table of sockets', async () => {
+  const pid = await start(`import resource, socket
+libc.unshare(0x40000000); resource.setrlimit(resource.RLIMIT_NOFILE, (10000, 10000))
+sockets = [socket.socket(socket.AF_INET, socket.SOCK_RAW, 253) for _ in range(9900)]`);
+  expect(() => readOtherSockets(pid)).toThrow('/net/raw has more than 1 MiB');
+});
+
+test('the agent reads only the start of a huge list of mappings', async () => {
+  const pid = await start(`import mmap
+maps = [mmap.mmap(-1, 4096, mmap.MAP_PRIVATE, 1 + 2 * (number % 2)) for number in range(30000)]`);
+  const read = (): unknown => readLazyProcesses([{ pid, outerPid: pid }], () => true);
+  expect(withoutLongReads(read, 9 << 20)).toEqual([]);
 });

@@ -3,7 +3,7 @@
 // exited.
 import { lstatSync, opendirSync, readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
-import { OpenProcFile, readProcFile, readStatusFile } from './read-text';
+import { OpenProcFile, readProcFile, readProcTable, readStatusFile, requireProcTable } from './read-text';
 
 /** Selected fields of /proc/PID/stat. Times are in clock ticks (USER_HZ, which is always 100 on Linux). */
 export interface ProcStat {
@@ -128,6 +128,7 @@ export const MAX_WATCHED = 32;
 export const TICK_MS = 10;
 const PAGE_BYTES = 4096;
 const MAX_FDS = 4096;
+const MAX_MAPS_BYTES = 8 << 20;
 const NOBODY = 65_534;
 const NO_USER = 0xffff_ffff;
 const uptime = new OpenProcFile('/proc/uptime');
@@ -439,10 +440,10 @@ export function deviceToDecimal(device: string): string {
 
 /**
  * Returns the text of /proc/PID/maps, or of smaps if `withFlags` is true. smaps is slow, because the kernel
- * walks all of the process's memory.
+ * walks all of the process's memory. The text is empty if the file is too large.
  */
 export function readMapsText(pid: number, withFlags: boolean): string {
-  return attempt(() => readFileSync(`/proc/${pid}/${withFlags ? 'smaps' : 'maps'}`, 'utf8')) ?? '';
+  return readProcTable(`/proc/${pid}/${withFlags ? 'smaps' : 'maps'}`, MAX_MAPS_BYTES) ?? '';
 }
 
 /** One line of /proc/PID/mountinfo; see proc(5). */
@@ -500,9 +501,9 @@ export function findCgroup2Mount(): string | undefined {
  */
 export type SocketFamily = 'raw' | 'raw6' | 'icmp' | 'icmp6' | 'packet' | 'netlink';
 
-/** Returns the lines of a socket table in /proc/PID/net, without the header. */
+/** Returns the lines of a socket table in /proc/PID/net, without the header. Throws if the table is too large. */
 export function readSocketTable(pid: number, family: SocketFamily): string[] {
-  const text = attempt(() => readFileSync(`/proc/${pid}/net/${family}`, 'latin1')) ?? '';
+  const text = requireProcTable(`/proc/${pid}/net/${family}`);
   return text
     .split('\n')
     .slice(1)

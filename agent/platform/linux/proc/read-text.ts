@@ -2,6 +2,7 @@
 // is expensive for an agent that reads hundreds of files per second.
 import { closeSync, openSync, readSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
+import { refusal, RefusalError } from '../../../../proto/errors';
 
 /** `names` decodes UTF-8 and escapes all other bytes, as in byte-text.ts. */
 type Encoding = 'latin1' | 'utf8' | 'names';
@@ -70,16 +71,39 @@ export function readOpenFile(file: number, encoding: Encoding = 'latin1'): strin
 }
 
 /**
- * Reads a file that may need several reads, and decodes the bytes as latin1. Throws if the file cannot be
- * opened or read.
+ * Reads a table whose size users control, as latin1. Returns undefined if the table exceeds `maxBytes`, and an
+ * empty string if the table cannot be read.
  */
-export function readLongProcFile(path: string): string {
+export function readProcTable(path: string, maxBytes: number): string | undefined {
+  try {
+    const text = readLongProcFile(path, maxBytes);
+    return text.length > maxBytes ? undefined : text;
+  } catch {
+    return '';
+  }
+}
+
+// The kernel walks a table of sockets from its start for each page, so the time for a read grows quadratically.
+const MAX_TABLE_BYTES = 1 << 20;
+
+/** Reads a table of sockets. @throws {RefusalError} if the table exceeds `MAX_TABLE_BYTES` */
+export function requireProcTable(path: string): string {
+  const text = readProcTable(path, MAX_TABLE_BYTES);
+  if (text !== undefined) return text;
+  throw new RefusalError(refusal('kernel-table-too-large', { path, mib: MAX_TABLE_BYTES >> 20 }));
+}
+
+/**
+ * Reads a file that may need several reads, and decodes the bytes as latin1. Stops once the text exceeds
+ * `maxBytes`. Throws if the file cannot be opened or read.
+ */
+export function readLongProcFile(path: string, maxBytes = Infinity): string {
   const file = openSync(path, 'r');
   try {
     let text = '';
     for (
       let count = readSync(file, sharedBuffer, 0, BUFFER_BYTES, null);
-      count > 0;
+      count > 0 && text.length <= maxBytes;
       count = readSync(file, sharedBuffer, 0, BUFFER_BYTES, null)
     )
       text += sharedBuffer.toString('latin1', 0, count);
