@@ -12,6 +12,7 @@ import type {
 } from '../../../proto';
 import type { AgentContext } from '../../context';
 import { startProgram } from '../../platform/linux/child-process';
+import { passForeignBarrier } from '../../migration/sandbox/tree-barriers';
 import { responsibleNodeOf, outerPidOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 import { describeCallError, toRefusalMessage } from '../../cluster/rpc/peer-client';
@@ -28,17 +29,35 @@ export class ProcessWaits {
   constructor(
     private readonly agent: Pick<
       AgentContext,
-      'peers' | 'nativeDirectory' | 'remoteTrees' | 'table' | 'guestNamespace'
+      'cgroups' | 'guests' | 'peers' | 'nativeDirectory' | 'remoteTrees' | 'table' | 'guestNamespace'
     >,
   ) {
     this.threadResolver = new ThreadResolver(agent);
   }
 
   /**
+   * Like `waitAnywhere`, for a caller on this node. A caller in a sandbox gets the reply only once its cache
+   * reflects the file changes of the process that has exited.
+   */
+  waitForCaller(call: AwaitCall, actor: Actor__Output, callerOuterPid: number, respond: AwaitCallback): void {
+    const { cgroups, guests, peers } = this.agent;
+    const guest = callerOuterPid > 0 ? guests.ofCgroup(cgroups.nameOf(callerOuterPid))?.record : undefined;
+    // An untrusted node may not ask for barriers, nor wait for the processes of other nodes.
+    if (guest?.sandbox?.hasFiles !== true || !peers.isTrusted(peers.self.id))
+      return this.waitAnywhere(call, actor, respond);
+    const barrier = { target: peers.self.id, uid: actor.uid };
+    this.waitAnywhere(call, actor, (error, reply) => {
+      void passForeignBarrier(peers, guest.filesNode ?? guest.home, barrier).then(() =>
+        respond(error, reply),
+      );
+    });
+  }
+
+  /**
    * Waits for a process of any node on behalf of `actor`. If the home node does not know the PID, searches
    * the cluster for the process.
    */
-  waitAnywhere(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
+  private waitAnywhere(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
     const { pid } = call.request;
     const node = responsibleNodeOf(this.agent, pid);
     if (node === undefined) return respond(null, notFoundReply(pid));

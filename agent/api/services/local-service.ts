@@ -89,9 +89,10 @@ function handlers(
     restarts,
     clusterWatch,
   }: LocalServiceDeps,
-  actor: Actor__Output,
+  caller: Caller,
   disconnected: Promise<void>,
 ): LocalHandlers {
+  const actor = actorOf(caller);
   return {
     ListProcesses: unary((request) => requests.clusterProcesses(request)),
     Migrate: unary((request) => migrations.migrate({ ...request, actor })),
@@ -115,7 +116,7 @@ function handlers(
     ),
     Control: unary((request) => signals.actOnCluster({ ...request, actor })),
     Config: unary(() => liveConfig.describeAll()),
-    AwaitExit: (call, answer) => waits.waitAnywhere(call, actor, answer),
+    AwaitExit: (call, answer) => waits.waitForCaller(call, actor, caller.pid, answer),
     Checkpoint: unary((request) => checkpoints.checkpointAnywhere({ ...request, actor })),
     Checkpoints: unary((request) => restarts.list(request, actor)),
     RemoveCheckpoints: unary((request) => restarts.remove(request, actor)),
@@ -139,7 +140,7 @@ export function localServiceFactory(deps: LocalServiceDeps): ServiceFactory {
   return (caller, disconnected) => [
     {
       service: definition.krg.Local.service,
-      handlers: guardRootOnly(handlers(deps, actorOf(caller), disconnected), caller.uid),
+      handlers: guardRootOnly(handlers(deps, caller, disconnected), caller.uid),
     },
   ];
 }

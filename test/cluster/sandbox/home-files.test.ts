@@ -119,6 +119,22 @@ test.each([
   expect(await run.result()).toEqual(success('0 stale\n'));
 });
 
+// The file server is stopped while the writer changes the file and exits, so no invalidation can be on time.
+test('shows the file changes of a process to a guest that has waited for it with krgwait', async () => {
+  const reader = `import os, subprocess, sys
+data = os.open("data", 0); os.pread(data, 9, 0); subprocess.run(["krgwait", "--help"], stdout=subprocess.DEVNULL)
+waiting = subprocess.Popen(["krgwait", "-q", sys.argv[1]]); print("waiting", flush=True)
+waiting.wait(); print(os.pread(data, 9, 0).decode())`;
+  const script = `printf old >data; sleep 1000 & echo $! >pid; krgrun --node n2 python3 -c '${reader}' $!`;
+  const run = runAsAlice('krgwait', script);
+  await run.waitForOutput(/waiting/);
+  const writer = await readPidFile('krgwait/pid');
+  await runAsRoot(`until pgrep -f 'krg-procct[l] wait .* ${writer}$'; do sleep 0.1; done
+    servers=$(pgrep -u ${ALICE} -f 'krg-homef[s] home'); kill -STOP $servers
+    printf new 1<>${HOME}/krgwait/data; kill ${writer}; sleep 1; kill -CONT $servers`);
+  expect(await run.result()).toMatchObject({ code: 0, stdout: 'waiting\nnew\n' });
+});
+
 test('keeps writing to a redirected output file across migrations', async () => {
   const steps =
     'for (i = 1; i < 5; i++) { print i; fflush(); while ((getline x < ("go" i)) < 0) system("sleep 0.1") }';
