@@ -101,6 +101,23 @@ test('does not automatically migrate a process whose file lock would keep it fro
   );
 });
 
+test('does not consider a busy process for migration until it has closed its directory', async () => {
+  const shell = crashLab.shell('n1');
+  const program =
+    "import os, signal; signal.signal(10, lambda *_: d.close()); d = os.scandir('/')\nwhile True: pass";
+  const pid = await shell.run(
+    `setsid krgrun --home /usr/bin/python3 -c "${program}" < /dev/null > /dev/null 2>&1 & echo $!`,
+  );
+  started.push(pid);
+  const isWaiting = async (): Promise<boolean> =>
+    refusalText('directory-open', 'the directory / open').test(await shell.run(`krgadm why ${pid}`));
+  await shell.run('krgadm cluster start');
+  await eventually(isWaiting, Boolean);
+  await shell.run(`kill -USR1 ${pid}`);
+  await eventually(isWaiting, (waits) => !waits);
+  expect(await run('n1', `kill -0 ${pid}`)).toBe('[0]');
+});
+
 test('keeps scheduler settings across a power failure', async () => {
   await crashLab.shell('n1').run('krgadm scheduler set --node n3 policy=none migration-attempts=2 speed=1.5');
   await crashLab.lab.kill('n3');

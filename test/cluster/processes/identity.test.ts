@@ -74,7 +74,8 @@ print(os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT).si_code == os.CLD_DUMPED
   else expect(error).toBeUndefined();
 }, 120_000);
 
-// Python runs a handler only in the main thread, whose sleep must therefore be interrupted.
+// Python runs a handler only in the main thread, whose sleep must therefore be interrupted. SCHED_BATCH
+// lets the other threads run first after the restore.
 test('gives a signal that arrives during the freeze to the main thread of several', async () => {
   const lines = await drive(`
 root = subprocess.check_output(["findmnt", "-nt", "cgroup2", "-o", "TARGET"], text=True).split()[0]
@@ -86,6 +87,7 @@ for delay in (0, 0, 0, 0.1):
 import threading
 signal.signal(signal.SIGTERM, lambda *_: os._exit(3))
 for _ in range(8): threading.Thread(target=time.sleep, args=(1000,)).start()
+os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 print("ready"); time.sleep(1000)""")
     read(child); until(lambda: text(f"/proc/{child.pid}/syscall").startswith("230 "))
     moving = subprocess.Popen(["migrate", str(child.pid), "n2"], stderr=subprocess.DEVNULL)
@@ -158,6 +160,7 @@ test('lets a program start on the node where its last child has just run', async
 });
 
 // The kernel shows the timeout with which the call was repeated. Each stay is too short for the regular samples.
+// On a busy node, the thread can reach its wait too late for the other samples too, which two stays may do.
 test('shortens the timeout of a poll at each of several quick migrations, and never by too much', async () => {
   const lines = await drive(`
 began = time.monotonic()
@@ -169,9 +172,9 @@ while True:
     while not (call := open(f"/proc/self/task/{thread.native_id}/syscall").read().split())[0] == "7": time.sleep(0.01)
     print(int(call[3], 16))""")
 timeouts = [int(ask(child))]
-for node in ("n2", "n3", "n2", "n3", "n2"):
-    move(child, node); timeouts.append(int(ask(child))); time.sleep(0.2)
-print(timeouts[1:] == sorted(timeouts[1:], reverse=True), timeouts[-1] < timeouts[1])
+for node in ("n2", "n3") * 4 + ("n2",):
+    move(child, node); timeouts.append(int(ask(child))); time.sleep(0.15)
+print(timeouts[1:] == sorted(timeouts[1:], reverse=True), len(set(timeouts[1:])) >= 7)
 print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()`);
   expect(lines).toEqual(['True True', 'True']);
 }, 120_000);
