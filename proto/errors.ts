@@ -79,6 +79,7 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
 // watcher is about to read its events, a write ends, and the next attempt provides for a new socket.
 const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'directory-open',
+  'directory-walk',
   'kernel-file-open',
   'main-thread-exited',
   'socket-just-opened',

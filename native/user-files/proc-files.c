@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* The output for one process, which is printed in parts. */
@@ -104,15 +105,64 @@ static int open_proc_file(const ProcFilesQuery *query, size_t index, const char 
     return fd;
 }
 
+/* Returns the main thread's stack pointer from its syscall file, or 0 if the thread is running. */
+static off_t read_stack_pointer(int fd) {
+    char text[256] = "";
+    if (fd < 0) return 0;
+    const ssize_t length = read(fd, text, sizeof text - 1);
+    close(fd);
+    char *space = length > 0 ? strrchr(text, ' ') : NULL; /* precedes the instruction pointer */
+    if (space == NULL) return 0;
+    *space = '\0';
+    space = strrchr(text, ' ');
+    return space == NULL ? 0 : (off_t)strtoll(space, NULL, 16);
+}
+
+static bool is_plausible_time(struct timespec time) {
+    return time.tv_nsec >= 0 && time.tv_nsec < 1000000000;
+}
+
+/* Returns whether the bytes could be what stat(2) reports for a directory. */
+static bool is_directory_status(const struct stat *status) {
+    return status->st_dev > 0 && status->st_dev <= UINT32_MAX && status->st_ino > 0 &&
+           (status->st_mode & ~(mode_t)ALLPERMS) == S_IFDIR && status->st_rdev == 0 &&
+           status->st_blksize >= 512 && (status->st_blksize & (status->st_blksize - 1)) == 0 &&
+           is_plausible_time(status->st_atim) && is_plausible_time(status->st_mtim) &&
+           is_plausible_time(status->st_ctim);
+}
+
+/*
+ * Prints the inode numbers of the innermost two directories whose `struct stat` lie side by side on the main
+ * thread's stack. A single status proves nothing, because calls that have returned leave theirs behind.
+ */
+static void print_directory_pair(struct output *output, int syscall_fd, int memory) {
+    static char stack[16384];
+    struct stat pair[2];
+    const off_t address = read_stack_pointer(syscall_fd) & ~(off_t)7;
+    const ssize_t size = address > 0 && memory >= 0 ? pread(memory, stack, sizeof stack, address) : 0;
+    if (memory >= 0) close(memory);
+    for (ssize_t offset = 0; offset + (ssize_t)sizeof pair <= size; offset += 8) {
+        memcpy(pair, stack + offset, sizeof pair);
+        if (!is_directory_status(&pair[0]) || !is_directory_status(&pair[1])) continue;
+        if (pair[0].st_ino == pair[1].st_ino && pair[0].st_dev == pair[1].st_dev) continue;
+        char text[48];
+        append_output(output, text,
+                      (size_t)snprintf(text, sizeof text, "%lu %lu", pair[0].st_ino, pair[1].st_ino));
+        return;
+    }
+}
+
 void query_proc_files(const ProcFilesQuery *query) {
     static struct output output;
     bool shared = strcmp(query->name, "shared") == 0;
     bool wants_key = strcmp(query->name, "protection-keys") == 0;
-    const char *name = shared ? "maps" : wants_key ? "smaps" : query->name;
+    bool wants_pair = strcmp(query->name, "directory-pair") == 0;
+    const char *name = shared ? "maps" : wants_key ? "smaps" : wants_pair ? "syscall" : query->name;
     for (output.index = 0; output.index < query->n_outer_pids; output.index++) {
         int fd = open_proc_file(query, output.index, name);
         if (strcmp(name, "maps") == 0) print_mappings(&output, fd, query->max_bytes, shared);
         else if (wants_key) print_protection_key(&output, fd);
+        else if (wants_pair) print_directory_pair(&output, fd, open_proc_file(query, output.index, "mem"));
         else print_file(&output, fd, query->max_bytes);
         flush_output(&output);
     }

@@ -113,6 +113,14 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process watches files on too many file systems.',
     remedy: 'Retry after the program removes some watches.',
   },
+  'directory-walk': {
+    kind: 'busy',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} appears to be copying or comparing directories, which fails when a migration ` +
+      'changes the device numbers',
+    summary: 'The process remembers the device numbers of two directories, as `cp -r` does.',
+    remedy: 'Retry later, or use `migrate --force` if the program does nothing of the kind.',
+  },
   'uses-io-uring': {
     kind: 'cannot-move',
     message: ({ pid, fd }: { pid: number; fd?: number }) =>
@@ -609,6 +617,12 @@ export const PROCESS_STATE_REFUSALS = {
     message: ({ status }: { status: string }) => `the previous migration is not complete: ${status}`,
     summary: 'Post-copy of the previous migration is still running.',
     remedy: 'Retry after the memory has arrived.',
+  },
+  'restore-in-progress': {
+    kind: 'busy',
+    message: () => 'the previous migration is still resuming the threads',
+    summary: 'The restore of the previous migration is still running.',
+    remedy: 'Retry in a moment.',
   },
   'has-window': {
     kind: 'cannot-move',

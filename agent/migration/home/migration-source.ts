@@ -104,8 +104,8 @@ export class RunningTreeSource implements MigrationSource {
     this.node = plan.source;
   }
 
-  // The source replies with a refusal of kind `busy` while the post-copy of the previous migration is in
-  // progress. Poll until the post-copy has finished.
+  // The source replies with a refusal of kind `busy` while the restore or post-copy of the previous migration
+  // is in progress. Poll until that migration has finished.
   async describe(): Promise<TreeDescription__Output> {
     const { peers } = this.agent;
     const { before } = this.plan;

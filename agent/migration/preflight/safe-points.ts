@@ -3,7 +3,9 @@
 // overrides it. See docs/design/migration-protocol.md. No I/O.
 //
 // Device numbers differ between nodes. A program that walks a directory tree remembers the device of each
-// directory, and fails or skips files when the number changes.
+// directory, and fails or skips files when the number changes. Most such programs keep a directory open. A
+// program that copies or compares two trees may read each directory in advance instead, and is recognized by
+// the statuses of its two current directories on its stack.
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
@@ -13,29 +15,45 @@ import type { ProcessFd } from '../../platform/native/channel';
 const O_CLOEXEC = 0o2000000; // missing from Node's fs.constants
 const FINGERPRINT_LENGTH = 16;
 
+/** A process whose stack holds the statuses of two directories, as in a recursive copy. */
+export interface DirectoryPair {
+  readonly pid: number;
+  readonly inodes: string;
+}
+
+/** The signs that a tree is walking directories. */
+export interface WalkSigns {
+  readonly directories: readonly ProcessFd[];
+  readonly directoryPairs: readonly DirectoryPair[];
+}
+
 /** Returns the descriptors that are open directories. */
 export function openDirectories(descriptors: readonly ProcessFd[]): ProcessFd[] {
   return descriptors.filter(({ fd }) => (fd.mode & constants.S_IFMT) === constants.S_IFDIR);
 }
 
-/** Returns the distinct fingerprints by which the next node recognizes these open directories. */
-export function directoryFingerprints(directories: readonly ProcessFd[]): string[] {
-  return [...new Set(directories.map(({ fd }) => fingerprintOf(fd)))];
+/** Returns the distinct fingerprints by which the next node recognizes these signs. */
+export function directoryFingerprints({ directories, directoryPairs }: WalkSigns): string[] {
+  const open = directories.map(({ fd }) => fingerprintOf(fd));
+  return [...new Set([...open, ...directoryPairs.map(({ inodes }) => digest(inodes))])];
 }
 
 /**
- * Returns why a tree with these open directories is not at a safe point, or undefined if it is.
+ * Returns why a tree with these signs is not at a safe point, or undefined if it is.
  *
- * @param carried the fingerprints of the directories that were open when the tree arrived on this node. The
+ * @param carried the fingerprints of the signs that the tree had when it arrived on this node. The
  *   device numbers have changed under these already, so they must not keep the tree from leaving again.
  */
 export function unsafePointReason(
-  directories: readonly ProcessFd[],
+  { directories, directoryPairs }: WalkSigns,
   carried: readonly string[] = [],
 ): Refusal | undefined {
   const exempt = new Set(carried);
   const walked = directories.find(({ fd }) => !isMereHandle(fd) && !exempt.has(fingerprintOf(fd)));
-  return walked && refusal('directory-open', { pid: walked.pid, fd: walked.fd.fd, path: walked.fd.link });
+  if (walked !== undefined)
+    return refusal('directory-open', { pid: walked.pid, fd: walked.fd.fd, path: walked.fd.link });
+  const pair = directoryPairs.find(({ inodes }) => !exempt.has(digest(inodes)));
+  return pair && refusal('directory-walk', { pid: pair.pid });
 }
 
 // Recognizes a directory that has never been read, and is open only to be locked or to be passed to other
@@ -47,5 +65,9 @@ function isMereHandle({ pos, flags, locks }: ProcFd): boolean {
 
 // Omits the PID, because children inherit the descriptor.
 function fingerprintOf({ fd, pos, link }: ProcFd): string {
-  return createHash('sha256').update(`${fd} ${pos} ${link}`).digest('hex').slice(0, FINGERPRINT_LENGTH);
+  return digest(`${fd} ${pos} ${link}`);
+}
+
+function digest(text: string): string {
+  return createHash('sha256').update(text).digest('hex').slice(0, FINGERPRINT_LENGTH);
 }

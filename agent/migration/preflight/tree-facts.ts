@@ -22,11 +22,12 @@ import {
 } from './plan-descriptors';
 import { type ChannelPlan, type ProcessFd } from '../../platform/native/channel';
 import type { FoundFile, OpenFiles, UserFiles } from '../../platform/native/user-files';
+import type { OwnedProcess } from '../../platform/native/proc-memory-reader';
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findListeners, findPrivateListeners } from './private-listeners';
 import { kernelFilesReason } from './kernel-files';
 import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeReason } from './process-limits';
-import { openDirectories } from './safe-points';
+import { openDirectories, type DirectoryPair } from './safe-points';
 import { ipcReason } from './sysv-ipc';
 import { hasHome, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
 import {
@@ -66,6 +67,7 @@ import { unlinkedFileReason, listTreeFiles, type TreeFile } from './tree-files';
 
 const PF_KTHREAD = 0x00200000;
 const MAX_MAPS_BYTES = 16 << 20; // per process; the kernel allows about 65,000 mappings
+const MAX_PAIR_BYTES = 48; // two inode numbers
 const NAMESPACES = ['mnt', 'net', 'uts', 'user', 'pid', 'cgroup'] as const;
 
 export interface TreeFacts {
@@ -101,6 +103,8 @@ export interface TreeFacts {
   readonly terminals: Terminals | null;
   /** The open directories, which decide whether the tree is at a safe point. */
   readonly directories: readonly ProcessFd[];
+  /** The processes that are in a recursive copy or comparison, which is no safe point either. */
+  readonly directoryPairs: readonly DirectoryPair[];
   /** The highest open descriptor number in the tree. */
   readonly highestDescriptor: number;
   /** The credentials that all processes of the tree have. */
@@ -211,18 +215,33 @@ export async function readMaps(
   processes: readonly NodeProcess[],
   owner: Owner,
 ): Promise<{ readonly maps: readonly ProcMap[]; readonly isComplete: boolean }> {
-  const wanted = processes.map((proc) => ({
-    outerPid: proc.outerPid,
-    uid: proc.uid,
-    expected: processRef(proc, owner),
-  }));
-  const texts = await files.procMemory.read('maps', wanted, MAX_MAPS_BYTES);
+  const texts = await files.procMemory.read('maps', ownedBy(owner, processes), MAX_MAPS_BYTES);
   return {
     maps: processes.flatMap(({ outerPid }, index) =>
       parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), outerPid),
     ),
     isComplete: !texts.includes(undefined),
   };
+}
+
+function ownedBy(owner: Owner, processes: readonly NodeProcess[]): OwnedProcess[] {
+  return processes.map((proc) => ({
+    outerPid: proc.outerPid,
+    uid: proc.uid,
+    expected: processRef(proc, owner),
+  }));
+}
+
+// The stack of a running thread cannot be located, so only the check of the frozen tree is complete.
+async function readDirectoryPairs(
+  files: Pick<UserFiles, 'procMemory'>,
+  processes: readonly NodeProcess[],
+  owner: Owner,
+): Promise<DirectoryPair[]> {
+  const texts = await files.procMemory.read('directory-pair', ownedBy(owner, processes), MAX_PAIR_BYTES);
+  return processes
+    .map(({ pid }, index) => ({ pid, inodes: texts[index]?.toString() ?? '' }))
+    .filter(({ inodes }) => inodes !== '');
 }
 
 async function gatherFacts(
@@ -256,6 +275,7 @@ async function gatherFacts(
     foreignMountFiles: new Map(),
     terminals: null,
     directories: [],
+    directoryPairs: [],
     highestDescriptor: 0,
     user,
     reason,
@@ -271,6 +291,7 @@ async function gatherFacts(
     withoutLocks(withLocalMountId(item, foreignMountFiles), context.ignoresLock),
   );
   const { maps, isComplete } = await readMaps(context.files, processes, owner);
+  const directoryPairs = await readDirectoryPairs(context.files, processes, owner);
   const sockets = await index.unixSockets(root, descriptors);
   const sharing = await sharingOf({ processes, descriptors, maps }, user, sockets);
   const services = findServiceSockets(descriptors, context, sockets, channelKeys);
@@ -317,6 +338,7 @@ async function gatherFacts(
     foreignMountFiles: new Map([...foreignMountFiles].map(([key, { path }]) => [key, path])),
     terminals: describeTerminals(processes, descriptors, plan.channels),
     directories: openDirectories(all),
+    directoryPairs,
     highestDescriptor: descriptors.reduce((highest, { fd }) => Math.max(highest, fd.fd), 0),
     user,
     reason,

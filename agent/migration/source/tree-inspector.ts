@@ -148,8 +148,8 @@ export class TreeInspector {
   }
 
   /** Returns why the tree is not at a safe point (preflight/safe-points.ts), or undefined if it is. */
-  whyUnsafe(root: NodeProcess, { directories }: TreeFacts): Refusal | undefined {
-    return unsafePointReason(directories, this.agent.guests.get(root.pid)?.record.openDirectories);
+  whyUnsafe(root: NodeProcess, facts: TreeFacts): Refusal | undefined {
+    return unsafePointReason(facts, this.agent.guests.get(root.pid)?.record.openDirectories);
   }
 
   // Adds the check that is of use only while the tree still runs.
@@ -273,6 +273,17 @@ export class TreeInspector {
     return this.withKnownChannels(root.pid, facts);
   }
 
+  // CRIU can take longer to resume thousands of threads than the home node waits. Until then CRIU traces the
+  // root, as its sibling in the guest's own cgroup.
+  private isStillRestoring(root: NodeProcess): boolean {
+    const tracer = this.agent.table.byOuterPid(readStatus(root.outerPid)?.tracerPid ?? 0);
+    return (
+      root.kind === 'guest' &&
+      tracer?.parentOuterPid === root.parentOuterPid &&
+      enclosingGuestOf(this.agent, tracer)?.record.pid === root.pid
+    );
+  }
+
   private whyGuestStays(root: NodeProcess): Refusal | undefined {
     return this.incompleteMemory(root) ?? this.whyAtFileServerNode(root);
   }
@@ -283,6 +294,7 @@ export class TreeInspector {
     root: NodeProcess,
     { user, reason }: TreeFacts,
   ): Promise<Refusal | undefined> {
+    if (reason?.code === 'being-traced' && this.isStillRestoring(root)) return refusal('restore-in-progress');
     return reason !== undefined ||
       root.kind !== 'local' ||
       user === 'root' ||
@@ -440,7 +452,7 @@ export class TreeInspector {
       terminals: facts.terminals,
       highestDescriptor: facts.highestDescriptor,
       sockets: [...facts.sockets],
-      openDirectories: directoryFingerprints(facts.directories),
+      openDirectories: directoryFingerprints(facts),
       ...(await this.targetRequirements(root, facts)),
       cpuMs: root.stat.cpuTicks * TICK_MS + (guest?.cpuMsBefore ?? 0),
       startTimeMs:

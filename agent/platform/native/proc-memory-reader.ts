@@ -4,10 +4,12 @@
 import type { ProcessRef } from '../linux/proc/process-ref';
 
 /**
- * The files in /proc/PID whose reads can block on the process. Two are not real files: `shared` selects the
- * mappings that other processes may share, and `protection-keys` is empty unless a mapping has such a key.
+ * The files in /proc/PID whose reads can block on the process. Three are not real files: `shared` selects the
+ * mappings that other processes may share, `protection-keys` is empty unless a mapping has such a key, and
+ * `directory-pair` is empty unless the main thread's stack holds the `struct stat` of two directories.
  */
-export type MemoryFile = 'cmdline' | 'environ' | 'io' | 'maps' | 'numa_maps' | 'protection-keys' | 'shared';
+export type MemoryFile =
+  'cmdline' | 'directory-pair' | 'environ' | 'io' | 'maps' | 'numa_maps' | 'protection-keys' | 'shared';
 
 // After a read times out, all processes of the same user are skipped for this long.
 const BACKOFF_MS = 10_000;
@@ -16,7 +18,8 @@ const MIN_ARGUMENT_BYTES = 128;
 const MIN_BYTES_PER_ARGUMENT = 16; // on average
 const MAX_TOTAL_BYTES = 4 << 20;
 
-interface OwnedProcess {
+/** A process to read from, and its user. */
+export interface OwnedProcess {
   readonly outerPid: number;
   readonly uid: number;
   /** If set, the helper reads the file only from this process. Set for all processes of a read, or for none. */

@@ -66,7 +66,8 @@ async function refusalOf({ pid }: Program, ...args: readonly string[]): Promise<
   return stderr;
 }
 
-const failpoint = (name: string): string => `/proc/${lab.initPid('n1')}/root/run/krg/failpoints/${name}`;
+const failpoint = (name: string, node = 'n1'): string =>
+  `/proc/${lab.initPid(node)}/root/run/krg/failpoints/${name}`;
 
 function resumeAtFailpoint(name: string): void {
   rmSync(failpoint(name));
@@ -88,6 +89,17 @@ describe('safe points', () => {
     expect(listed).toMatch(refusalText('directory-open'));
     await advance(find, /ready\nready/);
     await finish(find);
+  });
+
+  // cp has no directory open while it asks, and afterwards compares the source with its earlier status.
+  test('leaves cp -r alone in the middle of a copy, so that it copies every file', async () => {
+    const directory = freshDirectory();
+    const files = 'mkdir -p from/d to/d; echo new >from/d/ready; echo old >to/d/ready';
+    const cp = await start(['sh', '-c', `${files}; exec cp -riT from to 2>&1`], directory);
+    expect(await refusalOf(cp, 'n2')).toMatch(refusalStderr('migrate', 'directory-walk'));
+    cp.running.stdin.write('y');
+    await finish(cp);
+    expect(await lab.output('n1', ['cat', join(directory, 'to/d/ready')])).toBe('new');
   });
 
   test('notices a directory opened just before the freeze, and migrates once it is closed', async () => {
@@ -150,7 +162,8 @@ d = os.scandir(); step('open'); d.close(); step('closed')`),
       code: 0,
       stdout: expect.not.stringContaining('not migrated'),
     });
-    expect(await locateProcess(lab, program.pid)).toBe('n1');
+    // The drain chooses n3 if the load report of the home node is late at that moment.
+    expect(['n1', 'n3']).toContain(await locateProcess(lab, program.pid));
     await finish(program);
   });
 });
@@ -199,6 +212,23 @@ id = libc.semget(0, 3, 0o600); assert libc.semctl(id, 2, 16, 1) == 0; step('read
   test.each(cases)('refuses a program with %s', async (_name, code, argv) => {
     const program = await start(argv);
     expect(await refusalOf(program, 'n2')).toMatch(refusalStderr('migrate', code));
+    await finish(program);
+  });
+
+  test('does not take the restore of the previous migration for a debugger', async () => {
+    const program = await start(python(`step('ready')`));
+    writeFileSync(failpoint('target-resuming', 'n2'), 'pause');
+    const migration = lab.exec('n1', ['migrate', String(program.pid), 'n2']);
+    try {
+      await eventually(
+        () => lab.exec('n2', ['krgps', '-o', 'cantmove', '-p', String(program.pid)]),
+        ({ stdout }) => refusalText('restore-in-progress').test(stdout),
+      );
+    } finally {
+      rmSync(failpoint('target-resuming', 'n2'));
+    }
+    expect(await migration).toMatchObject({ code: 0 });
+    await migrateTo(lab, program.pid, 'n3');
     await finish(program);
   });
 
