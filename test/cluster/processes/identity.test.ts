@@ -84,8 +84,9 @@ def is_frozen(pid):
     except OSError: return False
 for delay in (0, 0, 0, 0.1):
     child = start("""
-import threading
+import faulthandler, threading
 signal.signal(signal.SIGTERM, lambda *_: os._exit(3))
+faulthandler.register(signal.SIGTERM, sys.stdout, all_threads=False, chain=True) # prints the receiver's stack
 for _ in range(8): threading.Thread(target=time.sleep, args=(1000,)).start()
 os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 print("ready"); time.sleep(1000)""")
@@ -93,9 +94,9 @@ print("ready"); time.sleep(1000)""")
     moving = subprocess.Popen(["migrate", str(child.pid), "n2"], stderr=subprocess.DEVNULL)
     while not is_frozen(child.pid) and moving.poll() is None: time.sleep(0.0005)
     time.sleep(delay); child.terminate(); moving.wait()
-    try: print(child.wait(20))
+    try: print(child.wait(20), "main" if "<module>" in child.stdout.read() else "other")
     except subprocess.TimeoutExpired: print("ignored"); child.kill(); break`);
-  expect(lines).toEqual(['3', '3', '3', '3']);
+  expect(lines).toEqual(['3 main', '3 main', '3 main', '3 main']);
 }, 120_000);
 
 const REPORTS_PARENT = `
@@ -160,7 +161,6 @@ test('lets a program start on the node where its last child has just run', async
 });
 
 // The kernel shows the timeout with which the call was repeated. Each stay is too short for the regular samples.
-// On a busy node, the thread can reach its wait too late for the other samples too, which two stays may do.
 test('shortens the timeout of a poll at each of several quick migrations, and never by too much', async () => {
   const lines = await drive(`
 began = time.monotonic()
@@ -172,9 +172,9 @@ while True:
     while not (call := open(f"/proc/self/task/{thread.native_id}/syscall").read().split())[0] == "7": time.sleep(0.01)
     print(int(call[3], 16))""")
 timeouts = [int(ask(child))]
-for node in ("n2", "n3") * 4 + ("n2",):
-    move(child, node); timeouts.append(int(ask(child))); time.sleep(0.15)
-print(timeouts[1:] == sorted(timeouts[1:], reverse=True), len(set(timeouts[1:])) >= 7)
+for node in ("n2", "n3", "n2", "n3", "n2"):
+    move(child, node); timeouts.append(int(ask(child))); time.sleep(0.2)
+print(timeouts[1:] == sorted(timeouts[1:], reverse=True), timeouts[-1] < timeouts[1])
 print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()`);
   expect(lines).toEqual(['True True', 'True']);
 }, 120_000);

@@ -121,10 +121,11 @@ test.each([
 
 // The file server is stopped while the writer changes the file and exits, so no invalidation can be on time.
 test('shows the file changes of a process to a guest that has waited for it with krgwait', async () => {
-  const reader = `import os, subprocess, sys
-data = os.open("data", 0); os.pread(data, 9, 0); subprocess.run(["krgwait", "--help"], stdout=subprocess.DEVNULL)
-waiting = subprocess.Popen(["krgwait", "-q", sys.argv[1]]); print("waiting", flush=True)
-waiting.wait(); print(os.pread(data, 9, 0).decode())`;
+  const reader = `import mmap, os, subprocess, sys
+data = mmap.mmap(os.open("data", 0), 0, prot=mmap.PROT_READ); data[:]
+def read_after(pid): subprocess.run(["krgwait", pid], stderr=subprocess.PIPE); return data[:].decode()
+read_after(str(subprocess.Popen(["sleep", "0.2"]).pid)) # caches all the code
+print("waiting", flush=True); print(read_after(sys.argv[1]))`;
   const script = `printf old >data; sleep 1000 & echo $! >pid; krgrun --node n2 python3 -c '${reader}' $!`;
   const run = runAsAlice('krgwait', script);
   await run.waitForOutput(/waiting/);
