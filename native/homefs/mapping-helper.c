@@ -33,7 +33,15 @@ enum { REPLY_TIMEOUT_MS = 2000 };
  */
 enum { SCAN_TIMEOUT_MS = 1700, UNLIKELY_SCAN_TIMEOUT_MS = 200 };
 
-enum query_type { QUERY_THREAD, QUERY_OTHERS, QUERY_OPENER, QUERY_WRITER, REPORT_FAULT, REPORT_WRITE };
+enum query_type {
+    QUERY_THREAD,
+    QUERY_OTHERS,
+    QUERY_OPENER,
+    QUERY_WRITER,
+    QUERY_CALL,
+    REPORT_FAULT,
+    REPORT_WRITE
+};
 
 /* A query, and also its reply. */
 struct query {
@@ -268,18 +276,31 @@ static bool answer_remote_end(const struct query *query, uid_t uid) {
     return true;
 }
 
+/* Returns the result for find_system_call(). The call's arguments never leave the helper. */
+static int read_system_call(uint32_t thread, uid_t uid) {
+    char path[32], text[16];
+    snprintf(path, sizeof path, "/proc/%u/syscall", thread);
+    if (read_status_field(thread, "\nUid:") != (long)uid || read_text(path, text, sizeof text) <= 0)
+        return NO_CALL;
+    return text[0] == 'r' ? CALL_UNKNOWN : atoi(text); /* "running" */
+}
+
 static _Noreturn void run_helper(int endpoint, bool is_home, uid_t uid) {
     static const struct user HELPER_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
-    /* The home end's helper also follows the links in /proc/PID/fd and /proc/PID/map_files. */
+    /*
+     * The remote end's helper also reads /proc/PID/syscall. The home end's helper follows the links in
+     * /proc/PID/fd and /proc/PID/map_files.
+     */
     uint64_t capabilities =
-        1ULL << CAP_SYS_PTRACE | (is_home ? 1ULL << CAP_DAC_READ_SEARCH | 1ULL << CAP_CHECKPOINT_RESTORE : 0);
+        1ULL << CAP_SYS_PTRACE | 1ULL << CAP_DAC_READ_SEARCH | (is_home ? 1ULL << CAP_CHECKPOINT_RESTORE : 0);
     struct query query;
     set_process_title(command_line, "krg-mappings");
     signal(SIGPIPE, SIG_IGN);
     close_all_except(STDIN_FILENO, &endpoint, 1);
     if (!switch_credentials(&HELPER_USER, capabilities) || !allow_mapping_helper_syscalls(is_home)) _exit(1);
     while (read(endpoint, &query, sizeof query) == (ssize_t)sizeof query) {
-        query.answer = is_home ? answer_home_end(&query, uid) : answer_remote_end(&query, uid);
+        if (!is_home && query.type == QUERY_CALL) query.answer = (uint32_t)read_system_call(query.pid, uid);
+        else query.answer = is_home ? answer_home_end(&query, uid) : answer_remote_end(&query, uid);
         if (write(endpoint, &query, sizeof query) < 0) break;
     }
     _exit(0);
@@ -304,7 +325,7 @@ int mapping_helper_descriptor(void) {
 }
 
 /* Returns the helper's answer, or `fallback`. Discards late replies to earlier queries. */
-static bool query_helper(struct query query, bool fallback) {
+static int query_helper(struct query query, int fallback) {
     static pthread_mutex_t query_lock = PTHREAD_MUTEX_INITIALIZER;
     static uint32_t count;
     struct query reply = {0};
@@ -318,11 +339,15 @@ static bool query_helper(struct query query, bool fallback) {
         has_reply = is_waiting && reply.serial == query.serial;
     }
     pthread_mutex_unlock(&query_lock);
-    return has_reply ? reply.answer != 0 : fallback;
+    return has_reply ? (int)reply.answer : fallback;
 }
 
 bool is_mapped_by_thread(uint32_t thread, uint64_t inode) {
     return query_helper((struct query){.type = QUERY_THREAD, .pid = thread, .subject = inode}, true);
+}
+
+int find_system_call(uint32_t thread) {
+    return query_helper((struct query){.type = QUERY_CALL, .pid = thread}, CALL_UNKNOWN);
 }
 
 void report_mapping_conflict(uint32_t thread, uint64_t inode, bool is_write) {

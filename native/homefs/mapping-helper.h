@@ -2,7 +2,7 @@
  * krg-mappings, a helper process of each end of krg-homefs. FUSE does not report mmap(2), so the helper finds
  * shared writable mappings in /proc/PID/maps. Reading those files needs CAP_SYS_PTRACE, which the endpoints
  * must not have, because they parse data from other nodes. The helper accepts only fixed-size queries, and
- * each answer is one bit.
+ * each answer is one bit or the number of a system call.
  */
 #pragma once
 #include <stdbool.h>
@@ -25,6 +25,13 @@ int mapping_helper_descriptor(void);
  * inode number. Returns true if the helper does not reply in time.
  */
 bool is_mapped_by_thread(uint32_t thread, uint64_t inode);
+
+/*
+ * For the remote end: returns the number of the system call in which the thread sleeps, or NO_CALL. Returns
+ * CALL_UNKNOWN if the thread is not asleep yet, or if the helper does not reply in time.
+ */
+enum { NO_CALL = -1, CALL_UNKNOWN = -2 };
+int find_system_call(uint32_t thread);
 
 /*
  * For the remote end: explains on the standard error of the thread's process that the file belongs to another

@@ -92,6 +92,24 @@ static inline uint32_t node_of_stub(uint64_t stub) {
  */
 enum { MAPPING_CONFLICT = EBUSY };
 
+/*
+ * Flags that the remote end sets in the unused field of a FUSE_GETATTR or FUSE_MKNOD for a named pipe or a
+ * socket (remote/held-calls.h). With CONNECTS_PROCESSES, the calling process is about to open the pipe, or to
+ * bind or connect to the socket. Such a request carries the PID of the process tree.
+ */
+enum { CALL_INSPECTED = 1, CONNECTS_PROCESSES = 2 };
+
+/*
+ * The errors for such a request: the remote end must ask again, or the call cannot succeed on the remote
+ * node. native/resume-wait/main.c recognizes WRONG_NODE.
+ */
+enum { RECALL_PENDING = EINPROGRESS, WRONG_NODE = EREMOTE };
+
+static inline uint32_t call_flags(uint32_t opcode, const void *argument) {
+    if (opcode == FUSE_MKNOD) return ((const struct fuse_mknod_in *)argument)->padding;
+    return opcode == FUSE_GETATTR ? ((const struct fuse_getattr_in *)argument)->dummy : 0;
+}
+
 /* Whether the remote kernel caches the reply to a read. Only direct I/O names a lock owner. */
 static inline int fills_page_cache(const struct fuse_read_in *read) {
     return (read->read_flags & FUSE_READ_LOCKOWNER) == 0;

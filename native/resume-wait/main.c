@@ -4,10 +4,14 @@
  * calls about to return EINTR.
  *
  *   krg-resume-wait PID@START_TICKS/UID < LINES
+ *   krg-resume-wait PID@START_TICKS/UID --held
  *
  * Each line is "TID CALL NEWCALL ARG1 ARG2 ARG3 ARG4", in decimal. If thread TID is about to return EINTR
  * from system call CALL, the thread will instead execute NEWCALL with the given arguments. Other threads are
  * not changed, and the process stays frozen.
+ *
+ * With --held, each thread that is about to return EREMOTE repeats its call instead. homefs ends the calls
+ * that it holds with that error (homefs/remote/held-calls.h).
  */
 #include "lib/errors.h"
 #include "lib/traced-process.h"
@@ -16,6 +20,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 /*
@@ -23,6 +28,8 @@
  * first.
  */
 static const long long ERESTARTNOHAND_ = 514;
+/* The code that restarts the call in any case. */
+static const long long ERESTARTNOINTR_ = 513;
 static const unsigned TIMEOUT_S = 2;
 
 struct wait_request {
@@ -57,17 +64,26 @@ static void read_requests(struct tracee *tracee) {
         apply_request(&request, tracee);
 }
 
+static void restart_held_calls(struct tracee *tracee) {
+    for (int i = 0; i < tracee->count; i++) {
+        struct user_regs_struct *registers = &tracee->threads[i].registers;
+        if ((long long)registers->orig_rax >= 0 && (long long)registers->rax == -EREMOTE)
+            registers->rax = (unsigned long long)-ERESTARTNOINTR_;
+    }
+}
+
 int main(int argc, char **argv) {
     struct sigaction alarm_action = {.sa_handler = on_alarm};
     struct tracee tracee;
     struct process_ref ref;
     program_name = "krg-resume-wait";
-    if (argc != 2 || !parse_process_ref(atoi(argv[1]), argv[1], &ref))
-        die(EXIT_USAGE, "usage: krg-resume-wait PID@START_TICKS/UID < LINES");
+    bool is_held = argc == 3 && strcmp(argv[2], "--held") == 0;
+    if (argc != 2 + is_held || !parse_process_ref(atoi(argv[1]), argv[1], &ref))
+        die(EXIT_USAGE, "usage: krg-resume-wait PID@START_TICKS/UID {--held | < LINES}");
     sigaction(SIGALRM, &alarm_action, NULL);
     alarm(TIMEOUT_S);
     bool ok = seize_verified(&tracee, ref);
-    if (ok) read_requests(&tracee);
+    if (ok) (is_held ? restart_held_calls : read_requests)(&tracee);
     ok = restore_threads(&tracee) && ok;
     detach_all(&tracee);
     if (!ok) die(EXIT_REFUSED, "%s", failure());

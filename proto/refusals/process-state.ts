@@ -205,6 +205,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A connected local process may need a Unix listener of the tree.',
     remedy: 'Migrate a common ancestor of both processes.',
   },
+  'named-pipe-open': {
+    kind: 'cannot-move',
+    message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
+      `process ${pid} has the named pipe ${path} open (descriptor ${fd}), which works only on the home node`,
+    summary: 'The process has opened a named pipe since its first migration.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
   'shared-read-write-pipe': {
     kind: 'cannot-move',
     message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>

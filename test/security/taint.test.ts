@@ -229,6 +229,24 @@ print('done', shared[:], *(os.pread(file.fileno(), 4, 0) for file in files), ope
   await run.waitForOutput(/^done( b'kept'){4} 1$/m);
 }, 90_000);
 
+test('recalls no tainted tree for a named pipe, and opens only the pipes that the tree has created', async () => {
+  const script = `import errno, os
+os.mkfifo('shared-pipe'); print('pid', os.getpid()); input()
+os.mkfifo('own-pipe'); os.open('own-pipe', os.O_RDWR)
+try: os.open('shared-pipe', os.O_RDWR)
+except OSError as error: print(errno.errorcode[error.errno])
+os.unlink('own-pipe'); os.unlink('shared-pipe'); print('done'); input()`;
+  const command = `cd /srv/anna/job; exec krgrun --home --allow-untrusted python3 -uc "${script}"`;
+  const run = lab.spawn('n1', [...setprivFor(ANNA), 'bash', '-c', command], { cwd: '/' });
+  started.push(run);
+  const pid = Number((await run.waitForOutput(/^pid (\d+)/m))[1]);
+  await migrateTo(lab, pid, 'n2');
+  run.stdin.write('\n');
+  await run.waitForOutput(/^EREMOTE\ndone$/m);
+  expect((await lab.output('n1', ['krgps', '-o', 'node=', '-p', String(pid)])).trim()).toBe('n2');
+  run.stdin.write('\n');
+}, 90_000);
+
 test('hands the file server no descriptor of a lock outside the writable exports', async () => {
   // The shell inherits a locked directory from flock, which stays at home.
   const shell = await startShell('flock .. krgrun --home --allow-untrusted');

@@ -1,12 +1,25 @@
-// Brings a process tree back to its home node when a local process opens a file that the tree has mapped
-// writable. Such a file belongs to one node at a time, and the home node has priority. The file server detects
-// the local process; see native/homefs/home/recalls.h.
+// Brings a process tree back to its home node at the request of the tree's file server. The server asks when a
+// local process opens a file that the tree has mapped writable (native/homefs/home/recalls.h), and when the
+// tree is about to use a named pipe or a Unix socket (native/homefs/home/special-files.h).
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Refusal } from '../../../proto';
 import type { AgentContext } from '../../context';
-import { decodeControl } from '../../platform/native/control';
+import { decodeControl, encodeControl } from '../../platform/native/control';
+import { FRAME } from '../../platform/native/frames';
 
-const REASON = 'a process on the home node has opened a file that the process has mapped writable';
+const MAPPING_REASON = 'a process on the home node has opened a file that the process has mapped writable';
+const SPECIAL_FILE_REASON = 'the process uses a named pipe or a Unix socket';
+// Refusals that end by themselves. The server keeps the tree waiting, and asks again.
+const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
+  'exited-during-preflight',
+  'lock-transfer-in-progress',
+  'migration-in-progress',
+  'post-copy-in-progress',
+  'relative-migrating',
+  'restore-in-progress',
+  'socket-just-opened',
+  'still-frozen',
+]);
 // Each attempt can freeze the tree, so repeated opens must not cause back-to-back attempts.
 const REFUSAL_COOLDOWN_MS = 1000;
 
@@ -17,24 +30,35 @@ export function serveRecalls(
   { fileServers, remoteTrees, log }: Pick<AgentContext, 'fileServers' | 'remoteTrees' | 'log'>,
   migrate: Migrate,
 ): void {
-  const pending = new Set<number>();
-  const recall = async (server: number, pid: number): Promise<void> => {
-    if (pending.has(pid) || remoteTrees.get(pid)?.record.fileServer !== server) return;
-    pending.add(pid);
-    try {
-      const refusal = await migrate(pid, 'home', REASON);
-      if (refusal === undefined) return;
-      log.info({ pid, reason: refusal.message }, 'cannot recall a process tree');
-      await delay(REFUSAL_COOLDOWN_MS, undefined, { ref: false });
-    } finally {
-      pending.delete(pid);
-    }
+  // The results of `recall` for the trees that are migrating or in their cooldown.
+  const verdicts = new Map<number, boolean>();
+  // Resolves with false if the tree cannot return. A server repeats its request for as long as a tree waits.
+  const recall = async (server: number, pid: number, reason: string): Promise<boolean> => {
+    const verdict = remoteTrees.get(pid)?.record.fileServer === server ? verdicts.get(pid) : false;
+    if (verdict !== undefined) return verdict;
+    verdicts.set(pid, true);
+    const refusal = await migrate(pid, 'home', reason).finally(() => verdicts.delete(pid));
+    if (refusal === undefined) return true;
+    log.info({ pid, reason: refusal.message }, 'cannot recall a process tree');
+    const mayReturn = TEMPORARY_CODES.has(refusal.code);
+    verdicts.set(pid, mayReturn);
+    void delay(REFUSAL_COOLDOWN_MS, undefined, { ref: false }).then(() => verdicts.delete(pid));
+    return mayReturn;
   };
-  const handle = async (server: number, payload: Buffer): Promise<void> => {
-    await Promise.all(decodeControl('Recall', payload).pids.map((pid) => recall(server, pid)));
+  const handle = async (
+    ...[{ number, link }, payload]: Parameters<typeof fileServers.onRecall>
+  ): Promise<void> => {
+    const { pids, usesSpecialFile } = decodeControl('Recall', payload);
+    const reason = usesSpecialFile ? SPECIAL_FILE_REASON : MAPPING_REASON;
+    await Promise.all(
+      pids.map(async (pid) => {
+        if (!(await recall(number, pid, reason)) && usesSpecialFile)
+          link.send(FRAME.recallRefused, encodeControl('Recall', { pids: [pid] }));
+      }),
+    );
   };
   fileServers.onRecall = (server, payload) =>
     void handle(server, payload).catch((error: unknown) =>
-      log.warn({ server, error: String(error) }, 'cannot serve a recall request'),
+      log.warn({ server: server.number, error: String(error) }, 'cannot serve a recall request'),
     );
 }

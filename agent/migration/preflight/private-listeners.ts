@@ -17,6 +17,8 @@ const DAEMONIZE_WINDOW_MS = 50;
  * Returns the paths of the tree's private listeners, by inode. A listener is private if only the tree's user
  * can access the socket's directory, and the tree created the directory, judging by the directory's birth
  * time. Rejects if a file system does not respond.
+ *
+ * @param startTimeMs the time at which the tree started, if not the start of the process `root`
  */
 export async function findPrivateListeners(
   files: Pick<UserFiles, 'privateSince'>,
@@ -24,22 +26,20 @@ export async function findPrivateListeners(
   user: FileUser | 'root',
   descriptors: readonly ProcessFd[],
   sockets: UnixSockets,
+  startTimeMs?: number,
 ): Promise<ReadonlyMap<number, string>> {
   const all = findListeners(descriptors, sockets);
   if (all.size === 0) return all;
   const { uid, gid } = idsOf(user);
   const process = { outerPid: root.outerPid, startTicks: root.stat.startTicks, uid };
   const privateSinceMs = await files.privateSince({ process, gid }, [...all.values()]);
-  const startTimeMs = Date.now() - readUptimeMs() + root.stat.startTicks * TICK_MS;
-  return new Map(
-    [...all].filter((_, index) => (privateSinceMs[index] ?? 0) > startTimeMs + DAEMONIZE_WINDOW_MS),
-  );
+  const sinceMs = startTimeMs ?? Date.now() - readUptimeMs() + root.stat.startTicks * TICK_MS;
+  return new Map([...all].filter((_, index) => (privateSinceMs[index] ?? 0) > sinceMs + DAEMONIZE_WINDOW_MS));
 }
 
 /**
  * Returns the paths of all listening Unix sockets of the tree, by inode, except for abstract sockets. For a
- * tree that has already migrated, all listeners count as private, because no other process on that node looks
- * for them.
+ * tree on a remote node, all listeners count as private, because no other process on that node looks for them.
  */
 export function findListeners(
   descriptors: readonly ProcessFd[],

@@ -160,6 +160,11 @@ export interface PreflightContext {
    */
   readonly isCheckpoint?: boolean;
   readonly isAtHome?: boolean;
+  /**
+   * Set for a guest that has returned to its home node and uses that node's files directly: the time at which
+   * the program first started, in milliseconds since the epoch.
+   */
+  readonly returnedStartTimeMs?: number | undefined;
   /** True if the tree's network namespace belongs to a sandbox. */
   readonly isInSandbox?: boolean;
   /** Returns the name of the node that runs the guest of the deputy with this PID. */
@@ -197,9 +202,17 @@ export function gatherGuestFacts(
   context: PreflightContext,
   channelKeys: ReadonlySet<string>,
 ): Promise<TreeFacts> {
-  const sharingOf = ({ descriptors }: TreeResources, _: unknown, sockets: UnixSockets): Sharing => ({
+  const { files, returnedStartTimeMs, isCheckpoint } = context;
+  const sharingOf = async (
+    { descriptors }: TreeResources,
+    user: FileUser | 'root',
+    sockets: UnixSockets,
+  ): Promise<Sharing> => ({
     ...sharingOfGuest(descriptors, channelKeys),
-    privateListeners: findListeners(descriptors, sockets),
+    privateListeners:
+      returnedStartTimeMs === undefined || isCheckpoint === true
+        ? findListeners(descriptors, sockets)
+        : await findPrivateListeners(files, root, user, descriptors, sockets, returnedStartTimeMs),
     restrictedFiles: new Set(),
     outputFiles: new Set(),
   });
@@ -312,7 +325,7 @@ async function gatherFacts(
   const reason =
     plan.reason ??
     (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
-    descriptorsReason(processes, descriptors, reference) ??
+    descriptorsReason(processes, descriptors, context) ??
     unlinkedFileReason(migratingFds) ??
     (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
     (await ipcReason({ processes, maps, user }, context, reference)) ??
@@ -350,13 +363,25 @@ async function gatherFacts(
 function descriptorsReason(
   processes: readonly NodeProcess[],
   descriptors: readonly ProcessFd[],
-  reference: number | 'self',
+  context: PreflightContext,
 ): Refusal | undefined {
   return (
+    namedPipeReason(descriptors, context) ??
     terminalsReason(descriptors, processes) ??
-    kernelFilesReason(processes, descriptors, reference) ??
+    kernelFilesReason(processes, descriptors, context.reference) ??
     exhaustedLimitReason(processes, descriptors)
   );
+}
+
+// Keeps a guest at home while the guest has a named pipe open, because any local process may open the other
+// end. The named pipes that the tree had open when it first left are channels, and so are unnamed in the guest.
+function namedPipeReason(
+  descriptors: readonly ProcessFd[],
+  { returnedStartTimeMs, isCheckpoint }: PreflightContext,
+): Refusal | undefined {
+  if (returnedStartTimeMs === undefined || isCheckpoint === true) return undefined;
+  const pipe = descriptors.find(({ fd }) => isPipe(fd) && fd.link.startsWith('/'));
+  return pipe && refusal('named-pipe-open', { pid: pipe.pid, fd: pipe.fd.fd, path: pipe.fd.link });
 }
 
 // Runs the checks that need no descriptors.

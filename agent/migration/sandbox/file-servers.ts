@@ -195,8 +195,8 @@ export class FileServers {
    * files.
    */
   hasServedFiles = false;
-  /** Receives the payload of each FRAME.recall, with the number of the server that sent the frame. */
-  onRecall: (server: number, payload: Buffer) => void = () => undefined;
+  /** Receives the payload of each FRAME.recall, with the server that sent the frame. */
+  onRecall: (server: Pick<RunningServer, 'link' | 'number'>, payload: Buffer) => void = () => undefined;
 
   /**
    * @param remoteRecords returns the records of this node's migrated trees, each with the number of the
@@ -624,7 +624,7 @@ export class FileServers {
       lastSavepoint: 0,
     };
     link.on('frame', ({ type, payload }: Frame) => {
-      if (type === FRAME.recall) this.onRecall(server.number, payload);
+      if (type === FRAME.recall) this.onRecall(running, payload);
     });
     link.on('close', () => {
       running.barrier.close();

@@ -11,6 +11,7 @@ import { Cgroups } from '../../platform/linux/cgroups';
 import type { DataLink } from '../common/data-link';
 import { toFrozenRef, type FrozenProcess, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { freezeWithoutLocks, type BlockingLockFinder } from './file-locks';
+import { restartHeldCalls } from './held-calls';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
 import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
 import { checkCgroups, checkForLandlock } from './hidden-confinement';
@@ -226,6 +227,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
       await Cgroups.freeze(cgroup);
       table.refreshAfterFreeze();
       const processes = table.treeOf(root);
+      await restartHeldCalls(agent, processes);
       const isTooEarly =
         findVforkParent(processes) !== undefined ||
         (needsSafePoint === true && round <= MAX_ROUNDS_AFTER_STAT && isReturningFromStat(processes));
@@ -236,6 +238,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
   }
   await Cgroups.freeze(cgroup);
   table.refreshAfterFreeze();
+  await restartHeldCalls(agent, table.treeOf(root));
   const vforkParent = findVforkParent(table.treeOf(root));
   if (isRestorerStillRunning(agent, root))
     throw new Error(`the CRIU that restored ${root.pid} has not exited`);

@@ -256,6 +256,7 @@ export class TreeInspector {
       reference: namespaceReferenceOf(this.agent, root),
       record: (process) => decodeSets(this.capabilityName(root.pid, process)),
       ...this.networkOptionsFor(root),
+      returnedStartTimeMs: this.returnedStartTimeMs(root),
       ...options,
       nodeName: (pid) => this.agent.remoteTrees.nodeNameOf(pid),
     };
@@ -282,6 +283,11 @@ export class TreeInspector {
       tracer?.parentOuterPid === root.parentOuterPid &&
       enclosingGuestOf(this.agent, tracer)?.record.pid === root.pid
     );
+  }
+
+  private returnedStartTimeMs(root: NodeProcess): number | undefined {
+    const hasReturned = homeNode(root.pid) === this.agent.peers.self.id && !hasHomeFiles(this.agent, root);
+    return hasReturned ? this.agent.guests.get(root.pid)?.record.startTimeMs : undefined;
   }
 
   private whyGuestStays(root: NodeProcess): Refusal | undefined {

@@ -64,7 +64,8 @@ static void fill_attributes(struct fuse_attr *attributes, const struct stat *fil
 static uint64_t attr_ttl_s(const struct stat *file, uint32_t id, uint32_t directory) {
     if (S_ISDIR(file->st_mode))
         return is_watched(id) && (id == FUSE_ROOT_ID || is_watched(directory)) ? LONG_TTL_S : SHORT_TTL_S;
-    if (!is_watched(directory)) return 0;
+    /* The permission check is the only sign that a process opens such a file; see special-files.h. */
+    if (S_ISFIFO(file->st_mode) || S_ISSOCK(file->st_mode) || !is_watched(directory)) return 0;
     return file->st_nlink > 1 && !is_watched(id) ? SHORT_TTL_S : LONG_TTL_S;
 }
 

@@ -26,6 +26,7 @@
 #include "homefs/home/requests.h"
 #include "homefs/home/savepoints.h"
 #include "homefs/home/server.h"
+#include "homefs/home/special-files.h"
 #include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
 #include "homefs/mapping-helper.h"
@@ -92,6 +93,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
         reply_with_payload(FRAME_LOCKS, locks, describe_locks(locks, sizeof locks));
     if (frame->type == FRAME_EXPORT_PATHS) handle_export_frame();
     if (frame->type == FRAME_COMMITTED) open_commit_gate();
+    if (frame->type == FRAME_RECALL_REFUSED) handle_recall_refusal(frame);
     if (frame->type == FRAME_SAVEPOINT) {
         handle_savepoint_frame(frame);
         reply_to_agent(FRAME_SAVEPOINT, CONTROL(latest_savepoint, .savepoint = latest_savepoint()));
@@ -129,6 +131,7 @@ static void init_home(void) {
     init_append_log();
     init_name_log();
     init_replies();
+    init_special_files(user.uid);
     init_commit_gate(config->awaits_commit);
     bool has_capabilities = user.uid == 0 && !config->exports_only;
     if (!switch_credentials(&user, has_capabilities ? FILE_CAPABILITIES : 0))

@@ -13,6 +13,7 @@
 #include "homefs/home/mount-points.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/special-files.h"
 #include "homefs/home/symlink-guard.h"
 #include "homefs/home/temp-directories.h"
 
@@ -77,6 +78,8 @@ static int create_name(struct request *request, name_creator *create) {
     int result = idempotent_result(request, create(request, directory), EEXIST);
     if (result == 0) log_creation(request->in.pid, (uint32_t)request->in.nodeid, directory, request->name);
     if (result == 0) result = reply_with_entry(request, directory);
+    if (result > 0 && request->in.opcode != FUSE_LINK)
+        note_created_file((uint32_t)request->in.nodeid, (const void *)request->reply->body);
     unpin_node(request->in.nodeid);
     return result;
 }

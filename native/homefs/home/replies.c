@@ -125,8 +125,10 @@ static void transmit(const struct fuse_out_header *head) {
 
 static void store_reply(const struct request *request) {
     const struct fuse_out_header *head = &request->reply->head;
+    /* The remote end repeats these requests with the same ID, and needs a new decision each time. */
+    bool is_final = request->in.opcode != FUSE_GETATTR && head->error != -RECALL_PENDING;
     pthread_mutex_lock(&cache_lock);
-    if (head->len <= CACHED_REPLY_BYTES) {
+    if (is_final && head->len <= CACHED_REPLY_BYTES) {
         uint32_t at = reply_cache->next++ % MAX_CACHED_REPLIES;
         reply_cache->uniques[at] = 0;
         reply_cache->cached[at].opcode = request->in.opcode;

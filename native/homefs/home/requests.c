@@ -16,6 +16,7 @@
 #include "homefs/home/locks.h"
 #include "homefs/home/name-requests.h"
 #include "homefs/home/savepoints.h"
+#include "homefs/home/special-files.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -215,6 +216,8 @@ void dispatch_request(struct request *request) {
     int result = is_supported ? parse_request(request, operation) : -ENOSYS;
     result = lock_for_request(request, result == 0) ?: result;
     if (result == 0 && is_server_fenced()) result = -EIO;
+    if (result == 0 && (call_flags(opcode, request->argument) & CONNECTS_PROCESSES) != 0)
+        result = admit_special_file_use(request);
     if (request->in.pid == UNKNOWN_TREE) mark_all_unrecoverable();
     if (result == 0)
         result =

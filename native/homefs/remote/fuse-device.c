@@ -9,6 +9,7 @@
 #include "homefs/protocol.h"
 #include "homefs/remote/attr-cache.h"
 #include "homefs/remote/fuse-connections.h"
+#include "homefs/remote/held-calls.h"
 #include "homefs/remote/mapped-reads.h"
 #include "homefs/remote/request-origin.h"
 #include "lib/agent-link.h"
@@ -16,14 +17,11 @@
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/supervisor.h"
-#include "lib/text-files.h"
 
 #include <errno.h>
 #include <limits.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -114,9 +112,9 @@ static void send_locked(const struct fuse_in_header *in) {
 }
 
 /* Records a request as pending, and sends the request to the home. */
-static void forward_request(struct fuse_in_header *in, uint64_t kernel_unique) {
+static void forward_request(struct fuse_in_header *in, uint64_t kernel_unique, uint32_t tree_pid) {
     uint32_t thread = in->pid;
-    in->pid = request_tree_pid(in);
+    in->pid = tree_pid;
     pthread_mutex_lock(&send_lock);
     if (expects_reply(in->opcode)) {
         struct pending_request *pending = malloc(sizeof *pending - sizeof *in + in->len);
@@ -156,7 +154,7 @@ static void release_shared(uint64_t node) {
     release_stub(node);
     if (handle == 0) return;
     message.in.unique = 1ULL << 62 | (uint64_t)getpid() << 32 | ++count << 1;
-    forward_request(&message.in, 0);
+    forward_request(&message.in, 0, NO_TREE);
 }
 
 static void forget_files(const struct fuse_in_header *in) {
@@ -223,7 +221,7 @@ static void handle_request(struct fuse_in_header *in) {
     if (in->opcode == FUSE_FORGET || in->opcode == FUSE_BATCH_FORGET) forget_files(in);
     if (ports != NULL && is_observable(in)) await_port_barrier(ports);
     mark_mapped_read(in);
-    forward_request(in, kernel_unique);
+    if (!hold_request(in, kernel_unique)) forward_request(in, kernel_unique, request_tree_pid(in));
 }
 
 static void wait_for_capacity(void) {
@@ -252,21 +250,6 @@ static void *read_requests(void *unused) {
 }
 
 /*
- * Whether a thread is gone or has SIGKILL pending. Even a killed thread cannot exit before its FUSE request
- * gets a reply.
- */
-static bool is_killed(uint32_t pid) {
-    char path[40], text[4096];
-    snprintf(path, sizeof path, "/proc/%u/status", pid);
-    if (kill((pid_t)pid, 0) != 0 && errno == ESRCH) return true;
-    if (read_text(path, text, sizeof text) < 0) return false;
-    const char *thread_line = strstr(text, "\nSigPnd:"), *process_line = strstr(text, "\nShdPnd:");
-    uint64_t pending_signals = (thread_line != NULL ? strtoull(thread_line + 8, NULL, 16) : 0) |
-                               (process_line != NULL ? strtoull(process_line + 8, NULL, 16) : 0);
-    return (pending_signals >> (SIGKILL - 1) & 1) != 0;
-}
-
-/*
  * Whether a process waits for this request, so that the kernel would send FUSE_INTERRUPT on a signal.
  * Excludes read-ahead, writeback and releases.
  */
@@ -287,7 +270,7 @@ static struct pending_request *find_releasable(void) {
             if (at->kernel_unique == 0 || waited_us < KILLED_TIMEOUT_US) continue;
             bool stuck = at->interrupted || (!is_reading_device && is_interruptible(&at->in));
             bool is_flush = at->in.opcode == FUSE_FLUSH && waited_us > FLUSH_TIMEOUT_US;
-            if (is_flush || (stuck && is_killed(at->thread))) return at;
+            if (is_flush || (stuck && is_thread_killed(at->thread))) return at;
         }
     return NULL;
 }
@@ -327,6 +310,8 @@ static void *run_release_thread(void *unused) {
 static void finish_request(struct fuse_out_header *response) {
     struct pending_request *pending = remove_pending(response->unique);
     if (pending == NULL) return; /* already answered */
+    if (hold_after_reply(&pending->in, pending->kernel_unique, pending->thread, response))
+        return free(pending);
     inspect_mapping_reply(&pending->in, pending->thread, response);
     cache_reply(&pending->in, pending->sequence, sequence, response);
     if (pending->kernel_unique != 0 && !reply_after_mounting(&pending->in, pending->kernel_unique, response))
@@ -484,6 +469,7 @@ void start_fuse_threads(bool is_restart, void (*on_unmount)(void)) {
     handle_unmount = on_unmount;
     if (is_restart && !notify_kernel(&resend))
         report_fatal("the sandbox's FUSE server was killed, and resending its requests requires Linux 6.9");
+    start_held_calls(forward_request);
     for (size_t i = 0; i < sizeof THREADS / sizeof *THREADS; i++)
         if (pthread_create(&thread, NULL, THREADS[i], NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");
 }

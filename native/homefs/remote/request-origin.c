@@ -9,7 +9,10 @@
 #include "lib/clock.h"
 #include "lib/text-files.h"
 
+#include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -73,12 +76,7 @@ static uint32_t find_top_ancestor(uint32_t thread, uint32_t tree_pid) {
     return tree_pid;
 }
 
-/*
- * Returns the thread's tree, NO_TREE or UNKNOWN_TREE. An orphaned descendant, such as a daemon, is in the
- * tree's cgroup but in none of the tree's checkpoints. A restart would not redo the orphan's work, so the
- * orphan counts as NO_TREE.
- */
-static uint32_t find_tree_pid(uint32_t thread) {
+uint32_t find_tree_pid(uint32_t thread) {
     uint32_t tree_pid = read_cgroup_tree_pid(thread);
     if (tree_pid == NO_TREE || tree_pid == UNKNOWN_TREE || tree_pid == thread) return tree_pid;
     uint32_t top = find_top_ancestor(thread, tree_pid) ?: find_top_ancestor(thread, tree_pid);
@@ -95,4 +93,43 @@ uint32_t request_tree_pid(const struct fuse_in_header *in) {
         read_us = now_us();
     }
     return tree_pid;
+}
+
+/* Copies the path of a guest's cgroup into `cgroup`. Returns false if the thread is not a guest's. */
+static bool read_guest_cgroup(uint32_t thread, char cgroup[PATH_MAX]) {
+    char path[40], text[8192] = "\n";
+    snprintf(path, sizeof path, "/proc/%u/cgroup", thread);
+    const char *line = read_text(path, text + 1, sizeof text - 1) > 0 ? strstr(text, "\n0::") : NULL;
+    if (line == NULL) return false;
+    line += strlen("\n0::");
+    snprintf(cgroup, PATH_MAX, "%.*s", (int)strcspn(line, "\n"), line);
+    return strstr(cgroup, GUEST_CGROUP_PREFIX) != NULL;
+}
+
+bool is_guest_thread(uint32_t thread) {
+    char cgroup[PATH_MAX];
+    return read_guest_cgroup(thread, cgroup);
+}
+
+bool is_being_frozen(uint32_t thread) {
+    static const char *const MOUNTS[] = {"/sys/fs/cgroup", "/sys/fs/cgroup/unified"};
+    char cgroup[PATH_MAX], path[PATH_MAX + 64], state[4];
+    if (!read_guest_cgroup(thread, cgroup)) return false;
+    for (; strstr(cgroup, GUEST_CGROUP_PREFIX) != NULL; *strrchr(cgroup, '/') = '\0')
+        for (size_t i = 0; i < sizeof MOUNTS / sizeof *MOUNTS; i++) {
+            snprintf(path, sizeof path, "%s%s/cgroup.freeze", MOUNTS[i], cgroup);
+            if (read_text(path, state, sizeof state) > 0 && state[0] == '1') return true;
+        }
+    return false;
+}
+
+bool is_thread_killed(uint32_t pid) {
+    char path[40], text[4096];
+    snprintf(path, sizeof path, "/proc/%u/status", pid);
+    if (kill((pid_t)pid, 0) != 0 && errno == ESRCH) return true;
+    if (read_text(path, text, sizeof text) < 0) return false;
+    const char *thread_line = strstr(text, "\nSigPnd:"), *process_line = strstr(text, "\nShdPnd:");
+    uint64_t pending_signals = (thread_line != NULL ? strtoull(thread_line + 8, NULL, 16) : 0) |
+                               (process_line != NULL ? strtoull(process_line + 8, NULL, 16) : 0);
+    return (pending_signals >> (SIGKILL - 1) & 1) != 0;
 }

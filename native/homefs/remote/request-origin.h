@@ -5,7 +5,27 @@
  */
 #pragma once
 #include <linux/fuse.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Returns the value that replaces the request's PID on the wire (see homefs/protocol.h). Not thread-safe. */
 uint32_t request_tree_pid(const struct fuse_in_header *in);
+
+/*
+ * Returns the thread's tree, NO_TREE or UNKNOWN_TREE. An orphaned descendant, such as a daemon, is in the
+ * tree's cgroup but in none of the tree's checkpoints. A restart would not redo the orphan's work, so the
+ * orphan counts as NO_TREE.
+ */
+uint32_t find_tree_pid(uint32_t thread);
+
+/* Whether the thread belongs to a guest or to an orphaned descendant, and not to one of krg's helpers. */
+bool is_guest_thread(uint32_t thread);
+
+/* Whether the cgroup of a guest's thread is frozen, or is waiting for its threads to freeze. */
+bool is_being_frozen(uint32_t thread);
+
+/*
+ * Whether a thread is gone or has SIGKILL pending. Even a killed thread cannot exit before its FUSE request
+ * gets a reply.
+ */
+bool is_thread_killed(uint32_t pid);

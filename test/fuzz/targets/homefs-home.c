@@ -9,6 +9,7 @@
  * Covers: homefs/home/file-requests.c homefs/home/name-requests.c homefs/home/entries.c homefs/home/inodes.c
  * Covers: homefs/home/handles.c homefs/home/replies.c homefs/home/locks.c homefs/home/mapped-files.c
  * Covers: homefs/home/shadow-locks.c homefs/home/page-twins.c homefs/home/lock-conflicts.c
+ * Covers: homefs/home/special-files.c
  * Covers: homefs/home/append-log.c homefs/home/content-log.c homefs/home/name-log.c
  */
 #include "homefs/home/locks.c"
@@ -21,6 +22,7 @@
 #include "homefs/home/name-log.h"
 #include "homefs/home/requests.h"
 #include "homefs/home/savepoints.h"
+#include "homefs/home/special-files.h"
 #include "isolation.h"
 #include "lib/control.h"
 
@@ -83,6 +85,7 @@ static void start_server(void) {
     init_append_log();
     init_name_log();
     init_replies();
+    init_special_files(getuid());
     init_commit_gate(false);
     init_content_log(AT_FDCWD);
     recover_nodes_with_few_descriptors();

@@ -1,0 +1,26 @@
+/*
+ * Named pipes and Unix sockets, in the homefs file server on the home node. A kernel connects only its own
+ * processes through such a file, and FUSE carries none of the data. A process tree that is about to use such
+ * a file is therefore recalled: the agent migrates the tree to the home node, where the system call starts
+ * again. remote/held-calls.h describes the other end. Thread-safe.
+ */
+#pragma once
+#include "homefs/home/replies.h"
+#include "lib/control.h"
+
+#include <sys/types.h>
+
+/* Call before supervise_worker(). `uid` is the user of the sandbox. */
+void init_special_files(uid_t uid);
+
+/*
+ * Decides about a FUSE_GETATTR or FUSE_MKNOD that has the flag CONNECTS_PROCESSES. Returns 0 if the call may
+ * continue on the remote node, -RECALL_PENDING, -WRONG_NODE, or -EACCES for a socket that holds credentials.
+ */
+int admit_special_file_use(const struct request *request);
+
+/* Records that the sandbox has created the file `entry` in `directory`. */
+void note_created_file(uint32_t directory, const struct fuse_entry_out *entry);
+
+/* Handles FRAME_RECALL_REFUSED. */
+void handle_recall_refusal(const struct frame *frame);
