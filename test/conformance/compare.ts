@@ -9,7 +9,7 @@ export interface TestResult {
   readonly outcome: 'pass' | 'fail' | 'skip' | 'hang' | 'crash' | 'not run';
   /** The end of the traceback or output, or the reason for a skip. */
   readonly detail: string;
-  /** The node on which the test ended, unless the test hung or crashed. */
+  /** The node on which the test started, unless the test hung or crashed. */
   readonly node?: string;
 }
 

@@ -5,7 +5,8 @@ Usage: driver.py MODULE FIRST PAUSE_EVERY
 MODULE is a module, class or test of CPython's regression suite (test_*), or of a file in this folder.
 The driver skips the tests before index FIRST, so that a run can continue after a hang or a crash.
 Before the first test, and then after every PAUSE_EVERY tests (0: never), the driver waits for a line
-on stdin. Each event is a line on stdout: MARKER and a JSON object.
+on stdin. With a PAUSE_EVERY of -1, the driver waits after each test that has changed its node.
+Each event is a line on stdout: MARKER and a JSON object.
 """
 import faulthandler
 import json
@@ -16,6 +17,8 @@ import unittest
 MARKER = "@@conformance "
 MAX_DETAIL = 600  # an escaped event must usually fit in PIPE_BUF, or other output could split the line
 PID = os.getpid()
+NODE_LINK = "/run/krg/node"
+FIRST_NODE = os.readlink(NODE_LINK)  # loading a module can cause a recall too
 
 
 def report(event, **fields):
@@ -39,14 +42,21 @@ class Reporter(unittest.TestResult):
         self.first, self.pause_every, self.gate = first, pause_every, gate
         self.indexes = {}
         self.current = None
+        self.node = FIRST_NODE
 
     def pause(self):
         report("pause")
         os.read(self.gate, 1)
 
+    def is_pause_due(self):
+        if self.pause_every < 0:
+            return current_node() != FIRST_NODE
+        return self.pause_every and self.testsRun and self.testsRun % self.pause_every == 0
+
     def startTest(self, test):
-        if self.pause_every and self.testsRun and self.testsRun % self.pause_every == 0:
+        if self.is_pause_due():
             self.pause()
+        self.node = current_node()
         super().startTest(test)
         self.current = ("pass", "")
         report("start", test=name_of(test), index=self.indexes.get(id(test), self.first))
@@ -54,12 +64,12 @@ class Reporter(unittest.TestResult):
     def stopTest(self, test):
         super().stopTest(test)
         if self.current is not None:
-            report_result(test, *self.current)
+            report_result(test, self.node, *self.current)
         self.current = None
 
     def record(self, test, outcome, detail):
         if self.current is None:
-            report_result(test, outcome, detail)
+            report_result(test, self.node, outcome, detail)
         elif self.current[0] != "fail":
             self.current = (outcome, detail)
 
@@ -83,8 +93,11 @@ def name_of(test):
     return test.id().removeprefix("test.")
 
 
-def report_result(test, outcome, detail):
-    node = os.readlink("/run/krg/node")
+def current_node():
+    return os.readlink(NODE_LINK)
+
+
+def report_result(test, node, outcome, detail):
     report("result", test=name_of(test), outcome=outcome, detail=detail[-MAX_DETAIL:].strip(), node=node)
 
 

@@ -32,6 +32,8 @@ const MIGRATION_INTERVAL_MS = 1000;
 const POLL_INTERVAL_MS = 50;
 /** The number of migrations to try while the driver pauses, because a busy machine can cause a refusal. */
 const MAX_ATTEMPTS_PER_PAUSE = 5;
+/** A recalled test can end before its migration does. */
+const RETURN_RETRY_DELAY_MS = 200;
 const MAX_OUTPUT_IN_DETAIL = 600;
 /** A test that prints this many characters is in an endless loop, and counts as hung. */
 const MAX_OUTPUT = 32 << 20;
@@ -97,7 +99,7 @@ class Driver {
 
   constructor(private readonly setup: DriverSetup) {
     const { lab, module, mode, options, first, cwd } = setup;
-    const pauseEvery = mode === 'migrated' ? (options.testsPerMigration ?? 0) : 0;
+    const pauseEvery = { home: 0, remote: -1, migrated: options.testsPerMigration ?? 0 }[mode];
     const driver = [PYTHON, '-B', join(__dirname, 'driver.py'), module, String(first), String(pauseEvery)];
     this.#job = lab.spawn(
       'n1',
@@ -184,11 +186,23 @@ class Driver {
   // The driver also pauses before its first test, so even the shortest module is migrated.
   async #endPause(): Promise<void> {
     const { mode, options } = this.setup;
+    if (mode === 'remote') await this.#returnToRemoteNode();
     if (mode === 'migrated') {
       for (let attempt = 0; attempt < MAX_ATTEMPTS_PER_PAUSE; attempt++) if (await this.#migrate()) break;
       if (options.testsPerMigration === undefined) this.#migrationLoop = this.#migrateEverySecond();
     }
     this.#job.stdin.write('\n');
+  }
+
+  // krg recalls a test that uses a named pipe or a Unix socket. The next test must start remotely again.
+  async #returnToRemoteNode(): Promise<void> {
+    const command = [...AS_USER, 'migrate', String(this.#pid), 'n2'];
+    for (let attempt = 0; attempt < MAX_ATTEMPTS_PER_PAUSE; attempt++) {
+      const { code, stderr } = await this.setup.lab.exec('n1', command, { timeoutMs: HANG_TIMEOUT_MS });
+      if (code === 0) return;
+      this.setup.run.refusals.push(stderr.trim());
+      await sleep(RETURN_RETRY_DELAY_MS);
+    }
   }
 
   // The interval starts when a migration ends, so that the tests make progress on a slow machine too.

@@ -36,3 +36,13 @@ class Migrated(unittest.TestCase):
         start = node()
         while node() == start:
             time.sleep(0.05)
+
+
+class Recalled(unittest.TestCase):
+    def test_1_opens_a_named_pipe(self):
+        os.mkfifo("pipe")
+        os.close(os.open("pipe", os.O_RDWR))
+        self.assertEqual(node(), "n1")
+
+    def test_2_passes(self):
+        pass

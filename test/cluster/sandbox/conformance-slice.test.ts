@@ -66,6 +66,16 @@ withPackages('the conformance suite', () => {
   );
 
   test(
+    'starts the next test on the remote node again after a recall',
+    async () => {
+      const { results } = await runModule(lab, 'self_check.Recalled', 'remote');
+      const passedRemotely = { outcome: 'pass', node: 'n2' };
+      expect([...results.values()]).toMatchObject([passedRemotely, passedRemotely]);
+    },
+    TIMEOUT_MS,
+  );
+
+  test(
     'migrates a test while the test runs',
     async () => {
       const { results } = await runModule(lab, 'self_check.Migrated', 'migrated');
