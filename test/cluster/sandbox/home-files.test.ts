@@ -126,7 +126,8 @@ data = mmap.mmap(os.open("data", 0), 0, prot=mmap.PROT_READ); data[:]
 def read_after(pid): subprocess.run(["krgwait", pid], stderr=subprocess.PIPE); return data[:].decode()
 read_after(str(subprocess.Popen(["sleep", "0.2"]).pid)) # caches all the code
 print("waiting", flush=True); print(read_after(sys.argv[1]))`;
-  const script = `printf old >data; sleep 1000 & echo $! >pid; krgrun --node n2 python3 -c '${reader}' $!`;
+  // Without the exit, bash would become krgrun, and the writer would migrate as its child.
+  const script = `printf old >data; sleep 1000 & echo $! >pid; krgrun --node n2 python3 -c '${reader}' $!; exit`;
   const run = runAsAlice('krgwait', script);
   await run.waitForOutput(/waiting/);
   const writer = await readPidFile('krgwait/pid');
