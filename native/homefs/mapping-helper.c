@@ -294,7 +294,7 @@ static _Noreturn void run_helper(int endpoint, bool is_home, uid_t uid) {
     uint64_t capabilities =
         1ULL << CAP_SYS_PTRACE | 1ULL << CAP_DAC_READ_SEARCH | (is_home ? 1ULL << CAP_CHECKPOINT_RESTORE : 0);
     struct query query;
-    set_process_title(command_line, "krg-mappings");
+    set_helper_title("krg-mappings");
     signal(SIGPIPE, SIG_IGN);
     close_all_except(STDIN_FILENO, &endpoint, 1);
     if (!switch_credentials(&HELPER_USER, capabilities) || !allow_mapping_helper_syscalls(is_home)) _exit(1);
@@ -308,6 +308,10 @@ static _Noreturn void run_helper(int endpoint, bool is_home, uid_t uid) {
 
 void init_mapping_helper(char **arguments) {
     command_line = arguments;
+}
+
+void set_helper_title(const char *name) {
+    set_process_title(command_line, name);
 }
 
 bool start_mapping_helper(bool is_home, uid_t uid) {

@@ -12,6 +12,9 @@
 /* Records the command line of krg-homefs, which the helper overwrites with its own name. */
 void init_mapping_helper(char **arguments);
 
+/* Gives a forked helper of krg-homefs a name and a command line of its own. */
+void set_helper_title(const char *name);
+
 /*
  * Starts the helper, which exits with the endpoint. Call as root, before supervise_worker(). The helper of a
  * remote end answers only queries about the processes of `uid`. Returns false with errno.

@@ -5,6 +5,7 @@
  */
 #pragma once
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/fuse.h>
 #include <stdint.h>
 
@@ -81,6 +82,20 @@ static inline uint32_t node_of_stub(uint64_t stub) {
  * remote end must not keep this handle open to share among readers.
  */
 #define OPEN_NOT_SHAREABLE (1U << 30)
+
+/*
+ * Flag in fuse_open_out.open_flags that the kernel ignores: the home end denies writes to this file while a
+ * guest executes the file (home/busy-programs.h), so the remote end must forward each such open.
+ */
+#define OPEN_GUARDED_PROGRAM (1U << 29)
+
+/* Flags in fuse_open_in.flags. execve(2) sets __FMODE_EXEC, and a restore marks the executable's open. */
+enum { OPEN_EXECUTED_PROGRAM = 040, OPEN_RESTORED_PROGRAM = O_ASYNC };
+
+/* Whether a process is going to execute the file that it opens with these flags. */
+static inline int opens_program(uint32_t flags) {
+    return (flags & O_ACCMODE) == O_RDONLY && (flags & (OPEN_EXECUTED_PROGRAM | OPEN_RESTORED_PROGRAM)) != 0;
+}
 
 /*
  * Flag in fuse_read_in.read_flags, set by the remote end: the process has a shared writable mapping of the

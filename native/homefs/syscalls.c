@@ -5,6 +5,7 @@
 
 #include <fcntl.h>
 #include <sys/ioctl.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -31,6 +32,8 @@ static const struct syscall_rule SERVER_RULES[] = {
     /* Locks and cache invalidation. */
     ALLOW(flock), ALLOW_IF(fcntl, 1, F_OFD_SETLK), ALLOW_IF(fcntl, 1, F_OFD_GETLK), ALLOW(fanotify_mark),
     ALLOW(name_to_handle_at), ALLOW_IF(ioctl, 1, FIONREAD),
+    /* The connections to the holders of busy programs. */
+    ALLOW_IF_BOTH(socketpair, 0, AF_UNIX, 1, SOCK_SEQPACKET | SOCK_CLOEXEC),
     /* Must be last: a restricted server does not get this rule. */
     ALLOW(symlinkat),
 };
@@ -53,6 +56,10 @@ static const struct syscall_rule SHIELD_HELPER_RULES[] = {
     ALLOW(move_mount), ALLOW(umount2),
 };
 
+static const struct syscall_rule BUSY_HELPER_RULES[] = {
+    ALLOW_FORK, ALLOW(recvmsg), ALLOW(sendmsg), ALLOW_IF_BOTH(prctl, 0, PR_SET_MM, 1, PR_SET_MM_MAP),
+};
+
 static const struct syscall_rule MOUNTER_RULES[] = {
     ALLOW(recvmsg), ALLOW(sendmsg), ALLOW(dup), ALLOW(dup2), ALLOW(setresuid), ALLOW_IF(setns, 1, CLONE_NEWNS),
     ALLOW(openat), ALLOW(openat2), ALLOW(open_by_handle_at), ALLOW(statx), ALLOW(readlinkat), ALLOW(mkdirat),
@@ -62,6 +69,10 @@ static const struct syscall_rule MOUNTER_RULES[] = {
 
 bool allow_shield_helper_syscalls(void) {
     return ALLOW_ONLY_SYSCALLS(SHIELD_HELPER_RULES);
+}
+
+bool allow_busy_helper_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(BUSY_HELPER_RULES);
 }
 
 bool allow_mounter_syscalls(void) {

@@ -29,3 +29,6 @@ bool allow_mounter_syscalls(void);
 
 /* For krg-mappings (mapping-helper.h), of the home end or of the remote end. */
 bool allow_mapping_helper_syscalls(bool is_home);
+
+/* For krg-busy and its holders (home/busy-programs.h). */
+bool allow_busy_helper_syscalls(void);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { Refusal } from '../../../proto';
 import { renameGhosts } from '../../platform/criu/image-ghosts';
+import { markPrograms } from '../../platform/criu/image-programs';
 import { joinShimSession } from '../../platform/criu/image-sessions';
 import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
 import { listFilesUpTo } from '../../platform/daemon/private-directory';
@@ -36,6 +37,7 @@ export async function editImages({ plan, isLazy }: ImageJob): Promise<PreparedIm
   if (description.shimPid > 0) joinShimSession(directory, description.shimPid);
   const start = startPayload(plan, isLazy);
   if (user !== 'root') prepareImagesForUser(directory, user);
+  markPrograms(directory);
   return { start };
 }
 

@@ -5,6 +5,7 @@
  */
 #include "homefs/home/attribute-requests.h"
 
+#include "homefs/home/busy-programs.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/entries.h"
 #include "homefs/home/exports.h"
@@ -44,7 +45,10 @@ int do_getattr(struct request *request) {
 static int change_size(const struct fuse_setattr_in *in, uint32_t tree_pid, int fd) {
     if ((in->valid & FATTR_FH) == 0) {
         log_overwrite(tree_pid, fd, in->size, END_OF_FILE);
-        return truncate(proc_path(fd), (off_t)in->size);
+        int result, attempts = 0;
+        do result = truncate(proc_path(fd), (off_t)in->size);
+        while (result != 0 && errno == ETXTBSY && await_busy_file(&attempts));
+        return result;
     }
     int file = pin_handle(in->fh);
     if (file < 0) return errno = -file, -1;

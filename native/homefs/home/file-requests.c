@@ -6,6 +6,7 @@
 #include "homefs/home/file-requests.h"
 
 #include "homefs/home/append-log.h"
+#include "homefs/home/busy-programs.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
@@ -49,7 +50,16 @@ int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, i
      */
     else if ((flags & O_ACCMODE) == O_RDONLY && is_unchanged(id, file)) out->open_flags = FOPEN_KEEP_CACHE;
     if (is_near_handle_limit()) out->open_flags |= OPEN_NOT_SHAREABLE;
-    out->fh = add_handle(file, (struct mapper){(flags & O_ACCMODE) == O_RDWR ? id : 0, tree_pid});
+    int hold = 0, error = 0;
+    if ((flags & O_ACCMODE) == O_RDONLY && is_guarded_program(file)) {
+        out->open_flags |= opens_program(flags) ? OPEN_NOT_SHAREABLE : OPEN_GUARDED_PROGRAM;
+        if (opens_program(flags)) error = deny_writes(file, &hold);
+    }
+    if (error != 0) {
+        close(file);
+        return error;
+    }
+    out->fh = add_handle(file, hold, (struct mapper){(flags & O_ACCMODE) == O_RDWR ? id : 0, tree_pid});
     if (out->fh == 0) return -ENFILE;
     if ((flags & O_ACCMODE) == O_RDWR) {
         start_twins(id);
@@ -73,7 +83,9 @@ int do_open(struct request *request) {
     if (directory && is_temp_directory(fd)) refresh_temp_entry(fd, NULL);
     int flags = directory ? O_RDONLY | O_DIRECTORY : home_open_flags(in->flags);
     if ((flags & O_TRUNC) != 0) log_overwrite(request->in.pid, fd, 0, END_OF_FILE);
-    int file = reopen(fd, flags);
+    int file, attempts = 0;
+    do file = reopen(fd, flags);
+    while (file < 0 && errno == ETXTBSY && await_busy_file(&attempts));
     /* A file with the append-only attribute can be opened for writing only with O_APPEND. */
     if (file < 0 && errno == EPERM && (in->flags & O_APPEND) != 0) file = reopen(fd, flags | O_APPEND);
     if ((flags & O_TRUNC) != 0) finish_file_change(request->in.pid, fd);

@@ -20,6 +20,7 @@ struct handle {
     uint32_t generation; /* odd while the handle is open */
     int fd, users;
     int busy_mount; /* from keep_mount_busy(), or -1 */
+    int hold; /* see add_handle() */
     bool closing;
     struct mapper mapper;
     uint32_t next; /* next slot in the free list */
@@ -53,7 +54,7 @@ void recover_handles(void) {
     }
 }
 
-uint64_t add_handle(int fd, struct mapper mapper) {
+uint64_t add_handle(int fd, int hold, struct mapper mapper) {
     uint64_t number = 0;
     int busy_mount = keep_mount_busy(fd);
     pthread_mutex_lock(&state_lock);
@@ -63,6 +64,7 @@ uint64_t add_handle(int fd, struct mapper mapper) {
         first_free = handle->next;
         handle->fd = fd;
         handle->busy_mount = busy_mount;
+        handle->hold = hold;
         handle->closing = false;
         handle->mapper = mapper;
         if (index > highest) highest = index;
@@ -73,7 +75,21 @@ uint64_t add_handle(int fd, struct mapper mapper) {
     pthread_mutex_unlock(&state_lock);
     if (number == 0) close(fd);
     if (number == 0 && busy_mount >= 0) close(busy_mount);
+    if (number == 0 && hold != 0) close(hold);
     return number;
+}
+
+static void drop_hold_locked(struct handle *handle) {
+    int hold = handle->hold;
+    handle->hold = 0;
+    if (hold != 0) close(hold);
+}
+
+void drop_all_holds(void) {
+    pthread_mutex_lock(&state_lock);
+    for (struct handle *at = handles; at <= handles + highest; at++)
+        if (at->generation % 2 == 1) drop_hold_locked(at);
+    pthread_mutex_unlock(&state_lock);
 }
 
 bool is_near_handle_limit(void) {
@@ -146,6 +162,7 @@ size_t list_mapping_trees(uint32_t node, uint32_t *trees, size_t capacity) {
 static void free_locked(struct handle *handle) {
     int fd = handle->fd, busy_mount = handle->busy_mount;
     if (!handle->closing || handle->users > 0) return;
+    drop_hold_locked(handle);
     handle->generation++;
     open_count--;
     handle->next = first_free;
@@ -179,6 +196,7 @@ size_t list_handle_descriptors(int *into, size_t count) {
         if (handles[i].generation % 2 == 0 || handles[i].closing) continue;
         into[count++] = handles[i].fd;
         if (handles[i].busy_mount >= 0) into[count++] = handles[i].busy_mount;
+        if (handles[i].hold != 0) into[count++] = handles[i].hold;
     }
     return count;
 }

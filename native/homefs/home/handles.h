@@ -20,8 +20,14 @@ struct mapper {
     uint32_t tree_pid;
 };
 
-/* Takes over `fd` and returns its handle, or 0 if the table is full. */
-uint64_t add_handle(int fd, struct mapper mapper);
+/*
+ * Takes over `fd` and returns its handle, or 0 if the table is full. Also takes over `hold`, a descriptor
+ * from deny_writes() (busy-programs.h) or 0.
+ */
+uint64_t add_handle(int fd, int hold, struct mapper mapper);
+
+/* Allows writes to all programs again, after the sandbox has been fenced. */
+void drop_all_holds(void);
 
 /*
  * Returns the tree responsible for mapped pages that are written back through this handle. The remote kernel

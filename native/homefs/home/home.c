@@ -8,6 +8,7 @@
 
 #include "homefs/home/append-log.h"
 #include "homefs/home/barrier.h"
+#include "homefs/home/busy-programs.h"
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
@@ -98,7 +99,10 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
         handle_savepoint_frame(frame);
         reply_to_agent(FRAME_SAVEPOINT, CONTROL(latest_savepoint, .savepoint = latest_savepoint()));
     }
-    if (frame->type == FRAME_FENCE) fence_requests();
+    if (frame->type == FRAME_FENCE) {
+        fence_requests();
+        drop_all_holds();
+    }
     if (frame->type == FRAME_FENCE || frame->type == FRAME_ROLLBACK) roll_back_changes(frame);
     if (frame->type == FRAME_MIGRATION_BEGIN || frame->type == FRAME_MIGRATION_END)
         handle_migration_frame(frame);
@@ -108,6 +112,9 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 static void init_home(void) {
     umask(0); /* each request carries the umask of the requesting process */
     if (!start_mapping_helper(true, user.uid)) report_fatal("cannot start krg-mappings");
+    bool has_capabilities = user.uid == 0 && !config->exports_only;
+    if (!start_busy_helper(&user, has_capabilities ? 1ULL << CAP_DAC_OVERRIDE : 0))
+        report_fatal("cannot start krg-busy");
     if (!open_listener(config->transport)) report_fatal(failure());
     if (config->locks != NULL && !open_lock_listener(config->locks))
         report_fatal("cannot listen on the lock handover socket");
@@ -133,7 +140,6 @@ static void init_home(void) {
     init_replies();
     init_special_files(user.uid);
     init_commit_gate(config->awaits_commit);
-    bool has_capabilities = user.uid == 0 && !config->exports_only;
     if (!switch_credentials(&user, has_capabilities ? FILE_CAPABILITIES : 0))
         report_fatal("cannot switch to the user's credentials");
     init_content_log(store_directory);
@@ -142,7 +148,7 @@ static void init_home(void) {
 }
 
 static void close_leaked_descriptors(void) {
-    static int kept[MAX_NODES + 2 * MAX_HANDLES + (1 << 14)];
+    static int kept[MAX_NODES + 3 * MAX_HANDLES + (1 << 14)];
     size_t count = list_node_descriptors(kept, 0);
     count = list_handle_descriptors(kept, count);
     count = list_owner_descriptors(kept, count);
@@ -155,6 +161,7 @@ static void close_leaked_descriptors(void) {
     if (config->exports_only) kept[count++] = temp_broker_descriptor();
     else count = list_shield_descriptors(kept, count);
     kept[count++] = mapping_helper_descriptor();
+    kept[count++] = busy_helper_descriptor();
     close_all_except(STDERR_FILENO + 1, kept, count);
     recover_agent_link();
 }

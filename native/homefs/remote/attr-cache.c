@@ -49,7 +49,8 @@ struct cache_entry {
     bool has_attributes, has_no_xattrs;
     uint64_t link_epoch; /* the global link_epoch when `attributes` were cached */
     struct shared_handle *shared_handle;
-    bool can_share; /* new opens may use `shared_handle` */
+    bool is_guarded_program; /* see OPEN_GUARDED_PROGRAM */
+    bool can_share;          /* new opens may use `shared_handle` */
     struct {
         uint32_t uid, mask;
     } grants[MAX_ACCESS_GRANTS];
@@ -136,6 +137,9 @@ static bool is_read_only(const struct fuse_in_header *in) {
 static int serve_open(const struct cache_entry *cached, const struct fuse_in_header *in,
                       struct fuse_open_out *out) {
     bool fits = in->opcode == FUSE_OPENDIR || (cached->has_attributes && is_read_only(in));
+    if (cached->is_guarded_program &&
+        opens_program(((const struct fuse_open_in *)(const void *)(in + 1))->flags))
+        return CACHE_MISS;
     if (cached->shared_handle == NULL || !cached->can_share || cached->shared_handle->uid != in->uid || !fits)
         return CACHE_MISS;
     cached->shared_handle->users++;
@@ -288,6 +292,7 @@ static void cache_handle(const struct fuse_in_header *in, const struct fuse_open
     bool is_cacheable = in->opcode == FUSE_OPEN ? (out->open_flags & FOPEN_DIRECT_IO) == 0
                                                 : (out->open_flags & FOPEN_CACHE_DIR) != 0;
     if (!is_cacheable || !is_read_only(in) || (out->open_flags & OPEN_NOT_SHAREABLE) != 0) return;
+    cached->is_guarded_program = (out->open_flags & OPEN_GUARDED_PROGRAM) != 0;
     /* The home has permitted this user to open the file again, so sharing may resume. */
     if (cached->shared_handle != NULL)
         cached->can_share = cached->can_share || cached->shared_handle->uid == in->uid;

@@ -273,3 +273,17 @@ test('detects a deadlock within a remote node and with the home node, and names 
 (run n2 0 query & run n2 1 query; wait) | sort; rm locked*; run n1 0 & run n2 1; wait`);
   expect(stdout).toBe('EDEADLOCK\nholder True\nholder True\nEDEADLOCK\n');
 });
+
+test('denies writes to a program that runs on another node, until the program exits', async () => {
+  const { stdout } = await runAsUser(`cp /bin/dash sim
+job='echo >up; until [ -e end ]; do sleep 0.05; done'; started() { until [ -e up ]; do sleep 0.02; done; }
+overwrite() { "$@" cp /bin/dash sim 2>&1 | grep -o 'Text file busy' || echo copied; }
+finish() { echo >end; wait $!; echo status $?; rm up end; until cp /bin/dash sim 2>/dev/null; do sleep 0.02; done; }
+krgrun --node n2 sh -c 'cat sim >/dev/null; ./sim -c "$0"' "$job" & started; overwrite; overwrite krgrun --node n3; finish
+krgrun --home ./sim -c "\${job/sleep 0.05/:}" & started; overwrite krgrun --node n2
+for node in n2 n3; do migrate $! $node; overwrite; done; finish
+exec 3>>sim; krgrun --node n2 sh -c './sim -c :' 3>&- 2>&1 | grep -o 'Text file busy'; exec 3>&-
+krgrun --node n2 sh -c 'for i in $(seq 20); do cp /bin/dash sim && ./sim -c : || exit; done; echo rebuilt' 2>&1`);
+  const busy = 'Text file busy\n';
+  expect(stdout).toBe(`${busy.repeat(2)}status 0\n${busy.repeat(3)}status 0\n${busy}rebuilt\n`);
+});
