@@ -254,6 +254,16 @@ static int count_unread_events(const struct process_handle *process, int number)
     return bytes;
 }
 
+/* /proc does not show a dnotify watch, but F_NOTIFY makes the caller the owner of the open directory. */
+static bool has_signal_owner(const struct process_handle *process, int number) {
+    struct f_owner_ex owner = {0};
+    int copy = copy_process_descriptor(process, number);
+    if (copy < 0) return false;
+    fcntl(copy, F_GETOWN_EX, &owner);
+    close(copy);
+    return owner.pid != 0;
+}
+
 static void print_descriptor(const struct process_handle *process, const char *name,
                              const struct mount_set *unresponsive, long *announced) {
     char path[32], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
@@ -293,6 +303,8 @@ static void print_descriptor(const struct process_handle *process, const char *n
     open->watched = watched;
     if (strcmp(link, INOTIFY_LINK) == 0) open->n_watched = list_watched_devices(process, file, watched);
     if (strcmp(link, EPOLL_LINK) == 0) open->n_watched = list_closed_targets(process, file, watched);
+    if (S_ISDIR(file_stat.st_mode) && has_signal_owner(process, atoi(name)))
+        watched[open->n_watched++] = file_stat.st_ino;
     open->locks = read_lock_kinds(info, &open->n_locks);
     print_open(open, name, &file_stat);
 }

@@ -121,6 +121,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process remembers the device numbers of two directories, as `cp -r` does.',
     remedy: 'Retry later, or use `migrate --force` if the program does nothing of the kind.',
   },
+  'uses-dnotify': {
+    kind: 'cannot-move',
+    message: ({ pid, fd, path }: { pid: number; fd: number; path: string }) =>
+      `process ${pid} watches ${path} (descriptor ${fd}) with F_NOTIFY, which CRIU cannot dump`,
+    summary: 'The process watches a directory with dnotify (`F_NOTIFY`).',
+    remedy: 'Retry after the program closes the directory.',
+  },
   'uses-io-uring': {
     kind: 'cannot-move',
     message: ({ pid, fd }: { pid: number; fd?: number }) =>

@@ -7,6 +7,7 @@ import { MAX_WATCHED, readMounts, type Mount } from '../../platform/linux/proc/p
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import { descriptorKey, isPipe } from './plan-descriptors';
+import { openDirectories } from './safe-points';
 
 const EPOLL_LINK = 'anon_inode:[eventpoll]';
 const INOTIFY_LINK = /^anon_inode:\[?inotify\]?$/;
@@ -30,7 +31,8 @@ export function kernelFilesReason(
     epollReason(byPid, descriptors) ??
     watchReason(descriptors, mounts) ??
     nodeFileReason(byPid, descriptors, mounts) ??
-    packetPipeReason(descriptors)
+    packetPipeReason(descriptors) ??
+    dnotifyReason(descriptors)
   );
 }
 
@@ -59,6 +61,12 @@ function epollReason(
     return watched.length >= MAX_WATCHED || watched.some((inode) => !openInodes.has(`${pid}:${inode}`));
   });
   return found && refusal('inherited-epoll', { pid: found.pid, fd: found.fd.fd });
+}
+
+// CRIU would drop a dnotify watch without a warning.
+function dnotifyReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  const found = openDirectories(descriptors).find(({ fd: { watched = [] } }) => watched.length > 0);
+  return found && refusal('uses-dnotify', { pid: found.pid, fd: found.fd.fd, path: found.fd.link });
 }
 
 function watchReason(

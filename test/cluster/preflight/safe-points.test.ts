@@ -188,6 +188,8 @@ assert libc.pkey_mprotect(ctypes.c_void_p(address), 4096, 3, libc.pkey_alloc(0, 
 id = libc.semget(0, 3, 0o600); assert libc.semctl(id, 2, 16, 1) == 0; step('ready'); libc.semctl(id, 0, 0)`;
   const limited = (limit: string, value: string): string[] =>
     python(`import resource; resource.setrlimit(resource.${limit}, (${value},) * 2); step('ready')`);
+  const DNOTIFY = `import fcntl; os.mkdir('d'); fd = os.open('d', 0); os.set_inheritable(fd, True)
+fcntl.fcntl(fd, fcntl.F_NOTIFY, fcntl.DN_CREATE); step('ready')`;
   const cases: [string, RefusalCode, string[]][] = [
     ['an exited main thread', 'main-thread-exited', python(EXITED_MAIN_THREAD)],
     [
@@ -202,6 +204,7 @@ id = libc.semget(0, 3, 0o600); assert libc.semctl(id, 2, 16, 1) == 0; step('read
     ['a pipe in packet mode', 'pipe-in-packet-mode', python(`os.pipe2(os.O_DIRECT); step('ready')`)],
     ['no free descriptor', 'resource-limit-reached', limited('RLIMIT_NOFILE', '3')],
     ['no free address space', 'resource-limit-reached', limited('RLIMIT_AS', '1 << 20')],
+    ['a dnotify watch', 'uses-dnotify', python(DNOTIFY)],
   ];
   // No program can have this state on a machine without the feature.
   if (readFileSync('/proc/cpuinfo', 'utf8').includes(' ospke'))

@@ -107,6 +107,7 @@ export interface ProcFd {
   /**
    * For inotify, the distinct devices of the watched files, in the kernel's format. For epoll, the inodes of the
    * targets whose descriptor number is not open in the process. A list of `MAX_WATCHED` entries may be incomplete.
+   * For a directory with a dnotify watch, the directory's own inode.
    */
   readonly watched?: readonly number[];
 }
