@@ -6,8 +6,10 @@
 #pragma once
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/fuse.h>
 #include <stdint.h>
+#include <sys/inotify.h>
 
 /* The service name from which the endpoint ID is derived (transport/transport.h). */
 #define HOMEFS_SERVICE "homefs"
@@ -66,7 +68,7 @@ enum { ROOT_DEVICE = 0 };
  * Marks the node ID of a stub: the empty directory on which the remote end mounts a directory of the home's.
  * The lowest bits are that directory's node ID, and lookups of the stub count as lookups of that directory.
  * Every other request for a stub fails with ESTALE. In the FUSE root, a decimal node ID is the name of that
- * stub or directory.
+ * stub or file.
  */
 #define STUB_BIT (1ULL << 62)
 
@@ -182,6 +184,24 @@ enum { NOTIFY_GOODBYE = 1000 };
  * all earlier invalidations to the kernel, and then sends OPCODE_APPLIED with that number as the node ID.
  */
 enum { NOTIFY_MARKER = 100, OPCODE_APPLIED = 240 };
+
+/* A file, as in the remote kernel's file handles. The ID is 0 for an unknown file. */
+struct node_handle {
+    uint32_t id, generation;
+};
+
+/*
+ * NOTIFY_CHANGE reports a change by another process, for inotify (remote/change-events.h). The message counts
+ * as an invalidation. Its body is a `struct change` that ends after the name.
+ */
+enum { NOTIFY_CHANGE = 101, CONTENT_EVENTS = IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE };
+struct change {
+    uint32_t mask;      /* one inotify event or several CONTENT_EVENTS, and IN_ISDIR */
+    uint32_t cookie;    /* equal for both halves of a rename */
+    uint32_t is_former; /* the file no longer has the name */
+    struct node_handle directory, file;
+    char name[NAME_MAX + 1];
+};
 
 /*
  * Whether a reply can reveal that another process has taken or released a lock. Such a reply must not

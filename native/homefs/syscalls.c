@@ -60,6 +60,15 @@ static const struct syscall_rule BUSY_HELPER_RULES[] = {
     ALLOW_FORK, ALLOW(recvmsg), ALLOW(sendmsg), ALLOW_IF_BOTH(prctl, 0, PR_SET_MM, 1, PR_SET_MM_MAP),
 };
 
+static const struct syscall_rule WATCH_SCANNER_RULES[] = {
+    ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY), ALLOW(getdents64), ALLOW(newfstatat),
+};
+
+static const struct syscall_rule REPLAYER_RULES[] = {
+    ALLOW(setresuid), ALLOW(chdir), ALLOW(statx), ALLOW(openat), ALLOW(open_by_handle_at), ALLOW(utimensat),
+    ALLOW(mkdirat), ALLOW_IF(mknodat, 2, S_IFREG), ALLOW(unlinkat), ALLOW(renameat),
+};
+
 static const struct syscall_rule MOUNTER_RULES[] = {
     ALLOW(recvmsg), ALLOW(sendmsg), ALLOW(dup), ALLOW(dup2), ALLOW(setresuid), ALLOW_IF(setns, 1, CLONE_NEWNS),
     ALLOW(openat), ALLOW(openat2), ALLOW(open_by_handle_at), ALLOW(statx), ALLOW(readlinkat), ALLOW(mkdirat),
@@ -73,6 +82,14 @@ bool allow_shield_helper_syscalls(void) {
 
 bool allow_busy_helper_syscalls(void) {
     return ALLOW_ONLY_SYSCALLS(BUSY_HELPER_RULES);
+}
+
+bool allow_watch_scanner_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(WATCH_SCANNER_RULES);
+}
+
+bool allow_replayer_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(REPLAYER_RULES);
 }
 
 bool allow_mounter_syscalls(void) {

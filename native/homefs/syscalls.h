@@ -32,3 +32,9 @@ bool allow_mapping_helper_syscalls(bool is_home);
 
 /* For krg-busy and its holders (home/busy-programs.h). */
 bool allow_busy_helper_syscalls(void);
+
+/* For krg-watches (remote/watch-scanner.h). */
+bool allow_watch_scanner_syscalls(void);
+
+/* For krg-replayer (remote/replayer.h). */
+bool allow_replayer_syscalls(void);

@@ -123,6 +123,15 @@ test('makes changes on either node visible on the other node', async () => {
   );
 });
 
+test('reports the same inotify events for changes on the home node as a local disk', async () => {
+  const [remote, local] = await Promise.all([
+    sandbox.run('watches.py', createUserDirectory(), '/proc/self/fd/3'),
+    runOutside(UID, 'watches.py', createUserDirectory()),
+  ]);
+  expect(local).toContain('remove a watched directory: ');
+  expect(remote).toBe(local);
+});
+
 test('frees the space of cached files that are deleted on the home node', async () => {
   const directory = createUserDirectory();
   const path = (name: string): string => join(directory, name);

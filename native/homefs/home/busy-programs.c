@@ -20,7 +20,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { MAX_HOLDERS = 4096, HOLDER_TIMEOUT_MS = 30000, BUSY_PAUSE_MS = 5, MAX_BUSY_ATTEMPTS = 100 };
+enum { MAX_HOLDERS = 4096, HOLDER_TIMEOUT_MS = 30000, BUSY_PAUSE_MS = 5, MAX_BUSY_ATTEMPTS = 200 };
 enum { PAGE_BYTES = 4096 };
 #define HELPER_NAME "krg-busy"
 

@@ -6,6 +6,7 @@
  */
 #include "homefs/home/cache-invalidation.h"
 
+#include "homefs/home/change-reports.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/mount-points.h"
@@ -59,6 +60,7 @@ struct invalidation {
     struct fuse_out_header head;
     union {
         struct fuse_notify_inval_inode_out inode;
+        struct change change;
         struct {
             struct entry_invalidation entry;
             char name[NAME_MAX + 1];
@@ -104,6 +106,11 @@ static void send_invalidation(struct invalidation *invalidation, int code, size_
         oldest_invalidation = number - MAX_INVALIDATIONS + 1;
     send_notification(&invalidation->head);
     pthread_mutex_unlock(&invalidation_lock);
+}
+
+void send_change(const struct change *change) {
+    struct invalidation invalidation = {.change = *change};
+    send_invalidation(&invalidation, NOTIFY_CHANGE, offsetof(struct change, name) + strlen(change->name));
 }
 
 static void invalidate_inode(uint32_t id, bool data) {
@@ -219,13 +226,15 @@ static void invalidate_former_file(uint32_t id) {
     drop_if_deleted(id);
 }
 
-static void invalidate_child(uint32_t directory, const char *name, uint64_t event_mask, uint32_t pid) {
+/* Returns the file whose change has been reported for inotify, or 0. */
+static uint32_t invalidate_child(uint32_t directory, const char *name, uint64_t event_mask, uint32_t pid) {
     struct stat file;
     uint32_t named[MAX_FORMER_FILES];
     record_change(directory);
     if (name[0] == '\0' || strcmp(name, ".") == 0) {
         invalidate_inode(directory, false);
-        return;
+        report_file_change(directory, event_mask);
+        return directory;
     }
     int fd = pin_node(directory);
     size_t named_count = find_named_nodes(directory, name, named, MAX_FORMER_FILES);
@@ -240,11 +249,14 @@ static void invalidate_child(uint32_t directory, const char *name, uint64_t even
     uint32_t id = found ? find_node(&file) : 0;
     for (size_t i = 0; i < named_count && (found || is_absent); i++)
         if (named[i] != id && (changes_name || !is_watched(named[i]))) invalidate_former_file(named[i]);
-    if (id == 0) return;
-    if ((event_mask & FAN_CLOSE_WRITE) != 0) note_foreign_close(pid, id);
-    record_change(id);
-    /* A renamed file may have been written under its previous name. */
-    invalidate_inode(id, (event_mask & (DATA_EVENTS | FAN_MOVED_TO)) != 0);
+    if (id != 0) {
+        if ((event_mask & FAN_CLOSE_WRITE) != 0) note_foreign_close(pid, id);
+        record_change(id);
+        /* A renamed file may have been written under its previous name. */
+        invalidate_inode(id, (event_mask & (DATA_EVENTS | FAN_MOVED_TO)) != 0);
+    }
+    return report_name_change(
+        &(struct name_change){directory, name, event_mask, pid, found, id, named, named_count});
 }
 
 static void log_foreign_write(uint32_t id) {
@@ -265,9 +277,11 @@ static void invalidate_watched_file(uint32_t id, uint64_t event_mask) {
 static void handle_event(const struct fanotify_event_metadata *event, pid_t self) {
     const char *at = (const char *)(event + 1), *end = (const char *)event + event->event_len;
     const struct fanotify_event_info_fid *info;
+    uint32_t reported = 0;
     if ((event->mask & FAN_Q_OVERFLOW) != 0) {
         log_foreign_change(NO_TREE, NULL);
         invalidate_all();
+        report_lost_changes();
     }
     /* The remote kernel already knows about changes that this server made on its behalf. */
     if (event->pid == self) return;
@@ -278,10 +292,13 @@ static void handle_event(const struct fanotify_event_metadata *event, pid_t self
         info = (const void *)at;
         const struct file_handle *handle = (const void *)info->handle;
         for (uint32_t id = 0; (id = find_watch(handle, id)) != 0;)
-            if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_DFID_NAME)
-                invalidate_child(id, (const char *)handle->f_handle + handle->handle_bytes, event->mask,
-                                 (uint32_t)event->pid);
-            else invalidate_watched_file(id, event->mask);
+            if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_DFID_NAME) {
+                reported = invalidate_child(id, (const char *)handle->f_handle + handle->handle_bytes,
+                                            event->mask, (uint32_t)event->pid);
+            } else {
+                invalidate_watched_file(id, event->mask);
+                if (id != reported) report_file_change(id, event->mask);
+            }
     }
 }
 
@@ -411,6 +428,7 @@ bool resume_session(struct tls_link *connection, struct hello *hello) {
         send_notification(&replay_buffer[number % MAX_INVALIDATIONS].head);
     pthread_mutex_unlock(&invalidation_lock);
     if (sent && !can_replay) invalidate_all();
+    if (sent && !can_replay) report_lost_changes();
     if (sent && !is_applied(state->invalidation_count)) send_marker_locked();
     pthread_mutex_unlock(&event_lock);
     return sent;

@@ -56,6 +56,9 @@ void record_applied(uint64_t number);
  */
 void invalidate_all(void);
 
+/* Sends a NOTIFY_CHANGE message, in order with the invalidations. */
+void send_change(const struct change *change);
+
 /* Drops the pages of a file from the remote cache. */
 void invalidate_pages(uint32_t id);
 

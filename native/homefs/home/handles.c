@@ -20,7 +20,7 @@ struct handle {
     uint32_t generation; /* odd while the handle is open */
     int fd, users;
     int busy_mount; /* from keep_mount_busy(), or -1 */
-    int hold; /* see add_handle() */
+    int hold;       /* see add_handle() */
     bool closing;
     struct mapper mapper;
     uint32_t next; /* next slot in the free list */

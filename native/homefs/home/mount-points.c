@@ -85,7 +85,7 @@ int look_up_by_number(struct request *request) {
     struct fuse_attr_out attributes;
     uint64_t number = strtoull(request->name, NULL, 10);
     uint32_t id = node_of_stub(number);
-    int fd = id > FUSE_ROOT_ID && type_of_node(id) == S_IFDIR ? pin_node(id) : -ENOENT;
+    int fd = id > FUSE_ROOT_ID && (number == id || type_of_node(id) == S_IFDIR) ? pin_node(id) : -ENOENT;
     if (fd < 0) return fd;
     int error = make_attributes(&attributes, fd, id);
     if (error == 0) {

@@ -8,6 +8,8 @@
 
 #include "homefs/protocol.h"
 #include "homefs/remote/attr-cache.h"
+#include "homefs/remote/change-events.h"
+#include "homefs/remote/dry-runs.h"
 #include "homefs/remote/fuse-connections.h"
 #include "homefs/remote/held-calls.h"
 #include "homefs/remote/mapped-reads.h"
@@ -210,6 +212,7 @@ static bool is_observable(const struct fuse_in_header *in) {
 static void handle_request(struct fuse_in_header *in) {
     static _Alignas(8) char body[MAX_MESSAGE_BYTES]; /* only one thread reads requests */
     uint64_t kernel_unique = in->unique;
+    if (answer_dry_run(in)) return;
     int cached_result = serve_from_cache(in, sequence, body);
     if (cached_result != CACHE_MISS) {
         reply_to_kernel(kernel_unique, cached_result < 0 ? cached_result : 0, body,
@@ -370,6 +373,7 @@ static void enqueue(const struct fuse_out_header *head, long long repeat_at_us) 
 
 void queue_invalidation(const struct fuse_out_header *head) {
     if (head->error == NOTIFY_MARKER && head->len == sizeof *head + sizeof(uint64_t)) enqueue(head, 0);
+    if (head->error == NOTIFY_CHANGE && head->len <= sizeof *head + sizeof(struct change)) enqueue(head, 0);
     if (!is_invalidation(head)) return;
     if (head->error == FUSE_NOTIFY_INVAL_INODE)
         invalidate_cached_node(((const struct fuse_notify_inval_inode_out *)(const void *)(head + 1))->ino,
@@ -450,6 +454,8 @@ static void write_next_invalidation(void) {
         finish_request(head);
     } else if (head->error == NOTIFY_MARKER) {
         confirm_marker(head);
+    } else if (head->error == NOTIFY_CHANGE) {
+        queue_change(head);
     } else {
         notify_kernel(head);
     }
@@ -463,7 +469,8 @@ static void *write_invalidations(void *unused) {
 }
 
 void start_fuse_threads(bool is_restart, void (*on_unmount)(void)) {
-    static void *(*const THREADS[])(void *) = {read_requests, write_invalidations, run_release_thread};
+    static void *(*const THREADS[])(void *) = {read_requests, write_invalidations, run_release_thread,
+                                               replay_changes};
     const struct fuse_out_header resend = {.len = sizeof resend, .error = NOTIFY_RESEND};
     pthread_t thread;
     handle_unmount = on_unmount;

@@ -11,6 +11,7 @@
 #include "homefs/remote/mounter.h"
 
 #include "homefs/mounts.h"
+#include "homefs/remote/replayer.h"
 #include "homefs/syscalls.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
@@ -282,7 +283,7 @@ static void init_mounter(void) {
     static const uint64_t CAPABILITIES = 1ULL << CAP_SYS_ADMIN | 1ULL << CAP_SYS_CHROOT | 1ULL << CAP_SETUID |
                                          1ULL << CAP_DAC_READ_SEARCH | 1ULL << CAP_DAC_OVERRIDE;
     const struct user root = {.gid = sandbox->user->gid};
-    int kept[] = {setup.holder, setup.proc, setup.fuse_root, sandbox->mounter};
+    int kept[] = {setup.holder, setup.proc, setup.fuse_root, sandbox->mounter, sandbox->replayer};
     char byte = 0;
     sigset_t signals;
     sigfillset(&signals);
@@ -291,6 +292,7 @@ static void init_mounter(void) {
     sys = open("/sys", O_PATH | O_CLOEXEC);
     fuse_path = open("/dev/fuse", O_PATH | O_CLOEXEC);
     if (!create_private_namespace() || !add_connection(ROOT_DEVICE, setup.fuse_root, -1) ||
+        !start_replayer(sandbox->user, sandbox->replayer, sandbox->replayer_pid) ||
         prctl(PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP) != 0 || !switch_credentials(&root, CAPABILITIES))
         die(EXIT_REFUSED, "cannot start the process that mounts the home node's file systems: %m");
     if (!allow_mounter_syscalls()) die(EXIT_REFUSED, "%s", failure());

@@ -8,12 +8,14 @@
 
 #include "homefs/mapping-helper.h"
 #include "homefs/remote/attr-cache.h"
+#include "homefs/remote/dry-runs.h"
 #include "homefs/remote/fuse-connections.h"
 #include "homefs/remote/fuse-device.h"
 #include "homefs/remote/home-link.h"
 #include "homefs/remote/mapped-reads.h"
 #include "homefs/remote/mounter.h"
 #include "homefs/remote/sandbox.h"
+#include "homefs/remote/watch-scanner.h"
 #include "homefs/syscalls.h"
 #include "lib/agent-link.h"
 #include "lib/daemon.h"
@@ -104,7 +106,7 @@ static int start_holder_with_network(void) {
 }
 
 /* Returns this process's end. The buffer holds a message for every thread that waits for a mount. */
-static int open_mounter_socket(int *other_end) {
+static int open_helper_socket(int *other_end) {
     static const int BUFFER_BYTES = 8 << 20;
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
@@ -121,11 +123,13 @@ static int open_mounter_socket(int *other_end) {
 static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
     if (!start_mapping_helper(false, config.user.uid)) report_fatal("cannot start krg-mappings");
+    if (!start_watch_scanner(config.user.uid)) report_fatal("cannot start krg-watches");
     if (!init_home_link(config.transport)) report_fatal(failure());
     config.sandbox.user = &config.user;
     config.sandbox.device = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
     if (config.sandbox.device < 0) report_fatal("this node has no /dev/fuse");
-    init_fuse_device(config.sandbox.device, open_mounter_socket(&config.sandbox.mounter));
+    init_fuse_device(config.sandbox.device, open_helper_socket(&config.sandbox.mounter));
+    config.sandbox.replayer_pid = init_dry_runs(open_helper_socket(&config.sandbox.replayer));
     init_attr_cache();
     init_mapped_reads();
     is_sandbox_ready = allocate_shared(sizeof *is_sandbox_ready, false);
@@ -133,6 +137,7 @@ static void init_remote(void) {
                                         : start_sandbox_holder(&config.sandbox, &lifeline_fd, &status_fd);
     if (holder < 0) report_fatal("cannot fork");
     close(config.sandbox.mounter);
+    close(config.sandbox.replayer);
     holder_start_ticks = read_start_ticks(holder);
     protect_from_reclaim();
     limit_memory();
@@ -186,9 +191,11 @@ void run_remote(void) {
     bool is_restart = supervise_worker();
     mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
     if (is_restart) {
-        int kept[MAX_CONNECTIONS + 6 + PORT_BARRIER_DESCRIPTORS] = {lifeline_fd, status_fd,
+        int kept[MAX_CONNECTIONS + 8 + PORT_BARRIER_DESCRIPTORS] = {lifeline_fd, status_fd,
                                                                     mapping_helper_descriptor()};
         size_t count = list_connection_descriptors(kept, 3 + list_port_barrier_descriptors(&ports, kept + 3));
+        kept[count++] = watch_scanner_descriptor();
+        kept[count++] = replayer_descriptor();
         close_all_except(STDERR_FILENO + 1, kept, list_agent_link_descriptors(kept, count));
         recover_agent_link();
     }

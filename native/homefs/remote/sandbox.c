@@ -178,6 +178,7 @@ static int start_mounter(const struct sandbox_config *sandbox, int mount) {
     if (mounter == 0) run_mounter(sandbox, setup);
     close(ends[1]);
     close(sandbox->mounter);
+    close(sandbox->replayer);
     return ends[0];
 }
 

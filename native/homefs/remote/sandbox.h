@@ -20,8 +20,10 @@ struct sandbox_config {
      * sockets. See lib/confine-guest.h for the rest of the confinement.
      */
     bool is_confined;
-    int device;  /* open /dev/fuse, which the holder's parent serves */
-    int mounter; /* the mounter's end of its socket to the holder's parent; see mounter.h */
+    int device;   /* open /dev/fuse, which the holder's parent serves */
+    int mounter;  /* the mounter's end of its socket to the holder's parent; see mounter.h */
+    int replayer; /* the replayer's end of such a socket; see replayer.h */
+    _Atomic uint32_t *replayer_pid; /* shared memory */
 };
 
 /*

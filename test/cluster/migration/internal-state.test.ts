@@ -69,8 +69,7 @@ test('delivers inotify events after a migration', async () => {
     );
     expect(result).toMatchObject({ code: 0, stderr: '' });
   }
-  // Create the files on n3, because a migrated process gets no inotify events for changes made on its home
-  // node.
+  // Create the files on n3, because the events of changes on other nodes arrive with a delay.
   const outside = ['outside.1', 'outside.2'].map((name) => join(directory, name));
   await lab.output('n1', ['krgrun', '--node', 'n3', 'touch', ...outside]);
   // Wait until the fixture must have read both events. The events are queued before the event for the file

@@ -287,3 +287,16 @@ krgrun --node n2 sh -c 'for i in $(seq 20); do cp /bin/dash sim && ./sim -c : ||
   const busy = 'Text file busy\n';
   expect(stdout).toBe(`${busy.repeat(2)}status 0\n${busy.repeat(3)}status 0\n${busy}rebuilt\n`);
 });
+
+// /dev/shm is a mount of its own. tail would poll on the lab's overlay, and also if it started on FUSE.
+test("makes tail -f on a remote node follow root's log, which is written at home and on a third node", async () => {
+  const script = `cd $(mktemp -d -p /dev/shm); chmod 755 .; echo start >log
+as_user='setpriv --reuid 1000 --regid 1000 --clear-groups'
+next() { read -t 30 -u 3 line; echo $line; }
+exec 3< <($as_user sh -c 'echo $$; exec krgrun --home tail -f log'); read -u 3 tail; next
+until grep -qs ^inotify /proc/$tail/fdinfo/*; do sleep 0.05; done
+$as_user migrate $tail n2; echo home >>log; next; krgrun --node n3 sh -c 'echo n3 >>log'; next
+$as_user migrate $tail n3; echo moved >>log; next; kill $tail; rm -r $PWD`;
+  const { stdout, stderr } = await lab.exec('n1', ['bash', '-c', script], { cwd: '/', timeoutMs: 110_000 });
+  expect(stdout + stderr).toBe('start\nhome\nn3\nmoved\n');
+}, 120_000);
