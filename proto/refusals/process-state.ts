@@ -587,6 +587,14 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The node has too many raw, ping, packet or netlink sockets.',
     remedy: 'Find their holder with ss, and retry after the holder has closed them.',
   },
+  'too-much-to-inspect': {
+    kind: 'cannot-move',
+    message: () =>
+      'the process tree cannot be checked, because too many files, mappings or sockets are open on its node',
+    summary:
+      "The user's processes have too many open files or mappings, or the node has too many Unix sockets.",
+    remedy: 'Find their holders with lsof, and retry after the holders have closed them.',
+  },
   'file-system-timeout': {
     kind: 'cannot-move',
     message: ({ path }: { path: string }) => `the file system of ${path} does not respond`,

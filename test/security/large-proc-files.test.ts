@@ -1,10 +1,17 @@
 // Tests that the agent's main thread does not read the /proc files that a user can make arbitrarily large. The
-// kernel's count of the bytes that the thread has read is the measure. Needs no lab.
+// kernel's count of the bytes that the thread has read is the measure. Also tests that many processes together
+// cannot fill the agent's memory with such files. Needs no lab.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ProcessListing } from '../../agent/api/processes/listing';
+import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
+import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
+import { readMaps } from '../../agent/migration/preflight/tree-facts';
+import { readStat } from '../../agent/platform/linux/proc/proc';
+import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
 import { readLazyProcesses } from '../../agent/platform/criu/lazy-pages';
 import { readOtherSockets } from '../../agent/platform/linux/sockets';
@@ -87,4 +94,72 @@ test('the agent reads only the start of a huge list of mappings', async () => {
 maps = [mmap.mmap(-1, 4096, mmap.MAP_PRIVATE, 1 + 2 * (number % 2)) for number in range(30000)]`);
   const read = (): unknown => readLazyProcesses([{ pid, outerPid: pid }], () => true);
   expect(withoutLongReads(read, 9 << 20)).toEqual([]);
+});
+
+describe('many processes with long paths', () => {
+  const LONG_PATH = `for _ in range(15): os.makedirs('d' * 250, exist_ok=True); os.chdir('d' * 250)
+file = os.open('file', os.O_RDONLY | os.O_CREAT)`;
+  const DESCRIPTORS = `${LONG_PATH}\nfor _ in range(900): os.dup(file)`;
+  const MAPPINGS = `${LONG_PATH}\nfor _ in range(250): libc.mmap(0, 4096, 1, 1, file, 0)`;
+
+  // Each entry stands for a fork of the process.
+  const entriesOf = (pid: number, uid: number, count = 1): NodeProcess[] =>
+    Array.from({ length: count }, () => ({ pid, outerPid: pid, uid, stat: readStat(pid) }) as NodeProcess);
+
+  const holdsPipe = (index: DescriptorIndex, { outerPid }: NodeProcess): Promise<unknown> =>
+    index.linksHeldOutside(['pipe:[1]'], new Set([outerPid]));
+  const sharesMemory = (index: DescriptorIndex, process: NodeProcess): Promise<unknown> => {
+    const maps = [{ perms: 'rw-s', dev: '00:00', inode: 1, path: '/file', procPath: '' }];
+    return sharedResourceReason({ processes: [process], descriptors: [], maps }, index.sharedResources);
+  };
+
+  test.each([
+    ['descriptors', DESCRIPTORS, holdsPipe],
+    ['shared mappings', MAPPINGS, sharesMemory],
+  ])("the scan of all %s is limited per user, and refuses only that user's trees", async (_, code, check) => {
+    const hogs = entriesOf(await start(code), 2001, 20);
+    const processes = [...hogs, ...entriesOf(await start(''), 2002)];
+    const checkIn = (all: readonly NodeProcess[], at: number): Promise<unknown> =>
+      check(new DescriptorIndex({ files, table: { all: () => all } } as never), all.at(at) as NodeProcess);
+    await expect(checkIn(processes, 0)).rejects.toThrow('too many files, mappings or sockets');
+    await checkIn(processes, -1);
+    await checkIn(hogs.slice(-2), 0); // the other forks have exited
+  });
+
+  test("the mappings of a tree's processes are limited in total", async () => {
+    const pid = await start(MAPPINGS);
+    const read = (count: number) => readMaps(files, entriesOf(pid, 2003, count), { kind: 'root' });
+    expect((await read(2)).isComplete).toBe(true);
+    const { isComplete, maps } = await read(40);
+    expect([isComplete, maps.length]).toEqual([false, 0]);
+  });
+
+  test('concurrent listings do not each keep a scan', async () => {
+    const indexes: unknown[] = [];
+    const quickCheck = async (_root: unknown, index: unknown): Promise<never> => {
+      indexes.push(index);
+      await new Promise(setImmediate);
+      throw new Error('no room');
+    };
+    const processes = entriesOf(process.pid, 0, 3);
+    const agent = { files, table: { refresh: () => undefined, all: () => [] }, tasks: { rowOf: () => ({}) } };
+    const capabilities = { migrationRule: () => ({ mayMigrate: true }) };
+    const listing = new ProcessListing(
+      agent as never,
+      { quickCheck } as never,
+      capabilities as never,
+      () => 0,
+      {} as never,
+    );
+    Object.assign(listing, {
+      visibleProcesses: () => processes,
+      deputiesOfUnreachableGuests: () => [],
+      clusterPid: () => 1,
+      toRow: () => ({ cantmove: '' }),
+    });
+    const request = { pids: [], node: 0, withReasons: true, withRelatives: false };
+    const [rows] = await Promise.all([listing.list(request), listing.list(request)]);
+    expect(indexes.map((index) => indexes.indexOf(index))).toEqual([0, 0, 0, 3, 3, 3]);
+    expect(rows[0]?.cantmove).toContain('no room');
+  });
 });

@@ -9,7 +9,7 @@ import {
   type ListRequest__Output,
   type Process,
 } from '../../../proto';
-import { formatRefusal } from '../../../proto/errors';
+import { failure, formatRefusal } from '../../../proto/errors';
 import type { RootAgentContext } from '../../root-context';
 import type { EnclosingGuest } from '../../migration/trees/guests';
 import type { PostcopyClient } from '../../migration/target/postcopy-client';
@@ -17,6 +17,7 @@ import type { CapabilityStore } from '../../migration/trees/capability-store';
 import type { FrozenTrees } from '../../migration/source/frozen-trees';
 import { processRelationsOf, clusterVisiblePid } from '../../migration/trees/process-relations';
 import { isNestedRoot } from '../../migration/trees/nested-trees';
+import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
@@ -64,6 +65,12 @@ export interface MigrationState {
 }
 
 export class ProcessListing {
+  /**
+   * Each check of a listing keeps an index of all descriptors, so the listings take turns. The listings of
+   * selected processes do not wait for those of all processes.
+   */
+  private readonly reasonsMutex = new KeyedMutex();
+
   constructor(
     private readonly agent: Dependencies,
     private readonly treeInspector: TreeInspector,
@@ -95,7 +102,10 @@ export class ProcessListing {
       args: args[index] ?? [],
       ...this.agent.tasks.rowOf(this.clusterPid(process)),
     })); // For a task, `rowOf` overrides the row of the local krgrun process with the task's real location.
-    if (request.withReasons) await this.addMigrationReasons(selected, rows);
+    if (request.withReasons)
+      await this.reasonsMutex.runExclusive(Math.sign(wantedPids.size), () =>
+        this.addMigrationReasons(selected, rows),
+      );
     return request.node === 0
       ? rows
       : [...rows.filter(({ node }) => node === request.node), ...this.guestTasks(wantedPids)];
@@ -128,7 +138,9 @@ export class ProcessListing {
     for (const [position, process] of selected.entries()) {
       const processRow = rows[position];
       if (processRow?.cantmove !== '') continue;
-      const { unsafePoint, reason = unsafePoint } = await this.treeInspector.quickCheck(process, index);
+      const { unsafePoint, reason = unsafePoint } = await this.treeInspector
+        .quickCheck(process, index)
+        .catch((error: unknown) => ({ unsafePoint: undefined, reason: failure('the check failed', error) }));
       processRow.cantmove = reason === undefined ? '' : formatRefusal(reason);
       const { mayMigrate, reason: why } = this.capabilities.migrationRule(process);
       processRow.noAutoReason = mayMigrate ? '' : why;

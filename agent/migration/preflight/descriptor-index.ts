@@ -9,6 +9,7 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import { readOtherSockets, type OtherSockets, type UnixSockets } from '../../platform/linux/sockets';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { AgentContext } from '../../context';
+import { assertScanned, ScanCache } from './scan-cache';
 import { SharedResources } from './shared-resources';
 import { descriptorKey, isSocket } from './plan-descriptors';
 
@@ -34,10 +35,11 @@ type Holders = ReadonlyMap<string, readonly DescriptorRef[]>;
  * can serve the checks of many trees, as in a process listing.
  *
  * A "link" is the text of a /proc/PID/fd symlink, such as `pipe:[1]`. All PIDs are outer PIDs, which are PIDs
- * in the agent's PID namespace.
+ * in the agent's PID namespace. A query rejects if the tree's user has too many descriptors (scan-cache.ts).
  */
 export class DescriptorIndex {
   private holders: Promise<Holders> | undefined;
+  private readonly omittedUsers = new Set<number>();
   private openFileClasses: Promise<ReadonlyMap<string, string>> | undefined;
   /**
    * Cache of pipe ends, by link. Thousands of processes may share a pipe, and the cache inspects each holder
@@ -54,19 +56,21 @@ export class DescriptorIndex {
 
   constructor(private readonly agent: Pick<AgentContext, 'remoteTrees' | 'files' | 'table'>) {
     this.processes = agent.table.all();
+    linkCache.keepOnly(this.processes);
     this.sharedResources = new SharedResources(this.processes, agent.files);
   }
 
   // Scans all processes only if some link is shareable. Most daemons hold nothing shareable.
-  private async holdersOf(links: Iterable<string>): Promise<Holders> {
+  private async holdersOf(links: Iterable<string>, treePids: ReadonlySet<number>): Promise<Holders> {
     const wanted = [...links].filter((link) => SHAREABLE_LINK_PATTERN.test(link));
     if (wanted.length === 0) return new Map();
-    const holders = await (this.holders ??= holdersByLink(this.processes));
+    const holders = await (this.holders ??= holdersByLink(this.processes, this.omittedUsers));
+    assertScanned(this.omittedUsers, this.processes, treePids);
     return new Map(wanted.map((link) => [link, holders.get(link) ?? []]));
   }
 
   async linksHeldOutside(links: Iterable<string>, treePids: ReadonlySet<number>): Promise<Set<string>> {
-    const holders = await this.holdersOf(links);
+    const holders = await this.holdersOf(links, treePids);
     return new Set(
       [...holders]
         .filter(([, holdersOfLink]) => holdersOfLink.some(({ outerPid }) => !treePids.has(outerPid)))
@@ -81,7 +85,7 @@ export class DescriptorIndex {
   async pipeEndsOutside(links: Iterable<string>, treePids: ReadonlySet<number>): Promise<Set<string>> {
     const isOutside = (outerPid: number): boolean => !treePids.has(outerPid);
     const found = new Set<string>();
-    for (const [link, holdersOfLink] of await this.holdersOf(links)) {
+    for (const [link, holdersOfLink] of await this.holdersOf(links, treePids)) {
       if (!holdersOfLink.some(({ outerPid }) => isOutside(outerPid))) continue;
       const ends = this.ends.get(link) ?? readPipeEnds(holdersOfLink);
       this.ends.set(link, ends);
@@ -101,7 +105,7 @@ export class DescriptorIndex {
     links: Iterable<string>,
     treePids: ReadonlySet<number>,
   ): Promise<(holder: DescriptorRef, link: string) => string | undefined> {
-    const holders = await this.holdersOf(links);
+    const holders = await this.holdersOf(links, treePids);
     const isShared = [...holders.values()].some((holdersOfLink) =>
       holdersOfLink.some(({ outerPid }) => !treePids.has(outerPid)),
     );
@@ -185,24 +189,24 @@ export class DescriptorIndex {
   }
 }
 
-// The process table replaces a NodeProcess object only after the process has run, and the descriptors cannot
-// change before then. An entry therefore stays valid for as long as its key is in use.
-const linkCache = new WeakMap<NodeProcess, readonly { fd: number; link: string }[]>();
+const linkCache = new ScanCache<Pick<ProcFd, 'fd' | 'link'>>(({ link }) => link);
 
-/** Caches a freshly read list of a process's open descriptors. */
-export function cacheLinks(process: NodeProcess, open: readonly Pick<ProcFd, 'fd' | 'link'>[]): void {
-  linkCache.set(
+/** Caches a freshly read list of a process's open descriptors. Returns false if the cache has no room. */
+export function cacheLinks(process: NodeProcess, open: readonly Pick<ProcFd, 'fd' | 'link'>[]): boolean {
+  return linkCache.set(
     process,
     open.filter(({ link }) => SHAREABLE_LINK_PATTERN.test(link)).map(({ fd, link }) => ({ fd, link })),
   );
 }
 
-async function holdersByLink(processes: readonly NodeProcess[]): Promise<Holders> {
+// Adds to `omittedUsers` the UIDs whose processes are not all in the result.
+async function holdersByLink(processes: readonly NodeProcess[], omittedUsers: Set<number>): Promise<Holders> {
   const holders = new Map<string, DescriptorRef[]>();
   const timeSlice = new TimeSlice();
   for (const process of processes) {
     await timeSlice.yieldIfExpired();
-    if (!linkCache.has(process)) cacheLinks(process, readFdLinks(process.outerPid));
+    const needsRead = linkCache.get(process) === undefined && !omittedUsers.has(process.uid);
+    if (needsRead && !cacheLinks(process, readFdLinks(process.outerPid))) omittedUsers.add(process.uid);
     for (const { link, fd } of linkCache.get(process) ?? []) {
       const others = holders.get(link);
       const holder = { outerPid: process.outerPid, fd };

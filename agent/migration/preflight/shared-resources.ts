@@ -3,6 +3,7 @@
 import { textOf } from '../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
+import { assertScanned, ScanCache } from './scan-cache';
 import { type ProcessFd } from '../../platform/native/channel';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -40,6 +41,7 @@ export interface TreeResources {
 export class SharedResources {
   private tracees: Promise<ReadonlyMap<number, NodeProcess>> | undefined;
   private shared: Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> | undefined;
+  private readonly omittedUsers = new Set<number>();
 
   constructor(
     private readonly processes: readonly NodeProcess[],
@@ -64,43 +66,49 @@ export class SharedResources {
     ));
   }
 
-  /** Returns the shared mappings of each process. */
-  sharedMaps(): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
-    return (this.shared ??= this.readShared());
+  /** Returns the shared mappings of each process. Rejects if the tree's user has too many (scan-cache.ts). */
+  async sharedMaps(treePids: ReadonlySet<number>): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
+    const shared = await (this.shared ??= this.readShared());
+    assertScanned(this.omittedUsers, this.processes, treePids);
+    return shared;
   }
 
   // A process whose maps are unreadable counts as having no shared mappings.
   private async readShared(): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
     const all = this.processes.filter(isScanned);
-    const uncached = all.filter((other) => !sharedMapsCache.has(other));
+    sharedMapsCache.keepOnly(all);
+    const found = new Map(all.map((other) => [other, sharedMapsCache.get(other) ?? []]));
+    const uncached = all.filter((other) => sharedMapsCache.get(other) === undefined);
     const timeSlice = new TimeSlice();
     for (let offset = 0; offset < uncached.length; offset += MAPS_BATCH_SIZE) {
-      const batch = uncached.slice(offset, offset + MAPS_BATCH_SIZE);
+      const batch = uncached
+        .slice(offset, offset + MAPS_BATCH_SIZE)
+        .filter(({ uid }) => !this.omittedUsers.has(uid));
       const texts = await this.files.procMemory.read('shared', batch, MAX_MAPS_BYTES);
       for (const [index, process] of batch.entries()) {
-        sharedMapsCache.set(process, parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), process.outerPid));
+        const maps = parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), process.outerPid);
+        if (sharedMapsCache.set(process, maps)) found.set(process, maps);
+        else this.omittedUsers.add(process.uid);
         await timeSlice.yieldIfExpired();
       }
     }
-    return new Map(all.map((other) => [other, sharedMapsCache.get(other) ?? []]));
+    return found;
   }
 
   /**
-   * Returns the unlinked files that processes outside the tree have open. Skips processes that cannot be
-   * inspected.
+   * Yields the unlinked files that processes outside the tree have open, of which there can be any number.
+   * Skips processes that cannot be inspected.
    */
-  async unlinkedFilesOutside(treePids: ReadonlySet<number>): Promise<(readonly [NodeProcess, ProcFd])[]> {
+  async *unlinkedFilesOutside(treePids: ReadonlySet<number>): AsyncGenerator<readonly [NodeProcess, ProcFd]> {
     const holders = await this.mapProcesses(
       ({ outerPid }) =>
         !treePids.has(outerPid) && readFdLinks(outerPid).some(({ link }) => UNLINKED_PATTERN.test(link)),
     );
-    const found: (readonly [NodeProcess, ProcFd])[] = [];
     for (const [holder] of holders.filter(([, holds]) => holds)) {
       const files = await this.files.descriptors([anyUserRef(holder)]);
       const fds = 'open' in files ? files.open.flat() : [];
-      found.push(...fds.filter(({ link }) => UNLINKED_PATTERN.test(link)).map((fd) => [holder, fd] as const));
+      yield* fds.filter(({ link }) => UNLINKED_PATTERN.test(link)).map((fd) => [holder, fd] as const);
     }
-    return found;
   }
 }
 
@@ -109,9 +117,7 @@ function isScanned({ stat, outerPid }: NodeProcess): boolean {
   return (stat.flags & PF_KTHREAD) === 0 && outerPid !== process.pid;
 }
 
-// The process table replaces a NodeProcess object only after the process has run, and the mappings cannot
-// change before then. An entry therefore stays valid for as long as its key is in use.
-const sharedMapsCache = new WeakMap<NodeProcess, readonly ProcMap[]>();
+const sharedMapsCache = new ScanCache<ProcMap>(({ path }) => path);
 
 /** Returns a refusal if the tree shares a resource with an outside process, and undefined otherwise. */
 export async function sharedResourceReason(
@@ -150,7 +156,7 @@ async function sharedMemoryReason(
   if (maps.length === 0) return undefined;
   const shared = new Map(maps.map((map) => [`${map.dev}:${map.inode}`, false]));
   for (const map of maps) if (map.perms[1] === 'w') shared.set(`${map.dev}:${map.inode}`, true);
-  for (const [other, otherMaps] of await sharedResources.sharedMaps()) {
+  for (const [other, otherMaps] of await sharedResources.sharedMaps(treePids)) {
     if (treePids.has(other.outerPid)) continue;
     const common = otherMaps.find(
       (map) =>
@@ -226,11 +232,11 @@ export async function findOutputFiles(
   const nonOutputFiles = new Set(unlinked.filter(isNotPureOutput).map(({ fd }) => fileKey(fd)));
   const outputs = unlinked.filter(({ fd }) => OUTPUT_FDS.has(fd.fd) && !nonOutputFiles.has(fileKey(fd)));
   if (outputs.length === 0) return new Set();
-  const outside = await sharedResources.unlinkedFilesOutside(
-    new Set(processes.map(({ outerPid }) => outerPid)),
-  );
-  const outsideFiles = new Set(outside.map(([, fd]) => fileKey(fd)));
-  const files = new Set(outputs.map(({ fd }) => fileKey(fd)).filter((name) => outsideFiles.has(name)));
+  const outputFiles = new Set(outputs.map(({ fd }) => fileKey(fd)));
+  const treePids = new Set(processes.map(({ outerPid }) => outerPid));
+  const files = new Set<string>();
+  for await (const [, fd] of sharedResources.unlinkedFilesOutside(treePids))
+    if (outputFiles.has(fileKey(fd))) files.add(fileKey(fd));
   return new Set(unlinked.filter(({ fd }) => files.has(fileKey(fd))).map(descriptorKey));
 }
 
@@ -243,7 +249,7 @@ async function sharedUnlinkedFileReason(
     descriptors.filter(({ fd }) => isUnlinked(fd)).map((entry) => [fileKey(entry.fd), entry]),
   );
   if (unlinked.size === 0) return undefined;
-  for (const [other, otherFd] of await sharedResources.unlinkedFilesOutside(treePids)) {
+  for await (const [other, otherFd] of sharedResources.unlinkedFilesOutside(treePids)) {
     const treeFd = unlinked.get(fileKey(otherFd));
     if (treeFd === undefined || (directionOf(treeFd.fd) === 'in' && directionOf(otherFd) === 'in')) continue;
     return refusal('shared-unlinked-file', {

@@ -7,6 +7,7 @@ import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import { decideDump } from '../protocol/source-copy';
 import type { AgentContext } from '../../context';
 import { diskFullReason } from '../../platform/daemon/private-directory';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import { Cgroups } from '../../platform/linux/cgroups';
 import type { DataLink } from '../common/data-link';
 import { toFrozenRef, type FrozenProcess, type FrozenTree, type FrozenTrees } from './frozen-trees';
@@ -273,8 +274,13 @@ async function hasUnacceptedConnection(
     ({ pendingConnections }) => pendingConnections > 0,
   );
   if (listenersWithBacklog.length === 0) return false;
-  const links = new Set(processes.flatMap(({ outerPid }) => readFdLinks(outerPid).map(({ link }) => link)));
-  return listenersWithBacklog.some(({ inode }) => links.has(`socket:[${inode}]`));
+  const links = new Set(listenersWithBacklog.map(({ inode }) => `socket:[${inode}]`));
+  const timeSlice = new TimeSlice();
+  for (const { outerPid } of processes) {
+    if (readFdLinks(outerPid).some(({ link }) => links.has(link))) return true;
+    await timeSlice.yieldIfExpired();
+  }
+  return false;
 }
 
 // Returns whether the CRIU that restored this guest is still running. CRIU has the guest's parent and cgroup. A

@@ -41,6 +41,9 @@ const MAX_HELPERS = 16;
 // Helpers that are blocked on a dead file server can survive SIGKILL. While this many are stuck, new queries
 // fail.
 const MAX_STUCK_HELPERS = 16;
+// The results of one query. A user chooses the number of processes, mappings and sockets that a query lists.
+const MAX_RESULT_BYTES = 32 << 20;
+const RESULT_OVERHEAD_BYTES = 64;
 const MAX_DESCRIPTORS = 8192; // per process tree; a tree with more is refused
 
 const SOCKET_ACTIONS = { park: 'PARK', restore: 'RESTORE', unlink: 'REMOVE' } as const;
@@ -84,8 +87,8 @@ class HelperTimeout extends RefusalError {
 }
 
 /**
- * The pool of helpers, with one method per query. A method rejects if its query times out, unless stated
- * otherwise.
+ * The pool of helpers, with one method per query. A method rejects if its query times out or has too many
+ * results, unless stated otherwise.
  */
 export class UserFiles {
   private readonly helpers = new Set<Helper>();
@@ -419,10 +422,17 @@ class Helper {
   /** Sends an encoded frame, and resolves with the payloads of the results. */
   query(request: Buffer, timeoutMs: number): Promise<Buffer[]> {
     const results: Buffer[] = [];
+    let resultBytes = 0;
     return new Promise((resolve, reject) => {
       const fail = (): void => {
         clearTimeout(timer);
         reject(new Error(this.readStderr() || 'krg-user-files exited'));
+      };
+      const abort = (error: Error): void => {
+        clearTimeout(timer);
+        this.onFrame = () => undefined;
+        this.child.off('exit', fail).off('error', fail).kill('SIGKILL');
+        reject(error);
       };
       const maxMs = Math.max(MAX_QUERY_MS, timeoutMs);
       let [activity, idlePolls, polls] = ['', 0, 0];
@@ -436,12 +446,13 @@ class Helper {
           timer = setTimeout(checkProgress, POLL_INTERVAL_MS);
           return;
         }
-        this.child.off('exit', fail).off('error', fail).kill('SIGKILL');
-        reject(new HelperTimeout(results));
+        abort(new HelperTimeout(results));
       };
       let timer = setTimeout(checkProgress, POLL_INTERVAL_MS);
       this.child.once('exit', fail).once('error', fail);
       this.onFrame = ({ type, payload }) => {
+        resultBytes += RESULT_OVERHEAD_BYTES + payload.length;
+        if (resultBytes > MAX_RESULT_BYTES) return abort(new RefusalError(refusal('too-much-to-inspect')));
         if (type === FRAME.queryResult) return void results.push(payload);
         clearTimeout(timer);
         this.child.off('exit', fail).off('error', fail);

@@ -1,0 +1,85 @@
+// A cache for the scans of all processes on this node, such as the scan of their descriptors. A fork copies
+// thousands of descriptors and mappings at almost no cost, so the cache limits the memory for each user.
+import { refusal, RefusalError } from '../../../proto/errors';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+
+const MAX_USER_BYTES = 32 << 20;
+const MAX_TOTAL_BYTES = 64 << 20;
+const GUARANTEED_USER_BYTES = 2 << 20; // even above the total
+const ITEM_OVERHEAD_BYTES = 256; // the objects that represent an item, here and in a scan's result
+const BYTES_PER_CHARACTER = 2;
+
+interface Entry<Item> {
+  readonly items: readonly Item[];
+  readonly user: number;
+  readonly bytes: number;
+}
+
+/**
+ * The items of each process. The process table replaces a NodeProcess object only after the process has run,
+ * and the items cannot change before then. An entry therefore stays valid for as long as its key is in use.
+ */
+export class ScanCache<Item> {
+  private readonly entries = new Map<NodeProcess, Entry<Item>>();
+  private readonly bytesByUser = new Map<number, number>();
+  private totalBytes = 0;
+
+  /** @param textOf returns the part of an item whose length the process chooses */
+  constructor(private readonly textOf: (item: Item) => string) {}
+
+  get(process: NodeProcess): readonly Item[] | undefined {
+    return this.entries.get(process)?.items;
+  }
+
+  /** Returns false, and stores nothing, if the process's user has no room for the items. */
+  set(process: NodeProcess, items: readonly Item[]): boolean {
+    this.delete(process);
+    const user = subordinateOwnerOf(process.uid) ?? process.uid;
+    const bytes = items.reduce(
+      (sum, item) => sum + ITEM_OVERHEAD_BYTES + BYTES_PER_CHARACTER * this.textOf(item).length,
+      0,
+    );
+    const limit = this.totalBytes + bytes > MAX_TOTAL_BYTES ? GUARANTEED_USER_BYTES : MAX_USER_BYTES;
+    if ((this.bytesByUser.get(user) ?? 0) + bytes > limit) return false;
+    this.entries.set(process, { items, user, bytes });
+    this.charge(user, bytes);
+    return true;
+  }
+
+  /** Drops the entries of all other processes. */
+  keepOnly(processes: readonly NodeProcess[]): void {
+    const kept = new Set(processes);
+    for (const process of this.entries.keys()) if (!kept.has(process)) this.delete(process);
+  }
+
+  private delete(process: NodeProcess): void {
+    const entry = this.entries.get(process);
+    this.entries.delete(process);
+    if (entry !== undefined) this.charge(entry.user, -entry.bytes);
+  }
+
+  private charge(user: number, bytes: number): void {
+    const sum = (this.bytesByUser.get(user) ?? 0) + bytes;
+    if (sum > 0) this.bytesByUser.set(user, sum);
+    else this.bytesByUser.delete(user);
+    this.totalBytes += bytes;
+  }
+}
+
+/**
+ * Checks that a scan has omitted no process of a tree's user. The omitted processes of other users count as
+ * sharing nothing with the tree, so that one user cannot stop the migrations of another.
+ *
+ * @param omittedUsers the UIDs of the processes for which the cache had no room
+ * @throws {RefusalError} if the scan is incomplete for the tree
+ */
+export function assertScanned(
+  omittedUsers: ReadonlySet<number>,
+  processes: readonly NodeProcess[],
+  treePids: ReadonlySet<number>,
+): void {
+  if (omittedUsers.size === 0) return;
+  if (processes.some(({ outerPid, uid }) => omittedUsers.has(uid) && treePids.has(outerPid)))
+    throw new RefusalError(refusal('too-much-to-inspect'));
+}
