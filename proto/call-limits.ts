@@ -22,6 +22,8 @@ export interface CallLimits {
   readonly isOpenEnded?: true;
   /** Set for a stream whose queued replies count against another quota than the caller's budget. */
   readonly hasOwnQuota?: true;
+  /** Set for a call that reads all processes. A restricted caller's calls of such a method take turns. */
+  readonly isScan?: true;
 }
 
 const MIB = 1 << 20;
@@ -59,9 +61,9 @@ const PEER: LimitsOf<PeerHandlers> = {
   Roster: limits(PER_NODE),
   Renew: limits(SMALL),
   TakeAuthority: limits(MEDIUM, SMALL),
-  ListProcesses: limits(MEDIUM, LARGE),
+  ListProcesses: { ...limits(MEDIUM, LARGE), isScan: true },
   Placements: limits(SMALL, MEDIUM),
-  ProcView: limits(SMALL, LARGE),
+  ProcView: { ...limits(SMALL, LARGE), isScan: true },
   ProcFile: limits(SMALL, LARGE),
   Log: limits(SMALL, LARGE),
   Watch: openEnded(TINY, LARGE),

@@ -36,9 +36,9 @@ afterAll(() => {
   scratch.remove();
 });
 
-async function serve(sender: Sender, locate: () => Promise<object>): Promise<string> {
+async function serve(sender: Sender, handle: () => Promise<object>, method = 'Locate'): Promise<string> {
   const service = packageDefinition['krg.Peer'] as unknown as ServiceDefinition;
-  const server = createGatedServer([{ service, handlers: { Locate: unary(locate) } }], () => sender, {
+  const server = createGatedServer([{ service, handlers: { [method]: unary(handle) } }], () => sender, {
     'grpc.max_receive_message_length': 16 << 20,
   });
   servers.push(server);
@@ -136,6 +136,33 @@ test('limits the handlers that still run for canceled calls, until the handlers 
   session.destroy();
   await untilIdle(sender);
 }, 60_000);
+
+test.each([
+  ['ProcView', 31],
+  ['ListProcesses', 32],
+])(
+  'runs one %s at a time, and the next only when the budget has recovered',
+  async (method, id) => {
+    const sender = { id, isUntrusted: true } as const;
+    const starts: { readonly running: number; readonly isOverdrawn: boolean }[] = [];
+    const delayMs = jest.spyOn(budgetOf(sender), 'delayMs');
+    const admit = jest.spyOn(budgetOf(sender), 'admit');
+    let running = 0;
+    const scan = async (): Promise<object> => {
+      starts.push({ running: ++running, isOverdrawn: delayMs.mock.results.at(-1)?.value !== 0 });
+      while (admit.mock.calls.length < 3) await delay(1);
+      for (let turn = 0; turn < 20; turn++) await new Promise(setImmediate); // the fair queue starts one per turn
+      budgetOf(sender).charge(starts.length === 1 ? 1050 : 0); // a little more than the burst
+      running--;
+      return {};
+    };
+    const session = connect(await serve(sender, scan, method)).on('error', () => undefined);
+    await Promise.all([1, 2, 3].map(() => callUnary(session, `/krg.Peer/${method}`, Buffer.alloc(0))));
+    session.destroy();
+    expect(starts).toEqual(Array.from({ length: 3 }, () => ({ running: 1, isOverdrawn: false })));
+  },
+  60_000,
+);
 
 test("runs one roster exchange at a time for a peer's many streams, and charges each merge", async () => {
   const sender = { id: 18, isUntrusted: true } as const;

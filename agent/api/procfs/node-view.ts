@@ -18,6 +18,7 @@ import type { ProcessListing } from '../processes/listing';
 import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import {
   listOtherThreads,
   MACHINE_FILES,
@@ -124,6 +125,7 @@ export class ViewSource {
     const rows: ViewRow[] = [];
     const uptimeMs = readUptimeMs();
     const visible = this.listing.visibleProcesses();
+    const timeSlice = new TimeSlice();
     for (let index = 0; index < visible.length; index += BATCH_SIZE) {
       const batch = visible.slice(index, index + BATCH_SIZE);
       const stamps = includesPrivateFiles(requested.names)
@@ -141,7 +143,8 @@ export class ViewSource {
         );
         if (processRow === undefined) continue;
         rows.push(withoutStaleFiles(processRow, process.outerPid, stamps?.get(process.outerPid)));
-        if (withThreads && process.stat.threads > 1) rows.push(...this.buildThreadRows(process, processRow));
+        if (withThreads && process.stat.threads > 1)
+          await this.addThreadRows(rows, process, processRow, timeSlice);
       }
     }
     const files = kinds.includes('machine') ? [...MACHINE_FILES, ...EXTRA_MACHINE_FILES] : MACHINE_FILES;
@@ -312,14 +315,20 @@ export class ViewSource {
     return cached;
   }
 
-  private buildThreadRows(process: NodeProcess, leader: ViewRow): ViewRow[] {
-    const rows: ViewRow[] = [];
+  private async addThreadRows(
+    rows: ViewRow[],
+    process: NodeProcess,
+    leader: ViewRow,
+    timeSlice: TimeSlice,
+  ): Promise<void> {
+    const processRelations = this.relationsOf(process, readUptimeMs());
     for (const outerPid of listOtherThreads(process.outerPid)) {
+      await timeSlice.yieldIfExpired();
       const stat = readViewText(process.outerPid, 'stat', outerPid);
       const status = readViewText(process.outerPid, 'status', outerPid);
       if (stat === undefined || status === undefined) continue;
       const relations = {
-        ...this.relationsOf(process, readUptimeMs()),
+        ...processRelations,
         pid: this.clusterThreadId(process, outerPid, status),
         priorCpuTicks: 0,
       };
@@ -331,7 +340,6 @@ export class ViewSource {
         files: new Map(),
       });
     }
-    return rows;
   }
 
   private clusterThreadId(process: NodeProcess, outerPid: number, status: string): number {

@@ -51,11 +51,12 @@ import {
   SENDER_OPTION,
 } from './grpc-framing';
 import { installStreamGuard } from './grpc-streams';
-import { addServices, afterQueuedResponse, type ServiceBinding } from './handlers';
+import { addServices, afterQueuedResponse, toInternalError, type ServiceBinding } from './handlers';
 import { estimateHeapBytes } from './heap-shares';
 import { installHeaderFilter } from './http2-floods';
 import { MAX_OPEN_CALLS } from './open-calls';
 import { budgetOf, isRestricted, type Sender } from './peer-budget';
+import { scanQueueOf } from './scan-queue';
 
 installMessageSplitter();
 installStreamGuard();
@@ -174,6 +175,7 @@ type ServerCall = Parameters<ServerInterceptor>[1];
 type SenderLookup = (call: Pick<ServerCall, 'getPeer'>) => Sender;
 type HandlerCall = Pick<ServerCall, 'getPeer'> & {
   readonly metadata: Metadata;
+  on(event: 'cancelled', listener: () => void): unknown;
   write(message: unknown, onWritten?: () => void): boolean;
 };
 type Handler = (call: HandlerCall, respond?: (...reply: unknown[]) => void) => void;
@@ -211,12 +213,29 @@ export function createGatedServer(
       handlers: Object.fromEntries(
         Object.entries(handlers).map(([name, handle]) => [
           name,
-          withCharges(name, withMemoryLimits(service[name], handle as Handler)),
+          withTurns(service[name], withCharges(name, withMemoryLimits(service[name], handle as Handler))),
         ]),
       ),
     })),
   );
   return server;
+}
+
+function withTurns(method: ServiceDefinition[string] | undefined, handle: Handler): Handler {
+  if (method === undefined || schemaOf(method.path).isScan !== true) return handle;
+  return (call, respond) => {
+    const { sender } = gatedCallOf(call);
+    if (respond === undefined || !isRestricted(sender)) return handle(call, respond);
+    const dequeue = scanQueueOf(budgetOf(sender), method.path).add((finish) => {
+      const reply: typeof respond = (...result) => (respond(...result), finish());
+      try {
+        handle(call, reply);
+      } catch (error) {
+        reply(toInternalError(error));
+      }
+    });
+    call.on('cancelled', dequeue);
+  };
 }
 
 // The handlers of streams and of open-ended calls end with their calls, and need no limit of their own.

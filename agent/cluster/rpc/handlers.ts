@@ -120,8 +120,8 @@ function catchEventErrors(handle: Handler): Handler {
   };
 }
 
-// grpc-js throws, where nothing can catch the exception, if the details contain a lone surrogate.
-function toInternalError(error: unknown): CallError {
+/** Converts an exception to a status. Replaces lone surrogates, for which grpc-js throws where nothing can catch. */
+export function toInternalError(error: unknown): CallError {
   const details = error instanceof Error ? error.message : String(error);
   return { code: status.INTERNAL, details: details.replace(/\p{Cs}/gu, '?') };
 }
