@@ -22,7 +22,7 @@ export interface CallLimits {
   readonly isOpenEnded?: true;
   /** Set for a stream whose queued replies count against another quota than the caller's budget. */
   readonly hasOwnQuota?: true;
-  /** Set for a call that reads all processes. A restricted caller's calls of such a method take turns. */
+  /** Set for a call that reads many processes. A restricted caller's calls of such a method take turns. */
   readonly isScan?: true;
 }
 
@@ -105,7 +105,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   Reserve: limits(SMALL),
   Steal: limits(SMALL),
   Scheduler: limits(SMALL),
-  Why: limits(SMALL),
+  Why: { ...limits(SMALL), isScan: true },
   Locate: limits(SMALL),
   FileLocks: limits(SMALL, LARGE),
   TransferLocks: limits(LARGE, SMALL),

@@ -89,11 +89,22 @@ sockets = [socket.socket(socket.AF_INET, socket.SOCK_RAW, 253) for _ in range(99
   expect(() => readOtherSockets(pid)).toThrow('/net/raw has more than 1 MiB');
 });
 
+const MANY_MAPPINGS = `import mmap
+maps = [mmap.mmap(-1, 4096, mmap.MAP_PRIVATE, 1 + 2 * (number % 2)) for number in range(30000)]`;
+
 test('the agent reads only the start of a huge list of mappings', async () => {
-  const pid = await start(`import mmap
-maps = [mmap.mmap(-1, 4096, mmap.MAP_PRIVATE, 1 + 2 * (number % 2)) for number in range(30000)]`);
+  const pid = await start(MANY_MAPPINGS);
   const read = (): unknown => readLazyProcesses([{ pid, outerPid: pid }], () => true);
   expect(withoutLongReads(read, 9 << 20)).toEqual([]);
+});
+
+test.each([
+  ['maps', false],
+  ['smaps that are too large', true],
+])('the agent reads the %s of only the first of many forks', async (_, withFlags) => {
+  const pid = await start(MANY_MAPPINGS);
+  const forks = Array.from({ length: 40 }, () => ({ pid, outerPid: pid }));
+  withoutLongReads(() => readLazyProcesses(forks, () => withFlags), 25 << 20);
 });
 
 describe('many processes with long paths', () => {

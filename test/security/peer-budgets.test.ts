@@ -140,6 +140,7 @@ test('limits the handlers that still run for canceled calls, until the handlers 
 test.each([
   ['ProcView', 31],
   ['ListProcesses', 32],
+  ['Why', 33],
 ])(
   'runs one %s at a time, and the next only when the budget has recovered',
   async (method, id) => {

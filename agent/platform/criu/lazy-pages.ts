@@ -1,7 +1,7 @@
 // Selects the "lazy" memory ranges of a process tree: large private anonymous mappings. The preloaded library
 // krg-skip.so hides these ranges from CRIU's dump, and krg-pages transfers them directly to the target node.
 // See docs/design/memory-transfer.md.
-import { readMapsText } from '../linux/proc/proc';
+import { MAX_MAPS_BYTES, readMapsText } from '../linux/proc/proc';
 
 /** A range of virtual addresses. User addresses are below 2^47, so a JavaScript number holds them exactly. */
 export interface Range {
@@ -14,6 +14,9 @@ export interface Range {
  * page faults in CRIU and krg-pages.
  */
 export const MIN_RANGE_BYTES = 1 << 20;
+
+/** The files are read synchronously, and a fork copies up to 65,000 mappings at almost no cost. */
+const MAX_TREE_MAPS_BYTES = 16 << 20;
 
 const MAPPING = /^([0-9a-f]+)-([0-9a-f]+) (\S+) \S+ \S+ (\d+) *(.*)$/s;
 const ANONYMOUS_NAMES = /^(\[heap\]|\[anon:.*\])?$/;
@@ -70,16 +73,20 @@ function rangesOf(processes: readonly LazyProcess[]): [number, string][] {
 /**
  * Returns the lazy ranges of each process of a frozen tree, omitting processes that have none. Reads smaps
  * only for the processes for which `hasLockedMemory` returns true, because the kernel walks every page to
- * produce smaps.
+ * produce smaps. The processes after the first MAX_TREE_MAPS_BYTES get no ranges, so CRIU dumps their memory.
  */
 export function readLazyProcesses(
   processes: readonly { readonly pid: number; readonly outerPid: number }[],
   hasLockedMemory: (outerPid: number) => boolean,
 ): LazyProcess[] {
-  return processes
-    .map(({ pid, outerPid }) => ({
-      pid,
-      ranges: pickLazyRanges(readMapsText(outerPid, hasLockedMemory(outerPid))),
-    }))
-    .filter(({ ranges }) => ranges.length > 0);
+  const found: LazyProcess[] = [];
+  let readBytes = 0;
+  for (const { pid, outerPid } of processes) {
+    if (readBytes >= MAX_TREE_MAPS_BYTES) break;
+    const text = readMapsText(outerPid, hasLockedMemory(outerPid));
+    readBytes += text?.length ?? MAX_MAPS_BYTES;
+    const ranges = pickLazyRanges(text ?? '');
+    if (ranges.length > 0) found.push({ pid, ranges });
+  }
+  return found;
 }

@@ -129,7 +129,7 @@ export const MAX_WATCHED = 32;
 export const TICK_MS = 10;
 const PAGE_BYTES = 4096;
 const MAX_FDS = 4096;
-const MAX_MAPS_BYTES = 8 << 20;
+export const MAX_MAPS_BYTES = 8 << 20;
 const NOBODY = 65_534;
 const NO_USER = 0xffff_ffff;
 const uptime = new OpenProcFile('/proc/uptime');
@@ -441,10 +441,10 @@ export function deviceToDecimal(device: string): string {
 
 /**
  * Returns the text of /proc/PID/maps, or of smaps if `withFlags` is true. smaps is slow, because the kernel
- * walks all of the process's memory. The text is empty if the file is too large.
+ * walks all of the process's memory. Returns undefined if the file is too large.
  */
-export function readMapsText(pid: number, withFlags: boolean): string {
-  return readProcTable(`/proc/${pid}/${withFlags ? 'smaps' : 'maps'}`, MAX_MAPS_BYTES) ?? '';
+export function readMapsText(pid: number, withFlags: boolean): string | undefined {
+  return readProcTable(`/proc/${pid}/${withFlags ? 'smaps' : 'maps'}`, MAX_MAPS_BYTES);
 }
 
 /** One line of /proc/PID/mountinfo; see proc(5). */
