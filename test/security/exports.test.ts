@@ -8,6 +8,7 @@ import { constants } from 'node:os';
 import { basename, resolve } from 'node:path';
 import { addExports } from '../../agent/migration/sandbox/export-command';
 import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
+import { attempt } from '../../agent/platform/linux/proc/proc';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
@@ -438,6 +439,19 @@ test('limits the lock ranges of all owners together, including those that unlock
   for (let owner = 0; owner < 64; owner++) expect(await lock(owner, UNLOCK, 0n, END)).toBe(0);
   expect(await lock(200, READ_LOCK, 0n)).toBe(0);
 }, 300_000);
+
+test('starts one process per program that the node claims to execute, and only a few in all', async () => {
+  const EXECUTE = 0o40; // __FMODE_EXEC
+  const programOf = (pid: string): string => attempt(() => fs.readlinkSync(`/proc/${pid}/exe`)) ?? '';
+  const holders = (): string[] =>
+    fs.readdirSync('/proc').filter((pid) => programOf(pid).includes(pathOf('anna/job')));
+  const programs = Array.from({ length: 40 }, (_, index) => `anna/job/program-${index}`);
+  for (const path of programs) createOwned(path, 0o755, '\x7fELF');
+  for (const _ of programs) expect(await open('anna/job/program-0', EXECUTE)).toBe(0);
+  expect(holders()).toHaveLength(1);
+  for (const path of programs) expect(await open(path, EXECUTE)).toBe(0);
+  expect(holders()).toHaveLength(16);
+});
 
 test('gives the next node only the same inodes, whatever the previous node has put in their place', async () => {
   createOwned('anna/job/output', 0o755);

@@ -20,7 +20,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { MAX_HOLDERS = 4096, HOLDER_TIMEOUT_MS = 30000, BUSY_PAUSE_MS = 5, MAX_BUSY_ATTEMPTS = 200 };
+/* The remote node decides what counts as executed, and holders are outside the limits of the user's cgroup.
+ */
+enum { MAX_HOLDERS = 256, MAX_RESTRICTED_HOLDERS = 16 };
+enum { HOLDER_TIMEOUT_MS = 30000, BUSY_PAUSE_MS = 5, MAX_BUSY_ATTEMPTS = 200 };
 enum { PAGE_BYTES = 4096 };
 #define HELPER_NAME "krg-busy"
 
@@ -78,7 +81,8 @@ static void interrupt_wait(int number) {
     (void)number;
 }
 
-static _Noreturn void run_helper(int server, const struct user *user, uint64_t capabilities) {
+static _Noreturn void run_helper(int server, const struct user *user, uint64_t capabilities,
+                                 int max_holders) {
     sigset_t blocked, waiting;
     set_helper_title(HELPER_NAME);
     close_all_except(STDIN_FILENO, &server, 1);
@@ -97,7 +101,7 @@ static _Noreturn void run_helper(int server, const struct user *user, uint64_t c
         while (waitpid(-1, NULL, WNOHANG) > 0) holders--;
         if (ready <= 0) continue;
         if (receive_with_fd(server, &byte, 1, &hold) != 0) _exit(0);
-        pid_t holder = holders < MAX_HOLDERS ? fork() : -1;
+        pid_t holder = holders < max_holders ? fork() : -1;
         if (holder == 0) {
             close(server);
             run_holder(hold);
@@ -111,11 +115,12 @@ static _Noreturn void run_helper(int server, const struct user *user, uint64_t c
 
 static int helper = -1;
 
-bool start_busy_helper(const struct user *user, uint64_t capabilities) {
+bool start_busy_helper(const struct user *user, uint64_t capabilities, bool is_restricted) {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return false;
     pid_t pid = fork();
-    if (pid == 0) run_helper(ends[1], user, capabilities);
+    if (pid == 0)
+        run_helper(ends[1], user, capabilities, is_restricted ? MAX_RESTRICTED_HOLDERS : MAX_HOLDERS);
     close(ends[1]);
     helper = ends[0];
     return pid > 0;
@@ -167,7 +172,7 @@ int deny_writes(int file, int *hold) {
     /* The user may execute the file, so EACCES means that the file has a writer. */
     do error = start_holder(file, hold);
     while (error == EACCES && await_busy_file(&attempts));
-    return error == EACCES ? -ETXTBSY : -error;
+    return error == EACCES ? -ETXTBSY : error == EAGAIN ? 0 : -error;
 }
 
 bool await_busy_file(int *attempts) {

@@ -12,7 +12,7 @@
  * `capabilities`, plus CAP_CHECKPOINT_RESTORE. Call as root, before supervise_worker(). Returns false with
  * errno.
  */
-bool start_busy_helper(const struct user *user, uint64_t capabilities);
+bool start_busy_helper(const struct user *user, uint64_t capabilities, bool is_restricted);
 
 int busy_helper_descriptor(void);
 
@@ -24,7 +24,8 @@ bool is_guarded_program(int file);
 
 /*
  * Denies all writes to a program until the descriptor `*hold` is closed. `*hold` is 0 if the file needs no
- * denial, as with a script. Returns 0 or -errno, which is -ETXTBSY if the file is open for writing.
+ * denial, as with a script, or if no more holders can start. Returns 0 or -errno, which is -ETXTBSY if the
+ * file is open for writing.
  */
 int deny_writes(int file, int *hold);
 

@@ -50,10 +50,11 @@ int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, i
      */
     else if ((flags & O_ACCMODE) == O_RDONLY && is_unchanged(id, file)) out->open_flags = FOPEN_KEEP_CACHE;
     if (is_near_handle_limit()) out->open_flags |= OPEN_NOT_SHAREABLE;
-    int hold = 0, error = 0;
+    struct hold hold = {.node = id};
+    int error = 0;
     if ((flags & O_ACCMODE) == O_RDONLY && is_guarded_program(file)) {
         out->open_flags |= opens_program(flags) ? OPEN_NOT_SHAREABLE : OPEN_GUARDED_PROGRAM;
-        if (opens_program(flags)) error = deny_writes(file, &hold);
+        if (opens_program(flags) && (hold.fd = share_hold(id)) == 0) error = deny_writes(file, &hold.fd);
     }
     if (error != 0) {
         close(file);

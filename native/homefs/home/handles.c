@@ -20,7 +20,7 @@ struct handle {
     uint32_t generation; /* odd while the handle is open */
     int fd, users;
     int busy_mount; /* from keep_mount_busy(), or -1 */
-    int hold;       /* see add_handle() */
+    struct hold hold;
     bool closing;
     struct mapper mapper;
     uint32_t next; /* next slot in the free list */
@@ -54,7 +54,7 @@ void recover_handles(void) {
     }
 }
 
-uint64_t add_handle(int fd, int hold, struct mapper mapper) {
+uint64_t add_handle(int fd, struct hold hold, struct mapper mapper) {
     uint64_t number = 0;
     int busy_mount = keep_mount_busy(fd);
     pthread_mutex_lock(&state_lock);
@@ -75,13 +75,22 @@ uint64_t add_handle(int fd, int hold, struct mapper mapper) {
     pthread_mutex_unlock(&state_lock);
     if (number == 0) close(fd);
     if (number == 0 && busy_mount >= 0) close(busy_mount);
-    if (number == 0 && hold != 0) close(hold);
+    if (number == 0 && hold.fd != 0) close(hold.fd);
     return number;
 }
 
+int share_hold(uint32_t node) {
+    int copy = -1;
+    pthread_mutex_lock(&state_lock);
+    for (const struct handle *at = handles; copy < 0 && at <= handles + highest; at++)
+        if (at->generation % 2 == 1 && at->hold.fd != 0 && at->hold.node == node) copy = dup(at->hold.fd);
+    pthread_mutex_unlock(&state_lock);
+    return copy < 0 ? 0 : copy;
+}
+
 static void drop_hold_locked(struct handle *handle) {
-    int hold = handle->hold;
-    handle->hold = 0;
+    int hold = handle->hold.fd;
+    handle->hold.fd = 0;
     if (hold != 0) close(hold);
 }
 
@@ -196,7 +205,7 @@ size_t list_handle_descriptors(int *into, size_t count) {
         if (handles[i].generation % 2 == 0 || handles[i].closing) continue;
         into[count++] = handles[i].fd;
         if (handles[i].busy_mount >= 0) into[count++] = handles[i].busy_mount;
-        if (handles[i].hold != 0) into[count++] = handles[i].hold;
+        if (handles[i].hold.fd != 0) into[count++] = handles[i].hold.fd;
     }
     return count;
 }

@@ -20,11 +20,17 @@ struct mapper {
     uint32_t tree_pid;
 };
 
-/*
- * Takes over `fd` and returns its handle, or 0 if the table is full. Also takes over `hold`, a descriptor
- * from deny_writes() (busy-programs.h) or 0.
- */
-uint64_t add_handle(int fd, int hold, struct mapper mapper);
+/* A denial of writes to the program with the FUSE node ID `node`. */
+struct hold {
+    uint32_t node;
+    int fd; /* from deny_writes() (busy-programs.h) or share_hold(), or 0 */
+};
+
+/* Takes over `fd` and `hold`. Returns the handle, or 0 if the table is full. */
+uint64_t add_handle(int fd, struct hold hold, struct mapper mapper);
+
+/* Returns a copy of the descriptor with which an open handle denies writes to `node`, or 0. */
+int share_hold(uint32_t node);
 
 /* Allows writes to all programs again, after the sandbox has been fenced. */
 void drop_all_holds(void);

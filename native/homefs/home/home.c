@@ -113,7 +113,7 @@ static void init_home(void) {
     umask(0); /* each request carries the umask of the requesting process */
     if (!start_mapping_helper(true, user.uid)) report_fatal("cannot start krg-mappings");
     bool has_capabilities = user.uid == 0 && !config->exports_only;
-    if (!start_busy_helper(&user, has_capabilities ? 1ULL << CAP_DAC_OVERRIDE : 0))
+    if (!start_busy_helper(&user, has_capabilities ? 1ULL << CAP_DAC_OVERRIDE : 0, config->exports_only))
         report_fatal("cannot start krg-busy");
     if (!open_listener(config->transport)) report_fatal(failure());
     if (config->locks != NULL && !open_lock_listener(config->locks))
