@@ -31,19 +31,20 @@ export interface MetricSources {
 export function serveMetrics(agent: Dependencies, sources: MetricSources): () => void {
   const endpoint = agent.config.metrics;
   if (endpoint === undefined) return () => undefined;
+  // A connection gets one response. Node.js would deliver thousands of pipelined requests without yielding.
+  const served = new WeakSet<object>();
   const server = createServer(
-    {
-      requestTimeout: REQUEST_TIMEOUT_MS,
-      headersTimeout: REQUEST_TIMEOUT_MS,
-      keepAliveTimeout: REQUEST_TIMEOUT_MS,
-    },
+    { requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS },
     (request, response) => {
+      if (served.has(request.socket)) return void request.socket.destroy();
+      served.add(request.socket);
       const isMetricsRequest = request.method === 'GET' && request.url?.split('?')[0] === '/metrics';
       const text = isMetricsRequest
         ? renderMetrics(collectMetrics(agent, sources))
         : 'krgd: not found; use GET /metrics\n';
       response
         .writeHead(isMetricsRequest ? 200 : 404, {
+          connection: 'close',
           'content-type': isMetricsRequest ? 'text/plain; version=0.0.4; charset=utf-8' : 'text/plain',
         })
         .end(text);
