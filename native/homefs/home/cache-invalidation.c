@@ -154,10 +154,6 @@ static void invalidate_file(uint32_t id, bool data) {
     if (type_of_node(id) != 0) invalidate_inode(id, data);
 }
 
-void invalidate_pages(uint32_t id) {
-    invalidate_inode(id, true);
-}
-
 void invalidate_all(void) {
     pthread_mutex_lock(&event_lock);
     record_change(0);
@@ -324,6 +320,14 @@ static void set_unapplied(bool value) {
     if (value && !is_unapplied) eventfd_write(unapplied_fd, 1);
     if (!value && is_unapplied) eventfd_read(unapplied_fd, &count);
     is_unapplied = value;
+}
+
+void invalidate_pages(uint32_t id) {
+    pthread_mutex_lock(&event_lock);
+    set_unapplied(true);
+    invalidate_inode(id, true);
+    pthread_mutex_unlock(&event_lock);
+    eventfd_write(progress_fd, 1); /* the barrier thread asks for the confirmation */
 }
 
 /*

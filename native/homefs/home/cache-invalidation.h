@@ -59,7 +59,7 @@ void invalidate_all(void);
 /* Sends a NOTIFY_CHANGE message, in order with the invalidations. */
 void send_change(const struct change *change);
 
-/* Drops the pages of a file from the remote cache. */
+/* Drops the pages of a file from the remote cache. Later barriers wait until the pages are gone. */
 void invalidate_pages(uint32_t id);
 
 /*

@@ -31,6 +31,9 @@ void mark_mapped_read(struct fuse_in_header *in) {
         long long checked_us;
     } unmapped;
     struct fuse_read_in *read = (void *)(in + 1);
+    const struct fuse_write_in *write = (const void *)(in + 1);
+    /* A writeback proves that a writable mapping exists, for example after mprotect(2). */
+    if (in->opcode == FUSE_WRITE && (write->write_flags & FUSE_WRITE_CACHE) != 0) unmapped.checked_us = 0;
     if (in->opcode != FUSE_READ || !fills_page_cache(read) || (read->flags & O_ACCMODE) != O_RDWR) return;
     if (unmapped.handle == read->fh && unmapped.thread == in->pid &&
         now_us() - unmapped.checked_us < UNMAPPED_TTL_US)
