@@ -18,6 +18,7 @@ import type { FrozenTrees } from '../../migration/source/frozen-trees';
 import { processRelationsOf, clusterVisiblePid } from '../../migration/trees/process-relations';
 import { isNestedRoot } from '../../migration/trees/nested-trees';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
+import { NumberSet } from '../../platform/daemon/number-set';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
@@ -86,7 +87,7 @@ export class ProcessListing {
    */
   async list(request: ListRequest__Output): Promise<Process[]> {
     this.agent.table.refresh();
-    const wantedPids = new Set(request.pids);
+    const wantedPids = new NumberSet(request.pids);
     const candidates = [...this.visibleProcesses(), ...this.deputiesOfUnreachableGuests()];
     const isRelated = request.withRelatives ? this.makeRelativeFilter(wantedPids) : undefined;
     const selected =
@@ -114,7 +115,7 @@ export class ProcessListing {
   // Returns a filter that accepts the relatives of the wanted processes: their ancestors on this node up to
   // the session leader (also if the wanted process has migrated and left a deputy), and up to MAX_CHILDREN of
   // their children.
-  private makeRelativeFilter(wantedPids: ReadonlySet<number>): (process: NodeProcess) => boolean {
+  private makeRelativeFilter(wantedPids: NumberSet): (process: NodeProcess) => boolean {
     const { guests, cgroups, table } = this.agent;
     const ancestors = new Set<number>();
     for (const wantedProcess of table.all().filter((process) => wantedPids.has(this.clusterPid(process)))) {
@@ -149,7 +150,7 @@ export class ProcessListing {
 
   // Lists the tasks of other home nodes that run here. These rows are used only when a request names this
   // node. Otherwise the tasks' home nodes list the tasks, with more detail.
-  private guestTasks(wantedPids: ReadonlySet<number>): Process[] {
+  private guestTasks(wantedPids: NumberSet): Process[] {
     const {
       taskHost,
       peers: { self },

@@ -61,11 +61,14 @@ export const KEY_BYTES = 8;
 /** The largest message. An honest node's rows fit, because a new receiver gets them all in one message. */
 const MAX_TOTAL_BYTES = 16 << 20;
 
+// The sender chooses the keys, which as numbers could all collide in a map; see number-set.ts.
+const keyAt = (bytes: Buffer, offset: number): string => bytes.toString('base64', offset, offset + KEY_BYTES);
+
 /** The receiving side, which rebuilds a node's full list of rows from deltas. */
 export class RowDeltaDecoder implements SeriesPosition {
   series = 0;
   generation = 0;
-  private rows = new Map<bigint, Buffer>();
+  private rows = new Map<string, Buffer>();
 
   /**
    * Applies a delta, unless a later delta of the same series has already been applied. Rows beyond
@@ -74,11 +77,11 @@ export class RowDeltaDecoder implements SeriesPosition {
   apply({ series, generation, rows, present }: RowDelta): void {
     if (series === this.series && generation <= this.generation) return;
     let totalBytes = 0;
-    const mergedRows = series === this.series ? this.rows : new Map<bigint, Buffer>();
-    for (const row of rows) mergedRows.set(rowKey(row), row);
+    const mergedRows = series === this.series ? this.rows : new Map<string, Buffer>();
+    for (const row of rows) mergedRows.set(keyAt(row, KEY_OFFSET), row);
     this.rows = new Map();
     for (let offset = 0; offset + KEY_BYTES <= present.length; offset += KEY_BYTES) {
-      const key = present.readBigUInt64LE(offset);
+      const key = keyAt(present, offset);
       const row = mergedRows.get(key);
       totalBytes += row?.length ?? 0;
       if (row !== undefined && totalBytes <= MAX_TOTAL_BYTES) this.rows.set(key, row);

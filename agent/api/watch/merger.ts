@@ -149,7 +149,7 @@ function applyProcessChanges(
   { isSnapshot, processes, removedPids }: ClusterUpdate,
   maxProcesses: number,
 ): Set<number> {
-  const changed = new Set(isSnapshot ? rows.keys() : removedPids);
+  const changed = new Set(isSnapshot ? rows.keys() : removedPids.filter((pid) => rows.has(pid)));
   for (const pid of changed) rows.delete(pid);
   for (const process of processes) {
     const { pid = 0 } = process;

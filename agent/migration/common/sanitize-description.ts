@@ -10,6 +10,7 @@ import {
   type TreeDescription__Output,
 } from '../../../proto';
 import type { HomeRecord } from '../../platform/daemon/record-store';
+import { NumberSet } from '../../platform/daemon/number-set';
 import { decodeSets } from '../../../proto/capability-cgroup';
 
 const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create pseudoterminals
@@ -66,7 +67,7 @@ export function assertOwnProcesses(
   { pid, pids, forkedPids = [], node }: Pick<HomeRecord, 'pid' | 'pids' | 'forkedPids' | 'node'>,
 ): void {
   const members = processes.map((process) => process.pid);
-  const [knownPids, memberSet] = [new Set([...pids, ...forkedPids]), new Set(members)];
+  const [knownPids, memberSet] = [new Set([...pids, ...forkedPids]), new NumberSet(members)];
   const isPlausible = (member: number): boolean => knownPids.has(member) || isGuestRangePid(member, node);
   const holders = [
     ...channels.filter(({ fd }) => fd >= 0),

@@ -29,6 +29,7 @@ import { HomeTask } from './home-task';
 import type { TaskHostContext } from './task-generation';
 import type { ServiceBinding } from '../../cluster/rpc/handlers';
 import type { Journal } from '../../platform/daemon/log';
+import { NumberSet } from '../../platform/daemon/number-set';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
@@ -317,7 +318,7 @@ export class HomeTasks {
 
   /** Returns the krgps rows of the tasks in `pids`, or of all tasks if `pids` is empty. */
   list(pids: readonly number[]): Process[] {
-    const wantedPids = new Set(pids);
+    const wantedPids = new NumberSet(pids);
     return [...this.entries]
       .filter(([pid]) => wantedPids.size === 0 || wantedPids.has(pid))
       .map(([pid, entry]) => this.toRow(pid, entry));

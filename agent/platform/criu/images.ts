@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOf, textOf } from '../../../proto/byte-text';
 import { type WindowSize } from '../native/control';
+import { NumberSet } from '../daemon/number-set';
 import {
   bytesIn,
   changeEntries,
@@ -109,6 +110,7 @@ export function appendedEnds(image: Buffer): Map<string, number> {
     const file = bytesIn(message, FILE_REG);
     if (file === undefined || !isAppendMode(numberIn(file, REG_FLAGS) ?? 0)) continue;
     const path = textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0));
+    if (!path.startsWith('/')) continue; // names of digits could collide in the map; see number-set.ts
     ends.set(path, Math.max(ends.get(path) ?? 0, numberIn(file, REG_POSITION) ?? 0));
   }
   return ends;
@@ -142,7 +144,7 @@ export function readWriteFiles(directory: string): WrittenFile[] {
 
 function filesOpenFor(directory: string, matches: (flags: number) => boolean): WrittenFile[] {
   const remaps = join(directory, REMAPS);
-  const unlinkedIds = new Set(
+  const unlinkedIds = new NumberSet(
     existsSync(remaps) ? entriesOf(readImage(remaps)).map(({ message }) => numberIn(message, REMAPPED)) : [],
   );
   const found = new Map<string, WrittenFile>();
