@@ -263,7 +263,8 @@ test('can be installed without root, and migrates a task ten times with the corr
   if (first === undefined) throw new Error('there is no node');
   try {
     const run = first.spawn('krgrun', '--home', '--task', SUM_TASK, '1000000', join(directory, 'end'));
-    while ((await first.output('krgps', '-o', 'pid=')) === '');
+    // On a busy machine, a listing can time out while the agent starts the task.
+    while ((await first.run('krgps', '-o', 'pid=')).stdout === '');
     for (let hop = 1; hop <= 10; hop += 1)
       expect(await first.output('migrate', String(run.child.pid), hop % 2 === 1 ? 'n2' : 'n1')).toBe('');
     expect((await first.output('krgps', '-o', 'nmigs=')).trim()).toBe('10');

@@ -118,9 +118,10 @@ test('join names a wrong address, a wrong port and a firewall', async () => {
   await server.waitForOutput(/listening/);
   await firewall('n1', 'add', 7701);
   const at = (address: string): string => `krgadm join ${address} --token - <<< ${token}`;
+  // Each join binds its agent port for a moment, so concurrent joins need different ports.
   await Promise.all([
     expectJoinError(
-      at('10.77.0.1:7701'),
+      at('10.77.0.1:7701 --port 7800'),
       'join-port-blocked',
       'timed out',
       'node is up',
