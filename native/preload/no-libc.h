@@ -58,3 +58,16 @@ static inline const char *preload_getenv(const char *name) {
     }
     return NULL;
 }
+
+/* Makes a system call with the six arguments in `a`. Returns the result or -errno. */
+static inline long preload_syscall6(long number, const long *a) {
+    long result;
+    register long fourth __asm__("r10") = a[3];
+    register long fifth __asm__("r8") = a[4];
+    register long sixth __asm__("r9") = a[5];
+    __asm__ volatile("syscall"
+                     : "=a"(result)
+                     : "a"(number), "D"(a[0]), "S"(a[1]), "d"(a[2]), "r"(fourth), "r"(fifth), "r"(sixth)
+                     : "rcx", "r11", "memory");
+    return result;
+}

@@ -5,6 +5,7 @@
  * a pipe (agent/platform/criu/image-pipes.ts), and this file reopens the pipe when CRIU sets that flag.
  */
 #include "preload/no-libc.h"
+#include "preload/posix-locks.h"
 
 #include <fcntl.h>
 #include <stdarg.h>
@@ -51,7 +52,10 @@ static int intercept_fcntl(int fd, int command, long argument) {
         requested_flags = argument;
         argument &= ~O_NOATIME;
     }
-    return (int)preload_set_errno(preload_syscall(SYS_fcntl, fd, command, argument, 0));
+    long result = preload_syscall(SYS_fcntl, fd, command, argument, 0);
+    /* CRIU uses F_SETLKW only to restore a POSIX lock. */
+    if (command == F_SETLKW && result == 0) result = record_posix_lock(fd, (const struct flock *)argument);
+    return (int)preload_set_errno(result);
 }
 
 int fcntl(int fd, int command, ...) {

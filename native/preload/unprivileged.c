@@ -126,18 +126,6 @@ int fchdir(int fd) {
     return (int)preload_set_errno(result);
 }
 
-static long syscall6(long number, const long *a) {
-    long result;
-    register long fourth __asm__("r10") = a[3];
-    register long fifth __asm__("r8") = a[4];
-    register long sixth __asm__("r9") = a[5];
-    __asm__ volatile("syscall"
-                     : "=a"(result)
-                     : "a"(number), "D"(a[0]), "S"(a[1]), "d"(a[2]), "r"(fourth), "r"(fifth), "r"(sixth)
-                     : "rcx", "r11", "memory");
-    return result;
-}
-
 /*
  * CRIU traces the first restored process right after creating it, and all other processes at the end. Yama
  * permits tracing only to root, to an ancestor (CRIU is not one), or to a tracer that the process has named.
@@ -147,7 +135,7 @@ static long clone_traceable(const long *a, long criu) {
     int ends[2] = {-1, -1};
     char byte;
     preload_syscall(SYS_pipe2, (long)ends, O_CLOEXEC, 0, 0);
-    long child = syscall6(SYS_clone3, a);
+    long child = preload_syscall6(SYS_clone3, a);
     if (child == 0) preload_syscall(SYS_prctl, PR_SET_PTRACER, criu, 0, 0);
     preload_syscall(SYS_close, ends[1], 0, 0, 0);
     while (child > 0 && preload_syscall(SYS_read, ends[0], (long)&byte, 1, 0) == -EINTR) continue;
@@ -167,7 +155,7 @@ long syscall(long number, ...) {
     va_end(arguments);
     long criu = read_env_number("KRG_CRIU="), device = read_env_number("KRG_UFFD=");
     if (number == SYS_clone3 && criu > 0) return preload_set_errno(clone_traceable(a, criu));
-    long result = syscall6(number, a);
+    long result = preload_syscall6(number, a);
     if (result == -EPERM && number == SYS_userfaultfd && device >= 0) {
         result = preload_syscall(SYS_ioctl, device, USERFAULTFD_IOC_NEW, a[0], 0);
         preload_syscall(SYS_close, device, 0, 0, 0);

@@ -154,6 +154,32 @@ print(sqlite3.connect("data").execute("select count(*) from t where a = ?", ("mo
   );
 }, 120_000);
 
+// A parent and its child map the file `data`, and read-lock the bytes 1 and 2 until the file `end` exists.
+const MAPPING_LOCKER = `
+import fcntl, mmap, os, time
+child = os.fork(); file = os.open("data", os.O_RDWR); memory = mmap.mmap(file, 1)
+fcntl.lockf(file, fcntl.LOCK_SH, 1, 1 if child else 2); open("pid" if child else "child", "w").write(str(os.getpid()))
+while not os.path.exists("end"): time.sleep(0.02)
+if child: os.wait()
+`;
+
+// Prints for each of the first three bytes whether the byte is locked.
+const LOCK_PROBE = `
+import fcntl, os
+for byte in range(3):
+    try: fcntl.lockf(os.open("data", os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte); print("free")
+    except BlockingIOError: print("locked")
+`;
+
+// CRIU closes a descriptor of each mapped file after it has taken the locks, which releases POSIX locks.
+test('keeps the locks on a mapped file when the program returns home', async () => {
+  const { stdout, stderr } = await runAsUser(`printf . >data
+krgrun --home python3 -c '${MAPPING_LOCKER}' & until [ -s pid -a -s child ]; do sleep 0.02; done
+for round in 1 2; do migrate $(cat pid) n2 && migrate $(cat pid) n1 && python3 -c '${LOCK_PROBE}'; done
+echo >end; wait $!; echo $?; python3 -c '${LOCK_PROBE}'`);
+  expect(stdout + stderr).toBe(`${'free\nlocked\nlocked\n'.repeat(2)}0\nfree\nfree\nfree\n`);
+});
+
 // FUSE passes no locks on directories or named pipes to the home node.
 test.each(['mkdir', 'mkfifo'])('never drops the lock on a %s object in a migration', async (create) => {
   const script = `${create} object
