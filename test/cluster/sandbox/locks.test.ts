@@ -180,6 +180,14 @@ echo >end; wait $!; echo $?; python3 -c '${LOCK_PROBE}'`);
   expect(stdout + stderr).toBe(`${'free\nlocked\nlocked\n'.repeat(2)}0\nfree\nfree\nfree\n`);
 });
 
+test('never drops the lock of a child on a descriptor that the parent also has', async () => {
+  const locker = MAPPING_LOCKER.replace('lockf(os.open("data", os.O_RDWR),', 'lockf(file,');
+  const { stdout } = await runAsUser(`printf . >data
+krgrun --home python3 -c '${locker}' & until [ -s pid ]; do sleep 0.02; done
+migrate $(cat pid) n2 2>&1 | grep -o lock-cannot-migrate; python3 -c '${LOCK_PROBE}'; echo >end; wait`);
+  expect(stdout).toBe('lock-cannot-migrate\nfree\nlocked\nlocked\n');
+});
+
 // FUSE passes no locks on directories or named pipes to the home node.
 test.each(['mkdir', 'mkfifo'])('never drops the lock on a %s object in a migration', async (create) => {
   const script = `${create} object
