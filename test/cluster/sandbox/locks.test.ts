@@ -181,11 +181,17 @@ echo >end; wait $!; echo $?; python3 -c '${LOCK_PROBE}'`);
 });
 
 test('never drops the lock of a child on a descriptor that the parent also has', async () => {
-  const locker = MAPPING_LOCKER.replace('lockf(os.open("data", os.O_RDWR),', 'lockf(file,');
+  const locker = `
+import fcntl, os, time
+file = os.open("data", os.O_RDWR)
+if os.fork(): os.wait(); exit()
+fcntl.lockf(file, fcntl.LOCK_SH, 1, 2); open("pid", "w").write(str(os.getppid()))
+while not os.path.exists("end"): time.sleep(0.02)
+`;
   const { stdout } = await runAsUser(`printf . >data
 krgrun --home python3 -c '${locker}' & until [ -s pid ]; do sleep 0.02; done
 migrate $(cat pid) n2 2>&1 | grep -o lock-cannot-migrate; python3 -c '${LOCK_PROBE}'; echo >end; wait`);
-  expect(stdout).toBe('lock-cannot-migrate\nfree\nlocked\nlocked\n');
+  expect(stdout).toBe('lock-cannot-migrate\nfree\nfree\nlocked\n');
 });
 
 // FUSE passes no locks on directories or named pipes to the home node.
