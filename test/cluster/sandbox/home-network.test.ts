@@ -64,7 +64,8 @@ withTun("makes a remote server reachable at its home node's address", async () =
 withTun("changes the home node's ports before a remote program's output, files and exit", async () => {
   const server = `
 import os, socket, sys
-for announce in [lambda text: print(text, flush=True), lambda text: os.symlink(text, sys.argv[1])] * 10:
+links = (sys.argv[1] + str(number) for number in range(20))
+for announce in [lambda text: print(text, flush=True), lambda text: os.symlink(text, next(links))] * 10:
     made = socket.create_server(('127.0.0.1', 0)); announce(str(made.getsockname()[1])); input()
     made.close(); announce('closed'); input()
 made = socket.create_server(('127.0.0.1', 7011)), socket.socket(type=socket.SOCK_DGRAM)
@@ -74,9 +75,10 @@ import errno, os, socket, subprocess, sys, tempfile
 link = tempfile.mkdtemp() + '/port'
 command = ['krgrun', '--node', 'n2', '/usr/bin/python3', '-c', sys.argv[1], link]
 there = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
-def read_link():
-    while not os.path.islink(link): assert there.poll() is None
-    text = os.readlink(link); os.unlink(link); return text
+def read_link(numbers=iter(range(20))):
+    path = link + str(next(numbers))
+    while not os.path.islink(path): assert there.poll() is None
+    return os.readlink(path)
 def call(port):
     with socket.socket() as made: result = made.connect_ex(('127.0.0.1', port))
     there.stdin.write(b'\\n'); return errno.errorcode.get(result, 'connected')
