@@ -1,4 +1,4 @@
-// Tests that root does not believe a user's FUSE file system about the current path of an open file, which
+// Tests that root does not trust a user's FUSE file system about the current path of an open file, which
 // krg-user-files asks for because homefs knows the new names of renamed files. Needs no lab.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -191,7 +191,7 @@ export class DescriptorIndex {
 
 const linkCache = new ScanCache<Pick<ProcFd, 'fd' | 'link'>>(({ link }) => link);
 
-/** Caches a freshly read list of a process's open descriptors. Returns false if the cache has no room. */
+/** Caches a freshly read list of a process's open descriptors. Returns false if the cache is full. */
 export function cacheLinks(process: NodeProcess, open: readonly Pick<ProcFd, 'fd' | 'link'>[]): boolean {
   return linkCache.set(
     process,

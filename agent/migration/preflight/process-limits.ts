@@ -44,7 +44,7 @@ export function addressSpaceReason(processes: readonly NodeProcess[]): Refusal |
   return undefined;
 }
 
-/** Refuses a process whose soft resource limits leave no room for the dump. */
+/** Refuses a process whose soft resource limits are too low for the dump. */
 export function exhaustedLimitReason(
   processes: readonly NodeProcess[],
   descriptors: readonly ProcessFd[],

@@ -32,7 +32,7 @@ export class ScanCache<Item> {
     return this.entries.get(process)?.items;
   }
 
-  /** Returns false, and stores nothing, if the process's user has no room for the items. */
+  /** Returns false, and stores nothing, if the items exceed the user's share of the cache. */
   set(process: NodeProcess, items: readonly Item[]): boolean {
     this.delete(process);
     const user = subordinateOwnerOf(process.uid) ?? process.uid;
@@ -71,7 +71,7 @@ export class ScanCache<Item> {
  * Checks that a scan has omitted no process of a tree's user. The omitted processes of other users count as
  * sharing nothing with the tree, so that one user cannot stop the migrations of another.
  *
- * @param omittedUsers the UIDs of the processes for which the cache had no room
+ * @param omittedUsers the UIDs of the processes that did not fit into the cache
  * @throws {RefusalError} if the scan is incomplete for the tree
  */
 export function assertScanned(

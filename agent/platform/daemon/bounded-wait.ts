@@ -1,11 +1,11 @@
-// Waits with a timeout for a promise that many callers share, and that an attacker may keep from ever settling.
-// Promise.race is unsuitable for this, because the reactions of each race stay on the promise until it settles.
+// Timed waits for a shared promise, which an attacker may keep pending forever. Promise.race would leak
+// memory here, because a pending promise retains the reactions of every race.
 
 const waitersByPromise = new WeakMap<Promise<unknown>, Set<() => void>>();
 
 /**
- * Resolves with whether `promise` has resolved or rejected within the timeout. A wait that has timed out retains no
- * memory, so pass the shared promise itself, and not one that each caller derives from it.
+ * Resolves with true if `promise` settles within the timeout. An expired wait retains no memory. Pass the
+ * shared promise directly, because a derived promise (`promise.then(...)`) would be retained.
  */
 export function settlesWithin(promise: Promise<unknown>, timeoutMs: number): Promise<boolean> {
   const waiters = waitersByPromise.get(promise) ?? watch(promise);
