@@ -55,6 +55,10 @@ const FAULT_COUNT = LONG ? 180 : 5;
 // have stopped.
 const FAULT_TEST_TIMEOUT_MS = LONG ? 400_000 : 120_000;
 const SEEDS = Array.from({ length: LONG ? 200 : 2 }, (_, seed) => seed);
+// Matches the output or the fatal signal of a shell whose homefs has ended. A call fails with ENOTCONN or
+// ECONNABORTED, which the dynamic loader prints as numbers. A page fault raises SIGBUS. The shell's own code is
+// mapped from homefs too, so SIGBUS can kill the shell before the shell prints a message.
+const HOMEFS_GONE = /connect|Error 10[37]|Bus error|SIGBUS/;
 
 const scratch = scratchDirectory();
 chmodSync(scratch.path, 0o711); // like /home on many systems: users can traverse it but not list it
@@ -538,7 +542,7 @@ test('ends the sandbox when the server on the home node shuts down', async () =>
   );
   await temporarySandbox.home.end();
   await ended;
-  expect(await program).toMatch(/connect|Error 107/); // the dynamic loader prints ENOTCONN as a number
+  expect(`${await program} ${started.signalCode}`).toMatch(HOMEFS_GONE);
   await temporarySandbox.close();
 });
 
@@ -556,14 +560,13 @@ while True:
   const other = runAs(UID, ['/usr/bin/env', '-C', directory, '/usr/bin/python3', '-c', change]);
   await once(other.stdout ?? other, 'data');
   const temporarySandbox = await Sandbox.open({ uid: UID });
-  const use = `cd ${directory}; echo ready; while cat file >/dev/null; do :; done`;
+  const use = `cd ${directory}; while cat file >/dev/null; do echo read; done`;
   const users = Array.from({ length: 4 }, () => temporarySandbox.start(['/bin/sh', '-c', use]));
   const ended = Promise.all(users.map(collectOutput));
   await Promise.all(users.map((user) => once(user.stdout ?? user, 'data')));
-  await delay(200);
   temporarySandbox.remote.kill(temporarySandbox.holderPid);
-  // A read fails with ENOTCONN or ECONNABORTED, and a page fault in a program that is starting raises SIGBUS.
-  expect((await ended).join('')).toMatch(/connect|Bus error/);
+  const outcomes = [...(await ended), ...users.map(({ signalCode }) => signalCode)];
+  expect(outcomes.join()).toMatch(HOMEFS_GONE);
   other.kill('SIGKILL');
   await temporarySandbox.close();
 });
