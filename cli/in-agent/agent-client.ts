@@ -155,7 +155,9 @@ export interface Deadlines {
 }
 
 const DEADLINES: Deadlines = {
-  listMs: 3_000, // Short, because a user is waiting for the process list.
+  // The agent waits two seconds for a silent node. A request that arrives meanwhile waits for that listing and
+  // then for its own, so a healthy agent can need four seconds.
+  listMs: 7_000,
   // As long as the agent's own migration timeout. A shorter deadline would report a failure while the
   // migration is still running.
   migrateMs: 600_000,

@@ -18,7 +18,11 @@ import type { PeerCallName, PeerReply, PeerRequest } from '../../cluster/rpc/pee
 import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 
-const LIST_TIMEOUT_MS = 2000; // the command-line client waits for 3 s
+/**
+ * How long a process listing waits for another node. A coalesced request can take twice as long, so the deadline
+ * of the command-line client must exceed twice this value.
+ */
+export const LIST_TIMEOUT_MS = 2000;
 // A node that the failure detector already suspects gets less time before being reported as unreachable.
 const SUSPECT_TIMEOUT_MS = 1000;
 const RPC_TIMEOUT_MS = 2000;

@@ -4,7 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import * as grpc from '@grpc/grpc-js';
+import { LIST_TIMEOUT_MS } from '../../../../agent/api/processes/cluster-requests';
 import { connect } from '../../../../cli/standalone/client';
 import type { Deadlines } from '../../../../cli/in-agent/agent-client';
 import { startFakeAgent, type AgentStubs, type FakeAgent } from './fake-agent';
@@ -69,6 +71,12 @@ test('times out when the agent does not reply', async () => {
   );
   expect(reply).toMatchObject({ ok: false, error: { kind: 'unreachable' } });
   expect(reply).toEqual({ ok: false, error: refusalLike('agent-timeout', '0.2 s') });
+});
+
+test('waits for a process list that is queued behind another list while a node is silent', async () => {
+  const list = { processes: [], unreachable: ['n3'] };
+  const stubs = { listProcesses: async () => await delay(2 * LIST_TIMEOUT_MS, list) };
+  expect(await callFakeAgent(stubs, (agent) => agent.listProcesses({}))).toEqual({ ok: true, value: list });
 });
 
 test('applies the migration timeout to a restart, which is also slow for large processes', async () => {

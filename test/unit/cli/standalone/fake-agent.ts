@@ -55,7 +55,9 @@ import {
 } from '../../../../proto';
 
 /** Returns a reply, a gRPC error (recognized by its `details`), or 'silence' to leave the call unanswered. */
-type Stub<Request, Reply> = (request: Request) => Reply | Partial<grpc.ServiceError> | 'silence';
+type Stub<Request, Reply> = (
+  request: Request,
+) => Reply | Promise<Reply> | Partial<grpc.ServiceError> | 'silence';
 
 export interface AgentStubs {
   listProcesses?: Stub<ListRequest__Output, ProcessList>;
@@ -170,7 +172,8 @@ function unaryHandler<Request, Reply>(
     if (stub === undefined) return callback({ code: grpc.status.UNIMPLEMENTED });
     const reply = stub(call.request);
     if (reply === 'silence') return;
-    if (typeof reply === 'object' && reply !== null && 'details' in reply) callback(reply);
+    if (reply instanceof Promise) void reply.then((value: Reply) => callback(null, value));
+    else if (typeof reply === 'object' && reply !== null && 'details' in reply) callback(reply);
     else callback(null, reply as Reply);
   };
 }
