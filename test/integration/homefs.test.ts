@@ -566,9 +566,9 @@ while True:
   await Promise.all(users.map((user) => once(user.stdout ?? user, 'data')));
   temporarySandbox.remote.kill(temporarySandbox.holderPid);
   const outcomes = [...(await ended), ...users.map(({ signalCode }) => signalCode)];
-  expect(outcomes.join()).toMatch(HOMEFS_GONE);
   other.kill('SIGKILL');
   await temporarySandbox.close();
+  expect(outcomes.join()).toMatch(HOMEFS_GONE);
 });
 
 describe('the server, facing a malicious client,', () => {
