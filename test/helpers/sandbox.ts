@@ -211,6 +211,8 @@ export class TcpProxy {
 }
 
 interface SandboxOptions {
+  /** The abstract address on which the server accepts requests for barriers. */
+  readonly barrier?: string;
   readonly uid: number;
   readonly hide?: readonly string[];
   /** Restricts the server to the files that are exported later. */
@@ -243,6 +245,7 @@ export async function startHome({
   treeId = randomBytes(8).toString('hex'),
   awaitsCommit,
   openFiles,
+  barrier,
 }: SandboxOptions): Promise<StartedHome> {
   const home = await SandboxEndpoint.start('home');
   if (openFiles !== undefined)
@@ -263,6 +266,7 @@ export async function startHome({
       awaitsCommit,
       userName: basename(userHome ?? ''),
       locks,
+      barrier,
     }),
     FRAME.listening,
   );

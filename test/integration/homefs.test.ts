@@ -29,7 +29,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { createServer, type TLSSocket } from 'node:tls';
 import { decodeControl, encodeControl, type HeldLock } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
+import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { UserFiles } from '../../agent/platform/native/user-files';
+import { ServerBarrier } from '../../agent/migration/sandbox/file-barrier';
 import { prefetchFiles } from '../../agent/migration/sandbox/prefetch-files';
 import { HomeLocks } from '../../agent/migration/sandbox/home-locks';
 import { dialEndpoint, PREAMBLE_BYTES } from '../helpers/cluster-port';
@@ -544,6 +546,18 @@ test('ends the sandbox when the server on the home node shuts down', async () =>
   await ended;
   expect(`${await program} ${started.signalCode}`).toMatch(HOMEFS_GONE);
   await temporarySandbox.close();
+});
+
+test("answers every barrier of the agent on the agent's first connection", async () => {
+  const sockets = new NativeSockets(NATIVE, mkdtempSync(join(scratch.path, 'state-')));
+  const { home } = await startHome({ uid: UID, barrier: sockets.address('homefs-barrier', 'test') });
+  const connect = jest.fn(() => sockets.open('homefs-barrier', 'test'));
+  const barrier = new ServerBarrier(connect);
+  for (let count = 0; count < 3; count++) await barrier.pass();
+  barrier.close();
+  sockets.close();
+  await home.end();
+  expect(connect).toHaveBeenCalledTimes(1);
 });
 
 // While a file is both changed and read, a thread of krg-homefs blocks in the kernel on a FUSE request that

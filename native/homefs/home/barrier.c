@@ -15,6 +15,7 @@
 #include "lib/root-socket.h"
 #include "lib/supervisor.h"
 
+#include <errno.h>
 #include <pthread.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
@@ -87,6 +88,12 @@ static void begin_barrier(int slot, short events) {
     barriers[slot].linked_ms = now_ms();
 }
 
+/* The agent needs no indicator, and its socket refuses descriptors with EPERM (lib/root-socket.h). */
+static bool report_passed(int client, int attached) {
+    return send_with_fd(client, BARRIER_FRAME, sizeof BARRIER_FRAME, attached) == 0 ||
+           (errno == EPERM && send_with_fd(client, BARRIER_FRAME, sizeof BARRIER_FRAME, -1) == 0);
+}
+
 /* Replies if the barrier has passed. Returns whether the barrier still waits. */
 static bool advance_barrier(int slot) {
     struct barrier *barrier = &barriers[slot];
@@ -97,7 +104,7 @@ static bool advance_barrier(int slot) {
         return true;
     int attached = barrier->has_indicator ? -1 : indicator;
     *barrier = (struct barrier){.has_indicator = true};
-    if (send_with_fd(clients[slot], BARRIER_FRAME, sizeof BARRIER_FRAME, attached) != 0 ||
+    if (!report_passed(clients[slot], attached) ||
         read(clients[slot], request, sizeof request) != sizeof request)
         drop_client(slot);
     return false;
