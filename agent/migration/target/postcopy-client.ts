@@ -5,7 +5,6 @@ import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { awakeMs } from '../../platform/daemon/awake-clock';
-import { Cgroups } from '../../platform/linux/cgroups';
 import { PagesLink } from '../../platform/native/pages-link';
 import { pagesId } from '../../platform/native/native-link';
 import type { GuestRecord } from '../../platform/daemon/record-store';
@@ -93,23 +92,21 @@ export class PostcopyClient {
   }
 
   // Handles the loss of the remaining memory. krg-pages kills the guest before exiting, so that no process
-  // runs with missing pages. The agent also kills the guest, in case krg-pages failed to do so.
+  // runs with missing pages. The agent also kills the guest, in case krg-pages failed to do so. The home
+  // node then finds the guest lost, and restarts a job from its checkpoint.
   private fail(entry: PendingFetch, reason: string): void {
     entry.isFinished = true;
     this.pendingFetches.delete(entry.pid);
     if (!entry.pages.closed) entry.pages.end();
-    this.agent.journal.add(
-      'error',
-      `${entry.pid} (${entry.comm}) was killed: post-copy from ${this.agent.peers.name(entry.source)} failed: ${reason}`,
-    );
+    const { guests, journal, log, peers } = this.agent;
+    const message = `post-copy from ${peers.name(entry.source)} failed: ${reason}`;
+    const guest = guests.get(entry.pid);
     // The guest is gone if its exit has already been reported to the home node.
-    const guest = this.agent.guests.get(entry.pid);
-    if (guest?.record.generation !== entry.generation) return;
-    this.agent.guests.markMemoryComplete(entry.pid, entry.generation);
-    if (this.agent.guests.isPopulated(entry))
-      Cgroups.kill(this.agent.guests.cgroupOf(entry)).catch((error: unknown) =>
-        this.agent.log.error({ pid: entry.pid, error: String(error) }, 'cannot kill a guest'),
-      );
+    if (guest?.record.generation !== entry.generation)
+      return journal.add('error', `${entry.pid} (${entry.comm}) was killed: ${message}`);
+    guests
+      .kill(guest, message)
+      .catch((error: unknown) => log.error({ pid: entry.pid, error: String(error) }, 'cannot kill a guest'));
   }
 
   /** Returns a status message for the user if a guest's memory is incomplete, and undefined otherwise. */

@@ -14,6 +14,9 @@ import type { NativeLink } from '../../platform/native/native-link';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
 
+/** The frames that the death of a tree causes. */
+const END_FRAMES: ReadonlySet<number> = new Set([FRAME.eof, FRAME.hup, FRAME.exit]);
+
 interface GuestEvents {
   /** The tree is lost, because the shim exited or CRIU failed while resuming the tree. */
   lost: [why: string];
@@ -23,6 +26,11 @@ interface GuestEvents {
 export class Guest extends EventEmitter<GuestEvents> {
   private relay: RelaySocket | undefined;
   private isClosing = false;
+  /**
+   * The shim's frames that wait for the outcome of post-copy. The flow-control windows limit their size, and the
+   * shim repeats them on a new relay.
+   */
+  private readonly heldFrames: ReceivedFrame[] = [];
   /** The awakeMs() time since which no relay has been attached; undefined while a relay is attached. */
   detachedSinceMs: number | undefined = awakeMs();
   /** True if the tree is frozen because its home node is unreachable, and not for a migration. */
@@ -64,6 +72,7 @@ export class Guest extends EventEmitter<GuestEvents> {
     if (this.relay !== relay) return;
     this.relay = undefined;
     this.detachedSinceMs = awakeMs();
+    this.heldFrames.length = 0;
     this.shim.resume();
     this.shim.send(FRAME.unlink);
   }
@@ -74,7 +83,23 @@ export class Guest extends EventEmitter<GuestEvents> {
 
   private onShimFrame(frame: ReceivedFrame): void {
     if (this.relay === undefined || !isEndToEnd(frame)) return;
-    if (!this.relay.forward(frame)) this.shim.pause();
+    if (this.awaitsPostcopy(frame)) this.heldFrames.push(frame);
+    else if (!this.relay.forward(frame)) this.shim.pause();
+  }
+
+  // krg-pages kills the tree when post-copy fails, possibly before the agent learns of the failure. The home node
+  // must not take that kill for the program's own end, because it would close a job's streams and delete the
+  // job's checkpoints. Later frames wait too, so that the order is preserved.
+  private awaitsPostcopy({ type }: ReceivedFrame): boolean {
+    if (this.record.postcopySource === undefined || type === FRAME.lease) return false;
+    return this.heldFrames.length > 0 || END_FRAMES.has(type);
+  }
+
+  /** Records that post-copy has succeeded, and sends the frames that have waited for that outcome. */
+  completePostcopy(): void {
+    const { postcopySource: _postcopySource, ...record } = this.record;
+    this.record = record;
+    for (const frame of this.heldFrames.splice(0)) this.onShimFrame(frame);
   }
 
   /**

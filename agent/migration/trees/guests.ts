@@ -137,8 +137,8 @@ export class Guests extends EventEmitter<GuestsEvents> {
   markMemoryComplete(pid: number, generation: number): void {
     const guest = this.guests.get(pid);
     if (guest?.record.generation !== generation || guest.record.postcopySource === undefined) return;
-    const { postcopySource: _postcopySource, ...record } = guest.record;
-    guest.record = record;
+    guest.completePostcopy();
+    const { record } = guest;
     this.recordStore.write(pid, record);
     if (record.limits !== undefined) this.cgroups.applyLimits(`guests/${pid}.${generation}`, record.limits);
   }
@@ -303,7 +303,10 @@ export class Guests extends EventEmitter<GuestsEvents> {
     this.journal.add('note', `${record.pid} (${record.comm}) resumed: its home node is reachable again`);
   }
 
-  /** Kills all processes of a guest that its home node no longer represents. */
+  /**
+   * Kills all processes of a guest that cannot continue, or that its home node no longer represents. A home node
+   * that reconnects learns that the guest is gone.
+   */
   async kill(guest: Guest, reason: string): Promise<void> {
     this.journal.add('error', `${guest.record.pid} (${guest.record.comm}) was killed: ${reason}`);
     this.guests.delete(guest.record.pid);

@@ -41,11 +41,17 @@ interface PostCopyWindow {
 /**
  * Migrates a new fixture with post-copy, and returns while the fixture runs on the target with memory still
  * missing. The migration goes from the home node n1 to n2 if `fromHome` is true, and otherwise from n2 to n3.
+ * `prepare` runs while the fixture is on the source.
  */
-async function enterPostCopyWindow(fromHome: boolean, mode = 'check'): Promise<PostCopyWindow> {
+async function enterPostCopyWindow(
+  fromHome: boolean,
+  mode = 'check',
+  prepare?: (pid: number) => Promise<unknown>,
+): Promise<PostCopyWindow> {
   const [source, target] = fromHome ? ['n1', 'n2'] : ['n2', 'n3'];
   const fixture = await LazyFixture.start(crashLab.lab, program, mode, MIB);
   if (!fromHome) await migrateTo(crashLab.lab, fixture.pid, 'n2');
+  await prepare?.(fixture.pid);
   crashLab.arm(target, 'target-arrived');
   const migration = crashLab.lab.exec('n1', ['migrate', '--mode', 'postcopy', String(fixture.pid), target]);
   await eventually(
@@ -56,7 +62,12 @@ async function enterPostCopyWindow(fromHome: boolean, mode = 'check'): Promise<P
   crashLab.disarm(target, 'target-arrived');
   const { code, stderr } = await migration;
   expect([code, stderr]).toEqual([0, '']);
-  expect(await listProcess(fixture)).toContain(`${target} `);
+  // krgps omits a node that does not reply in time, which happens on a busy machine.
+  const listing = await eventually(
+    () => listProcess(fixture),
+    (text) => text !== '',
+  );
+  expect(listing).toContain(`${target} `);
   return {
     fixture,
     source,
@@ -189,6 +200,26 @@ test('kills the program when the page fetcher is killed, before the program can 
   expect(await window.fixture.waitForExit()).toBe('status 137');
   await window.resumeSender();
   await expectKilled(window, /was killed: post-copy from n1 failed/);
+});
+
+test('restarts a job from its checkpoint when post-copy fails', async () => {
+  const window = await enterPostCopyWindow(false, 'check', async (pid) => {
+    await crashLab.lab.output('n1', ['krgcapset', '-k', String(pid), '-e', '+SURVIVE']);
+    await crashLab.lab.output('n1', ['checkpoint', String(pid)]);
+  });
+  await crashLab.shell(window.target).run(`kill -9 $(pgrep -n -f '${FETCHER}')`);
+  await window.resumeSender();
+  const restarted = new RegExp(`${window.fixture.pid} \\(lazy\\) migrated to n\\d \\(lost on n3\\)`);
+  await eventually(log, (text) => restarted.test(text), 40_000);
+  await expectIntact(window);
+});
+
+test('reports a SIGKILL on the target while memory is missing', async () => {
+  const window = await enterPostCopyWindow(true);
+  await crashLab.shell(window.target).run('kill -9 $(pgrep -x lazy)');
+  await window.resumeSender();
+  expect(await window.fixture.waitForExit()).toBe('status 137');
+  expect(await crashLab.findLeftovers()).toBe('');
 });
 
 test('cleans up when the process is killed with SIGKILL on its home node', async () => {
