@@ -87,6 +87,16 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The job has the credentials of root or of several users.',
     remedy: 'Restart the job as root with `restart`.',
   },
+  'job-lost': {
+    kind: 'failed',
+    message: ({ node, reason }: { node: string; reason: string; directory: string }) =>
+      `the job was lost on ${node} (${reason}), and its parent has seen it killed`,
+    advice: ({ directory }: { directory: string }) =>
+      `The checkpoints are kept. Check the job's files, which are not rolled back, and run \`restart ${directory}\` as root.`,
+    summary:
+      'A remote job was lost, and has no checkpoint from which it can restart under its original parent.',
+    remedy: "Check the job's files, and restart the job as root with `restart`.",
+  },
   'job-tainted': {
     kind: 'not-permitted',
     message: ({ node }: { node: string; directory: string }) =>

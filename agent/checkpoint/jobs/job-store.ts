@@ -22,6 +22,7 @@ import type { AppendedFile } from './appended-files';
 
 const RECORD_FILE = 'job.json';
 const TAINT_FILE = 'taint.json';
+const LOSS_FILE = 'lost.json';
 const VERSION_PATTERN = /^\.?v(\d+)/; // includes a checkpoint that is being written
 const RETAINED_CHECKPOINTS = 2; // the newest may fail to restore
 const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
@@ -55,6 +56,12 @@ export interface JobRecord {
 interface TaintRecord {
   readonly node: string;
   readonly version: number;
+}
+
+/** States that krg lost a job on the remote `node`, and could not restart the job under its original parent. */
+export interface LossRecord {
+  readonly node: string;
+  readonly reason: string;
 }
 
 export class JobStore {
@@ -134,6 +141,27 @@ export class JobStore {
     const file = join(this.directoryOf(record), TAINT_FILE);
     const mark = existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as TaintRecord) : undefined;
     return mark !== undefined && version <= mark.version ? mark.node : undefined;
+  }
+
+  /**
+   * Durably marks a job as lost, so that no agent takes the death of the job's deputy for the job's own exit.
+   *
+   * @throws on a disk error, or if the job has never been stored
+   */
+  recordLoss(record: Pick<JobRecord, 'id'>, loss: LossRecord): void {
+    replaceFile(join(this.directoryOf(record), LOSS_FILE), JSON.stringify(loss), { sync: true });
+    syncDirectory(this.directoryOf(record));
+  }
+
+  /** Returns the mark of `recordLoss`, or undefined if the job is not lost. */
+  readLoss(record: Pick<JobRecord, 'id'>): LossRecord | undefined {
+    const file = join(this.directoryOf(record), LOSS_FILE);
+    return attempt(() => JSON.parse(readFileSync(file, 'utf8')) as LossRecord);
+  }
+
+  /** Removes the mark of `recordLoss`, if there is one. */
+  clearLoss(record: Pick<JobRecord, 'id'>): Promise<void> {
+    return rm(join(this.directoryOf(record), LOSS_FILE), { force: true });
   }
 
   /** Writes a job's record durably. Rejects on a disk error. */

@@ -1,12 +1,12 @@
 // Manages the jobs of this home node. A job is a process tree with the capability SURVIVE. The agent
 // checkpoints each job periodically, restarts the jobs after the node reboots, and deletes the checkpoints of
 // jobs that have ended. See docs/design/fault-tolerance.md.
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseDuration } from '../../../cli/format/time';
 import { hasCapability } from '../../../proto/capabilities';
 import type { Job as ShownJob, JobList, Result } from '../../../proto';
-import { formatRefusal, refuse, RefusalError, type Refusal } from '../../../proto/errors';
+import { formatRefusal, refusal, refuse, RefusalError, type Refusal } from '../../../proto/errors';
 import { checkpointIntervalMs } from '../policy/checkpoint-interval';
 import {
   pickNextJob,
@@ -31,7 +31,7 @@ import type { CapabilityStore } from '../../migration/trees/capability-store';
 import type { AgentContext } from '../../context';
 import { restartJob, isRestartInProgress, type JobFiles } from './auto-restart';
 import { findJobs, LongRunningJobDetector } from './find-jobs';
-import { JobStore, type JobRecord } from './job-store';
+import { JobStore, type JobRecord, type LossRecord } from './job-store';
 import { describeBlockedInput } from './blocked-input';
 import { UptimeHistory } from './uptime-history';
 import { findPossibleLiveCopy } from './split-brain-check';
@@ -78,6 +78,8 @@ interface Job {
   checkpointUid: number;
   /** True if the root process was missing at the previous poll. */
   wasMissing: boolean;
+  /** Set if krg has lost the job on a remote node. Such a job keeps its checkpoints. */
+  loss?: LossRecord | undefined;
   /** Whether the job is running, is being checkpointed, or is waiting to be restarted. */
   state: 'running' | 'checkpointing' | 'pending';
   /** Why the job has not been restarted or checkpointed, or the last checkpoint's warnings, or empty. */
@@ -102,6 +104,10 @@ export function openJobStore({ lib }: { readonly lib: string }): JobStore {
 function startTicksIfOwnedBy(pid: number, uid: number): number | undefined {
   const startTicks = readStat(pid)?.startTicks; // first, so that a reused PID yields an outdated start time
   return readStatus(pid)?.uid === uid && (uid !== 0 || wasStartedByUser(pid, 0)) ? startTicks : undefined;
+}
+
+function markPending(job: Job): void {
+  Object.assign(job, { state: 'pending', reason: 'restart pending', plan: { dueMs: 0, failures: 0 } });
 }
 
 export class Jobs {
@@ -133,6 +139,19 @@ export class Jobs {
     );
     agent.remoteTrees.requestCheckpoint = (pid) => this.checkpointSoon(pid);
     agent.remoteTrees.beforeTaint = (record) => this.store.recordTaint(record);
+    agent.remoteTrees.beforeLoss = ({ pids, node }, reason) => {
+      for (const job of pids.flatMap((pid) => this.jobs.get(pid) ?? []))
+        if (job.state !== 'pending') this.markLost(job, { node: agent.peers.name(node), reason });
+    };
+  }
+
+  private markLost(job: Job, loss: LossRecord): void {
+    job.loss = loss;
+    try {
+      if (job.lastCheckpointMs > 0) this.store.recordLoss(job.record, loss);
+    } catch (error) {
+      this.agent.log.error({ error: String(error), pid: job.record.pid }, 'cannot record the loss of a job');
+    }
   }
 
   /**
@@ -153,11 +172,7 @@ export class Jobs {
     const job = this.jobs.get(record.pid);
     if (job !== undefined && record.bootId !== this.bootId) {
       this.recordDeathTime(job);
-      Object.assign(job, {
-        state: 'pending',
-        reason: 'restart pending',
-        plan: { dueMs: 0, failures: 0 },
-      });
+      markPending(job);
     }
     this.refreshCheckpointInfo(record).catch((error: unknown) =>
       this.agent.log.error({ error: String(error), pid: record.pid }, "cannot read a job's checkpoints"),
@@ -186,6 +201,7 @@ export class Jobs {
       plan: { dueMs: performance.now() + Math.min(firstDelayMs, this.intervalMs(record)), failures: 0 },
       ...{ lastCheckpointMs: 0, sizeBytes: 0, command: record.comm, members: [record.pid] },
       checkpointUid: record.uid,
+      loss: this.store.readLoss(record),
       ...{ checkpointNode: this.currentNodeName(record), wasMissing: false, state: 'running', reason: '' },
     });
   }
@@ -303,6 +319,7 @@ export class Jobs {
     const isAlive = this.isProcessAlive(job);
     const hasExited = !isAlive && job.wasMissing && job.state !== 'checkpointing';
     job.wasMissing = !isAlive;
+    if (hasExited && job.loss !== undefined) return markPending(job);
     if (!hasExited || (job.lastCheckpointMs > 0 && (await this.uptimeHistory.isShuttingDown()))) return;
     this.jobs.delete(record.pid);
     await this.store.remove(record);
@@ -378,6 +395,12 @@ export class Jobs {
       this.jobs.delete(record.pid);
       return this.store.remove(record);
     }
+    // The job's parent has seen the job die, and may have started the work again, so a person must decide.
+    if (job.loss !== undefined)
+      return this.recordFailure(
+        job,
+        refusal('job-lost', { ...job.loss, directory: dirname(checkpoints[0]?.directory ?? '') }),
+      );
     const otherCopyReason = await findPossibleLiveCopy(
       this.agent,
       checkpoints.at(-1)?.manifest.members ?? [],
@@ -418,7 +441,9 @@ export class Jobs {
   private async markRunning(job: Job, startTicks: number): Promise<void> {
     job.record = { ...job.record, bootId: this.bootId, startTicks, diedByMs: undefined };
     job.state = 'running';
+    job.loss = undefined;
     this.reschedule(job, 'saved', '');
+    await this.store.clearLoss(job.record);
     await this.store.write(job.record);
   }
 

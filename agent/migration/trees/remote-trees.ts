@@ -63,6 +63,8 @@ export class RemoteTrees {
    * module.
    */
   beforeTaint: (record: HomeRecord) => void = () => undefined;
+  /** Called before the deputies of a lost tree are killed. Must not throw. Set by the checkpoint module. */
+  beforeLoss: (record: HomeRecord, reason: string) => void = () => undefined;
   /** Returns the barriers for a tree's relay. Set by the root agent. */
   barriersOf: (record: HomeRecord) => RelayBarriers = () => ({});
   /** Sends a guest's signal to the tree's parent, and never rejects. Set by the agent (parent-links.ts). */
@@ -392,6 +394,7 @@ export class RemoteTrees {
         'error',
         `${tree.record.pid} (${tree.record.comm}) was lost on ${this.peers.name(tree.record.node)}: ${reason}`,
       );
+    this.beforeLoss(tree.record, reason);
     for (const pid of tree.record.pids) {
       killDeputy(tree, pid);
       tree.endUnlinked(pid);

@@ -3,6 +3,7 @@
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
 import { waitUntilConnected } from '../../helpers/node-client';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const COUNT = 400;
 let lab: Lab;
@@ -13,6 +14,8 @@ interface Job {
   readonly pid: number;
   readonly node: number;
   readonly checkpointAgeMs: number;
+  readonly state: string;
+  readonly reason: string;
 }
 
 // The program forks a child on the remote node, so the child's PID is from that node's range. Little memory
@@ -82,6 +85,24 @@ test('runs a child of a remote program that requests SURVIVE, and reports that i
   );
   expect(await runInNode('krgadm log')).toContain('is not checkpointed: its parent was migrated');
 }, 60_000);
+
+test('keeps the checkpoints of a job that is lost before its first checkpoint on the remote node', async () => {
+  const runOnN2 = (script: string): Promise<string> => lab.output('n2', ['sh', '-c', script], { cwd: '/' });
+  const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
+  const pid = Number(await runInNode('krgrun --home --survive sleep 1000 > /dev/null 2>&1 & echo $!'));
+  await eventually(jobs, ([job]) => job?.pid === pid && job.checkpointAgeMs > 0, 60_000);
+  await runOnN2('echo fail > /run/krg/failpoints/source-frozen'); // no checkpoint succeeds on n2
+  await migrateTo(lab, pid, 'n2');
+  await runOnN2(`kill -9 $(pgrep -of 'krg-shi[m] ${pid} ')`);
+  const [lost] = await eventually(jobs, ([job]) => job === undefined || job.reason.includes('[job-lost]'));
+  await runOnN2('rm /run/krg/failpoints/source-frozen');
+  expect(lost?.state).toBe('pending');
+  expect(lost?.reason).toMatch(refusalText('job-lost', 'n2'));
+  lab.spawn('n1', ['sh', '-c', /restart \/[^\s`]+/.exec(lost?.reason ?? '')?.[0] ?? ''], { stdin: '' });
+  await eventually(jobs, ([job]) => job?.state === 'running');
+  await runInNode(`krgkill -9 ${pid}`);
+  await eventually(jobs, (all) => all.length === 0);
+});
 
 test('rolls files back correctly if the remote node fails while the home node is storing a checkpoint', async () => {
   const failpoint = '/run/krg/failpoints/checkpoint-arrived';
