@@ -94,6 +94,10 @@ test('shows no stale state of a deleted file in a new file of the same name', as
   expect(await sandbox.run('recreate.py', createUserDirectory(), '100')).toBe('0 wrong\n');
 });
 
+test('reports a creation as successful although a local process removes the new name immediately', async () => {
+  expect(await sandbox.run('vanishing.py', createUserDirectory(), '/proc/self/fd/3')).toBe('errors: []\n');
+});
+
 test('shows no stale data of a deleted file in a new file that reuses the inode number', async () => {
   const privateSandbox = await Sandbox.open({ uid: UID });
   for (const pid of privateSandbox.home.pids(UID))

@@ -133,6 +133,30 @@ int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
     return 0;
 }
 
+int make_uncached_entry(struct fuse_entry_out *entry, uint32_t id) {
+    struct fuse_attr_out attributes;
+    int fd = pin_node(id);
+    if (fd < 0) return fd;
+    int error = make_attributes(&attributes, fd, id);
+    if (error == 0) {
+        retain_node(id);
+        *entry = (struct fuse_entry_out){.nodeid = id,
+                                         .generation = generation_of_node(id),
+                                         .attr_valid = attributes.attr_valid,
+                                         .attr = attributes.attr};
+    }
+    unpin_node(id);
+    return error;
+}
+
+int make_stale_entry(struct fuse_entry_out *entry, uint32_t type, uint32_t directory) {
+    uint32_t id = add_stale_node(type, directory);
+    if (id == 0) return -ENFILE;
+    *entry = (struct fuse_entry_out){
+        .nodeid = id, .generation = generation_of_node(id), .attr = {.mode = type, .nlink = 1}};
+    return 0;
+}
+
 int make_attributes(struct fuse_attr_out *out, int fd, uint32_t id) {
     struct stat file;
     if (fstat(fd, &file) != 0) return -errno;

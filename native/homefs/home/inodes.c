@@ -281,7 +281,7 @@ static uint32_t create_locked(int fd, const struct stat *file) {
     node->fd = fd;
     index_node(id);
     nodes->entries[0].children++; /* node 0 is the parent until the node gets a name */
-    open_count++;
+    open_count += fd >= 0;
     node->used = true;
     return id;
 }
@@ -309,6 +309,17 @@ uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *
         rename_locked(id, parent, name);
     }
     if (open_count > max_open) evict_descriptors();
+    pthread_mutex_unlock(&state_lock);
+    return id;
+}
+
+uint32_t add_stale_node(uint32_t type, uint32_t parent) {
+    pthread_mutex_lock(&state_lock);
+    uint32_t id = create_locked(-1, &(struct stat){.st_mode = type});
+    if (id != 0) {
+        nodes->entries[id].lookups++;
+        rename_locked(id, parent, "");
+    }
     pthread_mutex_unlock(&state_lock);
     return id;
 }

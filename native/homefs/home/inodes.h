@@ -34,6 +34,12 @@ void unpin_node(uint64_t id);
  */
 uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *name);
 
+/*
+ * Registers a file of the type `type` (the S_IFMT bits) that has already left `parent`. Every request for the
+ * node fails with ESTALE. Returns the node ID, or 0 if the table is full.
+ */
+uint32_t add_stale_node(uint32_t type, uint32_t parent);
+
 /* Makes the next add_node() of each file replace the descriptor, whose mount may have been unmounted. */
 void supersede_descriptors(void);
 

@@ -82,21 +82,14 @@ int finish_lookup(struct request *request) {
 
 int look_up_by_number(struct request *request) {
     struct fuse_entry_out *entry = (void *)request->reply->body;
-    struct fuse_attr_out attributes;
     uint64_t number = strtoull(request->name, NULL, 10);
     uint32_t id = node_of_stub(number);
-    int fd = id > FUSE_ROOT_ID && (number == id || type_of_node(id) == S_IFDIR) ? pin_node(id) : -ENOENT;
-    if (fd < 0) return fd;
-    int error = make_attributes(&attributes, fd, id);
-    if (error == 0) {
-        retain_node(id);
-        *entry = (struct fuse_entry_out){.nodeid = number,
-                                         .generation = generation_of_node(id),
-                                         .attr_valid = number == id ? attributes.attr_valid : 0,
-                                         .attr = attributes.attr};
-    }
-    unpin_node(id);
-    return error ?: (int)sizeof *entry;
+    if (id <= FUSE_ROOT_ID || (number != id && type_of_node(id) != S_IFDIR)) return -ENOENT;
+    int error = make_uncached_entry(entry, id);
+    if (error != 0) return error;
+    entry->nodeid = number;
+    if (number != id) entry->attr_valid = 0;
+    return (int)sizeof *entry;
 }
 
 /* ---- changes of the mount table ---- */

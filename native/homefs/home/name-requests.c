@@ -72,14 +72,34 @@ static mode_t apply_umask(int directory, uint32_t mode, uint32_t mask) {
 /* Creates the request's name in `directory`. Returns 0, or -1 with errno. */
 typedef int name_creator(const struct request *request, int directory);
 
-static int create_name(struct request *request, name_creator *create) {
+/*
+ * Replies to a successful creation. The system calls return no descriptor, so another process can remove or
+ * replace the name before the lookup. The kernel would turn a missing entry, or one of another type, into
+ * EIO.
+ */
+static int reply_with_new_entry(struct request *request, int directory, uint32_t type) {
+    const struct fuse_link_in *link = (const void *)request->argument;
+    struct fuse_entry_out *entry = (void *)request->reply->body;
+    uint32_t parent = (uint32_t)request->in.nodeid;
+    bool is_link = request->in.opcode == FUSE_LINK;
+    bool is_found = reply_with_entry(request, directory) > 0 && entry->nodeid != 0;
+    if (is_found && (entry->attr.mode & S_IFMT) == type) {
+        if (!is_link) note_created_file(parent, entry);
+        return (int)sizeof *entry;
+    }
+    if (is_found) forget_node(entry->nodeid, 1);
+    /* The kernel takes the link count of the linked file from the reply. */
+    if (is_link && make_uncached_entry(entry, (uint32_t)link->oldnodeid) == 0) return (int)sizeof *entry;
+    return make_stale_entry(entry, type, parent) ?: (int)sizeof *entry;
+}
+
+/* `type` has the S_IFMT bits of the new file. */
+static int create_name(struct request *request, name_creator *create, uint32_t type) {
     int directory = pin_node(request->in.nodeid);
     if (directory < 0) return directory;
     int result = idempotent_result(request, create(request, directory), EEXIST);
     if (result == 0) log_creation(request->in.pid, (uint32_t)request->in.nodeid, directory, request->name);
-    if (result == 0) result = reply_with_entry(request, directory);
-    if (result > 0 && request->in.opcode != FUSE_LINK)
-        note_created_file((uint32_t)request->in.nodeid, (const void *)request->reply->body);
+    if (result == 0) result = reply_with_new_entry(request, directory, type);
     unpin_node(request->in.nodeid);
     return result;
 }
@@ -89,7 +109,7 @@ static int make_symlink(const struct request *request, int directory) {
 }
 
 int do_symlink(struct request *request) {
-    return create_name(request, make_symlink);
+    return create_name(request, make_symlink, S_IFLNK);
 }
 
 static int make_directory(const struct request *request, int directory) {
@@ -99,7 +119,7 @@ static int make_directory(const struct request *request, int directory) {
 }
 
 int do_mkdir(struct request *request) {
-    return create_name(request, make_directory);
+    return create_name(request, make_directory, S_IFDIR);
 }
 
 static int make_special(const struct request *request, int directory) {
@@ -109,7 +129,8 @@ static int make_special(const struct request *request, int directory) {
 }
 
 int do_mknod(struct request *request) {
-    return create_name(request, make_special);
+    const struct fuse_mknod_in *in = (const void *)request->argument;
+    return create_name(request, make_special, (in->mode & S_IFMT) ?: S_IFREG);
 }
 
 static int make_link(const struct request *request, int directory) {
@@ -127,7 +148,8 @@ static int make_link(const struct request *request, int directory) {
 }
 
 int do_link(struct request *request) {
-    return create_name(request, make_link);
+    const struct fuse_link_in *in = (const void *)request->argument;
+    return create_name(request, make_link, type_of_node(in->oldnodeid));
 }
 
 /*
