@@ -59,7 +59,6 @@ import type { FileLookup } from './file-identity';
 import { findRestrictedFiles, findRenamedStreams } from './restricted-files';
 import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
-import { inheritedLockReason } from './inherited-locks';
 import { overlayReason } from './overlays';
 import { ghostReason } from './unlinked-files';
 import { coreDumpReason } from './zombie-children';
@@ -330,7 +329,6 @@ async function gatherFacts(
     unlinkedFileReason(migratingFds) ??
     (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
     (await ipcReason({ processes, maps, user }, context, reference)) ??
-    (await inheritedLockReason(context.files, processes, all)) ??
     (await sharedResourceReason({ processes, descriptors: migratingFds, maps }, index.sharedResources)) ??
     (await ghostReason(context.files, user, { descriptors: migratingFds, maps, workingDirectories }));
   const transferredLocks = all.filter(

@@ -1,7 +1,7 @@
 // Dumps a frozen process tree on the source node. Runs CRIU, and then edits the images to fix the state that
 // CRIU cannot carry over. See docs/design/criu-workarounds.md.
 import { isSameOwner, type Owner, type Refusal } from '../../../proto';
-import { cannotMigrate, refusal } from '../../../proto/errors';
+import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import {
   dumpRequest,
   explainFailure,
@@ -21,6 +21,7 @@ import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worke
 import { withFreezerLink } from './freezer-link';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 import { Cgroups } from '../../platform/linux/cgroups';
+import { readDescriptorPosixLocks } from '../../platform/linux/proc/lock-table';
 import { listTasks } from '../../platform/linux/proc/proc';
 import { readSignals } from '../../platform/linux/proc/threads';
 import { readZombies } from '../../platform/linux/proc/zombies';
@@ -34,6 +35,8 @@ const DUMP_TIMEOUT_MS = 120_000; // A dump that takes longer is considered stuck
 // Per process. The numbers of the pending signals are passed to the deputy (the relay that replaces the
 // original process) through the original's memory, where space is limited.
 const MAX_PENDING_SIGNALS = 1000;
+// As in native/preload/posix-locks.c. Each duplicate of a descriptor lists the descriptor's locks again.
+const MAX_POSIX_LOCKS = 65_536;
 
 /** The facts about a frozen tree that the dump needs in addition to the tree's record. */
 export interface DumpInputs {
@@ -112,10 +115,15 @@ export async function runDump(
   );
   // Remove from the images the locks that do not migrate. Processes on the home node keep holding those
   // locks, so the restore would block forever trying to acquire them.
-  const isTransferable = (holderPid: number, fd: number): boolean =>
-    transferredLocks.some((descriptor) => descriptor.pid === holderPid && descriptor.fd.fd === fd) &&
-    !locks.some((lock) => lock.pid === holderPid && lock.fd === fd);
-  changeFileLocks(tree.directory, isTransferable, locks);
+  const isTransferable = (holderPid: number, fd: number, isPosix: boolean): boolean =>
+    transferredLocks.some(
+      (descriptor) =>
+        descriptor.pid === holderPid && descriptor.fd.fd === fd && !(isPosix && hasPosixLock(descriptor)),
+    ) && !locks.some((lock) => lock.pid === holderPid && lock.fd === fd);
+  changeFileLocks(tree.directory, isTransferable, [
+    ...locks,
+    ...(await readTreePosixLocks(tree, transferredLocks)),
+  ]);
   nameExternalFiles(tree.directory, foreignMountFiles);
   clearAcceptedSocketNames(tree.directory);
   disconnectServices(tree.directory, serviceSocketInodes);
@@ -252,4 +260,25 @@ function recordPendingSignals(frozen: FrozenTrees, tree: FrozenTree, isGuest: bo
         comm: overLimit.comm,
         limit: MAX_PENDING_SIGNALS,
       });
+}
+
+function hasPosixLock({ fd }: ProcessFd): boolean {
+  return fd.locks.includes('POSIX');
+}
+
+// CRIU records the locks of an open file description only for the first process that has the description, and
+// would thus drop a child's POSIX lock on an inherited descriptor.
+async function readTreePosixLocks(
+  { record }: FrozenTree,
+  descriptors: readonly ProcessFd[],
+): Promise<ImageLock[]> {
+  const outerPids = new Map(record.processes.map(({ pid, outerPid }) => [pid, outerPid]));
+  const locks: ImageLock[] = [];
+  for (const { pid, fd } of descriptors.filter(hasPosixLock)) {
+    const ranges = await readDescriptorPosixLocks(outerPids.get(pid) ?? 0, fd.fd);
+    if (locks.length + ranges.length > MAX_POSIX_LOCKS)
+      throw new RefusalError(refusal('lock-table-too-long'));
+    for (const range of ranges) locks.push({ ...range, pid, fd: fd.fd, kind: 'POSIX' });
+  }
+  return locks;
 }

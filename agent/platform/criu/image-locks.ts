@@ -22,10 +22,13 @@ export interface ImageLock {
   /** POSIX, FLOCK or OFDLCK. */
   readonly kind: string;
   readonly write: boolean;
-  readonly start: number;
+  readonly start: number | bigint;
   /** 0 means up to the end of the file. */
-  readonly length: number;
+  readonly length: number | bigint;
 }
+
+/** Decides whether a dumped lock stays in the image. */
+type LockFilter = (pid: number, fd: number, isPosix: boolean) => boolean;
 
 /**
  * Rewrites the lock image in `directory`. Keeps only the dumped locks for which `shouldKeep` returns true,
@@ -33,7 +36,7 @@ export interface ImageLock {
  */
 export function changeFileLocks(
   directory: string,
-  shouldKeep: (pid: number, fd: number) => boolean,
+  shouldKeep: LockFilter,
   added: readonly ImageLock[],
 ): void {
   const image = join(directory, FILE_LOCKS);
@@ -45,13 +48,13 @@ export function changeFileLocks(
  * Returns the contents of filelocks.img with only the locks that `shouldKeep` accepts, followed by the
  * `added` locks.
  */
-export function withFileLocks(
-  image: Buffer,
-  shouldKeep: (pid: number, fd: number) => boolean,
-  added: readonly ImageLock[],
-): Buffer {
+export function withFileLocks(image: Buffer, shouldKeep: LockFilter, added: readonly ImageLock[]): Buffer {
   const retained = entriesOf(image).filter(({ message }) =>
-    shouldKeep(numberIn(message, LOCK.pid) ?? 0, numberIn(message, LOCK.fd) ?? 0),
+    shouldKeep(
+      numberIn(message, LOCK.pid) ?? 0,
+      numberIn(message, LOCK.fd) ?? 0,
+      numberIn(message, LOCK.flag) === FLAGS.POSIX,
+    ),
   );
   // Among the added locks, whole-file (FLOCK) locks come first. If an open file holds both a FLOCK lock and
   // range locks, krg-homefs hands the open file over only to the FLOCK request (incoming-locks.c).
@@ -97,6 +100,9 @@ function fileIdOf(directory: string, { pid, fd }: Pick<ImageLock, 'pid' | 'fd'>)
 function encodeLock({ pid, fd, kind, write, start, length }: ImageLock): Buffer {
   const values = [FLAGS[kind] ?? 0, write ? WRITE : READ, pid, fd, start, length];
   const writer = Writer.create();
-  for (const [index, value] of values.entries()) writer.uint32((index + 1) << 3).uint64(value);
+  for (const [index, value] of values.map(BigInt).entries())
+    writer
+      .uint32((index + 1) << 3)
+      .uint64({ low: Number(BigInt.asUintN(32, value)), high: Number(value >> 32n), unsigned: true });
   return Buffer.from(writer.finish());
 }

@@ -180,18 +180,25 @@ echo >end; wait $!; echo $?; python3 -c '${LOCK_PROBE}'`);
   expect(stdout + stderr).toBe(`${'free\nlocked\nlocked\n'.repeat(2)}0\nfree\nfree\nfree\n`);
 });
 
-test('never drops the lock of a child on a descriptor that the parent also has', async () => {
+// The child locks byte 2 of `data` through the parent's descriptor, or through a later one of its own. In
+// both cases, a return home attaches the lock to the parent's descriptor, which has the lower number.
+test.each([
+  ['an inherited descriptor', 'file, fcntl.LOCK_SH', ['n2', 'n3', 'n1']],
+  ['an inherited descriptor, for writing', 'file, fcntl.LOCK_EX', ['n2']],
+  ['a second descriptor', 'os.open("data", os.O_RDWR), fcntl.LOCK_SH', ['n2', 'n1', 'n2']],
+])('keeps the lock that a child has taken through %s', async (_, lock, nodes) => {
   const locker = `
 import fcntl, os, time
 file = os.open("data", os.O_RDWR)
 if os.fork(): os.wait(); exit()
-fcntl.lockf(file, fcntl.LOCK_SH, 1, 2); open("pid", "w").write(str(os.getppid()))
+fcntl.lockf(${lock}, 1, 2); open("pid", "w").write(str(os.getppid()))
 while not os.path.exists("end"): time.sleep(0.02)
 `;
-  const { stdout } = await runAsUser(`printf . >data
+  const { stdout, stderr } = await runAsUser(`printf . >data
 krgrun --home python3 -c '${locker}' & until [ -s pid ]; do sleep 0.02; done
-migrate $(cat pid) n2 2>&1 | grep -o lock-cannot-migrate; python3 -c '${LOCK_PROBE}'; echo >end; wait`);
-  expect(stdout).toBe('lock-cannot-migrate\nfree\nfree\nlocked\n');
+for node in ${nodes.join(' ')}; do migrate $(cat pid) $node && python3 -c '${LOCK_PROBE}'; done
+echo >end; wait $!; echo $?; python3 -c '${LOCK_PROBE}'`);
+  expect(stdout + stderr).toBe(`${'free\nfree\nlocked\n'.repeat(nodes.length)}0\nfree\nfree\nfree\n`);
 });
 
 // FUSE passes no locks on directories or named pipes to the home node.

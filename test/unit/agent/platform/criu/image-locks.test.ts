@@ -16,6 +16,11 @@ test('adds the locks that the home node reports, with whole-file locks first', (
   ]);
 });
 
+test('encodes an offset beyond 2 ** 53 exactly', () => {
+  const image = withFileLocks(HEADER, () => true, [{ ...RANGE, start: 2n ** 62n + 1n }]);
+  expect([...image.subarray(-12)]).toEqual([40, 129, 128, 128, 128, 128, 128, 128, 128, 64, 48, 10]);
+});
+
 test('keeps only the dumped locks that migrate with the tree', () => {
   const image = withFileLocks(HEADER, () => true, [FLOCK, { ...RANGE, pid: 301 }]);
   expect([...withFileLocks(image, (pid, fd) => pid === 300 && fd === 9, [])]).toEqual([
