@@ -36,6 +36,7 @@ import {
 import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
+import { DeadlockProbeRelay } from './deadlock-probes';
 import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
 import { addExports } from './export-command';
 import {
@@ -188,6 +189,7 @@ export class FileServers {
    * server restarts separately.
    */
   private readonly fenced = new Map<number, Promise<FencedServer | undefined>>();
+  private readonly deadlockProbes = new DeadlockProbeRelay();
   private lastNumber = 0;
   private isClosing = false;
   /**
@@ -626,6 +628,7 @@ export class FileServers {
     link.on('frame', ({ type, payload }: Frame) => {
       if (type === FRAME.recall) this.onRecall(running, payload);
     });
+    if (server.exportedPaths === undefined) this.deadlockProbes.add(link, Number.parseInt(server.user));
     link.on('close', () => {
       running.barrier.close();
       if (running.network !== undefined && !this.isClosing)

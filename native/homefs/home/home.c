@@ -95,6 +95,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     if (frame->type == FRAME_EXPORT_PATHS) handle_export_frame();
     if (frame->type == FRAME_COMMITTED) open_commit_gate();
     if (frame->type == FRAME_RECALL_REFUSED) handle_recall_refusal(frame);
+    if (frame->type == FRAME_DEADLOCK_PROBE) handle_deadlock_probe(frame);
     if (frame->type == FRAME_SAVEPOINT) {
         handle_savepoint_frame(frame);
         reply_to_agent(FRAME_SAVEPOINT, CONTROL(latest_savepoint, .savepoint = latest_savepoint()));

@@ -67,20 +67,29 @@ static bool find_local_request(pid_t pid, struct wanted_lock *wanted) {
     return wanted->node != 0;
 }
 
-bool is_deadlock(const struct wanted_lock *wanted, const struct wanted_lock *waiting, size_t count,
-                 bool follows_local) {
-    struct wanted_lock step = *wanted;
-    for (int length = 0; length < MAX_CYCLE_LENGTH; length++) {
-        const struct owner *blocker = find_blocker(&step);
+bool holds_range_lock(uint64_t owner) {
+    struct flock ranges[MAX_OWNER_RANGES];
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
+        if (at->has_used_ranges && at->owner == owner && list_owner_ranges(at, ranges) != 0) return true;
+    return false;
+}
+
+enum chain_end follow_chain(struct lock_chain *chain, const struct wanted_lock *origin,
+                            const struct wanted_lock *waiting, size_t count, bool follows_local) {
+    for (; chain->steps < MAX_CYCLE_LENGTH; chain->steps++) {
+        const struct owner *blocker = find_blocker(&chain->next);
         const struct wanted_lock *next = waiting;
+        struct wanted_lock local;
         if (blocker == NULL) {
-            if (!follows_local || !find_local_request(find_local_blocker(&step), &step)) return false;
+            if (!follows_local) return CHAIN_ENDS;
+            if (!find_local_request(find_local_blocker(&chain->next), &local)) return CHAIN_LEAVES;
+            chain->next = local;
             continue;
         }
-        if (blocker->owner == wanted->owner) return true;
+        if (origin != NULL && blocker->owner == origin->owner) return CHAIN_CLOSES;
         while (next < waiting + count && next->owner != blocker->owner) next++;
-        if (next == waiting + count) return false;
-        step = *next;
+        if (next == waiting + count) return CHAIN_ENDS;
+        chain->next = *next;
     }
-    return false;
+    return CHAIN_ENDS;
 }

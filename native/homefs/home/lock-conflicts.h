@@ -18,10 +18,28 @@ struct wanted_lock {
 /* Returns a process of the sandbox, other than the requester, that holds a conflicting lock, or NULL. */
 const struct owner *find_blocker(const struct wanted_lock *wanted);
 
+/* Whether the FUSE lock owner may hold a range lock on any file. */
+bool holds_range_lock(uint64_t owner);
+
+/* A chain of processes, each of which waits for a lock of the next process. */
+struct lock_chain {
+    /* The request at the start: its FUSE request ID, and when the request began to wait. */
+    uint64_t request;
+    long long since_us;
+    uint32_t steps;
+    struct wanted_lock next; /* the request of the last process */
+};
+
+enum chain_end {
+    CHAIN_ENDS,
+    CHAIN_CLOSES, /* a deadlock */
+    CHAIN_LEAVES, /* the holder of `next` may be in another sandbox */
+};
+
 /*
- * Whether the request can never be granted, because the holder waits, directly or through other processes,
- * for a lock of the requester. `waiting` lists the sandbox's waiting requests. The cycle may include local
+ * Extends the chain as far as possible. `origin` is the request at the chain's start, or NULL if that request
+ * belongs to another sandbox. `waiting` lists the sandbox's waiting requests. The chain may include local
  * processes if `follows_local` is set, which costs a read of /proc/locks.
  */
-bool is_deadlock(const struct wanted_lock *wanted, const struct wanted_lock *waiting, size_t count,
-                 bool follows_local);
+enum chain_end follow_chain(struct lock_chain *chain, const struct wanted_lock *origin,
+                            const struct wanted_lock *waiting, size_t count, bool follows_local);

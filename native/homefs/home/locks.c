@@ -7,6 +7,7 @@
 #include "homefs/home/locks.h"
 
 #include "homefs/home/cache-invalidation.h"
+#include "homefs/home/deadlock-probes.h"
 #include "homefs/home/exports.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/incoming-locks.h"
@@ -38,13 +39,14 @@ enum { MAX_WAITERS = 1024, MAX_EARLY_INTERRUPTS = 64 };
  */
 static const long MIN_RETRY_NS = 1000000, MAX_RETRY_NS = 20000000;
 static const long long HANDOVER_TIMEOUT_US = 5000000;
-/* A local process can close a cycle of waiting processes at any time, without any notification. */
+/* A process outside the sandbox can close a cycle of waiting processes without any notification. */
 static const long long DEADLOCK_CHECK_INTERVAL_US = 1000000;
 
 struct lock_waiter {
     struct request request; /* its reply buffer is not valid */
     struct fuse_lk_in lock;
-    bool used, interrupted;
+    bool used, interrupted, is_deadlocked;
+    long long since_us;
     long long check_at_us; /* when to look for a deadlock again */
 };
 
@@ -217,16 +219,67 @@ static bool waits_for_range(const struct request *request, const struct fuse_lk_
     return request->in.opcode == FUSE_SETLKW && (in->lk_flags & FUSE_LK_FLOCK) == 0;
 }
 
-static bool would_deadlock_locked(const struct request *request, const struct fuse_lk_in *in,
-                                  bool follows_local) {
+static bool is_waiting_for_range(const struct lock_waiter *waiter) {
+    return waiter->used && !waiter->interrupted && !waiter->is_deadlocked &&
+           waits_for_range(&waiter->request, &waiter->lock);
+}
+
+/*
+ * Follows only the requests that are older than the request at the chain's start. Of each cycle, only the
+ * latest request thus fails, as in the kernel.
+ */
+static enum chain_end follow_chain_locked(struct lock_chain *chain, const struct wanted_lock *origin,
+                                          bool follows_local) {
     static struct wanted_lock waiting[MAX_WAITERS];
-    const struct wanted_lock wanted = wanted_lock_of(request->in.nodeid, in);
     size_t count = 0;
-    if (!waits_for_range(request, in)) return false;
     for (const struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++)
-        if (at->used && !at->interrupted && waits_for_range(&at->request, &at->lock))
+        if (is_waiting_for_range(at) &&
+            (at->since_us < chain->since_us ||
+             (at->since_us == chain->since_us && at->request.in.unique < chain->request)))
             waiting[count++] = wanted_lock_of(at->request.in.nodeid, &at->lock);
-    return (count > 0 || follows_local) && is_deadlock(&wanted, waiting, count, follows_local);
+    return count > 0 || follows_local ? follow_chain(chain, origin, waiting, count, follows_local)
+                                      : CHAIN_ENDS;
+}
+
+/* Whether a new request would close a cycle within the sandbox. */
+static bool would_deadlock_locked(const struct request *request, const struct fuse_lk_in *in) {
+    const struct wanted_lock wanted = wanted_lock_of(request->in.nodeid, in);
+    struct lock_chain chain = {.since_us = INT64_MAX, .next = wanted};
+    return waits_for_range(request, in) && follow_chain_locked(&chain, &wanted, false) == CHAIN_CLOSES;
+}
+
+/* Continues a chain that starts at `origin`, or in another sandbox if `origin` is NULL. */
+static void chase_deadlock_locked(struct lock_chain *chain, struct lock_waiter *origin) {
+    struct wanted_lock wanted = {0};
+    if (origin != NULL) wanted = wanted_lock_of(origin->request.in.nodeid, &origin->lock);
+    enum chain_end end = follow_chain_locked(chain, origin != NULL ? &wanted : NULL, true);
+    if (end == CHAIN_LEAVES && !is_server_restricted()) queue_probe(chain);
+    if (end == CHAIN_CLOSES && origin != NULL) origin->is_deadlocked = true;
+}
+
+static void check_waiter_locked(struct lock_waiter *waiter) {
+    struct lock_chain chain = {.request = waiter->request.in.unique,
+                               .since_us = waiter->since_us,
+                               .next = wanted_lock_of(waiter->request.in.nodeid, &waiter->lock)};
+    waiter->check_at_us = now_us() + DEADLOCK_CHECK_INTERVAL_US;
+    if (is_waiting_for_range(waiter) && holds_range_lock(waiter->lock.owner))
+        chase_deadlock_locked(&chain, waiter);
+}
+
+void handle_deadlock_probe(const struct frame *frame) {
+    struct lock_chain chain;
+    struct lock_waiter *origin = NULL;
+    bool has_waiters = false;
+    if (!read_probe(frame, &chain)) return;
+    pthread_mutex_lock(&state_lock);
+    for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++) {
+        if (!is_waiting_for_range(at)) continue;
+        has_waiters = true;
+        if (at->request.in.unique == chain.request && at->since_us == chain.since_us) origin = at;
+    }
+    /* Every server gets the probe, and only a server with a holder of the lock may pass the probe on. */
+    if (has_waiters && find_blocker(&chain.next) != NULL) chase_deadlock_locked(&chain, origin);
+    pthread_mutex_unlock(&state_lock);
 }
 
 static int enqueue_waiter_locked(const struct request *request, const struct fuse_lk_in *in) {
@@ -236,6 +289,7 @@ static int enqueue_waiter_locked(const struct request *request, const struct fus
         *at = (struct lock_waiter){.request = *request,
                                    .lock = *in,
                                    .used = true,
+                                   .since_us = now_us(),
                                    .check_at_us = now_us() + DEADLOCK_CHECK_INTERVAL_US};
         pthread_cond_signal(&changed);
         return REPLY_DEFERRED;
@@ -253,7 +307,7 @@ int do_setlk(struct request *request) {
     if (!is_valid_range(&in->lk)) return -EINVAL;
     pthread_mutex_lock(&state_lock);
     int result = try_locked(request, in);
-    if (result == -EAGAIN && would_deadlock_locked(request, in, false)) result = -EDEADLK;
+    if (result == -EAGAIN && would_deadlock_locked(request, in)) result = -EDEADLK;
     if (must_wait(request, result)) result = enqueue_waiter_locked(request, in);
     pthread_mutex_unlock(&state_lock);
     return result;
@@ -279,10 +333,9 @@ static int retry_waiters_locked(void) {
     for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++) {
         if (!at->used) continue;
         int result = at->interrupted ? -EINTR : try_locked(&at->request, &at->lock);
-        if (result == -EAGAIN && now_us() >= at->check_at_us) {
-            if (would_deadlock_locked(&at->request, &at->lock, true)) result = -EDEADLK;
-            at->check_at_us = now_us() + DEADLOCK_CHECK_INTERVAL_US;
-        }
+        if (result == -EAGAIN && now_us() >= at->check_at_us && !is_probe_queue_full())
+            check_waiter_locked(at);
+        if (result == -EAGAIN && at->is_deadlocked) result = -EDEADLK;
         bool waits = must_wait(&at->request, result);
         left += waits;
         if (waits) continue;
@@ -298,6 +351,9 @@ static void *run_retry_thread(void *unused) {
     pthread_mutex_lock(&state_lock);
     for (;;) {
         struct timespec until;
+        pthread_mutex_unlock(&state_lock);
+        send_probes();
+        pthread_mutex_lock(&state_lock);
         if (claim_arrived_files() + retry_waiters_locked() == 0) {
             pthread_cond_wait(&changed, &state_lock);
             delay_ns = MIN_RETRY_NS;

@@ -5,6 +5,7 @@
  */
 #pragma once
 #include "homefs/home/replies.h"
+#include "lib/frames.h"
 #include "lib/lock-copies.h"
 
 #include <stdbool.h>
@@ -57,6 +58,9 @@ bool adopt_process_locks(const struct lock_copy *lock, int fd);
  * means that the file's users migrate home, and makes the sandbox give up the file.
  */
 int copy_lock(uint32_t number, struct lock_copy *lock);
+
+/* Handles FRAME_DEADLOCK_PROBE (deadlock-probes.h). */
+void handle_deadlock_probe(const struct frame *frame);
 
 /* FUSE handlers. See replies.h for the calling convention. */
 int do_getlk(struct request *request);

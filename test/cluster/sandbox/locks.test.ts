@@ -321,6 +321,22 @@ test('detects a deadlock within a remote node and with the home node, and names 
   expect(stdout).toBe('EDEADLOCK\nholder True\nholder True\nEDEADLOCK\n');
 });
 
+// Locks the byte argv[1] of a ring of argv[2] bytes, and then waits for the next byte.
+const RING = `
+import errno, fcntl, os, sys, time
+mine, count = map(int, sys.argv[1:]); other = (mine + 1) % count; file = os.open("bytes", os.O_RDWR)
+fcntl.lockf(file, fcntl.LOCK_EX, 1, mine); os.mkdir(f"locked{mine}")
+while not os.path.exists(f"locked{other}"): time.sleep(0.01)
+try: fcntl.lockf(file, fcntl.LOCK_EX, 1, other)
+except OSError as error: print(errno.errorcode[error.errno])
+`;
+
+test.each(['n2 n3', 'n2 n3 n2 n3'])('fails exactly one lock call of a deadlock among %s', async (nodes) => {
+  const { stdout, stderr } = await runAsUser(`: >bytes; set -- ${nodes}; byte=0
+for node; do krgrun --node $node python3 -c '${RING}' $byte $# & ((byte++)); done; wait`);
+  expect(stdout + stderr).toBe('EDEADLOCK\n');
+});
+
 test('denies writes to a program that runs on another node, until the program exits', async () => {
   const { stdout } = await runAsUser(`cp /bin/dash sim
 job='echo >up; until [ -e end ]; do sleep 0.05; done'; started() { until [ -e up ]; do sleep 0.02; done; }
