@@ -305,14 +305,15 @@ echo $?; exec 3>&-; wait; cat data`);
 // names that process, and then waits for the other byte.
 const CROSSWISE = `
 import errno, fcntl, os, struct, sys, time
+def report(line): os.write(1, (line + os.linesep).encode())  # one write, because the processes share a pipe
 mine = int(sys.argv[1]); other = 1 - mine; file = os.open("bytes", os.O_RDWR)
 fcntl.lockf(file, fcntl.LOCK_EX, 1, mine); os.symlink(str(os.getpid()), f"locked{mine}")
 while not os.path.lexists(f"locked{other}"): time.sleep(0.01)
 query = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, other, 1, 0)
 holder = struct.unpack("hhqqi4x", fcntl.fcntl(file, fcntl.F_GETLK, query))[4]
-if len(sys.argv) > 2: print("holder", str(holder) == os.readlink(f"locked{other}"), flush=True)
+if len(sys.argv) > 2: report("holder " + str(str(holder) == os.readlink(f"locked{other}")))
 try: fcntl.lockf(file, fcntl.LOCK_EX, 1, other)
-except OSError as error: print(errno.errorcode[error.errno])
+except OSError as error: report(errno.errorcode[error.errno])
 `;
 
 test('detects a deadlock within a remote node and with the home node, and names a holder on the same node', async () => {
