@@ -55,6 +55,17 @@ bool look_up_socket(int diag_fd, const void *request, size_t size, void *found, 
     return true;
 }
 
+bool query_socket(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context) {
+    _Alignas(8) char response[4096];
+    const struct nlmsghdr *header = (const void *)response;
+    if (!send_request(diag_fd, SOCK_DIAG_BY_FAMILY, 0, request, size)) return false;
+    ssize_t count = recv(diag_fd, response, sizeof response, 0);
+    if (count < 0 || !NLMSG_OK(header, (size_t)count) || header->nlmsg_type != SOCK_DIAG_BY_FAMILY)
+        return false;
+    handle(context, header);
+    return true;
+}
+
 const void *find_attribute(const struct nlmsghdr *response, size_t size, uint16_t type, size_t *length) {
     const char *at = (const char *)NLMSG_DATA(response) + NLMSG_ALIGN(size);
     const char *end = (const char *)response + response->nlmsg_len;

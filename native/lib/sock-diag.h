@@ -29,6 +29,9 @@ bool dump_netlink(int diag_fd, uint16_t type, const void *request, size_t size, 
  */
 bool look_up_socket(int diag_fd, const void *request, size_t size, void *found, size_t found_size);
 
+/* Like look_up_socket(), but passes the complete description, with its attributes, to `handle`. */
+bool query_socket(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context);
+
 /*
  * Returns the value of the netlink attribute `type` and stores its length, or returns NULL if the attribute
  * is missing. `size` is the size of the fixed message that precedes the attributes.

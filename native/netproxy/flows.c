@@ -344,13 +344,15 @@ void handle_flow_message(enum message type, uint32_t id, struct reader *reader) 
     } else if (type == MESSAGE_READ_CLOSED) {
         flow->is_peer_read_closed = true;
         if (!flow->is_paused) stop_sender(&flow->channel);
-    } else if (type == MESSAGE_RESET && (!flow->is_paused || parity == 2)) {
+    } else if (type == MESSAGE_RESET && parity == 1) {
         /*
          * The home endpoint ignores a reset of a paused flow: the connection is being kept for the guest's
-         * socket on the next node.
+         * socket on the next node. Any other reset frees the addresses before the next message is handled.
          */
+        if (!flow->is_paused) abort_flow(flow);
+    } else if (type == MESSAGE_RESET) {
         if (flow->reset_deadline_ms == 0) reset_count++;
-        flow->reset_deadline_ms = now_ms() + (parity == 2 ? RESET_GRACE_MS : 0);
+        flow->reset_deadline_ms = now_ms() + RESET_GRACE_MS;
     }
     update_flow_watch(flow);
     schedule_flow(flow);

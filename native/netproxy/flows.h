@@ -28,6 +28,14 @@ struct pairing {
     uint64_t offset_shift; /* a byte's offset in the partner, minus its offset in this flow */
 };
 
+/* The fields of a guest's SYN or SYN-ACK; see struct packet in remote/packets.h. */
+struct syn_fields {
+    uint32_t sequence;
+    uint16_t mss;
+    int window_scale;
+    bool has_sack;
+};
+
 struct flow {
     struct event_handler handler;
     uint32_t id;
@@ -50,6 +58,7 @@ struct flow {
     bool has_delayed_ack;      /* an acknowledgment waits to be sent with outgoing data */
     unsigned char packet[128]; /* the guest's SYN (remote endpoint), or the name of a Unix service */
     size_t packet_size;
+    uint32_t port_report; /* remote endpoint: latest_report() at the time of the SYN */
     bool is_queued;
     uint32_t tree_pid; /* root PID of the guest's process tree while it migrates; else 0 */
     /*
@@ -64,7 +73,9 @@ struct flow {
     struct urgent_mark urgent_in;  /* to be written to the socket */
     struct flow *partner;          /* has the other end of the connection; else NULL */
     struct pairing pairing;
-    uint64_t bypassed_bytes;         /* written to the socket directly by the partner */
+    uint64_t bypassed_bytes;         /* reached the guest through the bypass or a direct connection */
+    uint32_t direct_flow;            /* ID of the other flow of a direct connection; else 0 */
+    struct syn_fields handshake;     /* only for a direct connection */
     struct endpoints real_endpoints; /* home endpoint: the socket's addresses, once read */
     struct flow *next_queued, *older, *newer;
 };

@@ -74,13 +74,7 @@ long listed_udp_sockets(void) {
 static bool is_counted_connection(const struct endpoints *endpoints) {
     enum { COUNTED_STATES = 1 << TCP_ESTABLISHED | 1 << TCP_SYN_SENT | 1 << TCP_CLOSE_WAIT };
     struct inet_diag_msg found;
-    struct inet_diag_req_v2 request = {.sdiag_family = (uint8_t)family_of(&endpoints->local),
-                                       .sdiag_protocol = IPPROTO_TCP,
-                                       .id = {.idiag_sport = endpoints->local.port,
-                                              .idiag_dport = endpoints->remote.port,
-                                              .idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}}};
-    memcpy(request.id.idiag_src, endpoints->local.bytes, sizeof request.id.idiag_src);
-    memcpy(request.id.idiag_dst, endpoints->remote.bytes, sizeof request.id.idiag_dst);
+    const struct inet_diag_req_v2 request = connection_request(endpoints);
     return look_up_socket(diag_fd, &request, sizeof request, &found, sizeof found) &&
            (1 << found.idiag_state & COUNTED_STATES) != 0;
 }

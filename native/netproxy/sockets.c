@@ -112,3 +112,14 @@ size_t list_ports(int diag_fd, uint8_t protocol, socket_filter *is_excluded, str
     }
     return listing.count;
 }
+
+struct inet_diag_req_v2 connection_request(const struct endpoints *endpoints) {
+    struct inet_diag_req_v2 request = {.sdiag_family = (uint8_t)family_of(&endpoints->local),
+                                       .sdiag_protocol = IPPROTO_TCP,
+                                       .id = {.idiag_sport = endpoints->local.port,
+                                              .idiag_dport = endpoints->remote.port,
+                                              .idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}}};
+    memcpy(request.id.idiag_src, endpoints->local.bytes, sizeof request.id.idiag_src);
+    memcpy(request.id.idiag_dst, endpoints->remote.bytes, sizeof request.id.idiag_dst);
+    return request;
+}

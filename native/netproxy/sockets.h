@@ -79,3 +79,6 @@ typedef bool socket_filter(const struct inet_diag_msg *socket);
  * opened (lib/sock-diag.h). Skips the sockets for which `is_excluded` returns true. Returns the count.
  */
 size_t list_ports(int diag_fd, uint8_t protocol, socket_filter *is_excluded, struct port *ports, size_t max);
+
+/* Returns the sock_diag(7) request that finds the TCP socket with these addresses. */
+struct inet_diag_req_v2 connection_request(const struct endpoints *endpoints);

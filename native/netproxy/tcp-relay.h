@@ -4,7 +4,8 @@
  * A connection between two guests of one sandbox consists of two flows, which are "partners". The home node
  * has the real connection, so that either guest can migrate. The remote endpoint nevertheless copies the data
  * directly from one flow's socket to the other's. Such bytes are neither buffered nor numbered, so the flows
- * can return to the path through the home node at any moment.
+ * can return to the path through the home node at any moment. A direct connection
+ * (remote/direct-connections.h) needs the bypass only after it has been diverted.
  */
 #pragma once
 #include "netproxy/flows.h"

@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { createInterface } from 'node:readline';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from '../helpers/cluster-port';
@@ -349,6 +350,58 @@ print(server.getsockname()[1], flush=True); input(); one.close(); assert other.r
   expect(atHome.match(/ESTAB/g)).toHaveLength(2);
   expect(atHome).not.toMatch(/bytes_received:\d{7}/);
   expect((await output).trim()).toBe('closed');
+});
+
+/**
+ * Runs `script` in the sandbox. The endpoint is stopped from the script's first line of output until its
+ * second line. The script must read a line of input after its first line. Returns the later output.
+ */
+async function runWithStopped(endpoint: SandboxEndpoint, script: string): Promise<string> {
+  const program = startInSandbox(`socket.setdefaulttimeout(10)\n${script}`);
+  const lines = createInterface(program.stdout ?? process.stdin);
+  const output: string[] = [];
+  const pids = endpoint.pids().map(Number);
+  const resume = (): void => pids.forEach((pid) => process.kill(pid, 'SIGCONT'));
+  try {
+    for await (const line of lines) {
+      output.push(line);
+      if (output.length === 2) resume();
+      if (output.length !== 1) continue;
+      for (const pid of pids) process.kill(pid, 'SIGSTOP');
+      program.stdin?.write('\n');
+    }
+  } finally {
+    resume();
+  }
+  return output.slice(2).join('\n');
+}
+
+withTun('delivers data, EOF and a reset inside the sandbox without the remote endpoint', async () => {
+  const exchange = `
+import struct
+server = socket.create_server(('127.0.0.1', 0)); one = socket.create_connection(server.getsockname())
+other = server.accept()[0]; print(flush=True); input()
+one.send(b'ping'); other.send(b'pong'); other.shutdown(socket.SHUT_WR)
+results = [other.recv(9), one.recv(9), one.recv(9)]
+one.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0)); one.close()
+try: other.recv(9)
+except ConnectionResetError: results.append('reset')
+print(flush=True); print(*results)`;
+  expect(await runWithStopped(remote, exchange)).toBe("b'ping' b'pong' b'' reset");
+});
+
+withTun('accepts a pending connection if the port starts to listen before the refusal arrives', async () => {
+  // A datagram of this size passes through the remote endpoint, behind the SYN. After the second datagram,
+  // the endpoint has sent its request to the stopped home endpoint.
+  const race = `
+import select
+server, client, probe = socket.socket(), socket.socket(), socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+server.bind(('127.0.0.1', 0)); probe.bind(('::1', 0)); client.setblocking(False); print(flush=True); input()
+client.connect_ex(server.getsockname())
+for _ in range(2): probe.sendto(bytes(60000), probe.getsockname()); probe.recv(1)
+server.listen(); print(flush=True)
+select.select([], [client], []); print(client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))`;
+  expect(await runWithStopped(home, race)).toBe('0');
 });
 
 withTun('refuses to bind a port that is in use on the home node', async () => {

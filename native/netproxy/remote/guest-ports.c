@@ -3,6 +3,7 @@
 
 #include "lib/clock.h"
 #include "netproxy/listening-ports.h"
+#include "netproxy/remote/direct-connections.h"
 #include "netproxy/remote/port-barrier.h"
 #include "netproxy/sockets.h"
 
@@ -31,6 +32,7 @@ static bool scan_ports(void) {
 }
 
 static void send_report(void) {
+    end_closed_connections(); /* their real sockets would keep a closed port in use on the home node */
     if (port_count > 0) revoke_idle_leases();
     reported_ms = now_ms();
     link_send(&peer, MESSAGE_PORTS, ++last_report, ports, port_count * sizeof *ports, NULL, 0);
@@ -84,9 +86,9 @@ bool has_no_ports(void) {
     return port_count == 0 && confirmed_report == last_report;
 }
 
-static bool receives_for(const struct port *port, const struct address *address) {
+static bool receives_for(const struct port *port, uint8_t protocol, const struct address *address) {
     static const uint8_t WILDCARD[16];
-    if (port->protocol != IPPROTO_UDP || port->address.port != address->port) return false;
+    if (port->protocol != protocol || port->address.port != address->port) return false;
     if (memcmp(port->address.bytes, WILDCARD, sizeof WILDCARD) == 0)
         return port->address.family == address->family || (port->address.family == 6 && !port->ipv6_only);
     union socket_address socket_address;
@@ -95,8 +97,8 @@ static bool receives_for(const struct port *port, const struct address *address)
     return is_same_address(&unmapped, address);
 }
 
-bool has_udp_port(const struct address *address) {
+bool has_port(uint8_t protocol, const struct address *address) {
     size_t at = 0;
-    while (at < port_count && !receives_for(&ports[at], address)) at++;
+    while (at < port_count && !receives_for(&ports[at], protocol, address)) at++;
     return at < port_count;
 }

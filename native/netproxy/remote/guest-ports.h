@@ -30,5 +30,5 @@ bool is_report_confirmed(uint32_t report);
 /* Returns true if the last report is empty and confirmed. */
 bool has_no_ports(void);
 
-/* Returns true if the last report contains a UDP socket that receives datagrams for `address`. */
-bool has_udp_port(const struct address *address);
+/* Returns true if the last report contains a TCP listener or a UDP socket for `address`. */
+bool has_port(uint8_t protocol, const struct address *address);

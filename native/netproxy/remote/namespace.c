@@ -12,7 +12,7 @@
 #include "lib/syscall-filter.h"
 #include "lib/text-files.h"
 #include "netproxy/remote/addresses.h"
-#include "netproxy/remote/local-udp.h"
+#include "netproxy/remote/local-delivery.h"
 #include "netproxy/remote/packets.h"
 #include "netproxy/remote/routing.h"
 #include "netproxy/sockets.h"
@@ -23,6 +23,7 @@
 #include <linux/if_tun.h>
 #include <net/if.h>
 #include <netinet/in.h>
+#include <sched.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -94,7 +95,8 @@ static void apply_sysctls(void) {
         {"ipv4/ping_group_range", "0 2147483647"}, /* the home node enforces its own range */
         /*
          * Keep socket buffers small, because unread data must be transferred in a migration. The other end of
-         * each connection is on this node, so large buffers are not needed.
+         * each connection is on this node, so large buffers are not needed. See also
+         * deliver_direct_segments().
          */
         {"ipv4/tcp_rmem", "4096 131072 524288"},
         {"ipv4/tcp_wmem", "4096 131072 524288"}};
@@ -139,7 +141,37 @@ bool follow_home_addresses(void) {
     return start_address_helper((int)if_nametoindex(TUN_DEVICE)) || fail("cannot fork: %m");
 }
 
-bool open_peer_network(struct network *network) {
+static int open_own_namespace(void) {
+    return open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+}
+
+/* Call in the guests' namespace. The peer namespace of an earlier endpoint may still have an ID there. */
+static bool deliver_direct_segments(int peer_namespace) {
+    enum { MAX_ID = 64 };
+    int32_t id = 0;
+    while (id < MAX_ID && !set_namespace_id(peer_namespace, id)) id++;
+    if (id == MAX_ID || !attach_local_tcp_filter((int)if_nametoindex(TUN_DEVICE), id)) return false;
+    /*
+     * A program may write to its own connection before it reads. A direct connection has no peer sockets to
+     * add to its buffers, and so needs Linux's default limit.
+     */
+    write_text("/proc/sys/net/ipv4/tcp_wmem", "4096 131072 4194304");
+    return true;
+}
+
+bool open_peer_network(struct network *network, bool *has_direct_path) {
+    int guests = open_own_namespace(), peers = unshare(CLONE_NEWNET) == 0 ? open_own_namespace() : -1;
+    bool ok = guests >= 0 && peers >= 0 && setns(guests, CLONE_NEWNET) == 0;
+    *has_direct_path = ok && deliver_direct_segments(peers);
+    ok = (ok && setns(peers, CLONE_NEWNET) == 0) || fail("cannot create a network namespace: %m");
+    if (guests >= 0) close(guests);
+    if (peers >= 0) close(peers);
+    if (!ok) return false;
+    /*
+     * Most peer sockets have no timestamps, so their TIME_WAIT state would block the next connection with the
+     * same addresses for a minute. The real socket on the home node keeps that state where it matters.
+     */
+    write_text("/proc/sys/net/ipv4/tcp_max_tw_buckets", "0");
     return open_network(network, LOCAL_TABLE, NULL, 0);
 }
 

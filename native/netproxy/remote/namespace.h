@@ -2,7 +2,7 @@
  * The two network namespaces of krg-netproxy's remote endpoint. Guests (migrated processes) run in one
  * namespace. The other holds the peer sockets, which impersonate the far ends of the guests' connections. Two
  * namespaces are needed because one cannot hold both ends of such a connection. Every packet that a guest or
- * a peer socket sends comes out of the TUN device of the sender's namespace.
+ * a peer socket sends comes out of the TUN device of the sender's namespace, except as in local-delivery.h.
  */
 #pragma once
 #include "netproxy/flows.h"
@@ -23,8 +23,12 @@ bool open_guest_network(struct network *network, char *const *addresses, size_t 
 /* Starts the helper of addresses.h. Call after open_guest_network(). Returns false after fail(). */
 bool follow_home_addresses(void);
 
-/* Like open_guest_network(), for the namespace of the peer sockets, which can bind any address. */
-bool open_peer_network(struct network *network);
+/*
+ * Creates, enters and configures the namespace of the peer sockets, which can bind any address. Call in the
+ * guests' namespace. Sets `*has_direct_path` if the kernel supports direct connections between guests.
+ * Returns false after fail().
+ */
+bool open_peer_network(struct network *network, bool *has_direct_path);
 
 /* Delivers a packet to the namespace. `packet` starts with the TUN header, which `size` includes. */
 void inject_packet(const struct network *network, unsigned char *packet, size_t size);

@@ -106,7 +106,9 @@ bool parse_packet(const unsigned char *bytes, size_t size, struct packet *packet
     if (!is_tcp) return true;
     size_t options = (size_t)(transport[12] >> 4) * 4;
     packet->sequence = get32(transport + 4);
+    packet->ack = get32(transport + 8);
     packet->flags = transport[13];
+    packet->window = get16(transport + 14);
     if ((packet->flags & FLAG_SYN) != 0 && options > TCP_HEADER_BYTES && options <= size - header)
         parse_options(transport + TCP_HEADER_BYTES, transport + options, packet);
     return true;
@@ -203,39 +205,74 @@ static size_t packet_length(const unsigned char *to, const unsigned char *transp
     return (size_t)(transport - to) + size;
 }
 
-static size_t make_segment(unsigned char *to, const struct packet *packet, uint32_t sequence, int flags,
-                           const unsigned char *options, size_t options_size) {
+/* Writes the options of a SYN or SYN-ACK, and returns their size. */
+static size_t write_options(unsigned char *to, const struct packet *segment) {
+    size_t size = 0;
+    if (segment->mss != 0) {
+        memcpy(to, (const unsigned char[]){OPTION_MSS, 4}, 2);
+        put16(to + 2, segment->mss);
+        size += 4;
+    }
+    if (segment->has_sack) {
+        memcpy(to + size, (const unsigned char[]){OPTION_NOP, OPTION_NOP, OPTION_SACK, 2}, 4);
+        size += 4;
+    }
+    if (segment->window_scale >= 0) {
+        memcpy(to + size, (const unsigned char[]){OPTION_NOP, OPTION_SCALE, 3}, 3);
+        to[size + 3] = (unsigned char)segment->window_scale;
+        size += 4;
+    }
+    return size;
+}
+
+/* Builds a TCP segment without data, from the remote address to the local address of `segment`. */
+static size_t make_segment(unsigned char *to, const struct packet *segment) {
+    unsigned char options[12];
+    size_t options_size = (segment->flags & FLAG_SYN) != 0 ? write_options(options, segment) : 0;
     size_t size = TCP_HEADER_BYTES + options_size;
-    unsigned char *transport = write_ip_header(to, &packet->endpoints, IPPROTO_TCP, size);
+    unsigned char *transport = write_ip_header(to, &segment->endpoints, IPPROTO_TCP, size);
     memset(transport, 0, TCP_HEADER_BYTES);
-    memcpy(transport, &packet->endpoints.remote.port, 2);
-    memcpy(transport + 2, &packet->endpoints.local.port, 2);
-    put32(transport + 4, sequence);
-    put32(transport + 8, packet->sequence + 1);
+    memcpy(transport, &segment->endpoints.remote.port, 2);
+    memcpy(transport + 2, &segment->endpoints.local.port, 2);
+    put32(transport + 4, segment->sequence);
+    put32(transport + 8, segment->ack);
     transport[12] = (unsigned char)(size / 4 << 4);
-    transport[13] = (unsigned char)flags;
-    put16(transport + 14, 65535);
-    if (options_size > 0) memcpy(transport + TCP_HEADER_BYTES, options, options_size);
-    put16(transport + 16, transport_checksum(transport, &packet->endpoints, IPPROTO_TCP, size));
+    transport[13] = segment->flags;
+    put16(transport + 14, segment->window);
+    memcpy(transport + TCP_HEADER_BYTES, options, options_size);
+    put16(transport + 16, transport_checksum(transport, &segment->endpoints, IPPROTO_TCP, size));
     return packet_length(to, transport, size);
 }
 
 size_t make_syn_ack(unsigned char *to, const struct packet *packet, uint32_t sequence) {
-    unsigned char options[12] = {OPTION_MSS, 4, MSS_BYTES >> 8, MSS_BYTES & 255};
-    size_t size = 4;
-    if (packet->has_sack) {
-        memcpy(options + size, (const unsigned char[]){OPTION_NOP, OPTION_NOP, OPTION_SACK, 2}, 4);
-        size += 4;
-    }
-    if (packet->window_scale >= 0) {
-        memcpy(options + size, (const unsigned char[]){OPTION_NOP, OPTION_SCALE, 3, WINDOW_SCALE}, 4);
-        size += 4;
-    }
-    return make_segment(to, packet, sequence, FLAG_SYN | FLAG_ACK, options, size);
+    return make_segment(to, &(struct packet){.endpoints = packet->endpoints,
+                                             .flags = FLAG_SYN | FLAG_ACK,
+                                             .sequence = sequence,
+                                             .ack = packet->sequence + 1,
+                                             .window = UINT16_MAX,
+                                             .mss = MSS_BYTES,
+                                             .window_scale = packet->window_scale < 0 ? -1 : WINDOW_SCALE,
+                                             .has_sack = packet->has_sack});
+}
+
+size_t make_plain_handshake(unsigned char *to, const struct packet *packet) {
+    struct packet copy = *packet;
+    copy.endpoints = (struct endpoints){packet->endpoints.remote, packet->endpoints.local};
+    copy.flags &= FLAG_SYN | FLAG_ACK;
+    return make_segment(to, &copy);
+}
+
+size_t make_ack(unsigned char *to, const struct endpoints *endpoints, uint32_t sequence, uint32_t ack,
+                uint16_t window, uint8_t flags) {
+    return make_segment(to, &(struct packet){.endpoints = *endpoints,
+                                             .flags = FLAG_ACK | flags,
+                                             .sequence = sequence,
+                                             .ack = ack,
+                                             .window = window});
 }
 
 size_t make_reset(unsigned char *to, const struct packet *packet) {
-    return make_segment(to, packet, 0, FLAG_RST | FLAG_ACK, NULL, 0);
+    return make_ack(to, &packet->endpoints, 0, packet->sequence + 1, UINT16_MAX, FLAG_RST);
 }
 
 /* Chooses the ICMP or ICMPv6 "destination unreachable" type and code for an errno from the home node. */

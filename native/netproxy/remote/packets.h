@@ -31,6 +31,8 @@ struct packet {
     uint8_t protocol;
     uint8_t flags;     /* TCP only */
     uint32_t sequence; /* TCP only */
+    uint32_t ack;      /* TCP only */
+    uint16_t window;   /* TCP only */
     uint16_t mss;      /* MSS option; 0: absent */
     int window_scale;  /* -1: option absent */
     bool has_sack;
@@ -68,6 +70,14 @@ void fill_checksum(unsigned char *bytes, size_t size);
  * TUN header, and returns the total length.
  */
 size_t make_syn_ack(unsigned char *to, const struct packet *packet, uint32_t sequence);
+/*
+ * Builds a copy of the SYN or SYN-ACK `packet` without data, and with only the options in struct packet.
+ * Unlike the other packets, the copy goes from the local address to the remote address.
+ */
+size_t make_plain_handshake(unsigned char *to, const struct packet *packet);
+/* Builds a segment without data that has the ACK flag and `flags`. `window` is already scaled down. */
+size_t make_ack(unsigned char *to, const struct endpoints *endpoints, uint32_t sequence, uint32_t ack,
+                uint16_t window, uint8_t flags);
 /* Builds the RST that refuses the SYN `packet`. */
 size_t make_reset(unsigned char *to, const struct packet *packet);
 

@@ -13,6 +13,21 @@
 int create_peer_socket(const struct packet *packet, uint32_t sequence);
 
 /*
+ * Like create_peer_socket(), for a connection that is already open. `window_scale` is the scale that the
+ * guest's former peer had announced. The socket sends nothing, even if closed, until activate_peer_socket().
+ */
+int continue_peer_socket(const struct packet *packet, uint32_t sequence, int window_scale);
+
+/* Starts a socket from continue_peer_socket(), which first asks the guest for its receive window. */
+void activate_peer_socket(int fd);
+
+/*
+ * Creates a socket that only occupies the peer's side of the addresses, and sends nothing when closed.
+ * Returns the socket, or -1 with errno, for example if a peer socket has these addresses.
+ */
+int create_placeholder_socket(const struct endpoints *endpoints);
+
+/*
  * Starts a non-blocking connect from the real client's address to the guest's listening socket. Returns the
  * socket, or -1 with errno.
  */

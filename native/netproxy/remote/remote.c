@@ -15,9 +15,11 @@
 #include "lib/privileges.h"
 #include "lib/proc.h"
 #include "lib/sandbox.h"
+#include "lib/sock-diag.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/listening-ports.h"
 #include "netproxy/remote/addresses.h"
+#include "netproxy/remote/direct-connections.h"
 #include "netproxy/remote/guest-ports.h"
 #include "netproxy/remote/namespace.h"
 #include "netproxy/remote/peer-socket.h"
@@ -84,12 +86,19 @@ static bool is_home_address(const struct address *address) {
 }
 
 /* Opens a flow for a guest's SYN. The SYN is stored in the flow until the home endpoint has connected. */
-static void handle_syn(const struct packet *packet) {
-    if (find_flow_by_endpoints(&packet->endpoints) != NULL) return; /* retransmitted SYN */
+static void request_connection(const struct packet *packet) {
     struct flow *flow = initiate_flow(&packet->endpoints);
     if (flow == NULL) return;
     flow->packet_size = packet->raw_size < sizeof flow->packet ? packet->raw_size : sizeof flow->packet;
     memcpy(flow->packet, packet->raw, flow->packet_size);
+    flow->port_report = latest_report();
+}
+
+static void handle_syn(const struct packet *packet) {
+    struct flow *flow = find_flow_by_endpoints(&packet->endpoints);
+    bool is_retransmission =
+        flow != NULL && !flow->is_aborted && (flow->direct_flow == 0 || !end_superseded_connection(flow));
+    if (!is_retransmission) request_connection(packet);
 }
 
 static void forward_datagram(enum message type, const struct packet *packet) {
@@ -101,11 +110,11 @@ static void forward_datagram(enum message type, const struct packet *packet) {
 static void handle_guest_datagram(const struct packet *packet, unsigned char *bytes, size_t size) {
     const struct endpoints *endpoints = &packet->endpoints;
     report_ports();
-    if (is_home_address(&endpoints->remote) && has_udp_port(&endpoints->remote))
+    if (is_home_address(&endpoints->remote) && has_port(IPPROTO_UDP, &endpoints->remote))
         return inject_packet(&guest_network, bytes, size);
     forward_datagram(MESSAGE_DATAGRAM, packet);
     /* The home endpoint binds the source port for the datagram, but the sender has closed its socket. */
-    if (link_has_capacity(&peer) && !has_udp_port(&endpoints->local)) force_port_report();
+    if (link_has_capacity(&peer) && !has_port(IPPROTO_UDP, &endpoints->local)) force_port_report();
 }
 
 static void handle_guest_packet(unsigned char *bytes, size_t size) {
@@ -120,7 +129,8 @@ static void handle_guest_packet(unsigned char *bytes, size_t size) {
     if (!parse_packet(bytes + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES, &packet)) return;
     if (packet.protocol == IPPROTO_TCP) {
         if ((packet.flags & (FLAG_SYN | FLAG_ACK)) == FLAG_SYN) handle_syn(&packet);
-        else inject_packet(&peer_network, bytes, size);
+        else if ((packet.flags & FLAG_SYN) == 0 || !deliver_direct_syn_ack(&packet))
+            inject_packet(&peer_network, bytes, size);
     } else {
         handle_guest_datagram(&packet, bytes, size);
     }
@@ -166,6 +176,16 @@ static void watch_network(struct network *network) {
 /* ---- messages from the home endpoint ---- */
 
 /*
+ * Returns true if a guest has started to listen on the flow's destination while the home endpoint's refusal
+ * was on its way. After listen(2) has returned, the port must not refuse a connection.
+ */
+static bool is_refusal_outdated(const struct flow *flow) {
+    if (!is_home_address(&flow->endpoints.remote)) return false;
+    report_ports();
+    return flow->port_report != latest_report() && has_port(IPPROTO_TCP, &flow->endpoints.remote);
+}
+
+/*
  * Handles the result of the home endpoint's connect. For TCP, answers the guest's SYN with a SYN-ACK, a reset
  * or an ICMP error. After a timeout, the SYN gets no answer.
  */
@@ -189,7 +209,8 @@ static void handle_opened(uint32_t id, struct reader *reader) {
         inject_packet(&guest_network, response, make_syn_ack(response, &packet, sequence));
         return;
     }
-    if (error == ECONNREFUSED) inject_packet(&guest_network, response, make_reset(response, &packet));
+    if (error == ECONNREFUSED && is_refusal_outdated(flow)) request_connection(&packet);
+    else if (error == ECONNREFUSED) inject_packet(&guest_network, response, make_reset(response, &packet));
     else if (error != ETIMEDOUT)
         inject_packet(&guest_network, response, make_unreachable(response, &packet, error));
     abort_flow(flow);
@@ -217,6 +238,7 @@ static void handle_accepted(uint32_t id, struct reader *reader) {
     read_field(reader, &endpoints, sizeof endpoints);
     struct flow *flow = reader->ok ? accept_flow(id, &endpoints) : NULL;
     if (flow == NULL) return;
+    if (connect_directly(flow)) return drain_guest_packets(); /* relays the SYN-ACK */
     flow->socket = connect_peer_socket(&endpoints);
     if (flow->socket < 0) return answer_flow(flow, -1, errno);
     flow->connect_handler.handle = handle_connect_event;
@@ -353,6 +375,7 @@ static void dial(void) {
 static int tick(void) {
     dial();
     poll_guest_ports();
+    poll_direct_connections();
     answer_barrier_requests();
     request_used_ports();
     /*
@@ -383,6 +406,17 @@ static void enter_network(void) {
     if (netns_fd >= 0) close(netns_fd);
 }
 
+/* Leaves the guests' network namespace for that of the peer sockets. Returns false after fail(). */
+static bool open_peers(void) {
+    bool has_direct_path;
+    int diag_fd = open_sock_diag();
+    if (diag_fd < 0) return fail("cannot list sockets: %m");
+    if (!open_peer_network(&peer_network, &has_direct_path)) return false;
+    if (has_direct_path) enable_direct_connections(&guest_network, &peer_network, diag_fd);
+    else close(diag_fd);
+    return true;
+}
+
 /*
  * Performs the setup that needs root, and then drops privileges. The order matters: each socket belongs to
  * the network namespace (the node's or the sandbox's) that is current when the socket is opened.
@@ -402,7 +436,7 @@ static void init_remote(void) {
     int holder = config->sandbox_holder == NULL ? start_namespace_holder() : atoi(config->sandbox_holder);
     long long start_ticks = read_start_ticks(holder);
     if (holder < 0 || !open_guest_network(&guest_network, config->home_addresses, address_count) ||
-        !follow_home_addresses() || unshare(CLONE_NEWNET) != 0 || !open_peer_network(&peer_network))
+        !follow_home_addresses() || !open_peers())
         report_fatal(failure());
     while (session == 0)
         if (getrandom(&session, sizeof session, 0) < 0) report_fatal("cannot generate random bytes");

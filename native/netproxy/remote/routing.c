@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <linux/fib_rules.h>
 #include <linux/if_addr.h>
+#include <linux/net_namespace.h>
 #include <linux/netlink.h>
 #include <linux/pkt_cls.h>
 #include <linux/pkt_sched.h>
@@ -27,6 +28,7 @@ struct request {
         struct rtmsg route;
         struct fib_rule_hdr rule;
         struct tcmsg traffic;
+        struct rtgenmsg generic;
         char bytes[MAX_BYTES];
     };
 };
@@ -126,6 +128,13 @@ bool change_rule(uint8_t family, bool add, uint32_t priority, uint8_t table, con
     if (device != NULL) add_attribute(&request, FRA_IIFNAME, device, strlen(device) + 1);
     if (mark != 0) add_attribute(&request, FRA_FWMARK, &mark, sizeof mark);
     return send_request(&request);
+}
+
+bool set_namespace_id(int namespace_fd, int32_t id) {
+    struct request request = make_request(RTM_NEWNSID, sizeof request.generic);
+    add_attribute(&request, NETNSA_FD, &namespace_fd, sizeof namespace_fd);
+    add_attribute(&request, NETNSA_NSID, &id, sizeof id);
+    return send_request(&request) && errno != EEXIST;
 }
 
 bool add_egress_filter(int device, uint16_t protocol, int program) {

@@ -35,5 +35,8 @@ bool add_route(const struct route *route);
 bool change_rule(uint8_t family, bool add, uint32_t priority, uint8_t table, const char *device,
                  uint32_t mark);
 
+/* Assigns the ID by which the current network namespace refers to another. Fails if the ID is in use. */
+bool set_namespace_id(int namespace_fd, int32_t id);
+
 /* Runs the BPF `program` on the device's outgoing packets of the Ethernet type `protocol`; see tc-bpf(8). */
 bool add_egress_filter(int device, uint16_t protocol, int program);

@@ -14,6 +14,7 @@
 #include "lib/migrated-socket.h"
 #include "lib/root-socket.h"
 #include "netproxy/event-loop.h"
+#include "netproxy/remote/direct-connections.h"
 #include "netproxy/remote/peer-socket.h"
 #include "netproxy/remote/services.h"
 #include "netproxy/sockets.h"
@@ -88,9 +89,12 @@ static int add_outgoing_connection(uint32_t tree_pid, int socket, uint32_t servi
     struct flow *flow = service != 0                                ? find_service(service)
                         : read_socket_endpoints(socket, &endpoints) ? find_flow_by_endpoints(&endpoints)
                                                                     : NULL;
-    if (flow == NULL || flow->is_aborted) {
+    int error = flow == NULL || flow->is_aborted ? ENOTCONN
+                : flow->direct_flow != 0         ? divert_connection(flow)
+                                                 : 0;
+    if (error != 0) {
         close(socket);
-        return ENOTCONN;
+        return error;
     }
     struct outgoing_socket *outgoing = add_outgoing(tree_pid, socket);
     outgoing->flow = flow->id;
@@ -174,11 +178,27 @@ static bool is_drained(struct flow *flow, int socket) {
 }
 
 /*
+ * Returns false while the guest has more bytes than the flow has delivered. That happens if a segment was
+ * already inside the kernel when its direct connection was diverted. The sender retransmits the segment, and
+ * the flow must deliver that copy here; otherwise the guest would get the bytes again on its next node.
+ */
+static bool has_caught_up(struct flow *flow, int socket) {
+    if (flow->endpoints.local.family == FAMILY_UNIX || flow->channel.io.fd < 0) return true;
+    if (received_data_bytes(socket) <= delivered_bytes(flow)) return true;
+    flow->channel.write_paused = false;
+    channel_work(&flow->channel, POLLOUT);
+    flow->channel.write_paused = true;
+    return false;
+}
+
+/*
  * Sends the flow's remaining data, its unread data and MESSAGE_DEPARTURE. Returns false, having sent nothing,
  * if the flow is not ready yet.
  */
 static bool send_flow_departure(struct outgoing_socket *outgoing, struct flow *flow) {
-    if (!flow->channel.sender.linked || !is_drained(flow, outgoing->socket)) return false;
+    if (!flow->channel.sender.linked || !has_caught_up(flow, outgoing->socket) ||
+        !is_drained(flow, outgoing->socket))
+        return false;
     struct ring unread = gather_unread(flow, outgoing->socket);
     flush_flow(flow);
     send_unread(flow, &unread);

@@ -293,6 +293,66 @@ withTun('keeps TCP connections open across migrations', async () => {
   run.kill();
 });
 
+/** Opens loopback connections in several states, and reads their data after a line of input. */
+const LOOPBACK_STATES = `
+import os, socket
+server = socket.create_server(('127.0.0.1', 0))
+def call(): return socket.create_connection(server.getsockname())
+def pair(): return call(), server.accept()[0]
+def fill(made):
+    data = os.urandom(1021) * 6000
+    return data[:made.send(data, socket.MSG_DONTWAIT)]
+def read(made): return made.makefile('rb').read()
+full, half, closed, orphan = pair(), pair(), pair(), pair()
+queued = [fill(full[0]), fill(full[1]), fill(orphan[0])]; orphan[0].close()
+half[0].send(b'half'); half[0].shutdown(socket.SHUT_WR); half[1].send(b'open')
+closed[1].send(b'closed'); closed[1].close()
+waiting = [call(), call()]
+for made in waiting: made.send(b'waiting')
+waiting[1].close()
+print(os.getpid(), flush=True); input()
+for made in half[1], waiting[0]: made.send(b'!')
+for made in *full, half[1], waiting[0]: made.shutdown(socket.SHUT_WR)
+print([read(full[1]), read(full[0]), read(orphan[1])] == queued, *map(read, (*half, closed[0])))
+print(*sorted(read(server.accept()[0]) for _ in waiting))`;
+
+withTun('migrates loopback connections that a program has opened on a remote node', async () => {
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(LOOPBACK_STATES)]);
+  const [pid = ''] = await run.waitForOutput(/^\d+/);
+  await migrateTo(lab, Number(pid), 'n3');
+  run.stdin.write('\n');
+  await run.waitForOutput(/waiting.*\n/);
+  expect(run.stdout).toBe(`${pid}\nTrue b'open!' b'half' b'closed'\nb'waiting' b'waiting!'\n`);
+});
+
+/** Echoes the data of one connection. Prints its port. */
+const ECHO_ONCE = `
+import socket
+server = socket.create_server(('127.0.0.1', 0)); print(server.getsockname()[1], flush=True)
+other = server.accept()[0]
+while data := other.recv(65536): other.sendall(data)`;
+/** Keeps data in flight to the echo server at port argv[1], checks the echo, and prints each new node. */
+const STREAM = `
+import os, socket, sys, time
+made = socket.create_connection(('127.0.0.1', int(sys.argv[1]))); echo = made.makefile('rb')
+pending = [os.urandom(20000) for _ in range(4)]; made.sendall(b''.join(pending)); node, rounds = '', 0
+while True:
+    if echo.read(20000) != pending.pop(0): sys.exit(print('corrupt'))
+    pending.append(os.urandom(20000)); made.sendall(pending[-1]); rounds += 1; time.sleep(0.002)
+    if node != (now := os.readlink('/run/krg/node')): node, rounds = now, 0
+    if rounds == 20: print(os.getpid(), node, flush=True)`;
+
+withTun('migrates one end of a busy loopback connection between two remote programs', async () => {
+  const server = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(ECHO_ONCE)]);
+  const [, port = ''] = await server.waitForOutput(/^(\d+)\n/);
+  const client = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(STREAM, port)]);
+  const [, clientPid = ''] = await client.waitForOutput(/^(\d+) n2\n/);
+  await migrateTo(lab, Number(clientPid), 'n3');
+  await client.waitForOutput(/n3\n/);
+  client.kill();
+  server.kill();
+});
+
 /** A server that sends data as soon as it accepts a connection. */
 const GREET = `
 import socket, time

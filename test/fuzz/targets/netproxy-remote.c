@@ -17,7 +17,7 @@ static void start_endpoint(void) {
     config = &NO_SETTINGS;
     enter_private_network();
     if (!init_listening_ports() || !open_guest_network(&guest_network, NULL, 0)) die(1, "%s", failure());
-    if (unshare(CLONE_NEWNET) != 0 || !open_peer_network(&peer_network)) die(1, "%s", failure());
+    if (!open_peers()) die(1, "%s", failure());
     epoll_fd = epoll_create1(0);
     init_flows(epoll_fd, 2);
     watch_network(&guest_network);

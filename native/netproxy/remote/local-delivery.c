@@ -1,6 +1,7 @@
-/* The BPF program that delivers datagrams between the guests of one sandbox. See local-udp.h. */
-#include "netproxy/remote/local-udp.h"
+/* The BPF programs that deliver packets between the guests of one sandbox. See local-delivery.h. */
+#include "netproxy/remote/local-delivery.h"
 
+#include "netproxy/remote/packets.h"
 #include "netproxy/remote/routing.h"
 
 #include <arpa/inet.h>
@@ -21,7 +22,7 @@
 #define RETURN                        {BPF_JMP | BPF_EXIT, 0, 0, 0, 0}
 #define SKIP_IF(test, left, value, count) {BPF_JMP32 | (test) | BPF_K, left, 0, count, value}
 #define SKIP_IF_SAME(left, right, count)  {BPF_JMP | BPF_JEQ | BPF_X, left, right, count, 0}
-#define PASS                          SET(0, TC_ACT_OK), RETURN /* to the TUN device */
+#define PASS                          SET(0, TC_ACT_UNSPEC), RETURN /* next program, or TUN device */
 #define REQUIRE(left, value)          SKIP_IF(BPF_JEQ, left, value, 2), PASS
 #define REQUIRE_SAME(left, right)     SKIP_IF_SAME(left, right, 2), PASS
 
@@ -33,6 +34,22 @@
 #define REQUIRE_SOCKET(offset, size)                                                                           \
     COPY(1, PACKET), STACK_ADDRESS(2, HEADER + (offset)), SET(3, size), SET(4, BPF_F_CURRENT_NETNS), SET(5, 0), \
     CALL(sk_lookup_udp), {BPF_JMP | BPF_JNE | BPF_K, 0, 0, 2, 0}, PASS, COPY(1, 0), CALL(sk_release)
+
+/* Requires an IPv4 packet without options whose destination is a loopback address or equals the source. */
+#define REQUIRE_LOCAL_IPV4(protocol)                                                                         \
+    LOAD(BPF_B, 1, FRAME, HEADER), REQUIRE(1, 0x45),                                                         \
+    LOAD(BPF_B, 1, FRAME, HEADER + 9), REQUIRE(1, protocol),                                                 \
+    LOAD(BPF_B, 1, FRAME, HEADER + 16), SKIP_IF(BPF_JEQ, 1, 127, 5),                                         \
+    LOAD(BPF_W, 1, FRAME, HEADER + 12), LOAD(BPF_W, 2, FRAME, HEADER + 16), REQUIRE_SAME(1, 2)
+
+/* Requires that the namespace has no TCP socket, in any state, for the packet's IPv4 addresses and ports. */
+#define REQUIRE_NO_TCP_SOCKET(namespace)                                                                     \
+    COPY(1, PACKET), STACK_ADDRESS(2, HEADER + 12), SET(3, 12), SET(4, namespace), SET(5, 0),                \
+    CALL(skc_lookup_tcp), {BPF_JMP | BPF_JEQ | BPF_K, 0, 0, 4, 0}, COPY(1, 0), CALL(sk_release), PASS
+
+#define SWAP(size, left, right)                                                                              \
+    LOAD(size, 1, FRAME, HEADER + (left)), LOAD(size, 2, FRAME, HEADER + (right)),                           \
+    STORE(size, FRAME, HEADER + (left), 2), STORE(size, FRAME, HEADER + (right), 1)
 
 #define DELIVER_ON(device)            SET(1, device), SET(2, BPF_F_INGRESS), CALL(redirect), RETURN
 /* clang-format on */
@@ -57,10 +74,7 @@ bool attach_local_udp_filter(int device, uint32_t local_mark) {
     /* clang-format off */
     const struct bpf_insn ipv4[] = {
         READ_HEADER(24),
-        LOAD(BPF_B, 1, FRAME, HEADER), REQUIRE(1, 0x45), /* no options */
-        LOAD(BPF_B, 1, FRAME, HEADER + 9), REQUIRE(1, IPPROTO_UDP),
-        LOAD(BPF_B, 1, FRAME, HEADER + 16), SKIP_IF(BPF_JEQ, 1, 127, 5),
-        LOAD(BPF_W, 1, FRAME, HEADER + 12), LOAD(BPF_W, 2, FRAME, HEADER + 16), REQUIRE_SAME(1, 2),
+        REQUIRE_LOCAL_IPV4(IPPROTO_UDP),
         REQUIRE_SOCKET(12, 12),
         DELIVER_ON(device),
     };
@@ -87,4 +101,19 @@ bool attach_local_udp_filter(int device, uint32_t local_mark) {
     };
     /* clang-format on */
     return attach(device, ETH_P_IP, ipv4, sizeof ipv4) && attach(device, ETH_P_IPV6, ipv6, sizeof ipv6);
+}
+
+bool attach_local_tcp_filter(int device, int32_t peer_namespace) {
+    /* clang-format off */
+    const struct bpf_insn ipv4[] = {
+        READ_HEADER(40),
+        REQUIRE_LOCAL_IPV4(IPPROTO_TCP),
+        LOAD(BPF_B, 1, FRAME, HEADER + 33), {BPF_ALU64 | BPF_AND | BPF_K, 1, 0, 0, FLAG_SYN}, REQUIRE(1, 0),
+        REQUIRE_NO_TCP_SOCKET(peer_namespace),
+        SWAP(BPF_W, 12, 16), SWAP(BPF_H, 20, 22),
+        REQUIRE_NO_TCP_SOCKET(peer_namespace),
+        DELIVER_ON(device),
+    };
+    /* clang-format on */
+    return attach(device, ETH_P_IP, ipv4, sizeof ipv4);
 }
