@@ -29,7 +29,7 @@
 static bool send_as_sender(pid_t sender_pid, int pidfd, const struct user_signal *signal) {
     int status;
     if (sender_pid <= 1) return false;
-    if (sender_pid == stand_in_pid() && signal_from_stand_in(pidfd, signal)) return true;
+    if (signal_from_stand_in(sender_pid, pidfd, signal)) return true;
     /* The child has no exit signal, so that the shim gets no SIGCHLD as it does when the guest exits. */
     struct clone_args args = {
         .flags = CLONE_VFORK, .set_tid = (uint64_t)(uintptr_t)&sender_pid, .set_tid_size = 1};

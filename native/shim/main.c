@@ -8,9 +8,10 @@
  * The shim starts as root. At START, the shim splits into a privileged monitor and an unprivileged relay, and
  * only the relay continues with the code in this file; see monitor.h.
  *
- *   krg-shim PID GENERATION [SHIM_PID [PARENT_PID UID SOCKET]]
+ *   krg-shim PID GENERATION [SHIM_PID [PARENT_PID UID SOCKET_PREFIX [SESSION HAS_LEADER_EXITED]]]
  *
- * With the last three arguments, the guest's parent is a stand-in (stand-in.h) instead of the shim itself.
+ * Unless PARENT_PID is 0, the guest's parent is a stand-in (stand-in.h) instead of the shim itself. Unless
+ * SESSION is 0, the shim starts in the session with that ID.
  *
  * The shim survives a restart of the agent, and exits when the agent sends QUIT. See
  * docs/reference/native-protocol.md for the frames.
@@ -230,34 +231,38 @@ static int listen_or_die(void) {
 }
 
 /* Returns the listening socket, in the process that continues as the shim. */
-static int start_daemon(const struct shim_request *request, const struct stand_in_spec *stand_in) {
+static int start_daemon(const struct shim_request *request, const struct stand_in_spec *session) {
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
     if (getenv(STAND_IN_VARIABLE) != NULL) {
-        adopt_stand_in();
+        continue_under_stand_in(session, request);
         return INHERITED_LISTENER_FD;
     }
     int listener = listen_or_die();
-    if (stand_in->pid == 0 || !daemonize_under_stand_in(stand_in, request, listener))
-        daemonize_with_pid(listener, request->preferred_pid);
+    daemonize_under_stand_ins(session, request, listener);
     return listener;
 }
 
 int main(int argc, char **argv) {
     static struct shim shim;
-    long pid, generation, shim_pid = 0, parent_pid = 0, uid = 0;
+    long pid, generation, shim_pid = 0, parent_pid = 0, uid = 0, session_id = 0, has_leader_exited = 0;
     program_name = "krg-shim";
-    if ((argc != 3 && argc != 4 && argc != 7) || !parse_number(argv[1], 2, 4194304, &pid) ||
+    if ((argc != 3 && argc != 4 && argc != 7 && argc != 9) || !parse_number(argv[1], 2, 4194304, &pid) ||
         !parse_number(argv[2], 0, INT32_MAX, &generation) ||
         (argc >= 4 && !parse_number(argv[3], 0, 4194304, &shim_pid)) ||
-        (argc == 7 &&
-         (!parse_number(argv[4], 2, 4194304, &parent_pid) ||
-          !parse_number(argv[5], 0, UINT32_MAX - 1, &uid) || *argv[0] != '/' || *argv[6] != '/')))
-        die(EXIT_USAGE, "usage: krg-shim PID GENERATION [SHIM_PID [PARENT_PID UID SOCKET]]");
-    const struct shim_request request = {(int32_t)pid, (int32_t)generation, (int32_t)shim_pid};
-    const struct stand_in_spec stand_in = {argv[0], argv[argc - 1], (pid_t)parent_pid, (uid_t)uid};
-    int listener = start_daemon(&request, &stand_in);
+        (argc >= 7 &&
+         (!parse_number(argv[4], 0, 4194304, &parent_pid) ||
+          !parse_number(argv[5], 0, UINT32_MAX - 1, &uid) || *argv[0] != '/' || *argv[6] != '/')) ||
+        (argc == 9 && (!parse_number(argv[7], 0, 4194304, &session_id) ||
+                       !parse_number(argv[8], 0, 1, &has_leader_exited))))
+        die(EXIT_USAGE, "usage: krg-shim PID GENERATION [SHIM_PID [PARENT_PID UID SOCKET_PREFIX "
+                        "[SESSION HAS_LEADER_EXITED]]]");
+    const struct shim_request request = {(int32_t)pid, (int32_t)generation, (int32_t)shim_pid,
+                                         (int32_t)parent_pid, (uint32_t)uid};
+    shim.stand_ins = (struct stand_in_spec){argv[0], argc >= 7 ? argv[6] : NULL, (pid_t)session_id,
+                                            has_leader_exited != 0};
+    int listener = start_daemon(&request, &shim.stand_ins);
     open_child_signalfd(&shim);
     monitor_prepare(&shim);
     shim.restore.socket = shim.restore.log = -1;
@@ -338,7 +343,7 @@ static void handle_plan(struct shim *shim, const struct frame *frame) {
      * Create the guest's internal ptys first. They need specific numbers, whereas a channel's pty can have
      * any number.
      */
-    bool ok = read_plan(frame, &shim->plan) && start_group_leader() &&
+    bool ok = read_plan(frame, &shim->plan) && start_group_leader(&shim->plan, &shim->stand_ins) &&
               (shim->plan.criu.sandbox_holder == NULL ||
                open_sandbox_port_barrier(&shim->ports, shim->plan.criu.sandbox_holder)) &&
               internal_ptys_create(&shim->own, &shim->plan) &&
@@ -512,6 +517,8 @@ static void handle_launch_exit(struct shim *shim) {
  * CRIU would wait forever for the root after a release.
  */
 static void handle_root_exit(struct shim *shim) {
+    leave_shared_session();
+    monitor_do(MONITOR_LEAVE_SESSION);
     handle_restore_events(shim);
     if (shim->plan.is_launch) {
         handle_launch_exit(shim);

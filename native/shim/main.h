@@ -11,6 +11,7 @@
 #include "shim/lease.h"
 #include "shim/plan.h"
 #include "shim/restore.h"
+#include "shim/stand-in.h"
 #include "streams/relay-loop.h"
 
 enum phase {
@@ -27,6 +28,7 @@ enum phase {
 struct shim {
     struct relay relay; /* must be the first member; see shim_of() */
     enum phase phase;
+    struct stand_in_spec stand_ins; /* from the command line; describes the session leader */
     struct plan plan;
     struct ends ends;
     struct internal_ptys own;

@@ -21,6 +21,7 @@ void monitor_connect(int socket);
  * - MONITOR_CANCEL_RESTORE: releases the terminals and channels of a restore that will not finish.
  * - MONITOR_FREEZE, MONITOR_THAW: freezes or thaws the guest's cgroups.
  * - MONITOR_DISMISS_STAND_IN: ends the guest's parent on this node (stand-in.h).
+ * - MONITOR_LEAVE_SESSION: takes the monitor out of a shared session (group-leader.h).
  * - MONITOR_AWAIT_RESUMED: waits until the restored threads have resumed (resumed-threads.h). Works only
  * once.
  */

@@ -31,6 +31,7 @@ enum monitor_operation {
     MONITOR_READ_IO_COUNTERS,
     MONITOR_AWAIT_RESUMED,
     MONITOR_DISMISS_STAND_IN,
+    MONITOR_LEAVE_SESSION,
 };
 
 struct monitor_request {

@@ -59,7 +59,10 @@ static void wait_for_child(struct shim *shim, struct monitor_reply *reply) {
     do pid = waitpid(-1, &reply->wait_status, WNOHANG | WUNTRACED | WCONTINUED | __WALL);
     while (pid < 0 && errno == EINTR);
     if (pid <= 0) {
-        const struct child_event event = next_sibling_event();
+        struct child_event event = next_sibling_event();
+        /* A stand-in that was stopped with its group reports the root's stop late, perhaps after SIGCONT. */
+        while (event.pid > PARENT_SIGNALED && WIFSTOPPED(event.status) && !is_stopped(event.pid))
+            event = next_sibling_event();
         pid = event.pid;
         reply->wait_status = event.status;
     }
@@ -123,6 +126,7 @@ static void inspect(const struct plan *plan, uint32_t pid, struct monitor_reply 
 
 static bool send_signal(const struct shim *shim, const struct monitor_request *request) {
     if (request->signal.number < 1 || request->signal.number > MAX_SIGNAL_NUMBER) return false;
+    if (request->signal.number == SIGCONT) continue_group_stand_in();
     if (request->operation == MONITOR_SIGNAL_GROUP) {
         deliver_to_group(&shim->guest, &shim->plan, &request->recipients, &request->signal);
         return true;
@@ -212,6 +216,10 @@ int perform_request(struct shim *shim, const struct monitor_request *request, st
         if (shim->plan.is_launch) kill_sibling(SIBLING_ROOT); /* may not have joined the cgroup yet */
         break;
     case MONITOR_DISMISS_STAND_IN: dismiss_stand_in(); break;
+    case MONITOR_LEAVE_SESSION:
+        leave_shared_session();
+        unlink_from_leaders();
+        break;
     case MONITOR_ENTER_DIRECTORY: enter_restricted_directory(&shim->restore); break;
     case MONITOR_FINISH_RESTORE: finish_restore(shim); break;
     case MONITOR_CANCEL_RESTORE: end_restore(shim); break;
@@ -261,6 +269,7 @@ static bool confine_monitor(void) {
         ALLOW(kill), ALLOW(tgkill), ALLOW(setresuid), ALLOW(clone3),
         /* The stand-in, and its children after its exit. */
         ALLOW(sendto), ALLOW(pipe2), ALLOW(pidfd_send_signal), ALLOW_IF(ioctl, 1, GET_EXIT_INFO), ALLOW(setpgid),
+        ALLOW(setsid),
         /* The end of the restore. */
         ALLOW(fchdir), ALLOW(chdir), ALLOW_IF(unshare, 0, CLONE_FS), ALLOW(umask), ALLOW(setpriority),
         ALLOW(sched_setscheduler), ALLOW(fchown), ALLOW(fchmod), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
@@ -322,7 +331,7 @@ static bool confine_relay(pid_t monitor_pid) {
         ALLOW_IF(ioctl, 1, TCGETS), ALLOW_IF(ioctl, 1, TCSETS), ALLOW_IF(ioctl, 1, TIOCSWINSZ),
         ALLOW_IF(ioctl, 1, TIOCGPGRP), ALLOW_IF(ioctl, 1, TIOCSPGRP),
         ALLOW(getpgid), ALLOW(getpgrp), ALLOW(pidfd_open), ALLOW(timerfd_create), ALLOW(timerfd_settime),
-        ALLOW_IF(kill, 0, getpid()),
+        ALLOW_IF(kill, 0, getpid()), ALLOW(setsid),
     };
     /* clang-format on */
     if (!enter_empty_root(SHIM_UID)) return false;

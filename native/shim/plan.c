@@ -96,6 +96,12 @@ bool read_plan(const struct frame *frame, struct plan *plan) {
     plan->cgroup = from->cgroup;
     plan->detached = from->detached;
     plan->directory = from->directory_fd;
+    if ((from->session != 0 && !is_valid_pid(from->session)) ||
+        (from->group != 0 && !is_valid_pid(from->group)))
+        return false;
+    plan->session = (pid_t)from->session;
+    plan->group = (pid_t)from->group;
+    plan->has_group_leader_exited = from->is_group_leaderless;
     if (from->has_directory_fd && from->directory_fd < 3) return fail("PLAN: invalid directory descriptor");
     for (size_t i = 0; i < from->n_channels; i++)
         if (!add_channel(plan, from->channels[i])) return false;

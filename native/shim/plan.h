@@ -82,6 +82,9 @@ struct plan {
     int root_opened_count;
     /* The descriptor number of the root-opened working directory; 0 if the user may enter the directory. */
     long directory;
+    /* The session that the guest shares with other trees, and its group in that session; 0: none. */
+    pid_t session, group;
+    bool has_group_leader_exited;
     bool is_launch; /* remote exec: start a new program instead of restoring a tree */
     /* Fields from START. */
     uint32_t root;                     /* PID of the root process; 0 before START */

@@ -194,7 +194,7 @@ static void keep_guest_ends(const struct ends *ends) {
 }
 
 static const char *prepare_criu(const struct plan *plan, const struct ends *ends,
-                                const struct internal_ptys *ptys, int log) {
+                                const struct internal_ptys *ptys, pid_t shim, int log) {
     setpgid(0, leader_group()); /* the guest inherits the group, unless its root leads one */
     join_new_keyring();
     umask(022);
@@ -202,7 +202,7 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     const char *problem = guard_user_restore(&plan->criu, -1);
     if (problem != NULL) return problem;
     if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
-    pid_t holder = ptys->holder > 0 ? ptys->holder : getsid(0); /* the shim leads the session */
+    pid_t holder = ptys->holder > 0 ? ptys->holder : shim;
     if (!internal_ptys_export(ptys, plan, holder, ends->pty.channel == NULL ? -1 : ends->pty.channel->io.fd))
         return "cannot pass the terminals to CRIU";
     if (!place_ends(ends)) return "cannot install the descriptors";
@@ -214,8 +214,8 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
 }
 
 _Noreturn static void exec_criu(const struct plan *plan, const struct ends *ends,
-                                const struct internal_ptys *ptys, int socket, int log) {
-    const char *problem = prepare_criu(plan, ends, ptys, log);
+                                const struct internal_ptys *ptys, pid_t shim, int socket, int log) {
+    const char *problem = prepare_criu(plan, ends, ptys, shim, log);
     if (problem == NULL) {
         swrk_exec(plan->arguments, socket);
         problem = "cannot execute CRIU";
@@ -271,9 +271,10 @@ bool start_criu(struct restore *restore, const struct plan *plan, struct ends *e
     int log = open_log(restore, plan);
     if (log < 0) return fail("cannot open the log: %s", strerror(errno));
     restore->directory = restricted_cwd_fd(plan, ends);
+    const pid_t shim = getpid();
     restore->criu = clone_sibling(SIBLING_CRIU, restore->directory > 0 ? CLONE_FS : 0, 0);
     if (restore->criu < 0) return fail("cannot fork: %s", strerror(errno));
-    if (restore->criu == 0) exec_criu(plan, ends, ptys, child_end, log);
+    if (restore->criu == 0) exec_criu(plan, ends, ptys, shim, child_end, log);
     close(log);
     close(child_end);
     ends->pty.guest_group = leader_group();

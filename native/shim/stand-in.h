@@ -2,7 +2,7 @@
  * The shim's side of krg-stand-in, the process that has the PID of the guest's parent on the home node. With
  * a stand-in, CRIU and the guest's root are siblings of the shim, and the stand-in reports their state
  * changes. Without a stand-in, both are children of the shim. After the split, only the monitor calls these
- * functions.
+ * functions. Further stand-ins lead the guest's session and process group.
  */
 #pragma once
 #include "lib/stand-in-protocol.h"
@@ -12,27 +12,41 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* A process on the home node for which a stand-in is needed. */
 struct stand_in_spec {
-    const char *shim_program; /* the absolute path of krg-shim */
-    const char *socket;       /* in a directory that only root can enter */
-    pid_t pid;
-    uid_t uid; /* the user who may signal the stand-in, or 0 */
+    const char *shim_program;  /* the absolute path of krg-shim */
+    const char *socket_prefix; /* in a directory that only root can enter */
+    pid_t pid;                 /* 0: none */
+    bool has_exited;           /* only the process's group or session still exists */
 };
 
 /*
- * Continues the shim as a child of the stand-in, which is created if necessary. The calling process exits.
- * Returns true in the new shim, or false in the calling process if another process has the stand-in's PID.
+ * Continues the shim in the session of `session`, as a child of the stand-in for `request->parent`. Missing
+ * stand-ins are created, and a stand-in whose PID is in use is left out. The calling process exits, and the
+ * function returns in the new shim.
  */
-bool daemonize_under_stand_in(const struct stand_in_spec *spec, const struct shim_request *request,
-                              int listener);
+void daemonize_under_stand_ins(const struct stand_in_spec *session, const struct shim_request *request,
+                               int listener);
 
-/* Call in a shim that the stand-in has executed. */
-void adopt_stand_in(void);
+/* Call instead of daemonize_under_stand_ins() in a shim that a stand-in has executed. */
+void continue_under_stand_in(const struct stand_in_spec *session, const struct shim_request *request);
+
+/* Connects to the stand-in of the session's leader, if there is one, for signal_from_stand_in(). */
+void link_to_session_leader(const struct stand_in_spec *leader);
+
+/*
+ * Connects to the stand-in of a group's leader, which is created in the shim's session if necessary. Returns
+ * false if the PID is in use otherwise.
+ */
+bool link_to_group_leader(const struct stand_in_spec *leader);
+
+/* Closes the connections to both leaders' stand-ins, which can then exit. */
+void unlink_from_leaders(void);
 
 /* Waits until the stand-in accepts the user's signals. */
 void await_stand_in(void);
 
-/* Returns the stand-in's PID, or 0 if the shim has never had a stand-in. */
+/* Returns the PID of the parent's stand-in, or 0 if the shim has never had one. */
 pid_t stand_in_pid(void);
 
 enum sibling { SIBLING_CRIU, SIBLING_ROOT, SIBLING_COUNT };
@@ -66,8 +80,8 @@ struct child_event next_sibling_event(void);
  */
 void poll_orphaned_siblings(struct pollfd *pollfds);
 
-/* Has the stand-in send the signal. Returns false if the stand-in has exited or is stopped. */
-bool signal_from_stand_in(int pidfd, const struct user_signal *signal);
+/* Has the stand-in for `sender` send the signal. Returns false if there is none, or if it is stopped. */
+bool signal_from_stand_in(pid_t sender, int pidfd, const struct user_signal *signal);
 
 /* Makes the stand-in exit, so that the root becomes a child of init, if its exit status will not be lost. */
 void dismiss_stand_in(void);

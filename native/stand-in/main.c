@@ -4,13 +4,17 @@
  * parent that belong to one user.
  *
  * A process can get this parent only from a sibling, through CLONE_PARENT. The stand-in therefore starts each
- * tree's shim, and reports the state changes of the tree's root to that shim. The stand-in exits with its
- * last tree. See lib/stand-in-protocol.h for the messages, all of which come from root.
+ * tree's shim, and reports the state changes of the tree's root to that shim. See lib/stand-in-protocol.h for
+ * the messages, all of which come from root.
  *
- *   krg-stand-in SHIM_PROGRAM SOCKET UID FIRST_SHIM_PID FIRST_ROOT_PID
+ * The same program stands in for the leader of the trees' session or process group, so that getsid(2) and
+ * getpgrp(2) do not change either. One PID can have several of these roles, so every stand-in leads a group
+ * and can become a parent. The stand-in exits when it has no tree and its group and session are empty.
+ *
+ *   krg-stand-in SHIM_PROGRAM SOCKET_PREFIX UID FIRST_SHIM_PID FIRST_ROOT_PID
  *
  * The first shim executes this program with all signals blocked (shim/stand-in.h). UID may signal the
- * stand-in.
+ * stand-in. The last two arguments are 0 if that shim is not a child that needs reports.
  */
 #include "lib/daemon.h"
 #include "lib/errors.h"
@@ -20,7 +24,9 @@
 #include "lib/stand-in-protocol.h"
 #include "lib/text-files.h"
 
+#include <dirent.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -37,22 +43,31 @@ enum { WATCH_SIGNALS, WATCH_LISTENER, WATCH_CLIENTS };
 /* The kernel charges queued signals to the recipient's real user, and all of root's processes share a quota.
  */
 static const rlim_t MAX_PENDING_SIGNALS = 1024;
+/* No event announces that a group or session has become empty, so a stand-in without trees polls. */
+static const int MAX_MEMBER_POLL_INTERVAL_MS = 250;
 
 struct client {
-    int socket; /* -1: closed */
-    pid_t shim; /* 0: the client has not requested a shim yet */
-    pid_t root; /* 0: the root has exited */
+    int socket;          /* -1: closed */
+    pid_t shim;          /* 0: the client has not requested a shim yet */
+    pid_t root;          /* 0: the root has exited */
+    pid_t criu;          /* 0: not announced, or exited */
+    bool is_for_signals; /* the client is the shim of a tree that has another parent */
 };
 
 static struct client clients[MAX_CLIENTS];
 static int client_count, signal_fd;
-static char *shim_program;
-static const char *socket_path;
+static char *shim_program, *socket_prefix;
+/* The PID that this process stands in for, and the ID of its group. After retire(), not the process's PID. */
+static pid_t home_pid;
+/* The last exit of a child that no client had announced. */
+static struct child_event unclaimed_exit;
 static uid_t signaling_user;
 static struct rlimit inherited_signal_limit;
 
 _Noreturn static void finish(void) {
-    unlink(socket_path);
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, STAND_IN_SOCKET_FORMAT, socket_prefix, home_pid);
+    unlink(path);
     exit(0);
 }
 
@@ -103,16 +118,65 @@ static void forward_signals(void) {
     }
 }
 
-/* Each shim leads a session, which identifies the shim's CRIU. */
-static void report_child(pid_t pid, pid_t session, int status) {
+static void report_child(pid_t pid, int status) {
     const bool is_exit = WIFEXITED(status) || WIFSIGNALED(status);
+    bool is_claimed = false;
     for (struct client *client = clients; client < clients + client_count; client++) {
         if (client->shim == 0) continue;
+        is_claimed = is_claimed || pid == client->shim || pid == client->root || pid == client->criu;
         if (pid == client->shim && is_exit) close_client(client);
-        else if (pid == client->root || (session == client->shim && is_exit))
+        else if (pid == client->root || (pid == client->criu && is_exit))
             report(client, pid, status, is_exit);
         if (pid == client->root && is_exit) client->root = 0;
+        if (pid == client->criu && is_exit) client->criu = 0;
     }
+    if (is_exit && !is_claimed) unclaimed_exit = (struct child_event){.pid = pid, .status = status};
+}
+
+/* CRIU can exit before its shim's announcement is read. An unknown status must not look like a success. */
+static void watch_criu(struct client *client, pid_t criu) {
+    siginfo_t info;
+    if (waitid(P_PID, (id_t)criu, &info, WEXITED | WNOHANG | WNOWAIT | __WALL) == 0) client->criu = criu;
+    else report(client, criu, unclaimed_exit.pid == criu ? unclaimed_exit.status : SIGKILL, true);
+}
+
+static bool is_member(pid_t pid) {
+    return pid > 0 && pid != getpid() && (getsid(pid) == home_pid || getpgid(pid) == home_pid);
+}
+
+/*
+ * Returns whether the stand-in's group or session has another process. The kernel then keeps the PID
+ * reserved, so that no later shim could create this stand-in again.
+ */
+static bool has_members(void) {
+    static pid_t member;
+    if (is_member(member)) return true;
+    member = 0;
+    DIR *processes = opendir("/proc");
+    if (processes == NULL) return false;
+    for (const struct dirent *entry; member == 0 && (entry = readdir(processes)) != NULL;)
+        if (is_member(atoi(entry->d_name))) member = atoi(entry->d_name);
+    closedir(processes);
+    return member != 0;
+}
+
+/*
+ * Exits like the parent on the home node, which orphans the trees. A child with another PID takes over the
+ * socket, because a session can be entered only through one of its members.
+ */
+static void retire(void) {
+    if (!has_members()) finish();
+    const pid_t successor = fork();
+    if (successor < 0) finish();
+    if (successor > 0) _exit(0);
+    for (struct client *client = clients; client < clients + client_count; client++)
+        if (client->shim != 0 || client->is_for_signals) close_client(client);
+}
+
+/* The saved user ID lets the user send signals, but not trace the process or change its limits. */
+static void accept_signals_from(uid_t user) {
+    signaling_user = user;
+    if (setresuid(0, 0, user) != 0) finish();
 }
 
 /* Returns whether a child has changed its state. */
@@ -122,35 +186,42 @@ static bool reap_child(void) {
     waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WCONTINUED | WNOHANG | WNOWAIT | __WALL);
     if (info.si_pid == 0) return false;
     forward_signals(); /* a signal precedes its sender's exit */
-    const pid_t session = getsid(info.si_pid);
     if (waitpid(info.si_pid, &status, WNOHANG | WUNTRACED | WCONTINUED | __WALL) > 0)
-        report_child(info.si_pid, session, status);
+        report_child(info.si_pid, status);
     return true;
 }
 
 _Noreturn static void exec_shim(const struct shim_request *request, int listener, int link) {
-    char root[16], generation[16];
+    char root[16], generation[16], shim[16], parent[16], uid[16];
     snprintf(root, sizeof root, "%d", request->root);
     snprintf(generation, sizeof generation, "%d", request->generation);
+    snprintf(shim, sizeof shim, "%d", request->preferred_pid);
+    snprintf(parent, sizeof parent, "%d", request->parent);
+    snprintf(uid, sizeof uid, "%u", request->uid);
     if (setresuid(0, 0, 0) != 0 || setrlimit(RLIMIT_SIGPENDING, &inherited_signal_limit) != 0 ||
         setenv(STAND_IN_VARIABLE, "1", 1) != 0)
         _exit(EXIT_REFUSED);
-    exec_with_link((char *[]){shim_program, root, generation, NULL}, listener, link);
+    exec_with_link((char *[]){shim_program, root, generation, shim, parent, uid, socket_prefix, NULL},
+                   listener, link);
 }
 
 /* After a failure, the agent finds the shim's socket closed. */
 static void start_shim(struct client *client) {
     struct shim_request request;
     int listener = -1, pair[2];
-    const bool is_ready = receive_with_fd(client->socket, &request, sizeof request, &listener) == 0 &&
-                          socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) == 0;
+    const bool is_received = receive_with_fd(client->socket, &request, sizeof request, &listener) == 0;
+    client->is_for_signals = is_received && request.root == 0 && listener < 0;
+    if (client->is_for_signals) return;
     close_client(client);
-    if (is_ready) {
-        const pid_t shim = fork_with_pid(request.preferred_pid);
+    if (is_received && socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) == 0) {
+        const bool is_parent = request.parent == home_pid;
+        if (is_parent && request.uid != 0) accept_signals_from(request.uid);
+        const pid_t shim = fork_with_pid(is_parent ? request.preferred_pid : 0);
         if (shim == 0) exec_shim(&request, listener, pair[1]);
         close(pair[1]);
-        if (shim > 0) *client = (struct client){.socket = pair[0], .shim = shim, .root = request.root};
-        else close(pair[0]);
+        if (shim < 0) close(pair[0]);
+        else if (is_parent) *client = (struct client){.socket = pair[0], .shim = shim, .root = request.root};
+        else client->socket = pair[0]; /* stays open until the shim has a lasting process in the session */
     }
     if (listener >= 0) close(listener);
 }
@@ -172,8 +243,9 @@ static void serve_shim(struct client *client) {
         close_client(client);
         return;
     }
-    if (request.operation == STAND_IN_EXIT) finish();
-    send_signal(&request);
+    if (request.operation == STAND_IN_EXIT) retire();
+    else if (request.operation == STAND_IN_WATCH_CRIU) watch_criu(client, request.criu);
+    else send_signal(&request);
     if (done < 0) return;
     if (write(done, "y", 1) != 1) close_client(client); /* the shim has exited */
     close(done);
@@ -194,18 +266,18 @@ static void remove_closed_clients(void) {
     client_count = kept;
 }
 
-static void serve_once(void) {
+static void serve_once(int timeout_ms) {
     static struct pollfd pollfds[WATCH_CLIENTS + MAX_CLIENTS];
     const bool may_have_more = reap_child();
     pollfds[WATCH_SIGNALS] = (struct pollfd){.fd = signal_fd, .events = POLLIN};
     pollfds[WATCH_LISTENER] = (struct pollfd){.fd = INHERITED_LISTENER_FD, .events = POLLIN};
     for (int i = 0; i < client_count; i++)
         pollfds[WATCH_CLIENTS + i] = (struct pollfd){.fd = clients[i].socket, .events = POLLIN};
-    if (poll(pollfds, (nfds_t)(WATCH_CLIENTS + client_count), may_have_more ? 0 : -1) < 0) return;
+    if (poll(pollfds, (nfds_t)(WATCH_CLIENTS + client_count), may_have_more ? 0 : timeout_ms) < 0) return;
     if (pollfds[WATCH_SIGNALS].revents != 0) forward_signals();
     for (int i = 0; i < client_count; i++) {
-        if (pollfds[WATCH_CLIENTS + i].revents == 0) continue;
-        if (clients[i].shim == 0) start_shim(&clients[i]);
+        if (pollfds[WATCH_CLIENTS + i].revents == 0 || clients[i].socket < 0) continue;
+        if (clients[i].shim == 0 && !clients[i].is_for_signals) start_shim(&clients[i]);
         else serve_shim(&clients[i]);
     }
     if (pollfds[WATCH_LISTENER].revents != 0) accept_client();
@@ -224,17 +296,21 @@ int main(int argc, char **argv) {
     long uid, shim, root;
     program_name = "krg-stand-in";
     if (argc != 6 || !parse_number(argv[3], 0, UINT32_MAX - 1, &uid) ||
-        !parse_number(argv[4], 2, PID_LIMIT, &shim) || !parse_number(argv[5], 2, PID_LIMIT, &root))
-        die(EXIT_USAGE, "usage: krg-stand-in SHIM_PROGRAM SOCKET UID FIRST_SHIM_PID FIRST_ROOT_PID");
+        !parse_number(argv[4], 0, PID_LIMIT, &shim) || !parse_number(argv[5], 0, PID_LIMIT, &root))
+        die(EXIT_USAGE, "usage: krg-stand-in SHIM_PROGRAM SOCKET_PREFIX UID FIRST_SHIM_PID FIRST_ROOT_PID");
     shim_program = argv[1];
-    socket_path = argv[2];
-    signaling_user = (uid_t)uid;
+    socket_prefix = argv[2];
+    home_pid = getpgrp();
     syscall(SYS_rt_sigprocmask, SIG_SETMASK, &ALL_SIGNALS, NULL, sizeof ALL_SIGNALS);
     signal_fd = (int)syscall(SYS_signalfd4, -1, &ALL_SIGNALS, sizeof ALL_SIGNALS, SFD_CLOEXEC | SFD_NONBLOCK);
-    /* The saved user ID lets the user send signals, but not trace the process or change its limits. */
-    if (signal_fd < 0 || !limit_pending_signals() || setresuid(0, 0, signaling_user) != 0) finish();
+    if (signal_fd < 0 || !limit_pending_signals()) finish();
+    accept_signals_from((uid_t)uid);
     clients[client_count++] =
         (struct client){.socket = INHERITED_LINK_FD, .shim = (pid_t)shim, .root = (pid_t)root};
-    while (client_count > 0) serve_once();
+    for (int interval_ms = 1; client_count > 0 || has_members();) {
+        if (client_count > 0) interval_ms = 1;
+        else if (interval_ms < MAX_MEMBER_POLL_INTERVAL_MS) interval_ms += 1 + interval_ms / 4;
+        serve_once(client_count > 0 ? -1 : interval_ms);
+    }
     finish();
 }

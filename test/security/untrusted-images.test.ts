@@ -120,8 +120,12 @@ test('refuses an unused PID of the home node, and a huge process name', async ()
 
 test("takes a returning tree's parent and the PID of its shim from the home node's record", async () => {
   const parent = (await lab.output('n1', ['ps', '-o', 'ppid=', '-p', String(pid)])).trim();
-  await lie(`(description) => ({ ...description, ppid: 4242, shimPid: ${pid + 9000} })`);
+  const [session, group] = [pid + 9001, pid + 9002];
+  const leaders = `keepsSession: true, sessionLeader: { pid: ${session} }, groupLeader: { pid: ${group} }`;
+  await lie(`(description) => ({ ...description, ppid: 4242, shimPid: ${pid + 9000}, ${leaders} })`);
   expect(await returnHome()).toBe('migrated');
+  const pidsInUse = await lab.output('n1', ['sh', '-c', 'grep -sh ^NSpid: /proc/[0-9]*/status; true']);
+  expect(pidsInUse).not.toMatch(new RegExp(`\\t\\d+\\t(${session}|${group})$`, 'm'));
   guest.stdin.write('read -ra stat </proc/self/stat; echo parent ${stat[3]}\n');
   expect((await guest.waitForOutput(/^parent (\d+)$/m))[1]).not.toBe(String(pid + 9000));
   expect((await lab.output('n1', ['krgps', '-o', 'ppid=', '-p', String(pid)])).trim()).toBe(parent);

@@ -1,26 +1,88 @@
-// Describes the parent of a tree's root, for the process that stands in for the parent on the target node. See
-// docs/design/pids-and-proc.md.
+// Describes the parent, the session leader and the group leader of a tree's root, for the processes that stand in
+// for them on the target node. See docs/design/pids-and-proc.md.
 import { ownerUid, type Owner, type TreeDescription } from '../../../proto';
 import { readStat, readStatus, readStatusText } from '../../platform/linux/proc/proc';
-import { STAND_IN_COMM, type NodeProcess } from '../../platform/linux/process-table';
+import { STAND_IN_COMM, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
+
+const SHIM_COMM = 'krg-shim';
+const MAX_ANCESTORS = 256;
+
+type Leader = NonNullable<TreeDescription['sessionLeader']>;
 
 /**
- * Returns the fields of a description that keep getppid(2) constant. A guest's session, whose ID is the PID of the
- * shim, stays the same on later nodes too.
+ * Returns the fields of a description that keep getppid(2), getsid(2) and getpgrp(2) constant. If a guest's shim
+ * leads its session or is its parent, the next shim gets the same PID.
  *
  * @param isGuest whether the root has migrated before
  */
 export function describeParent(
+  table: Pick<ProcessTable, 'byOuterPid'>,
   { outerPid, parentOuterPid }: NodeProcess,
   owner: Owner,
   isGuest: boolean,
-): Pick<TreeDescription, 'shimPid' | 'hasStandIn' | 'maySignalParent'> {
+): Pick<
+  TreeDescription,
+  'shimPid' | 'hasStandIn' | 'maySignalParent' | 'sessionLeader' | 'keepsSession' | 'groupLeader'
+> {
   const [, real, saved] = /^Uid:\t(\d+)\t\d+\t(\d+)/m.exec(readStatusText(parentOuterPid) ?? '') ?? [];
   const maySignalParent = [real, saved].includes(String(ownerUid(owner)));
-  if (!isGuest) return { shimPid: 0, hasStandIn: true, maySignalParent };
+  const isKrgProgram = (pid: number, comm: string): boolean =>
+    table.byOuterPid(pid)?.kind === 'krg' && readStat(pid)?.comm === comm;
+  // A stand-in takes the leader's PID on the target, so the leader itself must be unable to follow. An ancestor
+  // cannot migrate while a descendant is remote.
+  const ancestors = ancestorsOf(parentOuterPid);
+  const staysBehind = (leader: number): boolean =>
+    isKrgProgram(leader, STAND_IN_COMM) || (ancestors.has(leader) && !isKrgProgram(leader, SHIM_COMM));
+  const ownSession = describeLeader(outerPid, 'NSsid', staysBehind);
+  const leaders = {
+    // The root's siblings share the parent's stand-in, and may need the session even if the root does not.
+    sessionLeader: ownSession ?? describeLeader(parentOuterPid, 'NSsid', staysBehind),
+    keepsSession: ownSession !== null,
+    groupLeader: describeLeader(outerPid, 'NSpgid', staysBehind),
+  };
+  const shim = isGuest
+    ? describeShim(outerPid, parentOuterPid, leaders.keepsSession)
+    : { shimPid: 0, hasStandIn: true };
+  return { ...shim, maySignalParent, ...leaders };
+}
+
+function describeShim(
+  outerPid: number,
+  parentOuterPid: number,
+  keepsSession: boolean,
+): Pick<TreeDescription, 'shimPid' | 'hasStandIn'> {
   const parentComm = readStat(parentOuterPid)?.comm;
+  const hasStandIn = parentComm === STAND_IN_COMM;
+  if (keepsSession && parentComm !== SHIM_COMM) return { shimPid: 0, hasStandIn };
   // Without a stand-in, the shim itself is the parent.
-  const shimOuterPid = parentComm === 'krg-shim' ? parentOuterPid : (readStat(outerPid)?.session ?? 0);
+  const shimOuterPid = parentComm === SHIM_COMM ? parentOuterPid : (readStat(outerPid)?.session ?? 0);
   const shimPid = shimOuterPid === outerPid ? 0 : (readStatus(shimOuterPid)?.nsPids.at(-1) ?? 0);
-  return { shimPid, hasStandIn: parentComm === STAND_IN_COMM, maySignalParent };
+  return { shimPid, hasStandIn };
+}
+
+// Returns the outer PIDs of a process and its ancestors.
+function ancestorsOf(outerPid: number): Set<number> {
+  const found = new Set<number>();
+  for (
+    let pid = outerPid;
+    pid > 0 && found.size < MAX_ANCESTORS && !found.has(pid);
+    pid = readStat(pid)?.ppid ?? 0
+  )
+    found.add(pid);
+  return found;
+}
+
+// Returns the leader of a process's session or group, or null if the leader must not get a stand-in. The line in
+// /proc/PID/status has the ID in each PID namespace, and 0 where the leader is outside the namespace.
+function describeLeader(
+  outerPid: number,
+  line: 'NSsid' | 'NSpgid',
+  staysBehind: (leaderOuterPid: number) => boolean,
+): Leader | null {
+  const ids =
+    new RegExp(`^${line}:\t(.*)$`, 'm').exec(readStatusText(outerPid) ?? '')?.[1]?.split('\t') ?? [];
+  const [leaderOuterPid, pid] = [Number(ids[0] ?? 0), Number(ids.at(-1) ?? 0)];
+  if (pid <= 1) return null;
+  if (staysBehind(leaderOuterPid)) return { pid, hasExited: false };
+  return (readStat(leaderOuterPid)?.state ?? 'Z') === 'Z' ? { pid, hasExited: true } : null;
 }

@@ -18,9 +18,9 @@ const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create p
 /**
  * Returns a copy of `reported` in which the user, the parent and all limits are replaced by the home node's own
  * values, given in the second argument. Also drops privileged scheduling attributes, capability sets that
- * cannot be decoded, pty masters with an unexpected path, any claim to a sandbox, and any reported reason why
- * homefs may not serve the tree. The memory size is at most the memory limit, because the target raises the
- * limit by that size while the memory arrives.
+ * cannot be decoded, pty masters with an unexpected path, any claim to a session, a process group or a sandbox,
+ * and any reported reason why homefs may not serve the tree. The memory size is at most the memory limit,
+ * because the target raises the limit by that size while the memory arrives.
  */
 export function sanitizeDescription(
   reported: TreeDescription__Output,
@@ -49,6 +49,9 @@ export function sanitizeDescription(
     ...privileges,
     ppid,
     shimPid,
+    sessionLeader: null,
+    keepsSession: false,
+    groupLeader: null,
     sandbox: null,
     homefsObstacle: '',
   };

@@ -474,7 +474,7 @@ export class TreeInspector {
       clocks: clocksOf(root.outerPid),
       sandbox: foreignSandboxOf(this.agent, root),
       limits: this.limitsOf(ref.pid, root),
-      ...describeParent(root, toOwner(facts.user), guest !== undefined),
+      ...describeParent(table, root, toOwner(facts.user), guest !== undefined),
     };
   }
 

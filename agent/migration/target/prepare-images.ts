@@ -34,7 +34,7 @@ export async function editImages({ plan, isLazy }: ImageJob): Promise<PreparedIm
   const user = owner.kind === 'user' ? owner.credentials : 'root';
   const refusal = await renameGhosts(directory, user);
   if (refusal !== undefined) return { refusal };
-  if (description.shimPid > 0) joinShimSession(directory, description.shimPid);
+  if (description.shimPid > 0 && !description.keepsSession) joinShimSession(directory, description.shimPid);
   const start = startPayload(plan, isLazy);
   if (user !== 'root') prepareImagesForUser(directory, user);
   markPrograms(directory);

@@ -137,18 +137,38 @@ async function startShim(
   return nativeSockets.open('shim', id);
 }
 
-// Only trees of one user and one home node share a stand-in, because the user can kill the stand-in. No process
-// can stand in for init.
+// Only trees of one user and one home node share a stand-in, because the user can kill the stand-in.
 function standInArguments(
   stateDirectory: string,
   { pid, description, owner }: ShimPlan,
 ): (number | string)[] {
-  const { ppid, hasStandIn, maySignalParent } = description;
-  if (!hasStandIn || ppid <= 1 || ppid >= PID_LIMIT) return [];
+  const { ppid, hasStandIn, maySignalParent, sessionLeader } = description;
+  const [parent, session] = [standInPid(hasStandIn ? ppid : 0), standInPid(sessionLeader?.pid)];
+  if (parent === 0 && session === 0) return [];
   const directory = join(stateDirectory, 'stand-ins');
   makePrivateDirectory(directory);
   const uid = ownerUid(owner);
-  return [ppid, maySignalParent ? uid : 0, join(directory, `${ppid}.${homeNode(pid)}.${uid}`)];
+  const socketPrefix = join(directory, `${homeNode(pid)}.${uid}`);
+  return [parent, maySignalParent ? uid : 0, socketPrefix, session, sessionLeader?.hasExited ? 1 : 0];
+}
+
+// Returns 0 if no stand-in can have the PID. No process can stand in for init.
+function standInPid(pid = 0): number {
+  return pid > 1 && pid < PID_LIMIT ? pid : 0;
+}
+
+// A session has only one controlling terminal, so a shim that relays a terminal needs a session of its own.
+function planSession({ channels, keepsSession, sessionLeader, groupLeader }: TreeDescription__Output): {
+  session?: number;
+  group?: number;
+  isGroupLeaderless?: boolean | undefined;
+} {
+  if (!keepsSession || channels.some(({ kind, fd }) => kind === 'tty' && fd >= 0)) return {};
+  return {
+    session: standInPid(sessionLeader?.pid),
+    group: standInPid(groupLeader?.pid),
+    isGroupLeaderless: groupLeader?.hasExited,
+  };
 }
 
 // CRIU restores all processes into the cgroup that encodes the root process's Kerrighed capabilities.
@@ -176,6 +196,7 @@ function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffe
       detached: terminals.detached.join(',') || undefined,
     }),
     ...describeRootOpened(handedFiles),
+    ...planSession(plan.description),
   });
 }
 

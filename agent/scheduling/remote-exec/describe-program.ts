@@ -250,7 +250,7 @@ export async function describeLaunch(
     criuVersion: '',
     cpuMs: 0,
     ppid,
-    ...describeParent(process, toOwner(facts.user), false),
+    ...describeParent(agent.table, process, toOwner(facts.user), false),
     relations: processRelationsOf(agent, process),
     limits: agent.cgroups.limitsAt(agent.cgroups.pathOf(outerPid)),
     startTimeMs: Math.round(Date.now() - readUptimeMs() + stat.startTicks * TICK_MS),

@@ -1,5 +1,5 @@
-// Tests that an ordinary user's program keeps its identity across migrations: its parent, the statuses of its
-// unreaped children, the thread that receives a signal, and the remaining time of its waits.
+// Tests that an ordinary user's program keeps its identity across migrations: its parent, group and session,
+// the statuses of its unreaped children, the thread that receives a signal, and the remaining time of its waits.
 import { release } from 'node:os';
 import type { Lab } from '../../helpers/lab';
 import { refusalText } from '../../helpers/refusal-matchers';
@@ -123,6 +123,89 @@ for child in children: child.stdin.write("end\\n"); print(child.wait())`);
   expect(lines).toEqual([...times(3, 'parent'), ...times(6, 'parent parent 51000'), ...times(3, '7')]);
 }, 120_000);
 
+// descend() continues the driver in a child process, while the caller waits for that child.
+const RELATIVES = `
+def descend():
+    if pid := os.fork(): os._exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+REPORTS_IDS = "while line := sys.stdin.readline(): print(eval(line.strip() or 'os.getppid(), os.getpgrp(), os.getsid(0)'))"
+def call(child, expression): child.stdin.write(expression); return ask(child)
+def compare(*children): print(*[eval(ask(child)) == (os.getpid(), os.getpgrp(), os.getsid(0)) for child in children])
+def end(*children):
+    for child in children: child.stdin.close(); child.wait()
+`;
+
+test.each([
+  ['the parent leads both', 'descend(); os.setsid()'],
+  ['other ancestors lead them', 'descend(); os.setsid(); descend(); os.setpgid(0, 0); descend()'],
+])(
+  'keeps the group and the session of several children on every node if %s',
+  async (_, setUp) => {
+    const lines = await drive(`${RELATIVES}
+${setUp}
+children = [start(REPORTS_IDS, "krgrun", "--node", "n2"), start(REPORTS_IDS)]
+compare(*children)
+for node, moving in (("n2", children[1:]), ("n3", children), ("n1", children[:1])):
+    for child in moving: move(child, node)
+    compare(*children)
+end(*children)`);
+    expect(lines).toEqual(['True True', 'True True', 'True True', 'True True']);
+  },
+  120_000,
+);
+
+// The group's stand-in exists before the leader's own child arrives, and must then become that child's parent.
+test('keeps the IDs in a pipeline and of a later child of the group leader', async () => {
+  const lines = await drive(`${RELATIVES}
+descend(); os.setsid(); descend(); os.setpgid(0, 0)
+REMOTE = f"krgrun --node n2 {sys.executable} -uSc"
+PRINTS = "import os, sys; print(os.getpgrp(), os.getsid(0))"
+pipeline = subprocess.Popen(f"{REMOTE} '{PRINTS}; sys.stdin.read()' | {REMOTE} '{PRINTS}; print(input())'; :",
+                            shell=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+print(*[read(pipeline) == f"{os.getpgrp()} {os.getsid(0)}" for _ in range(2)])
+child = start(REPORTS_IDS, "krgrun", "--node", "n2")
+compare(child); print(call(child, "os.kill(os.getppid(), 0)")); end(pipeline, child)`);
+  expect(lines).toEqual(['True True', 'True', 'None']);
+}, 120_000);
+
+test('keeps the IDs of a group and a session whose leaders have exited', async () => {
+  const lines = await drive(`${RELATIVES}
+done, doing = os.pipe()
+if pid := os.fork(): os.close(doing); os.waitpid(pid, 0); os.read(done, 1); sys.exit()
+os.setsid()
+if pid := os.fork(): os._exit(0)
+os.setpgid(0, 0)
+if pid := os.fork(): os._exit(0)
+until(lambda: not any(os.path.exists(f"/proc/{pid}") for pid in (os.getpgrp(), os.getsid(0))))
+children = [start(REPORTS_IDS, "krgrun", "--node", "n2") for _ in range(2)]
+compare(*children); move(children[0], "n3"); compare(*children)
+until(lambda: call(children[1], "any(os.path.exists(f'/proc/{pid}') for pid in (os.getpgrp(), os.getsid(0)))") == "False")
+end(*children)`);
+  expect(lines).toEqual(['True True', 'True True']);
+}, 120_000);
+
+// The stop also reaches the stand-in, which must continue in order to report the exit.
+test("delivers a guest's signal to its group, and survives a stop of that group", async () => {
+  const lines = await drive(`${RELATIVES}
+descend(); os.setsid(); signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+one, two = [start(REPORTS_IDS, "krgrun", "--node", "n2") for _ in range(2)]
+compare(one, two); call(one, "os.kill(0, signal.SIGUSR1)")
+print(call(two, "signal.SIGUSR1 in signal.sigpending()"), signal.sigwaitinfo([signal.SIGUSR1]).si_pid == one.pid)
+end(two); one.stdin.write("os.kill(0, signal.SIGSTOP)\\n")
+until(lambda: subprocess.check_output(["krgps", "-o", "stat=", "-p", str(one.pid)]).startswith(b"T"))
+os.killpg(0, signal.SIGCONT); print(read(one)); end(one); print(one.returncode)`);
+  expect(lines).toEqual(['True True', 'True True', 'None', '0']);
+}, 120_000);
+
+// A stand-in with the PID of the first command would keep that command from the node.
+test('lets the first command of a job follow the second to a node', async () => {
+  const lines = await drive(`${RELATIVES}
+first = start(REPORTS_IDS, process_group=0)
+second = start(REPORTS_IDS, "krgrun", "--node", "n2", process_group=first.pid)
+ask(first); ask(second); move(first, "n2")
+print(*[call(child, "os.getsid(0)") == str(os.getsid(0)) for child in (first, second)]); end(first, second)`);
+  expect(lines).toEqual(['True True']);
+}, 120_000);
+
 test('lets a guest probe and signal its parent, which gets the signal before the exit', async () => {
   const lines = await drive(`
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, 40])
@@ -158,6 +241,13 @@ test('lets a program start on the node where its last child has just run', async
   expect(await lab.exec('n1', [...AS_USER, 'sh', '-c', script], { cwd: '/' })).toMatchObject({
     stdout: 'started\n',
   });
+});
+
+test('lets a session leader start on the node where its child has left a daemon', async () => {
+  const daemon = 'setsid sh -c "echo \\$\\$; exec sleep 1000 >&- 2>&-" &';
+  const script = `pid=$(krgrun --node n2 sh -c '${daemon}'); exec krgrun --node n2 sh -c "kill $pid; echo started"`;
+  const { stdout } = await lab.exec('n1', [...AS_USER, 'setsid', '-w', 'sh', '-c', script], { cwd: '/' });
+  expect(stdout).toBe('started\n');
 });
 
 // The kernel shows the timeout with which the call was repeated. Each stay is too short for the regular samples.
