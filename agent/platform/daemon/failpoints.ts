@@ -1,5 +1,5 @@
-// Failpoints: named steps of a migration, remote launch or checkpoint at which a test can pause, fail or kill
-// the agent. Every build contains the failpoints, but they are inactive unless the agent starts with
+// Failpoints: named steps, mostly of a migration, remote launch or checkpoint, at which a test can pause, fail or
+// kill the agent. Every build contains the failpoints, but they are inactive unless the agent starts with
 // KRG_FAILPOINTS=1. A test arms a failpoint by creating a file of that name in the `failpoints` subdirectory
 // of the agent's run directory.
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -36,7 +36,8 @@ export type Failpoint =
   | 'target-paused'
   | 'target-resuming'
   | 'target-running'
-  | 'checkpoint-arrived';
+  | 'checkpoint-arrived'
+  | 'sample-due';
 
 /** The external programs that a test can replace, or run with additional environment variables. */
 export type ReplaceableProgram = 'criu-check' | 'criu-predump' | 'criu-dump' | 'criu-restore' | 'krg-inject';

@@ -138,7 +138,7 @@ export class Balancer {
     this.stopSampling = every(
       this.agent.config.balance.interval_ms,
       this.agent.log,
-      () => this.sample(),
+      () => this.agent.failpoints.trigger('sample-due').then(() => this.sample()),
       () => !isIdle() && !this.isSamplingExpensive,
     );
     this.sample();

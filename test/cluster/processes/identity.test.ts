@@ -250,8 +250,14 @@ test('lets a session leader start on the node where its child has left a daemon'
   expect(stdout).toBe('started\n');
 });
 
-// The kernel shows the timeout with which the call was repeated. Each stay is too short for the regular samples.
+// The kernel shows the timeout with which the call was repeated. The regular samples are paused, so only the
+// samples after a restore can shorten that timeout. On a busy node they may all precede the thread's return to its
+// wait, so the child migrates until three migrations have had an effect.
 test('shortens the timeout of a poll at each of several quick migrations, and never by too much', async () => {
+  const failpoint = '/run/krg/failpoints/sample-due';
+  const onRemoteNodes = (script: string): Promise<string[]> =>
+    Promise.all(['n2', 'n3'].map((node) => lab.output(node, ['sh', '-c', script])));
+  await onRemoteNodes(`echo pause > ${failpoint}; until [ -e ${failpoint}.reached ]; do sleep 0.02; done`);
   const lines = await drive(`
 began = time.monotonic()
 child = start("""
@@ -261,10 +267,13 @@ while True:
     input()
     while not (call := open(f"/proc/self/task/{thread.native_id}/syscall").read().split())[0] == "7": time.sleep(0.01)
     print(int(call[3], 16))""")
-timeouts = [int(ask(child))]
-for node in ("n2", "n3", "n2", "n3", "n2"):
-    move(child, node); timeouts.append(int(ask(child))); time.sleep(0.2)
-print(timeouts[1:] == sorted(timeouts[1:], reverse=True), timeouts[-1] < timeouts[1])
-print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()`);
+ask(child); timeouts = []
+for node in ("n2", "n3") * 15:
+    move(child, node); timeouts.append(int(ask(child)))
+    if len(set(timeouts)) > 3: break
+print(timeouts == sorted(timeouts, reverse=True), len(set(timeouts)) > 3)
+print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()`).finally(() =>
+    onRemoteNodes(`rm ${failpoint}`),
+  );
   expect(lines).toEqual(['True True', 'True']);
 }, 120_000);
