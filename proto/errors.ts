@@ -76,13 +76,16 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
 }
 
 // Besides directory walks: a monitor such as ps reads /proc, an exiting process loses its main thread first, a
-// watcher is about to read its events, a write ends, and the next attempt provides for a new socket.
+// watcher is about to read its events, a write ends, a socket's queue empties, and the next attempt provides for
+// a new socket.
 const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
+  'connection-not-accepted',
   'directory-open',
   'directory-walk',
   'kernel-file-open',
   'main-thread-exited',
   'socket-just-opened',
+  'socket-queue-not-empty',
   'unread-inotify-events',
   'write-in-progress',
 ]);

@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/memfd.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
@@ -160,5 +161,12 @@ long open_socket_file(int fd) {
     socklen_t size = sizeof address - 1;
     long result = preload_syscall(SYS_getsockname, fd, (long)&address, (long)&size, 0);
     if (result < 0 || address.sun_path[0] != '/') return -EPERM;
-    return preload_syscall(SYS_open, (long)address.sun_path, O_PATH | O_CLOEXEC, 0, 0);
+    result = preload_syscall(SYS_open, (long)address.sun_path, O_PATH | O_CLOEXEC, 0, 0);
+    /*
+     * An accepted connection keeps the path of its listener, whose file may be deleted. The agent removes
+     * that path from the image, so any deleted file will do.
+     */
+    const bool is_accepted =
+        result == -ENOENT && preload_syscall(SYS_getpeername, fd, (long)&address, (long)&size, 0) == 0;
+    return is_accepted ? preload_syscall(SYS_memfd_create, (long)"socket", MFD_CLOEXEC, 0, 0) : result;
 }

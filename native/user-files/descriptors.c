@@ -29,6 +29,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <sys/vfs.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -37,6 +38,7 @@ enum { MAX_MOUNTS = 64, INFO_BYTES = 4096, MAX_LOCKS = INFO_BYTES / 32 };
 
 static const char INOTIFY_LINK[] = "anon_inode:inotify";
 static const char EPOLL_LINK[] = "anon_inode:[eventpoll]";
+static const char PIDFD_LINK[] = "anon_inode:[pidfd]";
 
 struct mount_set {
     long ids[MAX_MOUNTS];
@@ -153,6 +155,7 @@ static bool print_socket(int process, const char *name, char *link) {
         CONTROL(bound_socket, .tcp_state = socket.tcp_state, .local = socket.local, .remote = socket.remote);
     print_open(CONTROL(open_descriptor, .link = link, .pos = socket.traffic, .flags = fcntl(fd, F_GETFL),
                        .mount_id = -1, .tty_index = -1, .size = socket.is_idle,
+                       .has_socket_state = socket.state != 0, .socket_state = socket.state,
                        .internet = socket.local[0] == '\0' ? NULL : bound),
                name, &file_stat);
     close(fd);
@@ -264,6 +267,17 @@ static bool has_signal_owner(const struct process_handle *process, int number) {
     return owner.pid != 0;
 }
 
+/* A queue looks like a regular file in "/". Other files are spared the statfs(2), which can be slow. */
+static bool is_message_queue(const struct process_handle *process, const char *path, const char *link) {
+    enum { MQUEUE_MAGIC = 0x19800202 }; /* from the kernel's ipc/mqueue.c */
+    struct statfs file_system;
+    const int fd = strrchr(link, '/') == link ? openat(process->directory, path, O_PATH | O_CLOEXEC) : -1;
+    if (fd < 0) return false;
+    const bool is_queue = fstatfs(fd, &file_system) == 0 && file_system.f_type == MQUEUE_MAGIC;
+    close(fd);
+    return is_queue;
+}
+
 static void print_descriptor(const struct process_handle *process, const char *name,
                              const struct mount_set *unresponsive, long *announced) {
     char path[32], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
@@ -305,6 +319,10 @@ static void print_descriptor(const struct process_handle *process, const char *n
     if (strcmp(link, EPOLL_LINK) == 0) open->n_watched = list_closed_targets(process, file, watched);
     if (S_ISDIR(file_stat.st_mode) && has_signal_owner(process, atoi(name)))
         watched[open->n_watched++] = file_stat.st_ino;
+    open->has_is_message_queue = open->is_message_queue =
+        S_ISREG(file_stat.st_mode) && is_message_queue(process, path, link);
+    open->has_target_pid = strcmp(link, PIDFD_LINK) == 0;
+    if (open->has_target_pid) open->target_pid = (int32_t)read_fdinfo_number(info, "\nPid:", 10);
     open->locks = read_lock_kinds(info, &open->n_locks);
     print_open(open, name, &file_stat);
 }

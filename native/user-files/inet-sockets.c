@@ -1,14 +1,17 @@
 /*
  * Describes TCP and UDP sockets for the `descriptors` query of krg-user-files. Each socket is queried through
  * a copy of its descriptor. The tables in /proc/net are avoided because reading them walks the sockets of all
- * network namespaces, which takes longer the larger the machine is.
+ * network namespaces, which takes longer the larger the machine is. Also finds the queues of Unix, netlink
+ * and UDP sockets that CRIU cannot dump.
  */
 #include "user-files/user-files.h"
 
 #include <arpa/inet.h>
 #include <linux/sockios.h>
 #include <linux/tcp.h>
+#include <linux/udp.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -59,6 +62,47 @@ static void describe_socket(int fd, int state, struct socket_summary *summary) {
     summary->tcp_state = state;
 }
 
+/* Returns the value of an integer option, or 0 if the socket has no such option. */
+static int read_option(int fd, int level, int name) {
+    int value = 0;
+    return getsockopt(fd, level, name, &value, &(socklen_t){sizeof value}) == 0 ? value : 0;
+}
+
+static bool has_queued(int fd, unsigned long request) {
+    int bytes = 0;
+    return ioctl(fd, request, &bytes) == 0 && bytes > 0;
+}
+
+/* Unlike SO_ERROR, poll(2) leaves a pending error in place. */
+static int poll_events(int fd) {
+    struct pollfd state = {.fd = fd, .events = POLLIN};
+    return poll(&state, 1, 0) == 1 ? state.revents : 0;
+}
+
+static SocketState unix_socket_state(int fd) {
+    const int events = poll_events(fd);
+    const bool is_datagram = read_option(fd, SOL_SOCKET, SO_TYPE) == SOCK_DGRAM;
+    if (has_queued(fd, SIOCINQ)) {
+        const bool has_timestamps = is_datagram && (read_option(fd, SOL_SOCKET, SO_TIMESTAMP) != 0 ||
+                                                    read_option(fd, SOL_SOCKET, SO_TIMESTAMPNS) != 0);
+        if ((events & POLLERR) != 0) return SOCKET_STATE__UNREAD_RESET;
+        if (has_timestamps || read_option(fd, SOL_SOCKET, SO_PASSCRED) != 0)
+            return SOCKET_STATE__UNREAD_METADATA;
+    }
+    /* An unconnected socket reports POLLHUP too. */
+    if (is_datagram || (events & POLLHUP) != 0 || read_option(fd, SOL_SOCKET, SO_ACCEPTCONN) != 0) return 0;
+    return has_queued(fd, SIOCOUTQ) ? SOCKET_STATE__UNIX_SENDING : SOCKET_STATE__UNIX_CONNECTED;
+}
+
+static SocketState socket_state(int fd, int protocol) {
+    if (protocol == IPPROTO_TCP) return 0; /* the most numerous sockets need no further call */
+    const int domain = read_option(fd, SOL_SOCKET, SO_DOMAIN);
+    if (domain == AF_UNIX) return unix_socket_state(fd);
+    if (domain == AF_NETLINK) return (poll_events(fd) & POLLIN) != 0 ? SOCKET_STATE__UNREAD_NETLINK : 0;
+    const bool is_corked = protocol == IPPROTO_UDP && read_option(fd, IPPROTO_UDP, UDP_CORK) != 0;
+    return is_corked && has_queued(fd, SIOCOUTQ) ? SOCKET_STATE__CORKED : 0;
+}
+
 void inspect_socket(int fd, struct socket_summary *summary) {
     int protocol = 0, unread = 0;
     socklen_t size = sizeof protocol;
@@ -66,6 +110,7 @@ void inspect_socket(int fd, struct socket_summary *summary) {
     socklen_t info_size = sizeof info;
     *summary = (struct socket_summary){0};
     if (getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &size) != 0) return;
+    summary->state = socket_state(fd, protocol);
     summary->is_idle = protocol == IPPROTO_UDP || protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
     if (protocol == IPPROTO_UDP) describe_socket(fd, 0, summary);
     if (protocol != IPPROTO_TCP || getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_size) != 0) return;

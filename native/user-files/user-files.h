@@ -196,6 +196,7 @@ struct socket_summary {
     bool is_idle;
     int tcp_state;
     char local[64], remote[64];
+    SocketState state; /* 0: none of these states */
 };
 void inspect_socket(int fd, struct socket_summary *summary);
 

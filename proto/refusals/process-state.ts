@@ -177,6 +177,20 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process uses a seccomp notification listener.',
     remedy: 'Run the program on this node.',
   },
+  'uses-posix-message-queue': {
+    kind: 'cannot-move',
+    message: ({ pid, name, fd }: { pid: number; name: string; fd: number }) =>
+      `process ${pid} has the POSIX message queue ${name} open (descriptor ${fd}), which exists only on this node`,
+    summary: 'The process has a POSIX message queue open.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'pidfd-of-other-process': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd: number }) =>
+      `process ${pid} has a pidfd open (descriptor ${fd}) for a process that would stay on this node`,
+    summary: 'A pidfd refers to a process outside the tree.',
+    remedy: 'Migrate a common ancestor, or retry after the program closes the descriptor.',
+  },
   'unsupported-kernel-object': {
     kind: 'cannot-move',
     message: ({ pid, link, fd }: { pid: number; link: string; fd?: number }) =>
@@ -246,6 +260,20 @@ export const PROCESS_STATE_REFUSALS = {
       `process ${pid} has a socket open (descriptor ${fd}) that is unconnected or of an unsupported type`,
     summary: 'A socket is unconnected or of an unsupported type.',
     remedy: 'Retry after the program closes the descriptor.',
+  },
+  'connection-not-accepted': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd: number }) =>
+      `process ${pid} has a Unix socket (descriptor ${fd}) with a connection that is not accepted yet`,
+    summary: 'A Unix socket connection waits to be accepted.',
+    remedy: 'Retry after the server accepts the connection.',
+  },
+  'socket-queue-not-empty': {
+    kind: 'cannot-move',
+    message: ({ pid, fd, contents }: { pid: number; fd: number; contents: string }) =>
+      `process ${pid} has a socket (descriptor ${fd}) that holds ${contents}, which cannot migrate`,
+    summary: 'A socket holds data that cannot migrate.',
+    remedy: 'Retry after the program reads or sends the data.',
   },
   'external-packet-socket': {
     kind: 'cannot-move',

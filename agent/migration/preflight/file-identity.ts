@@ -17,6 +17,12 @@ import { provenAccess, type TreeFile } from './tree-files';
 const MAX_CACHED_FINGERPRINTS = 4096;
 const PERMISSION_BITS = 0o7777;
 const EXECUTE_BITS = 0o111;
+// The mode bits that the owner of a directory needs, by the directory's use.
+const OWNER_PERMISSIONS: ReadonlyMap<string, number> = new Map([
+  ['directory', constants.S_IRUSR],
+  ['cwd', constants.S_IRUSR | constants.S_IXUSR],
+  ['open-cwd', constants.S_IRUSR | constants.S_IXUSR],
+]);
 const USES_WITHOUT_DESCRIPTOR = new Set(['mapped', 'executed', 'shared']);
 
 const fingerprintCache = new Map<string, string>();
@@ -210,10 +216,14 @@ function metadataMismatchReason(file: FileIdentity__Output, stat: FoundFile): Re
     : refusal('file-mode-differs', { file: name, mode: octal(stat.mode), expectedMode: octal(file.mode) });
 }
 
-// An owner always counts as having access, because the owner can chmod the file. Executing a file does not
-// require read permission.
+// The owner of a regular file counts as having access, because the restore widens the mode temporarily. CRIU
+// opens a directory for reading, even a working directory. Executing a file does not require read permission.
 function mayOpen({ use }: FileIdentity__Output, stat: FoundFile | undefined, user: FileUser): boolean {
-  if (stat === undefined || user.uid === stat.uid) return stat !== undefined;
+  if (stat === undefined) return false;
+  if (user.uid === stat.uid) {
+    const needed = OWNER_PERMISSIONS.get(use) ?? 0;
+    return (stat.mode & needed) === needed;
+  }
   return isWritten(use) ? stat.mayWrite : stat.mayRead || (use === 'executed' && stat.isExecutable);
 }
 

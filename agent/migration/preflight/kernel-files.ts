@@ -1,9 +1,9 @@
 // Preflight checks for descriptors that refer to something that CRIU cannot find again: the targets of an
-// epoll instance, the files of inotify watches, files that exist only in this node's kernel, and the message
-// boundaries in a pipe.
+// epoll instance, the files of inotify watches, files that exist only in this node's kernel, the message
+// boundaries in a pipe, the process of a pidfd, and a socket file that is open with O_PATH.
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
-import { MAX_WATCHED, readMounts, type Mount } from '../../platform/linux/proc/proc';
+import { listTasks, MAX_WATCHED, readMounts, readStat, type Mount } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import { descriptorKey, isPipe } from './plan-descriptors';
@@ -32,7 +32,38 @@ export function kernelFilesReason(
     watchReason(descriptors, mounts) ??
     nodeFileReason(byPid, descriptors, mounts) ??
     packetPipeReason(descriptors) ??
-    dnotifyReason(descriptors)
+    dnotifyReason(descriptors) ??
+    pidfdReason(processes, descriptors) ??
+    socketFileReason(descriptors)
+  );
+}
+
+// The process may also be a thread, or a zombie child, neither of which is in `processes`.
+function pidfdReason(
+  processes: readonly NodeProcess[],
+  descriptors: readonly ProcessFd[],
+): Refusal | undefined {
+  const members = new Set(processes.map(({ outerPid }) => outerPid));
+  const isOutside = (target: number): boolean => {
+    const parent = members.has(target) ? undefined : readStat(target)?.ppid;
+    if (parent === undefined || members.has(parent)) return false;
+    return !processes.some(({ outerPid }) => listTasks(outerPid).includes(target));
+  };
+  const found = descriptors.find(({ fd: { targetPid = -1 } }) => targetPid > 0 && isOutside(targetPid));
+  return found && refusal('pidfd-of-other-process', { pid: found.pid, fd: found.fd.fd });
+}
+
+function socketFileReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  const found = descriptors.find(
+    ({ fd }) => (fd.mode & constants.S_IFMT) === constants.S_IFSOCK && fd.link.startsWith('/'),
+  );
+  return (
+    found &&
+    refusal('unsupported-kernel-object', {
+      pid: found.pid,
+      fd: found.fd.fd,
+      link: `the socket file ${found.fd.link}`,
+    })
   );
 }
 

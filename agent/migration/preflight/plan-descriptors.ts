@@ -384,6 +384,13 @@ function classifyFile(descriptor: ProcessFd, outside: OutsideFacts): Verdict {
   if (SHARED_MEMORY.test(fd.link)) return 'restored-by-criu'; // on a kernel-internal mount that is in no namespace
   if (/^\w+:\[\d+\]$/.test(fd.link))
     return { reason: refusal('namespace-open', { pid, fd: fd.fd, path: fd.link }) };
+  // The next two kinds of files are on kernel-internal mounts as well.
+  if (fd.isMessageQueue === true)
+    return { reason: refusal('uses-posix-message-queue', { pid, fd: fd.fd, name: fd.link }) };
+  if (fd.link === '/secretmem (deleted)')
+    return {
+      reason: refusal('unsupported-kernel-object', { pid, fd: fd.fd, link: 'memory from memfd_secret' }),
+    };
   if (fd.mountId >= 0 && !outside.mounts.has(fd.mountId))
     return { reason: refusal('file-from-other-mount-namespace', { pid, fd: fd.fd, path: fd.link }) };
   const identity = outside.sharedFiles.get(descriptorKey(descriptor));

@@ -1,14 +1,18 @@
 // Preflight checks, on the source node, for open files that either root or the process's user cannot access.
 // Root may be denied on NFS with root_squash and on FUSE. The user may be denied a file that root opened and
 // passed down; krg calls such a file a restricted file.
+import { constants } from 'node:fs';
+import { refusal, type Refusal } from '../../../proto/errors';
 import { hasLink, readFdLinks } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { UserFiles } from '../../platform/native/user-files';
 import { descriptorKey, directionOf, isRegular, LAST_STDIO_FD } from './plan-descriptors';
+import { openDirectories } from './safe-points';
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
+const O_PATH = 0o10000000; // missing from Node's fs.constants
 
 /**
  * Returns whether root is denied access to the working directory, the executable or an open file of any of
@@ -36,6 +40,21 @@ export async function anyFileDeniedToRoot(
  */
 export function isRenamed({ fd }: ProcessFd): boolean {
   return fd.linkCount > 0 && fd.link.endsWith(' (deleted)');
+}
+
+/**
+ * Returns a refusal if an open directory has lost its owner's read permission, so that the user's CRIU could not
+ * reopen the directory. Judges by the mode alone, because a lookup in a sandbox can wait for a call of the guest.
+ */
+export function unreadableDirectoryReason(
+  user: FileUser | 'root',
+  descriptors: readonly ProcessFd[],
+): Refusal | undefined {
+  if (user === 'root') return undefined;
+  const found = openDirectories(descriptors).find(
+    ({ fd }) => (fd.mode & constants.S_IRUSR) === 0 && (fd.flags & O_PATH) === 0,
+  );
+  return found && refusal('file-access-denied', { file: `the open directory ${found.fd.link}` });
 }
 
 /**

@@ -27,6 +27,7 @@ import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findListeners, findPrivateListeners } from './private-listeners';
 import { kernelFilesReason } from './kernel-files';
 import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeReason } from './process-limits';
+import { socketQueueReason } from './socket-queues';
 import { openDirectories, type DirectoryPair } from './safe-points';
 import { ipcReason } from './sysv-ipc';
 import { hasHome, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
@@ -56,7 +57,7 @@ import { toOwner, type FileUser } from '../../platform/linux/proc/credentials';
 import { isUnchanged, processRef } from '../../platform/linux/proc/process-ref';
 import { confinementReason, readTreeCredentials } from './confinement';
 import type { FileLookup } from './file-identity';
-import { findRestrictedFiles, findRenamedStreams } from './restricted-files';
+import { findRestrictedFiles, findRenamedStreams, unreadableDirectoryReason } from './restricted-files';
 import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
 import { overlayReason } from './overlays';
@@ -325,7 +326,7 @@ async function gatherFacts(
   const reason =
     plan.reason ??
     (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
-    descriptorsReason(processes, descriptors, context) ??
+    descriptorsReason({ processes, user }, descriptors, sockets, context) ??
     unlinkedFileReason(migratingFds) ??
     (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
     (await ipcReason({ processes, maps, user }, context, reference)) ??
@@ -361,15 +362,18 @@ async function gatherFacts(
 
 // Runs the checks of the descriptors that need no facts about other processes.
 function descriptorsReason(
-  processes: readonly NodeProcess[],
+  { processes, user }: Pick<TreeFacts, 'processes' | 'user'>,
   descriptors: readonly ProcessFd[],
+  sockets: UnixSockets,
   context: PreflightContext,
 ): Refusal | undefined {
   return (
     namedPipeReason(descriptors, context) ??
     terminalsReason(descriptors, processes) ??
     kernelFilesReason(processes, descriptors, context.reference) ??
-    exhaustedLimitReason(processes, descriptors)
+    exhaustedLimitReason(processes, descriptors) ??
+    socketQueueReason(descriptors, sockets) ??
+    unreadableDirectoryReason(user, descriptors)
   );
 }
 

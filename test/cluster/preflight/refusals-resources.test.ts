@@ -181,11 +181,90 @@ ready(pid)`,
     'libc.unshare(0x20000000); os.fork() or time.sleep(600); ready()',
     refusalText('private-namespace', /child \d+ \(python3\)/, ' pid '),
   ],
+  [
+    'a POSIX message queue',
+    "n = b'/q%d' % os.getpid(); assert libc.mq_open(n, os.O_CREAT | os.O_RDWR, 0o600, None) >= 0; libc.mq_unlink(n); ready()",
+    refusalText('uses-posix-message-queue', /queue \/q\d+/, /descriptor \d+/),
+  ],
+  [
+    'a pidfd of its parent',
+    'f = os.pidfd_open(os.getppid()); ready()',
+    refusalText('pidfd-of-other-process', /descriptor \d+/),
+  ],
+  [
+    'a socket file that is open with O_PATH',
+    "socket.socket(socket.AF_UNIX).bind(D + '/named'); f = os.open(D + '/named', os.O_PATH); ready()",
+    refusalText('unsupported-kernel-object', /socket file .*\/named/),
+  ],
   ['a seccomp filter', FILTER, refusalText('seccomp-filter')],
 ];
 
 test.each(RESOURCES)('refuses to migrate a process with %s', (name, _script, message) => {
   expect(reasonsByName.get(name)).toMatch(message);
+});
+
+// migrate would wait for these states to end, so the test asks krgps, which runs the same preflight once.
+test('finds the socket queues that CRIU cannot dump, and accepts the others', async () => {
+  const cases = [
+    ['connection-not-accepted', 'c = socket(AF_UNIX); c.connect(outside.getsockname())'],
+    ['socket-queue-not-empty', "a, b = socketpair(); b.send(b'x'); a.send(b'x'); a.close()"],
+    ['socket-queue-not-empty', "a, b = socketpair(); b.setsockopt(SOL_SOCKET, SO_PASSCRED, 1); a.send(b'x')"],
+    [
+      'socket-queue-not-empty',
+      "s = socket(AF_NETLINK, SOCK_RAW); s.send(struct.pack('IHH12x', 20, 18, 0x301))",
+    ],
+    [
+      'socket-queue-not-empty',
+      "s = socket(type=SOCK_DGRAM); s.setsockopt(SOL_UDP, 1, 1); s.sendto(b'x', ('127.0.0.1', 9))",
+    ],
+    [
+      'none',
+      "a, b = socketpair(); a.send(b'x'); c, d = socketpair(); c.send(b'x'); c.close(); e = socket(AF_UNIX)",
+    ],
+  ];
+  const driver = `
+import os, re, signal, struct, subprocess, sys
+from socket import *
+outside = socket(AF_UNIX); outside.bind(''); outside.listen()
+for code in sys.argv[1:]:
+    done, doing = os.pipe()
+    if (pid := os.fork()) == 0:
+        exec(code); outside.close(); os.close(done); os.close(doing); signal.pause()
+    os.close(doing); os.read(done, 1); os.close(done)
+    reason = subprocess.check_output(['krgps', '-o', 'cantmove=', '-p', str(pid)], text=True)
+    print(*re.findall(r'\\[([a-z-]+)]', reason) or ['none']); os.kill(pid, 9); os.wait()`;
+  const output = await lab.output('n1', ['python3', '-c', driver, ...cases.map(([, code = '']) => code)]);
+  expect(output.split('\n')).toEqual(cases.map(([code]) => code));
+});
+
+const AS_USER = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-groups', 'env', '-C', '/'];
+
+// Runs Python code as a user. The code finds a new directory in `path`.
+function startAsUser(code: string, ...prefix: string[]): ReturnType<typeof startFixture> {
+  const script = `import os, signal, socket, tempfile
+path = tempfile.mkdtemp(dir='/tmp'); ${code}
+print('ready', os.getpid(), flush=True); signal.pause()`;
+  return startFixture(lab, [...AS_USER, ...prefix, '/usr/bin/python3', '-c', script]);
+}
+
+test.each([
+  ['a working directory', 'os.chdir(path)', []],
+  ["a guest's open directory", 'f = os.open(path, os.O_RDONLY)', ['krgrun', '--node', 'n3']],
+])('refuses %s that its owner may not read', async (_, use, prefix) => {
+  const fixture = await startAsUser(`${use}; os.chmod(path, 0o300)`, ...prefix);
+  const { stderr } = await lab.exec('n1', ['migrate', '--force', String(fixture.pid), 'n2']);
+  expect(stderr).toMatch(refusalText('file-access-denied', 'directory /tmp/'));
+  await killFixture(lab, fixture);
+});
+
+test("migrates a guest's accepted Unix connection whose listener is deleted", async () => {
+  const fixture = await startAsUser(
+    `l, c = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)
+l.bind(path + '/s'); l.listen(); c.connect(path + '/s'); a = l.accept(); l.close(); os.unlink(path + '/s')`,
+    ...['krgrun', '--node', 'n3'],
+  );
+  await migrateTo(lab, fixture.pid, 'n2');
+  await killFixture(lab, fixture);
 });
 
 test("refuses a process that adds a second seccomp filter to krgrun's filter", async () => {

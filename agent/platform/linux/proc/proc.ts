@@ -1,6 +1,7 @@
 // Reads the per-process files of /proc and returns plain values. This directory contains the agent's /proc
 // parsers. Unless stated otherwise, a function returns undefined, false or an empty result if the process has
 // exited.
+import type { OpenDescriptor } from '../../../../proto/generated/control';
 import { lstatSync, opendirSync, readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
 import { OpenProcFile, readProcFile, readProcTable, readStatusFile, requireProcTable } from './read-text';
@@ -110,6 +111,11 @@ export interface ProcFd {
    * For a directory with a dnotify watch, the directory's own inode.
    */
   readonly watched?: readonly number[];
+  /** A state that decides whether CRIU can dump the socket; see proto/native/control.proto. */
+  readonly socketState?: OpenDescriptor['socketState'];
+  readonly isMessageQueue?: boolean | undefined;
+  /** For a pidfd, the outer PID of its process, or -1 if the process has been reaped. */
+  readonly targetPid?: number | undefined;
 }
 
 /**

@@ -1,0 +1,38 @@
+// Preflight checks for sockets whose queues CRIU cannot dump. The program or its peer usually empties such a
+// queue soon, so a migration waits for that. No I/O.
+import { refusal, type Refusal } from '../../../proto/errors';
+import type { ProcFd } from '../../platform/linux/proc/proc';
+import type { UnixSockets } from '../../platform/linux/sockets';
+import type { ProcessFd } from '../../platform/native/channel';
+import { isSocket } from './plan-descriptors';
+
+const UNDUMPABLE_CONTENTS: Readonly<Partial<Record<NonNullable<ProcFd['socketState']>, string>>> = {
+  UNREAD_RESET: 'unread data of a connection that was reset',
+  UNREAD_METADATA: 'unread messages with credentials or timestamps',
+  UNREAD_NETLINK: 'unread netlink messages',
+  CORKED: 'an unfinished UDP datagram',
+};
+
+/** Returns a refusal for the first of the tree's sockets whose queue CRIU could not dump or restore. */
+export function socketQueueReason(descriptors: readonly ProcessFd[], unix: UnixSockets): Refusal | undefined {
+  const sockets = descriptors.filter(({ fd }) => isSocket(fd));
+  for (const { pid, fd } of sockets) {
+    const contents = fd.socketState && UNDUMPABLE_CONTENTS[fd.socketState];
+    if (contents !== undefined) return refusal('socket-queue-not-empty', { pid, fd: fd.fd, contents });
+  }
+  const found = findUnaccepted([...new Map(sockets.map((item) => [item.fd.inode, item])).values()], unix);
+  return found && refusal('connection-not-accepted', { pid: found.pid, fd: found.fd.fd });
+}
+
+// CRIU preserves an unaccepted Unix connection only if the client has sent nothing, and both the client and the
+// listener are in the tree. The kernel names no peer for such a client, so the two sides can only be counted.
+function findUnaccepted(sockets: readonly ProcessFd[], unix: UnixSockets): ProcessFd | undefined {
+  const pendingOf = ({ fd }: ProcessFd): number => unix.get(fd.inode)?.pendingConnections ?? 0;
+  const clients = sockets.filter(({ fd }) => fd.socketState !== undefined && unix.get(fd.inode)?.peer === 0);
+  const listeners = sockets.filter(
+    (item) => unix.get(item.fd.inode)?.isListening === true && pendingOf(item) > 0,
+  );
+  const pending = listeners.reduce((sum, listener) => sum + pendingOf(listener), 0);
+  if (pending !== clients.length) return pending > clients.length ? listeners[0] : clients[0];
+  return clients.find(({ fd }) => fd.socketState === 'UNIX_SENDING');
+}
