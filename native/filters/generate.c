@@ -17,6 +17,13 @@
     "io_uring_setup", "io_uring_enter", "io_uring_register", "landlock_create_ruleset", "landlock_add_rule", \
         "landlock_restrict_self"
 
+/*
+ * Keyrings belong to the user and not to a namespace. Since Linux 6.18, open_by_handle_at(2) can open a
+ * user's other namespaces without the ptrace check that Landlock denies, and setns(2) would then leave the
+ * sandbox.
+ */
+#define CONFINEMENT_CALLS "add_key", "request_key", "keyctl", "open_by_handle_at"
+
 static void check(int result, const char *subject) {
     if (result != 0) errx(1, "libseccomp fails with error %d for %s", -result, subject);
 }
@@ -57,7 +64,7 @@ static void print_filter(const char *name, const char *const *calls, bool is_con
 
 int main(void) {
     print_filter("KRGRUN_FILTER", (const char *[]){UNCHECKPOINTABLE_CALLS, NULL}, false);
-    print_filter("CONFINEMENT_FILTER",
-                 (const char *[]){UNCHECKPOINTABLE_CALLS, "add_key", "request_key", "keyctl", NULL}, true);
+    print_filter("CONFINEMENT_FILTER", (const char *[]){UNCHECKPOINTABLE_CALLS, CONFINEMENT_CALLS, NULL},
+                 true);
     return fflush(stdout) != 0;
 }

@@ -95,6 +95,10 @@ test("krgrun's filter and the filter for tainted processes deny exactly their ca
   const common = '425 426 427 444 445 446';
   expect(execFileSync(program, { encoding: 'utf8' }).trim().split('\n')).toEqual([
     ...[`x86-64 ${common}`, `x32 ${common}`, `i386 ${common}`],
-    ...[`x86-64 248 249 250 ${common}`, `x32 248 249 250 ${common}`, `i386 286 287 288 ${common}`],
+    ...[
+      `x86-64 248 249 250 304 ${common}`,
+      `x32 248 249 250 304 ${common}`,
+      `i386 286 287 288 342 ${common}`,
+    ],
   ]);
 });
