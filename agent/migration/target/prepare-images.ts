@@ -8,6 +8,7 @@ import { renameGhosts } from '../../platform/criu/image-ghosts';
 import { markPrograms } from '../../platform/criu/image-programs';
 import { joinShimSession } from '../../platform/criu/image-sessions';
 import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
+import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { listFilesUpTo } from '../../platform/daemon/private-directory';
 import { startPayload, type ShimPlan } from './shim';
 
@@ -18,6 +19,9 @@ const PAGES_PATTERN = /\/pages-\d+\.img$/; // never parsed
 const WORKER_TIMEOUT_MS = 60_000;
 const WORKER_HEAP_MIB = 512;
 const ABORT_POLL_INTERVAL_MS = 20;
+
+// By source node. A node can send all its guests at once, and a worker's heap counts against no user's limit.
+const workerMutex = new KeyedMutex();
 
 export interface ImageJob {
   readonly plan: ShimPlan;
@@ -44,17 +48,38 @@ export async function editImages({ plan, isLazy }: ImageJob): Promise<PreparedIm
 /**
  * Edits the images, without blocking the main thread for long if the tree is tainted.
  *
+ * @param source the node that sent the images. Each node has one worker at a time.
  * @param isAborted returns whether the migration has been rolled back, which stops the worker
  * @throws if an image is malformed, or the worker exceeds its time or memory
  */
-export function prepareImages(job: ImageJob, isAborted: () => boolean): Promise<PreparedImages> {
+export function prepareImages(
+  job: ImageJob,
+  source: number,
+  isAborted: () => boolean,
+): Promise<PreparedImages> {
   const { isFromUntrusted = false, directory } = job.plan;
-  return isFromUntrusted && !areImagesSmall(directory) ? editInWorker(job, isAborted) : editImages(job);
+  return isFromUntrusted && !areImagesSmall(directory) ? editInTurn(job, source, isAborted) : editImages(job);
 }
 
 function areImagesSmall(directory: string): boolean {
   const parsed = listFilesUpTo(directory, MAX_INLINE_FILES)?.filter(({ path }) => !PAGES_PATTERN.test(path));
   return parsed !== undefined && parsed.reduce((sum, { size }) => sum + size, 0) <= MAX_INLINE_BYTES;
+}
+
+// An aborted migration stops waiting for its turn, because the rollback waits for the restore.
+function editInTurn(job: ImageJob, source: number, isAborted: () => boolean): Promise<PreparedImages> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => {
+      clearInterval(timer);
+      reject(new Error('the migration was aborted'));
+    };
+    const timer = setInterval(() => isAborted() && abort(), ABORT_POLL_INTERVAL_MS);
+    void workerMutex.runExclusive(source, async () => {
+      if (isAborted()) return abort();
+      clearInterval(timer);
+      await editInWorker(job, isAborted).then(resolve, reject);
+    });
+  });
 }
 
 async function editInWorker(job: ImageJob, isAborted: () => boolean): Promise<PreparedImages> {

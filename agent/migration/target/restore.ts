@@ -98,7 +98,7 @@ export async function restorePaused(
   }
   stepTimer.end('shim');
   announceLazyMemory(tree.pages, plan, agent.cgroups.path(`guests/${tree.pid}.${tree.generation}`));
-  const refusal = await runRestore(node, plan, shim, isAborted);
+  const refusal = await runRestore(node, plan, tree.source, shim, isAborted);
   stepTimer.end('restore');
   if (refusal !== undefined) return refusal;
   const restored = readRestoredProcesses(agent.cgroups, plan);
@@ -153,13 +153,16 @@ export async function checkStillPaused(node: string, tree: IncomingTree): Promis
 async function runRestore(
   node: string,
   plan: RestorePlan,
+  source: number,
   shim: NativeLink,
   isAborted: () => boolean,
 ): Promise<Refusal | undefined> {
   const { pid, description, directory, program, lazy, streams } = plan;
   const comm = description.processes[0]?.comm ?? '';
   const prepared =
-    program === undefined ? await prepareImages({ plan, isLazy: lazy.length > 0 }, isAborted) : undefined;
+    program === undefined
+      ? await prepareImages({ plan, isLazy: lazy.length > 0 }, source, isAborted)
+      : undefined;
   if (prepared !== undefined && 'refusal' in prepared) return cannotMigrate(pid, comm, prepared.refusal);
   if (streams.length > 0) shim.sendEncoded(streams);
   const answer = shim.expect([FRAME.paused, FRAME.failed], RESTORE_TIMEOUT_MS);
