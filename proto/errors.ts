@@ -1,5 +1,6 @@
 // Refusals: the expected failures of krg, returned as values (a broken invariant throws). Each has a broad
 // kind, a stable code and a message from proto/refusals/. Act on the kind or code, never on the message.
+import { detachedPrefix } from './detach';
 import { REFUSAL_KINDS, type RefusalDefinition, type RefusalKind } from './refusals/definition';
 import { REFUSALS, type RefusalCode, type RefusalParameters } from './refusals/table';
 
@@ -43,11 +44,18 @@ export function ok<T>(value: T): Ok<T> {
 /** A code followed by the parameters of its message. A message without parameters takes only the code. */
 type RefusalArguments = { [Code in RefusalCode]: [code: Code, ...RefusalParameters<Code>] }[RefusalCode];
 
+// Users and other nodes choose the names in a message, and the agent stores, logs and formats the message.
+const MAX_PART_LENGTH = 8192;
+
+function shortened(text: string, maxLength = MAX_PART_LENGTH): string {
+  return text.length > maxLength ? `${detachedPrefix(text, maxLength)}...` : text;
+}
+
 /** Builds a refusal from its entry in `REFUSALS`. The message gives the cause, then what to do next. */
 export function refusal(...[code, parameters]: RefusalArguments): Refusal {
   const { kind, message, advice, remedy }: RefusalDefinition<never> = REFUSALS[code];
   const values = parameters as never; // RefusalArguments has already matched the parameters to the code
-  return { kind, code, message: `${message(values)}. ${advice?.(values) ?? remedy}` };
+  return { kind, code, message: `${shortened(message(values))}. ${shortened(advice?.(values) ?? remedy)}` };
 }
 
 /** Builds a failed `Result` from an entry in `REFUSALS`. */
@@ -123,8 +131,8 @@ export function decodeRefusal({ kind = '', code = '', message, detail = '' }: Re
   return {
     kind: isRefusalKind(kind) ? kind : 'failed',
     ...(isRefusalCode(code) ? { code } : {}),
-    message,
-    ...(detail === '' ? {} : { detail }),
+    message: shortened(message, 3 * MAX_PART_LENGTH), // the context, the cause and the advice
+    ...(detail === '' ? {} : { detail: shortened(detail, 3 * MAX_PART_LENGTH) }),
   };
 }
 

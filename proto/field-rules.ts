@@ -122,6 +122,8 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
 };
 
 const FEW_PER_NODE = 4 * MAX_NODE;
+const MAX_CHANNELS = 128; // at most 64 open channels, and those that the guest has closed
+const MAX_STEPS = 256; // a migration has a few dozen
 
 /** The lists that must be shorter than the default, with their largest lengths. */
 export const LIST_LENGTHS: Readonly<Record<string, number | undefined>> = {
@@ -137,6 +139,10 @@ export const LIST_LENGTHS: Readonly<Record<string, number | undefined>> = {
   'Roster.addresses': MAX_NODE,
   'Process.allow': FEW_PER_NODE,
   'Process.deny': FEW_PER_NODE,
+  'TreeDescription.channels': MAX_CHANNELS,
+  'DumpReply.channels': MAX_CHANNELS,
+  'DumpReply.steps': MAX_STEPS,
+  'Outcome.steps': MAX_STEPS,
 };
 
 /**

@@ -8,6 +8,9 @@ const LITERAL = -1;
 const MAX_GROWTH_FACTOR = 2; // old data may appear twice if a value has moved
 const MAX_RUN_BYTES = 24; // in the index: two numbers of ten digits, and punctuation
 const MAX_EMPTY_INDEX_BYTES = 256;
+// One of these characters precedes each value in JSON. A run has three, and the rest of the index has two.
+const VALUE_MARKS: ReadonlySet<number> = new Set(Buffer.from('[{,'));
+const MARKS_PER_RUN = 3;
 
 /**
  * A range of the new checkpoint: `bytes` bytes from offset `from` of the previous checkpoint, or from the
@@ -81,10 +84,14 @@ function parseDelta(delta: Buffer): { readonly index: DeltaIndex; readonly liter
   };
 }
 
-// A genuine index has at most one run per block. Parsing a much longer index could exhaust the agent's heap.
+// A genuine index has at most one run per block. Parsing a much longer index, or one with many more
+// values, could exhaust the agent's heap.
 function hasPlausibleIndex(before: Buffer, delta: Buffer): boolean {
   const maxRuns = Math.ceil((MAX_GROWTH_FACTOR * before.length + delta.length) / BLOCK_BYTES);
-  return delta.readUInt32LE(MAGIC.length) <= MAX_EMPTY_INDEX_BYTES + maxRuns * MAX_RUN_BYTES;
+  const indexBytes = delta.readUInt32LE(MAGIC.length);
+  if (indexBytes > MAX_EMPTY_INDEX_BYTES + maxRuns * MAX_RUN_BYTES) return false;
+  const index = delta.subarray(HEADER_BYTES, HEADER_BYTES + indexBytes);
+  return index.reduce((sum, byte) => sum + Number(VALUE_MARKS.has(byte)), 0) <= MARKS_PER_RUN * (maxRuns + 1);
 }
 
 /**

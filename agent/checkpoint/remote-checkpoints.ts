@@ -130,6 +130,7 @@ export async function fetchRemoteCheckpoint(
       if (homeFacts?.fileServer !== undefined && fileSavepoints.length === 0)
         return refuse('checkpoint-without-savepoint', { node: agent.peers.name(node) });
       const received = receivedManifest(receiver, agent.peers.name(node));
+      const streams = readStreamPositions(received.streams); // rejects invalid state before the commit
       const accepted = await acceptCheckpoint(
         agent,
         request,
@@ -142,7 +143,6 @@ export async function fetchRemoteCheckpoint(
       if (!accepted.ok) return accepted;
       const { description, manifest } = accepted.value;
       const { directory, version } = paths;
-      const streams = readStreamPositions(received.streams);
       const survives = hasSurviveCapability(description);
       checkpointRecord = {
         directory,

@@ -12,6 +12,7 @@ import {
   refusal,
   withContext,
   refuse,
+  type Checkpoint,
   type CheckpointList,
   type CheckpointListRequest__Output,
   type PidRange,
@@ -30,7 +31,7 @@ import { verifyRootOpenedFiles } from './root-opened-files';
 import { removeCopyOnError, removeCopy } from '../platform/criu/compressed-memory';
 import { copyImages, highestPid } from './restart-images';
 import {
-  listAllCheckpoints,
+  eachCheckpoint,
   findCheckpointAt,
   findCheckpoint,
   deleteCheckpoint,
@@ -103,10 +104,12 @@ export class Restarts {
     { directory }: CheckpointListRequest__Output,
     { uid }: Pick<Caller, 'uid'>,
   ): Promise<CheckpointList> {
-    const found = await listAllCheckpoints(
-      directory === '' ? defaultCheckpointDirectory(this.agent) : directory,
-    );
-    return { checkpoints: await Promise.all(found.filter(isVisibleTo(uid)).map(toCheckpointMessage)) };
+    const base = directory === '' ? defaultCheckpointDirectory(this.agent) : directory;
+    // One checkpoint at a time, because each can have thousands of files to measure.
+    const checkpoints: Checkpoint[] = [];
+    for await (const found of eachCheckpoint(base))
+      if (isVisibleTo(uid)(found)) checkpoints.push(await toCheckpointMessage(found));
+    return { checkpoints };
   }
 
   /** Removes one version of a PID's manual checkpoints, or all versions if `version` is 0. */
@@ -117,7 +120,8 @@ export class Restarts {
     const base = directory === '' ? defaultCheckpointDirectory(this.agent) : directory;
     const found = await findUserCheckpoints(base, String(pid), version, uid);
     if (!found.ok) return { refusal: toRefusalMessage(found.error) };
-    const checkpoints = await Promise.all(found.value.map(toCheckpointMessage));
+    const checkpoints: Checkpoint[] = [];
+    for (const checkpoint of found.value) checkpoints.push(await toCheckpointMessage(checkpoint));
     for (const { directory: checkpointDirectory } of found.value) await deleteCheckpoint(checkpointDirectory);
     return { checkpoints };
   }

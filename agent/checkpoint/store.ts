@@ -25,6 +25,7 @@ export const MANIFEST_FILE = 'checkpoint.json';
 const RECEIVED_FILE_PATTERN = /^([a-z][a-z0-9-]*\.img|stats-dump|hashes-\d+)$/;
 /** CRIU writes one image per thread and about ten per process. Each file costs the agent's main thread time. */
 const MAX_RECEIVED_FILES = 16_384;
+const MAX_COMMAND_LENGTH = 4096; // every listing holds the commands of all checkpoints
 const UNFINISHED_PATTERN = /^\.v\d+(\.images|\.copies|\.temporary)?$/;
 /** The subdirectory of a job's checkpoint with copies of its read-write files (read-write-files.ts). */
 export const READ_WRITE_DIRECTORY = 'rewritten';
@@ -133,7 +134,8 @@ export async function completeImages(
 ): Promise<void> {
   await rename(images, complete);
   resumeProgram();
-  await writeFile(join(complete, MANIFEST_FILE), `${JSON.stringify(manifest, null, 1)}\n`, { mode: 0o600 });
+  const stored = { ...manifest, command: manifest.command.slice(0, MAX_COMMAND_LENGTH) };
+  await writeFile(join(complete, MANIFEST_FILE), `${JSON.stringify(stored, null, 1)}\n`, { mode: 0o600 });
 }
 
 /**
@@ -195,24 +197,34 @@ async function listVersions(parent: string): Promise<number[]> {
   );
 }
 
-/** Lists all valid checkpoints below a directory, sorted by PID and version. */
-export async function listAllCheckpoints(base: string): Promise<StoredCheckpoint[]> {
+/**
+ * Visits all valid checkpoints below a directory, sorted by PID and version. Users choose the number and the
+ * size of the manifests, so a caller must keep only the fields that it needs.
+ */
+export async function* eachCheckpoint(base: string): AsyncGenerator<StoredCheckpoint> {
   const pids = (await listDirectory(base))
     .filter((name) => /^\d+$/.test(name))
     .map(Number)
     .sort((left, right) => left - right);
+  for (const pid of pids) yield* eachCheckpointOfPid(join(base, String(pid)));
+}
+
+async function* eachCheckpointOfPid(parent: string): AsyncGenerator<StoredCheckpoint> {
+  for (const version of (await listVersions(parent)).sort((left, right) => left - right)) {
+    const found = await readCheckpoint(join(parent, `v${version}`));
+    if (found.ok) yield found.value;
+  }
+}
+
+async function collect(found: AsyncIterable<StoredCheckpoint>): Promise<StoredCheckpoint[]> {
   const checkpoints: StoredCheckpoint[] = [];
-  for (const pid of pids) checkpoints.push(...(await listCheckpointsOfPid(join(base, String(pid)))));
+  for await (const checkpoint of found) checkpoints.push(checkpoint);
   return checkpoints;
 }
 
-async function listCheckpointsOfPid(parent: string): Promise<StoredCheckpoint[]> {
-  const checkpoints: StoredCheckpoint[] = [];
-  for (const version of (await listVersions(parent)).sort((left, right) => left - right)) {
-    const found = await readCheckpoint(join(parent, `v${version}`));
-    if (found.ok) checkpoints.push(found.value);
-  }
-  return checkpoints;
+/** Lists all valid checkpoints below the directory of one job, which keeps only a few. */
+export function listAllCheckpoints(base: string): Promise<StoredCheckpoint[]> {
+  return collect(eachCheckpoint(base));
 }
 
 /**
@@ -233,7 +245,7 @@ export async function findUserCheckpoints(
   version: number,
   uid: number,
 ): Promise<Result<readonly StoredCheckpoint[]>> {
-  const userCheckpoints = (await listCheckpointsOfPid(join(base, pid))).filter(isVisibleTo(uid));
+  const userCheckpoints = (await collect(eachCheckpointOfPid(join(base, pid)))).filter(isVisibleTo(uid));
   const found = userCheckpoints.filter(({ manifest }) => version === 0 || manifest.version === version);
   const name = version === 0 ? pid : `${pid} (version ${version})`;
   return found.length === 0 ? refuse('no-own-checkpoint', { name }) : ok(found);
@@ -277,7 +289,8 @@ export async function findCheckpoint(
 ): Promise<Result<StoredCheckpoint>> {
   const parent = join(base, pid);
   const versions = await listVersions(parent);
-  const manifests = version === 0 ? (await listCheckpointsOfPid(parent)).map(({ manifest }) => manifest) : [];
+  const manifests =
+    version === 0 ? (await collect(eachCheckpointOfPid(parent))).map(({ manifest }) => manifest) : [];
   const uidOf = ({ user }: Manifest): number => user?.uid ?? 0;
   if (new Set(manifests.map(uidOf)).size > 1) {
     const newest = new Map(manifests.map((manifest) => [uidOf(manifest), manifest.version]));
@@ -363,5 +376,8 @@ function allocatedBytes({ size, blocks }: Pick<Stats, 'size' | 'blocks'>): numbe
 
 /** Returns the disk space of the checkpoints below `base` that are visible to a user (see `isVisibleTo`). */
 export async function userCheckpointBytes(base: string, uid: number): Promise<number> {
-  return bytesOnDisk((await listAllCheckpoints(base)).filter(isVisibleTo(uid)));
+  const visible: Pick<StoredCheckpoint, 'directory'>[] = [];
+  for await (const found of eachCheckpoint(base))
+    if (isVisibleTo(uid)(found)) visible.push({ directory: found.directory });
+  return bytesOnDisk(visible);
 }

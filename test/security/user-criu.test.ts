@@ -529,7 +529,7 @@ test('rejects a received checkpoint with so many files that the agent would stal
 });
 
 test("rejects an image whose empty entries would exhaust the agent's memory", () => {
-  expect(() => entriesOf(Buffer.alloc(5 << 20)).length).toThrow('more than 1048576 entries');
+  expect(() => entriesOf(Buffer.alloc(5 << 20)).length).toThrow('more than 131072 entries');
 });
 
 test('bounds the work on many images that are each within the limits', async () => {

@@ -170,14 +170,18 @@ export function filterChange(
   const [processes, entries] = isTrustedKind(node)
     ? [change.processes, change.entries]
     : [filterProcesses(node, change.processes, guests), filterLog(node, change.entries)];
+  const rows = processes.filter((row) => (row.node === node.id || isHome(row)) && isShort(row));
   return {
     ...change,
-    processes: processes.filter(
-      (process) => (process.node === node.id || isHome(process)) && isShort(process),
-    ),
+    processes: isTrustedKind(node) ? rows : rows.map(withShortLists),
     entries: entries.filter(isShort),
     migrations: change.migrations.filter(isHome),
   };
+}
+
+// A list's element takes far more memory than its JSON. No agent sends arguments in a watch update.
+function withShortLists(row: Process__Output): Process__Output {
+  return { ...row, args: [], allow: [...new Set(row.allow)], deny: [...new Set(row.deny)] };
 }
 
 function isShort(row: object): boolean {

@@ -23,6 +23,8 @@ const DESCRIPTION_FILE = 'description.json';
 const STREAMS_FILE = 'streams';
 // Enough for the maximum number of streams, with full buffers in both directions.
 const MAX_STREAMS_BYTES = 96 << 20;
+// A shim sends at most one frame per 400 kB, plus a few for each of its 64 channels (native/shim/channel-ends.c).
+const MAX_STREAMS_FRAMES = 1024;
 const CHUNK_BYTES = 1 << 20; // half the size limit of a request from an untrusted node
 const MODES: readonly MigrationMode[] = ['copy', 'postcopy', 'precopy'];
 
@@ -103,7 +105,9 @@ export class ManifestReceiver {
     const frames = this.reader.push(chunk);
     if (!frames.every(isStateFrame))
       throw new Error('invalid stream state in the manifest: unexpected frame type');
-    this.states.push(Buffer.concat(frames.flatMap(({ pieces }) => pieces)));
+    if (this.states.length + frames.length > MAX_STREAMS_FRAMES)
+      throw new Error(`invalid stream state in the manifest: more than ${MAX_STREAMS_FRAMES} frames`);
+    for (const { pieces } of frames) this.states.push(Buffer.concat(pieces));
   }
 }
 

@@ -22,6 +22,7 @@ const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
 ]);
 // Each attempt can freeze the tree, so repeated opens must not cause back-to-back attempts.
 const REFUSAL_COOLDOWN_MS = 1000;
+const MAX_TREES = 16; // per request, as in native/homefs/home/recalls.c
 
 type Migrate = (pid: number, target: string, reason: string) => Promise<Refusal | undefined>;
 
@@ -49,6 +50,7 @@ export function serveRecalls(
     ...[{ number, link }, payload]: Parameters<typeof fileServers.onRecall>
   ): Promise<void> => {
     const { pids, usesSpecialFile } = decodeControl('Recall', payload);
+    if (pids.length > MAX_TREES) throw new Error(`the request names more than ${MAX_TREES} trees`);
     const reason = usesSpecialFile ? SPECIAL_FILE_REASON : MAPPING_REASON;
     await Promise.all(
       pids.map(async (pid) => {

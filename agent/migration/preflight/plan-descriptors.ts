@@ -5,7 +5,13 @@
 //
 // No I/O: tree-facts.ts supplies the facts from /proc.
 import { constants } from 'node:fs';
-import type { ChannelPlan, ChannelKind, Direction, ProcessFd } from '../../platform/native/channel';
+import {
+  MAX_CHANNELS,
+  type ChannelPlan,
+  type ChannelKind,
+  type Direction,
+  type ProcessFd,
+} from '../../platform/native/channel';
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import { fileLockReason, unsupportedObjectReason } from './unsupported';
 import { refusal, type Refusal } from '../../../proto/errors';
@@ -88,8 +94,6 @@ const HARMLESS_DEVICES = new Set([
   '/dev/urandom',
   '/dev/tty',
 ]);
-/** The wire protocol allows channel IDs from 0 to 63. */
-export const MAX_CHANNELS = 64;
 /** The highest descriptor of the standard streams, which programs read or write sequentially. */
 export const LAST_STDIO_FD = 2;
 

@@ -5,14 +5,19 @@
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Reader, Writer } from 'protobufjs/minimal';
+import { textOf } from '../../../proto/byte-text';
 
 const HEADER_BYTES = 8; // two 32-bit magic numbers
+const LENGTH_BYTES = 4; // before each entry
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
 const MAX_IMAGE_BYTES = 16 << 20; // the size limit of one message between nodes
-// Limits the entries of an image and the fields of a message. Each costs the agent far more memory than the
-// two bytes that suffice to encode it.
+// Limits the entries of an image and the fields of a message. The edits visit one item at a time.
 const MAX_ITEMS = 1 << 20;
+// Limits the items that are returned as a list. Each takes about 300 bytes of the heap, but only two to encode.
+export const MAX_LISTED_ITEMS = 1 << 17;
+const MAX_PATH_BYTES = 8192; // PATH_MAX, plus a margin for CRIU's suffixes
+const PARTS_PER_BLOCK = 1024;
 
 // Limits the work on all images in one turn of the event loop, because a user's CRIU can write many images
 // that are each within the limits above. The unit is the cost of decoding one field.
@@ -53,18 +58,50 @@ export interface Field {
  * length-delimited.
  */
 export function fieldsOf(message: Buffer): Field[] {
+  return listOf(eachField(message), 'fields in one entry');
+}
+
+function* eachField(message: Buffer): Generator<Field> {
   const reader = Reader.create(message);
-  const fields: Field[] = [];
-  while (reader.pos < reader.len) {
-    if (fields.length === MAX_ITEMS)
-      throw new Error(`a CRIU image has an entry with more than ${MAX_ITEMS} fields`);
+  for (let count = 0; reader.pos < reader.len; count++) {
+    if (count === MAX_ITEMS) throw new Error(`a CRIU image has an entry with more than ${MAX_ITEMS} fields`);
     charge(WORK.decodedField);
     const from = reader.pos;
     const tag = reader.uint32();
     const value = readValue(reader, tag & 7);
-    fields.push({ number: tag >>> 3, value, raw: message.subarray(from, reader.pos) });
+    yield { number: tag >>> 3, value, raw: message.subarray(from, reader.pos) };
   }
-  return fields;
+}
+
+function listOf<Item>(items: Iterable<Item>, name: string): Item[] {
+  const list: Item[] = [];
+  for (const item of items)
+    if (list.push(item) > MAX_LISTED_ITEMS)
+      throw new Error(`a CRIU image has more than ${MAX_LISTED_ITEMS} ${name}`);
+  return list;
+}
+
+/** Builds a copy of a buffer in which some ranges are replaced, without keeping an object for each range. */
+class Splicer {
+  private readonly blocks: Buffer[] = [];
+  private readonly parts: Buffer[] = [];
+  private copiedBytes = 0;
+
+  constructor(private readonly original: Buffer) {}
+
+  /** Replaces `range`, a view of the original that follows all earlier ranges. */
+  replace(range: Buffer, ...replacement: Buffer[]): void {
+    const from = range.byteOffset - this.original.byteOffset;
+    this.parts.push(this.original.subarray(this.copiedBytes, from), ...replacement);
+    this.copiedBytes = from + range.length;
+    if (this.parts.length >= PARTS_PER_BLOCK) this.blocks.push(Buffer.concat(this.parts.splice(0)));
+  }
+
+  /** Returns the original buffer if nothing was replaced. */
+  finish(): Buffer {
+    if (this.copiedBytes === 0) return this.original;
+    return Buffer.concat([...this.blocks, ...this.parts, this.original.subarray(this.copiedBytes)]);
+  }
 }
 
 function readValue(reader: Reader, type: number): Field['value'] {
@@ -109,29 +146,43 @@ export function bytesIn(message: Buffer, fieldNumber: number): Buffer | undefine
 }
 
 /**
+ * Returns a field that holds a file name, decoded as in byte-text.ts, or an empty string if the field is absent.
+ *
+ * @throws if the name is far longer than any path. Names end up in refusals, logs and records.
+ */
+export function pathIn(message: Buffer, fieldNumber: number): string {
+  const bytes = bytesIn(message, fieldNumber) ?? Buffer.alloc(0);
+  if (bytes.length > MAX_PATH_BYTES)
+    throw new Error(`a CRIU image has a file name of more than ${MAX_PATH_BYTES} bytes`);
+  return textOf(bytes);
+}
+
+/**
  * Follows a path of field numbers through nested messages, and returns every length-delimited value at the
  * end of the path.
  */
 export function messagesAt(message: Buffer, path: readonly number[]): Buffer[] {
-  const [field, ...rest] = path;
-  if (field === undefined) return [message];
-  return fieldsOf(message).flatMap(({ number, value }) =>
-    number === field && typeof value === 'object' ? messagesAt(value, rest) : [],
-  );
+  return listOf(eachMessageAt(message, path), 'values in one list');
+}
+
+function* eachMessageAt(message: Buffer, [field, ...rest]: readonly number[]): Generator<Buffer> {
+  if (field === undefined) yield message;
+  else
+    for (const { number, value } of eachField(message))
+      if (number === field && typeof value === 'object') yield* eachMessageAt(value, rest);
 }
 
 type NewValue = number | bigint | Buffer | undefined;
 
 /**
- * Returns a copy of the message with new values for the given field numbers. The value `undefined` removes a
- * field. Fields that the message lacks are not added.
+ * Returns the message with new values for the given field numbers. The value `undefined` removes a field.
+ * Fields that the message lacks are not added.
  */
 export function withFields(message: Buffer, changes: ReadonlyMap<number, NewValue>): Buffer {
-  return Buffer.concat(
-    fieldsOf(message).map((field) =>
-      changes.has(field.number) ? encode(field.number, changes.get(field.number)) : field.raw,
-    ),
-  );
+  const result = new Splicer(message);
+  for (const { number, raw } of eachField(message))
+    if (changes.has(number)) result.replace(raw, encode(number, changes.get(number)));
+  return result.finish();
 }
 
 function encode(number: number, value: NewValue): Buffer {
@@ -147,54 +198,62 @@ function encode(number: number, value: NewValue): Buffer {
  */
 export function changeField(message: Buffer, number: number, change: (inner: Buffer) => Buffer): Buffer {
   if (valueIn(message, number) === undefined) return message;
-  const fields = fieldsOf(message);
-  const changed = fields.map((field) => {
-    const after =
-      field.number === number && typeof field.value === 'object' ? change(field.value) : field.value;
-    return after === field.value ? field.raw : encode(number, after);
-  });
-  return changed.every((raw, index) => raw === fields[index]?.raw) ? message : Buffer.concat(changed);
+  const result = new Splicer(message);
+  for (const field of eachField(message)) {
+    if (field.number !== number || typeof field.value !== 'object') continue;
+    const after = change(field.value);
+    if (after !== field.value) result.replace(field.raw, encode(number, after));
+  }
+  return result.finish();
+}
+
+interface Entry {
+  readonly message: Buffer;
+  /** The raw bytes that follow the message. */
+  readonly raw: Buffer;
 }
 
 /**
  * Splits an image into its entries. `rawBytes` returns the number of raw bytes that follow a given message.
  */
-export function entriesOf(
-  image: Buffer,
-  rawBytes: (message: Buffer) => number = () => 0,
-): { message: Buffer; raw: Buffer }[] {
-  const entries: { message: Buffer; raw: Buffer }[] = [];
-  for (let at = HEADER_BYTES; at < image.length;) {
-    if (entries.length === MAX_ITEMS) throw new Error(`a CRIU image has more than ${MAX_ITEMS} entries`);
+export function entriesOf(image: Buffer, rawBytes?: (message: Buffer) => number): Entry[] {
+  return listOf(eachEntry(image, rawBytes), 'entries');
+}
+
+/** Visits the entries like `entriesOf`, but accepts more entries, because none is kept. */
+export function* eachEntry(image: Buffer, rawBytes: (message: Buffer) => number = () => 0): Generator<Entry> {
+  for (let [at, count] = [HEADER_BYTES, 0]; at < image.length; count++) {
+    if (count === MAX_ITEMS) throw new Error(`a CRIU image has more than ${MAX_ITEMS} entries`);
     charge(WORK.entry);
-    const end = at + 4 + image.readUInt32LE(at);
-    const message = image.subarray(at + 4, end);
+    const end = at + LENGTH_BYTES + image.readUInt32LE(at);
+    const message = image.subarray(at + LENGTH_BYTES, end);
     at = end + rawBytes(message);
-    entries.push({ message, raw: image.subarray(end, at) });
+    yield { message, raw: image.subarray(end, at) };
   }
-  return entries;
+}
+
+function lengthOf(message: Buffer): Buffer {
+  const length = Buffer.allocUnsafe(LENGTH_BYTES);
+  length.writeUInt32LE(message.length);
+  return length;
 }
 
 /** Builds an image from the header of `image` and the given entries. */
-export function imageOf(
-  image: Buffer,
-  entries: readonly { readonly message: Buffer; readonly raw: Buffer }[],
-): Buffer {
-  const parts = entries.flatMap(({ message, raw }) => {
-    const length = Buffer.alloc(4);
-    length.writeUInt32LE(message.length);
-    return [length, message, raw];
-  });
+export function imageOf(image: Buffer, entries: readonly Entry[]): Buffer {
+  const parts = entries.flatMap(({ message, raw }) => [lengthOf(message), message, raw]);
   return Buffer.concat([image.subarray(0, HEADER_BYTES), ...parts]);
 }
 
 /** Applies `change` to the message of each entry. Returns the original buffer if nothing changed. */
 export function changeEntries(image: Buffer, change: (message: Buffer) => Buffer): Buffer {
-  const entries = entriesOf(image);
-  const changed = entries.map(({ message, raw }) => ({ message: change(message), raw }));
-  return changed.every(({ message }, index) => message === entries[index]?.message)
-    ? image
-    : imageOf(image, changed);
+  const result = new Splicer(image);
+  let at = HEADER_BYTES;
+  for (const { message } of eachEntry(image)) {
+    const [after, end] = [change(message), at + LENGTH_BYTES + message.length];
+    if (after !== message) result.replace(image.subarray(at, end), lengthOf(after), after);
+    at = end;
+  }
+  return result.finish();
 }
 
 /**

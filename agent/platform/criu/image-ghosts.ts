@@ -17,6 +17,7 @@ import {
   entriesOf,
   imageOf,
   numberIn,
+  pathIn,
   withFields,
   readImage,
 } from './image-format';
@@ -97,7 +98,7 @@ export function withNewNames(image: Buffer, ghosts: ReadonlyMap<number, number>,
     changeField(entry, FILE_REG, (file) => {
       const ghost = ghosts.get(numberIn(file, REG.id) ?? 0);
       if (ghost === undefined) return file;
-      const name = bytesIn(file, REG.name)?.toString('latin1') ?? '';
+      const name = pathIn(file, REG.name);
       const stickyDirectory =
         STICKY_DIRECTORIES.find((candidate) => name.startsWith(candidate)) ?? FALLBACK_DIRECTORY;
       return withFields(file, new Map([[REG.name, Buffer.from(`${stickyDirectory}krg-${nonce}-${ghost}`)]]));
@@ -113,7 +114,7 @@ export function unreadableReason(path: string): Refusal {
 function nameOf(fileId: number, image: Buffer): string {
   const files = entriesOf(image).map(({ message }) => bytesIn(message, FILE_REG));
   const found = files.find((file) => file !== undefined && numberIn(file, REG.id) === fileId);
-  return String(found === undefined ? fileId : bytesIn(found, REG.name));
+  return found === undefined ? String(fileId) : pathIn(found, REG.name);
 }
 
 function isInGroup({ gid, groups }: FileUser, groupId: number): boolean {

@@ -1,7 +1,7 @@
 // Reads and edits CRIU's pagemap images, which list the memory pages that a dump contains and mark the pages
 // that may be restored lazily (on demand, after the process has resumed).
 import { readdirSync } from 'node:fs';
-import { changeEntries, changeImage, entriesOf, numberIn, withFields, readImage } from './image-format';
+import { changeEntries, changeImage, eachEntry, numberIn, withFields, readImage } from './image-format';
 
 const PAGEMAP = /^pagemap-.*\.img$/;
 // Field numbers of pagemap_head and pagemap_entry in CRIU's images/pagemap.proto.
@@ -12,7 +12,7 @@ const LAZY = 2; // PE_LAZY: a lazy restore does not load the page from the image
 
 /** Returns the name of the pages-N.img file that belongs to the pagemap image at the given path. */
 export function pagesFileOf(pagemap: string): string {
-  const [head] = entriesOf(readImage(pagemap));
+  const [head] = eachEntry(readImage(pagemap));
   return `pages-${numberIn(head?.message ?? Buffer.alloc(0), HEAD_PAGES_ID)}.img`;
 }
 

@@ -4,7 +4,6 @@
 // names that the shim provides.
 import { constants } from 'node:fs';
 import type { ChannelPlan } from '../native/channel';
-import { textOf } from '../../../proto/byte-text';
 import {
   bytesIn,
   changeEntries,
@@ -13,6 +12,7 @@ import {
   entriesOf,
   imageOf,
   numberIn,
+  pathIn,
   withFields,
 } from './image-format';
 
@@ -86,7 +86,7 @@ export function namedPipes(image: Buffer, keys: ReadonlySet<string>): Set<number
 }
 
 function nameOf(file: Buffer): string {
-  return textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0));
+  return pathIn(file, REG_NAME);
 }
 
 /**

@@ -4,14 +4,13 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { FoundFile } from '../native/user-files';
-import { textOf } from '../../../proto/byte-text';
 import {
-  bytesIn,
   changeEntries,
   changeField,
   changeImage,
   entriesOf,
   numberIn,
+  pathIn,
   withFields,
   readImage,
 } from './image-format';
@@ -133,7 +132,7 @@ export function withInheritedFiles(
   const byPath = new Map(rootOpened.map((file) => [file.path, file]));
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (message) => {
-      const file = byPath.get(textOf(bytesIn(message, REG.name) ?? Buffer.alloc(0)));
+      const file = byPath.get(pathIn(message, REG.name));
       const id = numberIn(message, REG.id) ?? 0;
       const flags = numberIn(message, REG.flags) ?? 0;
       if (file === undefined || removed.has(id)) return message;

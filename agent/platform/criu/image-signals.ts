@@ -195,7 +195,8 @@ function processSignalsOf(leader: ThreadImage): ProcessSignals {
   if (known !== undefined) return known;
   const shared = distinctSignalsAt(leader.core, SHARED_SIGNALS);
   const delegated = shared.filter((signal) => isBlocked(leader, signal));
-  const signals = { shared, delegated, actions: messagesAt(leader.core, ACTIONS) };
+  const actions = messagesAt(leader.core, ACTIONS).slice(0, MAX_SIGNAL); // kept for all processes at once
+  const signals = { shared, delegated, actions };
   signalsByLeader.set(leader, signals);
   return signals;
 }

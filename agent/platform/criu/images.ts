@@ -3,7 +3,7 @@
 // dump was made.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { bytesOf, textOf } from '../../../proto/byte-text';
+import { bytesOf } from '../../../proto/byte-text';
 import { type WindowSize } from '../native/control';
 import { NumberSet } from '../daemon/number-set';
 import {
@@ -11,8 +11,11 @@ import {
   changeEntries,
   changeField,
   changeImage,
+  eachEntry,
   entriesOf,
+  MAX_LISTED_ITEMS,
   numberIn,
+  pathIn,
   withFields,
   readImage,
 } from './image-format';
@@ -109,7 +112,7 @@ export function appendedEnds(image: Buffer): Map<string, number> {
   for (const { message } of entriesOf(image)) {
     const file = bytesIn(message, FILE_REG);
     if (file === undefined || !isAppendMode(numberIn(file, REG_FLAGS) ?? 0)) continue;
-    const path = textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0));
+    const path = pathIn(file, REG_NAME);
     if (!path.startsWith('/')) continue; // names of digits could collide in the map; see number-set.ts
     ends.set(path, Math.max(ends.get(path) ?? 0, numberIn(file, REG_POSITION) ?? 0));
   }
@@ -145,22 +148,26 @@ export function readWriteFiles(directory: string): WrittenFile[] {
 function filesOpenFor(directory: string, matches: (flags: number) => boolean): WrittenFile[] {
   const remaps = join(directory, REMAPS);
   const unlinkedIds = new NumberSet(
-    existsSync(remaps) ? entriesOf(readImage(remaps)).map(({ message }) => numberIn(message, REMAPPED)) : [],
+    existsSync(remaps)
+      ? Array.from(eachEntry(readImage(remaps)), ({ message }) => numberIn(message, REMAPPED))
+      : [],
   );
   const found = new Map<string, WrittenFile>();
-  for (const { message } of entriesOf(readImage(join(directory, FILES)))) {
+  for (const { message } of eachEntry(readImage(join(directory, FILES)))) {
     const file = bytesIn(message, FILE_REG);
     const written =
       file === undefined || unlinkedIds.has(numberIn(file, REG_ID)) ? undefined : asWritten(file, matches);
     if (written === undefined) continue;
     const sizeBytes = Math.max(found.get(written.path)?.sizeBytes ?? 0, written.sizeBytes);
     found.set(written.path, { ...written, sizeBytes });
+    if (found.size > MAX_LISTED_ITEMS)
+      throw new Error(`a CRIU image has more than ${MAX_LISTED_ITEMS} files`);
   }
   return [...found.values()];
 }
 
 function asWritten(file: Buffer, matches: (flags: number) => boolean): WrittenFile | undefined {
-  const path = textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0));
+  const path = pathIn(file, REG_NAME);
   const isWritten = matches(numberIn(file, REG_FLAGS) ?? 0) && path.startsWith('/');
   return isWritten
     ? { path, mode: numberIn(file, REG_MODE) ?? 0, sizeBytes: numberIn(file, REG_POSITION) ?? 0 }
@@ -182,7 +189,7 @@ export function nameExternalFiles(directory: string, paths: ReadonlyMap<string, 
 export function withNamedFiles(image: Buffer, paths: ReadonlyMap<string, string>): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (file) => {
-      const path = paths.get(textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0)));
+      const path = paths.get(pathIn(file, REG_NAME));
       if (path === undefined) return file;
       return withFields(
         file,

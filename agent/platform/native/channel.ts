@@ -1,8 +1,11 @@
-// Types that describe channels. A channel is a pipe, socket, terminal or shared file that connects a
+// Describes channels. A channel is a pipe, socket, terminal or shared file that connects a
 // migrating process tree to the outside, and that krg relays between the tree's home node and the remote
 // node. See docs/design/streams-and-signals.md and docs/reference/native-protocol.md.
 
 import type { ProcFd } from '../linux/proc/proc';
+
+/** The wire protocol allows channel IDs from 0 to 63. */
+export const MAX_CHANNELS = 64;
 
 /** A descriptor of one process of the tree. `pid` is the cluster-wide PID. */
 export interface ProcessFd {

@@ -9,6 +9,10 @@ import { runInNewContext } from 'node:vm';
 // `send` signals backpressure above this many buffered bytes. The value is far above the socket's own
 // high-water mark, so that a sender is not paused and resumed for every frame.
 const HIGH_WATER_BYTES = 1 << 18;
+// Bounds the frames of `send` that a stopped or hostile peer leaves unread. Far above the largest burst, which
+// is the description of a program for a remote exec.
+const MAX_UNSENT_BYTES = 32 << 20;
+const UNSENT_FRAME_BYTES = 1024; // the charge for each frame's objects on the heap
 
 interface FramedEvents {
   frame: [ReceivedFrame];
@@ -20,6 +24,7 @@ interface FramedEvents {
 export class FramedSocket extends EventEmitter<FramedEvents> {
   private readonly reader = new FrameReader();
   private batchEnd: NodeJS.Immediate | undefined;
+  private unsentBytes = 0;
 
   constructor(protected readonly socket: Socket) {
     super();
@@ -38,9 +43,15 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     }
   }
 
-  /** Sends a frame. Returns false if the peer is slow, in which case the caller should wait for 'drain'. */
+  /**
+   * Sends a frame. Returns false if the peer is slow, in which case the caller should wait for 'drain'. Closes
+   * the socket if the peer has left `MAX_UNSENT_BYTES` unread.
+   */
   send(type: number, payload?: Buffer): boolean {
-    return this.sendEncoded(encodeFrame(type, payload));
+    const bytes = UNSENT_FRAME_BYTES + (payload?.length ?? 0);
+    this.unsentBytes += bytes;
+    if (this.unsentBytes > MAX_UNSENT_BYTES) this.socket.destroy();
+    return this.sendEncoded(encodeFrame(type, payload), () => (this.unsentBytes -= bytes));
   }
 
   /**

@@ -27,6 +27,8 @@ const FIRST_AGENT_FRAME = 32;
 export const HEADER_BYTES = 5;
 const ROUTING_PREFIX_BYTES = 10; // an upper bound on the payload bytes that routing reads
 const MAX_PIECES = 256; // per frame; a peer could otherwise make each byte of a frame a separate object
+// Each frame costs a few hundred bytes of the heap. A socket's chunk of 64 KiB completes at most 13,108 frames.
+const MAX_FRAMES_PER_CHUNK = 16_384;
 const HELLO_HEAD_BYTES = 5; // version, PID count (always 0) and channel count
 const HELLO_CHANNEL_BYTES = 11;
 /** The protocol's maximum frame length. A larger length means that the stream is out of sync. */
@@ -88,7 +90,7 @@ function readFrameLength(header: Buffer, offset: number): number {
 
 /**
  * Splits a byte stream into frames. `push` returns the frames that a chunk completes, and throws on an
- * invalid length.
+ * invalid length or on more than `MAX_FRAMES_PER_CHUNK` frames.
  */
 export class FrameReader {
   private pieces: Buffer[] = [];
@@ -98,6 +100,8 @@ export class FrameReader {
   push(chunk: Buffer): ReceivedFrame[] {
     const frames: ReceivedFrame[] = [];
     for (let offset = 0; offset < chunk.length;) {
+      if (frames.length === MAX_FRAMES_PER_CHUNK)
+        throw new Error(`the data has more than ${MAX_FRAMES_PER_CHUNK} frames`);
       offset += this.consume(chunk, offset);
       if (this.bufferedBytes === this.frameLength) frames.push(this.finishFrame());
     }

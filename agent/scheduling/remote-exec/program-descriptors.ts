@@ -11,11 +11,15 @@ import {
   isPipe,
   isRegular,
   isSocket,
-  MAX_CHANNELS,
   planDescriptors,
   type OutsideFacts,
 } from '../../migration/preflight/plan-descriptors';
-import type { ChannelPlan, Direction, ProcessFd } from '../../platform/native/channel';
+import {
+  MAX_CHANNELS,
+  type ChannelPlan,
+  type Direction,
+  type ProcessFd,
+} from '../../platform/native/channel';
 import type { LaunchDescriptor } from '../../platform/native/control';
 import type { ProcFd } from '../../platform/linux/proc/proc';
 

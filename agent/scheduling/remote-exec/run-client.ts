@@ -1,6 +1,7 @@
 // The agent's end of the Unix socket connection to one krgrun process. Provides buffered reads of frames and
 // byte blocks, with size limits and timeouts.
 import type { Socket } from 'node:net';
+import { appendChunk } from '../../migration/tasks/chunk-buffer';
 import { HEADER_BYTES, type Frame } from '../../platform/native/frames';
 
 const MAX_REQUEST_BYTES = 4 << 10; // fits a request that lists all node names
@@ -19,7 +20,7 @@ export class RunClient {
   constructor(private readonly socket: Socket) {
     socket.on('error', () => socket.destroy());
     socket.on('data', (data) => {
-      this.parts.push(data);
+      appendChunk(this.parts, data);
       this.length += data.length;
       if (this.length > this.maxBufferedBytes) socket.destroy();
       this.wake();

@@ -32,7 +32,7 @@ const WORDS = [
 const CONTROL = Root.fromJSON(DEFINITIONS).resolveAll();
 // The errors of protobufjs and of encodeControl().
 const MALFORMED_CONTROL =
-  /out of range|missing required|^Error: (invalid (wire|varint|tag)|max|cannot encode)/;
+  /out of range|missing required|^Error: (invalid (wire|varint|tag|stream state)|max|cannot encode)/;
 const USER = { uid: GUEST.uid, gid: GUEST.gid, groups: [5], bounding: 0 };
 const RECORD: RecordedTree = {
   pid: GUEST.pid,
@@ -74,7 +74,7 @@ function playManifest(input: FuzzInput): void {
   const requests = input.list(() =>
     gatedMessage<TransferEnd__Output>(input, 'Peer/FinishTransfer', 'request', UNTRUSTED),
   );
-  unlessRejected(/invalid length|invalid stream state|the manifest lacks/, () =>
+  unlessRejected(/invalid length|more than \d+ frames|invalid stream state|the manifest lacks/, () =>
     requests.forEach((request) => request && receiver.add(request)),
   );
   if (receiver.manifest === undefined) return;
