@@ -77,6 +77,10 @@ const SAVEPOINT_TIMEOUT_MS = 5000; // short, because the tree is frozen meanwhil
 // Must exceed the timeout of krg-user-files, the helper that makes the copies.
 const FILE_COPY_TIMEOUT_MS = 15_000;
 const SEND_TIMEOUT_MS = 500_000;
+// The agent holds the manifests of all jobs at once, so an untrusted node must not choose their size. Only a
+// restart reads these fields, and a tainted checkpoint serves only for failover.
+const NO_RESTART_FIELDS = { channels: [], lost: [], criuVersion: '' };
+const MAX_UNTRUSTED_PROCESSES = 4096; // more live processes would exceed the limit on a checkpoint's files
 const QUOTA_ERROR_CODE = 'EDQUOT';
 const DENIED_FILE_PATTERN = /^cannot write ([ -~]+): Operation not permitted$/; // native/pages/fetch-broker.c
 
@@ -226,6 +230,7 @@ export async function acceptCheckpoint(
     ...buildManifest(description, paths.version, agent.peers.name(node)),
     transferToken,
     taintedBy: homeFacts.taint?.node,
+    ...(homeFacts.taint === undefined ? {} : NO_RESTART_FIELDS),
   };
   await assertOnlyCriuImages(paths.images);
   await completeImages(paths, manifest);
@@ -329,6 +334,8 @@ function checkDescription(
   isTrusted: boolean,
 ): Result<TreeDescription__Output> {
   if (reported.tree?.pid !== home.pid) return refuse('checkpoint-identity-mismatch', { pid: home.pid });
+  if (!isTrusted && reported.processes.length > MAX_UNTRUSTED_PROCESSES)
+    throw new Error(`the checkpoint has more than ${MAX_UNTRUSTED_PROCESSES} processes`);
   try {
     const bounded = applyHomeRecord(reported, home, isTrusted);
     const description = home.taint === undefined ? bounded : withHomeSettings(bounded, home.taint);

@@ -1,9 +1,10 @@
 // Tests what a home node stores of a checkpoint that comes from an untrusted node. Anybody may be root on
 // such a node, so the home node must not rely on the checkpoint's contents.
-import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
 import { fetchRemoteCheckpoint, acceptCheckpoint } from '../../../../agent/checkpoint/remote-checkpoints';
+import { MANIFEST_FILE } from '../../../../agent/checkpoint/store';
 import { imageOf } from '../../../../agent/platform/criu/image-format';
 import { readStoredDescription } from '../../../../agent/migration/common/tree-manifest';
 import type { AgentContext } from '../../../../agent/context';
@@ -84,6 +85,38 @@ test("replaces an untrusted node's description with the facts that the home node
     ppid: 1,
     limits: null,
     terminals: { internal: [{ index: 3 }] },
+  });
+});
+
+describe("the size of a tainted checkpoint's manifest", () => {
+  const taint = { node: 'n3', exportedPaths: [], locked: false, nodes: { allow: [], deny: [] } };
+  async function manifestBytes(reported: object): Promise<number> {
+    const images = mkdtempSync(join(scratch.path, 'images-'));
+    const paths = { version: 1, images, complete: `${images}.complete`, directory: `${images}.kept` };
+    const received = manifestOf({ ...REPORTED_DESCRIPTION, ...reported });
+    const [request, facts] = [{ pid: PID } as never, { ...HOME_FACTS, taint } as never];
+    await acceptCheckpoint(agent, request, facts, UNTRUSTED_NODE, paths, {
+      round: 0,
+      transferToken: '',
+      received,
+    });
+    return statSync(join(paths.directory, MANIFEST_FILE)).size;
+  }
+
+  test('does not grow with the reported texts, channels and sockets', async () => {
+    const long = 'x'.repeat(20_000);
+    const reported = {
+      processes: [{ pid: PID, args: [long], capabilities: long }],
+      channels: [{ pid: PID, fd: 1, key: long }],
+      sockets: new Array(1000).fill({ pid: PID, state: 'lost' }),
+      criuVersion: long,
+    };
+    expect(await manifestBytes(reported)).toBeLessThan(8000);
+  });
+
+  test('is bounded by a limit on the processes', async () => {
+    const processes = new Array(4097).fill({ pid: PID });
+    await expect(manifestBytes({ processes })).rejects.toThrow('more than 4096 processes');
   });
 });
 
