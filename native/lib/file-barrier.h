@@ -3,8 +3,8 @@
  * FRAME_BARRIER, and the server returns the frame when the barrier has passed. A client has at most one
  * request outstanding.
  *
- * If the client accepts descriptors, the first reply carries a descriptor that poll(2) reports as readable while
- * a barrier is needed.
+ * If the client accepts descriptors, the first reply carries a descriptor that poll(2) reports as readable
+ * while a barrier is needed.
  */
 #pragma once
 #include "lib/frames.h"

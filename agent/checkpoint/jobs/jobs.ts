@@ -1,7 +1,7 @@
 // Manages the jobs of this home node. A job is a process tree with the capability SURVIVE. The agent
 // checkpoints each job periodically, restarts the jobs after the node reboots, and deletes the checkpoints of
 // jobs that have ended. See docs/design/fault-tolerance.md.
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseDuration } from '../../../cli/format/time';
 import { hasCapability } from '../../../proto/capabilities';
@@ -395,12 +395,7 @@ export class Jobs {
       this.jobs.delete(record.pid);
       return this.store.remove(record);
     }
-    // The job's parent has seen the job die, and may have started the work again, so a person must decide.
-    if (job.loss !== undefined)
-      return this.recordFailure(
-        job,
-        refusal('job-lost', { ...job.loss, directory: dirname(checkpoints[0]?.directory ?? '') }),
-      );
+    if (job.loss !== undefined) return this.reportLoss(job, job.loss);
     const otherCopyReason = await findPossibleLiveCopy(
       this.agent,
       checkpoints.at(-1)?.manifest.members ?? [],
@@ -424,6 +419,12 @@ export class Jobs {
       this.recordFailure(job, restarted.error);
       if (restarted.error.kind !== 'failed') return;
     }
+  }
+
+  // The job's parent has seen the job die, and may have started the work again, so a person must decide.
+  private reportLoss(job: Job, loss: LossRecord): void {
+    const directory = join(this.store.directoryOf(job.record), String(job.record.pid));
+    this.recordFailure(job, refusal('job-lost', { ...loss, directory }));
   }
 
   private async restartFrom(
