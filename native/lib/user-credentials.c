@@ -204,8 +204,18 @@ static bool set_clock_offsets(const char *offsets) {
     return write_text("/proc/self/timens_offsets", text) == 0;
 }
 
+/* An empty or relative element would refer to the image directory, whose files come from another node. */
+static bool are_paths_absolute(const char *list) {
+    for (; list[1] == '/'; list = strpbrk(list + 1, ":;"))
+        if (strpbrk(list + 1, ":;") == NULL) return true;
+    return false;
+}
+
 static bool is_needed_by_criu(const char *variable) {
-    static const char *const PREFIXES[] = {"PATH=", "LD_", "KRG_"};
+    static const char *const PREFIXES[] = {"PATH=", "LD_PRELOAD=", "KRG_"};
+    static const char LIBRARY_PATH[] = "LD_LIBRARY_PATH=";
+    if (strncmp(variable, LIBRARY_PATH, sizeof LIBRARY_PATH - 1) == 0)
+        return are_paths_absolute(strchr(variable, '='));
     for (size_t i = 0; i < sizeof PREFIXES / sizeof *PREFIXES; i++)
         if (strncmp(variable, PREFIXES[i], strlen(PREFIXES[i])) == 0) return true;
     return false;
