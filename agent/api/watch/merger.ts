@@ -6,6 +6,8 @@ import { VersionedStore, type ClusterUpdate } from './versioned-store';
 
 const MAX_PROCESSES_PER_NODE = 10_000; // the default, for root agents
 const MAX_MIGRATIONS_PER_NODE = 1000;
+// For all nodes together. An arriving row outlives its report, so the limit per node does not cover the row.
+const MAX_ARRIVING = 10_000;
 /**
  * How long a migrated process is shown on its target with its old measurements, while the target has not yet
  * measured the process.
@@ -92,7 +94,7 @@ export class UpdateMerger {
         const key = rowKey(source, parent);
         for (const process of rows.get(key) ?? []) {
           const { pid = 0 } = process;
-          if (departed.has(pid)) continue;
+          if (departed.has(pid) || this.arriving.size >= MAX_ARRIVING) continue;
           departed.add(pid);
           pending.push(pid);
           const relocated = { ...process, node: target, nmigs: migrationCountOf(process) + 1 };

@@ -127,3 +127,16 @@ test('does linear work for many migration entries about a long chain of processe
   expect(Object.values(nodesOf(merger))).toEqual(processes.map(() => 2));
   expect(parentReads).toBeLessThan(10 * count);
 });
+
+test('bounds the rows that a node keeps alive with migration entries after removing the rows', () => {
+  const merger = createTwoNodeCluster();
+  const entries = [{ ...MIGRATION_ENTRY, migration: { pid: PID, source: 1, target: 1 } }];
+  for (let round = 1; round <= 4; round++) {
+    const pids = Array.from({ length: 5000 }, (_, index) => PID + 5000 * round + index);
+    const processes = pids.map((pid) => processOn(1, 0, { pid, ppid: PID }));
+    merger.applyUpdate(1, { ...EMPTY_CHANGE, processes }, round);
+    merger.applyUpdate(1, { ...EMPTY_CHANGE, entries }, round);
+    merger.applyUpdate(1, { ...EMPTY_CHANGE, removedPids: pids }, round);
+  }
+  expect(merger.store.listedProcesses().length).toBeLessThanOrEqual(10_000);
+});
