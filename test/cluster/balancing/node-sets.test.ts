@@ -219,7 +219,11 @@ test('does not evict a process without CAN_MIGRATE, and tells the user to migrat
 test('respects node sets during a drain, and leaves a process that is allowed on no other node', async () => {
   const third = await start('--home --deny n2');
   const only = await start('--home --allow n1');
-  const done = await run('n2', 'krgadm nodes expel n1');
+  // Retry, because a drain does not choose n3 while n3's load report is outdated or n3 is suspected of failure.
+  const done = await eventually(
+    () => run('n2', 'krgadm nodes expel n1'),
+    (text) => !text.includes(`${third} (sleep) not migrated: no other node is accepting`),
+  );
   expect(done).toContain(`${third} (sleep) migrated to n3\n`);
   expect(done).toContain(`${only} (sleep) not migrated: no other node is allowed: its user allows only n1\n`);
   // The counts vary, because programs of earlier tests may still be running.
