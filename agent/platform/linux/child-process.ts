@@ -22,6 +22,8 @@ export const spawn = ((program: string, args: readonly string[], options: plain.
       : ['/bin/sh', '-c', ENTER_CGROUP_AND_EXEC, group, program, ...args];
   const child = withOriginalOomScore(() => plain.spawn(command ?? program, rest, options));
   child.stdin?.on('error', () => undefined);
+  // Until the failure of a spawn is reported, Node.js signals an unset PID, such as 0: the agent's own group.
+  if (child.pid === undefined) child.kill = (): boolean => false;
   return child;
 }) as typeof plain.spawn;
 
