@@ -10,6 +10,7 @@ import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import type { ProcessFd } from '../../agent/platform/native/channel';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { findListeners, findPrivateListeners } from '../../agent/migration/preflight/private-listeners';
+import { eventually } from '../helpers/eventually';
 
 const directory = mkdtempSync(join(tmpdir(), 'own-sockets-'));
 const path = join(directory, 's');
@@ -35,12 +36,15 @@ const pathsInTestDir = (paths: ReadonlyMap<number, string>): string[] =>
   [...paths.values()].filter((socketPath) => socketPath.startsWith(directory));
 
 test('treats a listener as private only in a private directory that is newer than the tree', async () => {
-  expect(pathsInTestDir(findListeners(openFds(), await files.unixSockets(anyUserRef(root))))).toEqual([path]);
+  // The kernel's listing can skip a socket while other sockets close. The preflight repeats the scan too.
+  const sockets = await eventually(
+    () => files.unixSockets(anyUserRef(root)),
+    (listed) => [...listed.values()].some((socket) => socket.path === path),
+  );
+  expect(pathsInTestDir(findListeners(openFds(), sockets))).toEqual([path]);
   const found = async (sinceMs: number): Promise<string[]> => {
     const since = { privateSince: (): Promise<number[]> => Promise.resolve([sinceMs]) };
-    return pathsInTestDir(
-      await findPrivateListeners(since, root, 'root', openFds(), await files.unixSockets(anyUserRef(root))),
-    );
+    return pathsInTestDir(await findPrivateListeners(since, root, 'root', openFds(), sockets));
   };
   expect(await found(Date.now())).toEqual([path]);
   expect(await found(Date.now() - 1000 * process.uptime() - 60_000)).toEqual([]);
