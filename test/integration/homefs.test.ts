@@ -578,10 +578,11 @@ while True:
   const other = runAs(UID, ['/usr/bin/env', '-C', directory, '/usr/bin/python3', '-c', change]);
   await once(other.stdout ?? other, 'data');
   const temporarySandbox = await Sandbox.open({ uid: UID });
-  const use = `cd ${directory}; while cat file >/dev/null; do echo read; done`;
+  const use = `cd ${directory}; echo ready; while cat file >/dev/null; do :; done`;
   const users = Array.from({ length: 4 }, () => temporarySandbox.start(['/bin/sh', '-c', use]));
   const ended = Promise.all(users.map(collectOutput));
   await Promise.all(users.map((user) => once(user.stdout ?? user, 'data')));
+  await delay(200); // lets the reads begin; under this writer, a whole pass over the file can take minutes
   temporarySandbox.remote.kill(temporarySandbox.holderPid);
   const outcomes = [...(await ended), ...users.map(({ signalCode }) => signalCode)];
   other.kill('SIGKILL');
