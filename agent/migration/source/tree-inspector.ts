@@ -40,7 +40,7 @@ import {
 import type { CgroupLimits } from '../../platform/linux/cgroup-limits';
 import { encodeCodeMappings, requiredCpuFeatures } from './required-cpu-features';
 import { localCpuFeatures } from '../../platform/linux/cpu-features';
-import type { NodeProcess } from '../../platform/linux/process-table';
+import { PAUSED_LAUNCH_COMM, type NodeProcess } from '../../platform/linux/process-table';
 import { whyNotListed } from '../../platform/linux/account-names';
 import { readHardLimits } from '../../platform/linux/proc/hard-limits';
 import { clocksOf } from '../../platform/linux/proc/clocks';
@@ -119,6 +119,9 @@ export class TreeInspector {
     const root = this.agent.table.byPid(ref.pid);
     if (root === undefined)
       return refuse('process-not-on-node', { pid: ref.pid, node: this.agent.peers.self.name });
+    // Until a launched program has been executed, its process holds the shim's descriptors.
+    if (root.kind === 'guest' && root.stat.comm === PAUSED_LAUNCH_COMM)
+      return refused(cannotMigrate(ref.pid, root.stat.comm, refusal('restore-in-progress')));
     const postcopyReason = this.whyPostcopyPending(root);
     if (postcopyReason !== undefined)
       return refused(

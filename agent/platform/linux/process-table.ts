@@ -67,7 +67,7 @@ const MAX_SKIPPED_LISTINGS = 5; // /proc is listed at least once in this many re
 
 // The name of a remotely launched process that is paused before its execve (native/shim/launch.c). Such a
 // process already counts as a guest.
-const PAUSED_LAUNCH_COMM = 'krg-launching';
+export const PAUSED_LAUNCH_COMM = 'krg-launching';
 /**
  * The name of a deputy's helper that detects signals to the process group (native/deputy/group-sentinel.c).
  */

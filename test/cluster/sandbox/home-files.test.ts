@@ -318,6 +318,32 @@ test('migrates a remotely launched program of root onward and home', async () =>
   expect(await run.result()).toEqual(success(`${pid}\nlate\n`));
 });
 
+// Imitates a launch that is slow to execute its program: the name, and a descriptor that cannot migrate.
+const LAUNCHING = `
+import ctypes, os, socket, sys
+PR_SET_NAME = 15
+def rename(name): ctypes.CDLL(None).prctl(PR_SET_NAME, name.encode())
+rename("krg-launching"); listener = socket.socket(socket.AF_UNIX); listener.bind(""); listener.listen()
+print(os.getpid(), flush=True); sys.stdin.readline()
+listener.close(); rename("launched"); sys.stdin.read()`;
+
+test('waits with a migration until a launched program has been executed', async () => {
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n2', '/usr/bin/python3', '-c', LAUNCHING], { cwd: '/' });
+  const pid = Number(await run.waitForOutput(/\d+\n/));
+  const migration = tryMigrate(lab, pid, 'n3');
+  try {
+    await eventually(
+      () => lab.output('n2', ['cat', '/run/krg/krgd.log'], { cwd: '/' }),
+      (log) => log.includes(`Describe of ${pid}: `),
+    );
+    run.stdin.write('\n');
+    expect(await migration).toMatchObject({ ok: true });
+  } finally {
+    run.stdin.end();
+    await run.result();
+  }
+});
+
 test('migrates a child forked on a remote node without its parent, and keeps its files', async () => {
   const child = [
     'echo $$ >child; until [ -e go ]; do sleep 0.1; done; readlink /run/krg/node',
