@@ -101,7 +101,10 @@ print(shell.wait(), there(shell.pid))
 whose = {"user": 1234, "group": 1234, "extra_groups": []}
 shell = start("n2", **whose)
 subprocess.run(["prlimit", "--pid", str(shell.pid), "--nproc=0"], check=True, **whose)
+descriptors = set(os.listdir("/proc/%d/fd" % shell.pid))
 subprocess.run(["pkill", "-KILL", "-x", "krg-sentinel", "-g", str(shell.pid)], check=True)
+# The deputy has noticed the sentinel's death once it has closed the socket to the sentinel.
+while descriptors <= set(os.listdir("/proc/%d/fd" % shell.pid)): time.sleep(0.01)
 send(shell, 15, "3")
 timed = subprocess.Popen(["timeout", "60", "krgrun", "--node", "n2", "sh", "-c", "sleep 2%d; :" % os.getpid()])
 launched = wait(os.getpid(), "2")
