@@ -108,6 +108,13 @@ export class TreeInspector {
     private readonly autoMigration: Pick<AutoMigrationPolicy, 'mayMigrate'>,
   ) {}
 
+  private whyStillArriving(root: NodeProcess): Refusal | undefined {
+    // Until a launched program has been executed, its process holds the shim's descriptors.
+    if (root.kind === 'guest' && root.stat.comm === PAUSED_LAUNCH_COMM) return refusal('restore-in-progress');
+    const status = this.whyPostcopyPending(root);
+    return status === undefined ? undefined : refusal('post-copy-in-progress', { status });
+  }
+
   /**
    * Serves the Describe RPC: returns the tree's description, or the reason why the tree cannot migrate. Does
    * not freeze the tree.
@@ -119,14 +126,8 @@ export class TreeInspector {
     const root = this.agent.table.byPid(ref.pid);
     if (root === undefined)
       return refuse('process-not-on-node', { pid: ref.pid, node: this.agent.peers.self.name });
-    // Until a launched program has been executed, its process holds the shim's descriptors.
-    if (root.kind === 'guest' && root.stat.comm === PAUSED_LAUNCH_COMM)
-      return refused(cannotMigrate(ref.pid, root.stat.comm, refusal('restore-in-progress')));
-    const postcopyReason = this.whyPostcopyPending(root);
-    if (postcopyReason !== undefined)
-      return refused(
-        cannotMigrate(ref.pid, root.stat.comm, refusal('post-copy-in-progress', { status: postcopyReason })),
-      );
+    const arrivalReason = this.whyStillArriving(root);
+    if (arrivalReason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, arrivalReason));
     const blockedReason = this.whyFrozenOrInJob(root);
     if (blockedReason !== undefined) return refused(blockedReason);
     let first = await this.facts(root);
