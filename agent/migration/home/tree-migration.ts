@@ -1,6 +1,6 @@
-// One attempt to migrate a process tree, using two-phase commit. Runs on the home node (where the tree
-// started), which calls the source and the target and commits by writing its record of the tree's location.
-// See docs/design/migration-protocol.md for the sequence diagram.
+// One attempt to migrate a process tree, or to restart a tree from a checkpoint: the steps and the participants
+// that two-phase-commit.ts runs. Runs on the home node (where the tree started), which commits by writing its
+// record of the tree's location. See docs/design/migration-protocol.md for the sequence diagram.
 import type {
   DumpReply__Output,
   MigrateRequest__Output,
@@ -9,12 +9,10 @@ import type {
 } from '../../../proto';
 import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import { userOf, ownerOf } from '../../../proto/owner';
-import { sourceCleanupKind, type MigrationPlan } from '../protocol/home-record';
+import type { MigrationPlan } from '../protocol/home-record';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import { unwrapReply } from '../../cluster/rpc/peer-client';
 import type { HomeRecord, NodeLocalResources, FileServerSavepoint } from '../../platform/daemon/record-store';
 import { msBefore, StepTimer } from '../../platform/daemon/step-timer';
-import { yieldToSend } from '../../platform/daemon/ticker';
 import { mappedFileLockerReason } from '../preflight/shared-resources';
 import { checkUserRestrictions } from '../preflight/node-affinity';
 import type { RemoteTree } from '../trees/remote-tree';
@@ -26,7 +24,7 @@ import type { BorrowedServer } from '../sandbox/file-servers';
 import { assertTargetServices, awaitCurrentFiles, prepareTarget } from './prepare-target';
 import type { MigrationSource } from './migration-source';
 import { buildCommitRecord } from './commit-record';
-import { sendResume } from './send-resume';
+import { TwoPhaseCommit, type Participant, type Transaction } from './two-phase-commit';
 import { assertTreeOwner } from '../../platform/native/may-signal';
 
 type Dependencies = Pick<
@@ -43,12 +41,8 @@ type Dependencies = Pick<
   | 'table'
 >;
 
-const RPC_TIMEOUT_MS = 5_000;
 // In copy mode, the wait includes the transfer of all of the tree's memory.
-const AWAIT_PAUSED_TIMEOUT_MS = 420_000;
-// If the target's report that the tree is paused is at least this old, the home node asks again before the
-// commit. The extra RPC takes about this long.
-const PAUSED_RECHECK_AFTER_MS = 5;
+const RESTORE_TIMEOUT_MS = 420_000;
 
 /** Access to the frozen original processes of a tree that leaves its home node for the first time. */
 export interface FrozenOriginals {
@@ -61,18 +55,22 @@ export interface FrozenOriginals {
   becomeDeputies(pid: number): Promise<boolean>;
 }
 
-/** The steps of one migration attempt and their rollback. Start reading at `run`. */
+/** The steps and the participants of one migration attempt. Start reading at `run`. */
 export class TreeMigration {
   private readonly startMs = performance.now();
   private readonly stepTimer: StepTimer;
   private readonly pid: number;
-  /** A `performance.now()` timestamp. */
-  private frozenAtMs = 0;
-  private resumedAtMs = 0;
-  private note = '';
+  private readonly nodeOptions: NodeLocalResources;
+  // The results of the steps `describe`, `prepare` and `dump`. Only later steps read each result.
+  private description!: TreeDescription__Output;
+  private prepared!: PrepareReply__Output;
+  /** Describes the frozen tree, and supersedes `description`. */
+  private dumped!: DumpReply__Output;
+  /** When the tree was about to be frozen, as a `performance.now()` time. Undefined before the dump. */
+  private frozenAtMs: number | undefined;
   private fileServer: BorrowedServer | undefined;
   private savepoints: readonly FileServerSavepoint[] = [];
-  private readonly nodeOptions: NodeLocalResources;
+  private committedTree: RemoteTree | undefined;
 
   /** @param previousRecord the tree's home record, or undefined if the tree has not migrated before */
   constructor(
@@ -99,55 +97,48 @@ export class TreeMigration {
    * @throws the reason why the tree stays on the source, usually a `RefusalError`
    */
   async run(): Promise<MigrationResult> {
-    // Nothing is frozen yet, but Thaw also cancels the source's preparations for the dump.
-    let rollBack = (): Promise<void> => this.source.thaw();
-    let dumped: DumpReply__Output, remoteTree: RemoteTree;
-    try {
-      const description = await this.describe();
-      const prepared = await this.prepare(description);
-      // Set before the dump, because the source may freeze the tree even if its reply never arrives.
-      rollBack = () => this.abortAndThaw();
-      assertTargetServices(this.target, description, prepared);
-      dumped = await this.dump(prepared);
-      const [pausedAtMs] = await Promise.all([this.awaitPaused(), this.awaitCurrentFiles(description)]);
-      // The tree runs nowhere at this point, so all file changes after the savepoint come from the target.
-      if (this.previousRecord?.checkpoint?.survives === true)
-        this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
-      await this.assertNoSharedMappedFile();
-      if (performance.now() - pausedAtMs >= PAUSED_RECHECK_AFTER_MS) await this.assertStillPaused();
-      this.assertStillAliveAtHome();
-      this.assertUserRestrictions(dumped); // The user may have changed the home record since the dump.
-      this.assertStillOptedIn(dumped, description);
-      remoteTree = this.commit(dumped, description);
-      this.agent.homeLocks.settle(this.pid, true);
-    } catch (error) {
-      this.agent.homeLocks.settle(this.pid, false);
-      await this.settleSockets(this.previousRecord?.fileServer);
-      await rollBack().catch((rollbackError: unknown) =>
-        this.logError(rollbackError, 'migration rollback failed'),
-      );
-      // Settle again, because the source may have kept handing over sockets until the rollback.
-      await this.settleSockets(this.previousRecord?.fileServer);
-      throw error;
-    } finally {
-      this.fileServer?.release();
-    }
-    await this.settleSockets(this.fileServer?.number);
-    await this.releaseHomeLocks(dumped);
-    await this.finish(remoteTree).catch((error: unknown) => this.logError(error, 'post-commit step failed'));
-    const { mode, modeReason, steps } = dumped;
+    const commit = new TwoPhaseCommit(this.agent, this.transaction(), this.stepTimer);
+    const { resumedAtMs, isResumeConfirmed } = await commit.run();
+    const { mode, modeReason, steps } = this.dumped;
     return {
       node: this.target.id,
-      downtimeMs: this.resumedAtMs - this.frozenAtMs - msBefore('freeze', steps),
+      downtimeMs: resumedAtMs - (this.frozenAtMs ?? this.startMs) - msBefore('freeze', steps),
       totalMs: performance.now() - this.startMs,
-      note: this.note,
+      note: isResumeConfirmed ? '' : `${this.target.name} has not confirmed the resume yet`,
       steps: this.stepTimer.steps,
       mode,
       modeReason,
     };
   }
 
-  private async describe(): Promise<TreeDescription__Output> {
+  private transaction(): Transaction {
+    return {
+      plan: this.plan,
+      target: this.target,
+      sourceNode: this.source.node,
+      restoreTimeoutMs: RESTORE_TIMEOUT_MS,
+      participants: [
+        this.locks(),
+        this.sockets(),
+        this.failpoints(),
+        this.files(),
+        this.processes(),
+        this.streams(),
+      ],
+      describe: () => this.describe(),
+      prepare: () => this.prepare(),
+      dump: () => this.dump(),
+      writeRecord: () => this.writeRecord(),
+      endSource: async () => {
+        if (this.previousRecord === undefined) await this.originals.becomeDeputies(this.pid);
+        else await this.source.discard();
+      },
+      // Before the dump, Thaw cancels the source's preparations for the dump.
+      thawSource: () => this.source.thaw(),
+    };
+  }
+
+  private async describe(): Promise<void> {
     // The home record alone decides for a tainted tree, so the source need not be asked.
     this.assertUserRestrictions({ processes: [] });
     const description = await this.source.describe();
@@ -156,14 +147,16 @@ export class TreeMigration {
     await this.agent.failpoints.trigger('home-described');
     this.assertUserRestrictions(description);
     const taint = this.record?.taint;
-    return taint === undefined
-      ? description
-      : withHomeSettings({ ...description, tree: this.plan.before, sandbox: null }, taint);
+    this.description =
+      taint === undefined
+        ? description
+        : withHomeSettings({ ...description, tree: this.plan.before, sandbox: null }, taint);
   }
 
   // Prepares the target, while the source prepares for the dump. The reply contains the endpoint at which the
   // target listens for images and memory.
-  private async prepare(description: TreeDescription__Output): Promise<PrepareReply__Output> {
+  private async prepare(): Promise<void> {
+    const { description } = this;
     const request = {
       description,
       generation: this.plan.after.generation,
@@ -180,74 +173,113 @@ export class TreeMigration {
     const preparing = prepareTarget(this.agent, this.target, subject, request);
     this.source.expectDump();
     const { reply, files: fileServer } = await preparing;
+    this.prepared = reply;
     this.fileServer = fileServer;
     this.stepTimer.end('prepare', this.target.id);
     await this.agent.failpoints.trigger('home-prepared');
-    return reply;
   }
 
-  // Tells the network proxies which proxy now owns the tree's sockets. `server` is the number of that proxy's
-  // homefs server; 0 means no proxy, because the tree runs on the home node. If the notification fails, the
-  // agent repeats the notification at its next start.
-  private settleSockets(server = 0): Promise<void> {
-    return this.agent.homeSockets
-      .settle(this.pid, server)
-      .catch((error: unknown) => this.logError(error, 'cannot finalize the socket handover'));
-  }
-
-  // If the tree has returned home, releases the file locks that the homefs server held for the tree while the
-  // tree was remote. A tainted tree has a server even at home, and its locks have passed to that server.
-  private async releaseHomeLocks({ processes }: DumpReply__Output): Promise<void> {
-    const { homeLocks, peers } = this.agent;
-    const usesOwnFiles = this.target.id === peers.self.id && this.fileServer === undefined;
-    if (this.previousRecord?.fileServer === undefined || !usesOwnFiles) return;
-    const pids = processes.map(({ pid }) => pid);
-    await homeLocks
-      .release(this.previousRecord.fileServer, pids)
-      .catch((error: unknown) => this.logError(error, 'cannot release the file locks'));
-  }
-
-  // Freezes and dumps the tree. The reply describes the frozen tree, and supersedes the earlier description.
-  private async dump(prepared: PrepareReply__Output): Promise<DumpReply__Output> {
+  private async dump(): Promise<void> {
     const { failpoints, remoteTrees } = this.agent;
+    assertTargetServices(this.target, this.description, this.prepared);
     this.frozenAtMs = performance.now();
     remoteTrees.get(this.pid)?.suspend();
-    const dumped = await this.source.dump(this.target.id, prepared, this.request.mode);
-    this.stepTimer.addRemoteSteps(dumped.steps);
+    this.dumped = await this.source.dump(this.target.id, this.prepared, this.request.mode);
+    this.stepTimer.addRemoteSteps(this.dumped.steps);
     await failpoints.trigger('home-dumped');
-    this.assertUserRestrictions(dumped); // The tree's allowed nodes may have changed since Describe.
-    return dumped;
+    this.assertUserRestrictions(this.dumped); // The tree's allowed nodes may have changed since Describe.
   }
 
-  // Waits for the target's vote: the tree is restored and paused. Resolves with the time at which the vote
-  // arrived.
-  private async awaitPaused(): Promise<number> {
-    const { peers, failpoints } = this.agent;
-    const pausedReply = unwrapReply(
-      await peers.call(this.target.id, 'AwaitPaused', this.plan.after, AWAIT_PAUSED_TIMEOUT_MS),
-    );
-    const pausedAtMs = performance.now();
-    this.stepTimer.addRemoteSteps(pausedReply.steps);
-    await failpoints.trigger('home-restored');
-    return pausedAtMs;
+  // The tree's file locks, which the source has handed over to the target's homefs server.
+  private locks(): Participant {
+    const { homeLocks, peers } = this.agent;
+    return {
+      name: 'file locks',
+      commit: async () => {
+        homeLocks.settle(this.pid, true);
+        // A tree that has returned home holds its locks again, so its former server releases them. A tainted
+        // tree has a server even at home, and its locks have passed to that server.
+        const usesOwnFiles = this.target.id === peers.self.id && this.fileServer === undefined;
+        if (this.previousRecord?.fileServer === undefined || !usesOwnFiles) return;
+        const pids = this.dumped.processes.map(({ pid }) => pid);
+        await homeLocks.release(this.previousRecord.fileServer, pids);
+      },
+      abort: () => homeLocks.settle(this.pid, false),
+    };
   }
 
-  private awaitCurrentFiles(description: TreeDescription__Output): Promise<void> {
-    const subject = { filesHome: this.filesHome(description), uid: description.user?.uid ?? 0 };
-    return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
+  // Tells the network proxies which proxy owns the tree's sockets. A proxy has the number of its homefs server;
+  // 0 means no proxy, because the tree runs on the home node. If a notification fails, the agent repeats the
+  // notification at its next start.
+  private sockets(): Participant {
+    const settle = (server = 0): Promise<void> => this.agent.homeSockets.settle(this.pid, server);
+    return {
+      name: 'sockets',
+      commit: () => settle(this.fileServer?.number),
+      abort: () => settle(this.previousRecord?.fileServer),
+      // The source may have kept handing over sockets between `abort` and the thaw.
+      release: (isCommitted) => (isCommitted ? undefined : settle(this.previousRecord?.fileServer)),
+    };
+  }
+
+  private failpoints(): Participant {
+    const { failpoints } = this.agent;
+    return {
+      name: 'failpoints',
+      prepare: () => failpoints.trigger('home-restored'),
+      commit: () => failpoints.trigger('home-committed'),
+      release: (isCommitted) => (isCommitted ? failpoints.trigger('home-done') : undefined),
+    };
+  }
+
+  // The home node's files, as the target sees them.
+  private files(): Participant {
+    return {
+      name: 'files',
+      duringRestore: () => {
+        const subject = { filesHome: this.filesHome(), uid: this.description.user?.uid ?? 0 };
+        return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
+      },
+      prepare: async () => {
+        // The tree runs nowhere at this point, so all file changes after the savepoint come from the target.
+        if (this.previousRecord?.checkpoint?.survives === true)
+          this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
+        await this.assertNoSharedMappedFile();
+      },
+      release: () => this.fileServer?.release(),
+    };
+  }
+
+  // The tree's processes, which their user may have killed or restricted since the dump.
+  private processes(): Participant {
+    return {
+      name: 'processes',
+      check: () => {
+        this.assertStillAliveAtHome();
+        this.assertUserRestrictions(this.dumped);
+        this.assertStillOptedIn(this.dumped, this.description);
+      },
+    };
+  }
+
+  // The relay between the deputies and the tree, which `dump` has suspended.
+  private streams(): Participant {
+    const { remoteTrees } = this.agent;
+    return {
+      name: 'streams',
+      release: async () => {
+        if (this.committedTree !== undefined) {
+          await remoteTrees.join(this.committedTree);
+          this.stepTimer.end('relay');
+        } else if (this.frozenAtMs !== undefined) remoteTrees.get(this.pid)?.resume();
+      },
+    };
   }
 
   // The first description is this node's own, so no other node can choose whom the relay waits for.
-  private filesHome({ sandbox }: TreeDescription__Output): number | undefined {
+  private filesHome(): number | undefined {
     if (this.previousRecord !== undefined) return this.previousRecord.filesHome;
-    return this.nodeOptions.nodeFiles ? undefined : sandbox?.home;
-  }
-
-  // Confirms the target's vote just before the commit. The shim or CRIU that holds the paused tree can die at
-  // any moment, and a commit would then lose the tree.
-  private async assertStillPaused(): Promise<void> {
-    unwrapReply(await this.agent.peers.call(this.target.id, 'StillPaused', this.plan.after, RPC_TIMEOUT_MS));
-    this.stepTimer.end('recheck', this.target.id);
+    return this.nodeOptions.nodeFiles ? undefined : this.description.sandbox?.home;
   }
 
   // Aborts the migration if a process was killed on the home node in the meantime. The parent has seen the
@@ -270,7 +302,8 @@ export class TreeMigration {
       throw new RefusalError(cannotMigrate(root.pid, root.stat.comm, reason));
   }
 
-  private commit(dumped: DumpReply__Output, description: TreeDescription__Output): RemoteTree {
+  private writeRecord(): void {
+    const { dumped, description } = this;
     const { streams } = this.source;
     const fileServer = { fileServer: this.fileServer?.number, savepoints: this.savepoints };
     const { limits = null, ppid = 0 } = this.previousRecord ?? {};
@@ -286,63 +319,12 @@ export class TreeMigration {
     );
     const taint = taintAfterPlacement(this.record?.taint, this.target, dumped.processes, this.fileServer);
     const privileges = { owner: ownerOf(description), hardLimits: description.hardLimits };
-    const remoteTree = this.agent.remoteTrees.commitMigration(this.plan, {
+    this.committedTree = this.agent.remoteTrees.commitMigration(this.plan, {
       ...record,
       ...privileges,
-      filesHome: this.filesHome(description),
+      filesHome: this.filesHome(),
       ...(taint === undefined ? {} : { taint }),
     });
-    this.stepTimer.end('commit');
-    return remoteTree;
-  }
-
-  // Runs the steps after the commit. These messages are best effort: a node that misses a message polls the
-  // home node.
-  private async finish(remoteTree: RemoteTree): Promise<void> {
-    this.resumedAtMs = performance.now();
-    try {
-      await this.agent.failpoints.trigger('home-committed');
-      await this.resumeTargetAndEndSource();
-      await this.agent.failpoints.trigger('home-done');
-    } finally {
-      await this.agent.remoteTrees.join(remoteTree);
-      this.stepTimer.end('relay');
-    }
-  }
-
-  // Resumes the tree on the target, and concurrently ends the source's copy.
-  private async resumeTargetAndEndSource(): Promise<void> {
-    const startMs = performance.now();
-    const elapsedMs = (): number => performance.now() - startMs;
-    const [{ isAcknowledged, resumeMs }, endMs] = await Promise.all([
-      sendResume(this.agent, this.target, this.plan.after).then((isAcknowledged) => ({
-        isAcknowledged,
-        resumeMs: elapsedMs(),
-      })),
-      yieldToSend()
-        .then(() => (this.previousRecord === undefined ? this.becomeDeputies() : this.source.discard()))
-        .then(elapsedMs),
-    ]);
-    this.resumedAtMs = startMs + resumeMs;
-    this.stepTimer.endConcurrent(
-      { name: 'resume', node: this.target.id, ms: resumeMs },
-      { name: sourceCleanupKind(this.plan), node: this.source.node, ms: endMs },
-    );
-    if (!isAcknowledged) this.note = `${this.target.name} has not confirmed the resume yet`;
-  }
-
-  private async becomeDeputies(): Promise<void> {
-    await this.originals.becomeDeputies(this.pid);
-  }
-
-  // Rolls back on both nodes. A node that is unreachable later queries the home node and reaches the same
-  // result. Abort must finish before Thaw, because a restore in progress could still bind the paths of the
-  // tree's Unix sockets.
-  private async abortAndThaw(): Promise<void> {
-    const { peers, remoteTrees } = this.agent;
-    await peers.call(this.target.id, 'Abort', this.plan.after, RPC_TIMEOUT_MS);
-    await this.source.thaw();
-    remoteTrees.get(this.pid)?.resume();
   }
 
   // The current home record. Unlike `previousRecord`, it has the changes made during this migration.
@@ -364,9 +346,5 @@ export class TreeMigration {
     const { choice } = this.record?.taint ?? userSettingsOf(processes);
     if (!hasOptedIn(choice, user !== null && isUserListedNow(config.untrusted.users, user.uid)))
       throw new RefusalError(refusal('untrusted-needs-opt-in', { node: this.target.name, pid: this.pid }));
-  }
-
-  private logError(error: unknown, description: string): void {
-    this.agent.log.error({ pid: this.pid, error: String(error) }, description);
   }
 }

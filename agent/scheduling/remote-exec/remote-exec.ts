@@ -1,26 +1,24 @@
-// The home node's side of remote exec, which starts a program directly on another node. A launch follows the
-// migration protocol without a source and without CRIU: the target creates the process paused, and the home
-// node commits. The calling krgrun then becomes the *deputy*, which relays the program's streams and signals.
+// The home node's side of remote exec, which starts a program directly on another node. A launch is a
+// transaction of two-phase-commit.ts without a dump: the target creates the process paused, and the home node
+// commits. The calling krgrun then becomes the *deputy*, which relays the program's streams and signals.
 //
 // Any failure before the commit leaves krgrun unchanged. See docs/design/remote-exec.md.
 import { join } from 'node:path';
 import { ownerOf, type Refusal } from '../../../proto';
 import { nextMigrationId, planMigration, type MigrationPlan } from '../../migration/protocol/home-record';
-import type { TreeRef } from '../../migration/protocol/types';
 import type { AgentContext } from '../../context';
 import { describeLaunch, type LaunchDescription, type LaunchFacts } from './describe-program';
 import { withDescriptors, type ProgramSpec } from './program';
 import { formatChannelsVariable } from '../../migration/source/inject-deputies';
 import { awaitCurrentFiles, prepareTarget } from '../../migration/home/prepare-target';
-import { sendResume } from '../../migration/home/send-resume';
+import { TwoPhaseCommit, type Participant } from '../../migration/home/two-phase-commit';
 import type { BorrowedServer } from '../../migration/sandbox/file-servers';
 import { taintAfterPlacement } from '../../migration/trees/taint';
 import { deputyId } from '../../platform/native/native-sockets';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { isKrgrun, readStat } from '../../platform/linux/proc/proc';
 import type { HomeRecord, NodeLocalResources } from '../../platform/daemon/record-store';
-import { refusalOfResult } from '../../cluster/rpc/peer-client';
-import { failure, refuse } from '../../../proto/errors';
+import { failure, refusal, RefusalError } from '../../../proto/errors';
 import { encodeControl } from '../../platform/native/control';
 import { encodeFrame, FRAME } from '../../platform/native/frames';
 import type { RunClient } from './run-client';
@@ -44,14 +42,10 @@ type Dependencies = Pick<
   | 'table'
 >;
 
-const RPC_TIMEOUT_MS = 5_000;
 const AWAIT_PAUSED_TIMEOUT_MS = 30_000; // files on a network file system may open slowly
 // How long to wait for krgrun to execute the deputy, which closes the connection. A niced krgrun on a busy
 // node may take longer, and the agent then attaches to the deputy later.
 const DEPUTY_EXEC_TIMEOUT_MS = 2_000;
-// Before the commit, a `StillPaused` call checks that the target still has the paused process. The check is
-// skipped if the reply to `AwaitPaused` is at most this old, because the call would take about as long.
-const PAUSED_RECHECK_AFTER_MS = 5;
 
 /** A program that krgrun has asked to start on another node. */
 export interface RemoteProgram extends NodeLocalResources {
@@ -60,16 +54,6 @@ export interface RemoteProgram extends NodeLocalResources {
   readonly locked: boolean;
   readonly limitRunnable: number;
   readonly reason: string;
-}
-
-/** A launch in progress. */
-interface Launch extends RemoteProgram {
-  readonly target: ClusterNode;
-  readonly plan: MigrationPlan;
-  /** The tree's identity after the commit. */
-  readonly tree: TreeRef;
-  readonly description: LaunchDescription;
-  readonly client: RunClient;
 }
 
 export class RemoteExec {
@@ -91,8 +75,8 @@ export class RemoteExec {
     const { pid } = remoteProgram.facts.process;
     const { remoteTrees } = this.agent;
     // A record belongs to an earlier holder of the PID, whose user may still hold the deputy's connection.
-    if (remoteTrees.get(pid) !== undefined) return refuse('launch-pid-in-use', { pid }).error;
-    if (!remoteTrees.lock(pid)) return refuse('migration-in-progress', { pid }).error;
+    if (remoteTrees.get(pid) !== undefined) return refusal('launch-pid-in-use', { pid });
+    if (!remoteTrees.lock(pid)) return refusal('migration-in-progress', { pid });
     const launching = this.launchLocked(remoteProgram, target, client).finally(() => {
       remoteTrees.unlock(pid);
       remoteTrees.remoteExec.delete(pid);
@@ -107,129 +91,158 @@ export class RemoteExec {
     client: RunClient,
   ): Promise<Refusal | undefined> {
     const { pid } = remoteProgram.facts.process;
-    const appendReleases: (() => void)[] = [];
+    this.lastMigrationId = nextMigrationId(this.lastMigrationId, Date.now(), Math.random());
+    const attempt = { pid, target: target.id, migrationId: this.lastMigrationId };
+    const plan = planMigration(this.agent.peers.self.id, undefined, attempt);
     try {
-      this.lastMigrationId = nextMigrationId(this.lastMigrationId, Date.now(), Math.random());
-      const plan = planMigration(this.agent.peers.self.id, undefined, {
-        pid,
-        target: target.id,
-        migrationId: this.lastMigrationId,
-      });
-      const tree = plan.after;
-      const description = await describeLaunch(this.agent, remoteProgram.facts, remoteProgram.program, {
-        migrationId: this.lastMigrationId,
-        locked: remoteProgram.locked,
-        nodeFiles: remoteProgram.nodeFiles,
-      });
-      await this.agent.failpoints.trigger('launch-described');
-      return await this.commitOrAbort(
-        { ...remoteProgram, target, plan, tree, description, client },
-        appendReleases,
-      );
+      await new Launch(this.agent, remoteProgram, target, plan, client).run();
+      return undefined;
     } catch (error) {
       return failure(`starting ${remoteProgram.program.comm} on ${target.name} failed`, error);
-    } finally {
-      appendReleases.forEach((release) => release());
     }
   }
+}
 
-  private async commitOrAbort(launch: Launch, appendReleases: (() => void)[]): Promise<Refusal | undefined> {
-    const refusal = await this.prepareAndCommit(launch, appendReleases).catch((error: unknown) =>
-      failure(`starting ${launch.program.comm} on ${launch.target.name} failed`, error),
-    );
-    if (refusal === undefined) await this.finish(launch);
-    else await this.abort(launch);
-    return refusal;
+/** The steps and the participants of one attempt to start a program on `target`. */
+class Launch {
+  /** The result of the step `describe`. Only later steps read the result. */
+  private description!: LaunchDescription;
+  private fileServer: BorrowedServer | undefined;
+  private readonly appendReleases: (() => void)[] = [];
+
+  constructor(
+    private readonly agent: Dependencies,
+    private readonly request: RemoteProgram,
+    private readonly target: ClusterNode,
+    private readonly plan: MigrationPlan,
+    private readonly client: RunClient,
+  ) {}
+
+  /** Resolves after the commit. Rejects, with the reason, only if the program has not run at all. */
+  async run(): Promise<void> {
+    const { agent, plan, target } = this;
+    await new TwoPhaseCommit(agent, {
+      plan,
+      target,
+      sourceNode: plan.source,
+      restoreTimeoutMs: AWAIT_PAUSED_TIMEOUT_MS,
+      participants: [this.failpoints(), this.files(), this.krgrun()],
+      describe: () => this.describe(),
+      prepare: () => this.prepare(),
+      dump: () => this.acquireAppendedFiles(),
+      writeRecord: () => void agent.remoteTrees.commitMigration(plan, this.buildHomeRecord()),
+      endSource: () => this.joinDeputy(),
+      thawSource: () => Promise.resolve(), // krgrun receives the refusal from the caller
+    }).run();
   }
 
-  private async prepareAndCommit(
-    launch: Launch,
-    appendReleases: (() => void)[],
-  ): Promise<Refusal | undefined> {
-    if (!launch.client.isConnected) return clientGoneRefusal(launch);
-    const files = await this.prepare(launch);
-    try {
-      return await this.awaitPausedAndCommit(launch, appendReleases, files);
-    } finally {
-      files?.release();
-    }
+  private async describe(): Promise<void> {
+    const { facts, program, locked, nodeFiles } = this.request;
+    const { migrationId } = this.plan.after;
+    this.description = await describeLaunch(this.agent, facts, program, { migrationId, locked, nodeFiles });
+    await this.agent.failpoints.trigger('launch-described');
+    if (!this.client.isConnected) throw this.canceled();
   }
 
-  private async awaitPausedAndCommit(
-    launch: Launch,
-    appendReleases: (() => void)[],
-    fileServer: BorrowedServer | undefined,
-  ): Promise<Refusal | undefined> {
-    const { process, user, channels } = launch.facts;
-    await this.agent.failpoints.trigger('launch-prepared');
-    const { remoteTrees, nativeDirectory } = this.agent;
-    const launcher = { ...processRef(process, toOwner(user)), pid: process.pid };
-    await remoteTrees.appended.acquire(nativeDirectory, { processes: [launcher], channels }, appendReleases);
-    const subject = { filesHome: filesHomeOf(launch), uid: user === 'root' ? 0 : user.uid };
-    const [refusal] = await Promise.all([
-      this.callTarget(launch, 'AwaitPaused', AWAIT_PAUSED_TIMEOUT_MS),
-      awaitCurrentFiles(this.agent, launch.target, fileServer, subject),
-    ]);
-    const pausedAtMs = performance.now();
-    if (refusal !== undefined) return refusal;
-    await this.agent.failpoints.trigger('launch-paused');
-    if (!(await launch.client.send(this.buildReadyMessage(launch)))) return clientGoneRefusal(launch);
-    if ((await launch.client.readFrame(AWAIT_PAUSED_TIMEOUT_MS))?.type !== FRAME.runWaiting)
-      return clientGoneRefusal(launch);
-    await this.agent.failpoints.trigger('launch-ready');
-    const recheckRefusal =
-      performance.now() - pausedAtMs < PAUSED_RECHECK_AFTER_MS
-        ? undefined
-        : await this.callTarget(launch, 'StillPaused', RPC_TIMEOUT_MS);
-    if (recheckRefusal !== undefined) return recheckRefusal;
-    if (!launch.client.isConnected || readStat(process.outerPid)?.startTicks !== process.stat.startTicks)
-      return clientGoneRefusal(launch);
-    // If the process is no longer krgrun, then krgrun has timed out and started the program locally.
-    if (!isKrgrun(process.outerPid)) return clientGoneRefusal(launch);
-    this.agent.remoteTrees.commitMigration(launch.plan, {
-      ...this.buildHomeRecord(launch, fileServer),
-      filesHome: subject.filesHome,
-    });
-    return undefined;
-  }
-
-  // Sends `Prepare` to the target. Rejects with the reason if the target refuses.
-  private async prepare({
-    description,
-    program,
-    facts,
-    nodeFiles,
-    nodeNetwork,
-    limitRunnable,
-    target,
-    tree,
-  }: Launch): Promise<BorrowedServer | undefined> {
+  private async prepare(): Promise<void> {
+    const { program, facts, nodeFiles, nodeNetwork, limitRunnable } = this.request;
+    const { pid, generation } = this.plan.after;
     const request = {
-      description,
-      generation: tree.generation,
+      description: this.description,
+      generation,
       nmigs: 0,
       limitRunnable,
       source: this.agent.peers.self.id,
       program: withDescriptors(program, facts.descriptors, nodeFiles),
     };
-    const subject = { pid: tree.pid, user: facts.user, nodeFiles, nodeNetwork, taint: undefined };
-    return (await prepareTarget(this.agent, target, subject, request)).files;
+    const subject = { pid, user: facts.user, nodeFiles, nodeNetwork, taint: undefined };
+    this.fileServer = (await prepareTarget(this.agent, this.target, subject, request)).files;
   }
 
-  private async callTarget(
-    { target, tree }: Launch,
-    method: 'AwaitPaused' | 'StillPaused',
-    timeoutMs: number,
-  ): Promise<Refusal | undefined> {
-    return refusalOfResult(await this.agent.peers.call(target.id, method, tree, timeoutMs));
+  // A launch has nothing to dump, because `Prepare` has described the whole program.
+  private async acquireAppendedFiles(): Promise<void> {
+    const { remoteTrees, nativeDirectory, failpoints } = this.agent;
+    const { process, user, channels } = this.request.facts;
+    await failpoints.trigger('launch-prepared');
+    const launcher = { ...processRef(process, toOwner(user)), pid: process.pid };
+    await remoteTrees.appended.acquire(
+      nativeDirectory,
+      { processes: [launcher], channels },
+      this.appendReleases,
+    );
+  }
+
+  private failpoints(): Participant {
+    const { failpoints } = this.agent;
+    return {
+      name: 'failpoints',
+      prepare: () => failpoints.trigger('launch-paused'),
+      commit: () => failpoints.trigger('launch-committed'),
+      release: (isCommitted) => (isCommitted ? failpoints.trigger('launch-done') : undefined),
+    };
+  }
+
+  // The home node's files, as the target sees them.
+  private files(): Participant {
+    const { user } = this.request.facts;
+    return {
+      name: 'files',
+      duringRestore: () => {
+        const subject = { filesHome: this.filesHome(), uid: user === 'root' ? 0 : user.uid };
+        return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
+      },
+      release: () => {
+        this.fileServer?.release();
+        this.appendReleases.forEach((release) => release());
+      },
+    };
+  }
+
+  // The calling krgrun, which votes by waiting for the outcome, and becomes the deputy after the commit.
+  private krgrun(): Participant {
+    const { agent, client, target } = this;
+    const { facts, program, reason } = this.request;
+    const { outerPid, stat } = facts.process;
+    const tree = this.plan.after;
+    return {
+      name: 'krgrun',
+      prepare: async () => {
+        if (!(await client.send(this.buildReadyMessage()))) throw this.canceled();
+        if ((await client.readFrame(AWAIT_PAUSED_TIMEOUT_MS))?.type !== FRAME.runWaiting)
+          throw this.canceled();
+        await agent.failpoints.trigger('launch-ready');
+      },
+      check: () => {
+        if (!client.isConnected || readStat(outerPid)?.startTicks !== stat.startTicks) throw this.canceled();
+        // If the process is no longer krgrun, then krgrun has timed out and started the program locally.
+        if (!isKrgrun(outerPid)) throw this.canceled();
+      },
+      commit: async () => {
+        await client.send(encodeFrame(FRAME.runAway));
+        agent.table.invalidate(outerPid);
+        agent.journal.add(
+          'launch',
+          `${tree.pid} (${program.comm}) was launched on ${target.name}: ${reason}`,
+          tree,
+        );
+      },
+    };
+  }
+
+  private async joinDeputy(): Promise<void> {
+    const { remoteTrees } = this.agent;
+    const remoteTree = remoteTrees.get(this.plan.after.pid);
+    await this.client.waitUntilClosed(DEPUTY_EXEC_TIMEOUT_MS);
+    if (remoteTree !== undefined) await remoteTrees.join(remoteTree);
   }
 
   // Sent before the commit. The message gives krgrun everything needed to learn the outcome and become the
   // deputy, even if an agent dies after the commit.
-  private buildReadyMessage({ tree, facts: { process, channels, keptFds } }: Launch): Buffer {
+  private buildReadyMessage(): Buffer {
+    const { process, channels, keptFds } = this.request.facts;
     const { config, nativeDirectory, nativeSockets } = this.agent;
     const record = join(config.paths.state, 'homes', `${process.pid}.json`);
-    const address = nativeSockets.address('deputy', deputyId(process.pid, tree.migrationId));
+    const address = nativeSockets.address('deputy', deputyId(process.pid, this.plan.after.migrationId));
     return encodeFrame(
       FRAME.runReady,
       encodeControl('DeputyConfig', {
@@ -242,15 +255,16 @@ export class RemoteExec {
     );
   }
 
-  private buildHomeRecord(
-    { tree, program, description, target, nodeFiles, nodeNetwork, facts: { process, channels } }: Launch,
-    fileServer: BorrowedServer | undefined,
-  ): HomeRecord {
-    const { pid, generation, migrationId } = tree;
+  private buildHomeRecord(): HomeRecord {
+    const { description, target, fileServer } = this;
+    const { program, nodeFiles, nodeNetwork, facts } = this.request;
+    const { process, channels } = facts;
+    const { pid, generation, migrationId } = this.plan.after;
     const taint = taintAfterPlacement(undefined, target, description.processes ?? [], fileServer);
     return {
       ...(fileServer === undefined ? {} : { fileServer: fileServer.number }),
       ...(taint === undefined ? {} : { taint }),
+      filesHome: this.filesHome(),
       nodeFiles,
       nodeNetwork,
       pid,
@@ -279,41 +293,11 @@ export class RemoteExec {
     };
   }
 
-  // Runs after the commit, so failures are only logged and cannot undo the launch.
-  private async finish({ client, facts, program, target, tree, reason }: Launch): Promise<void> {
-    const { agent } = this;
-    try {
-      await agent.failpoints.trigger('launch-committed');
-      await client.send(encodeFrame(FRAME.runAway));
-      agent.table.invalidate(facts.process.outerPid);
-      agent.journal.add(
-        'launch',
-        `${tree.pid} (${program.comm}) was launched on ${target.name}: ${reason}`,
-        tree,
-      );
-      const remoteTree = agent.remoteTrees.get(tree.pid);
-      await Promise.all([
-        sendResume(agent, target, tree),
-        client
-          .waitUntilClosed(DEPUTY_EXEC_TIMEOUT_MS)
-          .then(() => (remoteTree === undefined ? undefined : agent.remoteTrees.join(remoteTree))),
-      ]);
-      await agent.failpoints.trigger('launch-done');
-    } catch (error) {
-      agent.log.error({ pid: tree.pid, error: String(error) }, 'launch failed after the commit');
-    }
+  private filesHome(): number | undefined {
+    return this.request.nodeFiles ? undefined : this.description.sandbox?.home;
   }
 
-  // Best effort: a target that misses the call queries the home node and gets the same outcome.
-  private async abort({ target, tree }: Launch): Promise<void> {
-    await this.agent.peers.call(target.id, 'Abort', tree, RPC_TIMEOUT_MS);
+  private canceled(): RefusalError {
+    return new RefusalError(refusal('launch-canceled', { pid: this.plan.after.pid }));
   }
-}
-
-function clientGoneRefusal({ tree }: Launch): Refusal {
-  return refuse('launch-canceled', { pid: tree.pid }).error;
-}
-
-function filesHomeOf({ description, nodeFiles }: Launch): number | undefined {
-  return nodeFiles ? undefined : description.sandbox?.home;
 }

@@ -1,8 +1,8 @@
 // The coordinator's role in the migration protocol model (step.ts). The home node of a process tree, where
-// the tree started, runs each migration through its steps (coordination.ts) and commits by writing the home
-// record (agent/migration/protocol/home-record.ts). home-monitor.ts maintains the record between migrations.
+// the tree started, runs each migration through the agent's own state machine (commit-steps.ts), and commits
+// by writing the home record (home-record.ts). home-monitor.ts maintains the record between migrations.
 import type { RefusalKind } from '../../../../proto/errors';
-import { isCommitted, nextStep, type MigrationStep } from './coordination';
+import { isFinalStep, nextStep, type CommitStep } from '../../../../agent/migration/protocol/commit-steps';
 import {
   sourceCleanupKind,
   locate,
@@ -126,28 +126,24 @@ function storeAttempt(draft: Draft, attempt: Attempt): void {
   draft.set('homes', pid, { ...(draft.state.homes.get(pid) ?? NEW_TREE), attempt });
 }
 
-// The requests of these steps are best effort: a node that misses one learns the outcome by polling the home
-// node.
-function isFinalStep(step: MigrationStep): boolean {
-  return step === 'finish' || step === 'forget' || step === 'roll-back';
-}
-
 function withFailure(attempt: Attempt, failure: Failure): Attempt {
   return isFinalStep(attempt.step) || attempt.reason !== '' ? attempt : { ...attempt, ...failure };
 }
 
 function advance(draft: Draft, attempt: Attempt, ok: boolean): void {
-  const next = nextStep(attempt.step, { ok, ageMs: 0 }, draft.state.config.pausedRecheckAfterMs);
-  if (next === undefined) finishAttempt(draft, attempt, isCommitted(attempt.step));
+  const next = nextStep(attempt.step, { ok, voteAgeMs: 0 }, draft.state.config.pausedRecheckAfterMs);
+  if (next === undefined) finishAttempt(draft, attempt, attempt.step === 'finish');
   else enterStep(draft, attempt.before.pid, attempt, next);
 }
 
 // Starts a step. Most steps send requests and wait for the replies; `check-home` completes immediately.
-function enterStep(draft: Draft, pid: number, attempt: Attempt, step: MigrationStep): void {
+function enterStep(draft: Draft, pid: number, attempt: Attempt, step: CommitStep): void {
   const {
     now,
     state: { config },
   } = draft;
+  // The model has no files, locks or sockets to prepare.
+  if (step === 'prepare-participants') return advance(draft, { ...attempt, step }, true);
   if (step === 'check-home') return checkAliveAtHome(draft, { ...attempt, step });
   if (step === 'commit') {
     draft.emit({ kind: 'commit', tree: attempt.after, record: recordOf(attempt) });
@@ -170,7 +166,7 @@ function enterStep(draft: Draft, pid: number, attempt: Attempt, step: MigrationS
   if (step === 'finish') becomeDeputy(draft, pid);
 }
 
-function sendStepRequests(draft: Draft, attempt: Attempt, step: MigrationStep): PendingRequest[] {
+function sendStepRequests(draft: Draft, attempt: Attempt, step: CommitStep): PendingRequest[] {
   const { source, target, before, after, limitRunnable } = attempt;
   const send = (to: number, kind: RequestKind, tree: TreeRef, extra = {}): PendingRequest => ({
     id: draft.request(to, kind, tree, extra),
@@ -188,7 +184,7 @@ function sendStepRequests(draft: Draft, attempt: Attempt, step: MigrationStep): 
       ];
     case 'dump':
       return [send(source, 'dump', before, { peer: target })];
-    case 'forget':
+    case 'cancel':
       return [send(source, 'thaw', before)];
     case 'roll-back':
       return [send(target, 'abort', after), send(source, 'thaw', before)];

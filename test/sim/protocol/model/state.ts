@@ -6,7 +6,7 @@
 // each guest's node as a heartbeat.
 import type { RefusalKind } from '../../../../proto/errors';
 import type { AwakeTime } from '../../../../agent/platform/daemon/awake-time';
-import type { MigrationStep } from './coordination';
+import { PAUSED_RECHECK_AFTER_MS, type CommitStep } from '../../../../agent/migration/protocol/commit-steps';
 import type { MigrationPlan } from '../../../../agent/migration/protocol/home-record';
 import type {
   GuestRecord,
@@ -55,7 +55,7 @@ export const DEFAULT_PROTOCOL: ProtocolConfig = {
   dumpTimeoutMs: 420_000,
   restoreTimeoutMs: 420_000,
   imagesTimeoutMs: 300_000,
-  pausedRecheckAfterMs: 5,
+  pausedRecheckAfterMs: PAUSED_RECHECK_AFTER_MS,
   resumeRetryMs: 300,
   inDoubtPollMs: 2_000,
   injectRetryMs: 10_000,
@@ -73,7 +73,7 @@ export interface PendingRequest {
 
 /** The home node's state for a migration in progress. */
 export interface Attempt extends MigrationPlan {
-  readonly step: MigrationStep;
+  readonly step: CommitStep;
   readonly waiting: readonly PendingRequest[];
   readonly deadlineMs: number;
   /** When to resend the `resume` request. */

@@ -47,10 +47,9 @@ const IDS_PER_AGENT = 2 ** 32; // lasts seven weeks at a thousand requests per s
 /**
  * The result of one step of the model.
  *
- * The model shares its decision functions with the real agent. They are in agent/migration/protocol/: the
- * home record (home-record.ts), the messages that source and target accept (source-copy.ts, target-copy.ts),
- * and the resolution of in-doubt copies (in-doubt.ts). tree-migration.test.ts checks that the model and the
- * agent run the migration steps in the same order.
+ * The model shares its decisions with the real agent. They are in agent/migration/protocol/: the coordinator's
+ * state machine (commit-steps.ts), the home record (home-record.ts), the messages that source and target accept
+ * (source-copy.ts, target-copy.ts), and the resolution of in-doubt copies (in-doubt.ts).
  *
  * The model includes gRPC calls (as a request and a reply, with a timeout), the relay connection between home
  * and remote node (as a `join` request every few seconds), recovery from persistent records, and timeouts.

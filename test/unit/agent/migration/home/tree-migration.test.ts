@@ -8,7 +8,7 @@ import { TreeMigration } from '../../../../../agent/migration/home/tree-migratio
 import type { AgentContext } from '../../../../../agent/context';
 import type { HomeRecord } from '../../../../../agent/platform/daemon/record-store';
 import { planMigration } from '../../../../../agent/migration/protocol/home-record';
-import { nextStep, type MigrationStep } from '../../../../sim/protocol/model/coordination';
+import { nextStep, type CommitStep } from '../../../../../agent/migration/protocol/commit-steps';
 
 const PID = 65_602;
 const SUCCESS: Outcome__Output = { refusal: null, steps: [] };
@@ -66,19 +66,20 @@ interface Faults {
 }
 
 /**
- * The calls that implement each step of the protocol model, which the simulator tests under injected faults.
+ * The calls that implement each step of the state machine, which the simulator tests under injected faults.
  * The number after the name of an RPC is the ID of the node that is called.
  */
-const CALLS_BY_ACTION: Readonly<Record<MigrationStep, readonly string[]>> = {
+const CALLS_BY_ACTION: Readonly<Record<CommitStep, readonly string[]>> = {
   describe: ['Describe 1'],
   prepare: ['Prepare 3'],
   dump: ['Dump 1'],
   'await-paused': ['AwaitPaused 3'],
+  'prepare-participants': [],
   'recheck-paused': ['StillPaused 3'],
   'check-home': [],
   commit: ['commit'],
   finish: ['Resume 3', 'deputies'],
-  forget: ['Thaw 1'],
+  cancel: ['Thaw 1'],
   'roll-back': ['Abort 3', 'Thaw 1'],
 };
 
@@ -120,6 +121,7 @@ async function runMigration(
       commitMigration: () => {
         actions.push('commit');
         if (faults.refusedCall === 'commit') throw new Error('no commit');
+        return {};
       },
       join: () => Promise.resolve(actions.push('join')),
     },
@@ -239,7 +241,7 @@ test.each(['home-committed', 'home-done'])(
   },
 );
 
-test.each<[MigrationStep | 'nothing', Faults]>([
+test.each<[CommitStep | 'nothing', Faults]>([
   ['nothing', {}],
   ['describe', { refusedCall: 'Describe' }],
   ['prepare', { refusedCall: 'Prepare' }],
@@ -248,12 +250,12 @@ test.each<[MigrationStep | 'nothing', Faults]>([
   ['recheck-paused', { refusedCall: 'StillPaused' }],
   ['check-home', { isKilled: true }],
   ['commit', { refusedCall: 'commit' }],
-])('makes the same calls as the protocol model when %s fails', async (failingAction, faults) => {
+])('makes the calls of each step of the state machine when %s fails', async (failingAction, faults) => {
   const expected: string[] = [];
-  let action: MigrationStep | undefined = 'describe';
+  let action: CommitStep | undefined = 'describe';
   while (action !== undefined) {
     expected.push(...CALLS_BY_ACTION[action]);
-    action = nextStep(action, { ok: action !== failingAction, ageMs: STALE_AFTER_MS }, STALE_AFTER_MS);
+    action = nextStep(action, { ok: action !== failingAction, voteAgeMs: STALE_AFTER_MS }, STALE_AFTER_MS);
   }
   const { actions } = await runMigration(undefined, { ...faults, slowAt: 'home-restored' });
   expect(actions.filter((call) => call !== 'ExpectDump 1' && call !== 'join')).toEqual(expected);

@@ -1,13 +1,13 @@
-// Tests the order of a migration's steps in the protocol model, with and without failures.
-import { isCommitted, nextStep, type MigrationStep } from './coordination';
+// Tests the order of the steps of the two-phase commit, with and without failures.
+import { nextStep, type CommitStep } from '../../../../../agent/migration/protocol/commit-steps';
 
 describe('order of migration steps', () => {
-  const walk = (failingStep: MigrationStep | undefined, ageMs = 0): MigrationStep[] => {
-    const steps: MigrationStep[] = [];
+  const walk = (failingStep: CommitStep | undefined, voteAgeMs = 0): CommitStep[] => {
+    const steps: CommitStep[] = [];
     for (
-      let step: MigrationStep | undefined = 'describe';
+      let step: CommitStep | undefined = 'describe';
       step !== undefined && steps.length < 20;
-      step = nextStep(step, { ok: step !== failingStep, ageMs }, 5)
+      step = nextStep(step, { ok: step !== failingStep, voteAgeMs }, 5)
     )
       steps.push(step);
     return steps;
@@ -19,6 +19,7 @@ describe('order of migration steps', () => {
       'prepare',
       'dump',
       'await-paused',
+      'prepare-participants',
       'check-home',
       'commit',
       'finish',
@@ -28,6 +29,7 @@ describe('order of migration steps', () => {
       'prepare',
       'dump',
       'await-paused',
+      'prepare-participants',
       'recheck-paused',
       'check-home',
       'commit',
@@ -35,18 +37,19 @@ describe('order of migration steps', () => {
     ]);
   });
 
-  test.each<[MigrationStep, MigrationStep]>([
-    ['describe', 'forget'],
-    ['prepare', 'forget'],
+  test.each<[CommitStep, CommitStep]>([
+    ['describe', 'cancel'],
+    ['prepare', 'cancel'],
     ['dump', 'roll-back'],
     ['await-paused', 'roll-back'],
+    ['prepare-participants', 'roll-back'],
     ['recheck-paused', 'roll-back'],
     ['check-home', 'roll-back'],
     ['commit', 'roll-back'],
   ])('a failure of %s ends the migration with %s', (failingStep, last) => {
     const steps = walk(failingStep, 6);
     expect(steps.slice(-2)).toEqual([failingStep, last]);
-    expect(steps.some(isCommitted)).toBe(false);
+    expect(steps).not.toContain('finish');
   });
 
   test('never rolls back after the commit', () => {
