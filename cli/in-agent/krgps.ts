@@ -22,6 +22,7 @@ import { PROCESS_COLUMNS, stayReason, withShortReason, type ProcessColumn } from
 import { processJson } from '../format/process-json';
 import { layoutTable } from '../format/table';
 import { printJson, reportRefusal, type Terminal } from './command';
+import { NumberMap } from '../../proto/number-set';
 
 /**
  * `KRGPS_OPTION` matches the options that krgps implements. `PS_OPTION` matches additional options that krgps
@@ -190,7 +191,7 @@ async function listWithCheckpointAges(agent: LocalAgent, request: ListRequest): 
   const ages = jobs.value.jobs.flatMap(({ treePids, checkpointAgeMs }) =>
     treePids.map((pid) => [pid, checkpointAgeMs] as const),
   );
-  const ageByPid = new Map(ages);
+  const ageByPid = new NumberMap(ages);
   const processes = list.value.processes.map((process) => ({
     ...process,
     checkpointAgeMs: ageByPid.get(process.pid) ?? 0,

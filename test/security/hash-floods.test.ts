@@ -7,7 +7,8 @@ import { Writer } from 'protobufjs/light';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
 import { assertOwnProcesses } from '../../agent/migration/common/sanitize-description';
-import { appendedEnds, writtenFiles } from '../../agent/platform/criu/images';
+import { ghostsIn } from '../../agent/platform/criu/image-ghosts';
+import { appendedEnds, sizesOfTerminals, writtenFiles } from '../../agent/platform/criu/images';
 import { DISPLAY_PID_LIMIT } from '../../proto/pid';
 import { scratchDirectory } from '../helpers/scratch';
 
@@ -75,6 +76,21 @@ test("the IDs of a checkpoint's deleted files", () =>
     const remaps = imageWith(ids.map((id) => Writer.create().uint32(0x08).uint32(id)));
     writeFileSync(join(scratch.path, 'remap-fpath.img'), remaps);
     return () => writtenFiles(scratch.path);
+  }));
+
+test("the IDs of a dump's ghosts", () =>
+  expectNoSlowdown(ordinaryNumbers, collidingNumbers, (ids) => {
+    const remaps = imageWith(ids.map((id) => Writer.create().uint32(0x08).uint32(id).uint32(0x18).uint32(1)));
+    return () => expect(ghostsIn(remaps).size).toBeGreaterThan(1000);
+  }));
+
+test("the numbers of a dump's terminals", () =>
+  expectNoSlowdown(ordinaryNumbers, collidingNumbers, (indexes) => {
+    const withSize = (): Writer => Writer.create().uint32(0x5a).fork().ldelim();
+    const image = imageWith(
+      indexes.map((index) => withSize().uint32(0x62).fork().uint32(0x08).uint32(index).ldelim()),
+    );
+    return () => expect(sizesOfTerminals(image).size).toBeGreaterThan(1000);
   }));
 
 test("names that consist of digits are not among a checkpoint's appended files", () => {

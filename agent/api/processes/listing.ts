@@ -18,7 +18,7 @@ import type { FrozenTrees } from '../../migration/source/frozen-trees';
 import { processRelationsOf, clusterVisiblePid } from '../../migration/trees/process-relations';
 import { isNestedRoot } from '../../migration/trees/nested-trees';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
-import { NumberSet } from '../../platform/daemon/number-set';
+import { NumberSet } from '../../../proto/number-set';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { TreeInspector } from '../../migration/source/tree-inspector';

@@ -31,6 +31,8 @@ const LINGER_MS = 10_000;
 const MAX_ROWS_PER_POLL = 20_000;
 const ROW_COST_PER_UPDATE = 500;
 const MAX_ROOTLESS_TASKS = 1000; // per rootless agent; low, since one user can run many agents
+// All untrusted nodes share these rows equally, because each such node chooses the size of its rows too.
+const MAX_UNTRUSTED_ROWS = 10_000;
 const MUTE_DURATION_MS = 60_000; // for a node that exceeds the limit or sends invalid data
 // The gate reports invalid data as DATA_LOSS. UNIMPLEMENTED comes from an older agent without the Watch call.
 const MUTING_ERRORS: ReadonlySet<status> = new Set([status.DATA_LOSS, status.UNIMPLEMENTED]);
@@ -207,9 +209,17 @@ class WatchAggregator {
   }
 
   private mergeUpdate(node: ClusterNode, update: ClusterUpdate): void {
-    this.merger.applyUpdate(node.id, update, performance.now(), node.owner && MAX_ROOTLESS_TASKS);
+    this.merger.applyUpdate(node.id, update, performance.now(), this.rowLimitOf(node));
     this.subscribers.notifyAll();
     this.firstUpdateWaiters.get(node.id)?.();
+  }
+
+  // Returns undefined for the merger's default limit.
+  private rowLimitOf(node: ClusterNode): number | undefined {
+    if (node.owner !== undefined) return MAX_ROOTLESS_TASKS;
+    if (node.isUntrusted !== true || node.id === this.agent.peers.self.id) return undefined;
+    const untrustedCount = this.agent.peers.otherMembers.filter(({ isUntrusted }) => isUntrusted).length;
+    return Math.floor(MAX_UNTRUSTED_ROWS / Math.max(1, untrustedCount));
   }
 
   close(): void {

@@ -10,7 +10,7 @@ import {
   type TreeDescription__Output,
 } from '../../../proto';
 import type { HomeRecord } from '../../platform/daemon/record-store';
-import { NumberSet } from '../../platform/daemon/number-set';
+import { NumberSet } from '../../../proto/number-set';
 import { decodeSets } from '../../../proto/capability-cgroup';
 
 const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create pseudoterminals

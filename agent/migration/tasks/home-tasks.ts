@@ -29,7 +29,7 @@ import { HomeTask } from './home-task';
 import type { TaskHostContext } from './task-generation';
 import type { ServiceBinding } from '../../cluster/rpc/handlers';
 import type { Journal } from '../../platform/daemon/log';
-import { NumberSet } from '../../platform/daemon/number-set';
+import { NumberSet } from '../../../proto/number-set';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';

@@ -22,6 +22,7 @@ import {
   readImage,
 } from './image-format';
 import { refusal, type Refusal } from '../../../proto/errors';
+import { NumberMap } from '../../../proto/number-set';
 
 const REMAPS = 'remap-fpath.img'; // remap_file_path_entry in CRIU's images/
 const REMAP = { file: 1, ghost: 2, type: 3 } as const;
@@ -50,7 +51,7 @@ const FALLBACK_DIRECTORY = '/var/tmp/';
  */
 export async function renameGhosts(directory: string, user: FileUser | 'root'): Promise<Refusal | undefined> {
   const remaps = join(directory, REMAPS);
-  const ghosts = existsSync(remaps) ? ghostsIn(readImage(remaps)) : new Map<number, number>();
+  const ghosts = existsSync(remaps) ? ghostsIn(readImage(remaps)) : new NumberMap<number>([]);
   if (ghosts.size === 0) return undefined;
   for (const [file, ghost] of ghosts)
     if (user !== 'root' && !(await chownGhost(user, join(directory, `ghost-file-${ghost.toString(16)}.img`))))
@@ -81,8 +82,8 @@ export async function unreadableGhostReason(directory: string, user: FileUser): 
  * Maps the ID of each deleted file in files.img to the ID of its ghost. Several open files can share one
  * ghost.
  */
-export function ghostsIn(remaps: Buffer): Map<number, number> {
-  return new Map(
+export function ghostsIn(remaps: Buffer): NumberMap<number> {
+  return new NumberMap(
     entriesOf(remaps)
       .filter(({ message }) => numberIn(message, REMAP.type) === IS_GHOST)
       .map(({ message }) => [numberIn(message, REMAP.file) ?? 0, numberIn(message, REMAP.ghost) ?? 0]),
@@ -93,7 +94,7 @@ export function ghostsIn(remaps: Buffer): Map<number, number> {
  * Returns files.img with each ghost renamed to `krg-NONCE-GHOST` in a sticky directory.
  * native/homefs/home/commit-gate.c recognizes these names.
  */
-export function withNewNames(image: Buffer, ghosts: ReadonlyMap<number, number>, nonce: string): Buffer {
+export function withNewNames(image: Buffer, ghosts: Pick<NumberMap<number>, 'get'>, nonce: string): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (file) => {
       const ghost = ghosts.get(numberIn(file, REG.id) ?? 0);

@@ -15,6 +15,7 @@ import {
   pathIn,
   withFields,
 } from './image-format';
+import { NumberSet } from '../../../proto/number-set';
 
 const FILES = 'files.img';
 const FILE_REG = 3; // file_entry of images/fdinfo.proto
@@ -59,8 +60,8 @@ export function renamePipes(directory: string, channels: readonly Channel[]): vo
   const sockets = channels.filter(({ kind, key }) => kind === 'sock' && key.startsWith('file['));
   const pipes = [...channels.filter(({ kind }) => kind === 'pipe'), ...sockets];
   if (pipes.length === 0) return;
-  let emptiedPipes: ReadonlySet<number> = new Set();
-  let removedPipes: ReadonlySet<number> = new Set();
+  let emptiedPipes = new NumberSet([]);
+  let removedPipes = new NumberSet([]);
   changeImage(directory, FILES, (image) => {
     emptiedPipes = namedPipes(image, new Set(pipes.map(({ key }) => key)));
     removedPipes = namedPipes(image, new Set(sockets.map(({ key }) => key)));
@@ -71,9 +72,9 @@ export function renamePipes(directory: string, channels: readonly Channel[]): vo
 }
 
 /** Returns CRIU's pipe IDs of the FIFOs in files.img whose names are in `keys`. */
-export function namedPipes(image: Buffer, keys: ReadonlySet<string>): Set<number> {
+export function namedPipes(image: Buffer, keys: ReadonlySet<string>): NumberSet {
   const messages = entriesOf(image).map((entry) => entry.message);
-  const files = new Set(
+  const files = new NumberSet(
     messages
       .map((message) => bytesIn(message, FILE_REG))
       .filter((file) => file !== undefined && keys.has(nameOf(file)))
@@ -82,7 +83,7 @@ export function namedPipes(image: Buffer, keys: ReadonlySet<string>): Set<number
   const pipes = messages
     .map((message) => bytesIn(message, FILE_FIFO))
     .filter((pipe) => pipe !== undefined && files.has(numberIn(pipe, FIFO_REG_ID)));
-  return new Set(pipes.map((pipe) => numberIn(pipe ?? Buffer.alloc(0), FIFO_PIPE_ID) ?? 0));
+  return new NumberSet(pipes.map((pipe) => numberIn(pipe ?? Buffer.alloc(0), FIFO_PIPE_ID) ?? 0));
 }
 
 function nameOf(file: Buffer): string {
@@ -145,11 +146,7 @@ function renamedFifo(file: Buffer, writers: ReadonlyMap<string, string>): Buffer
 }
 
 /** Returns fifo-data.img without the buffered data of `pipes`, and without any entry for `removedPipes`. */
-export function withoutContents(
-  image: Buffer,
-  pipes: ReadonlySet<number>,
-  removedPipes: ReadonlySet<number> = new Set(),
-): Buffer {
+export function withoutContents(image: Buffer, pipes: NumberSet, removedPipes = new NumberSet([])): Buffer {
   const entries = entriesOf(image, (message) => numberIn(message, DATA_BYTES) ?? 0);
   const retained = entries.filter(({ message }) => !removedPipes.has(numberIn(message, DATA_PIPE_ID) ?? 0));
   return imageOf(

@@ -4,6 +4,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { changeEntries, changeField, changeImage, numberIn, readImage, withFields } from './image-format';
+import { NumberSet } from '../../../proto/number-set';
 
 const MEMORY_IMAGE = /^mm-\d+\.img$/;
 const ENTRY_OFFSET = 12;
@@ -15,7 +16,7 @@ const O_ASYNC = 0o20000;
 
 /** Makes CRIU open the executable of each process with O_ASYNC. */
 export function markPrograms(directory: string): void {
-  const programs = new Set(
+  const programs = new NumberSet(
     readdirSync(directory)
       .filter((name) => MEMORY_IMAGE.test(name))
       .map((name) => numberIn(readImage(join(directory, name)).subarray(ENTRY_OFFSET), MM_EXECUTABLE)),

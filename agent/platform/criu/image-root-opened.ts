@@ -14,6 +14,7 @@ import {
   withFields,
   readImage,
 } from './image-format';
+import { NumberSet } from '../../../proto/number-set';
 
 const FILES = 'files.img';
 const FILE_REG = 3; // file_entry of images/fdinfo.proto
@@ -113,7 +114,7 @@ export function prepareInheritedFiles(
     : [];
   const inherited: InheritedFile[] = [];
   changeImage(directory, FILES, (image) =>
-    withInheritedFiles(image, rootOpened, new Set(renamed), inherited),
+    withInheritedFiles(image, rootOpened, new NumberSet(renamed), inherited),
   );
   return inherited;
 }
@@ -126,7 +127,7 @@ export function prepareInheritedFiles(
 export function withInheritedFiles(
   image: Buffer,
   rootOpened: readonly RootOpenedFile[],
-  removed: ReadonlySet<number>,
+  removed: Pick<NumberSet, 'has'>,
   inherited: InheritedFile[],
 ): Buffer {
   const byPath = new Map(rootOpened.map((file) => [file.path, file]));

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOf } from '../../../proto/byte-text';
 import { type WindowSize } from '../native/control';
-import { NumberSet } from '../daemon/number-set';
+import { NumberMap, NumberSet } from '../../../proto/number-set';
 import {
   bytesIn,
   changeEntries,
@@ -81,13 +81,13 @@ export function clearTerminalOwners(directory: string): void {
 }
 
 /** Returns the window sizes of the dumped pseudo-terminals, by pty index. */
-export function terminalSizes(directory: string): Map<number, WindowSize> {
+export function terminalSizes(directory: string): NumberMap<WindowSize> {
   const file = join(directory, TTY_INFO);
-  return existsSync(file) ? sizesOfTerminals(readImage(file)) : new Map<number, WindowSize>();
+  return existsSync(file) ? sizesOfTerminals(readImage(file)) : new NumberMap([]);
 }
 
 /** Extracts the window sizes from the contents of tty-info.img. A terminal that was hung up has no size. */
-export function sizesOfTerminals(image: Buffer): Map<number, WindowSize> {
+export function sizesOfTerminals(image: Buffer): NumberMap<WindowSize> {
   const sizes = entriesOf(image).flatMap(({ message }): [number, WindowSize][] => {
     const [pty, size] = [bytesIn(message, FIELD_PTY), bytesIn(message, FIELD_WINSIZE)];
     if (pty === undefined || size === undefined) return [];
@@ -96,7 +96,7 @@ export function sizesOfTerminals(image: Buffer): Map<number, WindowSize> {
     );
     return [[numberIn(pty, 1) ?? 0, { rows, columns, xPixels, yPixels }]];
   });
-  return new Map(sizes);
+  return new NumberMap(sizes);
 }
 
 /** Maps the path of each file that is open for appending to the offset at which the last write ended. */

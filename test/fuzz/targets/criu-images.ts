@@ -48,6 +48,7 @@ import {
 } from '../../../agent/platform/criu/unprivileged-images';
 import { buildImage, LOG, MALFORMED } from '../criu-image';
 import { assertPrintable, FuzzInput, unlessRejected, type FuzzTarget, type Mark } from '../input';
+import { NumberSet } from '../../../proto/number-set';
 
 const WORDS = [
   '/log',
@@ -102,7 +103,7 @@ const OPERATIONS: readonly ((image: Buffer) => unknown)[] = [
   (image) => withFileLocks(image, (pid) => pid === 1, [LOCK, LOCK]),
   (image) => namedPipes(image, new Set(['file[1]'])),
   (image) => withRenamedPipes(image, PIPES as never),
-  (image) => withoutContents(image, new Set([1, 2]), ONE),
+  (image) => withoutContents(image, new NumberSet([1, 2]), new NumberSet([1])),
   (image) => withShimSession(image, 7),
   (image) => withZombieStatus(image, 9),
   (image) => withoutServices(image, ONE),

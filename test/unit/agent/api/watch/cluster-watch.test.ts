@@ -47,16 +47,18 @@ class FakeWatcher extends Duplex {
   }
 }
 
-function createTwoNodeCluster(): {
+function createCluster(others: readonly object[] = [OTHER]): {
   watch: ClusterWatch;
   streams: FakeNodeStream[];
   startWatching: (uid: number) => FakeWatcher;
 } {
   const streams: FakeNodeStream[] = [];
   const peers = Object.assign(new EventEmitter(), {
-    ...{ self: SELF, members: [SELF, OTHER], otherMembers: [OTHER] },
+    ...{ self: SELF, members: [SELF, ...others], otherMembers: others },
+    confirmGuests: () => Promise.resolve(new Map()),
     client: () => ({ watch: () => streams[streams.push(new FakeNodeStream()) - 1] }),
   });
+  peers.setMaxListeners(0);
   const agent = {
     peers,
     log,
@@ -81,7 +83,7 @@ function createTwoNodeCluster(): {
 const sleep = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
 
 test('shares one stream per node among all watchers, and limits the watchers per user', async () => {
-  const { streams, startWatching } = createTwoNodeCluster();
+  const { streams, startWatching } = createCluster();
   const first = startWatching(0);
   streams[0]?.emit('data', { ...EMPTY_CHANGE, idle: [{ node: 9, processes: 5 }] });
   const users = Array.from({ length: 17 }, () => startWatching(1000));
@@ -100,8 +102,24 @@ test('shares one stream per node among all watchers, and limits the watchers per
   expect(startWatching(1000).error).toBeUndefined();
 });
 
+test('divides one limit of rows among all untrusted nodes', async () => {
+  const others = Array.from({ length: 100 }, (_, index) => ({ ...OTHER, id: 2 + index, isUntrusted: true }));
+  const { streams, startWatching } = createCluster(others);
+  const watcher = startWatching(0);
+  const processes = Array.from({ length: 150 }, (_, index) => ({
+    pid: 2 * 65_536 + 1000 + index,
+    node: 2,
+  }));
+  streams[0]?.emit('data', { ...EMPTY_CHANGE, processes });
+  const rows = await eventually(
+    () => Promise.resolve(watcher.received.flatMap((change) => change.processes ?? [])),
+    ({ length }) => length > 0,
+  );
+  expect(rows).toHaveLength(100);
+});
+
 test('keeps one update in flight per watcher and then sends only the latest state', async () => {
-  const { watch, streams, startWatching } = createTwoNodeCluster();
+  const { watch, streams, startWatching } = createCluster();
   const watcher = startWatching(0);
   watcher.acknowledges = false;
   const stop = watch.start();
@@ -121,7 +139,7 @@ test('keeps one update in flight per watcher and then sends only the latest stat
 });
 
 test('sends an empty update as a keepalive when nothing changes', async () => {
-  const { watch, streams, startWatching } = createTwoNodeCluster();
+  const { watch, streams, startWatching } = createCluster();
   const watcher = startWatching(0);
   const stop = watch.start();
   streams[0]?.emit('data', EMPTY_CHANGE);
@@ -138,7 +156,7 @@ test.each([
   ['an oversized list', [{ ...EMPTY_CHANGE, removedPids: new Array<number>(30_000).fill(7) }]],
   ['a flood of updates', new Array<typeof EMPTY_CHANGE>(100).fill(EMPTY_CHANGE)],
 ])('temporarily disconnects from a node that sends %s', async (_label, changes) => {
-  const { watch, streams, startWatching } = createTwoNodeCluster();
+  const { watch, streams, startWatching } = createCluster();
   const stop = watch.start();
   startWatching(0);
   for (const change of changes) streams[0]?.emit('code' in change ? 'error' : 'data', change);
@@ -149,7 +167,7 @@ test.each([
 });
 
 test('drops oversized process and log entries from a node', async () => {
-  const { streams, startWatching } = createTwoNodeCluster();
+  const { streams, startWatching } = createCluster();
   const watcher = startWatching(0);
   const long = 'x'.repeat(100_000);
   const process = { pid: 2 << 16, node: 2, nmigs: 0, comm: 'awk', demand: 1 };

@@ -5,6 +5,7 @@ import {
   withRenamedPipes,
 } from '../../../../../agent/platform/criu/image-pipes';
 import { bytesIn, entriesOf, imageOf, numberIn } from '../../../../../agent/platform/criu/image-format';
+import { NumberSet } from '../../../../../proto/number-set';
 
 // The helpers build entries of files.img: a pipe (id, pipe_id, flags), a regular file (id, flags, name, mode)
 // and a FIFO (id, pipe_id, regf_id).
@@ -63,7 +64,7 @@ test('drops the mode of a FIFO, renames its write end, and leaves regular files 
     ['/x', 4096],
   ]);
   expect(entriesOf(after)[2]).toEqual(entriesOf(before)[2]);
-  expect(namedPipes(before, new Set(['file[1:a]']))).toEqual(new Set([10]));
+  expect(namedPipes(before, new Set(['file[1:a]']))).toEqual(new NumberSet([10]));
 });
 
 test('makes a read-write file that is relayed as a stream write-only, and clears O_NOFOLLOW', () => {
@@ -81,7 +82,7 @@ test('drops the buffered data of an external FIFO, and keeps the data of other F
     raw: Buffer.from(text),
   });
   const bytes = (message: Buffer): number => numberIn(message, 2) ?? 0;
-  const after = withoutContents(imageOf(HEADER, [entry(1, 'one'), entry(2, 'two')]), new Set([1]));
+  const after = withoutContents(imageOf(HEADER, [entry(1, 'one'), entry(2, 'two')]), new NumberSet([1]));
   expect(
     entriesOf(after, bytes).map(({ message, raw }) => [
       numberIn(message, 1),
