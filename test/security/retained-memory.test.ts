@@ -19,6 +19,8 @@ import { LocalService } from '../../agent/api/services/local-service';
 import { ClusterWatch } from '../../agent/api/watch/cluster-watch';
 import { streamSender, type WatchStream } from '../../agent/api/watch/subscribers';
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
+import { decodeRow, encodeRow } from '../../agent/api/procfs/row-format';
+import { filterUntrustedRows } from '../../agent/api/procfs/untrusted-rows';
 import { GossipStream } from '../../agent/cluster/gossip/stream';
 import { encodeSwimMessage } from '../../agent/cluster/gossip/swim-messages';
 import { enqueueFairly } from '../../agent/cluster/rpc/fair-queue';
@@ -38,6 +40,7 @@ import {
 } from '../../agent/migration/tasks/task-messages';
 import { encodeControl } from '../../agent/platform/native/control';
 import { packageDefinition, type GossipMessage } from '../../proto';
+import { printable } from '../../proto/printable';
 import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';
 import { eventually } from '../helpers/eventually';
 import { callUnary, methodsOf } from '../helpers/peer-server';
@@ -452,5 +455,36 @@ describe('the quota of tasks', () => {
     const before = quota.freeBytesFor(7);
     times(2000, () => endpoint.receive({ kind: 'resume' }));
     expect(before - quota.freeBytesFor(7)).toBeGreaterThan(1 << 20);
+  });
+});
+
+describe('text with many control characters', () => {
+  const text = 'a\x01'.repeat(1 << 19);
+
+  test('takes at most three bytes of the heap per character once it is printable', () => {
+    setFlagsFromString('--expose-gc');
+    const collect = runInNewContext('gc') as () => void;
+    const heapBytes = (): number => (collect(), getHeapStatistics().used_heap_size);
+    const before = heapBytes();
+    const kept = times(4, () => printable(text));
+    expect(heapBytes() - before).toBeLessThan(3 * kept.length * text.length);
+    expect(kept[0]?.slice(0, 4)).toBe('a?a?');
+  });
+
+  test("is truncated in an untrusted node's /proc row", () => {
+    const pid = 2 * 65_536 + 28;
+    const row = encodeRow({
+      ...{ pid, tgid: pid, uid: 0, gid: 0, startTicks: 1, processor: 0, middle: '0', tail: '0' },
+      ...{
+        head: `${pid} (x) S${' 0'.repeat(18)}`,
+        status: `Name:\t${text}`,
+        cmdline: text,
+        files: new Map(),
+      },
+    });
+    const rows = filterUntrustedRows(2, [row], new Map()).map(decodeRow);
+    expect(rows.map(({ cmdline, status }) => [cmdline.length, status.length < 66_000])).toEqual([
+      [65_536, true],
+    ]);
   });
 });

@@ -17,6 +17,7 @@ import { encodeView, type NodePart } from './sections';
 import type { NodeView, ViewSource } from './node-view';
 import { countCpus } from './totals';
 import { dropContradictedRows, filterUntrustedRows } from './untrusted-rows';
+import { maskCharacters } from '../../../proto/printable';
 
 const VIEW_TIMEOUT_MS = 1000; // a slower node is shown as stale
 const UNRESPONSIVE_TIMEOUT_MS = 100; // used after a failed call, until the node replies again
@@ -223,8 +224,11 @@ export class ClusterView {
 // The kernel writes only printable ASCII, tabs and newlines into the machine-wide files. Every view parses
 // these files again, outside the sender's budget, so an untrusted node's files are truncated.
 function machineText({ isUntrusted }: ClusterNode, name: string, bytes: Buffer): string {
-  const text = bytes.toString('latin1').replace(/[^\t\n -~]+/g, '?');
-  if (isUntrusted !== true) return text;
+  const text = bytes.toString('latin1');
+  return maskCharacters(isUntrusted === true ? truncateMachineText(name, text) : text, /[^\t\n -~]/g);
+}
+
+function truncateMachineText(name: string, text: string): string {
   const { lines, columns } = name === 'cpuinfo' ? MAX_UNTRUSTED_CPUINFO : MAX_UNTRUSTED_TEXT;
   const kept = text.split('\n', lines).map((line) => line.slice(0, columns));
   return kept.length < lines ? kept.join('\n') : `${kept.join('\n')}\n`;

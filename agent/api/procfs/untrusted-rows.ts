@@ -2,6 +2,7 @@
 // PID and owner from the texts inside a row, so those texts must agree with what the home node has confirmed.
 // No I/O.
 import { homeOf } from '../../../proto/pid';
+import { maskCharacters } from '../../../proto/printable';
 import type { ConfirmedGuests } from '../../cluster/rpc/process-claims';
 import { decodeRow, encodeRow, rowIds, type ViewRow } from './row-format';
 import type { NodePart } from './sections';
@@ -12,6 +13,7 @@ const STAT_HEAD = /^\d+ \((?<name>[^]{0,64})\) (?<fields>[A-Za-z]( -?\d{1,20}){1
 const STAT_NUMBERS = /^[\d -]*$/;
 const STATUS_LINE = /^(?<key>\w+):\t/;
 const MAX_STATUS_LINES = 200;
+const MAX_TEXT_LENGTH = 65_536; // of a command line or a status file
 // The C0 controls and DEL, except for tab and NUL. Other bytes may be part of a multi-byte character.
 const CONTROL_BYTES = /[^\0\t -~\x80-\xff]/g;
 
@@ -48,9 +50,9 @@ function rebuildRow(row: ViewRow, confirmedOwner: Owner | undefined): Buffer | u
     ...row,
     uid,
     gid,
-    head: `${row.pid} (${name.replace(/[^ -~\x80-\xff]/g, '?')}) ${fields}`,
+    head: `${row.pid} (${maskCharacters(name, /[^ -~\x80-\xff]/g)}) ${fields}`,
     status: rebuildStatus(row, confirmedOwner),
-    cmdline: row.cmdline.replace(CONTROL_BYTES, '?'),
+    cmdline: maskCharacters(row.cmdline.slice(0, MAX_TEXT_LENGTH), CONTROL_BYTES),
   });
 }
 
@@ -65,9 +67,9 @@ function rebuildStatus({ status, pid, tgid }: ViewRow, owner: Owner | undefined)
   ]);
   if (owner !== undefined) identity.set('Uid', fourTimes(owner.uid)).set('Gid', fourTimes(owner.gid));
   const values = new Map<string, string>();
-  for (const line of status.split('\n', MAX_STATUS_LINES)) {
+  for (const line of status.slice(0, MAX_TEXT_LENGTH).split('\n', MAX_STATUS_LINES)) {
     const key = STATUS_LINE.exec(line)?.groups?.['key'];
-    if (key !== undefined) values.set(key, line.slice(key.length + 2).replace(/[^\t -~\x80-\xff]/g, '?'));
+    if (key !== undefined) values.set(key, maskCharacters(line.slice(key.length + 2), /[^\t -~\x80-\xff]/g));
   }
   return [...new Map([...values, ...identity])].map(([key, value]) => `${key}:\t${value}\n`).join('');
 }

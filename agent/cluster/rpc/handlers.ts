@@ -13,6 +13,7 @@ import {
 } from '@grpc/grpc-js';
 import { enqueueFairly } from './fair-queue';
 import { memberOf, type NamedMember } from './member-names';
+import { maskCharacters } from '../../../proto/printable';
 
 /** The handlers of a service, without the grpc-js index signature that would allow any method name. */
 export type MethodsOf<Handlers> = {
@@ -123,7 +124,7 @@ function catchEventErrors(handle: Handler): Handler {
 /** Converts an exception to a status. Replaces lone surrogates, for which grpc-js throws where nothing can catch. */
 export function toInternalError(error: unknown): CallError {
   const details = error instanceof Error ? error.message : String(error);
-  return { code: status.INTERNAL, details: details.replace(/\p{Cs}/gu, '?') };
+  return { code: status.INTERNAL, details: maskCharacters(details, /\p{Cs}/gu) };
 }
 
 /** Adapts a function to a unary handler. An exception or rejection fails the call with `INTERNAL`. */
