@@ -6,6 +6,8 @@ import type { TaskHostHandlers } from './generated/krg/TaskHost';
 
 export interface MessageLimits {
   readonly maxBytes: number;
+  /** A lower limit for untrusted nodes and rootless agents. */
+  readonly maxRestrictedBytes?: number;
   /** The limit on the decoded values, counted as in wire-scan.ts. A process in a listing has about 50. */
   readonly maxValues: number;
   /** The lower limit for untrusted nodes and rootless agents. The default is `MAX_RESTRICTED_VALUES`. */
@@ -39,6 +41,11 @@ const MEDIUM: MessageLimits = { maxBytes: 2 * MIB, maxValues: 500_000 };
 const PID_LOOKUPS: MessageLimits = { ...MEDIUM, maxRestrictedValues: 1024 };
 /** Full descriptions of all processes or files. */
 const LARGE: MessageLimits = { maxBytes: 16 * MIB, maxValues: 4_000_000 };
+/**
+ * The description of one tree, which the home node keeps until the migration or checkpoint ends. A restricted
+ * member must fit the same description into a request, for which its connection allows no more than this.
+ */
+const TREE: MessageLimits = { ...LARGE, maxRestrictedBytes: 2 * MIB };
 
 /** Caps `maxValues` for untrusted nodes and rootless agents, which can therefore list about 10,000 processes. */
 export const MAX_RESTRICTED_VALUES = 500_000;
@@ -77,9 +84,9 @@ const PEER: LimitsOf<PeerHandlers> = {
   Migrate: limits(SMALL),
   Destinations: limits(SMALL),
   Progress: limits(SMALL),
-  Describe: limits(SMALL, LARGE),
+  Describe: limits(SMALL, TREE),
   ExpectDump: limits(SMALL),
-  Dump: limits(LARGE),
+  Dump: limits(LARGE, TREE),
   Thaw: limits(SMALL),
   Discard: limits(SMALL),
   Prepare: limits(LARGE, MEDIUM),
@@ -101,7 +108,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   SetLimits: limits(SMALL),
   Checkpoint: limits(SMALL, LARGE),
   Jobs: limits(SMALL, LARGE),
-  WriteCheckpoint: limits(SMALL, LARGE),
+  WriteCheckpoint: limits(SMALL, TREE),
   Reserve: limits(SMALL),
   Steal: limits(SMALL),
   Scheduler: limits(SMALL),

@@ -1,7 +1,8 @@
 // The gate for all gRPC messages from other machines: requests, responses and stream messages. Clients and
 // servers for such calls are created only here, and receive raw bytes from grpc-js. The gate then
 // 1. charges the message to the sender's budget (peer-budget.ts),
-// 2. checks the call's limits on bytes and values before decoding (proto/call-limits.ts),
+// 2. checks the call's limits on bytes and values before decoding (proto/call-limits.ts), and that the
+//    agent has memory left (heap-guard.ts),
 // 3. decodes the message and validates every field (proto/validate.ts),
 // 4. removes control characters from a restricted sender's display texts, and
 // 5. charges a restricted caller for the request and the replies while they stay in memory (call-account.ts).
@@ -52,6 +53,7 @@ import {
 } from './grpc-framing';
 import { installStreamGuard } from './grpc-streams';
 import { addServices, afterQueuedResponse, toInternalError, type ServiceBinding } from './handlers';
+import { hasMemoryFor } from './heap-guard';
 import { estimateHeapBytes } from './heap-shares';
 import { installHeaderFilter } from './http2-floods';
 import { MAX_OPEN_CALLS } from './open-calls';
@@ -133,9 +135,11 @@ export function decodeMessage(
     deserialize,
     maxBytes,
     maxValues,
+    maxRestrictedBytes = maxBytes,
     maxRestrictedValues = MAX_RESTRICTED_VALUES,
   } = schemaOf(path)[direction];
-  if (bytes.length > maxBytes) return { problem: `the message has more than ${maxBytes} bytes` };
+  const byteLimit = isRestricted(sender) ? maxRestrictedBytes : maxBytes;
+  if (bytes.length > byteLimit) return { problem: `the message has more than ${byteLimit} bytes` };
   const valueLimit = isRestricted(sender) ? Math.min(maxValues, maxRestrictedValues) : maxValues;
   const wireProblem = scanMessage(type, bytes, valueLimit);
   if (wireProblem !== undefined) return { problem: wireProblem };
@@ -169,6 +173,11 @@ function withoutDecoders(service: ServiceDefinition): ServiceDefinition {
 const OVER_BUDGET = {
   code: status.RESOURCE_EXHAUSTED,
   details: 'the peer has sent more messages than its budget allows',
+} as const;
+
+const OUT_OF_MEMORY = {
+  code: status.RESOURCE_EXHAUSTED,
+  details: 'the agent that received the message is short of memory; try again later',
 } as const;
 
 type ServerCall = Parameters<ServerInterceptor>[1];
@@ -332,6 +341,7 @@ function gateRequests(
   gatedCalls.set(metadata, { sender, account });
   let [isEnded, isFirst] = [false, true];
   const deliver = (bytes: Buffer, pass: (message: unknown) => void): void => {
+    if (!hasMemoryFor(bytes.length, isRestricted(sender))) return call.sendStatus(OUT_OF_MEMORY);
     const decoded = decodeMessage(path, 'request', bytes, sender);
     if ('problem' in decoded)
       return call.sendStatus({ code: status.INVALID_ARGUMENT, details: `${method}: ${decoded.problem}` });
@@ -456,6 +466,7 @@ class ResponseListener implements InterceptingListener {
     this.isWaiting = false;
     clearTimeout(this.deadlineTimer);
     if (this.isEnded) return;
+    if (!hasMemoryFor(bytes.length, isRestricted(this.info.sender))) return this.fail(OUT_OF_MEMORY);
     const decoded = decodeMessage(this.info.path, 'response', bytes, this.info.sender);
     if ('problem' in decoded)
       return this.fail({ code: status.DATA_LOSS, details: `invalid response: ${decoded.problem}` });

@@ -3,8 +3,7 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { encodeFrame, FRAME, FrameReader, type ReceivedFrame } from './frames';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { collectGarbage } from '../daemon/garbage-collector';
 
 // `send` signals backpressure above this many buffered bytes. The value is far above the socket's own
 // high-water mark, so that a sender is not paused and resumed for every frame.
@@ -115,20 +114,12 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   }
 }
 
-type CollectGarbage = (options: { type: 'minor' }) => void;
-
 // Forwarded data arrives in fresh buffers. When the buffers allocated since the last collection reach tens of
 // MiB, V8 marks the whole heap, which happens several times a second during heavy forwarding. The buffers are
 // all in the young generation, so an earlier minor collection frees them in about a millisecond.
 const GC_INTERVAL_BYTES = 12 << 20;
 
 let bytesSinceGc = 0;
-let collect: CollectGarbage | undefined;
-
-function exposeGc(): CollectGarbage {
-  setFlagsFromString('--expose-gc');
-  return runInNewContext('gc') as CollectGarbage;
-}
 
 /**
  * Counts bytes that were received in newly allocated buffers, and forces a minor garbage collection every
@@ -138,6 +129,5 @@ export function countForwardedBytes(bytes: number): void {
   bytesSinceGc += bytes;
   if (bytesSinceGc < GC_INTERVAL_BYTES) return;
   bytesSinceGc = 0;
-  collect ??= exposeGc();
-  collect({ type: 'minor' });
+  collectGarbage('minor');
 }

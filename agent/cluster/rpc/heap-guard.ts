@@ -1,0 +1,40 @@
+// Keeps messages from other machines from exhausting the agent's memory. The budgets charge a sender only for
+// the memory that the gate knows about, but any code behind the gate may keep a part of a message. The guard
+// therefore measures the memory that is really in use, and makes the gate (gate.ts) refuse messages while
+// memory is scarce. An attacker can then delay other restricted senders, but cannot crash the agent.
+import { getHeapStatistics } from 'node:v8';
+import { collectGarbage } from '../../platform/daemon/garbage-collector';
+
+/** Larger than a chunk of a relayed stream, so that relays are among the last messages to be refused. */
+const LARGE_MESSAGE_BYTES = 128 << 10;
+// The fractions of the memory above which messages are refused. The remainder is for decoding and handling the
+// last admitted message, and for the agent's own work.
+const FIRST_THRESHOLD = 0.5;
+const SECOND_THRESHOLD = 0.7;
+/** V8 has no limit for buffers. They count as full at this multiple of the heap's limit. */
+const BUFFERS_PER_HEAP_LIMIT = 4;
+/** A full collection stalls the agent, so a sender must not be able to cause one for each message. */
+const MIN_COLLECTION_INTERVAL_MS = 5_000;
+
+let collectedAtMs = -Infinity;
+
+/**
+ * Returns whether a message of `wireBytes` may be decoded now. Large messages of restricted senders are refused
+ * first. Their small messages and the large messages of trusted nodes, which may forward a restricted sender's
+ * data, are refused next. A trusted node's small messages are never refused.
+ */
+export function hasMemoryFor(wireBytes: number, isRestricted: boolean): boolean {
+  const isLarge = wireBytes > LARGE_MESSAGE_BYTES;
+  if (!isLarge && !isRestricted) return true;
+  const threshold = isLarge && isRestricted ? FIRST_THRESHOLD : SECOND_THRESHOLD;
+  if (usedFraction() <= threshold) return true;
+  if (performance.now() - collectedAtMs < MIN_COLLECTION_INTERVAL_MS) return false;
+  collectGarbage('full');
+  collectedAtMs = performance.now();
+  return usedFraction() <= threshold;
+}
+
+function usedFraction(): number {
+  const { used_heap_size: heap, external_memory: buffers, heap_size_limit: limit } = getHeapStatistics();
+  return Math.max(heap, buffers / BUFFERS_PER_HEAP_LIMIT) / limit;
+}
