@@ -1,11 +1,11 @@
-// Tests that an untrusted node cannot crash a process with messages that the code behind the gate keeps. The
-// gate runs in a child process with a small heap, and nothing there ever releases a message. Needs no lab.
+// Tests that an untrusted node cannot crash a process with messages that the code behind the gate keeps, or with
+// the frames of many relays. The code runs in a child process with a small heap. Needs no lab.
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 // Sends descriptions of about 2 MB to a gated server or client, until the gate refuses one.
-const SCRIPT = `
+const GATE_SCRIPT = `
 const { credentials, ServerCredentials } = require('@grpc/grpc-js');
 const { createGatedClient, createGatedServer } = require('./dist/agent/cluster/rpc/gate');
 const { unary } = require('./dist/agent/cluster/rpc/handlers');
@@ -33,14 +33,52 @@ server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), async (_erro
   process.exit(0);
 });`;
 
+// Fills the queues of 200 trees, whose deputies have stopped or whose barriers never pass.
+const QUEUE_SCRIPT = `
+const { BarrierQueue } = require('./dist/agent/migration/trees/barrier-queue');
+const { RelayWindow } = require('./dist/agent/migration/trees/relay-window');
+const { encodeFrame, FRAME, ReceivedFrame } = require('./dist/agent/platform/native/frames');
+const newFrame = () => new ReceivedFrame(FRAME.stopped, [encodeFrame(FRAME.stopped, Buffer.alloc(8))]);
+const kept = [];
+const fill = {
+  window() {
+    const window = new RelayWindow({ forward: (...write) => kept.push(write) }, 0, () => {});
+    let count = 0;
+    for (; !window.hasOverflowed; count++) window.forward(newFrame());
+    return count;
+  },
+  barrier() {
+    const queue = new BarrierQueue(() => new Promise(() => {}));
+    kept.push(queue);
+    let count = 0;
+    for (; !queue.isFull; count++) queue.add(newFrame(), ((frame) => () => frame)(newFrame()));
+    return count;
+  },
+}[process.argv[1]];
+const counts = Array.from({ length: 200 }, fill);
+console.log(JSON.stringify({ first: counts[0], shortest: Math.min(...counts) }));`;
+
+async function runWithSmallHeap(script: string, argument: string): Promise<Record<string, unknown>> {
+  const args = ['--max-old-space-size=128', '--max-semi-space-size=2', '-e', script, argument];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: join(__dirname, '../..') });
+  return JSON.parse(stdout) as Record<string, unknown>;
+}
+
+test.each(['window', 'barrier'])(
+  'keeps further %s queues short while the heap is half full',
+  async (kind) => {
+    const { first, shortest } = await runWithSmallHeap(QUEUE_SCRIPT, kind);
+    expect(first).toBeGreaterThan(10_000);
+    expect(shortest).toBeGreaterThan(0);
+    expect(shortest).toBeLessThan(1000);
+  },
+  120_000,
+);
+
 test.each(['request', 'response'])(
   'refuses a large %s of an untrusted node while the heap is half full, and still accepts a small one',
   async (direction) => {
-    const flags = ['--max-old-space-size=128', '--max-semi-space-size=2'];
-    const { stdout } = await promisify(execFile)(process.execPath, [...flags, '-e', SCRIPT, direction], {
-      cwd: join(__dirname, '../..'),
-    });
-    expect(JSON.parse(stdout)).toEqual({
+    expect(await runWithSmallHeap(GATE_SCRIPT, direction)).toEqual({
       large: expect.stringContaining('short of memory') as string,
       small: 'ok',
     });

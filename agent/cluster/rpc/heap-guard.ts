@@ -1,12 +1,12 @@
 // Keeps messages from other machines from exhausting the agent's memory. The budgets charge a sender only for
 // the memory that the gate knows about, but any code behind the gate may keep a part of a message. The guard
-// therefore measures the memory that is really in use, and makes the gate (gate.ts) refuse messages while
-// memory is scarce. An attacker can then delay other restricted senders, but cannot crash the agent.
+// therefore measures the memory that is really in use, and makes the gate (gate.ts) and the relays refuse
+// input while memory is scarce. An attacker can then delay other senders, but cannot crash the agent.
 import { getHeapStatistics } from 'node:v8';
 import { collectGarbage } from '../../platform/daemon/garbage-collector';
 
-/** Larger than a chunk of a relayed stream, so that relays are among the last messages to be refused. */
 const LARGE_MESSAGE_BYTES = 128 << 10;
+const SHORT_QUEUE_BYTES = 32 << 10;
 // The fractions of the memory above which messages are refused. The remainder is for decoding and handling the
 // last admitted message, and for the agent's own work.
 const FIRST_THRESHOLD = 0.5;
@@ -26,7 +26,19 @@ let collectedAtMs = -Infinity;
 export function hasMemoryFor(wireBytes: number, isRestricted: boolean): boolean {
   const isLarge = wireBytes > LARGE_MESSAGE_BYTES;
   if (!isLarge && !isRestricted) return true;
-  const threshold = isLarge && isRestricted ? FIRST_THRESHOLD : SECOND_THRESHOLD;
+  return isUsageWithin(isLarge && isRestricted ? FIRST_THRESHOLD : SECOND_THRESHOLD);
+}
+
+/**
+ * Returns whether a queue of relayed frames may grow beyond `queuedBytes`. Each queue has a limit of its own,
+ * but a node can fill a queue for each of its guests. A short queue may always grow, so that every relay whose
+ * receiver keeps up makes progress.
+ */
+export function mayQueueGrow(queuedBytes: number): boolean {
+  return queuedBytes <= SHORT_QUEUE_BYTES || isUsageWithin(FIRST_THRESHOLD);
+}
+
+function isUsageWithin(threshold: number): boolean {
   if (usedFraction() <= threshold) return true;
   if (performance.now() - collectedAtMs < MIN_COLLECTION_INTERVAL_MS) return false;
   collectGarbage('full');

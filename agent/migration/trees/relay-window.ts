@@ -1,5 +1,6 @@
 // The home node's limits on the frames that a remote node relays to a deputy. An honest shim respects the
 // flow-control window of each channel, but an untrusted node can send anything, and can make the deputy stop.
+import { mayQueueGrow } from '../../cluster/rpc/heap-guard';
 import type { FramedSocket } from '../../platform/native/framed-socket';
 import { FRAME, routeOf, type Frame, type ReceivedFrame } from '../../platform/native/frames';
 
@@ -49,7 +50,7 @@ export class RelayWindow {
 
   /** Sends a frame to the deputy, or drops the frame if the window is full. */
   forward(frame: ReceivedFrame): void {
-    this.hasOverflowed ||= this.queuedBytes > this.maxBytes;
+    this.hasOverflowed ||= this.queuedBytes > this.maxBytes || !mayQueueGrow(this.queuedBytes);
     if (this.hasOverflowed) return;
     const bytes = frame.pieces.reduce((sum, piece) => sum + this.memoryOf(piece), 0);
     this.queuedBytes += bytes;
