@@ -16,11 +16,13 @@ import { systemPaths, rootlessPaths } from './cluster/membership/node-files';
 import { SystemdNotify, takeServiceEnvironment } from './platform/linux/systemd-notify';
 import { startRootlessAgent } from './rootless-agent';
 import { withUserPaths } from './platform/config/config';
+import { printable } from '../proto/printable';
 
 const NATIVE_DIRECTORY = join(__dirname, '..', '..', 'native', 'build'); // next to dist/ in the package
 
 /** Exit status after the node was removed from its cluster. A service manager must not restart the agent. */
 const EXIT_REMOVED = 3;
+const MAX_REPORTED_CHARACTERS = 4000;
 
 /**
  * Starts the agent, which then runs until a signal stops it. Exits with status 1 if the agent cannot start, 2
@@ -70,9 +72,18 @@ async function main(values: {
       void (stop?.() ?? Promise.resolve()).finally(() => process.exit(0));
     });
   }
+  process.on('unhandledRejection', reportRejection);
   isServing = true;
   if (hasChanged) liveConfig.value.reload(); // SIGHUP arrived during startup
   manager.ready(status);
+}
+
+// A rejection ends one background operation, often one that a peer or a user has caused. Node.js would end the
+// process instead, and the same input could then crash the agent after every restart.
+function reportRejection(reason: unknown): void {
+  const text = reason instanceof Error ? (reason.stack ?? reason.message) : String(reason);
+  const lines = text.slice(0, MAX_REPORTED_CHARACTERS).split('\n').map(printable);
+  process.stderr.write(`krgd: a background operation failed. Please report this bug: ${lines.join('\n')}\n`);
 }
 
 // False for a file that exists but that this user may not see.

@@ -393,6 +393,8 @@ const clientClasses = new Map<keyof Clients, ReturnType<typeof makeClientConstru
 /**
  * Creates a client for calls to another machine, whose responses are charged to `sender`. An invalid response
  * fails its call with the status `DATA_LOSS`.
+ *
+ * @param address HOST:PORT
  */
 export function createGatedClient<Name extends keyof Clients>(
   service: Name,
@@ -405,7 +407,8 @@ export function createGatedClient<Name extends keyof Clients>(
     clientClasses.get(service) ??
     makeClientConstructor(withoutDecoders(packageDefinition[`krg.${service}`] ?? {}), service);
   clientClasses.set(service, Client);
-  const client = new Client(address, credentials, {
+  // Without a scheme, grpc-js would take the host for one. A peer chooses its host name, such as `unix`.
+  const client = new Client(`dns:///${address}`, credentials, {
     ...options,
     [SENDER_OPTION]: sender,
     interceptors: [gateResponses(sender)],

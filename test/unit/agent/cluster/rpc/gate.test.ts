@@ -211,3 +211,9 @@ describe('a gated client', () => {
     expect(budgetOf(sender).isIdle).toBe(false);
   });
 });
+
+test.each(['constructor', 'toString', 'unix'])('treats the address %s as a host name', (host) => {
+  const client = createGatedClient('Peer', UNTRUSTED, `${host}:7700`, credentials.createInsecure(), {});
+  expect(client.getChannel().getTarget()).toBe(`dns:///${host}:7700`);
+  client.close();
+});
