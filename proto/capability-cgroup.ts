@@ -18,19 +18,24 @@ export interface CapabilityRecord {
   readonly filtered: boolean;
   /** The nodes on which the process may run. */
   readonly nodes: NodeSets;
+  /**
+   * The user for whom ALLOW_UNTRUSTED counts. A process keeps its cgroup when it becomes another user, who has
+   * not opted in. Absent if root's process has the capability, which then counts for every user.
+   */
+  readonly optInUid?: number;
   /** Distinguishes two cgroups of the same owner. An old cgroup exists as long as it contains processes. */
   readonly serial: number;
 }
 
 const SETS = ['e', 'p', 'd', 'i'].map((letter) => `${letter}(?<${letter}>[0-7]{1,10})`).join('\\.');
 const NAME = new RegExp(
-  `^${SETS}\\.l(?<l>[01])(?<f>\\.f1)?(?:\\.a(?<a>[0-9a-f]{1,64}))?(?:\\.n(?<n>[0-9a-f]{1,64}))?@(?<owner>[1-9]\\d{0,9})\\.(?<serial>\\d{1,10})$`,
+  `^${SETS}\\.l(?<l>[01])(?<f>\\.f1)?(?:\\.a(?<a>[0-9a-f]{1,64}))?(?:\\.n(?<n>[0-9a-f]{1,64}))?(?:\\.u(?<u>[1-9]\\d{0,9}))?@(?<owner>[1-9]\\d{0,9})\\.(?<serial>\\d{1,10})$`,
 );
 
 /**
  * Builds the cgroup's directory name. The first four letters are krgcapset's options: e for effective, p for
  * permitted, d for inheritable effective, and i for inheritable permitted. Then l is the lock, f1 marks
- * krgrun's seccomp filter, a lists the allowed nodes, and n lists the denied nodes.
+ * krgrun's seccomp filter, a lists the allowed nodes, n lists the denied nodes, and u is `optInUid`.
  */
 export function encodeSets(
   ownerPid: number,
@@ -38,12 +43,15 @@ export function encodeSets(
   locked: boolean,
   serial: number,
   filtered = false,
-  nodes: NodeSets = ANYWHERE,
+  { allow, deny }: NodeSets = ANYWHERE,
+  optInUid = 0,
 ): string {
   const { effective, permitted, inheritableEffective, inheritablePermitted } = sets;
   const ownSets = `e${octal(effective)}.p${octal(permitted)}`;
   const inheritable = `d${octal(inheritableEffective)}.i${octal(inheritablePermitted)}`;
-  return `${ownSets}.${inheritable}.l${locked ? 1 : 0}${filtered ? '.f1' : ''}${encodeNodeSet('a', nodes.allow)}${encodeNodeSet('n', nodes.deny)}@${ownerPid}.${serial}`;
+  const flags = `l${locked ? 1 : 0}${filtered ? '.f1' : ''}`;
+  const placement = `${encodeNodeSet('a', allow)}${encodeNodeSet('n', deny)}${optInUid === 0 ? '' : `.u${optInUid}`}`;
+  return `${ownSets}.${inheritable}.${flags}${placement}@${ownerPid}.${serial}`;
 }
 
 /** Parses a name built by `encodeSets`. Returns undefined for any other name. */
@@ -67,6 +75,7 @@ export function decodeSets(name: string): CapabilityRecord | undefined {
     locked: groups['l'] === '1',
     filtered: groups['f'] !== undefined,
     nodes,
+    ...(groups['u'] === undefined ? {} : { optInUid: Number(groups['u']) }),
     serial: Number(groups['serial']),
   };
 }
@@ -80,6 +89,21 @@ export function effectiveSetsFor(name: string, pid: number): CapabilitySets | un
   const record = decodeSets(name);
   if (record === undefined) return undefined;
   return pid === record.ownerPid ? record.sets : inheritAtFork(record.sets);
+}
+
+/**
+ * Like `effectiveSetsFor`, but without an opt-in to untrusted nodes that another user than `uid` has made.
+ * Returns the default sets for a process outside a capability cgroup.
+ */
+export function setsOfUser(name: string, pid: number, uid: number): CapabilitySets {
+  const sets = effectiveSetsFor(name, pid) ?? defaultSets();
+  if ((decodeSets(name)?.optInUid ?? uid) === uid) return sets;
+  const others = ~maskOf(['ALLOW_UNTRUSTED']);
+  return {
+    ...sets,
+    effective: sets.effective & others,
+    inheritableEffective: sets.inheritableEffective & others,
+  };
 }
 
 /**
@@ -116,12 +140,12 @@ function withChanges(
   pid: number,
   changes: Partial<CapabilityRecord>,
 ): string {
-  const { ownerPid, sets, locked, serial, filtered, nodes } = {
+  const { ownerPid, sets, locked, serial, filtered, nodes, optInUid } = {
     ...{ ownerPid: pid, sets: defaultSets(), locked: false, serial: 0, filtered: false, nodes: ANYWHERE },
     ...record,
     ...changes,
   };
-  return encodeSets(ownerPid, sets, locked, serial, filtered, nodes);
+  return encodeSets(ownerPid, sets, locked, serial, filtered, nodes, optInUid);
 }
 
 function encodeNodeSet(letter: string, nodes: readonly number[] | undefined): string {

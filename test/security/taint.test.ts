@@ -92,6 +92,18 @@ test('places nothing on an untrusted node without an opt-in, and says how to opt
   expect(await hostile.run("return 'Prepare' in hostile.lastRequest")).toBe(true);
 }, 90_000);
 
+test("does not apply a user's opt-in to a program that has become another user", async () => {
+  // Like sudo, the program starts with anna's real UID, and can become anybody.
+  const launchAs = async (uid: number): Promise<string> => {
+    const script = `setpriv --reuid=0 krgcapset --pid $$ -d +ALLOW_UNTRUSTED; ${setprivFor(uid).join(' ')} krgrun --node n2 echo ran`;
+    const command = ['setpriv', `--ruid=${ANNA}`, 'bash', '-p', '-c', `${script}; exit $?`];
+    const { stdout, stderr } = await lab.exec('n1', command, { cwd: '/' });
+    return stdout + stderr;
+  };
+  expect(await launchAs(ANNA)).toBe('ran\n');
+  expect(await launchAs(ANNA + 1)).toMatch(refusalText('untrusted-needs-opt-in'));
+}, 90_000);
+
 test("accepts an inherited capability and the administrator's list, but no task and no opted-out process", async () => {
   const launch = 'krgrun --node n2 true';
   const inherited = `krgcapset --pid $$ -d +ALLOW_UNTRUSTED; sh -c '${launch}; exit $?'; exit $?`;

@@ -408,6 +408,7 @@ export class OutgoingMigrations {
     const described = processes.map((process) => ({
       pid: process.pid,
       comm: process.stat.comm,
+      uid: process.uid,
       capabilities: this.treeInspector.capabilityName(root.pid, process),
     }));
     const name = peers.name(target);

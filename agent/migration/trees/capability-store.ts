@@ -7,6 +7,7 @@ import {
   decodeSets,
   effectiveSetsFor,
   encodeSets,
+  setsOfUser,
   type CapabilityRecord,
 } from '../../../proto/capability-cgroup';
 import {
@@ -96,7 +97,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   }
 
   sets(process: NodeProcess): CapabilitySets {
-    return effectiveSetsFor(this.recordNameOf(process), process.pid) ?? defaultSets();
+    return setsOfUser(this.recordNameOf(process), process.pid, process.uid);
   }
 
   private flagsOf(process: NodeProcess): RecordFlags {
@@ -186,7 +187,16 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
    */
   private assign(process: NodeProcess, sets: CapabilitySets, flags: Partial<RecordFlags>): void {
     const { locked, filtered, nodes } = { ...this.flagsOf(process), ...flags };
-    const name = encodeSets(process.pid, sets, locked, ++this.serial, filtered, nodes);
+    const hasOptIn = hasCapability(sets.effective | sets.inheritableEffective, 'ALLOW_UNTRUSTED');
+    const name = encodeSets(
+      process.pid,
+      sets,
+      locked,
+      ++this.serial,
+      filtered,
+      nodes,
+      hasOptIn ? process.uid : 0,
+    );
     this.cgroups.assignRecord(name, { outerPid: process.outerPid, startTicks: process.stat.startTicks });
     this.emit('changed', process);
   }

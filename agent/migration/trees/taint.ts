@@ -5,13 +5,17 @@
 import type { Refusal, TreeDescription, TreeDescription__Output } from '../../../proto';
 import {
   applyChanges,
-  defaultSets,
   untrustedChoiceOf,
   type CapabilitySets,
   type SetChange,
   type UntrustedChoice,
 } from '../../../proto/capabilities';
-import { decodeSets, effectiveSetsFor, withRecordChanges } from '../../../proto/capability-cgroup';
+import {
+  decodeSets,
+  effectiveSetsFor,
+  setsOfUser,
+  withRecordChanges,
+} from '../../../proto/capability-cgroup';
 import { refusal } from '../../../proto/errors';
 import { ANYWHERE, intersectNodeSets } from '../../../proto/node-sets';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
@@ -58,7 +62,7 @@ export function userSettingsOf(processes: Processes): Omit<Taint, 'node' | 'expo
     locked: records.some((record) => record?.locked === true),
     nodes: intersectNodeSets(records.map((record) => record?.nodes ?? ANYWHERE)),
     choice: untrustedChoiceOf(
-      processes.map(({ capabilities = '', pid = 0 }) => effectiveSetsFor(capabilities, pid) ?? defaultSets()),
+      processes.map(({ capabilities = '', pid = 0, uid = 0 }) => setsOfUser(capabilities, pid, uid)),
     ),
     capabilities: Object.fromEntries(processes.map(({ pid = 0, capabilities = '' }) => [pid, capabilities])),
   };

@@ -12,7 +12,7 @@ import {
   type Refusal,
   type UserCredentials__Output,
 } from '../../../proto';
-import { decodeSets, encodeSets } from '../../../proto/capability-cgroup';
+import { decodeSets, withRecordChanges } from '../../../proto/capability-cgroup';
 import { refused } from '../../../proto/errors';
 import type { HomeRecord } from '../../platform/daemon/record-store';
 import type { AgentContext } from '../../context';
@@ -177,9 +177,7 @@ function capabilityName(agent: Pick<AgentContext, 'cgroups'>, { outerPid }: Node
 // where it starts and never migrates.
 function withLockFlag(name: string): string {
   const record = decodeSets(name);
-  return record === undefined
-    ? name
-    : encodeSets(record.ownerPid, record.sets, true, record.serial, record.filtered, record.nodes);
+  return record === undefined ? name : withRecordChanges(name, record.ownerPid, { locked: true });
 }
 
 /** A description, with the fields that the home record takes from it. */
