@@ -1,11 +1,20 @@
 // The pure state machine for draining a node (`krgadm nodes expel`), separate from the scheduler's main state
 // machine. It decides which process tree migrates next and to which node. agent/scheduling/drain/drain.ts
 // executes the migrations on the node being drained.
+import { mayRunOn } from '../../proto/node-sets';
 import type { PolicyConfig } from '../config/config';
 import type { DrainCandidate } from './drain-order';
 import type { Rng } from '../load-exchange/gossip-peers';
 import type { LoadEntry } from '../load-exchange/types';
-import { bestOffer, findTargets, reportedUpper, type Target, type TargetInput } from '../policies/targets';
+import {
+  bestOffer,
+  findTargets,
+  isAliveAndFresh,
+  reportedUpper,
+  type Target,
+  type TargetInput,
+} from '../policies/targets';
+import { isBackingOff } from '../state/backoff';
 
 /** A tree that is migrating, or that arrived too recently to show in its new node's load report. */
 interface InFlightTree {
@@ -17,11 +26,19 @@ interface InFlightTree {
   readonly visibleFromMs: number;
 }
 
+/** A migration that was refused for a temporary reason, and that is not tried again before `untilMs`. */
+interface DeferredMigration {
+  readonly pid: number;
+  readonly node: number;
+  readonly untilMs: number;
+}
+
 export interface DrainState {
   readonly waiting: readonly DrainCandidate[];
   readonly inFlight: readonly InFlightTree[];
   /** The nodes that have refused each tree, by the tree's PID. */
   readonly refused: ReadonlyMap<number, readonly number[]>;
+  readonly deferred: readonly DeferredMigration[];
   /** The latest reason why a tree could not migrate, by the tree's PID. */
   readonly stuck: ReadonlyMap<number, string>;
   /** True if no further migration may start. */
@@ -47,12 +64,14 @@ const MAX_TARGETS_PER_TREE = 3;
  * nodes.
  */
 const MIN_DEMAND = 0.1;
+const RETRY_DELAY_MS = 1000;
 const NO_TARGET_MESSAGE = 'no other node is accepting processes';
 
 export const INITIAL_DRAIN_STATE: DrainState = {
   waiting: [],
   inFlight: [],
   refused: new Map(),
+  deferred: [],
   stuck: new Map(),
   stopped: false,
 };
@@ -80,6 +99,8 @@ export function activeMigrationCount(state: DrainState): number {
 /**
  * Chooses targets for waiting trees until `maxConcurrent` migrations are in progress, and returns the
  * migrations to start. A tree without a possible target is marked as stuck.
+ *
+ * @param keepsWaiting returns whether a tree without a target stays in the queue for a later call
  */
 export function startDrainMigrations(
   state: DrainState,
@@ -88,6 +109,7 @@ export function startDrainMigrations(
   now: number,
   config: PolicyConfig,
   rng: Rng,
+  keepsWaiting: (tree: DrainCandidate) => boolean = () => false,
 ): { state: DrainState; migrations: readonly DrainMigration[] } {
   let next = state;
   const migrations: DrainMigration[] = [];
@@ -98,7 +120,7 @@ export function startDrainMigrations(
     if (node === undefined) {
       next = {
         ...next,
-        waiting,
+        waiting: keepsWaiting(tree) ? next.waiting : waiting,
         stuck: new Map(next.stuck).set(tree.pid, next.stuck.get(tree.pid) ?? NO_TARGET_MESSAGE),
       };
       continue;
@@ -162,6 +184,56 @@ export function postponeDrainMigration(
   };
 }
 
+/**
+ * Records a temporary refusal, such as that of an unreachable node. The tree goes to the end of the queue, and
+ * may try other nodes immediately and the same node after `RETRY_DELAY_MS`.
+ */
+export function deferDrainMigration(
+  state: DrainState,
+  migration: DrainMigration,
+  refusal: string,
+  now: number,
+): DrainState {
+  const deferral = { pid: migration.tree.pid, node: migration.node, untilMs: now + RETRY_DELAY_MS };
+  return {
+    ...postponeDrainMigration(state, migration, refusal, true),
+    deferred: [...state.deferred.filter(({ untilMs }) => untilMs > now), deferral],
+  };
+}
+
+/**
+ * Returns whether a tree that has no target now may have one soon, because one of `nodes` is only temporarily
+ * unavailable: unreachable, draining, or in a backoff. After a lasting refusal, only the tree's home node is
+ * worth waiting for. Otherwise one node that is switched off would delay every tree that cannot migrate.
+ */
+export function mayGetTarget(
+  state: DrainState,
+  tree: DrainCandidate,
+  nodes: readonly number[],
+  view: TargetInput,
+  now: number,
+  config: PolicyConfig,
+): boolean {
+  const refused = state.refused.get(tree.pid) ?? [];
+  const isTemporarilyUnavailable = (node: number): boolean => {
+    const entry = view.loadTable.get(node);
+    return (
+      entry === undefined ||
+      !isAliveAndFresh(entry, view, now, config) ||
+      entry.admission === 'draining' ||
+      isBackingOff(view.nodeBackoffs, node, now) ||
+      isDeferred(state, tree, node, now)
+    );
+  };
+  return nodes
+    .filter((node) => refused.length === 0 || (node === tree.home && !refused.includes(node)))
+    .some((node) => mayRunOn(tree.nodes, node) && isTemporarilyUnavailable(node));
+}
+
+function isDeferred({ deferred }: DrainState, tree: DrainCandidate, target: number, now: number): boolean {
+  return deferred.some(({ pid, node, untilMs }) => pid === tree.pid && node === target && untilMs > now);
+}
+
 // A guest returns to its home node if possible. Every other tree goes to the least loaded node that can
 // accept it.
 function chooseDestination(
@@ -178,7 +250,7 @@ function chooseDestination(
     admission === 'open' || (tree.isGuest && nodeId === tree.home && admission !== 'draining');
   const targets = findTargets(view, now, config, reportedUpper, isOpen)
     .map((target) => withInFlightLoad(target, state.inFlight))
-    .filter(({ entry }) => !refused.includes(entry.nodeId));
+    .filter(({ entry }) => !refused.includes(entry.nodeId) && !isDeferred(state, tree, entry.nodeId, now));
   const process = {
     ...tree.nodes,
     pid: tree.pid,

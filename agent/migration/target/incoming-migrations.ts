@@ -502,6 +502,19 @@ export class IncomingMigrations {
     return this.trees.size > 0 || this.prepareMutex.isBusy;
   }
 
+  /** The root PIDs of the trees that are being prepared, or have been accepted and do not run yet. */
+  get incomingPids(): number[] {
+    return [...new Set([...this.trees.keys(), ...this.prepareMutex.busyKeys])];
+  }
+
+  /** Returns the command name of an incoming tree's root process, or `process` if the name is not known. */
+  commOf(pid: number): string {
+    const { phase } = this.trees.get(pid) ?? {};
+    if (phase?.name === 'paused') return phase.record.comm;
+    const root = phase !== undefined && 'plan' in phase ? phase.plan.description.processes[0] : undefined;
+    return root?.comm ?? 'process';
+  }
+
   /** Returns the tree with this root PID, if the tree has been accepted and does not run yet. */
   expected(pid: number): IncomingTree | undefined {
     return this.trees.get(pid);

@@ -8,6 +8,11 @@ export class KeyedMutex {
     return this.tails.size > 0;
   }
 
+  /** The PIDs for which an operation is running or queued. */
+  get busyKeys(): number[] {
+    return [...this.tails.keys()];
+  }
+
   /**
    * Runs `act` after all earlier operations for this PID have succeeded or failed. Resolves or rejects with
    * the result of `act`.

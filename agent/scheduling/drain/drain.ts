@@ -3,13 +3,15 @@
 // scheduler/rules/drain.ts chooses the targets.
 import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
-import { homeNode, homeOf, type DrainEvent, type TaskStart__Output } from '../../../proto';
+import { homeNode, homeOf, type DrainEvent } from '../../../proto';
 import { intersectNodeSets, mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
-import { formatRefusal, isAwaitingSafePoint } from '../../../proto/errors';
+import { formatRefusal, isAwaitingSafePoint, type Refusal } from '../../../proto/errors';
 import { DEFAULT_POLICY } from '../../../scheduler/config/config';
 import {
   startDrainMigrations,
+  deferDrainMigration,
   finishDrainMigration,
+  mayGetTarget,
   maxConcurrentMigrations,
   postponeDrainMigration,
   INITIAL_DRAIN_STATE,
@@ -40,11 +42,18 @@ type Dependencies = Pick<
 // Each round rescans the node for children of trees that could not leave, and for processes that started or
 // arrived since the last round.
 const MAX_ROUNDS = 20;
-const POLL_INTERVAL_MS = 250; // for awaiting the end of incoming migrations and of post-copy
-// How long, from its start, a drain waits for trees to reach a safe point.
-const SAFE_POINT_TIMEOUT_MS = 30_000;
+const POLL_INTERVAL_MS = 250; // for awaiting a target, or the end of incoming migrations and of post-copy
+// How long a tree is retried after its first temporary obstacle, such as an unavailable target or a missing
+// safe point.
+const RETRY_TIMEOUT_MS = 30_000;
 
 type ReportEvent = (event: DrainEvent) => void;
+
+/** A tree or task that this node has admitted, and that does not run yet. */
+interface Arrival {
+  readonly pid: number;
+  readonly comm: string;
+}
 
 /** The services that list this node's processes and migrate them. */
 export interface DrainDeps {
@@ -60,7 +69,9 @@ export interface DrainDeps {
 export class Drain {
   private state: DrainState = INITIAL_DRAIN_STATE;
   private treeCount = 0;
-  private readonly safePointDeadlineMs = performance.now() + SAFE_POINT_TIMEOUT_MS;
+  /** When each tree met its first temporary obstacle, by PID. */
+  private readonly delayedSinceMs = new Map<number, number>();
+  private onMigrationEnd = (): void => undefined;
 
   /**
    * @param scope the trees that must leave. `guests` selects only other nodes' trees. `movable` adds
@@ -78,34 +89,41 @@ export class Drain {
    * migrations in progress have finished.
    */
   async run(): Promise<void> {
-    const { incomingMigrations } = this.deps;
-    let arriving: readonly TaskStart__Output[] = [];
+    let arriving: readonly Arrival[] = [];
     for (let round = 0; round < MAX_ROUNDS && !this.abortSignal.aborted; round++) {
       const trees = treesToDrain(this.listResidents(), new Set(this.state.stuck.keys()));
-      arriving = this.listIncomingTasks();
+      arriving = this.listArrivals();
       if (trees.length > 0) await this.migrateAll(trees);
-      else if (incomingMigrations.hasIncoming || arriving.length > 0) await pause(POLL_INTERVAL_MS);
+      else if (arriving.length > 0) await pause(POLL_INTERVAL_MS);
       else break;
     }
     await this.waitForPostcopy();
     await this.reportStuck();
-    this.reportLateTasks(arriving);
+    this.reportLateArrivals(arriving);
   }
 
-  // Returns the admitted tasks that do not run yet, and that will have to leave.
-  private listIncomingTasks(): TaskStart__Output[] {
-    const { peers, taskHost } = this.deps.agent;
-    return taskHost
-      .incomingTasks()
-      .filter(({ pid }) => this.scope !== 'guests' || homeOf(pid) !== peers.self.id);
+  // Returns the admitted trees and tasks that do not run yet, and that will have to leave.
+  private listArrivals(): Arrival[] {
+    const { agent, incomingMigrations } = this.deps;
+    return [
+      ...incomingMigrations.incomingPids.map((pid) => ({ pid, comm: incomingMigrations.commOf(pid) })),
+      ...agent.taskHost.incomingTasks().map(({ pid, file }) => ({ pid, comm: file })),
+    ].filter(({ pid }) => this.scope !== 'guests' || homeOf(pid) !== agent.peers.self.id);
   }
 
-  // Reports the tasks that had not started in time for the last round, unless their arrival has failed.
-  private reportLateTasks(tasks: readonly TaskStart__Output[]): void {
-    const { taskHost } = this.deps.agent;
-    for (const { pid, file } of tasks)
-      if (taskHost.isExpecting(pid) || taskHost.isRunning(pid))
-        this.report({ pid, comm: file, reason: 'the task was still arriving; try again', migratable: true });
+  // Reports the trees and tasks that had not started in time for the last round, unless their arrival has
+  // failed.
+  private reportLateArrivals(arrivals: readonly Arrival[]): void {
+    const stillArriving = new Set(this.listArrivals().map(({ pid }) => pid));
+    for (const { pid, comm } of arrivals)
+      if (stillArriving.has(pid) || this.isHere(pid))
+        this.report({ pid, comm, reason: 'the process was still arriving; try again', migratable: true });
+  }
+
+  private isHere(pid: number): boolean {
+    const { table, taskHost } = this.deps.agent;
+    const process = table.byPid(pid);
+    return taskHost.isRunning(pid) || (process !== undefined && this.isResident(process));
   }
 
   // A migrated tree may still be fetching memory from this node, and the caller may be about to power the
@@ -114,52 +132,70 @@ export class Drain {
     while (this.deps.postcopyServer.isServing && !this.abortSignal.aborted) await pause(POLL_INTERVAL_MS);
   }
 
-  private migrateAll(trees: readonly DrainCandidate[]): Promise<void> {
+  private async migrateAll(trees: readonly DrainCandidate[]): Promise<void> {
     this.treeCount += trees.length;
     this.report({ treeCount: this.treeCount });
     this.state = withTrees(this.state, trees);
-    return new Promise((resolve) => {
-      const advance = (): void => {
-        this.startMigrations(advance);
-        if (activeMigrationCount(this.state) === 0 && this.state.waiting.length === 0) resolve();
-      };
-      this.abortSignal.addEventListener(
-        'abort',
-        () => {
-          this.state = stopped(this.state);
-          advance();
-        },
-        { once: true },
-      );
-      advance();
-    });
+    for (;;) {
+      if (this.abortSignal.aborted) this.state = stopped(this.state);
+      this.startMigrations();
+      if (activeMigrationCount(this.state) === 0 && this.state.waiting.length === 0) return;
+      await new Promise<void>((resolve) => {
+        this.onMigrationEnd = resolve;
+        setTimeout(resolve, POLL_INTERVAL_MS);
+      });
+    }
   }
 
-  private startMigrations(advance: () => void): void {
+  private startMigrations(): void {
+    const { agent, balancer } = this.deps;
+    const view = balancer.schedulerState;
+    const nodes = agent.peers.otherNodes.map(({ id }) => id);
+    const nowMs = performance.now();
+    // While a tree waits, the tree can exit, or somebody else can migrate it.
+    const waiting = this.state.waiting.filter(({ pid }) => this.isHere(pid));
     const next = startDrainMigrations(
-      this.state,
-      this.deps.balancer.schedulerState,
+      withTrees(this.state, waiting),
+      view,
       maxConcurrentMigrations(availableParallelism()),
-      performance.now(),
+      nowMs,
       DEFAULT_POLICY,
       Math.random,
+      (tree) => mayGetTarget(this.state, tree, nodes, view, nowMs, DEFAULT_POLICY) && this.mayRetry(tree.pid),
     );
     this.state = next.state;
-    for (const migration of next.migrations) void this.migrateTree(migration).then(advance);
+    for (const migration of next.migrations) void this.migrateTree(migration);
+  }
+
+  // Returns whether there is time to wait for a temporary obstacle. The first call starts the tree's timeout.
+  private mayRetry(pid: number): boolean {
+    const sinceMs = this.delayedSinceMs.get(pid) ?? performance.now();
+    this.delayedSinceMs.set(pid, sinceMs);
+    return performance.now() < sinceMs + RETRY_TIMEOUT_MS;
   }
 
   private async migrateTree(migration: DrainMigration): Promise<void> {
     const { agent, migrations } = this.deps;
     const { pid, name } = migration.tree;
     const reason = `draining ${agent.peers.self.name}`;
-    const rejection = await migrations.migrateAsSystem(pid, String(migration.node), reason);
-    const refusal = rejection && formatRefusal(rejection);
-    const nowMs = performance.now();
-    this.state =
-      refusal !== undefined && isAwaitingSafePoint(rejection)
-        ? postponeDrainMigration(this.state, migration, refusal, nowMs < this.safePointDeadlineMs)
-        : finishDrainMigration(this.state, migration, refusal, nowMs, DEFAULT_POLICY);
+    const refusal = await migrations.migrateAsSystem(pid, String(migration.node), reason);
+    this.state = this.stateAfter(migration, refusal);
     if (refusal === undefined) this.report({ pid, comm: name, target: agent.peers.name(migration.node) });
+    this.onMigrationEnd();
+  }
+
+  private stateAfter(migration: DrainMigration, refusal: Refusal | undefined): DrainState {
+    const { state } = this;
+    const { pid } = migration.tree;
+    const nowMs = performance.now();
+    if (refusal === undefined)
+      return finishDrainMigration(state, migration, undefined, nowMs, DEFAULT_POLICY);
+    const message = formatRefusal(refusal);
+    if (isAwaitingSafePoint(refusal))
+      return postponeDrainMigration(state, migration, message, this.mayRetry(pid));
+    return (refusal.kind === 'busy' || refusal.kind === 'unreachable') && this.mayRetry(pid)
+      ? deferDrainMigration(state, migration, message, nowMs)
+      : finishDrainMigration(state, migration, message, nowMs, DEFAULT_POLICY);
   }
 
   // Failures are reported only at the end, because a tree that one node refused may later have gone to
@@ -171,7 +207,7 @@ export class Drain {
       const task = agent.taskHost.runningTasks().find(({ start }) => start.pid === pid);
       const process = agent.table.byPid(pid);
       if (task !== undefined) this.report({ pid, comm: task.start.file, reason: message, migratable: true });
-      if (task !== undefined || process === undefined) continue;
+      if (task !== undefined || process === undefined || !this.isResident(process)) continue;
       const { reason } = await treeInspector.facts(process);
       const obstacle = (reason && formatRefusal(reason)) ?? this.nodeSetObstacle(process);
       this.report({

@@ -5,7 +5,9 @@ import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import {
   startDrainMigrations,
+  deferDrainMigration,
   finishDrainMigration,
+  mayGetTarget,
   maxConcurrentMigrations,
   postponeDrainMigration,
   INITIAL_DRAIN_STATE,
@@ -249,4 +251,38 @@ test('retries a tree that is not at a safe point after the others, and reports i
   expect(finishDrainMigration(postponed, migration, undefined, NOW, DEFAULT_POLICY).stuck.size).toBe(0);
   const late = postponeDrainMigration(first.state, migration, 'walking', false);
   expect([pids(late.waiting), late.stuck]).toEqual([[2], new Map([[1, 'walking']])]);
+});
+
+test('tries other nodes after a temporary refusal, and the same node again after a delay', () => {
+  const tree = resident(1);
+  const deferred = deferDrainMigration(INITIAL_DRAIN_STATE, { tree, node: 2 }, 'no answer', NOW);
+  expect(destinations(startMigrations(deferred, view(fresh(2), fresh(3))))).toEqual([[1, 3]]);
+  const at = (now: number): ReturnType<typeof startMigrations> =>
+    startDrainMigrations(
+      deferred,
+      view(fresh(2, { sampledAtMs: now })),
+      4,
+      now,
+      DEFAULT_POLICY,
+      () => 0,
+      () => true,
+    );
+  expect([destinations(at(NOW)), pids(at(NOW).state.waiting)]).toEqual([[], [1]]);
+  expect(destinations(at(NOW + 1000))).toEqual([[1, 2]]);
+});
+
+test.each<[string, boolean, readonly LoadEntry[], Partial<DrainCandidate>, readonly number[]]>([
+  ['that has sent no load report', true, [], {}, []],
+  ['whose load report is outdated', true, [fresh(2, { sampledAtMs: -1e6 })], {}, []],
+  ['that is draining', true, [fresh(2, { admission: 'draining' })], {}, []],
+  ['that is blocked', false, [fresh(2, { admission: 'blocked' })], {}, []],
+  ['that lacks the memory', false, [fresh(2, { freeMemoryBytes: 0 })], {}, []],
+  ['on which the tree may not run', false, [], { nodes: { deny: [2] } }, []],
+  ['after a lasting refusal by another node', false, [], {}, [3]],
+  ['that is the home, after a lasting refusal by another node', true, [], { home: 2 }, [3]],
+])('waiting for a node %s: %s', (_, expected, entries, overrides, refusedBy) => {
+  const state = { ...INITIAL_DRAIN_STATE, refused: new Map([[1, refusedBy]]) };
+  expect(mayGetTarget(state, resident(1, overrides), [2], view(...entries), NOW, DEFAULT_POLICY)).toBe(
+    expected,
+  );
 });

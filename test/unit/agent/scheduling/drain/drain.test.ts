@@ -1,0 +1,60 @@
+// Tests how a drain handles targets that are temporarily unavailable, and process trees that are still arriving.
+import { Drain } from '../../../../../agent/scheduling/drain/drain';
+import { FakeNode, GUEST } from './fake-node';
+
+jest.mock('node:timers/promises', () => ({
+  setTimeout: (ms: number) => new Promise((resolve) => setTimeout(resolve, ms)),
+}));
+
+const MIGRATED = { pid: GUEST, comm: 'awk', target: 'n1' };
+let node: FakeNode;
+beforeEach(() => {
+  jest.useFakeTimers();
+  node = new FakeNode();
+});
+afterEach(() => jest.useRealTimers());
+
+async function drain(): Promise<void> {
+  const done = new Drain(node.deps, 'guests', node.report, new AbortController().signal).run();
+  await jest.advanceTimersByTimeAsync(40_000);
+  await done;
+}
+
+test('waits for a target that is suspected of failure for a few seconds', async () => {
+  node.addGuest(GUEST);
+  node.isHomeAlive = false;
+  setTimeout(() => (node.isHomeAlive = true), 8000);
+  await drain();
+  expect(node.events).toEqual([MIGRATED]);
+});
+
+test.each(['unreachable', 'busy'] as const)('retries a target that is %s for a few seconds', async (kind) => {
+  node.addGuest(GUEST);
+  const untilMs = performance.now() + 8000;
+  node.migrate = () =>
+    Promise.resolve(performance.now() < untilMs ? { kind, message: 'not now' } : undefined);
+  await drain();
+  expect(node.events).toEqual([MIGRATED]);
+});
+
+test('reports the last reason if the target stays unavailable', async () => {
+  node.addGuest(GUEST);
+  node.migrate = () => Promise.resolve({ kind: 'unreachable', message: 'no answer' });
+  await drain();
+  expect(node.events).toEqual([{ pid: GUEST, comm: 'awk', reason: 'no answer', migratable: true }]);
+});
+
+test('does not retry after a lasting refusal', async () => {
+  node.addGuest(GUEST);
+  node.migrate = jest.fn(() => Promise.resolve({ kind: 'cannot-move', message: 'locked' } as const));
+  await drain();
+  expect(node.migrate).toHaveBeenCalledTimes(1);
+});
+
+test('reports a tree that is still arriving', async () => {
+  node.arriving = [GUEST];
+  await drain();
+  expect(node.events).toEqual([
+    { pid: GUEST, comm: 'awk', reason: expect.stringContaining('still arriving'), migratable: true },
+  ]);
+});
