@@ -65,7 +65,9 @@ async function main(values: {
   };
   stop = await (values.user
     ? startRootlessAgent(liveConfig.value, stopAfterRemoval)
-    : startRootAgent(liveConfig.value, NATIVE_DIRECTORY, stopAfterRemoval));
+    : startRootAgent(liveConfig.value, NATIVE_DIRECTORY, stopAfterRemoval, (ms) =>
+        manager.extendTimeout(ms),
+      ));
   for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     process.once(signal, () => {
       manager.stopping();

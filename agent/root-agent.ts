@@ -46,6 +46,8 @@ import { resolveAddress } from './cluster/rpc/numeric-address';
 import type { PeerListener } from './cluster/rpc/peer-listener';
 import { SocketListener } from './platform/native/socket-listener';
 import { DrainService } from './scheduling/drain/drain-service';
+import { watchEvictionNotice } from './scheduling/drain/eviction-notice';
+import { drainIfSystemStops, watchLogind } from './scheduling/drain/system-events';
 import { PostcopyServer } from './migration/source/postcopy-server';
 import { FrozenTrees } from './migration/source/frozen-trees';
 import { InDoubtResolver } from './migration/recovery/in-doubt-resolver';
@@ -129,17 +131,20 @@ const READY_INTERVAL_MS = 100; // how often the file `ready` is updated while so
  *
  * @param onRemoved called when the node has been removed from the cluster and nothing needs the agent any
  *   more
- * @returns a function that stops the agent; deputies, guests and other processes keep running
+ * @param extendStopTimeout asks the service manager to wait this many ms for the agent to stop
+ * @returns a function that stops the agent; deputies, guests and other processes keep running. If the machine
+ *   is shutting down, the guests leave first.
  */
 export async function startRootAgent(
   liveConfig: LiveConfig,
   nativeDirectory: string,
   onRemoved: () => void,
+  extendStopTimeout: (ms: number) => void,
 ): Promise<() => Promise<void>> {
   const node = await openNode(liveConfig.config, nativeDirectory);
   const components = buildComponents(node);
   const reservedPids = await recover(components);
-  const stopServing = await serve(components, reservedPids, liveConfig, onRemoved);
+  const stopServing = await serve(components, reservedPids, liveConfig, onRemoved, extendStopTimeout);
   return async () => {
     await stopServing();
     closeComponents(components);
@@ -424,6 +429,7 @@ async function serve(
   reservedPids: ReservedPids,
   liveConfig: LiveConfig,
   onRemoved: () => void,
+  extendStopTimeout: (ms: number) => void,
 ): Promise<() => Promise<void>> {
   const { agent, balancer, capabilities, requests, migrations, preExecMigrations, restarts, runServer } =
     components;
@@ -431,11 +437,11 @@ async function serve(
   const isIdle = (): boolean =>
     guests.allWithLeftBehind().length + remoteTrees.all().length + tasks.count + taskHost.count === 0;
   const membership = await startMembership(agent, isIdle, onRemoved);
-  const drainService = new DrainService(components);
   const priorities = new PrioritySync(agent);
   const homeLimits = new LimitSync(agent);
   const checkpoints = new Checkpoints(agent, components);
   const jobs = new Jobs(agent, { ...components, checkpoints, requests });
+  const drainService = new DrainService({ ...components, checkpoints, jobs });
   const netboot = new Netboot(agent, (action) =>
     membership.requests.manageJoinRequests({
       action,
@@ -502,12 +508,14 @@ async function serve(
     configure: () => balancer.configure(),
     runtimeOverrides: () => runtimeOverrides(config, balancer),
   });
+  const stopWatchingLogind = watchLogind(agent, drainService);
   const stops = [
     ...periodicWork(components, reservedPids, priorities, homeLimits).map(({ intervalMs, work, isActive }) =>
       every(intervalMs, agent.log, work, isActive),
     ),
     ...membership.loops,
     jobs.start(),
+    watchEvictionNotice(agent, drainService),
     components.nodeWatch.start(agent.log),
     components.clusterWatch.start(),
     announceReady(agent, balancer),
@@ -521,6 +529,8 @@ async function serve(
     `${config.node.name} is up, automatic migration is ${balancer.schedulerState.balance ? 'on' : 'off'}`,
   );
   return async () => {
+    stopWatchingLogind(); // first, because logind stops during a shutdown
+    await drainIfSystemStops(agent, drainService, extendStopTimeout);
     for (const stop of stops) stop();
     balancer.stop();
     await netboot.close();

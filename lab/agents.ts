@@ -135,6 +135,7 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     access: { users: [...defaults.access.users] },
     join: defaults.join,
     survive: defaults.survive,
+    drain: defaults.drain,
     untrusted: { users: [] },
     sandbox: {
       ...defaults.sandbox,

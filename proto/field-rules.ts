@@ -6,6 +6,9 @@ import { MAX_NODE } from './pid';
 /** Returns the reason why a value is invalid, or undefined if the value is valid. */
 export type Validator = (value: unknown) => string | undefined;
 
+/** The longest deadline that a drain accepts. */
+export const MAX_DRAIN_DEADLINE_MS = 3_600_000;
+
 const KIB = 1 << 10;
 const MAX_DATE_MS = 8.64e15; // the range of `Date`
 const MAX_UPTIME_MS = 100 * 365 * 86_400_000;
@@ -107,6 +110,7 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'Diagnosis.receivedMs': date,
   'Diagnosis.repliedMs': date,
   'Checkpoint.timeMs': date,
+  'DrainRequest.deadlineMs': between(0, MAX_DRAIN_DEADLINE_MS),
   'Job.state': identifier,
   'Job.nextCheckpointMs': numberOrInfinity,
   'NodeLoadHistory.startMs': date,

@@ -187,6 +187,12 @@ export const USAGE_REFUSALS = {
     summary: 'The migration mode does not exist.',
     remedy: 'Use auto, copy, postcopy or precopy.',
   },
+  'invalid-drain-deadline': {
+    kind: 'bad-input',
+    message: ({ text }: { text: string }) => `invalid deadline ${JSON.stringify(text)}`,
+    summary: 'The deadline of a drain is not a duration from one second to one hour.',
+    remedy: 'Give a duration from 1s to 1h, such as `--deadline 30s`.',
+  },
   'invalid-cluster-size': {
     kind: 'bad-input',
     message: ({ value }: { value: string }) => `invalid value ${value} for --max-nodes`,

@@ -185,8 +185,8 @@ export function postponeDrainMigration(
 }
 
 /**
- * Records a temporary refusal, such as that of an unreachable node. The tree goes to the end of the queue, and
- * may try other nodes immediately and the same node after `RETRY_DELAY_MS`.
+ * Records a temporary refusal, such as that of an unreachable node. The tree goes to the end of the queue,
+ * and may try other nodes immediately and the same node after `RETRY_DELAY_MS`.
  */
 export function deferDrainMigration(
   state: DrainState,

@@ -247,6 +247,7 @@ describe('completion', () => {
     ['krgkill -s ST', ['STKFLT', 'STOP']],
     ['krgcapset -d +CAN_M', ['+CAN_MIGRATE']],
     ['krgps -o pid,no', ['pid,node']],
+    ['krgadm nodes drain --', ['--deadline', '--help']],
     ['krgadm nodes expel --', ['--all', '--guests', '--help']],
     ['krgadm nodes --l', ['--long']],
     ['krgadm nodes wake n1 b', ['big']],

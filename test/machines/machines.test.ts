@@ -198,6 +198,11 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     const counter = await count('restarted');
     await run('n1', `migrate ${counter.pid} n2`, 'alice');
     for (const node of NODES) await run(node, 'systemctl restart krgd');
+    await eventually(
+      () => nodeOf(counter.pid),
+      (node) => node !== undefined,
+    );
+    expect(await run('n2', 'journalctl --sync; journalctl -o cat -u krgd')).not.toContain('is draining');
     await expectCompleteCount(counter, 'restarted');
   });
 
@@ -223,6 +228,102 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     );
     await waitForBoot(lab, 'n2');
     await expectCompleteCount(counter, 'rebooted');
+  });
+
+  const waitUntilOpen = async (): Promise<void> => {
+    const isOpen = ({ state, admission }: { state: string; admission: string }): boolean =>
+      state === 'online' && admission === 'open';
+    for (const node of NODES)
+      await eventually(
+        () => run(node, 'krgadm nodes --json || echo "[{}]"'),
+        (json) => (JSON.parse(json) as Parameters<typeof isOpen>[0][]).every(isOpen),
+        COMMAND_TIMEOUT_MS,
+      );
+  };
+  /** Starts counting programs on n1 and migrates them to n2. Returns a function that checks their output. */
+  const startGuests = async (name: string, guestCount: number): Promise<() => Promise<void>> => {
+    const counters: { file: string; program: TestProcess; pid: string }[] = [];
+    for (let index = 0; index < guestCount; index++)
+      counters.push({ file: `${name}${index}`, ...(await count(`${name}${index}`)) });
+    for (const { pid } of counters) await run('n1', `migrate ${pid} n2`, 'alice');
+    for (const { pid } of counters) expect(await nodeOf(pid)).toBe('n2');
+    return async () => {
+      for (const counter of counters) {
+        expect(await nodeOf(counter.pid)).toBe('n1');
+        await expectCompleteCount(counter, counter.file);
+      }
+    };
+  };
+  const reboot = async (node: string, command: string): Promise<void> => {
+    const readBootId = (): Promise<string> =>
+      lab.output(node, ['cat', '/proc/sys/kernel/random/boot_id'], { cwd: '/' }).catch(() => '');
+    const before = await readBootId();
+    await login(lab, node, 'root', command).result();
+    await eventually(readBootId, (id) => id !== '' && id !== before, COMMAND_TIMEOUT_MS);
+    await waitForBoot(lab, node);
+  };
+
+  test.each([
+    ['through logind', 'systemctl reboot'],
+    ['that bypasses logind', 'systemctl start --no-block --job-mode=replace-irreversibly reboot.target'],
+  ])('lose none of six guests in a reboot %s, and accept guests afterward', async (label, command) => {
+    await run('n1', 'krgadm cluster stop --stay');
+    await waitUntilOpen();
+    const expectAllHome = await startGuests(label.replace(/ /g, '-'), 6);
+    await reboot('n2', command);
+    await expectAllHome();
+    await waitUntilOpen();
+  });
+
+  test('drain before a suspend, and accept guests after the resume', async () => {
+    // The machines share the host's kernel, so the suspend is simulated: /sys/power is replaced with plain
+    // files, and the unit that would suspend the kernel waits for a file instead.
+    await run(
+      'n2',
+      `set -e; mount -t tmpfs none /sys/power; echo mem >/sys/power/state; echo deep >/sys/power/mem_sleep
+      mkdir /run/systemd/system/systemd-suspend.service.d; cd /run/systemd/system/systemd-suspend.service.d
+      printf '[Service]\\nExecStart=\\nExecStart=sh -c "%s"\\n' 'krgps -o node,user >/run/asleep.new; mv /run/asleep.new /run/asleep; until [ -e /run/wake ]; do sleep 0.1; done' >fake.conf
+      systemctl daemon-reload; systemctl restart systemd-logind`,
+    );
+    for (const round of ['first', 'second']) {
+      await eventually(
+        () => run('n2', 'systemd-inhibit --list'),
+        (list) => list.includes('krgd'),
+      );
+      const expectAllHome = await startGuests(round, 2);
+      await run('n2', 'rm -f /run/asleep /run/wake; systemctl suspend');
+      const whileAsleep = await run('n2', 'until [ -e /run/asleep ]; do sleep 0.1; done; cat /run/asleep');
+      expect(whileAsleep).not.toMatch(/^ *n2 +alice/m);
+      expect(await run('n2', 'krgadm nodes --json')).toContain('"draining"');
+      await expectAllHome();
+      await run('n2', 'touch /run/wake');
+      await waitUntilOpen();
+    }
+  });
+
+  test('drain after an eviction notice, and accept guests when the notice is withdrawn', async () => {
+    const expectAllHome = await startGuests('evicted', 2);
+    await run(
+      'n2',
+      `sed -i 's|^# notice_command = .*|notice_command = "test -e /run/notice"|' /etc/krg/krg.toml
+      systemctl reload krgd; touch /run/notice`,
+    );
+    await eventually(
+      () => run('n1', 'krgps -o node,user'),
+      (listing) => !/^ *n2 +alice/m.test(listing),
+      COMMAND_TIMEOUT_MS,
+    );
+    await expectAllHome();
+    await run('n2', 'rm /run/notice');
+    await waitUntilOpen();
+  });
+
+  test("stay closed across a reboot after the administrator's drain", async () => {
+    await run('n1', 'krgadm nodes drain n2');
+    await reboot('n2', 'systemctl reboot');
+    expect(await run('n2', 'krgadm node status')).toContain('block');
+    await run('n2', 'krgadm node noblock');
+    await waitUntilOpen();
   });
 
   test('shut down promptly with one remote and one returned process, and rejoin after booting', async () => {

@@ -230,7 +230,7 @@ export class FakeCluster implements ViewAgent {
       const to = this.#freest(from.id);
       this.#move(program, to, `draining ${name}`);
       const { pid, comm } = program.process;
-      const rest = { refusal: null, reason: '', migratable: false, done: false };
+      const rest = { refusal: null, reason: '', migratable: false, done: false, checkpointed: false };
       onEvent({ ...rest, nodeName: from.name, treeCount: leaving.length, pid, comm, target: to.name });
     }
     return ok(undefined);

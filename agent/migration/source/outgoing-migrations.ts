@@ -126,6 +126,8 @@ type OwnedCandidate = MigrationCandidate & OwnedTree & Pick<OutgoingMigration, '
 /** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
   private readonly warmWorkers: WarmWorkers;
+  /** Set while this node is about to go away. Post-copy is then refused, because it leaves memory here. */
+  isNodeDeparting = false;
 
   constructor(
     private readonly agent: Dependencies,
@@ -182,7 +184,9 @@ export class OutgoingMigrations {
       processes,
       target,
       wanted: wanted.value,
-      noPostcopyReason: data.noPostcopyReason,
+      noPostcopyReason: this.isNodeDeparting
+        ? `${this.agent.peers.self.name} is about to go offline`
+        : data.noPostcopyReason,
       hasRestrictedFiles,
       isUserListed,
       force,

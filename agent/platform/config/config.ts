@@ -57,6 +57,11 @@ const durationOr = (keyword: string): v.GenericSchema<string> => {
   );
 };
 
+const urlOrEmpty = v.pipe(
+  v.string('an http or https URL'),
+  v.check((url) => url === '' || (/^https?:\/\//.test(url) && URL.canParse(url)), 'an http or https URL'),
+);
+
 const configSchema = v.strictObject({
   node: v.strictObject({ id: nodeId, name: nodeName, address, port }),
   // authority_key is the private key of the cluster's certificate authority. Only the node that acts as the
@@ -142,6 +147,20 @@ const configSchema = v.strictObject({
     v.strictObject({
       after: v.optional(durationOr('never'), defaults.survive.after),
       interval: v.optional(durationOr('auto'), defaults.survive.interval),
+    }),
+    {},
+  ),
+  // Draining before the machine shuts down or its provider evicts it.
+  drain: v.optional(
+    v.strictObject({
+      shutdown_deadline_s: v.optional(integerBetween(1, 900), defaults.drain.shutdown_deadline_s),
+      notice_url: v.optional(urlOrEmpty, defaults.drain.notice_url),
+      notice_command: v.optional(
+        v.pipe(v.string('a shell command'), v.excludes('\0', 'a shell command')),
+        defaults.drain.notice_command,
+      ),
+      notice_interval_s: v.optional(integerBetween(1, 3600), defaults.drain.notice_interval_s),
+      notice_deadline_s: v.optional(integerBetween(1, 3600), defaults.drain.notice_deadline_s),
     }),
     {},
   ),

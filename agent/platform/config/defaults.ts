@@ -96,6 +96,25 @@ const DEFAULTS_TABLE = {
       'time between checkpoints; "auto" chooses 5 to 30 minutes, from the cost of a checkpoint and the node failure rate',
     ),
   },
+  drain: {
+    shutdown_deadline_s: withReason(
+      60,
+      'the longest time for which a reboot or poweroff waits for the guests to leave, after the delay that logind grants',
+    ),
+    notice_url: withReason(
+      '',
+      'URL that answers with status 200 when this machine is about to be evicted, and otherwise with 404',
+    ),
+    notice_command: withReason(
+      '',
+      'shell command that exits with status 0 when this machine is about to be evicted, and otherwise with 1',
+    ),
+    notice_interval_s: withReason(2, 'time between two polls for an eviction notice'),
+    notice_deadline_s: withReason(
+      25,
+      'time from an eviction notice until the machine is gone; the default suits a notice of 30 seconds',
+    ),
+  },
   join: {
     announce: withReason(
       true,

@@ -12,6 +12,7 @@ const SECTIONS = [
   'balance',
   'limits',
   'survive',
+  'drain',
   'join',
   'sandbox',
   'untrusted',

@@ -63,6 +63,11 @@ export class SystemdNotify {
     this.notify('STOPPING=1');
   }
 
+  /** Asks systemd to wait this much longer, from now, for the agent to stop. */
+  extendTimeout(ms: number): void {
+    this.notify(`EXTEND_TIMEOUT_USEC=${1000 * ms}`);
+  }
+
   private notify(message: string): void {
     if (this.environment.socket === undefined) return;
     if (this.notifier === undefined || this.notifier.exitCode !== null || this.notifier.signalCode !== null)

@@ -1,15 +1,17 @@
 // Serves the streaming `Drain` RPC, which migrates processes off a node or brings the node's remote processes
 // home. A request for another node is forwarded to that node's agent. A node serves at most one drain
-// request and one bring-home request at a time.
+// request and one bring-home request at a time, but never refuses a drain with a deadline.
 import type { ServerDuplexStream, ServiceError } from '@grpc/grpc-js';
 import type { DrainEvent, DrainEvent__Output, DrainRequest__Output, Refusal } from '../../../proto';
 import { bringHome, gatherHome } from './bring-home';
-import { Drain, type DrainDeps } from './drain';
+import { Departure, type DepartureDeps } from './departure';
+import { Drain, type ReportEvent } from './drain';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refusalIn, callRefusal, toRefusalMessage } from '../../cluster/rpc/peer-client';
 import { failure, formatRefusal, refusal } from '../../../proto/errors';
 import type { ConfirmedGuests } from '../../cluster/rpc/process-claims';
 import { homeOf } from '../../../proto/pid';
+import { formatMs } from '../../../scheduler/state/format';
 
 const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // the longest that a migration may take
 // The timeout with `allGoHome`. Short, because an untrusted node has no remote processes to bring home.
@@ -17,12 +19,25 @@ const UNTRUSTED_GATHER_TIMEOUT_MS = 60_000;
 
 type DrainStream = ServerDuplexStream<DrainRequest__Output, DrainEvent>;
 
+/** Why and when the node goes away. */
+export interface DepartureNotice {
+  /** The end of the log message "NODE is draining ...". */
+  readonly cause: string;
+  /** The time from now until the node goes away. */
+  readonly deadlineMs: number;
+  /**
+   * Set if the node's own processes are already being killed, so that a checkpoint of them could be useless.
+   */
+  readonly skipsOwnJobs?: boolean;
+}
+
 export class DrainService {
   private isDrainActive = false;
   private isShuttingDown = false;
   private isBringingHome = false;
+  private departureCount = 0;
 
-  constructor(private readonly deps: DrainDeps) {}
+  constructor(private readonly deps: DepartureDeps) {}
 
   /** Serves one call from a tool or from another agent. */
   serve(stream: DrainStream): void {
@@ -41,7 +56,51 @@ export class DrainService {
    */
   setShuttingDown(isShuttingDown: boolean): void {
     this.isShuttingDown = isShuttingDown;
-    this.deps.balancer.setAdmission(isShuttingDown ? 'draining' : 'open');
+    this.updateAdmission();
+  }
+
+  /**
+   * Saves as much work as possible before the node goes away (departure.ts), and resolves by the deadline.
+   * The node accepts no guests until `cancelled` is aborted, which also stops further migrations from
+   * starting.
+   */
+  async depart(
+    { cause, deadlineMs, skipsOwnJobs = false }: DepartureNotice,
+    cancelled: AbortSignal,
+    report: ReportEvent = () => undefined,
+  ): Promise<void> {
+    const { journal, peers } = this.deps.agent;
+    if (cancelled.aborted) return;
+    const countDeparture = (change: number): void => {
+      this.departureCount += change;
+      this.deps.outgoingMigrations.isNodeDeparting = this.departureCount > 0;
+      this.updateAdmission();
+    };
+    countDeparture(1);
+    cancelled.addEventListener('abort', () => (countDeparture(-1), this.journalReopening()), { once: true });
+    journal.add(
+      'note',
+      `${peers.self.name} is draining ${cause}, with a deadline of ${formatMs(deadlineMs)}`,
+    );
+    // `krgadm nodes reboot` has just checkpointed the jobs.
+    const savesOwnJobs = !skipsOwnJobs && !this.isShuttingDown;
+    await new Departure(this.deps, deadlineMs, report, cancelled).run(savesOwnJobs);
+  }
+
+  private get isClosed(): boolean {
+    return this.isDrainActive || this.isShuttingDown || this.departureCount > 0;
+  }
+
+  private updateAdmission(): void {
+    this.deps.balancer.setAdmission(this.isClosed ? 'draining' : 'open');
+  }
+
+  private journalReopening(): void {
+    const { agent, balancer } = this.deps;
+    const { id, name } = agent.peers.self;
+    if (this.isClosed) return;
+    const state = balancer.acceptsProcesses(id) ? 'accepts processes again' : 'is no longer draining';
+    agent.journal.add('note', `${name} ${state}`);
   }
 
   private handleRequest(request: DrainRequest__Output, stream: DrainStream): void {
@@ -49,8 +108,7 @@ export class DrainService {
     const node = peers.find(request.node === '' ? String(peers.self.id) : request.node);
     if (!node.ok) return endWithRefusal(stream, node.error);
     if (node.value.id !== peers.self.id) return this.forward(node.value, request, stream);
-    const operation = request.bringHome ? this.serveBringHome(stream) : this.serveDrain(request, stream);
-    operation.then(
+    this.serveLocally(request, stream).then(
       () => stream.end(),
       (error: unknown) =>
         endWithRefusal(
@@ -61,6 +119,19 @@ export class DrainService {
           ),
         ),
     );
+  }
+
+  private serveLocally(request: DrainRequest__Output, stream: DrainStream): Promise<void> {
+    if (request.bringHome) return this.serveBringHome(stream);
+    return request.deadlineMs > 0 ? this.serveDeparture(request, stream) : this.serveDrain(request, stream);
+  }
+
+  private async serveDeparture({ deadlineMs }: DrainRequest__Output, stream: DrainStream): Promise<void> {
+    const ended = new AbortController();
+    abortSignalOf(stream).addEventListener('abort', () => ended.abort());
+    stream.write({ nodeName: this.deps.agent.peers.self.name });
+    const notice = { cause: "at the administrator's request", deadlineMs };
+    await this.depart(notice, ended.signal, (event) => void stream.write(event)).finally(() => ended.abort());
   }
 
   private async serveBringHome(stream: DrainStream): Promise<void> {
@@ -82,12 +153,12 @@ export class DrainService {
 
   private async serveDrain(request: DrainRequest__Output, stream: DrainStream): Promise<void> {
     const { leavingCluster, allGoHome, cordon } = request;
-    const { agent, balancer } = this.deps;
+    const { agent } = this.deps;
     const { name } = agent.peers.self;
     if (this.isDrainActive) return endWithRefusal(stream, refusal('drain-in-progress', { node: name }));
     this.isDrainActive = true;
     const abortSignal = abortSignalOf(stream);
-    balancer.setAdmission('draining');
+    this.updateAdmission();
     agent.journal.add('note', `${name} is draining and does not accept processes`);
     try {
       stream.write({ nodeName: name });
@@ -102,13 +173,8 @@ export class DrainService {
       }
     } finally {
       this.isDrainActive = false;
-      if (!this.isShuttingDown) {
-        balancer.setAdmission('open');
-        agent.journal.add(
-          'note',
-          `${name} ${balancer.acceptsProcesses(agent.peers.self.id) ? 'accepts processes again' : 'is no longer draining'}`,
-        );
-      }
+      this.updateAdmission();
+      this.journalReopening();
     }
   }
 
@@ -178,11 +244,12 @@ export class DrainService {
 
 // Removes a migration from an untrusted node's event, unless the process is the node's own or a guest. The
 // report of a process that stays always passes, because `guests` can be incomplete, and a reboot would kill
-// an unreported process.
+// an unreported process. An untrusted node cannot have a guest checkpointed, so such a claim is removed too.
 function confirmedEvent(event: DrainEvent, node: number, guests: ConfirmedGuests): DrainEvent {
   const { pid = 0, target = '' } = event;
   const isConfirmed = target === '' || (pid !== 0 && (guests.has(pid) || homeOf(pid) === node));
-  return isConfirmed ? event : { ...event, pid: 0, comm: '', target: '', reason: '' };
+  if (!isConfirmed) return { ...event, pid: 0, comm: '', target: '', reason: '', checkpointed: false };
+  return event.checkpointed === true ? { ...event, checkpointed: homeOf(pid) === node } : event;
 }
 
 // Returns a function that creates the event callback for the next step of a drain. Each step counts its trees

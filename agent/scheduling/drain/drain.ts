@@ -30,7 +30,7 @@ import type { PostcopyServer } from '../../migration/source/postcopy-server';
 import type { RunningTask } from '../../migration/tasks/hosted-task';
 import { isTreeRoot } from '../../migration/trees/nested-trees';
 import { hasHome, type NodeProcess } from '../../platform/linux/process-table';
-import type { Migrator } from '../../migration/common/operations';
+import type { MigrationOptions, Migrator } from '../../migration/common/operations';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
 
@@ -42,12 +42,13 @@ type Dependencies = Pick<
 // Each round rescans the node for children of trees that could not leave, and for processes that started or
 // arrived since the last round.
 const MAX_ROUNDS = 20;
-const POLL_INTERVAL_MS = 250; // for awaiting a target, or the end of incoming migrations and of post-copy
+// For awaiting a target, or the end of incoming migrations and of post-copy.
+export const POLL_INTERVAL_MS = 250;
 // How long a tree is retried after its first temporary obstacle, such as an unavailable target or a missing
 // safe point.
-const RETRY_TIMEOUT_MS = 30_000;
+export const RETRY_TIMEOUT_MS = 30_000;
 
-type ReportEvent = (event: DrainEvent) => void;
+export type ReportEvent = (event: DrainEvent) => void;
 
 /** A tree or task that this node has admitted, and that does not run yet. */
 interface Arrival {
@@ -66,6 +67,12 @@ export interface DrainDeps {
   readonly postcopyServer: PostcopyServer;
 }
 
+/** How a drain with a deadline (departure.ts) differs from an ordinary drain. */
+interface DrainOptions {
+  readonly retryTimeoutMs?: number;
+  readonly migration?: MigrationOptions;
+}
+
 export class Drain {
   private state: DrainState = INITIAL_DRAIN_STATE;
   private treeCount = 0;
@@ -82,6 +89,7 @@ export class Drain {
     private readonly scope: 'guests' | 'movable' | 'all',
     private readonly report: ReportEvent,
     private readonly abortSignal: AbortSignal,
+    private readonly options: DrainOptions = {},
   ) {}
 
   /**
@@ -91,7 +99,7 @@ export class Drain {
   async run(): Promise<void> {
     let arriving: readonly Arrival[] = [];
     for (let round = 0; round < MAX_ROUNDS && !this.abortSignal.aborted; round++) {
-      const trees = treesToDrain(this.listResidents(), new Set(this.state.stuck.keys()));
+      const trees = this.listPending();
       arriving = this.listArrivals();
       if (trees.length > 0) await this.migrateAll(trees);
       else if (arriving.length > 0) await pause(POLL_INTERVAL_MS);
@@ -102,8 +110,18 @@ export class Drain {
     this.reportLateArrivals(arriving);
   }
 
-  // Returns the admitted trees and tasks that do not run yet, and that will have to leave.
-  private listArrivals(): Arrival[] {
+  /** Returns the trees that must leave and have not been tried yet. */
+  listPending(): DrainCandidate[] {
+    return treesToDrain(this.listResidents(), new Set(this.state.stuck.keys()));
+  }
+
+  /** Returns the latest reason why a tree could not migrate, if any. */
+  obstacleOf(pid: number): string | undefined {
+    return this.state.stuck.get(pid);
+  }
+
+  /** Returns the admitted trees and tasks that do not run yet, and that will have to leave. */
+  listArrivals(): Arrival[] {
     const { agent, incomingMigrations } = this.deps;
     return [
       ...incomingMigrations.incomingPids.map((pid) => ({ pid, comm: incomingMigrations.commOf(pid) })),
@@ -114,16 +132,18 @@ export class Drain {
   // Reports the trees and tasks that had not started in time for the last round, unless their arrival has
   // failed.
   private reportLateArrivals(arrivals: readonly Arrival[]): void {
-    const stillArriving = new Set(this.listArrivals().map(({ pid }) => pid));
+    const present = new Set([...this.listArrivals().map(({ pid }) => pid), ...this.pidsHere()]);
     for (const { pid, comm } of arrivals)
-      if (stillArriving.has(pid) || this.isHere(pid))
+      if (present.has(pid))
         this.report({ pid, comm, reason: 'the process was still arriving; try again', migratable: true });
   }
 
-  private isHere(pid: number): boolean {
+  private pidsHere(): Set<number> {
     const { table, taskHost } = this.deps.agent;
-    const process = table.byPid(pid);
-    return taskHost.isRunning(pid) || (process !== undefined && this.isResident(process));
+    const processes = table.all().filter((process) => this.isResident(process));
+    return new Set(
+      [...processes, ...taskHost.runningTasks().map(({ start }) => start)].map(({ pid }) => pid),
+    );
   }
 
   // A migrated tree may still be fetching memory from this node, and the caller may be about to power the
@@ -132,13 +152,17 @@ export class Drain {
     while (this.deps.postcopyServer.isServing && !this.abortSignal.aborted) await pause(POLL_INTERVAL_MS);
   }
 
-  private async migrateAll(trees: readonly DrainCandidate[]): Promise<void> {
+  /** Migrates the trees, starting in the given order. Resolves when each tree has left or is stuck. */
+  async migrateAll(
+    trees: readonly DrainCandidate[],
+    maxConcurrent = maxConcurrentMigrations(availableParallelism()),
+  ): Promise<void> {
     this.treeCount += trees.length;
     this.report({ treeCount: this.treeCount });
     this.state = withTrees(this.state, trees);
     for (;;) {
       if (this.abortSignal.aborted) this.state = stopped(this.state);
-      this.startMigrations();
+      this.startMigrations(maxConcurrent);
       if (activeMigrationCount(this.state) === 0 && this.state.waiting.length === 0) return;
       await new Promise<void>((resolve) => {
         this.onMigrationEnd = resolve;
@@ -147,17 +171,18 @@ export class Drain {
     }
   }
 
-  private startMigrations(): void {
+  private startMigrations(maxConcurrent: number): void {
     const { agent, balancer } = this.deps;
     const view = balancer.schedulerState;
     const nodes = agent.peers.otherNodes.map(({ id }) => id);
     const nowMs = performance.now();
     // While a tree waits, the tree can exit, or somebody else can migrate it.
-    const waiting = this.state.waiting.filter(({ pid }) => this.isHere(pid));
+    const here = this.pidsHere();
+    const waiting = this.state.waiting.filter(({ pid }) => here.has(pid));
     const next = startDrainMigrations(
       withTrees(this.state, waiting),
       view,
-      maxConcurrentMigrations(availableParallelism()),
+      maxConcurrent,
       nowMs,
       DEFAULT_POLICY,
       Math.random,
@@ -171,14 +196,19 @@ export class Drain {
   private mayRetry(pid: number): boolean {
     const sinceMs = this.delayedSinceMs.get(pid) ?? performance.now();
     this.delayedSinceMs.set(pid, sinceMs);
-    return performance.now() < sinceMs + RETRY_TIMEOUT_MS;
+    return performance.now() < sinceMs + (this.options.retryTimeoutMs ?? RETRY_TIMEOUT_MS);
   }
 
   private async migrateTree(migration: DrainMigration): Promise<void> {
     const { agent, migrations } = this.deps;
     const { pid, name } = migration.tree;
     const reason = `draining ${agent.peers.self.name}`;
-    const refusal = await migrations.migrateAsSystem(pid, String(migration.node), reason);
+    const refusal = await migrations.migrateAsSystem(
+      pid,
+      String(migration.node),
+      reason,
+      this.options.migration,
+    );
     this.state = this.stateAfter(migration, refusal);
     if (refusal === undefined) this.report({ pid, comm: name, target: agent.peers.name(migration.node) });
     this.onMigrationEnd();
@@ -207,7 +237,7 @@ export class Drain {
       const task = agent.taskHost.runningTasks().find(({ start }) => start.pid === pid);
       const process = agent.table.byPid(pid);
       if (task !== undefined) this.report({ pid, comm: task.start.file, reason: message, migratable: true });
-      if (task !== undefined || process === undefined || !this.isResident(process)) continue;
+      if (task !== undefined || process === undefined) continue;
       const { reason } = await treeInspector.facts(process);
       const obstacle = (reason && formatRefusal(reason)) ?? this.nodeSetObstacle(process);
       this.report({
@@ -249,7 +279,8 @@ export class Drain {
     );
   }
 
-  private listResidents(): DrainCandidate[] {
+  /** Returns all processes and tasks that run on this node, whether or not they must leave. */
+  listResidents(): DrainCandidate[] {
     const { table, taskHost } = this.deps.agent;
     table.refreshChanged();
     // Use CPU demand, because actual usage understates the load when processes compete for a CPU.

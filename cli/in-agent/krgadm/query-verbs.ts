@@ -96,6 +96,9 @@ export function addNodesVerb<Options extends NodesOptions>(
     .argument('[node]', 'the node to drain (default: this node)')
     .option('-a, --all', 'include processes that are excluded from automatic migration')
     .addOption(new Option('--guests', 'migrate only the processes of other home nodes').conflicts('all'));
+  addVerb('drain', 'save the guests of a node that will go offline, and block new guests')
+    .argument('[node]', 'the node to drain (default: this node)')
+    .option('--deadline <duration>', 'time until the node goes offline, such as 30s (default: 5min)');
   addVerb('reboot', 'drain another node, reboot it, and return its guests')
     .argument('<node>', 'the node to reboot')
     .option('-f, --force', 'reboot even if the node cannot be drained; its remaining processes are lost')

@@ -1,5 +1,5 @@
-// `krgadm nodes expel`, `mosctl expel` and `krgadm node bring`: migrate processes off a node or back to
-// their home node. The commands print where each process went, and why any process stayed.
+// `krgadm nodes expel` and `drain`, `mosctl expel` and `krgadm node bring`: migrate processes off a node or
+// back to their home node. The commands print where each process went, and why any process stayed.
 import type { DrainEvent__Output as ExpelEvent, DrainRequest } from '../../../proto';
 import { withAgent } from '../connection';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
@@ -55,6 +55,7 @@ interface Progress {
    */
   migratable: number;
   pinned: number;
+  checkpointedCount: number;
 }
 
 /**
@@ -78,6 +79,14 @@ export function expelGuests(node: string, terminal: Terminal): Promise<number> {
 }
 
 /**
+ * Migrates the guests off a node that goes offline in `deadlineMs`, and checkpoints what stays. Returns exit
+ * status 0 if no guest remains and the node's own jobs are checkpointed.
+ */
+export function saveGuests(node: string, deadlineMs: number, terminal: Terminal): Promise<number> {
+  return runDrain({ node, guestsOnly: true, deadlineMs }, DRAINED, terminal);
+}
+
+/**
  * Brings a node's processes back from other nodes. Returns exit status 0 if no migratable process remains on
  * another node.
  */
@@ -90,7 +99,14 @@ async function runDrain(
   labels: OutcomeLabels,
   terminal: Terminal,
 ): Promise<number> {
-  const progress: Progress = { node: request.node, treeCount: 0, migratedCount: 0, migratable: 0, pinned: 0 };
+  const progress: Progress = {
+    node: request.node,
+    treeCount: 0,
+    migratedCount: 0,
+    migratable: 0,
+    pinned: 0,
+    checkpointedCount: 0,
+  };
   const drainProgress = new DrainProgress(labels.action);
   const onEvent = (event: ExpelEvent): void => {
     drainProgress.record(request.node, event);
@@ -126,17 +142,22 @@ function printEvent(event: ExpelEvent, progress: Progress, terminal: Terminal): 
     );
     return;
   }
+  if (event.checkpointed) progress.checkpointedCount += 1;
+  if (event.reason === '' && event.checkpointed)
+    return terminal.print(`${event.pid} (${event.comm}) checkpointed\n`);
   progress[event.migratable ? 'migratable' : 'pinned'] += 1;
-  terminal.print(`${event.pid} (${event.comm}) not migrated: ${event.reason}\n`);
+  const outcome = event.checkpointed ? 'checkpointed, but not migrated' : 'not migrated';
+  terminal.print(`${event.pid} (${event.comm}) ${outcome}: ${event.reason}\n`);
 }
 
 function printSummary(
-  { node, migratedCount, migratable, pinned }: Progress,
+  { node, migratedCount, migratable, pinned, checkpointedCount }: Progress,
   { migratedVerb, done, notDone, staying }: OutcomeLabels,
   interrupted: boolean,
   terminal: Terminal,
 ): number {
-  const summary = `${migratedCount} ${migratedCount === 1 ? 'process' : 'processes'} ${migratedVerb}`;
+  const checkpoints = checkpointedCount === 0 ? '' : `, ${checkpointedCount} checkpointed`;
+  const summary = `${migratedCount} ${migratedCount === 1 ? 'process' : 'processes'} ${migratedVerb}${checkpoints}`;
   if (interrupted) terminal.print(`${node}: interrupted, ${summary}\n`);
   else if (migratable > 0) terminal.print(`${node} ${notDone}: ${summary}, ${migratable} ${staying}\n`);
   else if (pinned > 0) terminal.print(`${node}: ${summary}, ${pinned} not migratable\n`);

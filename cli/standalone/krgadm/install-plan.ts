@@ -29,6 +29,7 @@ export interface InstallInputs {
 export const SYSTEMD_TARGETS = {
   'krgd.service': '/usr/local/lib/systemd/system/krgd.service',
   'krg.slice': '/usr/local/lib/systemd/system/krg.slice',
+  'krg.logind.conf': '/usr/local/lib/systemd/logind.conf.d/60-krg.conf',
   'krg.tmpfiles.conf': '/usr/local/lib/tmpfiles.d/krg.conf',
   'krg.sysctl.conf': '/usr/local/lib/sysctl.d/60-krg.conf',
 } as const;

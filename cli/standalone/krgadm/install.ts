@@ -86,7 +86,7 @@ async function installUnder(root: string, options: InstallOptions, terminal: Ter
   );
   if (!installed.ok) return reportRefusal(installed.error, terminal);
   terminal.print(
-    `installed ${installed.value.files.length} files under ${underRoot(root, '/usr/local')}: systemd units, tmpfiles and sysctl settings, man pages and bash completion; the PAM service is ${underRoot(root, PAM_FILE)}\n`,
+    `installed ${installed.value.files.length} files under ${underRoot(root, '/usr/local')}: systemd units, logind, tmpfiles and sysctl settings, man pages and bash completion; the PAM service is ${underRoot(root, PAM_FILE)}\n`,
   );
   if (root !== '/') return 0;
   warnAboutUsersFiles(terminal);

@@ -11,7 +11,9 @@ import type { LocalAgent } from '../../in-agent/agent-client';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
 import type { SelectVerb } from '../../in-agent/krgadm/query-verbs';
 import { withAgent } from '../connection';
-import { bringHome, expelGuests } from './expel';
+import { bringHome, expelGuests, saveGuests } from './expel';
+import { parseDuration } from '../../format/time';
+import { MAX_DRAIN_DEADLINE_MS } from '../../../proto/field-rules';
 import { scheduler } from '../../in-agent/krgadm/scheduler';
 import { hidesLoad } from '../../format/node-table';
 import { formatBytes, printable } from '../../format/printable';
@@ -29,6 +31,9 @@ type NodeAction = (node: NodeStatus, terminal: Terminal, request: NodeRequest) =
 type Answer = readonly [text: string, fields: object];
 
 const NODE_ARGUMENT = ['[node]', 'ID, name or address of the node (default: this node)'] as const;
+
+const DEFAULT_DEADLINE = '5min';
+const MIN_DEADLINE_MS = 1000;
 
 const SWITCHES = {
   stay: 'let no process leave the node automatically',
@@ -96,6 +101,27 @@ export function addNodeVerbs(group: Command, terminal: Terminal, selectVerb: Sel
       selectVerb(() => runOnNode(set(`speed=${speed}`), { named }, terminal)),
     );
   add('bring', "turn on lstay and bring the node's processes home", setThen('lstay=on', bringHome));
+}
+
+/** The options of `krgadm nodes drain`. */
+export interface DeadlineOptions {
+  readonly deadline?: string;
+}
+
+/**
+ * Runs `krgadm nodes drain`: turns on `block`, which lasts across reboots, and saves the node's guests before
+ * the deadline. Returns exit status 0 if no guest remains and the node's own jobs are checkpointed.
+ */
+export async function drainBeforeDeadline(
+  named: string | undefined,
+  { deadline = DEFAULT_DEADLINE }: DeadlineOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const deadlineMs = Math.round(parseDuration(deadline) ?? 0);
+  if (deadlineMs < MIN_DEADLINE_MS || deadlineMs > MAX_DRAIN_DEADLINE_MS)
+    return reportRefusal(refusal('invalid-drain-deadline', { text: deadline }), terminal);
+  const drain = setThen('block=on', (node) => saveGuests(node, deadlineMs, terminal));
+  return runOnNode(drain, { named }, terminal);
 }
 
 function addVerb(verb: Command, terminal: Terminal, selectVerb: SelectVerb, action: NodeAction): Command {

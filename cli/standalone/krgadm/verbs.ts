@@ -16,7 +16,7 @@ import { shutDownCluster, stopCluster } from './shutdown';
 import { updateImages } from './image-update';
 import { init, join, type CreateClusterOptions, type JoinOptions } from './join';
 import { rebootNode, upgradeCluster, type MaintenanceOptions, type UpgradeOptions } from './maintenance';
-import { addNodeVerbs } from './node';
+import { addNodeVerbs, drainBeforeDeadline, type DeadlineOptions } from './node';
 import { nodesStatus, type NodesOptions } from '../../in-agent/krgadm/nodes';
 import { createToken, listTokens, revokeToken, type TokenOptions } from './token';
 import { addNodesVerb, type SelectVerb } from '../../in-agent/krgadm/query-verbs';
@@ -25,7 +25,7 @@ import { wakeNodes } from './wake';
 import type { JsonOption, Terminal } from '../../in-agent/command';
 import { asDefault } from '../../in-agent/command-line';
 
-type NodesFlags = NodesOptions & ExpelOptions & DelOptions & { readonly wait?: string };
+type NodesFlags = NodesOptions & ExpelOptions & DeadlineOptions & DelOptions & { readonly wait?: string };
 
 /** Registers `krgadm cluster` and `krgadm nodes`. */
 export function addCluster(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
@@ -92,6 +92,7 @@ function nodes(
 ): Promise<number> {
   if (verb === 'reboot') return rebootNode(node ?? '', options, terminal);
   if (verb === 'expel') return expelNode(node ?? '', options, terminal);
+  if (verb === 'drain') return drainBeforeDeadline(node, options, terminal);
   if (verb === 'wake') return wakeNodes(options.nodes, terminal);
   if (verb === 'add') return addNodes(options, terminal);
   return verb === 'del' ? removeNodes(options, terminal) : nodesStatus(options, terminal);

@@ -1,4 +1,4 @@
-// Tests draining a node with `krgadm nodes expel`, and the reboots and rolling upgrades that depend on
+// Tests draining a node with `krgadm nodes expel` and `drain`, and the reboots and upgrades that depend on
 // draining. Guests (processes that started on another node) go home or to a third node, and the node's own
 // migratable processes go to other nodes. The draining node accepts no new processes, and the command reports
 // why a process that is locked to its node (`krgcapset --lock`) stays.
@@ -136,6 +136,36 @@ test('rejects arrivals and a second drain while draining, and cancels pending mi
   await killAll('n1', pids);
   await killAll('n2', [other]);
 }, 60_000);
+
+test('with a deadline, checkpoints a guest that cannot leave, refuses post-copy, and stays blocked', async () => {
+  const [free = 0, locked = 0] = await startSleepers('n1', 2, 'sleep 1000');
+  for (const pid of [free, locked]) await migrateTo(lab, pid, 'n2');
+  await lab.output('n1', ['krgcapset', '--lock', '--pid', String(locked)]);
+  const [own = 0] = await startSleepers('n2', 1, 'sleep 1000');
+  writeFileSync(failpoint('n1', 'checkpoint-arrived'), 'pause');
+  const drain = lab.spawn('n3', ['krgadm', 'nodes', 'drain', 'n2', '--deadline', '10min']);
+  await eventually(
+    () => Promise.resolve(existsSync(failpoint('n1', 'checkpoint-arrived.reached'))),
+    Boolean,
+    60_000,
+  );
+  expect((await lab.exec('n2', ['migrate', '--mode', 'postcopy', String(own), 'n3'])).stderr).toMatch(
+    refusalText('mode-unavailable', 'n2 is about to go offline'),
+  );
+  rmSync(failpoint('n1', 'checkpoint-arrived'));
+  const { code, stdout } = await drain.result();
+  expect(stdout).toMatch(refusalText('locked-by-user', `${locked} (sleep) checkpointed, but not migrated: `));
+  expect(stdout).toContain('n2 not drained: 1 process migrated, 1 checkpointed, 1 remaining\n');
+  expect(code).toBe(1);
+  expect(await nodeOf([free, locked, own])).toEqual([expect.stringMatching(/^n[13]$/), 'n2', 'n2']);
+  expect((await lab.exec('n1', ['migrate', String(free), 'n2'])).stderr).toMatch(
+    refusalText('target-blocked'),
+  );
+  await lab.output('n2', ['krgadm', 'node', 'noblock']);
+  await killAll('n1', [free, locked]);
+  await killAll('n2', [own]);
+  await lab.output('n1', ['checkpoint', '--remove', String(locked)]); // fails if there is no checkpoint
+}, 120_000);
 
 test('drains guests before a reboot and returns them afterwards, but refuses a reboot that would kill local processes', async () => {
   const guests = await startSleepers('n1', 2, 'krgrun sleep 1000');

@@ -47,6 +47,13 @@ test('uses defaults for omitted keys', () => {
     migration: { mode: 'auto', postcopy: 'auto', postcopy_min_mib: 0, copy_within_ms: 20 },
     join: { announce: true },
     survive: { after: 'never', interval: 'auto' },
+    drain: {
+      shutdown_deadline_s: 60,
+      notice_url: '',
+      notice_command: '',
+      notice_interval_s: 2,
+      notice_deadline_s: 25,
+    },
     sandbox: {
       allow_root: true,
       network: true,

@@ -1,4 +1,5 @@
-// Tests how a drain handles targets that are temporarily unavailable, and process trees that are still arriving.
+// Tests how a drain handles targets that are temporarily unavailable, and process trees that are still
+// arriving.
 import { Drain } from '../../../../../agent/scheduling/drain/drain';
 import { FakeNode, GUEST } from './fake-node';
 

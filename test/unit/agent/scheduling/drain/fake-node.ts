@@ -1,7 +1,14 @@
 // A simulated node for the tests of drains: guests of one home node, which is also the only target. The tests
 // use Jest's fake timers, so that no result depends on the speed of the machine.
-import type { DrainDeps } from '../../../../../agent/scheduling/drain/drain';
-import { localRange, type DrainEvent, type Refusal } from '../../../../../proto';
+import type { DepartureDeps } from '../../../../../agent/scheduling/drain/departure';
+import { maskOf } from '../../../../../proto/capabilities';
+import {
+  localRange,
+  type CheckpointReply,
+  type DrainEvent,
+  type Job,
+  type Refusal,
+} from '../../../../../proto';
 import { anEntry } from '../../../scheduler/fixtures';
 
 const HOME = { id: 1, name: 'n1' };
@@ -9,16 +16,30 @@ const SELF = { id: 2, name: 'n2' };
 /** The first PID whose home is the other node. */
 export const GUEST = localRange(HOME.id).low;
 
+interface FakeGuest {
+  readonly rssBytes: number;
+  readonly cpuTicks: number;
+  readonly isJob: boolean;
+}
+
 export class FakeNode {
-  readonly guests = new Map<number, { readonly rssBytes: number }>();
+  readonly guests = new Map<number, FakeGuest>();
   readonly events: DrainEvent[] = [];
   arriving: number[] = [];
   isHomeAlive = true;
   /** Decides the result of each migration. */
   migrate: (pid: number) => Promise<Refusal | undefined> = () => Promise.resolve(undefined);
 
-  addGuest(pid: number): void {
-    this.guests.set(pid, { rssBytes: 1 << 20 });
+  /** Decides the result of each checkpoint. */
+  checkpoint: (pid: number) => Promise<CheckpointReply> = () => Promise.resolve({});
+  /** The departed trees whose memory is still on this node. */
+  servedPids: number[] = [];
+  ownJobs: Job[] = [];
+  admission = 'open';
+  readonly outgoingMigrations = { isNodeDeparting: false };
+
+  addGuest(pid: number, guest: Partial<FakeGuest> = {}): void {
+    this.guests.set(pid, { rssBytes: 1 << 20, cpuTicks: 0, isJob: false, ...guest });
   }
 
   readonly report = (event: DrainEvent): void => {
@@ -39,7 +60,7 @@ export class FakeNode {
     };
   }
 
-  get deps(): DrainDeps {
+  get deps(): DepartureDeps {
     const agent = {
       peers: { self: SELF, nodes: [HOME, SELF], otherNodes: [HOME], name: (id: number) => `n${id}` },
       table: {
@@ -49,7 +70,9 @@ export class FakeNode {
         byOuterPid: () => undefined,
         treeOf: (process: object) => [process],
       },
-      guests: { get: (pid: number) => (this.guests.has(pid) ? { record: {} } : undefined) },
+      guests: { get: (pid: number) => (this.guests.has(pid) ? { record: { cpuMsBefore: 0 } } : undefined) },
+      journal: { add: () => undefined },
+      bandwidth: { average: 100 << 20, fixedMigrationCostMs: 100 },
       tasks: { nodeOf: () => undefined },
       taskHost: { runningTasks: () => [], incomingTasks: () => [], isRunning: () => false },
     };
@@ -60,10 +83,22 @@ export class FakeNode {
     };
     return {
       agent,
-      balancer: withGetter({ activeProcesses: () => [], loadOf: () => 0 }, 'schedulerState', () =>
-        this.schedulerState(),
+      balancer: withGetter(
+        {
+          activeProcesses: () => [],
+          loadOf: () => 0,
+          acceptsProcesses: () => true,
+          setAdmission: (admission: string) => (this.admission = admission),
+        },
+        'schedulerState',
+        () => this.schedulerState(),
       ),
-      capabilities: { nodeSets: () => ({}) },
+      capabilities: {
+        nodeSets: () => ({}),
+        sets: ({ pid }: { pid: number }) => ({
+          effective: this.guests.get(pid)?.isJob ? maskOf(['SURVIVE']) : 0,
+        }),
+      },
       treeInspector: { facts: () => Promise.resolve({}) },
       incomingMigrations: withGetter(
         { hidesProcess: () => false, commOf: () => 'awk' },
@@ -71,8 +106,15 @@ export class FakeNode {
         () => this.arriving,
       ),
       migrations: { migrateAsSystem },
-      postcopyServer: { isServing: false },
-    } as unknown as DrainDeps;
+      postcopyServer: withGetter(
+        { all: () => this.servedPids.map((pid) => ({ pid, comm: 'awk', data: { target: HOME.id } })) },
+        'isServing',
+        () => this.servedPids.length > 0,
+      ),
+      outgoingMigrations: this.outgoingMigrations,
+      checkpoints: { checkpointAnywhere: ({ pid }: { pid: number }) => this.checkpoint(pid) },
+      jobs: { checkpointAll: () => Promise.resolve(), listLocal: () => ({ jobs: this.ownJobs }) },
+    } as unknown as DepartureDeps;
   }
 }
 

@@ -102,3 +102,10 @@ test('forwards SIGINT to the agent and waits for the migrations in progress', as
     err: '',
   });
 });
+
+test.each(['soon', '0', '500ms', '2h'])('rejects the deadline %s', async (deadline) => {
+  expect(await runTool(krgadm, ['nodes', 'drain', '--deadline', deadline])).toMatchObject({
+    status: 2,
+    err: expect.stringContaining('[invalid-drain-deadline]') as string,
+  });
+});

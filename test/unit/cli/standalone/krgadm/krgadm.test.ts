@@ -205,7 +205,7 @@ test.each([
   ],
   [
     ['nodes', 'sub'],
-    /^krgadm: unknown command 'sub'; use one of status, add, del, expel, reboot, wake; see krgadm nodes --help\n$/,
+    /^krgadm: unknown command 'sub'; use one of status, add, del, expel, drain, reboot, wake; see krgadm nodes --help\n$/,
   ],
   [
     ['node', 'expel', 'n2'],
