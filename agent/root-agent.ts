@@ -243,6 +243,8 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
       (krgrun) => readTaskCredentials(cgroups, krgrun),
     ),
   };
+  agent.guests.findHelperFailure = (sandbox, isRestartable) => sandboxes.findFailure(sandbox, isRestartable);
+  sandboxes.onHelperExit = (id) => agent.guests.onHelperExit(id);
   agent.remoteTrees.barriersOf = (record) => relayBarriers(agent, record);
 
   const isMigrating = (process: NodeProcess): boolean => frozenTrees.containsProcess(process);

@@ -121,6 +121,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   ExportFiles: limits(SMALL, MEDIUM),
   FileBarrier: limits(SMALL),
   SandboxUsage: limits(SMALL),
+  EndSandbox: limits(SMALL),
 };
 
 const TASK_HOST: LimitsOf<TaskHostHandlers> = { Host: { ...openEnded(LARGE), hasOwnQuota: true } };

@@ -328,6 +328,11 @@ int mapping_helper_descriptor(void) {
     return helper;
 }
 
+/* If the helper has exited, the home end assumes a conflict, because a missed conflict would lose data. */
+static bool has_helper_exited(void) {
+    return poll(&(struct pollfd){.fd = helper}, 1, 0) == 1;
+}
+
 /* Returns the helper's answer, or `fallback`. Discards late replies to earlier queries. */
 static int query_helper(struct query query, int fallback) {
     static pthread_mutex_t query_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -362,7 +367,7 @@ void report_mapping_conflict(uint32_t thread, uint64_t inode, bool is_write) {
 bool is_mapped_by_others(const void *address) {
     return query_helper(
         (struct query){.type = QUERY_OTHERS, .pid = (uint32_t)getpid(), .subject = (uintptr_t)address},
-        false);
+        has_helper_exited());
 }
 
 bool is_local_writer(uint32_t pid, const void *address, bool has_written) {
@@ -370,5 +375,5 @@ bool is_local_writer(uint32_t pid, const void *address, bool has_written) {
                           .pid = (uint32_t)getpid(),
                           .subject = (uintptr_t)address,
                           .opener = pid};
-    return query_helper(query, false);
+    return query_helper(query, has_helper_exited());
 }

@@ -66,6 +66,12 @@ bool query_socket(int diag_fd, const void *request, size_t size, sock_diag_handl
     return true;
 }
 
+void destroy_socket(int diag_fd, const void *request, size_t size) {
+    char acknowledgment[512];
+    if (send_request(diag_fd, SOCK_DESTROY, NLM_F_ACK, request, size))
+        recv(diag_fd, acknowledgment, sizeof acknowledgment, 0);
+}
+
 const void *find_attribute(const struct nlmsghdr *response, size_t size, uint16_t type, size_t *length) {
     const char *at = (const char *)NLMSG_DATA(response) + NLMSG_ALIGN(size);
     const char *end = (const char *)response + response->nlmsg_len;

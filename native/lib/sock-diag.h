@@ -32,6 +32,9 @@ bool look_up_socket(int diag_fd, const void *request, size_t size, void *found, 
 /* Like look_up_socket(), but passes the complete description, with its attributes, to `handle`. */
 bool query_socket(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context);
 
+/* Aborts the one socket that `request` identifies, and ignores errors. Needs CAP_NET_ADMIN. */
+void destroy_socket(int diag_fd, const void *request, size_t size);
+
 /*
  * Returns the value of the netlink attribute `type` and stores its length, or returns NULL if the attribute
  * is missing. `size` is the size of the fixed message that precedes the attributes.

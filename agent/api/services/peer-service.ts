@@ -14,6 +14,7 @@ import {
   type Refusal,
   type RefusalMessage,
   type RenewRequest__Output,
+  type SandboxRef__Output,
   type Result,
 } from '../../../proto';
 import type { Signals } from '../processes/signals';
@@ -299,6 +300,11 @@ function createPeerHandlers({
       return undefined;
     }),
     SandboxUsage: unary(({ id }) => ({ used: agent.sandboxes.isUsed(id) || incomingMigrations.hasIncoming })),
+    EndSandbox: (call, answer) =>
+      unary(async ({ id }: SandboxRef__Output) => {
+        await agent.sandboxes.end(id, callerNodeId(call));
+        return {};
+      })(call, answer),
     Locate: unary(({ pid }) => ({
       ...agent.remoteTrees.locate(pid),
       ...(agent.tasks.nodeOf(pid) === undefined ? {} : { node: agent.tasks.nodeOf(pid) }),

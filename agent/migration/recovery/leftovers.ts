@@ -43,6 +43,7 @@ export async function removeLeftovers(agent: Dependencies, adopted: AdoptedState
     await agent.guests.erase(pid, generation);
   }
   killStrayHelpers(agent, recordedGuests, adopted);
+  agent.sandboxes.removeStaleRecords();
   thawUnrecordedCgroups(agent, adopted);
   removeImages(agent, adopted);
 }

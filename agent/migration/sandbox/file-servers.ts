@@ -10,6 +10,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { hostname, networkInterfaces } from 'node:os';
 import { once } from 'node:events';
 import { basename, join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { ok, type HomeFiles, type Result } from '../../../proto';
 import { refusal, RefusalError, refuse } from '../../../proto/errors';
 import { isSameHolder, tenureOf } from '../../cluster/rpc/member-names';
@@ -22,7 +23,7 @@ import {
   type Taint,
 } from '../../platform/daemon/record-store';
 import { interfaceWith } from '../../platform/linux/local-addresses';
-import { readMounts } from '../../platform/linux/proc/proc';
+import { attempt, readMounts } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { homeDirectory, reportedUserName, userNames } from '../../platform/linux/user-names';
 import { endpointDirectory } from '../../platform/native/dispatcher';
@@ -223,7 +224,7 @@ export class FileServers {
       const hasLostNetwork = record.hasNetwork && network === undefined;
       const isRetired = hasLostNetwork || this.servers.has(formatServerKey(record));
       const name = isRetired ? `${formatServerKey(record)} ${record.number}` : formatServerKey(record);
-      if (link === undefined) this.recordStore.remove(record.number);
+      if (link === undefined) void this.removeExited(record);
       else this.register(name, Promise.resolve(this.trackRunning(record, link, network)));
     }
   }
@@ -416,20 +417,51 @@ export class FileServers {
       });
       link.on('close', () => {
         forget();
-        this.recordStore.remove(number);
+        if (this.isClosing || server.isUnused || server.isAbandoned) this.recordStore.remove(number);
+        else void this.removeExited(server);
       });
       if (link.closed) forget();
     }, forget);
   }
 
+  // A sandbox cannot tell a dead server from a partition, and would wait forever. The record stays until the
+  // sandbox has ended, so that a restarted agent repeats the request.
+  private async removeExited(record: FileServerRecord): Promise<void> {
+    if (await this.endSandbox(record)) attempt(() => this.recordStore.remove(record.number));
+  }
+
+  // Has the remote node end the server's sandbox, whose trees are then lost. Retries while a tree uses the
+  // server. Resolves with false if the agent stops first.
+  private async endSandbox(record: FileServerRecord): Promise<boolean> {
+    const { peers } = this.home;
+    while (
+      !(await peers.call(record.target, 'EndSandbox', { id: idOf(record) }, RPC_TIMEOUT_MS)).ok &&
+      this.treesOf(record).length > 0
+    ) {
+      if (this.isClosing) return false;
+      await pause(RPC_TIMEOUT_MS, undefined, { ref: false });
+    }
+    return true;
+  }
+
+  private treesOf({ number }: FileServerRecord): Pick<HomeRecord, 'checkpoint'>[] {
+    return this.remoteRecords().filter(({ fileServer }) => fileServer === number);
+  }
+
   // Restarts krg-netproxy with the same token after an exit, so that the remote node can reconnect. The guests
   // see their connections reset, and can open new ones. Calls `onAbandoned` instead if krg-netproxy exits
-  // soon after starting, or cannot start.
+  // soon after starting, or cannot start. If all trees can restart from checkpoints, the sandbox ends instead,
+  // because a reset could make a job fail.
   private watchNetwork(server: RunningServer, onAbandoned: () => void): void {
     const startMs = performance.now();
     server.network?.on('close', () => {
       if (this.isClosing || server.link.closed || server.isAbandoned) return;
       server.network = undefined;
+      const trees = this.treesOf(server);
+      if (trees.length > 0 && trees.every(({ checkpoint }) => checkpoint?.survives === true)) {
+        void this.endSandbox(server);
+        return onAbandoned();
+      }
       if (performance.now() - startMs < STARTUP_GRACE_MS) return onAbandoned();
       this.startNetwork(server).then(({ link }) => {
         server.network = link;
@@ -559,7 +591,8 @@ export class FileServers {
     programs: readonly ProgramSavepoint[],
   ): Promise<FencedServer | undefined> {
     const server = await this.findServer((item) => item.number === number);
-    if (server === undefined) return undefined;
+    // A server that has died has lost its undo log, so report at least one change as not rolled back.
+    if (server === undefined) return { notRolledBack: new Map(programs.map(({ pid }) => [pid, 1])) };
     await server.revocation; // its reply has the same frame type
     const notRolledBack = await requestRollback(server, FRAME.fence, programs);
     server.isAbandoned = true; // otherwise open connections would keep the ports bound

@@ -1,8 +1,9 @@
 // Identifies the holder of a sandbox: the process of root's that keeps the sandbox's namespaces alive. A user can
 // end their sandbox and give the holder's PID to a process in namespaces of their own choice, so root never uses
 // the bare PID. native/lib/sandbox.h is the counterpart for the helpers.
+import { readFileSync } from 'node:fs';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
-import { readStatus } from '../../platform/linux/proc/proc';
+import { attempt, parseStat, PF_EXITING, readStatus, type ProcStat } from '../../platform/linux/proc/proc';
 import { anyUserRef, hasPid, NO_PROCESS, refSuffix } from '../../platform/linux/proc/process-ref';
 import type { ProcessTable } from '../../platform/linux/process-table';
 
@@ -18,6 +19,27 @@ export function holderArgument(
   pid = holderPid,
 ): string {
   return `${pid}${refSuffix({ outerPid: pid, startTicks: holderStartTicks, uid: 0 })}`;
+}
+
+/**
+ * Reads a process of the guest namespace by its PID in that namespace. Returns undefined if the process has
+ * begun to exit, which the kernel shows before it closes the process's descriptors.
+ *
+ * @param initPid see `GuestNamespace.initPid`
+ */
+export function readLiveHelper(initPid: number, pid: number): ProcStat | undefined {
+  const stat = attempt(() => parseStat(readFileSync(`/proc/${initPid}/root/proc/${pid}/stat`, 'latin1')));
+  return stat !== undefined && (stat.flags & PF_EXITING) === 0 ? stat : undefined;
+}
+
+/**
+ * Returns whether the holder and its parent, the endpoint that serves the sandbox, are alive. The result is false
+ * before any guest can notice that the sandbox has ended.
+ */
+export function isSandboxAlive(initPid: number, { holderPid, holderStartTicks }: Holder): boolean {
+  const holder = readLiveHelper(initPid, holderPid);
+  if (holder === undefined || holder.startTicks !== (holderStartTicks ?? holder.startTicks)) return false;
+  return holder.ppid !== 1 && readLiveHelper(initPid, holder.ppid) !== undefined;
 }
 
 /** Returns the holder's PID in the agent's namespace, or undefined if the holder has exited or is not listed. */

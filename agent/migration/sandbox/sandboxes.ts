@@ -2,10 +2,13 @@
 // processes) of one user and one home node see the home node's files and network. krg-homefs provides the
 // files (native/homefs), and krg-netproxy provides the network (native/netproxy).
 import { closeSync, openSync } from 'node:fs';
+import { join } from 'node:path';
 import type { HomeFiles__Output, UserCredentials__Output } from '../../../proto';
 import { dialAddress, type DataRoute, type DialingHelpers } from '../../cluster/rpc/data-route';
+import type { Peers } from '../../cluster/rpc/peers';
+import type { Config } from '../../platform/config/config';
 import type { Journal } from '../../platform/daemon/log';
-import type { SandboxRecord } from '../../platform/daemon/record-store';
+import { RecordStore, type SandboxRecord } from '../../platform/daemon/record-store';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
 import { updateFileWaits, type FileWaits } from '../../../scheduler/load/file-waits';
 import { decodeControl, encodeControl, type Transport } from '../../platform/native/control';
@@ -14,7 +17,7 @@ import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
 import { sandboxIdFromToken } from './file-servers';
 import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
-import { holderArgument } from './holder';
+import { holderArgument, isSandboxAlive, readLiveHelper } from './holder';
 import { idsOf } from '../../platform/linux/proc/credentials';
 
 interface Sandbox {
@@ -26,11 +29,24 @@ interface Sandbox {
   network?: Promise<NativeLink | undefined>;
 }
 
+type ProxySettings = Pick<HomeFiles__Output, 'addresses' | 'token'>;
+
+/** The latest network proxy of a sandbox with homefs, and the settings with which any agent can restart it. */
+interface ProxyRecord extends ProxySettings {
+  readonly id: string;
+  readonly holderPid: number;
+  /** The proxy's PID in the guest namespace. */
+  readonly pid: number;
+}
+
 const HOME_DISCONNECT_GRACE_MS = 2000; // a brief interruption heals sooner than this
 const PROXY_START_INTERVAL_MS = 1000; // limits the restarts of a proxy that keeps crashing
+const PROXY_RETRY_INTERVAL_MS = 10_000;
 const COUNTS_TIMEOUT_MS = 2000;
 
 interface SandboxContext extends EndpointContext {
+  readonly config: Pick<Config, 'paths'>;
+  readonly peers: Pick<Peers, 'nodes' | 'self'>;
   readonly files: Pick<UserFiles, 'run'>;
   readonly dialingHelpers: DialingHelpers;
   readonly guestNamespace: GuestNamespace;
@@ -51,7 +67,12 @@ function checkTunDevice(): string | undefined {
 export class Sandboxes {
   private readonly sandboxes = new Map<string, Promise<Sandbox>>();
   private readonly waits = new Map<string, FileWaits>();
+  /** Keyed by the PID of the sandbox's holder. */
+  private readonly proxyStore: RecordStore<ProxyRecord>;
+  private readonly proxies: Map<string, ProxyRecord>;
   private isClosing = false;
+  /** Called when a sandbox has ended or its network proxy has exited. Set by the root agent. */
+  onHelperExit: (id: string) => void = () => undefined;
 
   private readonly tunError = checkTunDevice();
 
@@ -60,6 +81,8 @@ export class Sandboxes {
     private readonly context: SandboxContext,
     readonly isUsed: (id: string) => boolean,
   ) {
+    this.proxyStore = new RecordStore(join(context.config.paths.state, 'proxies'), 'agent');
+    this.proxies = new Map(this.proxyStore.readAll().map((proxy) => [proxy.id, proxy]));
     if (this.tunError !== undefined)
       context.journal.add(
         'note',
@@ -134,29 +157,66 @@ export class Sandboxes {
   }
 
   // Starts the sandbox's network proxy unless the proxy is running. Rejects if the proxy fails to start.
-  private async ensureNetwork(sandbox: Sandbox, route: DataRoute, files: HomeFiles__Output): Promise<void> {
-    const { record, link, network: previous } = sandbox;
+  private async ensureNetwork(sandbox: Sandbox, route: DataRoute, files: ProxySettings): Promise<void> {
+    const { record, network: previous } = sandbox;
     if (!record.hasNetwork) return;
     const starting = (async (): Promise<NativeLink> => {
       const running = await previous;
       if (running?.closed === false) return running;
-      const { link: network } = await this.startNetwork(record.id, route, files, holderArgument(record));
-      const startMs = performance.now();
-      this.stopNetworkWithSandbox(link, network);
-      const restart = (): void => {
-        if (this.isClosing || link.closed) return;
-        this.ensureNetwork(sandbox, route, files).catch((error: unknown) => {
-          if (!link.closed)
-            this.context.journal.add('error', `cannot restart the network proxy: ${String(error)}`);
-        });
-      };
-      network.on('close', () => {
-        setTimeout(restart, Math.max(0, startMs + PROXY_START_INTERVAL_MS - performance.now())).unref();
-      });
+      const { id, holderPid } = record;
+      const { link: network, payload } = await this.startNetwork(id, route, files, holderArgument(record));
+      const { proxyPid: pid = 0 } = decodeControl('SandboxReady', payload);
+      const proxy = { id, holderPid, pid, token: files.token, addresses: files.addresses };
+      this.proxies.set(id, proxy);
+      this.superviseNetwork(sandbox, network);
+      this.proxyStore.write(holderPid, proxy);
       return network;
     })();
     sandbox.network = starting.catch(() => undefined);
     await starting;
+  }
+
+  private superviseNetwork(sandbox: Sandbox, network: NativeLink): void {
+    const startMs = performance.now();
+    this.stopNetworkWithSandbox(sandbox.link, network);
+    network.on('close', () => {
+      if (this.isClosing) return;
+      this.onHelperExit(sandbox.record.id);
+      const delayMs = Math.max(0, startMs + PROXY_START_INTERVAL_MS - performance.now());
+      setTimeout(() => this.restartNetwork(sandbox), delayMs).unref();
+    });
+  }
+
+  // Retries until the sandbox ends, because only a new proxy aborts the connections of the previous proxy.
+  private restartNetwork(sandbox: Sandbox): void {
+    const { journal, peers } = this.context;
+    const { record, link } = sandbox;
+    const proxy = this.proxies.get(record.id);
+    const to = peers.nodes.find(({ id }) => id === record.home);
+    if (this.isClosing || link.closed || proxy === undefined || to === undefined) return;
+    this.ensureNetwork(sandbox, { from: peers.self, to }, proxy).catch((error: unknown) => {
+      if (!link.closed) journal.add('error', `cannot restart the network proxy: ${String(error)}`);
+      setTimeout(() => this.restartNetwork(sandbox), PROXY_RETRY_INTERVAL_MS).unref();
+    });
+  }
+
+  /**
+   * Returns why a guest cannot continue in its sandbox, or undefined. A guest that cannot restart from a
+   * checkpoint continues after the death of the network proxy, and loses only its connections.
+   */
+  findFailure(record: SandboxRecord, isRestartable: boolean): string | undefined {
+    const { initPid } = this.context.guestNamespace;
+    if (!isSandboxAlive(initPid, record)) return 'its sandbox has ended';
+    const proxy = isRestartable ? this.proxies.get(record.id) : undefined;
+    return proxy !== undefined && readLiveHelper(initPid, proxy.pid) === undefined
+      ? 'its network proxy exited'
+      : undefined;
+  }
+
+  /** Ends a sandbox at the request of the node `home`. Does nothing unless that node serves the sandbox. */
+  async end(id: string, home: number): Promise<void> {
+    const sandbox = await this.sandboxes.get(id)?.catch(() => undefined);
+    if (sandbox?.record.home === home) stopEndpoint(sandbox.link);
   }
 
   /**
@@ -174,7 +234,7 @@ export class Sandboxes {
   private async createNetworkOnly(id: string, route: DataRoute, files: HomeFiles__Output): Promise<Sandbox> {
     if (this.tunError !== undefined) throw new Error(`TUN is unavailable (${this.tunError})`);
     const { link, payload } = await this.startNetwork(id, route, files);
-    const holder = decodeControl('SandboxReady', payload);
+    const { proxyPid: _proxyPid, ...holder } = decodeControl('SandboxReady', payload);
     const record = { id, home: route.to.id, ...holder, hasFiles: false, hasNetwork: true };
     return { record, link, silentSinceMs: undefined };
   }
@@ -184,7 +244,7 @@ export class Sandboxes {
   private async startNetwork(
     id: string,
     route: DataRoute,
-    { addresses, token }: HomeFiles__Output,
+    { addresses, token }: ProxySettings,
     holder?: string,
   ): Promise<{ readonly link: NativeLink; readonly payload: Buffer }> {
     const { guestNamespace, nativeSockets } = this.context;
@@ -195,6 +255,7 @@ export class Sandboxes {
         sockets: nativeSockets.address('netproxy-leaving', id),
         sandboxHolder: holder,
         homeAddresses: addresses,
+        isRestart: this.proxies.has(id),
       }),
       answer: FRAME.sandbox,
       followUp: FRAME.connected, // so that the first process already finds the home node's services
@@ -217,7 +278,12 @@ export class Sandboxes {
     const forget = (): void => void (this.sandboxes.delete(id), this.waits.delete(id));
     creating.then((sandbox) => {
       const { link } = sandbox;
-      link.on('close', forget);
+      link.on('close', () => {
+        forget();
+        if (this.isClosing) return;
+        if (this.proxies.delete(id)) this.proxyStore.remove(sandbox.record.holderPid);
+        this.onHelperExit(id);
+      });
       link.on('frame', ({ type }) => {
         if (type === FRAME.connected) sandbox.silentSinceMs = undefined;
         if (type === FRAME.disconnected) sandbox.silentSinceMs ??= performance.now();
@@ -239,13 +305,21 @@ export class Sandboxes {
     for (const found of [files, network])
       if (found !== undefined) this.context.dialingHelpers.add(found, record.home);
     const link = record.hasFiles ? files : network;
-    if (files !== undefined && network !== undefined) this.stopNetworkWithSandbox(files, network);
-    if (link !== undefined)
-      this.register(
-        record.id,
-        Promise.resolve({ record, link, silentSinceMs: undefined, network: Promise.resolve(network) }),
-      );
-    else this.context.journal.add('error', `${pid} lost the connection to its home node's files or network`);
+    if (link === undefined) {
+      this.context.journal.add('error', `${pid} lost the connection to its home node's files or network`);
+      return;
+    }
+    const sandbox = { record, link, silentSinceMs: undefined, network: Promise.resolve(network) };
+    this.register(record.id, Promise.resolve(sandbox));
+    if (files === undefined) return;
+    if (network === undefined) this.restartNetwork(sandbox);
+    else this.superviseNetwork(sandbox, network);
+  }
+
+  /** Removes the proxy records of the sandboxes that were not adopted. */
+  removeStaleRecords(): void {
+    for (const { id, holderPid } of this.proxies.values())
+      if (!this.sandboxes.has(id) && this.proxies.delete(id)) this.proxyStore.remove(holderPid);
   }
 
   /** Stops the sandboxes that are empty and disconnected from their home node. Called periodically. */

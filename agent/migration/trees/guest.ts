@@ -11,21 +11,28 @@ import {
   type ReceivedFrame,
 } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
-import type { GuestRecord } from '../../platform/daemon/record-store';
+import type { GuestRecord, SandboxRecord } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
 
 /** The frames that the death of a tree causes. */
 const END_FRAMES: ReadonlySet<number> = new Set([FRAME.eof, FRAME.hup, FRAME.exit]);
 
+/** Returns which of a sandbox's helpers has died, if a guest cannot continue without that helper. */
+export type HelperCheck = (sandbox: SandboxRecord, isRestartable: boolean) => string | undefined;
+
 interface GuestEvents {
   /** The tree is lost, because the shim exited or CRIU failed while resuming the tree. */
   lost: [why: string];
+  /** The tree must be killed, because a helper on which the tree depends has died. */
+  broken: [why: string];
 }
 
 /** A migrated process tree that runs on this node. */
 export class Guest extends EventEmitter<GuestEvents> {
   private relay: RelaySocket | undefined;
   private isClosing = false;
+  /** True once the home node has offered a lease, which shows that the tree can restart from a checkpoint. */
+  private isRestartable = false;
   /**
    * The shim's frames that wait for the outcome of post-copy. The flow-control windows limit their size, and the
    * shim repeats them on a new relay.
@@ -41,6 +48,7 @@ export class Guest extends EventEmitter<GuestEvents> {
   constructor(
     public record: GuestRecord,
     readonly shim: NativeLink,
+    private readonly findHelperFailure: HelperCheck,
   ) {
     super();
     shim.on('frame', (frame) => {
@@ -55,9 +63,11 @@ export class Guest extends EventEmitter<GuestEvents> {
   /** Attaches a relay from the home node, and drops any previous relay. */
   attach(relay: RelaySocket): void {
     this.detachRelay();
+    if (!this.checkHelpers()) return relay.close();
     this.relay = relay;
     this.detachedSinceMs = undefined;
     relay.on('frame', (frame) => {
+      if (frame.type === FRAME.lease) this.isRestartable = true;
       // No backpressure is needed, because the channels' flow-control windows limit the queue of a slow shim.
       if (this.relay === relay && isEndToEnd(frame)) this.shim.forward(frame);
     });
@@ -83,8 +93,27 @@ export class Guest extends EventEmitter<GuestEvents> {
 
   private onShimFrame(frame: ReceivedFrame): void {
     if (this.relay === undefined || !isEndToEnd(frame)) return;
+    // The tree can notice a helper's death before the agent does. The home node must not take the resulting
+    // exit for the program's own, and a job's error messages must not reach the output that a restart continues.
+    const mayShowFailure = END_FRAMES.has(frame.type) || (this.isRestartable && frame.type === FRAME.data);
+    if (mayShowFailure && !this.checkHelpers()) return;
     if (this.awaitsPostcopy(frame)) this.heldFrames.push(frame);
     else if (!this.relay.forward(frame)) this.shim.pause();
+  }
+
+  /**
+   * Returns false if a helper on which the tree depends has died. The method then disconnects the home node and
+   * emits `broken`, so that the home node finds the tree lost.
+   */
+  checkHelpers(): boolean {
+    if (this.isClosing) return false;
+    const { sandbox, rootEnded } = this.record;
+    const failure = sandbox && rootEnded !== true && this.findHelperFailure(sandbox, this.isRestartable);
+    if (typeof failure !== 'string') return true;
+    this.isClosing = true;
+    this.detachRelay();
+    this.emit('broken', failure);
+    return false;
   }
 
   // krg-pages kills the tree when post-copy fails, possibly before the agent learns of the failure. The home node

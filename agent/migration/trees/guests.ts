@@ -6,7 +6,7 @@
 // has the negated generation.
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
-import { Guest } from './guest';
+import { Guest, type HelperCheck } from './guest';
 import type { CgroupLimits } from '../../platform/linux/cgroup-limits';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { FRAME } from '../../platform/native/frames';
@@ -38,6 +38,8 @@ export class Guests extends EventEmitter<GuestsEvents> {
   private readonly guests = new Map<number, Guest>();
   private readonly leftBehind = new Map<string, EnclosingGuest>();
   private readonly recordStore: RecordStore<GuestRecord>;
+  /** Set by the root agent. */
+  findHelperFailure: HelperCheck = () => undefined;
 
   constructor(
     stateDirectory: string,
@@ -116,7 +118,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
   /** Registers a guest that is now allowed to run. The record is on disk when the method returns. */
   add(record: GuestRecord, shim: NativeLink): Guest {
     this.recordStore.write(record.pid, record);
-    const guest = new Guest(record, shim);
+    const guest = new Guest(record, shim, this.findHelperFailure);
     this.guests.set(record.pid, guest);
     guest.on('lost', (reason) => {
       this.journal.add('error', `${record.pid} (${record.comm}) was killed: ${reason}`);
@@ -126,8 +128,18 @@ export class Guests extends EventEmitter<GuestsEvents> {
         this.log.error({ pid: record.pid, error: String(error) }, 'cleanup failed'),
       );
     });
+    guest.on('broken', (reason) => {
+      this.kill(guest, reason).catch((error: unknown) =>
+        this.log.error({ pid: record.pid, error: String(error) }, 'cleanup failed'),
+      );
+    });
     this.emit('changed');
     return guest;
+  }
+
+  /** Kills the guests of a sandbox that cannot continue after one of the sandbox's helpers has exited. */
+  onHelperExit(sandboxId: string): void {
+    for (const guest of this.all()) if (guest.record.sandbox?.id === sandboxId) guest.checkHelpers();
   }
 
   /**

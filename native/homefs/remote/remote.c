@@ -168,12 +168,27 @@ static void check_holder_status(void) {
     pthread_once(&once, read_holder_status);
 }
 
-/* Waits until the holder has built the sandbox or failed, and reports the result to the agent. */
-static void *await_holder(void *unused) {
+/* Waits until the holder has built the sandbox or failed. Exits if the holder has failed. */
+static void await_holder(void) {
     while (poll(&(struct pollfd){.fd = status_fd}, 1, -1) < 0) continue; /* until the pipe has no writer */
     check_holder_status();
     *is_sandbox_ready = true;
+}
+
+/*
+ * Reports the sandbox to the agent, and ends the sandbox when one of its helpers exits. Only root could start
+ * another helper. Without the holder no process could enter or leave, and without the others, inotify events
+ * and conflicts of mapped files would go unnoticed. fuse-connections.c watches the mounter.
+ */
+static void *supervise_helpers(void *unused) {
+    struct pollfd helpers[] = {{.fd = lifeline_fd},
+                               {.fd = mapping_helper_descriptor()},
+                               {.fd = watch_scanner_descriptor()},
+                               {.fd = replayer_descriptor()}};
+    if (!*is_sandbox_ready) await_holder();
     report_sandbox();
+    while (poll(helpers, sizeof helpers / sizeof *helpers, -1) < 0) continue; /* until POLLHUP or POLLERR */
+    report_fatal("a helper process of the sandbox exited");
     return unused;
 }
 
@@ -202,8 +217,7 @@ void run_remote(void) {
     recover_attr_cache(is_restart);
     start_fuse_threads(is_restart, report_unmount);
     start_home_link(is_restart);
-    if (*is_sandbox_ready) report_sandbox();
-    else if (pthread_create(&thread, NULL, await_holder, NULL) != 0)
+    if (pthread_create(&thread, NULL, supervise_helpers, NULL) != 0)
         die(EXIT_REFUSED, "cannot create a thread");
     serve_agent(handle_agent_frame, NULL);
     exit(0);

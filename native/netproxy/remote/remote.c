@@ -27,6 +27,7 @@
 #include "netproxy/remote/port-reservations.h"
 #include "netproxy/remote/services.h"
 #include "netproxy/remote/socket-migration.h"
+#include "netproxy/remote/stale-connections.h"
 #include "netproxy/sockets.h"
 #include "netproxy/syscalls.h"
 #include "netproxy/tcp-relay.h"
@@ -436,8 +437,11 @@ static void init_remote(void) {
     int holder = config->sandbox_holder == NULL ? start_namespace_holder() : atoi(config->sandbox_holder);
     long long start_ticks = read_start_ticks(holder);
     if (holder < 0 || !open_guest_network(&guest_network, config->home_addresses, address_count) ||
-        !follow_home_addresses() || !open_peers())
+        !follow_home_addresses())
         report_fatal(failure());
+    /* After the routes exist, so that a guest can reconnect as soon as its connection fails. */
+    if (config->is_restart) abort_stale_connections();
+    if (!open_peers()) report_fatal(failure());
     while (session == 0)
         if (getrandom(&session, sizeof session, 0) < 0) report_fatal("cannot generate random bytes");
     if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_NET_ADMIN))
@@ -452,7 +456,8 @@ static void init_remote(void) {
     watch_network(&guest_network);
     watch_network(&peer_network);
     report_status(FRAME_SANDBOX,
-                  CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder, .holder_start_ticks = start_ticks));
+                  CONTROL(sandbox_ready, .holder_pid = (uint32_t)holder, .holder_start_ticks = start_ticks,
+                          .has_proxy_pid = true, .proxy_pid = (uint32_t)getpid()));
 }
 
 void run_remote(void) {
