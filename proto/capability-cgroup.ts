@@ -1,7 +1,7 @@
 // Encodes a process's capability sets (Kerrighed's permissions, see capabilities.ts) in the name of its
 // cgroup. The kernel puts each child into its parent's cgroup at fork, so inheritance needs no daemon and
 // misses no process.
-import { defaultSets, inheritAtFork, maskOf, type CapabilitySets } from './capabilities';
+import { defaultSets, hasCapability, inheritAtFork, maskOf, type CapabilitySets } from './capabilities';
 import { ANYWHERE, decodeNodes, encodeNodes, type NodeSets } from './node-sets';
 
 /** The data encoded in the name of a capability cgroup. */
@@ -154,4 +154,15 @@ function encodeNodeSet(letter: string, nodes: readonly number[] | undefined): st
 
 function octal(mask: number): string {
   return mask.toString(8);
+}
+
+/** Returns whether any process of a tree has SURVIVE. A job may migrate as part of its parent's tree. */
+export function containsJob({
+  processes = [],
+}: {
+  readonly processes?: readonly { readonly capabilities?: string; readonly pid?: number }[];
+}): boolean {
+  return processes.some(({ capabilities = '', pid = 0 }) =>
+    hasCapability(effectiveSetsFor(capabilities, pid)?.effective ?? 0, 'SURVIVE'),
+  );
 }

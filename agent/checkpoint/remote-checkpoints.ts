@@ -16,9 +16,8 @@ import {
   type TreeDescription__Output,
   type TreeDescription,
 } from '../../proto';
-import { hasCapability } from '../../proto/capabilities';
 import { RefusalError } from '../../proto/errors';
-import { effectiveSetsFor } from '../../proto/capability-cgroup';
+import { containsJob } from '../../proto/capability-cgroup';
 import { refusalOfResult } from '../cluster/rpc/peer-client';
 import type { CheckpointRecord, FileServerSavepoint, HomeRecord } from '../platform/daemon/record-store';
 import { NO_CLOCKS } from '../platform/linux/proc/clocks';
@@ -147,7 +146,7 @@ export async function fetchRemoteCheckpoint(
       if (!accepted.ok) return accepted;
       const { description, manifest } = accepted.value;
       const { directory, version } = paths;
-      const survives = hasSurviveCapability(description);
+      const survives = containsJob(description);
       checkpointRecord = {
         directory,
         version,
@@ -346,13 +345,6 @@ function checkDescription(
     if (error instanceof RefusalError) return refused(error.refusal);
     throw error;
   }
-}
-
-// Checks all processes, because a job may have migrated as part of its parent's tree.
-function hasSurviveCapability({ processes }: TreeDescription__Output): boolean {
-  return processes.some(({ capabilities, pid }) =>
-    hasCapability(effectiveSetsFor(capabilities, pid)?.effective ?? 0, 'SURVIVE'),
-  );
 }
 
 function buildManifest(description: TreeDescription__Output, version: number, node: string): Manifest {

@@ -138,14 +138,16 @@ export class CheckpointSource implements MigrationSource {
   }
 
   // Fences the tree's homefs server, so that processes left on the failed node can no longer change files
-  // here, and rolls the files back to the checkpoint. The server is not fenced while any of its trees is
-  // still connected. In that case the remote node is alive, and has itself reported the loss of this tree.
+  // here, and rolls the files back to the checkpoint. The server is not fenced while another of its
+  // trees runs. In that case the remote node is alive, and has itself reported the loss of this tree.
   private async fenceAndRollBackFiles(): Promise<void> {
     const { remoteTrees, fileServers, journal } = this.agent;
     const { before } = this.plan;
-    const serverNumber = remoteTrees.get(before.pid)?.record.fileServer;
+    const tree = remoteTrees.get(before.pid);
+    const serverNumber = tree?.record.fileServer;
     const trees = remoteTrees.all().filter(({ record }) => record.fileServer === serverNumber);
-    const isAbandoned = serverNumber !== undefined && !trees.some((tree) => tree.isJoined);
+    const isAbandoned =
+      tree !== undefined && serverNumber !== undefined && remoteTrees.neighborsOf(tree).length === 0;
     if (isAbandoned) remoteTrees.abandonNode(trees);
     const savepointsToRestore = trees.flatMap(
       ({ record }) => findSavepoint(record.pid, record.checkpoint, serverNumber) ?? [],

@@ -10,6 +10,7 @@ import type {
   TreeDescription,
   TreeDescription__Output,
 } from '../../../proto';
+import { containsJob } from '../../../proto/capability-cgroup';
 import { cannotMigrate, decodeRefusal, refusal, RefusalError, withContext } from '../../../proto/errors';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
@@ -187,7 +188,8 @@ async function prepareWithFileServer(
   const { fileServers, peers } = agent;
   const { user, taint } = subject;
   const openFiles = filesInUse(request);
-  const borrower = { ...subject, target: target.id, files: openFiles };
+  const isJob = containsJob(request.description ?? {});
+  const borrower = { ...subject, target: target.id, files: openFiles, isJob };
   const described = await fileServers.describe();
   const callPrepare = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {
     const { token = '', hasNetwork = false } = server ?? {};

@@ -1,8 +1,8 @@
 // Manages the servers that give this node's migrated processes access to this node's files. Runs on the home
 // node. Trees with the same remote node, user and network option share a server, which consists of a
 // `krg-homefs home` process and, usually, a `krg-netproxy home` process for the network. The server's client
-// is a sandbox: the namespaces in which the guests (the migrated processes) run on the remote node. A tree that
-// is tainted, or that goes to an untrusted node, shares no server.
+// is a sandbox: the namespaces in which the guests (the migrated processes) run on the remote node. A job, a
+// tainted tree and a tree that goes to an untrusted node share no server.
 //
 // A server stops some time after the last process has left its sandbox. Children that outlive the migrated
 // process count too.
@@ -92,12 +92,14 @@ interface FileServerRecord {
   readonly confinedTree?: number;
   /** Set only for a restricted server; see `Taint.treeId`. */
   readonly treeId?: string;
+  /** The PID of the job that has this server to itself, so that fencing the job harms no other tree. */
+  readonly jobPid?: number;
 }
 
 /** Guests with equal keys share a server, and therefore a sandbox. */
 type ServerKey = Pick<
   FileServerRecord,
-  'target' | 'tenure' | 'user' | 'nodeNetwork' | 'confinedTree' | 'treeId'
+  'target' | 'tenure' | 'user' | 'nodeNetwork' | 'confinedTree' | 'treeId' | 'jobPid'
 > & {
   /** True if only the commit will taint the tree; see native/homefs/home/commit-gate.h. */
   readonly awaitsCommit?: boolean;
@@ -140,6 +142,8 @@ export interface Borrower {
    */
   readonly files: readonly UsedFile[];
   readonly taint: Taint | undefined;
+  /** True if a process of the tree has the capability SURVIVE. */
+  readonly isJob?: boolean;
 }
 
 /**
@@ -331,9 +335,10 @@ export class FileServers {
   // A restricted server serves a single tree, so that no tree gains another tree's exports, and the exports
   // end when the tree leaves or its migration fails. A tainted tree never uses the target's own network, where
   // no filter applies.
-  private serverKeyOf({ pid, target, user, nodeNetwork, taint }: Borrower): ServerKey {
+  private serverKeyOf({ pid, target, user, nodeNetwork, taint, isJob }: Borrower): ServerKey {
     const key = { target, user: formatUserArg(user), nodeNetwork: nodeNetwork && taint === undefined };
-    if (taint === undefined && !this.isUntrusted(target)) return key;
+    if (taint === undefined && !this.isUntrusted(target))
+      return isJob === true ? { ...key, jobPid: pid } : key;
     const treeId = taint?.treeId ?? randomBytes(TREE_ID_BYTES).toString('hex');
     return { ...key, confinedTree: pid, treeId, awaitsCommit: taint === undefined };
   }
@@ -509,7 +514,7 @@ export class FileServers {
   }
 
   private async start(key: ServerKey): Promise<RunningServer> {
-    const { target, tenure = 0, user, nodeNetwork, confinedTree, treeId } = key;
+    const { target, tenure = 0, user, nodeNetwork, confinedTree, treeId, jobPid } = key;
     const token = randomBytes(TOKEN_BYTES).toString('hex');
     const isLimited = confinedTree !== undefined;
     const hidden = await this.hiddenPathsFor(user, isLimited ? requireHomeDirectory : homeDirectory);
@@ -522,6 +527,7 @@ export class FileServers {
         nodeNetwork,
         confinedTree,
         treeId,
+        jobPid,
         mounts: mountTableDigest(),
         token,
         hidden,
@@ -903,8 +909,8 @@ function markNeeded(server: RunningServer): void {
   Object.assign(server, { lastNeededMs: performance.now(), isUnused: false });
 }
 
-function formatServerKey({ target, tenure = 0, user, nodeNetwork, confinedTree }: ServerKey): string {
-  const network = nodeNetwork === true ? 'node' : 'home';
+function formatServerKey({ target, tenure = 0, user, nodeNetwork, confinedTree, jobPid }: ServerKey): string {
+  const network = `${nodeNetwork === true ? 'node' : 'home'}${jobPid === undefined ? '' : `-job-${jobPid}`}`;
   return `${target}.${tenure} ${user} ${confinedTree === undefined ? network : `${network}-${confinedTree}`}`;
 }
 
@@ -915,9 +921,9 @@ function mountTableDigest(): string {
 }
 
 // A server is reusable only if its mount table is current and its node is trusted. Paths exported to an
-// untrusted node for one guest must not stay available for the next guest.
-function isReusable({ exportedPaths, mounts }: FileServerRecord): boolean {
-  return exportedPaths === undefined && mounts === mountTableDigest();
+// untrusted node for one guest must not stay available for the next guest, and a job's server has no next guest.
+function isReusable({ exportedPaths, jobPid, mounts }: FileServerRecord): boolean {
+  return exportedPaths === undefined && jobPid === undefined && mounts === mountTableDigest();
 }
 
 function formatUserArg(user: FileUser | 'root'): string {

@@ -116,6 +116,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   isReplayBufferFull = false;
   /** The PIDs that were killed before the checkpoint in progress. */
   killedBeforeCheckpoint: readonly number[] = [];
+  /** True from the `gone` event until the relay is up again. */
+  isGone = false;
   /** True if the guest is gone and the deputies are being killed. */
   isLost = false;
   /** Why the tree cannot be restarted after its remote node has died. */
@@ -511,6 +513,17 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return `${nodeName} is not responding: the job will restart on another node from its last checkpoint in ${remaining}`;
   }
 
+  /** True if the tree restarts from a checkpoint when the tree is lost. */
+  get isJob(): boolean {
+    return this.record.checkpoint?.survives === true;
+  }
+
+  /** False once the guest is gone, fenced or killed. */
+  get mayBeRunning(): boolean {
+    const { fencedGeneration, generation, pids } = this.record;
+    return !this.isGone && fencedGeneration !== generation && pids.length > 0;
+  }
+
   /** True if the remote node runs the tree only while this node keeps renewing the lease. */
   get isLeased(): boolean {
     return this.record.leasedGeneration === this.record.generation;
@@ -571,6 +584,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   // The shim is now listening, so the deputies and the shim may exchange HELLO frames.
   private onJoined(): void {
     this.joined = true;
+    this.isGone = false;
     this.problem = undefined;
     this.isOrphanReported = false;
     this.forwardedStops.clear(); // the last stop frames may have been lost

@@ -241,6 +241,27 @@ export class RemoteTrees {
   }
 
   /**
+   * Returns the other trees that may still run and that use the tree's file server. The server must not be
+   * fenced while there are any. A job has such neighbors only if it gained SURVIVE on the remote node.
+   */
+  neighborsOf(tree: RemoteTree): RemoteTree[] {
+    const { fileServer } = tree.record;
+    if (fileServer === undefined) return [];
+    return this.all().filter(
+      (other) => other !== tree && other.record.fileServer === fileServer && other.mayBeRunning,
+    );
+  }
+
+  // A connected neighbor shows that the node is alive and has killed the job, so that no fence is needed.
+  private waitsForNeighbors(tree: RemoteTree): boolean {
+    const neighbors = tree.isJob ? this.neighborsOf(tree) : [];
+    if (neighbors.length === 0 || neighbors.some(({ isJoined }) => isJoined)) return false;
+    const pids = neighbors.map(({ record }) => record.pid).join(', ');
+    tree.problem = `${this.peers.name(tree.record.node)} is not responding: the job shares a sandbox with ${pids}, and restarts once those processes are killed or lost`;
+    return true;
+  }
+
+  /**
    * Gives up the trees on a node that was removed from the cluster. Their generations are fenced, so they are
    * never looked for on the next holder of the node's ID. A tree with a lease may still be running, and
    * therefore restarts only after `check` finds that the lease has expired.
@@ -387,7 +408,8 @@ export class RemoteTrees {
 
   // Handles the loss of a guest. Unless the tree can be restarted, the deputies are killed with SIGKILL.
   private onGuestGone(tree: RemoteTree, reason: string): void {
-    if (tree.isLost || this.tryRestart(tree, reason)) return;
+    tree.isGone = true;
+    if (tree.isLost || this.waitsForNeighbors(tree) || this.tryRestart(tree, reason)) return;
     tree.isLost = true;
     if (tree.record.pids.length > 0)
       this.journal.add(
