@@ -149,7 +149,11 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
       ...defaults.limits,
       ...(settings.deadAfterS === undefined
         ? {}
-        : { remote_timeout_s: settings.deadAfterS, home_timeout_s: Math.ceil(0.75 * settings.deadAfterS) }),
+        : {
+            remote_timeout_s: settings.deadAfterS,
+            partition_timeout_s: settings.deadAfterS,
+            home_timeout_s: Math.ceil(0.75 * settings.deadAfterS),
+          }),
     },
     migration: { ...defaults.migration, mode: settings.mode ?? defaults.migration.mode },
   };

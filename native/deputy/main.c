@@ -81,10 +81,17 @@ static void read_signals(struct deputy *deputy) {
     if (signals_read(&deputy->signals, deputy->tty.channel != NULL)) deputy->tty.update_due = true;
 }
 
+static void die_if_terminated(const struct deputy *deputy) {
+    if (deputy->is_node_silent && !deputy->relay.streams.linked && !deputy->guest_exited &&
+        !deputy->is_stream_holder)
+        signals_die_if_terminated(&deputy->signals);
+}
+
 static void handle_events(struct relay *relay, const struct pollfd *pollfds, int count) {
     struct deputy *deputy = deputy_of(relay);
     (void)count;
     if (pollfds[0].revents != 0 || pollfds[1].revents != 0) read_signals(deputy);
+    die_if_terminated(deputy);
     sentinel_work(&deputy->sentinel, &deputy->signals, relay->listener);
     home_tty_work(&deputy->tty);
     exit_if_done(deputy);
@@ -169,6 +176,10 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
     case FRAME_WATCH_GROUP:
         deputy->signals.represents_group = !deputy->guest_exited && !deputy->is_stream_holder;
         break;
+    case FRAME_NODE_SILENT:
+        deputy->is_node_silent = true;
+        die_if_terminated(deputy);
+        break;
     case FRAME_TAINTED: handle_tainted(deputy); break;
     case FRAME_CHECKPOINT: handle_checkpoint(deputy, frame); break;
     case FRAME_OFFSET: home_files_handle_offset(&relay->streams, frame); break;
@@ -179,6 +190,7 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
 static void handle_peer_hello(struct relay *relay, uint32_t last_signal_seq) {
     struct deputy *deputy = deputy_of(relay);
     signals_relink(&deputy->signals, last_signal_seq);
+    deputy->is_node_silent = false;
     deputy->tty.update_due = true;
 }
 

@@ -238,6 +238,21 @@ bool signals_has_pending_continue(const struct signal_queue *queue) {
     return is_continue_pending();
 }
 
+static bool is_ignored(int signal_number) {
+    struct kernel_action action = {0};
+    syscall(SYS_rt_sigaction, signal_number, NULL, &action, KERNEL_MASK_BYTES);
+    return action.handler == SIG_IGN;
+}
+
+void signals_die_if_terminated(const struct signal_queue *queue) {
+    for (const struct relayed_signal *at = queue->entries; at < queue->entries + queue->count; at++) {
+        int number = (int)at->info.ssi_signo;
+        bool is_pending = at->seq > queue->delivered_seq && !at->to_group;
+        if (is_pending && (number == SIGINT || number == SIGTERM) && !is_ignored(number))
+            raise_default(number);
+    }
+}
+
 bool stop_self(int signal_number) {
     raise_default(signal_number);
     /*

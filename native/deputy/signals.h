@@ -117,6 +117,12 @@ void signals_unblock_all(void);
 bool signals_has_pending_continue(const struct signal_queue *queue);
 
 /*
+ * Ends the deputy with a queued SIGINT or SIGTERM that has not reached the guest. Spares a signal that the
+ * program ignored when the deputy replaced the program.
+ */
+void signals_die_if_terminated(const struct signal_queue *queue);
+
+/*
  * Stops the deputy with the given stop signal and returns when the deputy is continued. Returns false if the
  * kernel ignored the signal because the process group is orphaned.
  */

@@ -8,6 +8,7 @@
 import { EventEmitter } from 'node:events';
 import { getPriority } from 'node:os';
 import type { UserCredentials__Output } from '../../../proto';
+import { formatAge } from '../../../cli/format/time';
 import { printable } from '../../../proto/printable';
 import { isSignalNumber } from '../../platform/criu/image-signals';
 import { awakeMs } from '../../platform/daemon/awake-clock';
@@ -50,6 +51,12 @@ const MAX_RETRY_DELAY_MS = 2000;
 const MAX_REASON_LENGTH = 200;
 const UNASSIGNABLE_PID = 2 ** 22; // the kernel's PID_MAX_LIMIT
 
+/** The keys of `[limits]` that decide when a silent node counts as dead. */
+export interface FailureTimeouts {
+  readonly remote_timeout_s: number;
+  readonly partition_timeout_s?: number;
+}
+
 interface RemoteTreeEvents {
   /**
    * A deputy has exited. `exit` is the guest's wait status from the shim, or undefined if the deputy was
@@ -78,6 +85,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private readonly deputies = new Map<number, NativeLink>();
   private readonly windows = new WeakMap<NativeLink, RelayWindow>();
   private readonly keptAppendChannels = new WeakMap<NativeLink, Set<number>>();
+  /** The deputies that have been sent FRAME.nodeSilent since the relay was last up. */
+  private warnedDeputies = new WeakSet<NativeLink>();
   private readonly exitStatuses = new Map<number, number>();
   /** Deputies that did not accept a connection in time. Later attempts try only once. */
   private readonly lateDeputies = new Set<number>();
@@ -130,7 +139,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     private readonly sockets: NativeSockets,
     private readonly appended: Pick<AppendedFiles, 'has'>,
     private readonly peers: Peers,
-    private readonly limits: { readonly remote_timeout_s: number },
+    private readonly limits: FailureTimeouts,
     private readonly log: Logger,
   ) {
     super();
@@ -473,6 +482,23 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     const silentMs = nowMs - this.disconnectedSinceMs;
     if (this.isNodeDead(nowMs, silentMs))
       this.emit('gone', `the node has been unreachable for ${Math.round(silentMs / 1000)} s`);
+    else if (!this.isJob && this.unreachableForMs(nowMs) > 1000 * this.limits.remote_timeout_s)
+      this.warnDeputies();
+  }
+
+  // The guest is frozen or dead by now, and cannot handle signals. The deputies therefore stop queuing the
+  // signals with which a user ends a program, and die of them.
+  private warnDeputies(): void {
+    for (const deputyLink of this.readingDeputies) {
+      if (!this.warnedDeputies.has(deputyLink)) deputyLink.send(FRAME.nodeSilent);
+      this.warnedDeputies.add(deputyLink);
+    }
+  }
+
+  // Returns how long the relay has been down while the remote machine has accepted no connection.
+  private unreachableForMs(nowMs: number): number {
+    const silentMs = nowMs - (this.disconnectedSinceMs ?? nowMs);
+    return Math.min(silentMs, this.leaseView(nowMs, silentMs).unreachableMs);
   }
 
   /**
@@ -488,10 +514,12 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   // A remote node that has not accepted the lease yet freezes the tree only after its own timeout, which is
-  // about as long as this node's. A job therefore waits twice as long.
+  // about as long as this node's. A job therefore waits twice as long. Any other tree gains nothing from being
+  // declared lost, and waits like a process on a hard NFS mount.
   private get failureTimeoutMs(): number {
-    const timeoutMs = 1000 * this.limits.remote_timeout_s;
-    return this.record.checkpoint?.survives === true && !this.isLeased ? 2 * timeoutMs : timeoutMs;
+    const { remote_timeout_s: timeoutS, partition_timeout_s: partitionTimeoutS = 0 } = this.limits;
+    if (this.isLeased) return 1000 * timeoutS;
+    return 1000 * (this.isJob ? 2 * timeoutS : Math.max(timeoutS, partitionTimeoutS));
   }
 
   private leaseView(nowMs: number, silentMs: number): LeaseView {
@@ -500,17 +528,25 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   /**
-   * Describes what a job is waiting for while its remote node is silent. Returns undefined if the tree is not
-   * a job, or is running as far as this node knows.
+   * Describes what the tree is waiting for while its remote node is silent. Returns undefined if the tree is
+   * running as far as this node knows.
    */
   describeOutage(nowMs = awakeMs()): string | undefined {
-    if (this.joined || this.record.checkpoint?.survives !== true) return undefined;
+    if (this.joined || this.isLost) return undefined;
+    if (this.record.checkpoint?.survives !== true) return this.describePartition(nowMs);
     const silentMs = nowMs - (this.disconnectedSinceMs ?? nowMs);
     if (this.problem !== undefined || silentMs < SILENCE_REPORT_AFTER_MS) return this.problem;
     const nodeName = this.peers.name(this.record.node);
     const remainingMs = msUntilRestart(this.leaseView(nowMs, silentMs), nowMs, this.failureTimeoutMs);
     const remaining = formatMs(Math.max(1000, remainingMs));
     return `${nodeName} is not responding: the job will restart on another node from its last checkpoint in ${remaining}`;
+  }
+
+  private describePartition(nowMs: number): string | undefined {
+    const unreachableMs = this.unreachableForMs(nowMs);
+    if (this.problem !== undefined || unreachableMs < SILENCE_REPORT_AFTER_MS) return this.problem;
+    const remaining = formatAge(Math.max(1000, this.failureTimeoutMs - unreachableMs));
+    return `${this.peers.name(this.record.node)} is unreachable: the process waits for the node for another ${remaining}`;
   }
 
   /** True if the tree restarts from a checkpoint when the tree is lost. */
@@ -585,6 +621,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private onJoined(): void {
     this.joined = true;
     this.isGone = false;
+    this.warnedDeputies = new WeakSet();
     this.problem = undefined;
     this.isOrphanReported = false;
     this.forwardedStops.clear(); // the last stop frames may have been lost

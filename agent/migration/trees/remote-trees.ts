@@ -10,7 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Location } from '../../../proto';
 import { locate, mayCommit, previousSourceNode, type MigrationPlan } from '../protocol/home-record';
 import type { RelayBarriers } from '../sandbox/tree-barriers';
-import { RemoteTree } from './remote-tree';
+import { RemoteTree, type FailureTimeouts } from './remote-tree';
 import type { Journal, Logger } from '../../platform/daemon/log';
 import { describeStatus } from '../../platform/native/frames';
 import { AppendedFiles } from '../../platform/native/open-files';
@@ -80,7 +80,7 @@ export class RemoteTrees {
     private readonly isOriginal: (pid: number) => boolean,
     private readonly cgroups: Pick<Cgroups, 'isJobCgroupEmpty' | 'pathOf' | 'recordAt'>,
     private readonly peers: Peers,
-    private readonly limits: { readonly remote_timeout_s: number },
+    private readonly limits: FailureTimeouts,
     private readonly journal: Journal,
     private readonly log: Logger,
     /** Tries to restart a tree whose guest is gone. If the result is false, the deputies are killed. */

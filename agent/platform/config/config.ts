@@ -133,6 +133,9 @@ const configSchema = v.strictObject({
       // frozen.
       remote_timeout_s: v.optional(integerBetween(1, 86_400), defaults.limits.remote_timeout_s),
       home_timeout_s: v.optional(integerBetween(1, 86_400), defaults.limits.home_timeout_s),
+      // Replaces remote_timeout_s, if larger, for the processes that cannot restart from a checkpoint. Their
+      // remote node kills them after a day.
+      partition_timeout_s: v.optional(integerBetween(1, 86_400), defaults.limits.partition_timeout_s),
       // The share of this node's memory that incoming migrations may use together. A single migration is
       // exempt from the limit.
       incoming_memory_percent: v.optional(integerBetween(1, 100), defaults.limits.incoming_memory_percent),

@@ -77,6 +77,10 @@ const DEFAULTS_TABLE = {
       45,
       'time without contact with its home node before a guest is frozen; below remote_timeout_s, so the guest stops before its home gives up on it',
     ),
+    partition_timeout_s: withReason(
+      86_400,
+      'time that processes without checkpoints wait for their unreachable remote node before they count as killed; covers a cable that is unplugged overnight',
+    ),
     incoming_memory_percent: withReason(
       50,
       'share of memory that incoming migrations may use together; a process needs its memory twice until it resumes',

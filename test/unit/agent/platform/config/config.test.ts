@@ -41,6 +41,7 @@ test('uses defaults for omitted keys', () => {
     limits: {
       remote_timeout_s: 60,
       home_timeout_s: 45,
+      partition_timeout_s: 86_400,
       incoming_memory_percent: 50,
       checkpoint_disk_percent: 10,
     },
@@ -92,6 +93,7 @@ test('uses the given values', () => {
   expect(config.limits).toEqual({
     remote_timeout_s: 5,
     home_timeout_s: 45,
+    partition_timeout_s: 86_400,
     incoming_memory_percent: 50,
     checkpoint_disk_percent: 10,
   });
