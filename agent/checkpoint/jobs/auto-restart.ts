@@ -1,7 +1,7 @@
 // Restarts a job (a periodically checkpointed process tree) from a checkpoint after its home node has
-// rebooted. No user is involved, so the agent starts the restore itself, and the helper krg-job-streams holds
-// the job's standard streams until somebody runs `krgadm attach`.
-import { mkdirSync } from 'node:fs';
+// rebooted, or after the job was lost. No user is involved, so the agent starts the restore itself, and the
+// helper krg-job-streams holds the job's standard streams until somebody runs `krgadm attach`.
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import type { Readable } from 'node:stream';
 import { join } from 'node:path';
@@ -138,6 +138,20 @@ export function isRestartInProgress(
       ({ outerPid, uid, stat }) =>
         uid === 0 && stat.comm === STREAM_HOLDER_PROGRAM && readArgs(outerPid)[1] === socket,
     );
+}
+
+/**
+ * Returns whether the krg-job-streams of a restarted job was killed, which the job sees as EOF or SIGPIPE.
+ * Only a killed holder leaves its socket behind. Removes that socket, and so returns true only once.
+ */
+export function takeKilledStreamHolder(agent: Pick<AgentContext, 'config' | 'table'>, pid: number): boolean {
+  const socket = streamSocketPath(agent.config.paths.run, pid);
+  if (!existsSync(socket)) return false;
+  agent.table.refresh();
+  // Check the socket again, because the holder may just have exited normally.
+  if (isRestartInProgress(agent, pid) || !existsSync(socket)) return false;
+  rmSync(socket, { force: true });
+  return true;
 }
 
 // Resolves with krg-restart's report once the job runs or the restore has failed, or with undefined on a

@@ -58,10 +58,14 @@ interface TaintRecord {
   readonly version: number;
 }
 
-/** States that krg lost a job on the remote `node`, and could not restart the job under its original parent. */
+/** States that krg lost a job on `node`, and could not restart the job under its original parent. */
 export interface LossRecord {
   readonly node: string;
   readonly reason: string;
+  /** The Unix time of the loss. */
+  readonly timeMs?: number;
+  /** True if the user has started the job's command again, so that a restart would do the work twice. */
+  readonly isRerun?: boolean;
 }
 
 export class JobStore {
@@ -145,10 +149,12 @@ export class JobStore {
 
   /**
    * Durably marks a job as lost, so that no agent takes the death of the job's deputy for the job's own exit.
+   * Does nothing if the job has never been stored.
    *
-   * @throws on a disk error, or if the job has never been stored
+   * @throws on a disk error
    */
   recordLoss(record: Pick<JobRecord, 'id'>, loss: LossRecord): void {
+    if (!existsSync(this.directoryOf(record))) return;
     replaceFile(join(this.directoryOf(record), LOSS_FILE), JSON.stringify(loss), { sync: true });
     syncDirectory(this.directoryOf(record));
   }

@@ -28,8 +28,9 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { CapabilityChanger } from '../../migration/common/operations';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
+import type { RemoteTree } from '../../migration/trees/remote-tree';
 import type { AgentContext } from '../../context';
-import { restartJob, isRestartInProgress, type JobFiles } from './auto-restart';
+import { restartJob, isRestartInProgress, takeKilledStreamHolder, type JobFiles } from './auto-restart';
 import { findJobs, LongRunningJobDetector } from './find-jobs';
 import { JobStore, type JobRecord, type LossRecord } from './job-store';
 import { describeBlockedInput } from './blocked-input';
@@ -59,6 +60,7 @@ const EXCLUSIVE_SLOT_MS = 10_000;
 const SHUTDOWN_POLL_INTERVAL_MS = 100;
 const INITIAL_COST_ESTIMATE_MS = 200; // until a checkpoint has been measured
 const SHUTDOWN_CHECKPOINT_TIMEOUT_MS = 60_000; // a shutdown must not be delayed for long
+const START_TIME_TOLERANCE_MS = 2000; // process start times are imprecise
 const FIRST_CHECKPOINT_DELAY_MS = 10_000; // at most; spares short-lived processes a checkpoint
 
 interface Job {
@@ -78,8 +80,10 @@ interface Job {
   checkpointUid: number;
   /** True if the root process was missing at the previous poll. */
   wasMissing: boolean;
-  /** Set if krg has lost the job on a remote node. Such a job keeps its checkpoints. */
+  /** Set if krg has lost the job. Such a job keeps its checkpoints, and restarts as after a reboot. */
   loss?: LossRecord | undefined;
+  /** Resolves when the lost copy can no longer change files. Never rejects. */
+  fencing?: Promise<unknown>;
   /** Whether the job is running, is being checkpointed, or is waiting to be restarted. */
   state: 'running' | 'checkpointing' | 'pending';
   /** Why the job has not been restarted or checkpointed, or the last checkpoint's warnings, or empty. */
@@ -104,6 +108,11 @@ export function openJobStore({ lib }: { readonly lib: string }): JobStore {
 function startTicksIfOwnedBy(pid: number, uid: number): number | undefined {
   const startTicks = readStat(pid)?.startTicks; // first, so that a reused PID yields an outdated start time
   return readStatus(pid)?.uid === uid && (uid !== 0 || wasStartedByUser(pid, 0)) ? startTicks : undefined;
+}
+
+// Returns a Unix time by which a job that awaits a restart had died.
+function deathTimeOf({ record, loss }: Job): number {
+  return record.diedByMs ?? loss?.timeMs ?? bootTimeMs();
 }
 
 function markPending(job: Job): void {
@@ -139,28 +148,44 @@ export class Jobs {
     );
     agent.remoteTrees.requestCheckpoint = (pid) => this.checkpointSoon(pid);
     agent.remoteTrees.beforeTaint = (record) => this.store.recordTaint(record);
-    agent.remoteTrees.beforeLoss = ({ pids, node }, reason) => {
-      for (const job of pids.flatMap((pid) => this.jobs.get(pid) ?? []))
-        if (job.state !== 'pending') this.markLost(job, { node: agent.peers.name(node), reason });
-    };
+    agent.remoteTrees.beforeLoss = (tree, reason) => this.onTreeLost(tree, reason);
+    agent.remoteTrees.hasJobCheckpoint = (pid) => (this.jobs.get(pid)?.lastCheckpointMs ?? 0) > 0;
+    // Load the jobs now, because a tree can be found lost as soon as the agent reconnects to the remote
+    // nodes.
+    for (const record of this.store.readAll()) this.adoptRecord(record);
+  }
+
+  private onTreeLost(tree: RemoteTree, reason: string): void {
+    const { fileServers, log, peers, remoteTrees } = this.agent;
+    const { pid, pids, node, fileServer } = tree.record;
+    const jobs = pids
+      .flatMap((member) => this.jobs.get(member) ?? [])
+      .filter(({ state }) => state !== 'pending');
+    for (const job of jobs) this.markLost(job, { node: peers.name(node), reason, timeMs: Date.now() });
+    // A running neighbor shows that the remote node has killed the tree.
+    if (jobs.length === 0 || fileServer === undefined || remoteTrees.neighborsOf(tree).length > 0) return;
+    // Another job on the server needs the undo log, and fences the server when that job restarts.
+    const needsUndoLog = ({ record }: RemoteTree): boolean =>
+      record.fileServer === fileServer && record.checkpoint?.survives === true;
+    if (remoteTrees.all().some((other) => other !== tree && needsUndoLog(other))) return;
+    const fencing = fileServers
+      .fenceAndRollBack(fileServer, [], pid)
+      .catch((error: unknown) => log.error({ error: String(error), pid }, 'cannot fence a file server'));
+    for (const job of jobs) job.fencing = fencing;
   }
 
   private markLost(job: Job, loss: LossRecord): void {
     job.loss = loss;
     try {
-      if (job.lastCheckpointMs > 0) this.store.recordLoss(job.record, loss);
+      this.store.recordLoss(job.record, loss);
     } catch (error) {
       this.agent.log.error({ error: String(error), pid: job.record.pid }, 'cannot record the loss of a job');
     }
   }
 
-  /**
-   * Loads the jobs that earlier agents recorded, and starts the polling timer. Returns a function that stops
-   * the timer.
-   */
+  /** Starts the polling timer. Returns a function that stops the timer. */
   start(): () => void {
     const { log, table } = this.agent;
-    for (const record of this.store.readAll()) this.adoptRecord(record);
     // findJobs searches the known cgroups whose names encode capabilities. Reading a process's capabilities
     // makes such a cgroup known.
     for (const process of table.all()) this.deps.capabilities.sets(process);
@@ -184,7 +209,7 @@ export class Jobs {
   // changes.
   private recordDeathTime(job: Job): void {
     if (job.record.diedByMs !== undefined) return;
-    job.record = { ...job.record, diedByMs: bootTimeMs() };
+    job.record = { ...job.record, diedByMs: deathTimeOf(job) };
     this.store
       .write(job.record)
       .catch((error: unknown) =>
@@ -319,6 +344,12 @@ export class Jobs {
     const isAlive = this.isProcessAlive(job);
     const hasExited = !isAlive && job.wasMissing && job.state !== 'checkpointing';
     job.wasMissing = !isAlive;
+    if (hasExited && takeKilledStreamHolder(this.agent, record.pid) && job.loss === undefined)
+      this.markLost(job, {
+        node: this.agent.peers.self.name,
+        reason: 'krg-job-streams was killed',
+        timeMs: Date.now(),
+      });
     if (hasExited && job.loss !== undefined) return markPending(job);
     if (!hasExited || (job.lastCheckpointMs > 0 && (await this.uptimeHistory.isShuttingDown()))) return;
     this.jobs.delete(record.pid);
@@ -343,7 +374,9 @@ export class Jobs {
     job.state = 'checkpointing';
     const result = await checkpointJob(agent, this.deps.checkpoints, this.store, job.record);
     if (!result.ok) {
-      const { kind, message } = result.error;
+      const { code, kind, message } = result.error;
+      // The job has just migrated, and needs a checkpoint on its new node as soon as post-copy is complete.
+      if (code === 'memory-incomplete') return this.reschedule(job, 'busy', message, POLL_INTERVAL_MS);
       return kind === 'busy' ? this.reschedule(job, 'busy', message) : this.recordFailure(job, result.error);
     }
     const { record, downtimeMs, note } = result.value;
@@ -378,8 +411,13 @@ export class Jobs {
       this.agent.remoteTrees.endCheckpoint(tree.record.pid, undefined, true);
   }
 
-  private reschedule(job: Job, outcome: CheckpointOutcome, reason: string): void {
-    job.plan = scheduleAfter(job.plan, outcome, performance.now(), this.intervalMs(job.record));
+  private reschedule(
+    job: Job,
+    outcome: CheckpointOutcome,
+    reason: string,
+    intervalMs = this.intervalMs(job.record),
+  ): void {
+    job.plan = scheduleAfter(job.plan, outcome, performance.now(), intervalMs);
     if (job.state === 'checkpointing') job.state = 'running';
     job.reason = reason;
   }
@@ -395,7 +433,7 @@ export class Jobs {
       this.jobs.delete(record.pid);
       return this.store.remove(record);
     }
-    if (job.loss !== undefined) return this.reportLoss(job, job.loss);
+    if (await this.needsDecision(job, checkpoints)) return;
     const otherCopyReason = await findPossibleLiveCopy(
       this.agent,
       checkpoints.at(-1)?.manifest.members ?? [],
@@ -404,27 +442,49 @@ export class Jobs {
     if (otherCopyReason !== undefined) return this.reschedule(job, 'busy', otherCopyReason);
     const otherJobs = [...this.jobs.values()].flatMap((other) => (other === job ? [] : other.record));
     const listOtherJobsFiles = (): Promise<string[]> => listReadWriteFilesOfJobs(this.store, otherJobs);
-    const { diedByMs = bootTimeMs() } = record;
+    const diedByMs = deathTimeOf(job);
     for (const checkpoint of checkpoints.reverse()) {
-      const { timeMs } = checkpoint.manifest;
       const restarted = await this.restartFrom(record, checkpoint, { listOtherJobsFiles, diedByMs });
-      if (restarted.ok) {
-        const notes = [
-          `restarted from a checkpoint taken ${formatAge(Date.now() - timeMs)} ago`,
-          restarted.value,
-        ];
-        this.agent.journal.add('note', `${record.pid} (${record.comm}) ${notes.filter(Boolean).join('; ')}`);
-        return this.markRunning(job, startTicksIfOwnedBy(record.pid, checkpoint.manifest.uid) ?? 0);
-      }
+      if (restarted.ok) return this.finishRestart(job, checkpoint, restarted.value);
       this.recordFailure(job, restarted.error);
       if (restarted.error.kind !== 'failed') return;
     }
   }
 
-  // The job's parent has seen the job die, and may have started the work again, so a person must decide.
-  private reportLoss(job: Job, loss: LossRecord): void {
+  private finishRestart(job: Job, { manifest }: StoredCheckpoint, fileNotes: string): Promise<void> {
+    const { record, loss } = job;
+    const cause = loss === undefined ? '' : `was lost on ${loss.node} (${loss.reason}) and `;
+    const age = formatAge(Date.now() - manifest.timeMs);
+    const note = [`${cause}restarted from a checkpoint taken ${age} ago`, fileNotes]
+      .filter(Boolean)
+      .join('; ');
+    this.agent.journal.add('note', `${record.pid} (${record.comm}) ${note}`);
+    return this.markRunning(job, startTicksIfOwnedBy(record.pid, manifest.uid) ?? 0, cause && note);
+  }
+
+  // Reports a lost job that only a person may restart: a job of root's, or a job whose command runs again
+  // because the parent has seen the job die.
+  private async needsDecision(job: Job, checkpoints: readonly StoredCheckpoint[]): Promise<boolean> {
+    if (job.loss === undefined) return false;
+    await job.fencing;
+    if (job.loss.isRerun !== true && (await this.isRerun(job, job.loss)))
+      this.markLost(job, { ...job.loss, isRerun: true });
+    if (job.loss.isRerun !== true && checkpoints.at(-1)?.manifest.user !== null) return false;
     const directory = join(this.store.directoryOf(job.record), String(job.record.pid));
-    this.recordFailure(job, refusal('job-lost', { ...loss, directory }));
+    this.recordFailure(job, refusal('job-lost', { ...job.loss, directory }));
+    return true;
+  }
+
+  private async isRerun({ checkpointUid, command }: Job, { timeMs = 0 }: LossRecord): Promise<boolean> {
+    const { files, table } = this.agent;
+    table.refresh();
+    const newer = table
+      .all()
+      .filter(
+        ({ uid, stat }) =>
+          uid === checkpointUid && startedMs(stat.startTicks) >= timeMs - START_TIME_TOLERANCE_MS,
+      );
+    return (await files.procMemory.arguments(newer)).some((args) => args.join(' ') === command);
   }
 
   private async restartFrom(
@@ -439,11 +499,11 @@ export class Jobs {
     return restartJob(this.agent, this.deps.restarts, checkpoint, { ...files, appended });
   }
 
-  private async markRunning(job: Job, startTicks: number): Promise<void> {
+  private async markRunning(job: Job, startTicks: number, note = ''): Promise<void> {
     job.record = { ...job.record, bootId: this.bootId, startTicks, diedByMs: undefined };
     job.state = 'running';
     job.loss = undefined;
-    this.reschedule(job, 'saved', '');
+    this.reschedule(job, 'saved', note);
     await this.store.clearLoss(job.record);
     await this.store.write(job.record);
   }

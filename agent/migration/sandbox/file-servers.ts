@@ -455,8 +455,8 @@ export class FileServers {
 
   // Restarts krg-netproxy with the same token after an exit, so that the remote node can reconnect. The guests
   // see their connections reset, and can open new ones. Calls `onAbandoned` instead if krg-netproxy exits
-  // soon after starting, or cannot start. If all trees can restart from checkpoints, the sandbox ends instead,
-  // because a reset could make a job fail.
+  // soon after starting, or cannot start. If all trees can restart from checkpoints, the sandbox ends
+  // instead, because a reset could make a job fail.
   private watchNetwork(server: RunningServer, onAbandoned: () => void): void {
     const startMs = performance.now();
     server.network?.on('close', () => {
@@ -921,7 +921,8 @@ function mountTableDigest(): string {
 }
 
 // A server is reusable only if its mount table is current and its node is trusted. Paths exported to an
-// untrusted node for one guest must not stay available for the next guest, and a job's server has no next guest.
+// untrusted node for one guest must not stay available for the next guest, and a job's server has no next
+// guest.
 function isReusable({ exportedPaths, jobPid, mounts }: FileServerRecord): boolean {
   return exportedPaths === undefined && jobPid === undefined && mounts === mountTableDigest();
 }

@@ -23,7 +23,7 @@ export function holderArgument(
 
 /**
  * Reads a process of the guest namespace by its PID in that namespace. Returns undefined if the process has
- * begun to exit, which the kernel shows before it closes the process's descriptors.
+ * started to exit, which the kernel shows before it closes the process's descriptors.
  *
  * @param initPid see `GuestNamespace.initPid`
  */
@@ -33,8 +33,8 @@ export function readLiveHelper(initPid: number, pid: number): ProcStat | undefin
 }
 
 /**
- * Returns whether the holder and its parent, the endpoint that serves the sandbox, are alive. The result is false
- * before any guest can notice that the sandbox has ended.
+ * Returns whether the holder and its parent, the endpoint that serves the sandbox, are alive. The result is
+ * false before any guest can notice that the sandbox has ended.
  */
 export function isSandboxAlive(initPid: number, { holderPid, holderStartTicks }: Holder): boolean {
   const holder = readLiveHelper(initPid, holderPid);

@@ -12,6 +12,7 @@ import {
   type Result,
   type TreeDescription__Output,
 } from '../../../proto';
+import { containsJob } from '../../../proto/capability-cgroup';
 import { homeNode, isGuestRangePid } from '../../../proto/pid';
 import { cannotAccept, refusal, RefusalError, refused } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
@@ -207,11 +208,14 @@ function ownerChangeReason(
 
 function imageSpaceReason(
   { config, peers }: Pick<AgentContext, 'config' | 'peers'>,
-  { criuVersion: dumpCriuVersion, user, rssBytes }: TreeDescription__Output,
+  { criuVersion: dumpCriuVersion, user, rssBytes, processes, tree }: TreeDescription__Output,
 ): Refusal | undefined {
   const { name } = peers.self;
   const needsFullImages = dumpCriuVersion !== '' && postcopyUnavailableReason(name, user !== null) !== '';
-  const capacityError = diskFullReason(config.paths, needsFullImages ? rssBytes : 0);
+  // A job's checkpoints pass through the same directory. The home node accepts the job anyway, as a last
+  // resort.
+  const needsCheckpoints = containsJob({ processes }) && homeNode(tree?.pid ?? 0) !== peers.self.id;
+  const capacityError = diskFullReason(config.paths, needsFullImages || needsCheckpoints ? rssBytes : 0);
   return capacityError === undefined
     ? undefined
     : refusal('node-out-of-disk', { node: name, shortage: capacityError });

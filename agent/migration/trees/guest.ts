@@ -94,7 +94,8 @@ export class Guest extends EventEmitter<GuestEvents> {
   private onShimFrame(frame: ReceivedFrame): void {
     if (this.relay === undefined || !isEndToEnd(frame)) return;
     // The tree can notice a helper's death before the agent does. The home node must not take the resulting
-    // exit for the program's own, and a job's error messages must not reach the output that a restart continues.
+    // exit for the program's own, and a job's error messages must not reach the output that a restart
+    // continues.
     const mayShowFailure = END_FRAMES.has(frame.type) || (this.isRestartable && frame.type === FRAME.data);
     if (mayShowFailure && !this.checkHelpers()) return;
     if (this.awaitsPostcopy(frame)) this.heldFrames.push(frame);
@@ -102,8 +103,8 @@ export class Guest extends EventEmitter<GuestEvents> {
   }
 
   /**
-   * Returns false if a helper on which the tree depends has died. The method then disconnects the home node and
-   * emits `broken`, so that the home node finds the tree lost.
+   * Returns false if a helper on which the tree depends has died. The method then disconnects the home node
+   * and emits `broken`, so that the home node finds the tree lost.
    */
   checkHelpers(): boolean {
     if (this.isClosing) return false;

@@ -131,6 +131,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   isLost = false;
   /** Why the tree cannot be restarted after its remote node has died. */
   problem: string | undefined;
+  /** Returns whether the tree contains a job with a checkpoint, even one that was taken at home. */
+  hasJobCheckpoint = (): boolean => false;
   /** Sends a signal to the root's parent, and never rejects. */
   signalParent: (signal: number) => Promise<void> = () => Promise.resolve();
 
@@ -514,8 +516,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   // A remote node that has not accepted the lease yet freezes the tree only after its own timeout, which is
-  // about as long as this node's. A job therefore waits twice as long. Any other tree gains nothing from being
-  // declared lost, and waits like a process on a hard NFS mount.
+  // about as long as this node's. A job therefore waits twice as long. Any other tree gains nothing from
+  // being declared lost, and waits like a process on a hard NFS mount.
   private get failureTimeoutMs(): number {
     const { remote_timeout_s: timeoutS, partition_timeout_s: partitionTimeoutS = 0 } = this.limits;
     if (this.isLeased) return 1000 * timeoutS;
@@ -551,7 +553,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   /** True if the tree restarts from a checkpoint when the tree is lost. */
   get isJob(): boolean {
-    return this.record.checkpoint?.survives === true;
+    return this.record.checkpoint?.survives === true || this.hasJobCheckpoint();
   }
 
   /** False once the guest is gone, fenced or killed. */

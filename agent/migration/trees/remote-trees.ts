@@ -64,7 +64,9 @@ export class RemoteTrees {
    */
   beforeTaint: (record: HomeRecord) => void = () => undefined;
   /** Called before the deputies of a lost tree are killed. Must not throw. Set by the checkpoint module. */
-  beforeLoss: (record: HomeRecord, reason: string) => void = () => undefined;
+  beforeLoss: (tree: RemoteTree, reason: string) => void = () => undefined;
+  /** Returns whether a process is a job with a checkpoint. Set by the checkpoint module. */
+  hasJobCheckpoint: (pid: number) => boolean = () => false;
   /** Returns the barriers for a tree's relay. Set by the root agent. */
   barriersOf: (record: HomeRecord) => RelayBarriers = () => ({});
   /** Sends a guest's signal to the tree's parent, and never rejects. Set by the agent (parent-links.ts). */
@@ -284,6 +286,7 @@ export class RemoteTrees {
   private track(record: HomeRecord): RemoteTree {
     const tree = new RemoteTree(record, this.sockets, this.appended, this.peers, this.limits, this.log);
     tree.barriers = () => this.barriersOf(tree.record);
+    tree.hasJobCheckpoint = () => tree.record.pids.some((pid) => this.hasJobCheckpoint(pid));
     this.trees.set(record.pid, tree);
     tree.signalParent = (signal) => this.signalParent(tree, signal);
     tree.on('ended', (pid, status, withGroup) => {
@@ -416,7 +419,7 @@ export class RemoteTrees {
         'error',
         `${tree.record.pid} (${tree.record.comm}) was lost on ${this.peers.name(tree.record.node)}: ${reason}`,
       );
-    this.beforeLoss(tree.record, reason);
+    this.beforeLoss(tree, reason);
     for (const pid of tree.record.pids) {
       killDeputy(tree, pid);
       tree.endUnlinked(pid);

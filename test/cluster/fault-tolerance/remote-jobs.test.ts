@@ -98,11 +98,50 @@ test('keeps the checkpoints of a job that is lost before its first checkpoint on
   await runOnN2('rm /run/krg/failpoints/source-frozen');
   expect(lost?.state).toBe('pending');
   expect(lost?.reason).toMatch(refusalText('job-lost', 'n2'));
+  // The next agent must not take the job's absence for an exit.
+  await runInNode(
+    "agent=$(pgrep -of '^krgd --config'); kill -STOP $agent; rm /run/krg/ready; kill -9 $agent",
+  );
+  await eventually(
+    () => runInNode('cat /run/krg/ready || :'),
+    (nodes) => nodes.includes('n2'),
+    120_000,
+  );
+  const [kept] = await eventually(jobs, ([job]) => job === undefined || job.reason !== '');
+  expect(kept?.state).toBe('pending');
   lab.spawn('n1', ['sh', '-c', /restart \/[^\s`]+/.exec(lost?.reason ?? '')?.[0] ?? ''], { stdin: '' });
   await eventually(jobs, ([job]) => job?.state === 'running');
   await runInNode(`krgkill -9 ${pid}`);
   await eventually(jobs, (all) => all.length === 0);
-});
+}, 180_000);
+
+test("restarts a user's job from a checkpoint taken at home, and again when its stream holder is killed", async () => {
+  const runOnN2 = (script: string): Promise<string> => lab.output('n2', ['sh', '-c', script], { cwd: '/' });
+  const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
+  const script = 'echo $$; exec krgrun --home --survive perl -e "sysread STDIN, \\$_, 1" > /dev/null 2>&1';
+  const run = lab.spawn(
+    'n1',
+    ['setpriv', '--reuid=anna', '--regid=anna', '--init-groups', 'sh', '-c', script],
+    { cwd: '/' },
+  );
+  const pid = Number((await run.waitForOutput(/^(\d+)\n/))[1]);
+  const waitForRestart = (cause: string): Promise<string> =>
+    eventually(
+      () => runInNode('krgadm log'),
+      (log) => new RegExp(`${pid} \\S+ was lost on ${cause}.* and restarted`).test(log),
+      60_000,
+    );
+  await eventually(jobs, ([job]) => job?.pid === pid && job.checkpointAgeMs > 0, 60_000);
+  await runOnN2('echo fail > /run/krg/failpoints/source-frozen'); // no checkpoint succeeds on n2
+  await migrateTo(lab, pid, 'n2');
+  await runOnN2(`kill -9 $(pgrep -of 'krg-shi[m] ${pid} ')`);
+  await waitForRestart('n2');
+  await runOnN2('rm /run/krg/failpoints/source-frozen');
+  await runInNode("kill -9 $(pgrep -of 'krg-job-stream[s] socket=')"); // the job reads EOF and exits
+  await waitForRestart('n1 .krg-job-streams');
+  await runInNode(`krgkill -9 ${pid}`);
+  await eventually(jobs, (all) => all.length === 0);
+}, 180_000);
 
 test('rolls files back correctly if the remote node fails while the home node is storing a checkpoint', async () => {
   const failpoint = '/run/krg/failpoints/checkpoint-arrived';

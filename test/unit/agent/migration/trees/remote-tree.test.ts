@@ -59,7 +59,7 @@ test('waits for a deputy that is not listening yet or has a broken link, as long
 });
 
 test.each([
-  ['is declared lost after remote_timeout_s', {}, 61_000],
+  ['is declared lost after partition_timeout_s', {}, 3_601_000],
   [
     'is not restarted until a node without a lease has frozen the tree',
     { checkpoint: { survives: true } },
@@ -78,7 +78,7 @@ test.each([
     {} as NativeSockets,
     { has: () => false },
     { relay: () => relay } as unknown as Peers,
-    { remote_timeout_s: 60 },
+    { remote_timeout_s: 60, partition_timeout_s: 3600 },
     pino({ level: 'silent' }),
   );
   let isLost = false;

@@ -1,0 +1,152 @@
+// Kills the helper processes of a sandbox, the namespaces in which a migrated program sees its home node's
+// files and network. A job (a program with the SURVIVE capability) must restart from its checkpoint. Any
+// other program must get an error instead of hanging, and must outlast a partition.
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { startLab, type Lab } from '../../helpers/lab';
+import { eventually, scratchDirectory } from '../../helpers/migration';
+import { waitUntilConnected } from '../../helpers/node-client';
+import type { TestProcess } from '../../helpers/running';
+
+const TIMEOUT_MS = 90_000;
+
+// Fails as soon as its files are unavailable, and otherwise runs until the file `done` exists.
+const PROGRAM = `
+  $| = 1; print "$$\\n";
+  until (-e "done") { opendir my $directory, "." or die "opendir: $!"; closedir $directory; select undef, undef, undef, 0.05 }
+  print "finished\\n"; exit 7`;
+
+const scratch = scratchDirectory();
+let lab: Lab;
+
+beforeAll(async () => {
+  lab = await startLab({ nodes: 2, disks: 'own', deadAfterS: 5 });
+  const configure = "sed -i 's/^partition_timeout_s = .*/partition_timeout_s = 36000/' /run/krg/krg.toml";
+  await lab.output('n1', ['sh', '-c', `${configure}; pkill -HUP -o -f '^krgd --config'`], { cwd: '/' });
+}, 60_000);
+
+afterAll(async () => {
+  await lab.stop();
+  scratch.remove();
+});
+
+interface Program {
+  readonly run: TestProcess;
+  readonly pid: string;
+  readonly sandbox: { readonly id: string; readonly holderPid: number };
+}
+
+async function startOnN2(command: readonly string[], cwd = scratch.path): Promise<Program> {
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n2', ...command], { cwd });
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
+  const record = await lab.output('n2', ['cat', `/run/krg/state/guests/${pid}.json`]);
+  return { run, pid, sandbox: (JSON.parse(record) as Program).sandbox };
+}
+
+// Runs a script in n2's guest namespace, in which the sandbox's record names the holder.
+const runInGuestNamespace = (script: string): Promise<string> =>
+  lab.output('n2', ['sh', '-c', 'nsenter -p -m -t $(cat /run/krg/guest.pid) sh -c "$0"', script], {
+    cwd: '/',
+  });
+
+const killProxy = (node: string, role: string, { sandbox }: Program): Promise<string> =>
+  lab.output(node, ['pkill', '-KILL', '-f', `[k]rg-netproxy ${role} ${sandbox.id}`]);
+
+const HELPERS: readonly (readonly [string, (program: Program) => Promise<string>])[] = [
+  [
+    'remote supervisor',
+    ({ sandbox }) => runInGuestNamespace(`kill -9 $(ps -o ppid= -p ${sandbox.holderPid})`),
+  ],
+  ['namespace holder', ({ sandbox }) => runInGuestNamespace(`kill -9 ${sandbox.holderPid}`)],
+  ['remote network proxy', (program) => killProxy('n2', 'remote', program)],
+  [
+    'file server',
+    ({ sandbox }) => lab.output('n1', ['pkill', '-KILL', '-f', `[k]rg-homefs home ${sandbox.id}`]),
+  ],
+];
+
+test.each(HELPERS)(
+  "restarts a job whose %s is killed, and spares the user's other program on that node",
+  async (_helper, kill) => {
+    const directory = mkdtempSync(join(scratch.path, 'job'));
+    const neighbor = await startOnN2(['perl', '-e', PROGRAM], directory);
+    const job = await startOnN2(['--survive', 'perl', '-e', PROGRAM], directory);
+    const waitForRecordField = (field: string): Promise<string> =>
+      eventually(
+        () => lab.output('n1', ['cat', `/run/krg/state/homes/${job.pid}.json`]),
+        (record) => record.includes(`"${field}"`),
+        TIMEOUT_MS,
+      );
+    await lab.output('n1', ['checkpoint', job.pid]);
+    await waitForRecordField('leasedGeneration');
+    await kill(job);
+    await waitForRecordField('restarted');
+    writeFileSync(join(directory, 'done'), '');
+    for (const { run, pid } of [job, neighbor])
+      expect(await run.result(TIMEOUT_MS)).toMatchObject({
+        code: 7,
+        stdout: `${pid}\nfinished\n`,
+        stderr: '',
+      });
+  },
+  3 * TIMEOUT_MS,
+);
+
+const SERVER = `
+import socket
+server = socket.create_server(('127.0.0.1', 7010)); print('listening', flush=True)
+connections = []
+while True: connections.append(server.accept())`;
+
+// Waits on a connection to the home node, and on a connection to itself.
+const CLIENT = `
+import os, socket
+listener = socket.create_server(('127.0.0.1', 0))
+sender = socket.create_connection(listener.getsockname()); receiver = listener.accept()[0]
+outside = socket.create_connection(('127.0.0.1', 7010)); print(os.getpid(), flush=True)
+for connection in outside, receiver:
+    try: connection.recv(1)
+    except ConnectionError: print('aborted')
+socket.create_connection(('127.0.0.1', 7010)); print('reconnected')`;
+
+test(
+  'aborts the connections of a killed network proxy, even if an earlier agent started the proxy',
+  async () => {
+    const server = lab.spawn('n1', ['python3', '-c', SERVER]);
+    await server.waitForOutput(/listening/, TIMEOUT_MS);
+    const client = await startOnN2(['python3', '-c', CLIENT]);
+    await lab.output('n2', ['pkill', '-KILL', '-o', '-f', '^krgd --config']);
+    await killProxy('n2', 'remote', client);
+    expect((await client.run.result(TIMEOUT_MS)).stdout).toBe(
+      `${client.pid}\naborted\naborted\nreconnected\n`,
+    );
+    server.kill();
+    await waitUntilConnected(lab, ['n1', 'n2']);
+  },
+  3 * TIMEOUT_MS,
+);
+
+test(
+  'lets a program wait out a partition, shows the reason, and lets the user end a waiting program',
+  async () => {
+    const directory = mkdtempSync(join(scratch.path, 'partition'));
+    const waiting = await startOnN2(['perl', '-e', PROGRAM], directory);
+    const terminated = await startOnN2(['perl', '-e', PROGRAM], directory);
+    await lab.partition('n1', 'n2');
+    await lab.output('n1', ['kill', terminated.pid]);
+    // The signal takes effect after `remote_timeout_s`.
+    expect(await terminated.run.result(TIMEOUT_MS)).toMatchObject({ code: 128 + 15 });
+    await eventually(
+      () => lab.exec('n1', ['krgps', '--no-headers', '-o', 'node,stat,cantmove', '-p', waiting.pid]),
+      ({ stdout }) => /^n2 +F +n2 is unreachable: .* another [\d.]+h/.test(stdout),
+      TIMEOUT_MS,
+    );
+    await lab.heal();
+    writeFileSync(join(directory, 'done'), '');
+    expect(await waiting.run.result(TIMEOUT_MS)).toMatchObject({
+      code: 7,
+      stdout: `${waiting.pid}\nfinished\n`,
+    });
+  },
+  4 * TIMEOUT_MS,
+);
