@@ -7,7 +7,7 @@ groups:
         expr: min by (node) (krg_peer_up) == 0
         for: 2m
         annotations:
-          summary: '{{ $labels.node }} is unreachable from at least one node; its guests are declared lost after remote_timeout_s'
+          summary: '{{ $labels.node }} is unreachable from at least one node; its guests are declared lost after partition_timeout_s'
       - alert: KrgGossipStale
         expr: krg_gossip_age_seconds > 30
         for: 1m
