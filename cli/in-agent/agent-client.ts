@@ -25,6 +25,7 @@ import type {
   DrainRequest,
   InventoryList__Output,
   JobList__Output,
+  KeepFilesReply__Output,
   ListRequest,
   LocalClient,
   LogEntries__Output,
@@ -79,6 +80,7 @@ export interface LocalAgent {
    * home nodes.
    */
   jobs(): Promise<Result<JobList__Output>>;
+  keepFiles(pid: number): Promise<Result<unknown>>;
   restart(request: RestartRequest): Promise<Result<RestartReply__Output>>;
   capabilities(request: CapabilityRequest): Promise<Result<CapabilityReply__Output>>;
   nodes(): Promise<Result<NodeList__Output>>;
@@ -210,6 +212,12 @@ export function createAgentClient(
         await call(migrateMs, (options, callback) => client.removeCheckpoints(request, options, callback)),
       ),
     jobs: () => call(otherMs, (options, callback) => client.jobs({}, options, callback)),
+    keepFiles: async (pid) =>
+      unwrapRefusal(
+        await call<KeepFilesReply__Output>(otherMs, (options, callback) =>
+          client.keepFiles({ pid }, options, callback),
+        ),
+      ),
     restart: async (request) =>
       unwrapRefusal(await call(migrateMs, (options, callback) => client.restart(request, options, callback))),
     capabilities: async (request) =>

@@ -113,6 +113,21 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The job uses a SQLite database in WAL mode, whose locks were lost.',
     remedy: 'Restart the job as root with `restart`.',
   },
+  'job-files-not-rolled-back': {
+    kind: 'cannot-move',
+    message: ({ obstacle }: { pid: number; obstacle: string }) =>
+      `the job's files cannot be rolled back to its checkpoint: ${obstacle}`,
+    advice: ({ pid }: { pid: number; obstacle: string }) =>
+      `Check the files. To restart the job with the files as they are, run \`krgadm jobs --keep-files ${pid}\` on its home node.`,
+    summary: "A rollback of the job's files would be incomplete, or would destroy another process's work.",
+    remedy: 'Check the files, and run `krgadm jobs --keep-files PID`.',
+  },
+  'job-not-waiting': {
+    kind: 'not-found',
+    message: ({ pid }: { pid: number }) => `no job ${pid} awaits a restart on this node`,
+    summary: 'The job is running, or has another home node.',
+    remedy: "Check `krgadm jobs`, and run the command on the job's home node.",
+  },
   'job-restart-stalled': {
     kind: 'busy',
     message: () =>

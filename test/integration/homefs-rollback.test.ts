@@ -19,7 +19,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+import { FRAME, type Frame } from '../../agent/platform/native/frames';
 import { collectOutput, PYTHON, Sandbox, runOutside, HOMEFS_FIXTURES } from '../helpers/sandbox';
 import { scratchCgroup, scratchDirectory } from '../helpers/scratch';
 
@@ -65,11 +65,11 @@ const setSavepoint = (savepoint: number, { home } = sandbox, pid = JOB): Promise
  * Rolls the job's files back to `savepoint`.
  *
  * @param leftMs when the job migrated from this sandbox to the next, in ms since the Unix epoch
- * @returns the number of changes that could not be rolled back
+ * @returns the outcome
  */
-async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number): Promise<number> {
-  const request = encodeControl('Rollback', { trees: [{ savepoint, pid: JOB }], leftAtMs: leftMs });
-  return decodeControl('RollbackResult', await home.request(FRAME.rollback, request)).changesLeft[0] ?? NaN;
+async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number): Promise<string> {
+  const request = encodeControl('Rollback', { tree: { savepoint, pid: JOB }, leftAtMs: leftMs });
+  return decodeControl('RollbackResult', await home.request(FRAME.rollback, request)).outcome;
 }
 
 /**
@@ -107,32 +107,64 @@ test.each(SEEDS)('rolls back a random sequence of changes (seed %i)', async (see
     ).toBe('');
   }
   const savepoint = 1 + (seed % 2);
-  expect(await rollBackTo(savepoint)).toBe(0);
+  expect(await rollBackTo(savepoint)).toBe('ROLLED_BACK');
   expect(snapshotOf(directory)).toEqual(snapshots[savepoint - 1]);
 });
 
-// Records of all 4,200 files would overflow the undo logs for names and for contents.
+// Records of all 4,200 files would overflow the undo log.
 test.each([
-  { files: 'with consecutive lifetimes', overlap: 0, outcome: 'rolls back' },
-  { files: 'with overlapping lifetimes', overlap: 1, outcome: 'reports as not rolled back' },
+  { files: 'with consecutive lifetimes', step: 'open("new", "x").close(); os.unlink("new")' },
+  { files: 'with overlapping lifetimes', step: 'open(str(at), "x").close(); at and os.unlink(str(at - 1))' },
+  { files: 'that replace one another', step: 'open("new", "x").close(); os.rename("new", "state")' },
 ])(
-  '$outcome an overwrite that is followed by thousands of short-lived files $files',
-  async ({ overlap }) => {
+  'rolls back changes that are followed by thousands of short-lived files $files',
+  async ({ step }) => {
     const directory = createUserDirectory();
-    await run(directory, 'echo old > base');
+    await run(directory, 'echo old | tee base log > state');
+    const before = snapshotOf(directory);
     await setSavepoint(1);
-    const shortLivedFilesScript = `import os
-for at in range(4200 + ${overlap}):
-    if at < 4200: open(str(at), "x").close()
-    if at >= ${overlap}: os.unlink(str(at - ${overlap}))`;
-    await run(directory, `echo new 1<> base; /usr/bin/python3 -c '${shortLivedFilesScript}'`);
-    const left = await rollBackTo(1);
-    expect([Math.sign(left), readFileSync(join(directory, 'base'), 'utf8')]).toEqual(
-      overlap === 0 ? [0, 'old\n'] : [1, 'new\n'],
-    );
+    const script = `import os\nfor at in range(4200): ${step}`;
+    expect(await run(directory, `echo new 1<> base; echo more >> log; ${PYTHON} -c '${script}'`)).toBe('');
+    expect([await rollBackTo(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
   },
   120_000,
 );
+
+test('requests a checkpoint before the undo log overflows, and changes no file after an overflow', async () => {
+  const directory = createUserDirectory();
+  await run(directory, 'echo old > log');
+  const before = snapshotOf(directory);
+  await setSavepoint(1);
+  const requests: unknown[] = [];
+  sandbox.home.link.on('frame', ({ type, payload }: Frame) => {
+    if (type === FRAME.undoLogFull) requests.push(decodeControl('TreeSavepoint', payload));
+  });
+  await run(directory, 'echo more >> log; seq 2100 | xargs mkdir');
+  expect([await rollBackTo(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
+  expect(requests).toEqual([{ pid: JOB, savepoint: 1 }]);
+  await run(directory, 'echo more >> log; seq 4200 | xargs mkdir');
+  const after = snapshotOf(directory);
+  expect([await rollBackTo(1), snapshotOf(directory)]).toEqual(['LOG_INCOMPLETE', after]);
+}, 120_000);
+
+test('restores a replaced file after the worker process of the file server was killed', async () => {
+  const directory = createUserDirectory();
+  await run(directory, 'echo old > state');
+  const before = snapshotOf(directory);
+  await setSavepoint(1);
+  await run(directory, 'echo new > new; mv new state');
+  sandbox.home.killWorker();
+  await run(directory, 'touch proof'); // only the next worker can answer
+  expect([await rollBackTo(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
+});
+
+test('changes no file if a large file was truncated without a copy', async () => {
+  const directory = createUserDirectory();
+  await run(directory, 'truncate -s 65M large');
+  await setSavepoint(1);
+  await run(directory, 'mkdir made; : > large');
+  expect([await rollBackTo(1), snapshotOf(directory)]).toEqual(['LOG_INCOMPLETE', { large: '', made: '' }]);
+});
 
 const CONCURRENT_WRITES_SCRIPT = `
 import mmap, os, sys, threading
@@ -155,16 +187,16 @@ test("does not mistake the concurrent writes of a job's threads for changes by o
     '',
   );
   expect(readFileSync(file).equals(before)).toBe(false);
-  expect(await rollBackTo(1)).toBe(0);
+  expect(await rollBackTo(1)).toBe('ROLLED_BACK');
   expect(readFileSync(file).equals(before)).toBe(true);
 });
 
 test.each([
-  { deed: 'echo more >>new; echo more >>old', left: 0 },
+  { deed: 'echo more >>new; echo more >>old', outcome: 'ROLLED_BACK' },
   // The second sandbox's server recreates `old` as a new inode, so the first server no longer finds the file
   // that the job overwrote.
-  { deed: 'echo other >other; mv other old', left: 1 },
-])('rolls back changes made in two consecutive sandboxes ($deed)', async ({ deed, left }) => {
+  { deed: 'echo other >other; mv other old', outcome: 'CONFLICT' },
+])('rolls back changes made in two consecutive sandboxes ($deed)', async ({ deed, outcome }) => {
   const directory = createUserDirectory();
   writeFileSync(join(directory, 'old'), 'old');
   chownSync(join(directory, 'old'), UID, UID);
@@ -175,10 +207,10 @@ test.each([
     const [leftMs, between] = [Date.now(), snapshotOf(directory)];
     await setSavepoint(1, next);
     expect(await run(directory, deed, next)).toBe('');
-    expect(await rollBackTo(1, next)).toBe(0);
+    expect(await rollBackTo(1, next)).toBe('ROLLED_BACK');
     expect(snapshotOf(directory)).toEqual(between);
-    expect(Math.sign(await rollBackTo(1, sandbox, leftMs))).toBe(left);
-    expect(snapshotOf(directory)).toEqual(left === 0 ? { old: 'o1 l1 d1 ' } : between);
+    expect(await rollBackTo(1, sandbox, leftMs)).toBe(outcome);
+    expect(snapshotOf(directory)).toEqual(outcome === 'ROLLED_BACK' ? { old: 'o1 l1 d1 ' } : between);
   } finally {
     await next.close();
   }
@@ -212,7 +244,7 @@ test.each([
     expect(await runAsGuest(`@1.limits/${JOB}.1`, jobDir, work)).toBe('');
     expect(await runAsGuest(guest, otherDir, `${work}; seq ${files} | xargs touch`)).toBe('');
     const otherSnapshot = snapshotOf(otherDir);
-    expect(await rollBackTo(1)).toBe(0);
+    expect(await rollBackTo(1)).toBe('ROLLED_BACK');
     expect([snapshotOf(jobDir), snapshotOf(otherDir)]).toEqual([before, otherSnapshot]);
   },
   FLOOD_TIMEOUT_MS,
@@ -229,15 +261,18 @@ describe.each([true, false])('with a second program in the sandbox (checkpointed
     { job: 'echo job > new', other: 'echo O 1<> new' },
     { job: 'echo job > new; mv new old', other: 'echo other >> old' },
     { job: 'ln -s job new', other: 'sleep 0.02; rm new; ln -s other new' },
-    { job: 'echo job 1<> old', other: 'echo half > old-journal' },
-  ])("keeps the second program's change and reports the conflict: $job; $other", async ({ job, other }) => {
+    { job: 'mkdir new', other: 'echo other > new/file' },
+    { job: 'rm old', other: 'echo other > old' },
+    { job: 'mv old new', other: 'echo other > old' },
+  ])('changes no file and reports the conflict: $job; $other', async ({ job, other }) => {
     const directory = createUserDirectory();
-    await run(directory, 'echo old > old');
+    await run(directory, 'echo old | tee log > old');
     await setSavepoint(1);
     if (isCheckpointed) await setSavepoint(2, sandbox, OTHER);
-    expect((await run(directory, job)) + (await runAsGuest(`${OTHER}.1`, directory, other))).toBe('');
+    const work = `mkdir before; echo more >> log; ${job}; mkdir after`;
+    expect((await run(directory, work)) + (await runAsGuest(`${OTHER}.1`, directory, other))).toBe('');
     const after = snapshotOf(directory);
-    expect(await rollBackTo(1)).toBeGreaterThan(0);
+    expect(await rollBackTo(1)).toBe('CONFLICT');
     expect(snapshotOf(directory)).toEqual(after);
   });
 
@@ -248,7 +283,7 @@ describe.each([true, false])('with a second program in the sandbox (checkpointed
     await runAsGuest(`${OTHER}.1`, directory, 'echo to do > task');
     const before = snapshotOf(directory);
     await run(directory, 'rm task');
-    expect([await rollBackTo(1), snapshotOf(directory)]).toEqual([0, before]);
+    expect([await rollBackTo(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
   });
 });
 
@@ -265,8 +300,10 @@ test(
     await setSavepoint(2, sandbox, OTHER);
     await run(directory, 'echo job >> log');
     await runAsGuest(`${OTHER}.1`, directory, 'for name in $(seq 9000); do echo >> $name; done');
-    const left = await rollBackTo(1);
-    expect(readFileSync(join(directory, 'log'), 'utf8')).toBe(left === 0 ? 'old\n' : 'old\njob\n');
+    const outcome = await rollBackTo(1);
+    expect(readFileSync(join(directory, 'log'), 'utf8')).toBe(
+      outcome === 'ROLLED_BACK' ? 'old\n' : 'old\njob\n',
+    );
   },
   FLOOD_TIMEOUT_MS,
 );
@@ -281,7 +318,10 @@ test('does not roll back a file that two programs have mapped', async () => {
   expect(await run(directory, `${PYTHON} -c "${mmapWriteScript('new')}"`)).toBe('');
   other.stdin?.end();
   await collectOutput(other);
-  expect([await rollBackTo(1), readFileSync(join(directory, 'mapped'), 'utf8')]).toEqual([1, 'new\n']);
+  expect([await rollBackTo(1), readFileSync(join(directory, 'mapped'), 'utf8')]).toEqual([
+    'LOG_INCOMPLETE',
+    'new\n',
+  ]);
 });
 
 test('restores the original name of a hard-linked file on the same inode', async () => {
@@ -292,7 +332,7 @@ test('restores the original name of a hard-linked file on the same inode', async
   await setSavepoint(2);
   const lock = 'echo new >own; ln own lock; rm own';
   expect(await run(directory, `${lock}; ln old older; rm old; echo more >>older`)).toBe('');
-  expect(await rollBackTo(2)).toBe(0);
+  expect(await rollBackTo(2)).toBe('ROLLED_BACK');
   expect(snapshotOf(directory)).toEqual({ old: 'o1 l1 d1 \n1 ' });
   expect(lstatSync(join(directory, 'old')).ino).toBe(ino);
 });
@@ -304,7 +344,7 @@ test('restores a file that was deleted under all its names', async () => {
   await setSavepoint(2);
   const lock = 'echo new >own; ln own lock; rm own; rm lock';
   expect(await run(directory, `${lock}; echo new >old; ln old older; rm old; rm older`)).toBe('');
-  expect(await rollBackTo(2)).toBe(0);
+  expect(await rollBackTo(2)).toBe('ROLLED_BACK');
   expect(snapshotOf(directory)).toEqual({ old: 'o1 l1 d1 \n1 ' });
 });
 
@@ -325,7 +365,7 @@ test('restores the owner and mode of files that a root process deleted', async (
   const before = ownership();
   await setSavepoint(1);
   expect(await run('/', `rm -r ${folder}`)).toBe('');
-  expect(await rollBackTo(1)).toBe(0);
+  expect(await rollBackTo(1)).toBe('ROLLED_BACK');
   expect(ownership()).toEqual(before);
   expect(readdirSync(directory)).toEqual(['folder']);
 });
@@ -336,6 +376,6 @@ test('restores a deleted file even if the name .krg-undo is already taken', asyn
   mkdirSync(join(directory, '.krg-undo'));
   await setSavepoint(1);
   expect(await run(directory, 'rm -f old')).toBe('');
-  expect(await rollBackTo(1)).toBe(0);
+  expect(await rollBackTo(1)).toBe('ROLLED_BACK');
   expect(snapshotOf(directory)).toEqual({ '.krg-undo': '', old: 'o1 l1 d1 ' });
 });

@@ -1,8 +1,8 @@
 // Tests conflicts during a file rollback. When a remote node fails, homefs (the FUSE file system that serves
 // the home node's files) rolls a job's changes back to the savepoint of the last checkpoint, but must never
-// discard the changes of other processes. The tests play the remote node by sending raw FUSE requests. A
-// rollback returns the number of changes that could not be rolled back.
-import { execFileSync } from 'node:child_process';
+// discard the changes of other processes. The tests play the remote node by sending raw FUSE requests.
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import {
   appendFileSync,
   chmodSync,
@@ -15,7 +15,12 @@ import {
 } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { decodeControl, encodeControl, type TreeSavepoint } from '../../agent/platform/native/control';
+import {
+  decodeControl,
+  encodeControl,
+  type RollbackResult,
+  type TreeSavepoint,
+} from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { eventually, scratchDirectory } from '../helpers/migration';
 import { FUSE, INVALIDATION, RawFuse, type Invalidation } from '../helpers/raw-fuse';
@@ -110,14 +115,18 @@ async function create(name: string): Promise<void> {
   );
 }
 
-async function rollBack(...trees: TreeSavepoint[]): Promise<number> {
-  return rollBackUntil(undefined, ...trees);
+/**
+ * Returns the outcome of a rollback.
+ *
+ * @param leftAtMs when the tree migrated away from this remote node, in ms since the Unix epoch
+ */
+async function rollBack(tree: TreeSavepoint, leftAtMs?: number): Promise<string> {
+  return (await requestRollback(tree, leftAtMs)).outcome;
 }
 
-/** Rolls back process trees that migrated away from this remote node at `ms` (since the Unix epoch). */
-async function rollBackUntil(ms: number | undefined, ...trees: TreeSavepoint[]): Promise<number> {
-  const request = encodeControl('Rollback', { trees, leftAtMs: ms });
-  return decodeControl('RollbackResult', await home.request(FRAME.rollback, request)).changesLeft[0] ?? NaN;
+async function requestRollback(tree: TreeSavepoint, leftAtMs?: number): Promise<RollbackResult> {
+  const request = encodeControl('Rollback', { tree, leftAtMs });
+  return decodeControl('RollbackResult', await home.request(FRAME.rollback, request));
 }
 
 /** Resolves once the server has noticed another process's change to `file` and has sent an invalidation. */
@@ -132,7 +141,7 @@ async function awaitInvalidation(file: string): Promise<void> {
 test('restores data that the job overwrote', async () => {
   const file = createOwnedFile('export/own');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
 });
 
@@ -149,7 +158,7 @@ test("does not mistake the job's concurrent writes for changes by other processe
     () => fuse.lookupPath(file),
     () => fuse.invalidations.filter(isReply).length === count,
   );
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
 });
 
@@ -177,7 +186,7 @@ test('keeps changes that another process made through a mapping', async () => {
   expect(await write(JOB, file, READ_WRITE, 3, 'JOB')).toBe(0);
   changeByMapping(file);
   expect(await write(JOB, file, READ_WRITE, 3, 'BOJ')).toBe(0);
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
   expect(readFileSync(file, 'utf8')).toBe(`newBOJ${ORIGINAL_TEXT.slice(6)}`);
 });
 
@@ -186,8 +195,23 @@ test('rolls nothing back in a file that the remote node may only read', async ()
   expect(await write(JOB, file, READ, 0, 'JOB')).toBe(constants.errno.EBADF);
   changeByMapping(file);
   await fuse.lookupPath(file);
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT.replace('as ', 'new'));
+});
+
+test('changes no file while another process holds a lock on one, and rolls back afterward', async () => {
+  const file = createOwnedFile('export/locked');
+  expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
+  const lock =
+    'import fcntl, sys; fcntl.lockf(file := open(sys.argv[1]), fcntl.LOCK_SH); print(flush=True); input()';
+  const holder = spawn('python3', ['-c', lock, file]);
+  await once(holder.stdout, 'data');
+  const outcome = await rollBack(savepointOf(SAVEPOINT, JOB));
+  holder.stdin.end('\n');
+  await once(holder, 'close');
+  expect([outcome, readFileSync(file, 'utf8')]).toEqual(['CONFLICT', ORIGINAL_TEXT.replace('as ', 'JOB')]);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
+  expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
 });
 
 test('keeps lines that another process appended before a later savepoint', async () => {
@@ -197,7 +221,7 @@ test('keeps lines that another process appended before a later savepoint', async
   appendFileSync(log, 'others\n');
   await setSavepoint(SAVEPOINT + 1);
   await append();
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}JOB\nothers\nJOB\n`);
 });
 
@@ -208,19 +232,19 @@ test('keeps lines that another process appended to a file that the job created',
   appendFileSync(log, 'others\n');
   await awaitInvalidation(log);
   await write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n');
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
   expect(readFileSync(log, 'utf8')).toBe('JOB\nothers\nJOB\n');
 });
 
-test("restores another process's data in a file that the job created and then overwrote", async () => {
+test('keeps a file that the job created, another process wrote and the job overwrote', async () => {
   const file = join(exportedDir, 'made');
   await create('made');
   await write(JOB, file, READ_WRITE, 0, 'JOB');
   writeFileSync(file, 'others');
   await awaitInvalidation(file);
   await write(JOB, file, READ_WRITE, 0, 'JOB');
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
-  expect(readFileSync(file, 'utf8')).toBe('others');
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
+  expect(readFileSync(file, 'utf8')).toBe('JOBers');
 });
 
 test('keeps data that another process wrote after the job had migrated away', async () => {
@@ -229,7 +253,7 @@ test('keeps data that another process wrote after the job had migrated away', as
   const left = Date.now();
   appendFileSync(file, 'others\n');
   await awaitInvalidation(file);
-  expect(await rollBackUntil(left, savepointOf(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB), left)).toBe('CONFLICT');
   expect(readFileSync(file, 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'JOB')}others\n`);
 });
 
@@ -237,7 +261,7 @@ test('rolls nothing back if a change cannot be attributed to a process tree', as
   const files = ['one', 'two'].map((name) => createOwnedFile(join('export', name)));
   for (const [index, file] of files.entries())
     await write(index === 0 ? JOB : UNKNOWN, file, READ_WRITE, 0, 'JOB');
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('LOG_INCOMPLETE');
   for (const file of files) expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT.replace('as ', 'JOB'));
 });
 
@@ -248,18 +272,19 @@ test('rolls back one of two failed process trees even if the other tree has a co
   await write(OTHER, touched, READ_WRITE, 0, 'TWO');
   appendFileSync(touched, 'others\n');
   await awaitInvalidation(touched);
-  const left = await home.request(
-    FRAME.fence,
-    encodeControl('Rollback', { trees: [savepointOf(SAVEPOINT + 1, OTHER), savepointOf(SAVEPOINT, JOB)] }),
-  );
-  expect(decodeControl('RollbackResult', left).changesLeft).toEqual([1, 0]);
+  await home.request(FRAME.fence, Buffer.alloc(0));
+  expect(await requestRollback(savepointOf(SAVEPOINT + 1, OTHER))).toEqual({
+    outcome: 'CONFLICT',
+    path: touched,
+  });
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
   expect(readFileSync(jobFile, 'utf8')).toBe(ORIGINAL_TEXT);
   expect(readFileSync(touched, 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'TWO')}others\n`);
 });
 
 test('does not report a complete rollback for a process tree without a savepoint', async () => {
   await write(OTHER, createOwnedFile('export/unmarked'), READ_WRITE, 0, 'TWO');
-  expect(await rollBack(savepointOf(SAVEPOINT, OTHER))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, OTHER))).toBe('LOG_INCOMPLETE');
 });
 
 test('replies with the newer savepoint when asked to set an older savepoint', async () => {
@@ -276,7 +301,7 @@ test.each([0, APPEND])(
     expect(
       await write(JOB, jobFile, READ_WRITE | flag, 0, '-'.repeat(ORIGINAL_TEXT.length), claimedNode),
     ).toBe(0);
-    expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(0);
+    expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
     expect([thesis, jobFile].map((file) => readFileSync(file, 'utf8'))).toEqual([ORIGINAL_TEXT, '']);
   },
 );
@@ -288,7 +313,7 @@ test('keeps a file that another process has moved and then changed', async () =>
   renameSync(file, join(folder, 'moved'));
   appendFileSync(join(folder, 'moved'), 'others\n');
   await fuse.lookupPath(exportedDir);
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBeGreaterThan(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
   expect(readFileSync(join(folder, 'moved'), 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'JOB')}others\n`);
 });
 
@@ -296,7 +321,7 @@ test("skips the rollback of all the job's overwrites if another process has repl
   const [config, data] = [createOwnedFile('export/replaced'), createOwnedFile('export/data')];
   for (const file of [config, data]) await write(JOB, file, READ_WRITE, 0, 'JOB');
   renameSync(createOwnedFile('export/edited'), config);
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBeGreaterThan(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
   expect([config, data].map((file) => readFileSync(file, 'utf8'))).toEqual([
     ORIGINAL_TEXT,
     ORIGINAL_TEXT.replace('as ', 'JOB'),
@@ -309,7 +334,7 @@ test('reports appended lines as not rolled back if another process copied them i
   const edited = createOwnedFile('export/edited');
   writeFileSync(edited, readFileSync(log));
   renameSync(edited, log);
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(1);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}JOB\n`);
 });
 
@@ -325,6 +350,6 @@ test('keeps the changes of other processes when the fanotify queue overflows', a
   appendFileSync(file, 'others\n');
   signalHome('SIGCONT');
   await awaitInvalidation(file);
-  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBeGreaterThan(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).not.toBe('ROLLED_BACK');
   expect(readFileSync(file, 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'JOB')}others\n`);
 });

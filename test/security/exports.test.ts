@@ -351,7 +351,7 @@ test('rolls back the changes in a temporary directory, and restores no setuid bi
       await errnoOf(FUSE.unlink, '/tmp', names(kept)),
       await create('/tmp', added),
     ]).toEqual([0, 0, 0, 0]);
-    await server.home.request(FRAME.rollback, encodeControl('Rollback', { trees: [tree] }));
+    await server.home.request(FRAME.rollback, encodeControl('Rollback', { tree }));
     expect(fs.statSync(pathOf('anna/job/program')).mode & 0o7777).toBe(0o755);
     expect([await open(`/tmp/${kept}`, WRITE), fs.existsSync(`/tmp/${added}`)]).toEqual([0, false]);
     expect(fs.readFileSync(`/tmp/${kept}`, 'utf8')).toBe('before');

@@ -26,6 +26,7 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMeth
   ListProcesses: undefined,
   Nodes: undefined,
   Jobs: undefined,
+  KeepFiles: undefined,
   Inventories: undefined,
   Log: undefined,
   Why: undefined,

@@ -122,6 +122,7 @@ function handlers(
     RemoveCheckpoints: unary((request) => restarts.remove(request, actor)),
     Restart: unary((request) => restarts.plan(request, actor)),
     Jobs: unary(() => jobs.listCluster()),
+    KeepFiles: unary(({ pid }) => jobs.keepFiles(pid, actor)),
     Netboot: unary((request) => netboot.handleRequest(request)),
     Watch: (stream) => clusterWatch.serve(stream, viewerOf(actor)),
     Progress: unary(({ pid }) => progress.query({ pid, localOnly: false })),

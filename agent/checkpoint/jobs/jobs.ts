@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseDuration } from '../../../cli/format/time';
 import { hasCapability } from '../../../proto/capabilities';
-import type { Job as ShownJob, JobList, Result } from '../../../proto';
+import type { Actor__Output, Job as ShownJob, JobList, KeepFilesReply, Result } from '../../../proto';
 import { formatRefusal, refusal, refuse, RefusalError, type Refusal } from '../../../proto/errors';
 import { checkpointIntervalMs } from '../policy/checkpoint-interval';
 import {
@@ -61,6 +61,7 @@ const SHUTDOWN_POLL_INTERVAL_MS = 100;
 const INITIAL_COST_ESTIMATE_MS = 200; // until a checkpoint has been measured
 const SHUTDOWN_CHECKPOINT_TIMEOUT_MS = 60_000; // a shutdown must not be delayed for long
 const START_TIME_TOLERANCE_MS = 2000; // process start times are imprecise
+const MIN_RUNTIME_PER_DOWNTIME = 10; // between the checkpoints that a full undo log causes
 const FIRST_CHECKPOINT_DELAY_MS = 10_000; // at most; spares short-lived processes a checkpoint
 
 interface Job {
@@ -80,6 +81,10 @@ interface Job {
   checkpointUid: number;
   /** True if the root process was missing at the previous poll. */
   wasMissing: boolean;
+  /** True if the undo log has asked for a checkpoint since the last checkpoint began. */
+  isUndoLogFull?: boolean;
+  /** True if the job's user has chosen a restart without a rollback of the files. */
+  keepsFiles?: boolean;
   /** Set if krg has lost the job. Such a job keeps its checkpoints, and restarts as after a reboot. */
   loss?: LossRecord | undefined;
   /** Resolves when the lost copy can no longer change files. Never rejects. */
@@ -115,6 +120,12 @@ function deathTimeOf({ record, loss }: Job): number {
   return record.diedByMs ?? loss?.timeMs ?? bootTimeMs();
 }
 
+// Failed checkpoints keep their backoff, and a job that fills the log quickly still gets most of the time.
+function isUndoLogCheckpointDue({ isUndoLogFull, state, plan, lastCheckpointMs, record }: Job): boolean {
+  const hasRunEnough = Date.now() - lastCheckpointMs > MIN_RUNTIME_PER_DOWNTIME * record.costMs;
+  return isUndoLogFull === true && state === 'running' && plan.failures === 0 && hasRunEnough;
+}
+
 function markPending(job: Job): void {
   Object.assign(job, { state: 'pending', reason: 'restart pending', plan: { dueMs: 0, failures: 0 } });
 }
@@ -147,6 +158,10 @@ export class Jobs {
       deps.requests,
     );
     agent.remoteTrees.requestCheckpoint = (pid) => this.checkpointSoon(pid);
+    agent.fileServers.onUndoLogFull = (pid) => {
+      const job = this.jobOfTree(pid);
+      if (job !== undefined) job.isUndoLogFull = true;
+    };
     agent.remoteTrees.beforeTaint = (record) => this.store.recordTaint(record);
     agent.remoteTrees.beforeLoss = (tree, reason) => this.onTreeLost(tree, reason);
     agent.remoteTrees.hasJobCheckpoint = (pid) => (this.jobs.get(pid)?.lastCheckpointMs ?? 0) > 0;
@@ -164,12 +179,8 @@ export class Jobs {
     for (const job of jobs) this.markLost(job, { node: peers.name(node), reason, timeMs: Date.now() });
     // A running neighbor shows that the remote node has killed the tree.
     if (jobs.length === 0 || fileServer === undefined || remoteTrees.neighborsOf(tree).length > 0) return;
-    // Another job on the server needs the undo log, and fences the server when that job restarts.
-    const needsUndoLog = ({ record }: RemoteTree): boolean =>
-      record.fileServer === fileServer && record.checkpoint?.survives === true;
-    if (remoteTrees.all().some((other) => other !== tree && needsUndoLog(other))) return;
     const fencing = fileServers
-      .fenceAndRollBack(fileServer, [], pid)
+      .fence(fileServer)
       .catch((error: unknown) => log.error({ error: String(error), pid }, 'cannot fence a file server'));
     for (const job of jobs) job.fencing = fencing;
   }
@@ -268,10 +279,26 @@ export class Jobs {
   // the tree's input is blocked until the next checkpoint. If the tree is no longer a job, no checkpoint will
   // come, so the input is unblocked at once.
   private checkpointSoon(pid: number): void {
-    const members = this.agent.remoteTrees.get(pid)?.record.pids ?? [];
-    const [job] = [pid, ...members].flatMap((treePid) => this.jobs.get(treePid) ?? []);
+    const job = this.jobOfTree(pid);
     if (job === undefined) this.agent.remoteTrees.endCheckpoint(pid, undefined, true);
     else job.plan = { ...job.plan, dueMs: 0 };
+  }
+
+  private jobOfTree(pid: number): Job | undefined {
+    const members = this.agent.remoteTrees.get(pid)?.record.pids ?? [];
+    return [pid, ...members].flatMap((treePid) => this.jobs.get(treePid) ?? [])[0];
+  }
+
+  /** Lets a job that awaits its restart proceed without a rollback of its files, for root or the job's user. */
+  keepFiles(pid: number, { uid }: Pick<Actor__Output, 'uid'>): KeepFilesReply {
+    const job = this.jobs.get(pid);
+    const tree = this.agent.remoteTrees.findByProcess(pid);
+    if (job === undefined) return { refusal: refusal('job-not-waiting', { pid }) };
+    if (uid !== 0 && uid !== job.checkpointUid) return { refusal: refusal('process-not-permitted', { pid }) };
+    if (job.state === 'pending') Object.assign(job, { keepsFiles: true, plan: { dueMs: 0, failures: 0 } });
+    else if (tree?.problem !== undefined && !tree.isJoined) tree.keepsFiles = true;
+    else return { refusal: refusal('job-not-waiting', { pid }) };
+    return {};
   }
 
   // Schedules an immediate checkpoint after a migration to a remote node. A checkpoint taken at home cannot
@@ -298,6 +325,8 @@ export class Jobs {
       await (job.state === 'pending' ? this.detectManualRestart(job) : this.detectExit(job));
     for (const process of findJobs(this.agent)) this.addDiscovered(process);
     for (const job of this.jobs.values()) if (job.state === 'running') this.rescheduleAfterMigration(job);
+    for (const job of this.jobs.values())
+      if (isUndoLogCheckpointDue(job)) job.plan = { ...job.plan, dueMs: 0 };
     const afterMs = parseDuration(this.agent.config.survive.after);
     if (afterMs !== undefined) await this.longRunningDetector.scan(nowMs, afterMs, this.jobs);
     this.runNextDue(nowMs);
@@ -372,6 +401,7 @@ export class Jobs {
   private async takeCheckpoint(job: Job): Promise<void> {
     const { agent } = this;
     job.state = 'checkpointing';
+    job.isUndoLogFull = false;
     const result = await checkpointJob(agent, this.deps.checkpoints, this.store, job.record);
     if (!result.ok) {
       const { code, kind, message } = result.error;

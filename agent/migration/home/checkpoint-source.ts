@@ -10,6 +10,7 @@ import { roundDirectory, roundsIn } from '../../platform/criu/pre-dump-rounds';
 import type { CheckpointRecord, StreamPosition } from '../../platform/daemon/record-store';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import { reportedUserName } from '../../platform/linux/user-names';
+import type { RollbackResult } from '../../platform/native/control';
 import { pagesId } from '../../platform/native/native-link';
 import type { PagesLink } from '../../platform/native/pages-link';
 import type { ProgramSavepoint } from '../sandbox/file-servers';
@@ -37,6 +38,7 @@ type Dependencies = Pick<
 >;
 
 const IMAGES_TIMEOUT_MS = 300_000;
+const NO_SERVER = 0; // the placeholder in commit-record.ts for a stay at home
 
 type DataEndpoint = NonNullable<PrepareReply__Output['data']>;
 
@@ -149,39 +151,30 @@ export class CheckpointSource implements MigrationSource {
     const isAbandoned =
       tree !== undefined && serverNumber !== undefined && remoteTrees.neighborsOf(tree).length === 0;
     if (isAbandoned) remoteTrees.abandonNode(trees);
-    const savepointsToRestore = trees.flatMap(
-      ({ record }) => findSavepoint(record.pid, record.checkpoint, serverNumber) ?? [],
-    );
-    const notRolledBackHere = isAbandoned
-      ? await fileServers.fenceAndRollBack(serverNumber, savepointsToRestore, before.pid)
-      : 0;
-    const notRolledBack =
-      notRolledBackHere + (await this.rollBackOnOtherServers(isAbandoned ? serverNumber : undefined));
-    const reason =
-      'other processes changed the same files, the undo log was full, or the job ran on its home node in the meantime';
-    if (notRolledBack > 0)
-      journal.add(
-        'note',
-        `${before.pid}: some file changes made since the checkpoint were not rolled back: ${reason}`,
-        before,
-      );
+    if (isAbandoned) await fileServers.fence(serverNumber);
+    if (remoteTrees.get(before.pid)?.keepsFiles !== true) return this.rollBackFiles();
+    journal.add('note', `${before.pid}: no file is rolled back, as the job's user has chosen`, before);
   }
 
-  // Rolls back the changes that the tree has made since the checkpoint through file servers other than
-  // `fencedServer`, most recent server first. Resolves with the number of changes that could not be rolled
-  // back.
-  private async rollBackOnOtherServers(fencedServer: number | undefined): Promise<number> {
+  // Rolls back the changes that the tree has made since the checkpoint, most recent file server first. Throws
+  // if a server refuses, so that the tree never runs on files that are half restored.
+  private async rollBackFiles(): Promise<void> {
+    const { pid } = this.plan.before;
     const { savepoints } = this.checkpoint;
     const servers = savepoints.map(({ server }) => server);
-    let notRolledBack = 0;
+    const refuseRollback = (obstacle: string): never => {
+      throw new RefusalError(refusal('job-files-not-rolled-back', { pid, obstacle }));
+    };
+    if (servers.includes(NO_SERVER))
+      refuseRollback('the job has since run at home, where no changes are logged');
     for (const server of new Set([...servers].reverse())) {
-      const savepoint = findSavepoint(this.plan.before.pid, this.checkpoint, server);
-      if (server === fencedServer || savepoint === undefined) continue;
-      const next = savepoints[servers.lastIndexOf(server) + 1];
+      const savepoint = findSavepoint(pid, this.checkpoint, server);
+      if (savepoint === undefined) continue;
       // Savepoints are timestamps, so the next server's savepoint marks the end of the range for this server.
-      notRolledBack += await this.agent.fileServers.rollBack(server, savepoint, next?.savepoint);
+      const leftAtMs = savepoints[servers.lastIndexOf(server) + 1]?.savepoint;
+      const result = await this.agent.fileServers.rollBack(server, savepoint, leftAtMs);
+      if (result.outcome !== 'ROLLED_BACK') refuseRollback(describeObstacle(result));
     }
-    return notRolledBack;
   }
 
   // There is no frozen tree to thaw, and the checkpoint is unchanged. Resume monitoring the remote node,
@@ -206,6 +199,12 @@ function findSavepoint(
 ): ProgramSavepoint | undefined {
   const since = checkpoint?.savepoints.find((item) => item.server === server);
   return since && { pid, savepoint: since.savepoint };
+}
+
+// The path is quoted, because an untrusted node may have chosen the name.
+function describeObstacle({ outcome, path }: RollbackResult): string {
+  if (outcome === 'LOG_INCOMPLETE') return 'the undo log lacks some of the changes';
+  return `${JSON.stringify(path)} ${outcome === 'CONFLICT' ? 'may hold the work of another process' : 'cannot be written'}`;
 }
 
 function rejectOnTransferFailure(pages: PagesLink): Promise<never> {

@@ -1,6 +1,7 @@
 // Failover for process trees whose remote node has failed. Runs on the home node, where the trees started. A
 // tree that was started with `--survive` restarts from its latest checkpoint, on the best node that accepts
 // the tree.
+import { formatRefusal } from '../../../proto/errors';
 import type { Coordinator } from '../home/coordinator';
 import type { CheckpointRecord } from '../../platform/daemon/record-store';
 import type { RemoteTree } from '../trees/remote-tree';
@@ -15,6 +16,11 @@ interface RestartBackoff {
   readonly backoffMs: number;
   /** The earliest `performance.now()` time of the next attempt. Infinity while an attempt is in progress. */
   readonly nextMs: number;
+}
+
+// The user's choice to keep the files ends the backoff, but not an attempt in progress.
+function isDue({ nextMs }: RestartBackoff, keepsFiles: boolean): boolean {
+  return keepsFiles ? nextMs !== Infinity : performance.now() >= nextMs;
 }
 
 /** Returns the ID of the least loaded eligible node, or undefined if there is none. */
@@ -46,16 +52,18 @@ export class Failover {
     if (this.agent.remoteTrees.locate(pid).migrating) return true;
     const earlier = this.backoffs.get(tree);
     const isFirst = earlier?.checkpoint.directory !== checkpoint.directory;
-    if (!isFirst && performance.now() < earlier.nextMs) return true;
+    const { keepsFiles } = tree;
+    if (!isFirst && !isDue(earlier, keepsFiles)) return true;
     const backoffMs = isFirst ? INITIAL_BACKOFF_MS : Math.min(2 * earlier.backoffMs, MAX_BACKOFF_MS);
     this.backoffs.set(tree, { checkpoint, backoffMs, nextMs: Infinity });
     this.restartOnBestNode(tree, checkpoint, reason)
       .catch((error: unknown) =>
         this.agent.log.error({ pid, error: String(error) }, 'cannot restart the job'),
       )
-      .finally(() =>
-        this.backoffs.set(tree, { checkpoint, backoffMs, nextMs: performance.now() + backoffMs }),
-      );
+      .finally(() => {
+        if (keepsFiles) tree.keepsFiles = false;
+        this.backoffs.set(tree, { checkpoint, backoffMs, nextMs: performance.now() + backoffMs });
+      });
     return true;
   }
 
@@ -89,6 +97,10 @@ export class Failover {
       if (!restarted.ok && restarted.error.kind === 'not-found') this.unrecoverable.add(tree);
       if (restarted.ok || restarted.error.kind === 'not-found' || tree.isJoined) return;
       lastError = restarted.error.message;
+      if (restarted.error.code !== 'job-files-not-rolled-back') continue;
+      // No other node would fare better.
+      tree.problem = `lost on ${peers.name(node)}; ${formatRefusal(restarted.error)}`;
+      return;
     }
   }
 }

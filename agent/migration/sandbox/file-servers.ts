@@ -8,7 +8,6 @@
 // process count too.
 import { createHash, randomBytes } from 'node:crypto';
 import { hostname, networkInterfaces } from 'node:os';
-import { once } from 'node:events';
 import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ok, type HomeFiles, type Result } from '../../../proto';
@@ -31,6 +30,7 @@ import {
   decodeControl,
   encodeControl,
   type ExportRequest,
+  type RollbackResult,
   type Transport,
   type User,
 } from '../../platform/native/control';
@@ -94,6 +94,8 @@ interface FileServerRecord {
   readonly treeId?: string;
   /** The PID of the job that has this server to itself, so that fencing the job harms no other tree. */
   readonly jobPid?: number;
+  /** True if the server only keeps its undo log, and serves no requests. */
+  isFenced?: boolean;
 }
 
 /** Guests with equal keys share a server, and therefore a sandbox. */
@@ -121,8 +123,8 @@ export interface RunningServer extends FileServerRecord {
   isUnused: boolean;
   /** True if this node has declared the remote node dead, or the remote node was removed. */
   isAbandoned: boolean;
-  /** Set once the remote node was removed from the cluster. Resolves when the server has been fenced. */
-  revocation?: Promise<unknown>;
+  /** Set while the server is being fenced, and after that has succeeded. */
+  fencing?: Promise<unknown> | undefined;
   /** The latest savepoint that this agent knows the server to have. */
   lastSavepoint: number;
   exportedPaths?: readonly ExportedPath[];
@@ -172,11 +174,6 @@ export interface ProgramSavepoint {
   readonly pid: number;
 }
 
-interface FencedServer {
-  /** The number of changes that could not be rolled back, by PID. An entry is removed once reported. */
-  readonly notRolledBack: Map<number, number>;
-}
-
 interface HomeContext extends EndpointContext {
   readonly files: UserFiles;
   readonly config: Pick<Config, 'limits' | 'paths' | 'sandbox'>;
@@ -189,11 +186,6 @@ export class FileServers {
   private readonly recordStore: RecordStore<FileServerRecord>;
   /** The server that each migrating tree will use on its target, by the tree's PID. */
   private readonly pendingByPid = new Map<number, RunningServer>();
-  /**
-   * The results of fencing the servers of dead nodes, by server number. Kept because each tree that used a
-   * server restarts separately.
-   */
-  private readonly fenced = new Map<number, Promise<FencedServer | undefined>>();
   private readonly deadlockProbes = new DeadlockProbeRelay();
   private lastNumber = 0;
   private isClosing = false;
@@ -204,6 +196,8 @@ export class FileServers {
   hasServedFiles = false;
   /** Receives the payload of each FRAME.recall, with the server that sent the frame. */
   onRecall: (server: Pick<RunningServer, 'link' | 'number'>, payload: Buffer) => void = () => undefined;
+  /** Called when a tree needs a new checkpoint, because the undo log nears its quota or lacks a change. */
+  onUndoLogFull: (pid: number) => void = () => undefined;
 
   /**
    * @param remoteRecords returns the records of this node's migrated trees, each with the number of the
@@ -226,7 +220,8 @@ export class FileServers {
         ? await findEndpoint(this.home, 'netproxy-home', idOf(record))
         : undefined;
       const hasLostNetwork = record.hasNetwork && network === undefined;
-      const isRetired = hasLostNetwork || this.servers.has(formatServerKey(record));
+      const isRetired =
+        hasLostNetwork || record.isFenced === true || this.servers.has(formatServerKey(record));
       const name = isRetired ? `${formatServerKey(record)} ${record.number}` : formatServerKey(record);
       if (link === undefined) void this.removeExited(record);
       else this.register(name, Promise.resolve(this.trackRunning(record, link, network)));
@@ -573,53 +568,39 @@ export class FileServers {
 
   /**
    * Fences the server of a node that was declared dead, so that guests that still run there cannot change
-   * files any more. Then rolls back the changes of `programs` to their savepoints, as rollBack() does.
-   * Rejects if the server does not exit.
-   *
-   * @returns the number of changes by `pid` that could not be rolled back; 0 on later calls
+   * files any more. The server keeps its undo log for as long as a tree may need a rollback.
    */
-  async fenceAndRollBack(
-    number: number,
-    programs: readonly ProgramSavepoint[],
-    pid: number,
-  ): Promise<number> {
-    const fencing = this.fenced.get(number) ?? this.fenceNow(number, programs);
-    this.fenced.set(number, fencing);
-    fencing.catch(() => this.fenced.delete(number));
-    const notRolledBack = (await fencing)?.notRolledBack;
-    const count = notRolledBack?.get(pid) ?? 0;
-    notRolledBack?.delete(pid);
-    return count;
+  async fence(number: number): Promise<void> {
+    for (const [name, starting] of [...this.servers]) {
+      const server = await starting.catch(() => undefined);
+      if (server?.number === number) await this.fenceServer(name, server);
+    }
   }
 
-  private async fenceNow(
-    number: number,
-    programs: readonly ProgramSavepoint[],
-  ): Promise<FencedServer | undefined> {
-    const server = await this.findServer((item) => item.number === number);
-    // A server that has died has lost its undo log, so report at least one change as not rolled back.
-    if (server === undefined) return { notRolledBack: new Map(programs.map(({ pid }) => [pid, 1])) };
-    await server.revocation; // its reply has the same frame type
-    const notRolledBack = await requestRollback(server, FRAME.fence, programs);
-    server.isAbandoned = true; // otherwise open connections would keep the ports bound
-    stopEndpoint(server.link);
-    if (!server.link.closed)
-      await once(server.link, 'close', { signal: AbortSignal.timeout(RPC_TIMEOUT_MS) });
-    return { notRolledBack };
+  private fenceServer(name: string, server: RunningServer): Promise<unknown> {
+    if (server.fencing !== undefined) return server.fencing;
+    if (server.isFenced !== true) this.retire(name, server);
+    server.isFenced = true;
+    abandon(server);
+    server.fencing = server.link.expect([FRAME.fence], ROLLBACK_TIMEOUT_MS);
+    server.fencing.catch(() => (server.fencing = undefined));
+    server.link.send(FRAME.fence);
+    const record = this.recordStore.readAll().find(({ number }) => number === server.number);
+    if (record !== undefined) this.recordStore.write(server.number, { ...record, isFenced: true });
+    return server.fencing;
   }
 
   /**
-   * Rolls back a tree's file changes on this server to the savepoint.
+   * Rolls back all of a tree's file changes on this server since the savepoint, or reports the obstacle.
    *
    * @param leftAtMs the Unix time at which the tree migrated to another node, if it did
-   * @returns the number of changes that were not rolled back, for example because other processes also
-   *   changed the files
    */
-  async rollBack(number: number, program: ProgramSavepoint, leftAtMs?: number): Promise<number> {
+  async rollBack(number: number, tree: ProgramSavepoint, leftAtMs?: number): Promise<RollbackResult> {
     const server = await this.findServer((item) => item.number === number);
-    // The server died and lost its undo log, so report at least one change as not rolled back.
-    if (server === undefined) return 1;
-    return (await requestRollback(server, FRAME.rollback, [program], leftAtMs)).get(program.pid) ?? 0;
+    if (server === undefined) return { outcome: 'LOG_INCOMPLETE', path: '' }; // the log died with the server
+    const result = server.link.expect([FRAME.rollback], ROLLBACK_TIMEOUT_MS);
+    server.link.send(FRAME.rollback, encodeControl('Rollback', { tree, leftAtMs }));
+    return decodeControl('RollbackResult', (await result).payload);
   }
 
   /**
@@ -666,6 +647,9 @@ export class FileServers {
     };
     link.on('frame', ({ type, payload }: Frame) => {
       if (type === FRAME.recall) this.onRecall(running, payload);
+      if (type !== FRAME.undoLogFull) return;
+      const { pid } = decodeControl('TreeSavepoint', payload);
+      if (this.numberOf(pid) === server.number) this.onUndoLogFull(pid);
     });
     if (server.exportedPaths === undefined) this.deadlockProbes.add(link, Number.parseInt(server.user));
     link.on('close', () => {
@@ -684,8 +668,7 @@ export class FileServers {
   private async stopIfIdle(name: string, starting: Promise<RunningServer>, nowMs: number): Promise<void> {
     const server = await starting.catch(() => undefined);
     if (server === undefined) return;
-    // A node that was removed itself no longer knows who the members are.
-    if (!this.isForMember(server) && !this.home.peers.isSelfRemoved) return this.revoke(name, server);
+    if (this.isRevoked(server)) return this.revoke(name, server);
     if (this.isNeeded(server)) markNeeded(server);
     const idleMs = nowMs - server.lastNeededMs;
     if (idleMs <= STARTUP_GRACE_MS) return;
@@ -702,19 +685,18 @@ export class FileServers {
     if (this.servers.get(name) === starting) this.servers.delete(name);
   }
 
-  // Ends a removed node's access to files and to the network. A server whose undo log a tree may still need is
+  // Ends a removed or dead node's access to files and to the network. A server whose undo log a tree may still need is
   // only fenced, and stops later.
   private revoke(name: string, server: RunningServer): void {
-    if (this.fenced.has(server.number)) return; // fenceNow() stops the server
-    server.isAbandoned = true;
-    if (server.network !== undefined) stopEndpoint(server.network, true);
-    server.network = undefined;
-    if (this.isNeeded(server)) {
-      server.revocation ??= requestRollback(server, FRAME.fence, []).catch(() => undefined);
-      return;
-    }
+    if (this.isNeeded(server)) return void this.fenceServer(name, server);
+    abandon(server);
     stopEndpoint(server.link);
     this.servers.delete(name);
+  }
+
+  // A node that was removed itself no longer knows who the members are.
+  private isRevoked(server: RunningServer): boolean {
+    return server.isFenced === true || (!this.isForMember(server) && !this.home.peers.isSelfRemoved);
   }
 
   private isForMember({ target: id, tenure = 0 }: RunningServer): boolean {
@@ -838,18 +820,11 @@ async function sendSavepoint(server: RunningServer, pid: number): Promise<number
   return acknowledged === savepoint ? savepoint : undefined;
 }
 
-// Returns the number of changes that could not be rolled back, by PID.
-async function requestRollback(
-  { link }: RunningServer,
-  type: number,
-  programs: readonly ProgramSavepoint[],
-  leftAtMs?: number,
-): Promise<Map<number, number>> {
-  const request = encodeControl('Rollback', { trees: programs, leftAtMs });
-  const result = link.expect([type], ROLLBACK_TIMEOUT_MS);
-  link.send(type, request);
-  const { changesLeft } = decodeControl('RollbackResult', (await result).payload);
-  return new Map(programs.map(({ pid }, index) => [pid, changesLeft[index] ?? 1]));
+// Stops the network proxy at once, because open connections would keep the ports bound.
+function abandon(server: RunningServer): void {
+  server.isAbandoned = true;
+  if (server.network !== undefined) stopEndpoint(server.network, true);
+  server.network = undefined;
 }
 
 // Returns whether the tree uses the server now, or could restart from a checkpoint that has a savepoint on

@@ -20,7 +20,7 @@ const LOCKS_TIMEOUT_MS = 2000;
 const MAX_ANNOUNCED_MAPPINGS = 256; // the server claims any further file at its first page fault
 
 /** A process of a migrating tree. */
-type Server = Pick<RunningServer, 'exportedPaths' | 'id' | 'number' | 'link'>;
+type Server = Pick<RunningServer, 'exportedPaths' | 'id' | 'isFenced' | 'number' | 'link'>;
 
 /** The subset of FileServers that the lock handover needs. */
 interface Servers extends Pick<FileServers, 'sandboxIdOf'> {
@@ -153,8 +153,8 @@ export class HomeLocks {
    * Must complete before the tree runs, or the tree would conflict with its own locks.
    */
   async release(server: number, processes: readonly number[]): Promise<void> {
-    const link = (await this.servers.findServer(({ number }) => number === server))?.link;
-    if (link === undefined) return;
+    const { link, isFenced } = (await this.servers.findServer(({ number }) => number === server)) ?? {};
+    if (link === undefined || isFenced === true) return; // a fenced server holds no locks
     link.send(
       FRAME.migrationEnd,
       encodeControl('MigrationEnd', { arrival: 'RETURNED_HOME', pids: processes }),

@@ -133,6 +133,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   problem: string | undefined;
   /** Returns whether the tree contains a job with a checkpoint, even one that was taken at home. */
   hasJobCheckpoint = (): boolean => false;
+  /** True if the user has chosen that the next attempt at a restart rolls back no files. */
+  keepsFiles = false;
   /** Sends a signal to the root's parent, and never rejects. */
   signalParent: (signal: number) => Promise<void> = () => Promise.resolve();
 
@@ -625,6 +627,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.isGone = false;
     this.warnedDeputies = new WeakSet();
     this.problem = undefined;
+    this.keepsFiles = false;
     this.isOrphanReported = false;
     this.forwardedStops.clear(); // the last stop frames may have been lost
     this.disconnectedSinceMs = undefined;

@@ -173,6 +173,7 @@ export function addDiagnostics(command: Command, terminal: Terminal, selectVerb:
     .command('jobs')
     .description('list fault-tolerant jobs with their node, latest checkpoint and status')
     .option('--json', 'print JSON')
+    .option('--keep-files <pid>', 'restart a waiting job without rolling back its files')
     .action((options: JobsOptions) => selectVerb(() => showJobs(options, terminal)));
 
   command

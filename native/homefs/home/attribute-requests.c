@@ -84,7 +84,7 @@ int do_setattr(struct request *request) {
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
     uint32_t changes = in->valid & (FATTR_SIZE | FATTR_MTIME);
-    if (changes == FATTR_MTIME) log_growth(request->in.pid, fd);
+    if (changes == FATTR_MTIME) log_time_change(request->in.pid, fd);
     bool is_directory = type_of_node(request->in.nodeid) == S_IFDIR;
     int result = change_attributes(in, request->in.pid, fd, is_directory) != 0
                      ? -errno

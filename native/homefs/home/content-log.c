@@ -5,21 +5,18 @@
  * that the checkpoint expects.
  *
  * A "foreign" change is a change by any process outside the tree. A rollback would destroy foreign changes,
- * so a tree's contents are not rolled back if one of the files has any.
+ * so a tree is not rolled back if one of the files has any.
  */
 #include "homefs/home/content-log.h"
 
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
-#include "homefs/home/savepoints.h"
 #include "homefs/home/watches.h"
 #include "lib/supervisor.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
-#include <stdio.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -38,13 +35,15 @@ struct change {
     uint64_t offset;
     uint64_t size;
     struct timespec modified;
-    struct timespec last_mtime; /* mtime after the tree's last change; in the latest WHOLE_FILE record */
+    /* The size and mtime after the tree's last change; valid in the file's latest WHOLE_FILE record. */
+    uint64_t last_size;
+    struct timespec last_mtime;
     uint32_t active_requests;   /* FUSE requests that are changing the file right now */
     uint64_t foreign_change_ms; /* Unix time of the first foreign change since this record; 0: none */
     uint32_t node, tree_pid;
-    bool is_pinned;      /* the inode is pinned, so that a rollback can find the file */
-    uint32_t next;       /* next record in the hash bucket, as index + 1 */
-    bool skips_rollback; /* not restored: a new file, or a truncation whose data cannot be saved */
+    uint32_t next;    /* next record in the hash bucket, as index + 1 */
+    bool is_in_doubt; /* a worker was killed during a change, so `last_size` and `last_mtime` are unknown */
+    bool is_new; /* the tree created the file, so the name log removes the file and nothing is restored */
 };
 
 /* Ring buffer of the most recent records. Each slot owns one block of `store_fd`. */
@@ -76,6 +75,17 @@ static void index_change(struct change *change) {
     *bucket = 1 + (uint32_t)(change - content_log->records);
 }
 
+/* Whether the record pins the inode, so that a rollback can find the file. */
+static bool pins_node(const struct change *change) {
+    return change->offset == WHOLE_FILE && change->node != 0;
+}
+
+static void record_result(struct change *change, const struct stat *file) {
+    change->last_size = (uint64_t)file->st_size;
+    change->last_mtime = file->st_mtim;
+    change->is_in_doubt = false;
+}
+
 void recover_content_log(void) {
     /* A killed worker may have left the next record half written. */
     struct change *next = &content_log->records[content_log->count % MAX_CHANGES];
@@ -85,11 +95,13 @@ void recover_content_log(void) {
     for (uint64_t i = first; i < content_log->count; i++) {
         struct change *change = &content_log->records[i % MAX_CHANGES];
         if (change->ino == 0) continue;
-        change->active_requests = 0;
         index_change(change);
-        if (!change->is_pinned || pin_node(change->node) >= 0) continue;
-        change->is_pinned = false;
-        mark_unrecoverable(change->tree_pid, latest_savepoint());
+        if (pins_node(change) && pin_node(change->node) < 0) {
+            change->node = 0;
+            mark_unrecoverable(change->tree_pid, latest_savepoint());
+        }
+        change->is_in_doubt |= change->active_requests > 0;
+        change->active_requests = 0;
     }
 }
 
@@ -114,8 +126,10 @@ static uint64_t wall_clock_ms(void) {
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-bool is_same_time(const struct timespec *left, const struct timespec *right) {
-    return left->tv_sec == right->tv_sec && left->tv_nsec == right->tv_nsec;
+static bool is_as_left(const struct change *latest, const struct stat *file) {
+    return latest->is_in_doubt || (latest->last_size == (uint64_t)file->st_size &&
+                                   latest->last_mtime.tv_sec == file->st_mtim.tv_sec &&
+                                   latest->last_mtime.tv_nsec == file->st_mtim.tv_nsec);
 }
 
 /*
@@ -131,15 +145,14 @@ static void log_foreign_change_locked(uint32_t tree_pid, const struct stat *file
 
 /*
  * Registers the start of a change. Returns the file's latest WHOLE_FILE record if the record belongs to this
- * tree, and otherwise NULL. Also compares the mtime, because fanotify does not report foreign writes through
- * a memory mapping.
+ * tree, and otherwise NULL. Also compares the size and mtime, because fanotify does not report foreign writes
+ * through a memory mapping.
  */
 static struct change *begin_file_change(uint32_t tree_pid, const struct stat *file) {
     log_foreign_change_locked(tree_pid, file);
     struct change *latest = find_change(ANY_TREE, file, WHOLE_FILE);
     if (latest == NULL || latest->tree_pid != tree_pid) return NULL;
-    bool has_foreign_change =
-        latest->active_requests++ == 0 && !is_same_time(&file->st_mtim, &latest->last_mtime);
+    bool has_foreign_change = latest->active_requests++ == 0 && !is_as_left(latest, file);
     if (has_foreign_change && latest->foreign_change_ms == 0) latest->foreign_change_ms = wall_clock_ms();
     return latest;
 }
@@ -154,10 +167,14 @@ static void unindex_change(const struct change *change) {
 static void drop_change(struct change *change) {
     unindex_change(change);
     change->ino = 0;
-    if (change->is_pinned) unpin_node(change->node);
+    if (pins_node(change)) unpin_node(change->node);
 }
 
+/* Evicts the oldest record if the log is full. The record's tree was warned when the log was half full. */
 static struct change *allocate_change(void) {
+    const struct change *halfway =
+        &content_log->records[(content_log->count + MAX_CHANGES / 2) % MAX_CHANGES];
+    if (halfway->ino != 0) request_checkpoint(halfway->tree_pid, halfway->savepoint);
     struct change *change = &content_log->records[content_log->count % MAX_CHANGES];
     if (change->ino == 0) return change;
     mark_unrecoverable(change->tree_pid, change->savepoint);
@@ -181,66 +198,63 @@ static bool store_block(const struct change *file_change, int reader, uint64_t o
     ssize_t length = pread(reader, block, BLOCK_BYTES, (off_t)offset);
     if (length < 0 || pwrite(store_fd, block, (size_t)length, store_offset(at)) != length) return false;
     change.offset = offset;
-    change.is_pinned = false;
     change.size = (uint64_t)length;
     add_change(at, change);
     return true;
 }
 
-/* Builds the WHOLE_FILE record, which describes a file before its first change after the latest savepoint. */
-static struct change make_file_change(uint32_t id, uint32_t tree_pid, const struct stat *file,
-                                      bool skips_rollback) {
+/* Builds the WHOLE_FILE record, which describes a file before its first change after the latest savepoint.
+ * `id` is 0 for a new file. */
+static struct change make_file_change(uint32_t id, uint32_t tree_pid, const struct stat *file) {
     return (struct change){.dev = file->st_dev,
                            .ino = file->st_ino,
                            .savepoint = latest_savepoint(),
                            .offset = WHOLE_FILE,
                            .size = (uint64_t)file->st_size,
                            .modified = file->st_mtim,
+                           .last_size = (uint64_t)file->st_size,
                            .last_mtime = file->st_mtim,
                            .node = id,
                            .tree_pid = tree_pid,
-                           .is_pinned = !skips_rollback,
-                           .skips_rollback = skips_rollback};
+                           .is_new = id == 0};
 }
 
 /*
  * Returns the file's WHOLE_FILE record for the latest savepoint, and creates the record if this is the first
  * change. Returns NULL if the change need not or cannot be logged.
  */
-static const struct change *log_file_state(uint32_t tree_pid, const struct stat *file, uint64_t from,
-                                           uint64_t to) {
+static const struct change *log_file_state(uint32_t tree_pid, const struct stat *file) {
     uint32_t id = find_node(file);
     const struct change *existing = begin_file_change(tree_pid, file);
     if (!is_undo_logged(tree_pid)) return NULL;
-    uint64_t size = (uint64_t)file->st_size;
-    bool is_monitored =
-        store_fd >= 0 && file->st_nlink <= 1 && (is_watched(parent_of_node(id)) || is_watched(id));
-    bool truncates = to == END_OF_FILE;
-    /* Data that other processes have written to a new file needs the same protection as in any other file. */
-    bool has_foreign_change =
-        existing != NULL && existing->skips_rollback && existing->foreign_change_ms != 0 && from < size;
-    if (existing != NULL && existing->savepoint == latest_savepoint() && !has_foreign_change) return existing;
-    if (!is_monitored && !truncates && from >= size) return NULL;
-    bool skips_rollback = truncates && (!is_monitored || size > from + MAX_TRUNCATED_BYTES);
-    if (!skips_rollback && (!is_monitored || pin_node(id) < 0)) {
+    /* After a foreign change, the inode number of a new file may belong to another process's file. */
+    if (existing != NULL && existing->savepoint == latest_savepoint() &&
+        !(existing->is_new && existing->foreign_change_ms != 0))
+        return existing;
+    if (pin_node(id) < 0) {
         mark_unrecoverable(tree_pid, latest_savepoint());
         return NULL;
     }
     struct change *at = allocate_change();
-    add_change(at, make_file_change(id, tree_pid, file, skips_rollback));
+    add_change(at, make_file_change(id, tree_pid, file));
     at->active_requests = 1;
     return at;
 }
 
 static void log_overwrite_locked(uint32_t tree_pid, int file, uint64_t from, uint64_t to) {
     struct stat now;
-    const struct change *existing = fstat(file, &now) == 0 ? log_file_state(tree_pid, &now, from, to) : NULL;
-    if (existing == NULL || existing->skips_rollback) return;
+    if (fstat(file, &now) != 0) return mark_unrecoverable(tree_pid, latest_savepoint());
+    const struct change *existing = log_file_state(tree_pid, &now);
+    if (existing == NULL || existing->is_new) return;
     const struct change file_change = *existing; /* copied, because store_block() may reuse the slot */
     uint64_t end = to < file_change.size ? to : file_change.size;
-    int reader = from < end ? reopen(file, O_RDONLY) : -1;
-    for (uint64_t at = from - from % BLOCK_BYTES; from < end && at < end && is_undo_logged(tree_pid);
-         at += BLOCK_BYTES) {
+    if (from >= end) return;
+    bool is_monitored =
+        now.st_nlink <= 1 && (is_watched(parent_of_node(file_change.node)) || is_watched(file_change.node));
+    if (!is_monitored || store_fd < 0) return mark_unloggable(tree_pid);
+    if (end - from > MAX_TRUNCATED_BYTES) return mark_unrecoverable(tree_pid, file_change.savepoint);
+    int reader = reopen(file, O_RDONLY);
+    for (uint64_t at = from - from % BLOCK_BYTES; at < end && is_undo_logged(tree_pid); at += BLOCK_BYTES) {
         const struct change *block = find_change(tree_pid, &now, at);
         bool is_stored = block != NULL && block->savepoint == file_change.savepoint;
         if (!is_stored && !store_block(&file_change, reader, at))
@@ -260,22 +274,17 @@ void log_overwrite(uint32_t tree_pid, int file, uint64_t from, uint64_t to) {
     pthread_mutex_unlock(&state_lock);
 }
 
-bool log_growth(uint32_t tree_pid, int file) {
+void log_time_change(uint32_t tree_pid, int file) {
     struct stat now;
-    if (content_log->count == 0) return false;
+    if (content_log->count == 0 || fstat(file, &now) != 0) return;
     pthread_mutex_lock(&state_lock);
-    const struct change *existing = fstat(file, &now) == 0 ? find_change(ANY_TREE, &now, WHOLE_FILE) : NULL;
-    bool logged = existing != NULL && existing->tree_pid == tree_pid &&
-                  (existing->savepoint == latest_savepoint() || !existing->skips_rollback);
-    if (logged) logged = log_file_state(tree_pid, &now, (uint64_t)now.st_size, (uint64_t)now.st_size) != NULL;
-    else if (existing != NULL) begin_file_change(tree_pid, &now);
+    begin_file_change(tree_pid, &now);
     pthread_mutex_unlock(&state_lock);
-    return logged;
 }
 
 void log_new_file(uint32_t tree_pid, const struct stat *file) {
     pthread_mutex_lock(&state_lock);
-    add_change(allocate_change(), make_file_change(0, tree_pid, file, true));
+    add_change(allocate_change(), make_file_change(0, tree_pid, file));
     pthread_mutex_unlock(&state_lock);
 }
 
@@ -284,9 +293,28 @@ void finish_file_change(uint32_t tree_pid, int file) {
     if (content_log->count == 0) return;
     pthread_mutex_lock(&state_lock);
     struct change *change = fstat(file, &now) == 0 ? find_change(tree_pid, &now, WHOLE_FILE) : NULL;
-    if (change != NULL) change->last_mtime = now.st_mtim;
+    if (change != NULL) record_result(change, &now);
     if (change != NULL && change->active_requests > 0) change->active_requests--;
     pthread_mutex_unlock(&state_lock);
+}
+
+static struct change *from_end(uint64_t distance) {
+    return &content_log->records[(content_log->count - distance) % MAX_CHANGES];
+}
+
+/*
+ * Reclaims the free slots at the end of the log, so that short-lived files evict no records. A file that is
+ * replaced by a newer file leaves its slot just before the end.
+ */
+static void reclaim_slots(void) {
+    while (content_log->count > 0 && from_end(1)->ino == 0) content_log->count--;
+    if (content_log->count < 2 || from_end(2)->ino != 0 || !from_end(1)->is_new) return;
+    struct change *last = from_end(1);
+    unindex_change(last);
+    *from_end(2) = *last;
+    index_change(from_end(2));
+    last->ino = 0;
+    content_log->count--;
 }
 
 void forget_contents(uint32_t tree_pid, const struct stat *file) {
@@ -294,14 +322,10 @@ void forget_contents(uint32_t tree_pid, const struct stat *file) {
     bool existing = content_log->count > 0 && find_change(ANY_TREE, file, WHOLE_FILE) != NULL;
     for (struct change *at = content_log->records; existing && at < content_log->records + MAX_CHANGES;
          at++) {
-        if (!is_change_of(at, file)) continue;
-        /* Another tree that overwrote this file can no longer get the old contents back. */
-        if (at->tree_pid != tree_pid && !at->skips_rollback) mark_unrecoverable(at->tree_pid, at->savepoint);
-        drop_change(at);
+        /* Another tree that changed this file keeps its records, so that its rollback finds the conflict. */
+        if (is_change_of(at, file) && (at->tree_pid == tree_pid || at->is_new)) drop_change(at);
     }
-    /* Reclaim trailing free slots, so that short-lived files such as database journals evict no records. */
-    while (content_log->count > 0 && content_log->records[(content_log->count - 1) % MAX_CHANGES].ino == 0)
-        content_log->count--;
+    reclaim_slots();
     pthread_mutex_unlock(&state_lock);
 }
 
@@ -313,35 +337,10 @@ void log_foreign_change(uint32_t tree_pid, const struct stat *file) {
     pthread_mutex_unlock(&state_lock);
 }
 
-/* Returns an O_PATH descriptor that is valid until unpin_node(), or -errno if the file is gone. */
-static int pin_changed_file(const struct change *change) {
-    uint64_t dev, ino;
-    int fd = pin_node(change->node);
-    if (fd < 0) return fd;
-    identify_node(change->node, &dev, &ino);
-    if (dev == change->dev && ino == change->ino) return fd;
-    unpin_node(change->node);
-    return -ESTALE;
-}
-
 /*
- * Whether the file is an SQLite database with a rollback journal from another process, which is in a
- * transaction or died in one. SQLite would apply that journal to the restored contents.
- */
-static bool has_foreign_journal(uint32_t tree_pid, int directory, const char *name) {
-    char journal_name[NAME_MAX + sizeof "-journal"];
-    struct stat found;
-    snprintf(journal_name, sizeof journal_name, "%s-journal", name);
-    if (fstatat(directory, journal_name, &found, AT_SYMLINK_NOFOLLOW) != 0 || found.st_size == 0)
-        return false;
-    const struct change *latest = find_change(ANY_TREE, &found, WHOLE_FILE);
-    return latest == NULL || latest->tree_pid != tree_pid;
-}
-
-/*
- * Whether the file still has the name known to this server, and has no foreign SQLite journal. A file that
- * the sandbox itself removed also passes. A file that another process moved does not pass, because the file
- * may have been changed in a directory that fanotify does not watch.
+ * Whether the file still has the name known to this server. A file that the sandbox itself removed also
+ * passes. A file that another process moved does not pass, because the file may have been changed in a
+ * directory that fanotify does not watch.
  */
 static bool is_in_place(const struct change *change, const struct stat *file) {
     struct stat found;
@@ -351,65 +350,62 @@ static bool is_in_place(const struct change *change, const struct stat *file) {
     int fd = pin_node(directory);
     if (fd < 0) return false;
     bool same = fstatat(fd, name, &found, AT_SYMLINK_NOFOLLOW) == 0 && found.st_ino == file->st_ino &&
-                found.st_dev == file->st_dev && !has_foreign_journal(change->tree_pid, fd, name);
+                found.st_dev == file->st_dev;
     unpin_node(directory);
     return same;
 }
 
 /*
- * Whether the file is as the tree left it at `departed_ms`. Later writes by the tree from other sandboxes do
- * not matter, because their file servers restore the mtime when they roll those writes back.
+ * Checks the file's latest record and its other records that the rollback covers. The tree's later writes
+ * from other sandboxes do not matter, because their file servers restore the mtime when they roll those
+ * writes back.
  */
-static bool is_unmodified_by_others(const struct change *change, const struct stat *now,
-                                    uint64_t departed_ms) {
-    return (change->foreign_change_ms == 0 || change->foreign_change_ms >= departed_ms) &&
-           is_same_time(&now->st_mtim, &find_change(change->tree_pid, now, WHOLE_FILE)->last_mtime);
-}
-
-bool is_changed_only_by(uint32_t tree_pid, const struct stat *file, uint64_t departed_ms) {
-    pthread_mutex_lock(&state_lock);
-    const struct change *change = find_change(tree_pid, file, WHOLE_FILE);
-    bool is_unmodified = change != NULL && is_unmodified_by_others(change, file, departed_ms);
-    pthread_mutex_unlock(&state_lock);
-    return is_unmodified;
-}
-
-bool has_foreign_changes(uint32_t tree_pid, const struct stat *file, uint64_t departed_ms) {
-    pthread_mutex_lock(&state_lock);
-    const struct change *change = find_change(tree_pid, file, WHOLE_FILE);
-    bool mixed = change != NULL && !is_unmodified_by_others(change, file, departed_ms);
-    pthread_mutex_unlock(&state_lock);
-    return mixed;
-}
-
-void log_replacement(const struct stat *file, const struct stat *copy) {
-    pthread_mutex_lock(&state_lock);
-    struct change *change = find_change(ANY_TREE, file, WHOLE_FILE);
-    if (change != NULL) {
-        unindex_change(change);
-        change->dev = copy->st_dev;
-        change->ino = copy->st_ino;
-        index_change(change);
+static bool has_foreign_changes_locked(const struct rollback *rollback, const struct stat *file) {
+    const struct change *latest = find_change(rollback->tree_pid, file, WHOLE_FILE);
+    if (latest == NULL) return false;
+    for (const struct change *at = latest;; at = &content_log->records[at->next - 1]) {
+        bool is_covered = is_change_of(at, file) && at->offset == WHOLE_FILE &&
+                          (at == latest || is_in_rollback(rollback, at->tree_pid, at->savepoint));
+        if (is_covered && at->foreign_change_ms != 0 && at->foreign_change_ms < rollback->departed_ms)
+            return true;
+        if ((is_covered && at->is_new) || at->next == 0) return !is_as_left(latest, file);
     }
+}
+
+bool has_foreign_changes(const struct rollback *rollback, const struct stat *file) {
+    pthread_mutex_lock(&state_lock);
+    bool has_changes = has_foreign_changes_locked(rollback, file);
     pthread_mutex_unlock(&state_lock);
+    return has_changes;
 }
 
-static bool is_untouched(const struct change *change, uint64_t departed_ms) {
-    struct stat now;
-    int fd = pin_changed_file(change);
-    if (fd < 0) return false;
-    bool untouched = fstat(fd, &now) == 0 && is_in_place(change, &now) &&
-                     is_unmodified_by_others(change, &now, departed_ms);
+/* Opens the record's file for writing. Returns -1 on failure. */
+static int open_changed_file(const struct change *change) {
+    int fd = pin_node(change->node);
+    if (fd < 0) return -1;
+    int writer = reopen(fd, O_WRONLY);
     unpin_node(change->node);
-    return untouched;
+    return writer;
 }
 
-static bool roll_back_change(const struct change *change) {
+/* A lock means that another process is in the middle of a transaction on the current contents. */
+static bool check_file(struct rollback *rollback, const struct change *change) {
+    struct stat now;
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    int writer = open_changed_file(change);
+    if (writer < 0) return stop_rollback(rollback, ROLLBACK_OUTCOME__NOT_WRITABLE, change->node, "");
+    bool is_locked = fcntl(writer, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    bool is_untouched = !is_locked && fstat(writer, &now) == 0 && is_change_of(change, &now) &&
+                        is_in_place(change, &now) && !has_foreign_changes_locked(rollback, &now);
+    close(writer);
+    return is_untouched || stop_rollback(rollback, ROLLBACK_OUTCOME__CONFLICT, change->node, "");
+}
+
+static bool roll_back_change(struct rollback *rollback, const struct change *change) {
     static char block[BLOCK_BYTES];
     const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, change->modified};
-    int fd = pin_changed_file(change);
-    if (fd < 0) return false;
-    int writer = reopen(fd, O_WRONLY);
+    struct stat now;
+    int writer = open_changed_file(change);
     bool done = writer >= 0;
     if (done && change->offset == WHOLE_FILE) {
         done = ftruncate(writer, (off_t)change->size) == 0;
@@ -419,26 +415,33 @@ static bool roll_back_change(const struct change *change) {
         done = pread(store_fd, block, change->size, store_offset(change)) == size &&
                pwrite(writer, block, change->size, (off_t)change->offset) == size;
     }
+    /* If the rollback has to be continued later, this step must not pass for a foreign change. */
+    struct change *latest = fstat(writer, &now) == 0 ? find_change(change->tree_pid, &now, WHOLE_FILE) : NULL;
+    if (latest != NULL) record_result(latest, &now);
     if (writer >= 0) close(writer);
-    unpin_node(change->node);
-    return done;
+    return done || stop_rollback(rollback, ROLLBACK_OUTCOME__NOT_WRITABLE, change->node, "");
 }
 
-static bool needs_rollback(const struct change *change) {
-    return change->ino != 0 && !change->skips_rollback && is_in_rollback(change->tree_pid, change->savepoint);
+static bool needs_rollback(const struct rollback *rollback, const struct change *change) {
+    return change->ino != 0 && !change->is_new &&
+           is_in_rollback(rollback, change->tree_pid, change->savepoint);
 }
 
-void roll_back_contents(uint64_t departed_ms) {
+bool check_contents(struct rollback *rollback) {
+    bool ok = true;
     pthread_mutex_lock(&state_lock);
-    for (const struct change *at = content_log->records; at < content_log->records + MAX_CHANGES; at++)
-        if (at->offset == WHOLE_FILE && needs_rollback(at) && !is_untouched(at, departed_ms))
-            mark_unrecoverable(at->tree_pid, at->savepoint);
-    for (uint64_t i = content_log->count; i > 0 && i + MAX_CHANGES > content_log->count; i--) {
-        struct change *change = &content_log->records[(i - 1) % MAX_CHANGES];
-        if (!needs_rollback(change)) continue;
-        if (is_unrecoverable(change->tree_pid) ? change->offset == WHOLE_FILE : !roll_back_change(change))
-            count_skipped_change(change->tree_pid);
-        drop_change(change);
-    }
+    for (const struct change *at = content_log->records; ok && at < content_log->records + MAX_CHANGES; at++)
+        if (at->offset == WHOLE_FILE && needs_rollback(rollback, at)) ok = check_file(rollback, at);
     pthread_mutex_unlock(&state_lock);
+    return ok;
+}
+
+bool roll_back_contents(struct rollback *rollback) {
+    bool ok = true;
+    pthread_mutex_lock(&state_lock);
+    for (uint64_t i = 1; ok && i <= content_log->count && i <= MAX_CHANGES; i++)
+        if (needs_rollback(rollback, from_end(i)) && (ok = roll_back_change(rollback, from_end(i))))
+            drop_change(from_end(i));
+    pthread_mutex_unlock(&state_lock);
+    return ok;
 }

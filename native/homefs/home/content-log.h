@@ -1,12 +1,14 @@
 /*
- * Undo log for file contents, in the homefs file server on the home node. Keeps the blocks that a remote
- * process tree has overwritten since a savepoint (see savepoints.h), because a tree that restarts from the
- * matching checkpoint must find the old contents.
+ * Undo log for file contents, in the homefs file server on the home node. Keeps the lengths of the files
+ * that a remote process tree has changed since a savepoint (see savepoints.h), and the blocks that the tree
+ * has overwritten. A tree that restarts from the matching checkpoint must find the old contents.
  *
  * A "foreign" change is a change by any process outside the tree. A rollback would destroy foreign changes,
  * so blocks are saved only for files in which fanotify can detect such changes.
  */
 #pragma once
+#include "homefs/home/savepoints.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
@@ -26,7 +28,8 @@ int content_store_descriptor(void);
 
 /*
  * Call before a tree overwrites the bytes [from, to) of an open file, or truncates the file at `from` (`to`
- * is END_OF_FILE). The file is identified by its descriptor, never by data from the remote node.
+ * is END_OF_FILE). For an append, both are END_OF_FILE. The file is identified by its descriptor, never by
+ * data from the remote node.
  */
 void log_overwrite(uint32_t tree_pid, int file, uint64_t from, uint64_t to);
 
@@ -34,18 +37,13 @@ void log_overwrite(uint32_t tree_pid, int file, uint64_t from, uint64_t to);
 void log_new_file(uint32_t tree_pid, const struct stat *file);
 
 /*
- * Call after every change announced by log_overwrite() or log_growth(). Records the new mtime; any other
- * mtime found later indicates a foreign change.
+ * Call after every change announced by log_overwrite() or log_time_change(). Records the new size and
+ * mtime; any other value found later indicates a foreign change.
  */
 void finish_file_change(uint32_t tree_pid, int file);
 
-/*
- * Call before a tree appends to a file or sets the file's mtime. Returns false if this log does not track the
- * file's length, in which case the append log (append-log.h) must track the length.
- */
-bool log_growth(uint32_t tree_pid, int file);
-
-bool is_same_time(const struct timespec *left, const struct timespec *right);
+/* Call before a tree sets a file's mtime. */
+void log_time_change(uint32_t tree_pid, int file);
 
 /*
  * Drops a file's records. Call when the tree has removed the file's last name and the name log (name-log.h)
@@ -59,24 +57,11 @@ void forget_contents(uint32_t tree_pid, const struct stat *file);
  */
 void log_foreign_change(uint32_t tree_pid, const struct stat *file);
 
-/*
- * Whether the log has a record of this tree for the file, and no foreign change has followed. See
- * roll_back_contents() for `departed_ms`.
- */
-bool is_changed_only_by(uint32_t tree_pid, const struct stat *file, uint64_t departed_ms);
+/* Whether a foreign change has followed since the tree created or changed the file. */
+bool has_foreign_changes(const struct rollback *rollback, const struct stat *file);
 
-/* Whether a foreign change has followed since the tree created or overwrote the file. */
-bool has_foreign_changes(uint32_t tree_pid, const struct stat *file, uint64_t departed_ms);
+/* Checks that roll_back_contents() would destroy no foreign change, or else calls stop_rollback(). */
+bool check_contents(struct rollback *rollback);
 
-/*
- * Transfers the latest record of the size and mtime of a removed `file` to the identical `copy` that has
- * replaced the file.
- */
-void log_replacement(const struct stat *file, const struct stat *copy);
-
-/*
- * Restores the overwritten blocks of the trees that are being rolled back. Call before the rollback of
- * appends and names. `departed_ms` is the Unix time at which the trees left this sandbox; later changes are
- * the concern of the file servers of their next sandboxes.
- */
-void roll_back_contents(uint64_t departed_ms);
+/* Restores the blocks and lengths, newest first. Calls stop_rollback() at the first failure. */
+bool roll_back_contents(struct rollback *rollback);

@@ -1,11 +1,10 @@
 /*
  * FUSE handlers that open, read, write and close files. Part of the homefs file server, which runs on the
- * home node with the user's credentials. Changes are recorded in the undo logs for fault tolerance, where
+ * home node with the user's credentials. Changes are recorded in the undo log for fault tolerance, where
  * `in.pid` identifies the process tree. See replies.h for the calling convention.
  */
 #include "homefs/home/file-requests.h"
 
-#include "homefs/home/append-log.h"
 #include "homefs/home/busy-programs.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/handles.h"
@@ -137,10 +136,11 @@ static ssize_t append_once(struct request *request, int file, const void *data, 
     uint64_t *before = &request->in_flight->prior_state; /* file size before the append, plus 1; 0: unset */
     if (request->is_in_doubt && *before != 0 && was_appended(file, *before - 1, data, size))
         return (ssize_t)size;
-    bool logged = log_growth(request->in.pid, file);
     if (fstat(file, &now) == 0) *before = (uint64_t)now.st_size + 1;
     ssize_t length = pwritev2(file, &(struct iovec){(void *)(uintptr_t)data, size}, 1, 0, RWF_APPEND);
-    if (length > 0 && !logged) log_append(request->in.pid, file, &now, (size_t)length);
+    /* Another process appended at the same time if the file grew by more. */
+    if (length > 0 && fstat(file, &now) == 0 && (uint64_t)now.st_size != *before - 1 + (uint64_t)length)
+        log_foreign_change(NO_TREE, &now);
     return length;
 }
 
@@ -154,7 +154,8 @@ int do_write(struct request *request) {
     bool mapped = (in->write_flags & FUSE_WRITE_CACHE) != 0, appends = !mapped && (in->flags & O_APPEND) != 0;
     /* The kernel writes mapped pages back at any time, so the request itself names no process tree. */
     if (mapped) request->in.pid = mapping_tree_pid(in->fh);
-    if (!appends) log_overwrite(request->in.pid, file, in->offset, in->offset + in->size);
+    if (appends) log_overwrite(request->in.pid, file, END_OF_FILE, END_OF_FILE);
+    else log_overwrite(request->in.pid, file, in->offset, in->offset + in->size);
     ssize_t length = appends  ? append_once(request, file, data, in->size)
                      : mapped ? write_back_pages(request->in.nodeid, file, in->offset, data, in->size)
                               : pwrite(file, data, in->size, (off_t)in->offset);

@@ -6,7 +6,6 @@
  */
 #include "homefs/home/home.h"
 
-#include "homefs/home/append-log.h"
 #include "homefs/home/barrier.h"
 #include "homefs/home/busy-programs.h"
 #include "homefs/home/cache-invalidation.h"
@@ -73,17 +72,15 @@ static void handle_export_frame(void) {
 
 static void roll_back_changes(const struct frame *frame) {
     Rollback *request = UNPACK_OR_EXIT(rollback, frame);
-    uint64_t departed_ms = request->has_left_at_ms ? request->left_at_ms : UINT64_MAX;
-    begin_rollback(request);
-    check_rename_conflicts(departed_ms);
-    roll_back_contents(departed_ms);
-    roll_back_appends();
-    roll_back_names(departed_ms);
-    finish_rollback(frame->type, request);
+    struct rollback rollback = {.tree_pid = request->tree->pid,
+                                .savepoint = request->tree->savepoint,
+                                .departed_ms = request->has_left_at_ms ? request->left_at_ms : UINT64_MAX};
     free_control(request);
-    /* After FRAME_ROLLBACK, unlike FRAME_FENCE, the sandbox stays in use, and its caches are now stale. */
-    if (frame->type == FRAME_ROLLBACK)
-        (config->exports_only ? invalidate_all_in_background : invalidate_all)();
+    roll_back_tree(&rollback);
+    reply_to_agent(FRAME_ROLLBACK,
+                   CONTROL(rollback_result, .outcome = rollback.outcome, .path = rollback.path));
+    /* A sandbox that stays in use now has stale caches. */
+    if (!is_server_fenced()) (config->exports_only ? invalidate_all_in_background : invalidate_all)();
 }
 
 static void handle_agent_frame(void *context, const struct frame *frame) {
@@ -103,8 +100,10 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     if (frame->type == FRAME_FENCE) {
         fence_requests();
         drop_all_holds();
+        drop_all_locks();
+        reply_to_agent(FRAME_FENCE, NULL);
     }
-    if (frame->type == FRAME_FENCE || frame->type == FRAME_ROLLBACK) roll_back_changes(frame);
+    if (frame->type == FRAME_ROLLBACK) roll_back_changes(frame);
     if (frame->type == FRAME_MIGRATION_BEGIN || frame->type == FRAME_MIGRATION_END)
         handle_migration_frame(frame);
 }
@@ -136,7 +135,6 @@ static void init_home(void) {
     init_handles();
     init_lock_owners();
     init_savepoints();
-    init_append_log();
     init_name_log();
     init_replies();
     init_special_files(user.uid);
@@ -173,11 +171,11 @@ void run_home(void) {
     init_home();
     bool is_restart = supervise_worker();
     recover_nodes();
-    recover_append_log();
     recover_name_log();
     recover_content_log();
     recover_handles();
     if (is_restart) close_leaked_descriptors();
+    send_checkpoint_requests();
     recover_replies();
     start_invalidation(is_restart);
     if (!config->exports_only) init_mount_watch();

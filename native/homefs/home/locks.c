@@ -462,6 +462,14 @@ void drop_handle_locks(uint64_t handle) {
     pthread_mutex_unlock(&state_lock);
 }
 
+void drop_all_locks(void) {
+    pthread_mutex_lock(&state_lock);
+    for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++) at->interrupted = true;
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;) drop_owner(at);
+    pthread_cond_signal(&changed);
+    pthread_mutex_unlock(&state_lock);
+}
+
 void drop_process_locks(uint32_t pid, bool has_returned_home) {
     pthread_mutex_lock(&state_lock);
     for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)

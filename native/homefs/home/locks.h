@@ -36,6 +36,9 @@ void drop_locks(uint64_t node, uint64_t owner);
  */
 void drop_handle_locks(uint64_t handle);
 
+/* Releases every lock and cancels every waiting request, after the server has been fenced. */
+void drop_all_locks(void);
+
 /*
  * Drops the locks of a process whose migration to the remote node failed, or that has migrated home and holds
  * its locks there again.

@@ -6,18 +6,17 @@
  */
 #include "homefs/home/name-log.h"
 
-#include "homefs/home/append-log.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/exports.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
-#include "homefs/home/savepoints.h"
 #include "homefs/home/symlink-guard.h"
 #include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
 #include "lib/file-btime.h"
 #include "lib/supervisor.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -32,24 +31,26 @@ enum { MAX_CHANGES = 4096, MAX_PINNED = 1024, MAX_PINNED_BYTES = 1 << 28 };
 static const char STAGED_NAME[] = "again";
 
 struct location {
-    uint32_t directory; /* FUSE node ID */
-    uint64_t dev, ino;  /* of the directory, because the node ID may have been reused */
+    uint32_t directory; /* FUSE node ID, pinned; 0: none */
     char name[NAME_MAX + 1];
 };
 
 struct change {
     enum { CHANGE_NONE, CHANGE_CREATED, CHANGE_REMOVED, CHANGE_RENAMED } kind;
     uint32_t tree_pid;
-    uint64_t savepoint, ino; /* `ino`: the file's inode number, but its size for CHANGE_REMOVED */
-    uint32_t pinned;         /* node ID of the removed file, which stays open; 0: the file was not kept */
-    int64_t btime_ns;        /* birth time of the created file; 0: unknown */
+    uint64_t savepoint, ino;
+    uint64_t size;    /* of the removed file */
+    uint32_t pinned;  /* node ID of the removed file, which stays open */
+    int64_t btime_ns; /* birth time of the created file; 0: unknown */
     struct location location, to;
     bool is_monitored; /* fanotify reports other processes' changes to the created file */
+    bool is_link;      /* the created name belongs to a file that existed before */
 };
 
 static struct {
     uint64_t count;
     uint64_t pinned, pinned_bytes; /* number and total size of the removed files that stay open */
+    _Atomic int active_changes;    /* see count_name_change() */
     struct change records[MAX_CHANGES];
 } *name_log; /* shared memory; outlives a killed worker process */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -58,88 +59,168 @@ void init_name_log(void) {
     name_log = allocate_shared(sizeof *name_log, true);
 }
 
+void count_name_change(int difference) {
+    name_log->active_changes += difference;
+}
+
+/* Pins the node. If the node is gone, clears `id` and gives up the record's rollback. */
+static void pin_for(const struct change *change, uint32_t *id) {
+    if (*id == 0 || pin_node(*id) >= 0) return;
+    *id = 0;
+    mark_unrecoverable(change->tree_pid, change->savepoint);
+}
+
 void recover_name_log(void) {
-    for (int i = 0; i < MAX_CHANGES && name_log->pinned > 0; i++) name_log->records[i].pinned = 0;
+    if (name_log->active_changes != 0) mark_all_unrecoverable();
+    name_log->active_changes = 0;
     name_log->pinned = name_log->pinned_bytes = 0;
+    for (struct change *at = name_log->records; at < name_log->records + MAX_CHANGES; at++) {
+        if (at->kind == CHANGE_NONE) continue;
+        pin_for(at, &at->location.directory);
+        pin_for(at, &at->to.directory);
+        pin_for(at, &at->pinned);
+        name_log->pinned += at->pinned != 0;
+        name_log->pinned_bytes += at->pinned != 0 ? at->size : 0;
+    }
 }
 
 static struct location make_location(uint32_t directory, const char *name) {
     struct location location = {.directory = directory};
-    identify_node(directory, &location.dev, &location.ino);
     snprintf(location.name, sizeof location.name, "%s", name);
     return location;
 }
 
-static void release_change(struct change *change) {
-    if (change->kind == CHANGE_REMOVED && change->pinned != 0) {
-        name_log->pinned--;
-        name_log->pinned_bytes -= change->ino;
-        unpin_node(change->pinned);
-    }
-    change->kind = CHANGE_NONE;
+static struct change *from_end(uint64_t distance) {
+    return &name_log->records[(name_log->count - distance) % MAX_CHANGES];
 }
 
-static struct change *add_change(uint32_t tree_pid, int kind, struct location location) {
-    struct change *change = &name_log->records[name_log->count++ % MAX_CHANGES];
-    if (change->kind != CHANGE_NONE) mark_unrecoverable(change->tree_pid, change->savepoint);
+static uint64_t record_count(void) {
+    return name_log->count < MAX_CHANGES ? name_log->count : MAX_CHANGES;
+}
+
+static void release_change(struct change *change) {
+    change->kind = CHANGE_NONE;
+    if (change->location.directory != 0) unpin_node(change->location.directory);
+    if (change->to.directory != 0) unpin_node(change->to.directory);
+    if (change->pinned == 0) return;
+    name_log->pinned--;
+    name_log->pinned_bytes -= change->size;
+    unpin_node(change->pinned);
+}
+
+static void evict_change(struct change *change) {
+    if (change->kind == CHANGE_NONE) return;
+    mark_unrecoverable(change->tree_pid, change->savepoint);
     release_change(change);
-    *change = (struct change){
-        .kind = kind, .tree_pid = tree_pid, .savepoint = latest_savepoint(), .location = location};
-    return change;
+}
+
+/* Evicts the oldest record if the log is full. The record's tree was warned when the log was half full. */
+static void add_change(struct change change) {
+    const struct change *halfway = &name_log->records[(name_log->count + MAX_CHANGES / 2) % MAX_CHANGES];
+    if (halfway->kind != CHANGE_NONE) request_checkpoint(halfway->tree_pid, halfway->savepoint);
+    struct change *at = &name_log->records[name_log->count++ % MAX_CHANGES];
+    evict_change(at);
+    change.savepoint = latest_savepoint();
+    pin_for(&change, &change.location.directory);
+    pin_for(&change, &change.to.directory);
+    *at = change;
 }
 
 void log_creation(uint32_t tree_pid, uint32_t parent, int directory, const char *name) {
     struct stat file;
     if (!is_undo_logged(tree_pid) || fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
     pthread_mutex_lock(&state_lock);
-    struct change *change = add_change(tree_pid, CHANGE_CREATED, make_location(parent, name));
-    change->ino = file.st_ino;
-    change->btime_ns = file_btime_ns(directory, name);
-    change->is_monitored = is_watched(parent);
+    add_change((struct change){.kind = CHANGE_CREATED,
+                               .tree_pid = tree_pid,
+                               .ino = file.st_ino,
+                               .btime_ns = file_btime_ns(directory, name),
+                               .location = make_location(parent, name),
+                               .is_monitored = is_watched(parent),
+                               .is_link = file.st_nlink > 1});
     pthread_mutex_unlock(&state_lock);
     if (S_ISREG(file.st_mode) && file.st_nlink == 1) log_new_file(tree_pid, &file);
 }
 
+static bool is_location(const struct location *location, uint32_t directory, const char *name) {
+    return location->directory == directory && strcmp(location->name, name) == 0;
+}
+
 /*
- * Cancels the creation record of a file that the tree created and removed without a savepoint in between,
- * such as a database journal. Such a file leaves nothing to roll back. Returns true if a record was canceled.
+ * Reclaims the free slots at the end of the log, so that short-lived files evict no records. A file that is
+ * replaced by a newer file leaves its slot just before the end.
  */
-static bool cancel_creation(uint32_t tree_pid, const struct stat *file, uint32_t parent, const char *name) {
-    for (uint64_t i = name_log->count; i > 0 && i + MAX_CHANGES > name_log->count; i--) {
-        struct change *change = &name_log->records[(i - 1) % MAX_CHANGES];
-        if (change->savepoint != latest_savepoint() || S_ISDIR(file->st_mode)) return false;
-        if (change->kind == CHANGE_RENAMED && change->ino == file->st_ino) return false;
-        bool is_creation = change->kind == CHANGE_CREATED && change->ino == file->st_ino &&
-                           change->location.directory == parent;
-        if (!is_creation || strcmp(change->location.name, name) != 0) continue;
+static void reclaim_slots(void) {
+    while (name_log->count > 0 && from_end(1)->kind == CHANGE_NONE) name_log->count--;
+    if (name_log->count < 2 || from_end(2)->kind != CHANGE_NONE) return;
+    *from_end(2) = *from_end(1);
+    from_end(1)->kind = CHANGE_NONE;
+    name_log->count--;
+}
+
+/*
+ * Cancels the creation record of a name that the tree created and gave up without a savepoint in between,
+ * such as the name of a temporary file. Such a name leaves nothing to roll back. Returns true if a record was
+ * canceled, and copies the record to `canceled`.
+ */
+static bool cancel_creation(uint32_t tree_pid, const struct stat *file, uint32_t parent, const char *name,
+                            struct change *canceled) {
+    for (uint64_t i = 1; i <= record_count() && !S_ISDIR(file->st_mode); i++) {
+        struct change *change = from_end(i);
+        if (change->kind == CHANGE_NONE) continue;
+        if (change->savepoint != latest_savepoint()) return false;
+        if (change->ino != file->st_ino) continue;
+        if (change->kind == CHANGE_RENAMED) return false;
+        if (change->kind != CHANGE_CREATED || !is_location(&change->location, parent, name)) continue;
         if (change->tree_pid != tree_pid) return false;
-        change->kind = CHANGE_NONE;
-        /* Reclaim the slot too, because a database creates one journal per transaction. */
-        while (name_log->count > 0 &&
-               name_log->records[(name_log->count - 1) % MAX_CHANGES].kind == CHANGE_NONE)
-            name_log->count--;
+        *canceled = *change;
+        release_change(change);
+        reclaim_slots();
         return true;
     }
     return false;
 }
 
+/*
+ * Evicts the oldest removals until a file of `size` bytes can be pinned. Requests a checkpoint if the tree's
+ * removals since its last savepoint use a quarter of the quota, which all trees share.
+ */
+static void reserve_removal(uint32_t tree_pid, uint64_t size) {
+    uint64_t savepoint = last_savepoint_of(tree_pid), files = 1, bytes = size;
+    for (uint64_t i = record_count(); i > 0; i--) {
+        struct change *change = from_end(i);
+        if (change->kind != CHANGE_REMOVED) continue;
+        bool is_recent = change->tree_pid == tree_pid && change->savepoint >= savepoint;
+        files += is_recent;
+        bytes += is_recent ? change->size : 0;
+        if (name_log->pinned >= MAX_PINNED || name_log->pinned_bytes + size > MAX_PINNED_BYTES)
+            evict_change(change);
+    }
+    if (files > MAX_PINNED / 4 || bytes > MAX_PINNED_BYTES / 4) request_checkpoint(tree_pid, savepoint);
+}
+
 /* Logs a removal. Returns true if the log keeps the file pinned. */
 static bool log_removal_locked(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t id,
                                const struct stat *file) {
-    if (!is_undo_logged(tree_pid) || (file->st_ino != 0 && cancel_creation(tree_pid, file, parent, name)))
-        return false;
-    struct change *change = add_change(tree_pid, CHANGE_REMOVED, make_location(parent, name));
+    struct change canceled;
     uint64_t size = (uint64_t)file->st_size;
-    if (file->st_ino == 0 || name_log->pinned >= MAX_PINNED ||
-        name_log->pinned_bytes + size > MAX_PINNED_BYTES)
+    if (!is_undo_logged(tree_pid) || cancel_creation(tree_pid, file, parent, name, &canceled)) return false;
+    if (file->st_ino == 0 || size > MAX_PINNED_BYTES || (S_ISLNK(file->st_mode) && is_server_restricted())) {
+        mark_unrecoverable(tree_pid, latest_savepoint());
         return false;
+    }
+    reserve_removal(tree_pid, size);
     name_log->pinned++;
-    name_log->pinned_bytes += change->ino = size;
-    change->pinned = id;
+    name_log->pinned_bytes += size;
+    add_change((struct change){.kind = CHANGE_REMOVED,
+                               .tree_pid = tree_pid,
+                               .ino = file->st_ino,
+                               .size = size,
+                               .pinned = id,
+                               .location = make_location(parent, name)});
     return true;
 }
 
-/* Whether the log retains the file because another of its names was removed and may have to be restored. */
+/* Whether the log retains the file because one of its names was removed and may have to be restored. */
 static bool is_pinned(uint32_t id) {
     for (int i = 0; i < MAX_CHANGES && name_log->pinned > 0; i++)
         if (name_log->records[i].kind == CHANGE_REMOVED && name_log->records[i].pinned == id) return true;
@@ -156,46 +237,45 @@ void log_removal(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t 
     bool is_deleted = !is_retained && file.st_nlink == 0 && !is_pinned(id);
     pthread_mutex_unlock(&state_lock);
     if (fd < 0 || is_retained) return;
-    if (is_deleted) {
-        forget_appends(tree_pid, &file);
-        forget_contents(tree_pid, &file);
-    }
+    if (is_deleted) forget_contents(tree_pid, &file);
     unpin_node(id);
 }
 
 void log_rename(uint32_t tree_pid, uint32_t from, const char *name, uint32_t to, int directory,
                 const char *new_name) {
     struct stat file;
-    if (latest_savepoint() == 0 || fstatat(directory, new_name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
+    if (latest_savepoint() == 0) return;
+    if (fstatat(directory, new_name, &file, AT_SYMLINK_NOFOLLOW) != 0)
+        return mark_unrecoverable(tree_pid, latest_savepoint());
     log_foreign_change(tree_pid, &file);
     if (!is_undo_logged(tree_pid)) return;
+    struct change change = {.kind = CHANGE_RENAMED,
+                            .tree_pid = tree_pid,
+                            .ino = file.st_ino,
+                            .location = make_location(from, name),
+                            .to = make_location(to, new_name)};
     pthread_mutex_lock(&state_lock);
-    struct change *change = add_change(tree_pid, CHANGE_RENAMED, make_location(from, name));
-    change->to = make_location(to, new_name);
-    change->ino = file.st_ino;
+    /* A new file counts as created under its final name, so replacing a file repeatedly fills no log. */
+    if (cancel_creation(tree_pid, &file, from, name, &change)) {
+        change.location = make_location(to, new_name);
+        change.is_monitored = change.is_monitored && is_watched(to);
+    }
+    add_change(change);
     pthread_mutex_unlock(&state_lock);
 }
 
-/* Returns an O_PATH descriptor that is valid until unpin_node(), or -errno if the directory is gone. */
-static int pin_directory(const struct location *location) {
-    uint64_t dev, ino;
-    int fd = pin_node(location->directory);
-    if (fd < 0) return fd;
-    identify_node(location->directory, &dev, &ino);
-    if (dev == location->dev && ino == location->ino) return fd;
-    unpin_node(location->directory);
-    return -ESTALE;
+/* Returns the O_PATH descriptor of a node that a record pins, or a negative number. */
+static int descriptor_of(uint32_t id) {
+    int fd = pin_node(id);
+    if (fd >= 0) unpin_node(id);
+    return fd;
 }
 
-static bool roll_back_creation(const struct change *change, int directory, uint64_t departed_ms) {
+static bool roll_back_creation(const struct change *change, int directory) {
     struct stat file;
     const char *name = change->location.name;
     if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return errno == ENOENT;
-    if (change->btime_ns != 0 && file_btime_ns(directory, name) != change->btime_ns) return false;
-    bool is_last_link = S_ISREG(file.st_mode) && file.st_size > 0 && file.st_nlink == 1;
     return file.st_ino == change->ino &&
-           (!is_last_link ||
-            (change->is_monitored && is_changed_only_by(change->tree_pid, &file, departed_ms))) &&
            remove_at(directory, name, S_ISDIR(file.st_mode) ? AT_REMOVEDIR : 0) == 0;
 }
 
@@ -206,6 +286,7 @@ static bool copy_back(int removed, int directory, const char *name) {
     while (count > 0) count = copy_file_range(from, NULL, to, NULL, MAX_PINNED_BYTES, 0);
     if (from >= 0) close(from);
     if (to >= 0) close(to);
+    if (to >= 0 && count != 0) remove_at(directory, name, 0);
     return count == 0;
 }
 
@@ -226,7 +307,8 @@ static bool restore_mode(int directory, const char *name, mode_t mode) {
 static bool make_copy(int removed, int directory, const char *name, const struct stat *file) {
     char target[PATH_MAX] = "";
     bool done = false;
-    if (S_ISDIR(file->st_mode)) done = create_node_at(directory, name, S_IFDIR | 0700, 0) == 0;
+    if (S_ISDIR(file->st_mode) || S_ISFIFO(file->st_mode) || S_ISSOCK(file->st_mode))
+        done = create_node_at(directory, name, (file->st_mode & S_IFMT) | 0700, 0) == 0;
     if (S_ISLNK(file->st_mode))
         done = readlinkat(removed, "", target, sizeof target - 1) > 0 &&
                create_symlink_at(target, directory, name) == 0;
@@ -259,11 +341,10 @@ static bool recreate_file(int removed, int directory, const char *name, const st
     return done;
 }
 
-static void retarget_location(struct location *location, uint32_t old, const struct location *new) {
-    if (location->directory != old) return;
-    location->directory = new->directory;
-    location->dev = new->dev;
-    location->ino = new->ino;
+static void retarget_location(struct location *location, uint32_t old, uint32_t new) {
+    if (location->directory != old || pin_node(new) < 0) return;
+    location->directory = new;
+    unpin_node(old);
 }
 
 /*
@@ -275,79 +356,139 @@ static void retarget_changes(const struct change *removed, const struct stat *fi
     const char *name = removed->location.name;
     int fd = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &now) != 0) return;
-    struct location new = {.directory = add_node(fd, &now, removed->location.directory, name)};
-    identify_node(new.directory, &new.dev, &new.ino);
-    log_replacement(file, &now);
+    uint32_t new = add_node(fd, &now, removed->location.directory, name);
     for (struct change *change = name_log->records; change < name_log->records + MAX_CHANGES; change++) {
-        if ((change->kind == CHANGE_CREATED || change->kind == CHANGE_RENAMED) &&
-            change->ino == file->st_ino) {
+        if (change->kind == CHANGE_NONE) continue;
+        if (change->ino == file->st_ino) {
             change->ino = now.st_ino;
             change->btime_ns = 0;
         }
-        retarget_location(&change->location, removed->pinned, &new);
-        if (change->kind == CHANGE_RENAMED) retarget_location(&change->to, removed->pinned, &new);
+        retarget_location(&change->location, removed->pinned, new);
+        retarget_location(&change->to, removed->pinned, new);
     }
 }
 
 static bool roll_back_removal(const struct change *change, int directory) {
     struct stat file;
     const char *name = change->location.name;
-    int removed = change->pinned == 0 ? -1 : pin_node(change->pinned);
-    bool done = removed >= 0 && fstat(removed, &file) == 0;
-    if (done && file.st_nlink > 0 && !S_ISDIR(file.st_mode)) { /* the file still has another hard link */
-        done = link_at(change->pinned, removed, directory, name) == 0;
-    } else if (done) {
-        done = recreate_file(removed, directory, name, &file);
-        if (done) retarget_changes(change, &file, directory);
-    }
-    if (removed >= 0) unpin_node(change->pinned);
-    return done;
+    int removed = descriptor_of(change->pinned);
+    if (fstat(removed, &file) != 0) return false;
+    if (file.st_nlink > 0 && !S_ISDIR(file.st_mode)) /* the file still has another hard link */
+        return link_at(change->pinned, removed, directory, name) == 0;
+    if (!recreate_file(removed, directory, name, &file)) return false;
+    retarget_changes(change, &file, directory);
+    return true;
 }
 
 static bool roll_back_rename(const struct change *change, int directory) {
-    int to = pin_directory(&change->to);
     struct stat file;
-    if (to < 0) return false;
-    bool done = fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_ino == change->ino &&
-                rename_at(to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) == 0;
-    unpin_node(change->to.directory);
-    return done;
+    int to = descriptor_of(change->to.directory);
+    return fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_ino == change->ino &&
+           rename_at(to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) == 0;
 }
 
-static bool roll_back_change(const struct change *change, uint64_t departed_ms) {
-    int directory = pin_directory(&change->location);
-    if (directory < 0) return false;
-    bool done = change->kind == CHANGE_CREATED   ? roll_back_creation(change, directory, departed_ms)
+static bool roll_back_change(struct rollback *rollback, const struct change *change) {
+    const struct location *location = &change->location;
+    int directory = descriptor_of(location->directory);
+    bool done = change->kind == CHANGE_CREATED   ? roll_back_creation(change, directory)
                 : change->kind == CHANGE_REMOVED ? roll_back_removal(change, directory)
                                                  : roll_back_rename(change, directory);
-    unpin_node(change->location.directory);
-    return done;
+    return done ||
+           stop_rollback(rollback, ROLLBACK_OUTCOME__NOT_WRITABLE, location->directory, location->name);
 }
 
-void check_rename_conflicts(uint64_t departed_ms) {
+static bool needs_rollback(const struct rollback *rollback, const struct change *change) {
+    return change->kind != CHANGE_NONE && is_in_rollback(rollback, change->tree_pid, change->savepoint);
+}
+
+/*
+ * Finds the tree's next change to a name after the record from_end(`distance`). Returns false if there is
+ * none. Otherwise sets `ino` to the file that had the name just before that change, or to 0 if the name was
+ * free.
+ */
+static bool find_next_use(const struct rollback *rollback, uint64_t distance, uint32_t directory,
+                          const char *name, uint64_t *ino) {
+    while (--distance > 0) {
+        const struct change *next = from_end(distance);
+        if (!needs_rollback(rollback, next)) continue;
+        bool is_source = is_location(&next->location, directory, name);
+        *ino = is_source && next->kind != CHANGE_CREATED ? next->ino : 0;
+        if (is_source || is_location(&next->to, directory, name)) return true;
+    }
+    return false;
+}
+
+/* Whether the rollback removes every entry of the directory `name`, which the tree has created. */
+static bool has_only_own_entries(const struct rollback *rollback, uint64_t distance, int parent,
+                                 const char *name, const struct stat *file) {
+    uint64_t ino;
+    uint32_t id = find_node(file);
+    int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
+    if (listing == NULL && fd >= 0) close(fd);
+    bool is_own = listing != NULL;
+    for (const struct dirent *at; is_own && (at = readdir(listing)) != NULL;)
+        is_own = strcmp(at->d_name, ".") == 0 || strcmp(at->d_name, "..") == 0 ||
+                 (find_next_use(rollback, distance, id, at->d_name, &ino) && ino == 0);
+    if (listing != NULL) closedir(listing);
+    return is_own;
+}
+
+/*
+ * Whether the name is as the record from_end(`distance`) left it: the name of the file `wanted`, or free if
+ * `wanted` is 0. A created name may also be free, because another process may have consumed the file.
+ */
+static bool is_as_left(const struct rollback *rollback, uint64_t distance, const struct location *location,
+                       uint64_t wanted) {
     struct stat file;
-    pthread_mutex_lock(&state_lock);
-    for (const struct change *at = name_log->records; at < name_log->records + MAX_CHANGES; at++) {
-        int to = at->kind == CHANGE_RENAMED && is_in_rollback(at->tree_pid, at->savepoint)
-                     ? pin_directory(&at->to)
-                     : -1;
-        if (to < 0) continue;
-        if (fstatat(to, at->to.name, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_ino == at->ino &&
-            has_foreign_changes(at->tree_pid, &file, departed_ms))
-            mark_unrecoverable(at->tree_pid, at->savepoint);
-        unpin_node(at->to.directory);
-    }
-    pthread_mutex_unlock(&state_lock);
+    uint64_t ino;
+    const struct change *change = from_end(distance);
+    const char *name = location->name;
+    bool is_created = change->kind == CHANGE_CREATED;
+    int directory = descriptor_of(location->directory);
+    if (find_next_use(rollback, distance, location->directory, name, &ino))
+        return ino == wanted || (is_created && ino == 0);
+    if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0)
+        return errno == ENOENT && (wanted == 0 || is_created);
+    if (file.st_ino != wanted || has_foreign_changes(rollback, &file)) return false;
+    if (!is_created) return true;
+    if (change->btime_ns != 0 && file_btime_ns(directory, name) != change->btime_ns) return false;
+    if (S_ISDIR(file.st_mode)) return has_only_own_entries(rollback, distance, directory, name, &file);
+    return change->is_monitored || change->is_link || !S_ISREG(file.st_mode) || file.st_size == 0;
 }
 
-void roll_back_names(uint64_t departed_ms) {
+static bool check_name(struct rollback *rollback, uint64_t distance, const struct location *location,
+                       uint64_t wanted) {
+    struct stat status;
+    int directory = descriptor_of(location->directory);
+    bool is_writable = is_temp_directory(directory) ||
+                       faccessat(directory, "", W_OK | X_OK, AT_EACCESS | AT_EMPTY_PATH) == 0;
+    if (!is_writable || fstat(directory, &status) != 0)
+        return stop_rollback(rollback, ROLLBACK_OUTCOME__NOT_WRITABLE, location->directory, "");
+    bool is_removed_by_others = status.st_nlink == 0 && !is_pinned(location->directory);
+    return ((wanted != 0 || !is_removed_by_others) && is_as_left(rollback, distance, location, wanted)) ||
+           stop_rollback(rollback, ROLLBACK_OUTCOME__CONFLICT, location->directory, location->name);
+}
+
+bool check_names(struct rollback *rollback) {
+    bool ok = true;
     pthread_mutex_lock(&state_lock);
-    for (uint64_t i = name_log->count; i > 0 && i + MAX_CHANGES > name_log->count; i--) {
-        struct change *change = &name_log->records[(i - 1) % MAX_CHANGES];
-        if (change->kind == CHANGE_NONE || !is_in_rollback(change->tree_pid, change->savepoint)) continue;
-        if (is_unrecoverable(change->tree_pid) || !roll_back_change(change, departed_ms))
-            count_skipped_change(change->tree_pid);
-        release_change(change);
+    for (uint64_t i = 1; ok && i <= record_count(); i++) {
+        const struct change *change = from_end(i);
+        if (!needs_rollback(rollback, change)) continue;
+        ok = check_name(rollback, i, &change->location, change->kind == CHANGE_CREATED ? change->ino : 0) &&
+             (change->kind != CHANGE_RENAMED || check_name(rollback, i, &change->to, change->ino));
     }
     pthread_mutex_unlock(&state_lock);
+    return ok;
+}
+
+bool roll_back_names(struct rollback *rollback) {
+    bool ok = true;
+    pthread_mutex_lock(&state_lock);
+    for (uint64_t i = 1; ok && i <= record_count(); i++)
+        if (needs_rollback(rollback, from_end(i)) && (ok = roll_back_change(rollback, from_end(i))))
+            release_change(from_end(i));
+    pthread_mutex_unlock(&state_lock);
+    return ok;
 }

@@ -6,13 +6,21 @@
  * open, so that a rollback can bring the file back.
  */
 #pragma once
+#include "homefs/home/savepoints.h"
+
 #include <stdint.h>
 
 /* Allocates the log in shared memory. Call before supervise_worker(). */
 void init_name_log(void);
 
-/* Forgets the removed files that a killed worker process had pinned. Call at the start of each worker. */
+/* Pins the logged files and directories again. Call at the start of each worker process. */
 void recover_name_log(void);
+
+/*
+ * Call with 1 before a request that changes names, and with -1 afterward. Such a change is logged after it is
+ * made, so the log is incomplete if a worker process is killed in between.
+ */
+void count_name_change(int difference);
 
 /*
  * Records that a tree has created `name` in a directory, given as FUSE node ID `parent` and as descriptor
@@ -33,16 +41,8 @@ void log_removal(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t 
 void log_rename(uint32_t tree_pid, uint32_t from, const char *name, uint32_t to, int directory,
                 const char *new_name);
 
-/*
- * First step of a rollback. Marks a tree as unrecoverable if the tree renamed a file that other processes
- * have changed since. With the old name back, the restarted tree would overwrite their work.
- */
-void check_rename_conflicts(uint64_t departed_ms);
+/* Checks that roll_back_names() would destroy no other process's work, or else calls stop_rollback(). */
+bool check_names(struct rollback *rollback);
 
-/*
- * Reverses the logged changes, newest first, and skips files that other processes have changed too. Skips a
- * tree entirely if its overwritten contents cannot be restored, because the files next to a database indicate
- * whether the database is consistent. `departed_ms` is the Unix time at which the trees left this server's
- * sandbox.
- */
-void roll_back_names(uint64_t departed_ms);
+/* Reverses the logged changes, newest first. Calls stop_rollback() at the first failure. */
+bool roll_back_names(struct rollback *rollback);

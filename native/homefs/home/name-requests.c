@@ -1,6 +1,6 @@
 /*
  * FUSE handlers that look up, create, rename and remove names. Part of the homefs file server, which runs on
- * the home node with the user's credentials. Changes other than RENAME_EXCHANGE are recorded in the undo log
+ * the home node with the user's credentials. Changes are recorded in the undo log
  * for fault tolerance (name-log.h). See replies.h for the calling convention.
  */
 #include "homefs/home/name-requests.h"
@@ -211,6 +211,7 @@ static int rename_between(struct request *request, int from, int to, uint32_t ne
                            : rename_at(from, request->name, to, request->second_name, flags);
     result = idempotent_result(request, result, ENOENT);
     uint32_t parent = (uint32_t)request->in.nodeid, pid = request->in.pid;
+    if (result == 0 && exchanged) mark_unloggable(pid);
     if (result == 0 && replaced != 0) log_removal(pid, new_parent, request->second_name, replaced);
     if (result == 0 && !exchanged)
         log_rename(pid, parent, request->name, new_parent, to, request->second_name);

@@ -14,6 +14,7 @@
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/locks.h"
+#include "homefs/home/name-log.h"
 #include "homefs/home/name-requests.h"
 #include "homefs/home/savepoints.h"
 #include "homefs/home/special-files.h"
@@ -168,7 +169,9 @@ static int run_name_change(struct request *request, const struct operation *oper
         if (is_rename) resolve_all_hidden_paths();
         bool changes_hidden =
             is_hidden_name(from, request->name) || (is_rename && is_hidden_name(to, request->second_name));
+        count_name_change(1);
         result = changes_hidden ? -EACCES : operation->run(request);
+        count_name_change(-1);
         unpin_node(to);
     }
     unpin_node(from);
@@ -223,6 +226,7 @@ void dispatch_request(struct request *request) {
         result =
             changes_names(request, operation) ? run_name_change(request, operation) : operation->run(request);
     pthread_rwlock_unlock(&request_lock);
+    send_checkpoint_requests();
     if (result >= 0 && has_trailing_attributes(opcode)) result = add_attributes(request, result);
     if (result != REPLY_DEFERRED) send_reply(request, result);
 }

@@ -1,31 +1,36 @@
 /*
  * Rollback state of each remote process tree, in the homefs file server on the home node. A savepoint is an
- * increasing number that the agent sets when it checkpoints a tree. The undo logs (append-log.c,
- * content-log.c, name-log.c) tag each file change with the latest savepoint. If the remote node fails, the
- * changes are rolled back, so that the tree can restart from its checkpoint.
+ * increasing number that the agent sets when it checkpoints a tree. The undo log (content-log.c and
+ * name-log.c) tags each file change with the latest savepoint. If the remote node fails, the changes are
+ * rolled back, so that the tree can restart from its checkpoint.
  */
 #include "homefs/home/savepoints.h"
 
+#include "homefs/home/content-log.h"
+#include "homefs/home/inodes.h"
+#include "homefs/home/name-log.h"
+#include "homefs/home/proc-path.h"
 #include "lib/agent-link.h"
 #include "lib/supervisor.h"
 
 #include <pthread.h>
-#include <stdlib.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <unistd.h>
 
 enum { MAX_TREES = 4096 };
 
 struct tree_state {
     uint32_t pid;
     uint64_t last_savepoint;
-    uint64_t unrecoverable_since; /* see mark_unrecoverable() */
-    uint64_t skipped_since;       /* see mark_incomplete() */
-    uint64_t rollback_savepoint;  /* see rollback_target() */
-    uint32_t skipped_count;
+    uint64_t unrecoverable_since;                                        /* see mark_unrecoverable() */
+    enum { REQUEST_NONE, REQUEST_DUE, REQUEST_SENT } checkpoint_request; /* see request_checkpoint() */
 };
 
 static struct {
     uint64_t savepoint;
     bool is_fenced;
+    _Atomic bool has_due_requests;
     uint32_t count;
     struct tree_state entries[MAX_TREES];
 } *trees; /* shared memory; outlives a killed worker process */
@@ -76,6 +81,7 @@ void handle_savepoint_frame(const struct frame *frame) {
             *tree = (struct tree_state){.pid = pid, .unrecoverable_since = savepoint - 1};
         }
         tree->last_savepoint = trees->savepoint = savepoint;
+        tree->checkpoint_request = REQUEST_NONE;
     }
     unlock_trees();
 }
@@ -84,10 +90,10 @@ uint64_t latest_savepoint(void) {
     return trees->savepoint;
 }
 
-bool has_savepoint(uint32_t pid) {
-    bool is_present = lock_tree(pid)->last_savepoint != 0;
+uint64_t last_savepoint_of(uint32_t pid) {
+    uint64_t savepoint = lock_tree(pid)->last_savepoint;
     unlock_trees();
-    return is_present;
+    return savepoint;
 }
 
 bool is_undo_logged(uint32_t pid) {
@@ -96,73 +102,68 @@ bool is_undo_logged(uint32_t pid) {
     return logged;
 }
 
-void mark_unrecoverable(uint32_t pid, uint64_t savepoint) {
+void request_checkpoint(uint32_t pid, uint64_t savepoint) {
+    struct tree_state *tree = lock_tree(pid);
+    if (tree->pid != 0 && savepoint >= tree->last_savepoint && tree->checkpoint_request == REQUEST_NONE) {
+        tree->checkpoint_request = REQUEST_DUE;
+        trees->has_due_requests = true;
+    }
+    unlock_trees();
+}
+
+void send_checkpoint_requests(void) {
+    if (!trees->has_due_requests || !atomic_exchange(&trees->has_due_requests, false)) return;
+    for (uint32_t i = 0; i < trees->count; i++) {
+        pthread_mutex_lock(&state_lock);
+        const struct tree_state tree = trees->entries[i];
+        if (tree.checkpoint_request == REQUEST_DUE) trees->entries[i].checkpoint_request = REQUEST_SENT;
+        unlock_trees();
+        if (tree.checkpoint_request == REQUEST_DUE)
+            notify_agent(FRAME_UNDO_LOG_FULL,
+                         CONTROL(tree_savepoint, .pid = tree.pid, .savepoint = tree.last_savepoint));
+    }
+}
+
+static void forbid_rollback(uint32_t pid, uint64_t savepoint) {
     struct tree_state *tree = lock_tree(pid);
     if (savepoint > tree->unrecoverable_since) tree->unrecoverable_since = savepoint;
     unlock_trees();
 }
 
+void mark_unrecoverable(uint32_t pid, uint64_t savepoint) {
+    forbid_rollback(pid, savepoint);
+    request_checkpoint(pid, savepoint);
+}
+
 void mark_all_unrecoverable(void) {
-    pthread_mutex_lock(&state_lock);
-    for (uint32_t i = 0; i < trees->count; i++) trees->entries[i].unrecoverable_since = trees->savepoint;
+    for (uint32_t i = 0; i < trees->count; i++) mark_unrecoverable(trees->entries[i].pid, trees->savepoint);
+}
+
+void mark_unloggable(uint32_t pid) {
+    forbid_rollback(pid, trees->savepoint);
+}
+
+bool is_in_rollback(const struct rollback *rollback, uint32_t pid, uint64_t savepoint) {
+    return pid == rollback->tree_pid && savepoint >= rollback->savepoint;
+}
+
+bool stop_rollback(struct rollback *rollback, RollbackOutcome outcome, uint32_t id, const char *name) {
+    char path[PATH_MAX - NAME_MAX - 1] = "";
+    int fd = pin_node(id);
+    if (fd >= 0 && readlink(proc_path(fd), path, sizeof path - 1) < 0) path[0] = '\0';
+    if (fd >= 0) unpin_node(id);
+    snprintf(rollback->path, sizeof rollback->path, "%s%s%.*s", path, name[0] ? "/" : "", NAME_MAX, name);
+    rollback->outcome = outcome;
+    return false;
+}
+
+void roll_back_tree(struct rollback *rollback) {
+    bool is_complete = lock_tree(rollback->tree_pid)->unrecoverable_since < rollback->savepoint;
     unlock_trees();
-}
-
-void mark_incomplete(uint32_t pid, uint64_t savepoint) {
-    struct tree_state *tree = lock_tree(pid);
-    if (savepoint > tree->skipped_since) tree->skipped_since = savepoint;
-    unlock_trees();
-}
-
-void begin_rollback(const Rollback *request) {
-    pthread_mutex_lock(&state_lock);
-    for (uint32_t i = 0; i < trees->count; i++)
-        trees->entries[i].rollback_savepoint = trees->entries[i].skipped_count = 0;
-    unlock_trees();
-    for (size_t i = 0; i < request->n_trees; i++) {
-        uint64_t savepoint = request->trees[i]->savepoint;
-        lock_tree(request->trees[i]->pid)->rollback_savepoint = savepoint;
-        unlock_trees();
-    }
-}
-
-uint64_t rollback_target(uint32_t pid) {
-    uint64_t savepoint = lock_tree(pid)->rollback_savepoint;
-    unlock_trees();
-    return savepoint;
-}
-
-bool is_in_rollback(uint32_t pid, uint64_t savepoint) {
-    uint64_t since = rollback_target(pid);
-    return since != 0 && savepoint >= since;
-}
-
-bool is_unrecoverable(uint32_t pid) {
-    const struct tree_state *tree = lock_tree(pid);
-    bool unrecoverable = tree->unrecoverable_since >= tree->rollback_savepoint;
-    unlock_trees();
-    return unrecoverable;
-}
-
-void count_skipped_change(uint32_t pid) {
-    lock_tree(pid)->skipped_count++;
-    unlock_trees();
-}
-
-void finish_rollback(uint8_t type, const Rollback *request) {
-    uint32_t *counts = calloc(request->n_trees + 1, sizeof *counts);
-    if (counts == NULL) kill_self();
-    for (size_t i = 0; i < request->n_trees; i++) {
-        uint64_t savepoint = request->trees[i]->savepoint;
-        const struct tree_state *tree = lock_tree(request->trees[i]->pid);
-        /* Changes that were never logged, or were evicted from the logs, cannot be counted. Report 1 then. */
-        bool uncounted = tree->unrecoverable_since >= savepoint || tree->skipped_since >= savepoint;
-        counts[i] = tree->skipped_count > 0 ? tree->skipped_count : uncounted;
-        unlock_trees();
-    }
-    reply_to_agent(type,
-                   CONTROL(rollback_result, .n_changes_left = request->n_trees, .changes_left = counts));
-    free(counts);
+    rollback->outcome = is_complete ? ROLLBACK_OUTCOME__ROLLED_BACK : ROLLBACK_OUTCOME__LOG_INCOMPLETE;
+    /* Contents come first, because a removed file is recreated from its restored contents. */
+    if (is_complete && check_contents(rollback) && check_names(rollback) && roll_back_contents(rollback))
+        roll_back_names(rollback);
 }
 
 void set_fenced(void) {

@@ -8,8 +8,10 @@
  * homefs/protocol.h).
  */
 #pragma once
+#include "lib/control.h"
 #include "lib/frames.h"
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -22,49 +24,67 @@ void handle_savepoint_frame(const struct frame *frame);
 /* Returns the most recent savepoint of any tree, or 0. */
 uint64_t latest_savepoint(void);
 
-bool has_savepoint(uint32_t tree_pid);
+/* Returns the tree's most recent savepoint, or 0. */
+uint64_t last_savepoint_of(uint32_t tree_pid);
 
 /*
- * Whether the tree's overwrites and name changes must be logged now. False if a rollback to the latest
+ * Whether the tree's changes must be logged now. False if a rollback to the latest
  * savepoint is already impossible.
  */
 bool is_undo_logged(uint32_t tree_pid);
 
 /*
- * Records that the tree's changes since `savepoint` cannot all be rolled back. A partial rollback would be
- * worse than none, so a rollback to this or an earlier savepoint only removes data appended to files.
+ * Records that the undo log lacks one of the tree's changes since `savepoint`. A partial rollback would be
+ * worse than none, so a rollback to this or an earlier savepoint is refused. Calls request_checkpoint().
  */
 void mark_unrecoverable(uint32_t tree_pid, uint64_t savepoint);
 
 /* Calls mark_unrecoverable() for every tree, with the latest savepoint. */
 void mark_all_unrecoverable(void);
 
-/*
- * Records that one of the tree's changes since `savepoint` cannot be rolled back, but that rolling back the
- * others is still useful.
- */
-void mark_incomplete(uint32_t tree_pid, uint64_t savepoint);
-
-/* Starts the rollback that the agent requested with FRAME_FENCE or FRAME_ROLLBACK. */
-void begin_rollback(const Rollback *request);
-
-/* Returns the savepoint to which the tree is being rolled back, or 0 if the tree is not being rolled back. */
-uint64_t rollback_target(uint32_t tree_pid);
-
-/* Whether the current rollback covers a change that the tree made while `savepoint` was the latest. */
-bool is_in_rollback(uint32_t tree_pid, uint64_t savepoint);
-
-/* Whether the tree's current rollback is impossible; see mark_unrecoverable(). */
-bool is_unrecoverable(uint32_t tree_pid);
-
-/* Counts a change that the current rollback leaves in place. */
-void count_skipped_change(uint32_t tree_pid);
+/* Like mark_unrecoverable(), for a change that would also follow a new checkpoint. Requests no checkpoint. */
+void mark_unloggable(uint32_t tree_pid);
 
 /*
- * Replies to the agent's frame of this `type` with the number of changes left in place for each tree in
- * `request`.
+ * Asks the agent for a new checkpoint of the tree, unless the tree has got a later savepoint than
+ * `savepoint`. Sends at most one request per savepoint of the tree.
  */
-void finish_rollback(uint8_t type, const Rollback *request);
+void request_checkpoint(uint32_t tree_pid, uint64_t savepoint);
+
+/*
+ * Sends the requests of request_checkpoint(). The caller must hold no lock, because a handler of the agent's
+ * frames holds the connection while it waits for other locks.
+ */
+void send_checkpoint_requests(void);
+
+/* The rollback of one tree. */
+struct rollback {
+    uint32_t tree_pid;
+    uint64_t savepoint;
+    /*
+     * The Unix time at which the tree left this server's sandbox, or UINT64_MAX. Later changes are the
+     * concern of the file server of the next sandbox.
+     */
+    uint64_t departed_ms;
+    RollbackOutcome outcome;
+    char path[PATH_MAX]; /* the file that stopped the rollback */
+};
+
+/*
+ * Rolls back all of the tree's changes since the savepoint, or else sets `outcome`. No file is changed unless
+ * the log is complete and every file passes its check. If a step fails nevertheless, as on a full disk, the
+ * remaining records are kept, and the next call continues with them.
+ */
+void roll_back_tree(struct rollback *rollback);
+
+/* Whether the rollback covers a change that `tree_pid` made while `savepoint` was the latest. */
+bool is_in_rollback(const struct rollback *rollback, uint32_t tree_pid, uint64_t savepoint);
+
+/*
+ * Records why the rollback stops, and returns false. The file is `name` in the FUSE node `id`, or the node
+ * itself if `name` is empty.
+ */
+bool stop_rollback(struct rollback *rollback, RollbackOutcome outcome, uint32_t id, const char *name);
 
 /* Stops serving requests permanently, even in later worker processes. */
 void set_fenced(void);

@@ -263,6 +263,44 @@ test('keeps the changes that other processes made after the checkpoint, even if 
   expect(file('log')).toBe('1\nothers\n2\n3\n');
 }, 120_000);
 
+test("checkpoints a job whose undo log is incomplete, and makes the job wait rather than undo another's work", async () => {
+  const directory = mkdtempSync(join(scratch.path, 'conflict'));
+  const files = (): string[] => ['own', 'shared'].map((name) => readFileOrEmpty(join(directory, name)));
+  const script =
+    'truncate -s 65M large; echo $$; read go; : > large; while read line; do echo $line >> own; echo $line >> shared; echo $line; done';
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], {
+    cwd: directory,
+  });
+  await run.waitForOutput(/\d\n/);
+  const pid = run.stdout.trim();
+  await waitForCheckpointOnN3(Number(pid)); // the next automatic checkpoint is minutes away
+  run.stdin.write('go\n'); // the log takes no copy of a file of that size
+  const secondCheckpoint = `ls -d /run/krg/lib/jobs/*.${pid}/${pid}/v2 && krgadm jobs | grep '${pid} .* running'`;
+  await eventually(
+    () => lab.exec('n1', ['sh', '-c', secondCheckpoint]),
+    ({ code }) => code === 0,
+    60_000,
+  );
+  run.stdin.write('job\n');
+  await run.waitForOutput(/job/);
+  appendFileSync(join(directory, 'shared'), 'others\n');
+  await rebootN3();
+  const listing = await eventually(
+    () => lab.output('n1', ['krgadm', 'jobs']),
+    (text) => text.includes('[job-files-not-rolled-back]'),
+    60_000,
+  );
+  expect(listing).toMatch(new RegExp(`${pid} .* waiting .*${directory}/shared.*--keep-files ${pid}`));
+  expect(files()).toEqual(['job\n', 'job\nothers\n']);
+  const keepFiles = ['krgadm', 'jobs', '--keep-files', pid];
+  const denied = await lab.exec('n1', ['setpriv', '--reuid', '51099', ...keepFiles], { cwd: '/' });
+  expect(denied.stderr).toMatch(refusalText('process-not-permitted'));
+  await lab.output('n1', keepFiles);
+  run.stdin.end();
+  expect((await run.result(90_000)).code).toBe(0);
+  expect(files()).toEqual(['job\njob\n', 'job\nothers\njob\n']);
+}, 120_000);
+
 async function waitForCheckpointOnN3(pid: number): Promise<void> {
   await eventually(
     async () => JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as Record<string, number>[],

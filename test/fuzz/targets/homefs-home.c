@@ -10,11 +10,10 @@
  * Covers: homefs/home/handles.c homefs/home/replies.c homefs/home/locks.c homefs/home/mapped-files.c
  * Covers: homefs/home/shadow-locks.c homefs/home/page-twins.c homefs/home/lock-conflicts.c
  * Covers: homefs/home/special-files.c
- * Covers: homefs/home/append-log.c homefs/home/content-log.c homefs/home/name-log.c
+ * Covers: homefs/home/content-log.c homefs/home/name-log.c
  */
 #include "homefs/home/locks.c"
 
-#include "homefs/home/append-log.h"
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
@@ -82,7 +81,6 @@ static void start_server(void) {
     init_handles();
     init_lock_owners();
     init_savepoints();
-    init_append_log();
     init_name_log();
     init_replies();
     init_special_files(getuid());
@@ -111,14 +109,7 @@ static void set_savepoint(uint32_t pid) {
 }
 
 static void roll_back(uint32_t pid, uint64_t savepoint) {
-    TreeSavepoint *tree = CONTROL(tree_savepoint, .pid = pid, .savepoint = savepoint);
-    const Rollback *request = CONTROL(rollback, .n_trees = 1, .trees = &tree);
-    begin_rollback(request);
-    check_rename_conflicts(UINT64_MAX);
-    roll_back_contents(UINT64_MAX);
-    roll_back_appends();
-    roll_back_names(UINT64_MAX);
-    finish_rollback(FRAME_ROLLBACK, request);
+    roll_back_tree(&(struct rollback){.tree_pid = pid, .savepoint = savepoint, .departed_ms = UINT64_MAX});
 }
 
 static void play(struct reader input) {

@@ -117,6 +117,7 @@ export async function startFakeAgent(stubs: AgentStubs): Promise<FakeAgent> {
     Checkpoint: unaryHandler(stubs.checkpoint),
     Checkpoints: unaryHandler(stubs.checkpoints),
     RemoveCheckpoints: unaryHandler(undefined),
+    KeepFiles: unaryHandler(undefined),
     Restart: unaryHandler(stubs.restart),
     Jobs: unaryHandler(stubs.jobs),
     Nodes: unaryHandler(stubs.nodes),

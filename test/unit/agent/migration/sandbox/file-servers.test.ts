@@ -24,7 +24,7 @@ const mockLink = {
   },
   expect: async (_: readonly number[], timeoutMs: number) =>
     timeoutMs > mockLink.rollbackMs
-      ? { payload: encodeControl('RollbackResult', { changesLeft: [0] }) }
+      ? { payload: encodeControl('RollbackResult', { outcome: 'ROLLED_BACK', path: '' }) }
       : Promise.reject(new Error('no answer')),
 };
 jest.mock('../../../../../agent/migration/sandbox/endpoint', () => ({
@@ -71,7 +71,9 @@ test('sets a savepoint above all earlier savepoints of the server, regardless of
 test('waits for a slow rollback of large files', async () => {
   const servers = await adoptServers();
   mockLink.rollbackMs = 30_000;
-  await expect(servers.rollBack(1, { savepoint: 1, pid: 7 })).resolves.toBe(0);
+  await expect(servers.rollBack(1, { savepoint: 1, pid: 7 })).resolves.toMatchObject({
+    outcome: 'ROLLED_BACK',
+  });
 });
 
 test('stops the network proxy of an unused server when the agent stops', async () => {
@@ -104,7 +106,7 @@ describe('the server of a removed node', () => {
     const send = jest.spyOn(mockLink, 'send');
     await servers.stopIdle(0);
     await servers.stopIdle(0);
-    expect(send.mock.calls).toEqual([[FRAME.fence, Buffer.alloc(0)]]);
+    expect(send.mock.calls).toEqual([[FRAME.fence]]);
     expect(stopEndpoint).not.toHaveBeenCalled();
     trees.pop();
     await servers.stopIdle(0);
