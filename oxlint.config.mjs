@@ -170,7 +170,6 @@ const onRootsOwnFiles = [
   'checkpoint/incremental',
   'checkpoint/sent-checkpoints',
   'checkpoint/read-write-files',
-  'checkpoint/temporary-files',
   'checkpoint/disk-capacity',
   // Reads /proc, and checks the owner of a process after opening the process's files.
   // Uses the pipes of krg-spawn, which is the agent's own child.

@@ -15,7 +15,7 @@ import {
   type Owner,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
-import { refusal, withContext, refuse } from '../../proto/errors';
+import { refusal, RefusalError, withContext, refuse } from '../../proto/errors';
 import type { AgentContext } from '../context';
 import type { CapabilityStore } from '../migration/trees/capability-store';
 import { Cgroups } from '../platform/linux/cgroups';
@@ -40,6 +40,7 @@ import { toOwner } from '../platform/linux/proc/credentials';
 import { readHardLimits } from '../platform/linux/proc/hard-limits';
 import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
 import { findWrittenByOthers } from '../migration/home/appended-files';
+import { backUpOpenFiles } from '../migration/home/open-file-backups';
 import { dumpOwnerReason, runDump } from '../migration/source/dump';
 import type { SourceOutcome } from '../migration/source/source-outcome';
 import {
@@ -222,12 +223,17 @@ export class CheckpointWriter {
     const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
       findWrittenByOthers(agent, [pid], paths),
     );
+    let user: ReturnType<typeof userOf> | undefined;
     return {
       ...this.localDisk,
-      snapshotFiles: async (manifest) =>
-        copies.takeSnapshot(userOf(manifest), await collectJobFileNames(agent, root, paths.images)),
+      snapshotFiles: (manifest) => {
+        user = userOf(manifest);
+        return copies.takeSnapshot(user, collectJobFileNames(paths.images));
+      },
       commit: async () => {
-        await copies.addToCheckpoint();
+        const hasBackups = await copies.addToCheckpoint();
+        const error = hasBackups ? undefined : user && (await backUpOpenFiles(agent, paths.complete, user));
+        if (error !== undefined) throw new RefusalError(refusal('open-file-backup-failed', { error }));
         await commitCheckpoint(paths);
       },
     };

@@ -288,7 +288,7 @@ export class Checkpoints {
             requestFileSavepoint(
               this.agent,
               request,
-              isJobCheckpoint(request) ? await collectJobFileNames(this.agent, root, images) : undefined,
+              isJobCheckpoint(request) ? collectJobFileNames(images) : undefined,
             ),
           commit: async (_paths, manifest) => {
             if (manifest === undefined) throw new Error(`${pid} is not a guest on this node`);

@@ -12,8 +12,6 @@ export interface DiskCapacity {
   readonly maxBytes: number;
   /** A message that explains which limit determines `maxBytes`. */
   readonly limitReason: string;
-  /** Set for jobs only: the checkpoint also includes temporary files created after this Unix time. */
-  readonly temporarySinceMs?: number;
 }
 
 /**

@@ -1,48 +1,44 @@
 // Copies the files that a job (a periodically checkpointed process tree) has open for both reading and
 // writing, such as databases. After the home node fails, those files are newer than the checkpointed memory
 // and must be rolled back. The home node therefore copies them while the job is frozen for a checkpoint, with
-// the credentials of the job's user.
+// the credentials of the job's user. The backups of all open files (open-file-backups.ts) are made at the same
+// time, because a running job may rename or delete those files at any moment.
 import { constants } from 'node:fs';
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import type { CheckpointRequest__Output } from '../../proto';
 import { isValidUtf8 } from '../../proto/byte-text';
 import { formatBytes } from '../../scheduler/state/format';
 import { readWriteFiles } from '../platform/criu/images';
 import type { FileUser } from '../platform/linux/proc/credentials';
-import type { NodeProcess } from '../platform/linux/process-table';
-import { isOnDisk, formatUserArg } from '../migration/home/open-file-backups';
+import { backUpPaths, isOnDisk, formatUserArg, listWritablePaths } from '../migration/home/open-file-backups';
 import { SYSTEM_ACTOR } from '../platform/native/may-signal';
 import type { FoundFile } from '../platform/native/user-files';
 import type { AgentContext } from '../context';
 import type { DiskCapacity } from './disk-capacity';
-import { fileCopiesPath, unsharedBytes, READ_WRITE_DIRECTORY, type CheckpointPaths } from './store';
 import {
-  readTemporaryVariables,
-  TemporaryFileSnapshotter,
-  selectTemporaryVariables,
-} from './temporary-files';
+  backupsPath,
+  fileCopiesPath,
+  unsharedBytes,
+  READ_WRITE_DIRECTORY,
+  type CheckpointPaths,
+} from './store';
 
 const MAX_FILES = 64; // the same limit as in native/user-files/file-backups.c
 const MAX_TOTAL_BYTES = 64 << 20; // for all files; the job is frozen during the copy
 const INDEX_FILE = 'files.json';
-const JOURNAL_SUFFIXES = ['-journal', '-wal']; // SQLite appends these to the name of the database
-const SQLITE_SIDECAR_SUFFIX = /-(journal|wal|shm)$/;
 
 export interface CopiedFile {
   readonly path: string;
   readonly mode: number;
   readonly sizeBytes: number;
-  /** False for a SQLite journal file that was not open itself, but belongs to an open database. */
-  readonly isOpen: boolean;
 }
 
 /** The index of the read-write files in a checkpoint, stored as files.json. */
 export interface ReadWriteSnapshot {
-  /** The copied files, open files first. A file's index in this list identifies its copy. */
+  /** The copied files. A file's index in this list identifies its copy. */
   readonly copied: readonly CopiedFile[];
-  /** The journals that did not exist at the checkpoint. */
-  readonly absent: readonly string[];
   /** The files that another process also had open for writing. */
   readonly shared: readonly string[];
   /** Why no file was copied, or empty if all were copied. A partial copy would be worse than none. */
@@ -53,11 +49,11 @@ export interface ReadWriteSnapshot {
 export interface JobFileNames {
   /** The paths of the files that the job has open for reading and writing. */
   readonly rewritten: readonly string[];
-  /** The environment variables that refer to temporary files (temporary-files.ts). */
-  readonly variables: readonly string[];
+  /** The paths of all files that the job has open for writing. */
+  readonly written: readonly string[];
 }
 
-const EMPTY_SNAPSHOT: ReadWriteSnapshot = { copied: [], absent: [], shared: [], skipReason: '' };
+const EMPTY_SNAPSHOT: ReadWriteSnapshot = { copied: [], shared: [], skipReason: '' };
 
 /** Returns true for a periodic checkpoint of a job, and false for a checkpoint that a user requested. */
 export function isJobCheckpoint({ actor }: Pick<CheckpointRequest__Output, 'actor'>): boolean {
@@ -68,36 +64,12 @@ export function isJobCheckpoint({ actor }: Pick<CheckpointRequest__Output, 'acto
  * Collects the file names of a job that is frozen on this node, from its CRIU images. Returns at most one
  * path more than can be copied, so that exceeding the limit can be detected.
  */
-export async function collectJobFileNames(
-  agent: Pick<AgentContext, 'files'>,
-  root: NodeProcess,
-  images: string,
-): Promise<JobFileNames> {
+export function collectJobFileNames(images: string): JobFileNames {
   const rewritten = readWriteFiles(images)
     .filter(({ path, mode }) => isRegular(mode) && isOnDisk(path))
     .map(({ path }) => path)
     .slice(0, MAX_FILES + 1);
-  return { rewritten, variables: await readTemporaryVariables(agent, root) };
-}
-
-/**
- * Returns the path of the database to which a SQLite -journal, -wal or -shm file belongs. Any other path is
- * returned unchanged. Pure.
- */
-export function databaseOf(path: string): string {
-  return path.replace(SQLITE_SIDECAR_SUFFIX, '');
-}
-
-/**
- * Checks whether the open files include a SQLite database in WAL mode, which prevents an automatic restart.
- * SQLite holds a lock for as long as it uses the write-ahead log. The restarted job would lack that lock, so
- * the next program to close the database would delete the log. Pure.
- *
- * @returns the reason why the job cannot be restarted, or undefined
- */
-export function findWriteAheadLogObstacle(paths: readonly string[]): string | undefined {
-  const database = paths.find((path) => paths.includes(`${path}-wal`) && paths.includes(`${path}-shm`));
-  return database && `${database} has a write-ahead log, whose locks are lost when the home node fails`;
+  return { rewritten, written: listWritablePaths(images) };
 }
 
 /** Reads the index of the read-write files in a checkpoint. */
@@ -117,7 +89,8 @@ export class JobFileSnapshotter {
   private pendingSnapshot: Promise<void> | undefined;
   private isClosed = false;
   private readonly directory: string;
-  private readonly temporary: TemporaryFileSnapshotter;
+  /** The files whose backups were made while the job was frozen. */
+  private backedUp: readonly string[] = [];
 
   /** @param writtenByOthers returns those of the given files that another process has open for writing */
   constructor(
@@ -127,33 +100,32 @@ export class JobFileSnapshotter {
     private readonly writtenByOthers: (paths: ReadonlySet<string>) => Promise<Iterable<string>>,
   ) {
     this.directory = fileCopiesPath(checkpointPaths);
-    this.temporary = new TemporaryFileSnapshotter(agent, checkpointPaths, capacity);
   }
 
   /**
-   * Copies the read-write files and temporary files of a frozen job, replacing any earlier copies. Rejects if
+   * Copies the open files of a frozen job, replacing any earlier copies. Rejects if
    * a file system does not respond.
    *
-   * @param user 'root' for a job with root's credentials; nothing is copied, because such a job is not
-   *   restarted automatically
+   * @param user 'root' for a job with root's credentials; only backups are made, because such a job is not
+   *   restarted automatically after a reboot
    * @param mayWrite whether the job could have a given path open; used to validate paths that a remote node
    *   reports
    */
   async takeSnapshot(
     user: FileUser | 'root',
-    { rewritten: paths, variables }: JobFileNames,
+    { rewritten: paths, written }: JobFileNames,
     mayWrite: (path: string) => boolean = () => true,
   ): Promise<void> {
     if (this.isClosed || this.pendingSnapshot !== undefined)
       throw new Error('cannot snapshot the files: the snapshotter is closed or already running');
     this.snapshot = undefined;
-    if (user === 'root') return;
-    this.pendingSnapshot = this.temporary
-      .takeSnapshot(user, selectTemporaryVariables(variables, mayWrite))
-      .then(
-        async () =>
-          void (this.snapshot = paths.length === 0 ? undefined : await this.copy(user, paths, mayWrite)),
-      )
+    this.pendingSnapshot = this.backUp(
+      user,
+      written.every((path) => isOnDisk(path) && mayWrite(path)) ? written : [],
+    )
+      .then(async () => {
+        if (user !== 'root' && paths.length > 0) this.snapshot = await this.copy(user, paths, mayWrite);
+      })
       .finally(() => (this.pendingSnapshot = undefined));
     await this.pendingSnapshot;
   }
@@ -170,11 +142,29 @@ export class JobFileSnapshotter {
   /**
    * Moves the copies into the completed checkpoint, if the capacity suffices for the images and the copies.
    * The job may already be running again.
+   *
+   * @returns whether the checkpoint now has the backups of all open files
    */
-  async addToCheckpoint(): Promise<void> {
+  async addToCheckpoint(): Promise<boolean> {
     await this.close();
     if (this.snapshot !== undefined) await this.addReadWriteCopies(this.snapshot);
-    await this.temporary.addToCheckpoint();
+    const { complete } = this.checkpointPaths;
+    // Backups are identified by their position in the images' list, which a remote node may have misreported.
+    if (this.backedUp.length === 0 || !isDeepStrictEqual(this.backedUp, listWritablePaths(complete)))
+      return false;
+    const backups = backupsPath(this.checkpointPaths);
+    for (const name of await readdir(backups)) await rename(join(backups, name), join(complete, name));
+    return true;
+  }
+
+  // After a failure, the caller's backUpOpenFiles() tries again and reports the reason.
+  private async backUp(user: FileUser | 'root', paths: readonly string[]): Promise<void> {
+    this.backedUp = [];
+    if (paths.length === 0) return;
+    const directory = backupsPath(this.checkpointPaths);
+    await rm(directory, { recursive: true, force: true });
+    await mkdir(directory, { mode: 0o700 });
+    if ((await backUpPaths(this.agent, directory, user, paths)) === undefined) this.backedUp = [...paths];
   }
 
   private async addReadWriteCopies(snapshot: ReadWriteSnapshot): Promise<void> {
@@ -203,17 +193,9 @@ export class JobFileSnapshotter {
     if (disallowedPath !== undefined)
       return skippedSnapshot(`${disallowedPath} is not a disk file that the job's node may write`);
     const nonUtf8Path = [...openPaths].find((path) => !isValidUtf8(path));
-    const skipReason =
-      nonUtf8Path === undefined
-        ? findWriteAheadLogObstacle([...openPaths])
-        : `the name of ${nonUtf8Path} is not valid UTF-8`;
-    if (skipReason !== undefined) return skippedSnapshot(skipReason);
-    const databases = [...openPaths].filter((path) => databaseOf(path) === path);
-    const journals = databases
-      .flatMap((path) => JOURNAL_SUFFIXES.map((suffix) => path + suffix))
-      .filter(mayWrite);
-    const names = [...new Set([...openPaths, ...journals])];
-    const plan = planCopies(openPaths, names, await files.find(user, '', names), this.capacity);
+    if (nonUtf8Path !== undefined) return skippedSnapshot(`the name of ${nonUtf8Path} is not valid UTF-8`);
+    const names = [...openPaths];
+    const plan = planCopies(names, await files.find(user, '', names), this.capacity);
     if (plan.skipReason !== '') return plan;
     await rm(this.directory, { recursive: true, force: true });
     await mkdir(this.directory, { mode: 0o700 });
@@ -230,19 +212,15 @@ export class JobFileSnapshotter {
 // Decides which files to copy. `found` holds the result of looking up each of `names` with the user's
 // credentials.
 function planCopies(
-  openPaths: ReadonlySet<string>,
   names: readonly string[],
   found: readonly (FoundFile | undefined)[],
   capacity: DiskCapacity,
 ): ReadWriteSnapshot {
   const copied: CopiedFile[] = [];
-  const absent: string[] = [];
   for (const [index, path] of names.entries()) {
     const file = found[index];
-    const isOpen = openPaths.has(path);
-    if (file === undefined && !isOpen) absent.push(path);
-    else if (file?.path === path && isRegular(file.mode) && file.mayRead && file.mayWrite)
-      copied.push({ path, mode: file.mode, sizeBytes: file.sizeBytes, isOpen });
+    if (file?.path === path && isRegular(file.mode) && file.mayRead && file.mayWrite)
+      copied.push({ path, mode: file.mode, sizeBytes: file.sizeBytes });
     else return skippedSnapshot(`${path} is not a regular file that the job's user may read and write`);
   }
   if (copied.length > MAX_FILES)
@@ -252,7 +230,7 @@ function planCopies(
     return skippedSnapshot(
       `the read-write files total ${formatBytes(bytes)}, above the limit of ${formatBytes(MAX_TOTAL_BYTES)}`,
     );
-  return bytes > capacity.maxBytes ? noSpaceSnapshot(capacity) : { ...EMPTY_SNAPSHOT, copied, absent };
+  return bytes > capacity.maxBytes ? noSpaceSnapshot(capacity) : { ...EMPTY_SNAPSHOT, copied };
 }
 
 function skippedSnapshot(skipReason: string): ReadWriteSnapshot {

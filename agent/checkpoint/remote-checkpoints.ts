@@ -72,7 +72,7 @@ type Dependencies = Pick<
 const CHECKPOINT_TIMEOUT_MS = 600_000;
 const ARRIVAL_TIMEOUT_MS = 5000; // short, because the sender has already been told that all data arrived
 const SAVEPOINT_TIMEOUT_MS = 5000; // short, because the tree is frozen meanwhile
-// Replaces SAVEPOINT_TIMEOUT_MS if the home node also copies a job's read-write files into the checkpoint.
+// Replaces SAVEPOINT_TIMEOUT_MS if the home node also copies a job's open files into the checkpoint.
 // Must exceed the timeout of krg-user-files, the helper that makes the copies.
 const FILE_COPY_TIMEOUT_MS = 15_000;
 const SEND_TIMEOUT_MS = 500_000;
@@ -107,8 +107,7 @@ export async function fetchRemoteCheckpoint(
   );
   const takeSavepoint = async (names: JobFileNames): Promise<void> => {
     await agent.failpoints.trigger('home-savepoint');
-    // The copies serve a restart on this node, which a tainted tree never gets. They also include the user's
-    // other temporary files, which a failover could recreate inside a directory of the tainted tree.
+    // The copies serve a restart on this node, which a tainted tree never gets.
     if (isJobCheckpoint(request) && homeFacts?.taint === undefined)
       await copyReadWriteFiles(agent, copies, node, homeFacts, names);
     fileSavepoints = await agent.fileServers.setSavepoint(homeFacts?.fileServer, pid);
@@ -200,8 +199,8 @@ async function copyReadWriteFiles(
   names: JobFileNames,
 ): Promise<void> {
   const { owner, fileServer } = homeFacts ?? {};
-  const user = owner?.kind === 'user' ? owner.credentials : 'root'; // nothing is copied for root
-  const hasNoNames = names.rewritten.length + names.variables.length === 0;
+  const user = owner?.kind === 'user' ? owner.credentials : 'root';
+  const hasNoNames = names.rewritten.length + names.written.length === 0;
   if (hasNoNames || usesHomeFilesDirectly(agent, node, fileServer)) return copies.takeSnapshot(user, names);
   if (fileServer !== undefined)
     await copies.takeSnapshot(user, names, await createWriteCheck(agent, user, fileServer));
@@ -242,10 +241,12 @@ export async function acceptCheckpoint(
     precopyRounds,
     streams: received.streams,
   });
-  await copies?.addToCheckpoint();
-  const missingFileReason = await (usesHomeFilesDirectly(agent, node, homeFacts.fileServer)
-    ? backUpOpenFiles(agent, paths.complete, userOf(description))
-    : backUpServedFiles(agent, paths.complete, userOf(description), homeFacts.fileServer));
+  const backUp = usesHomeFilesDirectly(agent, node, homeFacts.fileServer)
+    ? backUpOpenFiles
+    : backUpServedFiles;
+  const missingFileReason = (await copies?.addToCheckpoint())
+    ? undefined
+    : await backUp(agent, paths.complete, userOf(description), homeFacts.fileServer);
   // With `kill`, keep the checkpoint anyway, because no other copy of the tree's state remains.
   if (missingFileReason !== undefined && !kill)
     return refuse('open-file-backup-failed', { error: missingFileReason });
@@ -278,12 +279,12 @@ export async function requestFileSavepoint(
   { pid, token }: CheckpointRequest__Output,
   names?: JobFileNames,
 ): Promise<void> {
-  const [readWriteFiles, variables] = [[...(names?.rewritten ?? [])], [...(names?.variables ?? [])]];
-  const timeoutMs = readWriteFiles.length === 0 ? SAVEPOINT_TIMEOUT_MS : FILE_COPY_TIMEOUT_MS;
+  const [readWriteFiles, writtenFiles] = [[...(names?.rewritten ?? [])], [...(names?.written ?? [])]];
+  const timeoutMs = writtenFiles.length === 0 ? SAVEPOINT_TIMEOUT_MS : FILE_COPY_TIMEOUT_MS;
   const reply = await peers.call(
     homeNode(pid) ?? 0,
     'CreateSavepoint',
-    { token, readWriteFiles, variables },
+    { token, readWriteFiles, writtenFiles },
     timeoutMs,
   );
   const refusal = refusalOfResult(reply);

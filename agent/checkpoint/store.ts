@@ -26,11 +26,9 @@ const RECEIVED_FILE_PATTERN = /^([a-z][a-z0-9-]*\.img|stats-dump|hashes-\d+)$/;
 /** CRIU writes one image per thread and about ten per process. Each file costs the agent's main thread time. */
 const MAX_RECEIVED_FILES = 16_384;
 const MAX_COMMAND_LENGTH = 4096; // every listing holds the commands of all checkpoints
-const UNFINISHED_PATTERN = /^\.v\d+(\.images|\.copies|\.temporary)?$/;
+const UNFINISHED_PATTERN = /^\.v\d+(\.images|\.copies|\.backups)?$/;
 /** The subdirectory of a job's checkpoint with copies of its read-write files (read-write-files.ts). */
 export const READ_WRITE_DIRECTORY = 'rewritten';
-/** The subdirectory of a job's checkpoint with copies of its temporary files (temporary-files.ts). */
-export const TEMPORARY_DIRECTORY = 'temporary';
 /** The version of the manifest's format. Checkpoints with another version are refused. */
 export const MANIFEST_FORMAT = 4;
 
@@ -118,9 +116,9 @@ export function fileCopiesPath({ complete }: Pick<CheckpointPaths, 'complete'>):
   return `${complete}.copies`;
 }
 
-/** Returns the path for the archive of temporary files, which is made before the images are complete. */
-export function temporaryArchivePath({ complete }: Pick<CheckpointPaths, 'complete'>): string {
-  return `${complete}.temporary`;
+/** Returns the directory where a job's open files are backed up before the images are complete. */
+export function backupsPath({ complete }: Pick<CheckpointPaths, 'complete'>): string {
+  return `${complete}.backups`;
 }
 
 /**
@@ -171,7 +169,7 @@ export async function commitCheckpoint({ complete, directory }: CheckpointPaths)
 
 /** Removes the files of an unfinished checkpoint, and the PID's directory if that is empty. */
 export async function removeUnfinished({ images, complete, directory }: CheckpointPaths): Promise<void> {
-  for (const path of [images, complete, fileCopiesPath({ complete }), temporaryArchivePath({ complete })])
+  for (const path of [images, complete, fileCopiesPath({ complete }), backupsPath({ complete })])
     await remove(path);
   await rmdir(dirname(directory)).catch(() => undefined); // fails if the PID has checkpoints
 }

@@ -44,22 +44,25 @@ static bool is_changed_after(const struct stat *file_stat, int64_t since_ms) {
            file_stat->st_mtim.tv_sec * 1000LL + file_stat->st_mtim.tv_nsec / 1000000 > since_ms;
 }
 
-static const char *truncate_open_file(int file, uint64_t inode, off_t size, int64_t since_ms) {
+static const char *truncate_open_file(int file, uint64_t inode, off_t size, int64_t since_ms,
+                                      bool is_dry_run) {
     struct stat file_stat;
     if (fstat(file, &file_stat) != 0) return "cannot stat the file";
     errno = 0;
+    if (file_stat.st_size == size) return NULL; /* also true of a file that was recreated from its backup */
     if (!is_expected_file(&file_stat, inode)) return "the file was replaced";
     if (file_stat.st_size <= size) return NULL;
-    if (is_changed_after(&file_stat, since_ms)) return "another process has modified the file";
-    return ftruncate(file, size) == 0 ? NULL : "cannot truncate the file";
+    if (is_changed_after(&file_stat, since_ms)) return "the file may hold the work of another process";
+    return is_dry_run || ftruncate(file, size) == 0 ? NULL : "cannot truncate the file";
 }
 
-const char *truncate_if_unchanged(const char *path, uint64_t inode, off_t size, int64_t since_ms) {
+const char *truncate_if_unchanged(const char *path, uint64_t inode, off_t size, int64_t since_ms,
+                                  bool is_dry_run) {
     struct open_how how = {.flags = O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
                            .resolve = RESOLVE_NO_SYMLINKS};
     int file = (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
     if (file < 0) return "cannot open the file";
-    const char *reason = truncate_open_file(file, inode, size, since_ms);
+    const char *reason = truncate_open_file(file, inode, size, since_ms, is_dry_run);
     int error = errno;
     close(file);
     errno = error;

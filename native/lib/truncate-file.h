@@ -15,12 +15,13 @@
  * reported, so symbolic links are rejected. `inode` identifies the expected file; 0 accepts any inode.
  *
  * A file modified after `since_ms` (milliseconds since the epoch; 0 disables the check) has another writer
- * and is left alone.
+ * and is left alone. With `is_dry_run`, only the checks are made.
  *
  * Returns NULL if the file is now at most `size` bytes long. Otherwise returns the reason for leaving the
  * file unchanged, with errno set if a system call failed.
  */
-const char *truncate_if_unchanged(const char *path, uint64_t inode, off_t size, int64_t since_ms);
+const char *truncate_if_unchanged(const char *path, uint64_t inode, off_t size, int64_t since_ms,
+                                  bool is_dry_run);
 
 /*
  * Returns whether a file opened by a supplied path is acceptable: a regular file with the given inode (0
@@ -36,8 +37,8 @@ bool is_expected_file(const struct stat *file_stat, uint64_t inode);
 int open_expected_file(const char *path, int flags, mode_t mode, struct stat *file_stat);
 
 /*
- * Locks the whole file with `type` (F_RDLCK or F_WRLCK) until the file is closed, which excludes SQLite and
- * other users of fcntl locks. Returns false immediately if a conflicting lock exists.
+ * Locks the whole file with `type` (F_RDLCK or F_WRLCK) until the file is closed, which excludes other
+ * users of fcntl locks. Returns false immediately if a conflicting lock exists.
  */
 bool lock_whole_file(int file, short type);
 

@@ -9,7 +9,7 @@
  *       (user=root | user=UID:GID:BOUNDING:GROUPS clocks=US:US limits=LIMIT,... [filter=1]) [leader=1]
  *       [sched=TID:NICE:POLICY:PRIORITY:OOM]... [stream=FD:KIND:DIRECTION:ORIGINAL_FD]...
  *       [root-opened=FILE]... [directory=FD] [lost=PID:FD]... [report=FD]
- *       [truncate=INODE:SIZE:SINCE:FILE]... [copies=DIR changed-since=MS rollback=COPY:MODE:FILE...]
+ *       [truncate=INODE:SIZE:SINCE:FILE]... [copies=DIR rollback=SINCE:FILE...]
  *       [pids=HIGHEST:USUAL] request=HEX -- CRIU [ARGS...]
  *
  * An ordinary user runs the first form, which requests that the agent run the second form as root (caller.c).
@@ -98,11 +98,10 @@ struct plan {
     const char *lost_sockets[MAX_LOST_SOCKETS]; /* connections whose peer was not checkpointed */
     int lost_socket_count;
     long report;                              /* descriptor for the outcome; 0: standard error */
-    const char *truncations[MAX_TRUNCATIONS]; /* for truncate_appended_file() */
+    const char *truncations[MAX_TRUNCATIONS]; /* for roll_back_files() */
     int truncation_count;
     const char *copies_dir, *rollbacks[MAX_ROLLBACK_FILES]; /* for open_checkpoint_copies() */
     int rollback_count;
-    long booted_ms;                   /* changed-since=: a Unix time by which the program had died */
     long pid_limit, normal_pid_limit; /* pid_max during and after the restore; 0: unchanged */
     unsigned char request[CRIU_MAX_BYTES];
     size_t request_size;
@@ -143,10 +142,9 @@ static void read_lost_socket(struct plan *plan, const char *text) {
 }
 
 static void read_truncation(struct plan *plan, const char *text) {
-    if (plan->truncation_count < MAX_TRUNCATIONS) plan->truncations[plan->truncation_count++] = text;
-    else
-        warn("the program appended to more than %d files: the remaining files are not truncated",
-             MAX_TRUNCATIONS);
+    if (plan->truncation_count == MAX_TRUNCATIONS)
+        die(EXIT_USAGE, "too many truncate= arguments (limit %d)", MAX_TRUNCATIONS);
+    plan->truncations[plan->truncation_count++] = text;
 }
 
 static void read_rollback(struct plan *plan, const char *text) {
@@ -183,8 +181,6 @@ static void read_plan(struct plan *plan, char **next) {
         else if ((value = value_of(*next, "report")) != NULL) parse_number(value, 3, INT_MAX, &plan->report);
         else if ((value = value_of(*next, "truncate")) != NULL) read_truncation(plan, value);
         else if ((value = value_of(*next, "copies")) != NULL) plan->copies_dir = value;
-        else if ((value = value_of(*next, "changed-since")) != NULL)
-            parse_number(value, 0, LONG_MAX, &plan->booted_ms);
         else if ((value = value_of(*next, "rollback")) != NULL) read_rollback(plan, value);
         else if ((value = value_of(*next, "pids")) != NULL) read_pids(plan, value);
         else if ((value = value_of(*next, "lost")) != NULL) read_lost_socket(plan, value);
@@ -372,20 +368,19 @@ static void switch_to_program_user(const struct plan *plan) {
 }
 
 /* Rolls back the program's files to the checkpoint, in a child process that runs as the program's user. */
-static void roll_back_files(const struct plan *plan) {
-    if (plan->truncation_count + plan->rollback_count == 0 || plan->user.user == NULL) return;
+static bool roll_back_as_user(const struct plan *plan) {
+    if (plan->truncation_count + plan->rollback_count == 0 || plan->user.user == NULL) return true;
     pid_t child = fork();
     if (child == 0) {
         open_checkpoint_copies(plan->copies_dir, plan->rollbacks, plan->rollback_count);
         switch_to_program_user(plan);
         confine_rollback();
-        roll_back_overwritten_files(plan->booted_ms);
-        for (int i = 0; i < plan->truncation_count; i++) truncate_appended_file(plan->truncations[i]);
-        _exit(0);
+        _exit(roll_back_files(plan->truncations, plan->truncation_count) ? 0 : EXIT_REFUSED);
     }
     int status = -1;
     while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
-    if (status != 0) warn("the file rollback did not finish: the program's files may be corrupt");
+    if (status != 0) warn("no rollback: the rollback did not finish");
+    return status == 0;
 }
 
 /*
@@ -457,7 +452,7 @@ static bool drive_criu(int socket, const struct criu_reader *reader, const struc
             start_ms = 0; /* the terminal is about to become the program's */
             if (is_paused || !is_restored((pid_t)plan->pid)) return false;
             is_paused = true;
-            roll_back_files(plan);
+            if (!roll_back_as_user(plan)) return false;
             finish_as_root(plan);
             give_terminal_to((pid_t)plan->pid);
             /* Leave the program's directory, or CRIU, which shares our cwd, writes its statistics there. */

@@ -6,30 +6,25 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/*
- * truncate.c: truncates a file to its length at the checkpoint, or prints a warning with the reason for not
- * doing so. `text` is "INODE:SIZE:SINCE:FILE"; see lib/truncate-file.h.
- */
-void truncate_appended_file(const char *text);
-
-/* roll-back-files.c: rollback of the files that the program has overwritten since the checkpoint. */
-enum { MAX_ROLLBACK_FILES = 192 }; /* 64 files, each with SQLite's -journal and -wal files */
+/* roll-back-files.c: rollback of the files that the program had open for writing at the checkpoint. */
+enum { MAX_ROLLBACK_FILES = 64 };
 
 /*
  * Opens the checkpoint's copies of the files, which are in a directory that belongs to root. Each text is
- * "COPY:MODE:FILE", where COPY is the number of the copy, or -1 if the file did not exist at the checkpoint.
- * Exits on failure.
+ * "SINCE:FILE", in the order of the copies. A change after SINCE (milliseconds since the Unix epoch) is
+ * another process's. Exits on failure.
  */
 void open_checkpoint_copies(const char *directory, const char *const *texts, int text_count);
 
 /*
- * Restores the files from their copies, with the credentials of this process. Contents that would be lost are
+ * Restores the files from their copies and truncates the appended files, with the credentials of this
+ * process. Each truncation is "INODE:SIZE:SINCE:FILE"; see lib/truncate-file.h. Overwritten contents are
  * first saved in a backup next to the file, and each backup is reported.
  *
- * No file is restored if any file is locked, or if a file that differs from its copy is writable by other
- * users or was changed after `since_ms` (milliseconds since the Unix epoch).
+ * Changes no file if any file is locked, or if a file that needs a change is writable by other users or may
+ * hold another process's work. Prints the reason and returns false unless the rollback is complete.
  */
-void roll_back_overwritten_files(int64_t since_ms);
+bool roll_back_files(const char *const *truncations, int truncation_count);
 
 /*
  * caller.c: the client that an ordinary user runs, and the root process that the agent starts for that

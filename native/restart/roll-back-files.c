@@ -1,14 +1,17 @@
 /*
  * File rollback for krg-restart. A program that restarts from a checkpoint repeats the reads and writes that
- * followed the checkpoint, so the files that it overwrote must get their old contents back. No file is rolled
+ * followed the checkpoint, so the files that it changed must get their old contents back. No file is rolled
  * back unless all files pass the safety checks. Other programs may also have written to the files, so the
  * current contents are first saved in a backup next to each file.
  */
 #include "restart/restart.h"
 
 #include "lib/errors.h"
+#include "lib/file-btime.h"
 #include "lib/truncate-file.h"
 
+#include <ctype.h>
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -17,37 +20,37 @@
 #include <sys/sendfile.h>
 #include <unistd.h>
 
-enum { MAX_BACKUP_BYTES = 1 << 30, BLOCK_BYTES = 1 << 16 };
+enum { MAX_BACKUP_BYTES = 1 << 30, BLOCK_BYTES = 1 << 16, MAX_FILES = 4 * MAX_ROLLBACK_FILES };
 
 struct file {
     const char *path;
-    char *backup_path; /* backup of the current contents; NULL: no backup */
-    mode_t mode;
-    int checkpoint_fd, current_fd; /* the checkpoint's copy and the file itself; -1 if absent */
+    char *backup_path;             /* backup of the current contents; NULL: no backup */
+    long long since_ms;            /* a later change is another process's */
+    int checkpoint_fd, current_fd; /* the checkpoint's copy (-1: none) and the file itself */
     struct stat current_stat;      /* of `current_fd` */
     bool differs;
 };
 
-static struct file files[MAX_ROLLBACK_FILES];
+static struct file files[MAX_FILES];
 static int count;
 
 void open_checkpoint_copies(const char *directory, const char *const *texts, int text_count) {
     for (count = 0; count < text_count; count++) {
         char copy[PATH_MAX];
         struct file *file = &files[count];
-        int number, used = 0;
-        if (sscanf(texts[count], "%d:%u:%n", &number, &file->mode, &used) != 2 || used == 0)
-            die(EXIT_USAGE, "rollback=%s: expected COPY:MODE:FILE", texts[count]);
+        int used = 0;
+        if (sscanf(texts[count], "%lld:%n", &file->since_ms, &used) != 1 || used == 0)
+            die(EXIT_USAGE, "rollback=%s: expected SINCE:FILE", texts[count]);
         file->path = texts[count] + used;
-        snprintf(copy, sizeof copy, "%s/open-%d", directory, number);
-        file->checkpoint_fd = number < 0 ? -1 : open(copy, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-        if (number >= 0 && file->checkpoint_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", copy);
+        snprintf(copy, sizeof copy, "%s/open-%d", directory, count);
+        file->checkpoint_fd = open(copy, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+        if (file->checkpoint_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", copy);
     }
 }
 
 static bool have_same_content(int a, int b) {
     static char a_block[BLOCK_BYTES], b_block[BLOCK_BYTES];
-    if (a < 0 || b < 0) return a == b;
+    if (a < 0) return false;
     for (off_t at = 0;; at += BLOCK_BYTES) {
         ssize_t size = pread(a, a_block, BLOCK_BYTES, at);
         if (size < 0 || pread(b, b_block, BLOCK_BYTES, at) != size) return false;
@@ -65,43 +68,74 @@ static bool is_changed_after(const struct stat *current_stat, int64_t since_ms) 
  * Opens and locks the file, and checks that a rollback is safe. The lock is held until this process exits,
  * because a transaction committed in the meantime would be in neither the file nor the backup.
  */
-static bool inspect_file(struct file *file, int64_t since_ms) {
+static bool inspect_file(struct file *file) {
     const struct stat *current_stat = &file->current_stat;
     file->current_fd = open_expected_file(file->path, O_RDWR, 0, &file->current_stat);
-    if (file->current_fd < 0 && errno != ENOENT) return fail("cannot open %s: %m", file->path);
-    if (file->current_fd >= 0 && !lock_whole_file(file->current_fd, F_WRLCK))
+    if (file->current_fd < 0) return fail("cannot open %s: %m", file->path);
+    if (!lock_whole_file(file->current_fd, F_WRLCK))
         return fail("%s is locked by another process", file->path);
     file->differs = !have_same_content(file->checkpoint_fd, file->current_fd);
-    if (!file->differs || file->current_fd < 0) return true;
+    if (!file->differs) return true;
     /*
      * Refuse a file that other users can write, because those users would lose their writes. A user who had
      * replaced the file with their own could also read the checkpoint's copy.
      */
     if (current_stat->st_uid != geteuid() || (current_stat->st_mode & (S_IWGRP | S_IWOTH)) != 0)
         return fail("%s is writable by other users", file->path);
-    if (is_changed_after(current_stat, since_ms))
-        return fail("%s was modified by another process", file->path);
+    if (is_changed_after(current_stat, file->since_ms))
+        return fail("%s may hold the work of another process", file->path);
     return true;
-}
-
-static bool begins_with(const char *text, const char *beginning) {
-    return strncmp(text, beginning, strlen(beginning)) == 0;
-}
-
-/*
- * Returns whether the file or a related file differs from the checkpoint. A database and its journal, whose
- * name starts with the database's name, are usable only together, so both are backed up.
- */
-static bool needs_backup(const struct file *file) {
-    for (const struct file *other = files; file->current_fd >= 0 && other < files + count; other++)
-        if (other->differs && (begins_with(file->path, other->path) || begins_with(other->path, file->path)))
-            return true;
-    return false;
 }
 
 static const char *base_name(const char *path) {
     const char *slash = strrchr(path, '/');
     return slash == NULL ? path : slash + 1;
+}
+
+static int64_t to_ns(struct timespec time) {
+    return time.tv_sec * 1000000000LL + time.tv_nsec;
+}
+
+static bool is_listed(const char *path) {
+    for (const struct file *file = files; file < files + count; file++)
+        if (strcmp(file->path, path) == 0) return true;
+    return false;
+}
+
+/* See add_companions(). `copied_ns` is the time of the checkpoint's copy of `file`. */
+static bool add_companion(const struct file *file, const char *suffix, int64_t copied_ns) {
+    struct stat found;
+    char *path;
+    if (asprintf(&path, "%s%s", file->path, suffix) < 0) return fail("out of memory");
+    if (is_listed(path) || lstat(path, &found) != 0 || !S_ISREG(found.st_mode) || found.st_size == 0 ||
+        to_ns(found.st_ctim) < copied_ns)
+        return true;
+    if (file_btime_ns(AT_FDCWD, path) < copied_ns || count == MAX_FILES)
+        return fail("%s has changed since the checkpoint and may belong to %s", path, base_name(file->path));
+    files[count] = (struct file){.path = path, .since_ms = file->since_ms, .checkpoint_fd = -1};
+    return inspect_file(&files[count++]);
+}
+
+/*
+ * A program may keep a journal of the file NAME in a companion file NAME-WORD, and would apply a newer
+ * journal to the restored contents. A companion that was created after the checkpoint is therefore replaced
+ * by its backup. An older companion that has changed prevents the rollback.
+ */
+static bool add_companions(const struct file *file) {
+    char parent_dir[PATH_MAX];
+    struct stat copy;
+    const char *name = base_name(file->path);
+    size_t length = strlen(name);
+    snprintf(parent_dir, sizeof parent_dir, "%.*s", (int)(name - file->path), file->path);
+    DIR *directory = fstat(file->checkpoint_fd, &copy) == 0 ? opendir(parent_dir) : NULL;
+    if (directory == NULL) return fail("cannot list %s: %m", parent_dir);
+    bool ok = true;
+    for (const struct dirent *at; ok && (at = readdir(directory)) != NULL;)
+        if (strncmp(at->d_name, name, length) == 0 && at->d_name[length] == '-' &&
+            isalpha((unsigned char)at->d_name[length + 1]))
+            ok = add_companion(file, at->d_name + length, to_ns(copy.st_mtim));
+    closedir(directory);
+    return ok;
 }
 
 static bool sync_directory_of(const char *path) {
@@ -124,16 +158,16 @@ static bool overwrite_file(int to, int from) {
 }
 
 /*
- * Copies the file to .krg-SECONDS-PID-NAME in the same directory. The addition is a prefix so that SQLite
- * finds the journal's backup by appending to the name of the database's backup.
+ * Copies the file to .krg-SECONDS-PID-NAME in the same directory. The addition is a prefix so that the
+ * backups of a file and its companions are companions too.
  */
-static bool back_up_file(struct file *file, int64_t since_ms) {
+static bool back_up_file(struct file *file) {
     struct stat created;
     char *path;
     const char *name = base_name(file->path);
     if (file->current_stat.st_size > MAX_BACKUP_BYTES) return fail("%s is too large to back up", file->path);
-    if (asprintf(&path, "%.*s.krg-%lld-%d-%s", (int)(name - file->path), file->path,
-                 (long long)(since_ms / 1000), getpid(), name) < 0)
+    if (asprintf(&path, "%.*s.krg-%lld-%d-%s", (int)(name - file->path), file->path, file->since_ms / 1000,
+                 getpid(), name) < 0)
         return fail("out of memory");
     int copy = open_expected_file(path, O_WRONLY | O_CREAT | O_EXCL, 0600, &created);
     if (copy >= 0) file->backup_path = path;
@@ -143,23 +177,15 @@ static bool back_up_file(struct file *file, int64_t since_ms) {
     return true;
 }
 
-static bool roll_back_file(struct file *file) {
-    struct stat created;
-    /*
-     * Remove a file that did not exist at the checkpoint. A newer journal would otherwise be replayed into
-     * the older database.
-     */
+static bool roll_back_file(const struct file *file) {
     if (file->checkpoint_fd < 0) return unlink(file->path) == 0 && sync_directory_of(file->path);
-    if (file->current_fd < 0)
-        file->current_fd =
-            open_expected_file(file->path, O_WRONLY | O_CREAT | O_EXCL, file->mode & 0777, &created);
-    return file->current_fd >= 0 && overwrite_file(file->current_fd, file->checkpoint_fd);
+    return overwrite_file(file->current_fd, file->checkpoint_fd);
 }
 
 /* Allocates the disk space in advance, because a full disk would leave the file half restored. */
 static bool reserve_space(const struct file *file) {
     struct stat checkpoint_stat;
-    if (!file->differs || file->checkpoint_fd < 0 || file->current_fd < 0) return true;
+    if (!file->differs || file->checkpoint_fd < 0) return true;
     if (!is_unchanged_since_stat(file->current_fd, &file->current_stat))
         return fail("%s was modified by another process", file->path);
     if (fstat(file->checkpoint_fd, &checkpoint_stat) == 0 &&
@@ -170,31 +196,51 @@ static bool reserve_space(const struct file *file) {
     return fail("cannot reserve space to roll back %s: %m", file->path);
 }
 
-static bool prepare_rollback(int64_t since_ms) {
+static bool truncate_files(const char *const *texts, int text_count, bool is_dry_run) {
+    for (int i = 0; i < text_count; i++) {
+        unsigned long long inode;
+        long long size, since_ms;
+        int used = 0;
+        if (sscanf(texts[i], "%llu:%lld:%lld:%n", &inode, &size, &since_ms, &used) != 3 || used == 0)
+            return fail("truncate=%s: expected INODE:SIZE:SINCE:FILE", texts[i]);
+        const char *reason = truncate_if_unchanged(texts[i] + used, inode, size, since_ms, is_dry_run);
+        if (reason != NULL) return fail("%s: %s", texts[i] + used, reason);
+    }
+    return true;
+}
+
+static bool prepare_rollback(void) {
+    const struct file *end = files + count;
+    for (struct file *file = files; file < end; file++)
+        if (!inspect_file(file) || (file->differs && !add_companions(file))) return false;
     for (struct file *file = files; file < files + count; file++)
-        if (!inspect_file(file, since_ms)) return false;
-    for (struct file *file = files; file < files + count; file++)
-        if (needs_backup(file) && !back_up_file(file, since_ms)) return false;
+        if (file->differs && !back_up_file(file)) return false;
     for (struct file *file = files; file < files + count; file++)
         if (!reserve_space(file)) return false;
     return true;
 }
 
-void roll_back_overwritten_files(int64_t since_ms) {
-    clear_failure();
-    if (!prepare_rollback(since_ms)) {
-        for (struct file *file = files; file < files + count; file++)
-            if (file->backup_path != NULL) unlink(file->backup_path);
-        warn("overwritten files were not rolled back: %s", failure());
-        return;
-    }
-    for (struct file *file = files; file < files + count; file++) {
+/* Companions come first, so that an interruption never leaves a newer journal next to the older contents. */
+static bool restore_contents(void) {
+    for (int i = count - 1; i >= 0; i--) {
+        const struct file *file = &files[i];
         if (!file->differs) continue;
         if (!roll_back_file(file))
-            warn("cannot roll back %s, which may now be corrupt: %m; backup: %s", file->path,
-                 file->backup_path == NULL ? "none" : base_name(file->backup_path));
-        else if (file->backup_path != NULL)
-            warn("%s was %s; its previous content is in %s", file->path,
-                 file->checkpoint_fd < 0 ? "removed" : "rolled back", base_name(file->backup_path));
+            return fail("cannot write %s: %m; its previous content is in %s", file->path,
+                        base_name(file->backup_path));
+        warn("%s was %s; its previous content is in %s", file->path,
+             file->checkpoint_fd < 0 ? "removed" : "rolled back", base_name(file->backup_path));
     }
+    return true;
+}
+
+bool roll_back_files(const char *const *truncations, int truncation_count) {
+    clear_failure();
+    bool is_prepared = truncate_files(truncations, truncation_count, true) && prepare_rollback();
+    for (struct file *file = files; !is_prepared && file < files + count; file++)
+        if (file->backup_path != NULL) unlink(file->backup_path);
+    if (is_prepared && restore_contents() && truncate_files(truncations, truncation_count, false))
+        return true;
+    warn("no rollback: %s", failure()); /* agent/checkpoint/jobs/auto-restart.ts looks for this prefix */
+    return false;
 }

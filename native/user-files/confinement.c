@@ -13,10 +13,8 @@
 
 /* clang-format off */
 static const struct syscall_rule FILE_RULES[] = {
-    ALLOW(openat), ALLOW(openat2), ALLOW(newfstatat), ALLOW(statx), ALLOW(getdents64), ALLOW(readlinkat),
-    ALLOW(pread64), ALLOW(pwrite64), ALLOW(sendfile), ALLOW(ftruncate), ALLOW(fsync), ALLOW_IF(fcntl, 1, F_OFD_SETLK),
-    ALLOW(umask), ALLOW(mkdirat), ALLOW(mknodat), ALLOW(symlinkat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(fchmod),
-    ALLOW(utimensat), ALLOW(lgetxattr), ALLOW(lsetxattr),
+    ALLOW(openat), ALLOW(openat2), ALLOW(newfstatat), ALLOW(sendfile), ALLOW(ftruncate), ALLOW(umask),
+    ALLOW_IF(fcntl, 1, F_OFD_SETLK), ALLOW_IF(fcntl, 1, F_OFD_GETLK),
 };
 
 static const struct syscall_rule SOCKET_RULES[] = {

@@ -6,12 +6,10 @@
  */
 #include "lib/errors.h"
 #include "lib/truncate-file.h"
-#include "user-files/temp-files.h"
 #include "user-files/user-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/sendfile.h>
@@ -43,31 +41,19 @@ static bool copy_contents(int from, int to) {
 
 void back_up_files(char *user, const char *directory, char *const *files) {
     int copies[MAX_FILES];
-    char path[PATH_MAX];
     const char *missing_path = NULL;
-    /* Written by agent/checkpoint/temporary-files.ts. */
-    snprintf(path, sizeof path, "%s/temporary/files", directory);
-    int archive = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     open_copies(directory, O_WRONLY | O_CREAT | O_TRUNC, copies, files);
     drop_to_user(user);
     for (size_t i = 0; files[i] != NULL; i++) {
         struct stat file_stat;
         int file = open_expected_file(files[i], O_RDONLY, 0, &file_stat);
-        if (file < 0 && errno == ENOENT) {
-            /*
-             * Fall back to the archive of temporary files. Otherwise a process that constantly creates and
-             * deletes temporary files could hardly ever be checkpointed.
-             */
-            if (extract_temp_file(archive, files[i], copies[i]) && fsync(copies[i]) == 0) continue;
-            missing_path = files[i];
-        }
+        if (file < 0 && errno == ENOENT) missing_path = files[i];
         /*
          * On failure, leave the backup empty. For a file that had contents, an empty backup counts as
          * missing.
          */
         if (copies[i] >= 0 &&
-            (file < 0 || file_stat.st_size > MAX_BYTES || !copy_contents(file, copies[i]) ||
-             fsync(copies[i]) != 0) &&
+            (file < 0 || file_stat.st_size > MAX_BYTES || !copy_contents(file, copies[i])) &&
             ftruncate(copies[i], 0) != 0)
             die(EXIT_REFUSED, "cannot write to %s: %m", directory);
         if (file >= 0) close(file);
@@ -77,7 +63,8 @@ void back_up_files(char *user, const char *directory, char *const *files) {
 
 /*
  * A copy of a file that another process is writing would be inconsistent. All files are therefore locked
- * first, and are checked for changes after the last copy.
+ * first, and are checked for changes after the last copy. Even a read lock prevents the copy: the lock may be
+ * the job's own, and a restarted job would rely on a lock that it no longer holds.
  */
 void snapshot_files(char *user, const char *directory, char *const *files) {
     static struct {
@@ -96,6 +83,9 @@ void snapshot_files(char *user, const char *directory, char *const *files) {
         sources[i].path = at + 1;
         sources[i].fd = open_expected_file(sources[i].path, O_RDONLY, 0, &sources[i].file_stat);
         if (sources[i].fd < 0) die(EXIT_REFUSED, "%s: %m", sources[i].path);
+        struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+        if (fcntl(sources[i].fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK)
+            die(EXIT_REFUSED, "%s is locked", sources[i].path);
         if (!lock_whole_file(sources[i].fd, F_RDLCK) || sources[i].file_stat.st_size != size)
             die(EXIT_REFUSED, "another process is writing to %s", sources[i].path);
     }

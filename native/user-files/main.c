@@ -19,8 +19,6 @@
  *   backup USER DIRECTORY FILE...              back up files for a checkpoint
  *   snapshot USER DIRECTORY SIZE:FILE...       snapshot the files of a frozen tree
  *   recreate USER DIRECTORY MODE:SIZE:FILE...  recreate missing files from their backups
- *   save-temporary USER ARCHIVE SINCE ARG...   archive a job's temporary files
- *   restore-temporary USER ARCHIVE IMAGES      recreate a job's missing temporary files
  *   prefetch HOLDER UID GID                    prefetch file ranges into the page cache
  */
 #include "lib/append-mode.h"
@@ -96,15 +94,11 @@ static void run_command(int argc, char **argv) {
         snapshot_files(argv[2], argv[3], argv + 4);
     } else if (argc > 4 && strcmp(argv[1], "recreate") == 0) {
         recreate_files(argv[2], argv[3], argv + 4);
-    } else if (argc > 5 && strcmp(argv[1], "save-temporary") == 0) {
-        archive_temp_files(argv[2], argv[3], atoll(argv[4]), argv + 5);
-    } else if (argc == 5 && strcmp(argv[1], "restore-temporary") == 0) {
-        restore_temp_files(argv[2], argv[3], argv[4]);
     } else if (argc == 5 && strcmp(argv[1], "prefetch") == 0) {
         run_prefetch(argv + 2);
     } else {
         die(EXIT_USAGE,
-            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, save-temporary, restore-temporary or prefetch");
+            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate or prefetch");
     }
 }
 

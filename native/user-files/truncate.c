@@ -45,7 +45,7 @@ void truncate_files(char *user, char *const *files) {
         uint64_t inode = strtoull(*files, &at, 10);
         off_t size = *at == ':' ? (off_t)strtoll(at + 1, &at, 10) : -1;
         if (*at != ':' || size < 0) die(EXIT_USAGE, "%s: expected INODE:SIZE:FILE", *files);
-        const char *reason = truncate_if_unchanged(at + 1, inode, size, 0);
+        const char *reason = truncate_if_unchanged(at + 1, inode, size, 0, false);
         if (reason == NULL) continue;
         failed_path = at + 1;
         failed_reason = reason;

@@ -131,15 +131,14 @@ void compile_allowlists(void);
 void drop_to_user(char *user);
 
 /*
- * Copies the user's files into `directory`, which root owns. Fails if a file no longer exists and is not in
- * that directory's archive of temporary files either. A file that is too large or unreadable gets an empty
- * copy.
+ * Copies the user's files into `directory`, which root owns. Does not wait for the disk. Fails if a file no
+ * longer exists. A file that is too large or unreadable gets an empty copy.
  */
 void back_up_files(char *user, const char *directory, char *const *files);
 
 /*
  * Copies files, each given as "SIZE:FILE", into `directory` while their process is frozen. Does not wait for
- * the disk. Fails if a file cannot be copied, has another size, or changes during the copy.
+ * the disk. Fails if a file cannot be copied, is locked, has another size, or changes during the copy.
  */
 void snapshot_files(char *user, const char *directory, char *const *files);
 
@@ -148,19 +147,6 @@ void snapshot_files(char *user, const char *directory, char *const *files);
  * as for the backup. Copies shorter than SIZE are skipped.
  */
 void recreate_files(char *user, const char *directory, char *const *files);
-
-/*
- * Writes the temporary files that the user has created since `since_ms` (Unix time) to `archive`, which root
- * owns. `args` lists the directories to scan, followed by the job's environment as NAME=VALUE. The
- * environment's TMPDIR is scanned too.
- */
-void archive_temp_files(char *user, const char *archive, int64_t since_ms, char *const *args);
-
-/*
- * Recreates the missing temporary files to which the CRIU images refer. Fails if a name now belongs to
- * another user, or if a file cannot be created.
- */
-void restore_temp_files(char *user, const char *archive, const char *images);
 
 /*
  * Reads the ranges "OFFSET LENGTH PATH" listed on standard input into the page cache. Uses the given

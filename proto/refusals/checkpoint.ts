@@ -105,14 +105,6 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'A job that has run on an untrusted node is not restarted automatically after a reboot.',
     remedy: "Check the job's files, and restart the job as root with `restart`.",
   },
-  'job-has-write-ahead-log': {
-    kind: 'cannot-move',
-    message: ({ obstacle }: { obstacle: string; directory: string }) => obstacle,
-    advice: ({ directory }: { directory: string }) =>
-      `To restart the job anyway, run \`restart ${directory}\` as root.`,
-    summary: 'The job uses a SQLite database in WAL mode, whose locks were lost.',
-    remedy: 'Restart the job as root with `restart`.',
-  },
   'job-files-not-rolled-back': {
     kind: 'cannot-move',
     message: ({ obstacle }: { pid: number; obstacle: string }) =>
@@ -327,12 +319,6 @@ export const CHECKPOINT_REFUSALS = {
       `${path} is not a directory that only root can write, so its contents cannot be trusted`,
     summary: 'Another user could change the checkpoint directory or one of its parents.',
     remedy: 'Use a directory that only root can write.',
-  },
-  'temporary-files-failed': {
-    kind: 'cannot-move',
-    message: ({ error }: { error: string }) => error,
-    summary: "`krg-user-files` could not copy a job's temporary files.",
-    remedy: "Check the job's temporary files.",
   },
   'checkpoint-process-not-found': {
     kind: 'not-found',

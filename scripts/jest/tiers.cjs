@@ -73,7 +73,6 @@ const SANITIZED = [
   'integration/precopy',
   'integration/rollback-conflicts',
   'integration/spawner',
-  'integration/temporary-files',
   'integration/user-files',
   'security/exports',
 ].map((name) => `test/${name}.test.ts`);

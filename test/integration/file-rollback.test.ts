@@ -16,6 +16,7 @@ beforeAll(() => {
     'native/restart/roll-back-files.c',
     'native/lib/truncate-file.c',
     'native/lib/errors.c',
+    'native/lib/file-btime.c',
   ];
   execFileSync('gcc', ['-D_GNU_SOURCE', '-I', 'native', '-o', program, ...sources], { cwd: REPO_ROOT });
 });
@@ -32,7 +33,7 @@ function runScript(script: string): string {
     mount -t tmpfs -o size=256k disk "$PWD"; cd "$PWD"; umask 022
     mkdir copies; echo then > copies/open-0; echo now > base
     sleep 0.05; since=$(date +%s%3N); sleep 0.05
-    back() { "$@" ${program} copies \${since} 0:420:$PWD/base; head -c 4 base; }
+    back() { "$@" ${program} copies \${since}:$PWD/base $truncation; head -c 4 base; }
     locked() { python3 -c 'import fcntl, subprocess, sys; fcntl.lockf(file := open("base", "r+"), fcntl.LOCK_EX); subprocess.run(sys.argv[1:])' "$@"; }`;
   const cwd = mkdtempSync(join(scratch.path, 'disk-'));
   return spawnSync('unshare', ['-m', 'bash', '-c', `exec 2>&1\n${prelude}\n${script}`], {
@@ -53,7 +54,18 @@ test.each([
   [
     'was replaced by an older file',
     'echo now > old; touch -d 2020-01-01 old; mv old base; back',
-    '.* was modified by another process',
+    '.* may hold the work of another process',
+  ],
+  [
+    'goes with an appended file that another process has changed',
+    'echo 12345 > log; truncation=0:2:$since:$PWD/log; back',
+    '.*/log: the file may hold the work of another process',
+  ],
+  [
+    'has a companion that existed at the checkpoint and has changed',
+    `echo old > base-journal; until [ copies/open-0 -nt base-journal ]; do touch copies/open-0; done
+    echo new >> base-journal; ${FUTURE_CHECKPOINT}; back`,
+    '.*/base-journal has changed since the checkpoint and may belong to base',
   ],
   [
     'would not fit on the disk',
@@ -61,13 +73,26 @@ test.each([
     'cannot reserve space to roll back .*',
   ],
 ])('does not roll back a file that %s', (_name, script, reason) => {
-  expect(runScript(script)).toMatch(new RegExp(`not rolled back: ${reason}\nnow\n$`));
+  expect(runScript(script)).toMatch(new RegExp(`no rollback: ${reason}\nnow\n$`));
+});
+
+test('truncates no appended file if another file cannot be rolled back', () => {
+  expect(
+    runScript('echo 12345 > log; truncation=0:2:0:$PWD/log; back locked > /dev/null 2>&1; cat log'),
+  ).toBe('12345\n');
+});
+
+test('sets aside a companion that was created after the checkpoint, and no other file', () => {
+  const script = `echo new | tee base-journal base-2 > base.out; ${FUTURE_CHECKPOINT}; back > /dev/null 2>&1`;
+  expect(runScript(`${script}; echo base*; cat base .krg-*-base-journal`)).toBe(
+    'base base-2 base.out\nthen\nnew\n',
+  );
 });
 
 test('refuses to copy a file that another process has locked for writing', () => {
   const copy = `${REPO_ROOT}/native/build/krg-user-files snapshot 0:0: new 4:$PWD/base`;
   expect(runScript(`mkdir new; locked ${copy}; rm new/*; ${copy} && cat new/open-0`)).toMatch(
-    /^krg-user-files: another process is writing to \S+\nnow\n$/,
+    /^krg-user-files: \S+ is locked\nnow\n$/,
   );
 });
 

@@ -12,7 +12,7 @@ import { scratchDirectory } from '../helpers/scratch';
 
 const scratch = scratchDirectory();
 const directory = scratch.path;
-const [file, archive, trace] = [`${directory}/data`, `${directory}/archive`, `${directory}/trace`];
+const [file, trace] = [`${directory}/data`, `${directory}/trace`];
 const PROXY = `krg-test-proxy-${process.pid}`.padEnd(107, '.');
 // Holds a UDP socket as descriptor 3 and a TCP socket as 4, and hangs up on every connection to PROXY.
 const HOLDER = `import os, socket
@@ -73,8 +73,6 @@ test.each([
   ['truncate', ['0:0:', `0:4:${file}`], FILES, 'ftruncate('],
   ['backup', ['0:0:', directory, file], FILES, 'sendfile('],
   ['recreate', ['0:0:', directory, `384:0:${file}-again`], FILES, 'sendfile('],
-  ['save-temporary', ['0:0:', archive, '0', directory], FILES, 'sendfile('],
-  ['restore-temporary', ['65534:65534:', archive, directory], '0', file],
 ])('krg-user-files %s is confined before it does its work', (command, args, capabilities, work) => {
   expectConfined(confinedCalls('krg-user-files', [command, ...args]), capabilities, work);
 });

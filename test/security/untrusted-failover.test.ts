@@ -54,7 +54,7 @@ test('restarts a job on another untrusted node, in the same directory, after a p
   // The backups of open files stay at home, because an older checkpoint can have files that are not exported.
   const findImages = (directory: string): string => `find ${directory} -name 'open-*' -o -name files.img`;
   expect(await runOnHome(findImages('/var/lib/krg'))).toContain('open-0');
-  // The home node would recreate a missing file from an archive of the user's temporary files.
+  // The checkpoint holds none of the user's other temporary files.
   expect(await runOnHome('grep -rl CANARY /var/lib/krg --include=files; :')).toBe('');
   expect(await onNext(`${findImages('/run/krg/images')}; rm ${FAILPOINT}`)).toMatch(/^\S+files\.img$/);
   await eventually(jobs, ([first]) => first?.node === 3, 60_000);

@@ -1,6 +1,6 @@
 // Tracks the files that a job (a periodically checkpointed process tree) has open for appending. A restarted
 // job repeats the writes made since its checkpoint, so these files are first truncated to their checkpointed
-// length. Files that other processes also write to are left unchanged.
+// length. If other processes also write to such a file and the file has grown, the job waits.
 import { appendedFiles, isAppendMode } from '../../platform/criu/images';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readAppendedLengths, findOpenForWriting } from '../../migration/home/appended-files';
@@ -9,6 +9,8 @@ import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
 const MAX_FILES = 256; // the same limit as in krg-restart
+/** A Unix time that precedes every change to a file, so that any change counts as another program's. */
+export const ANY_CHANGE_MS = 1;
 
 export interface AppendedFile {
   readonly path: string;
@@ -86,10 +88,9 @@ export function truncationArguments(
   bootedMs: number,
 ): string[] {
   const endOffsets = appendedFiles(images);
-  return files
-    .filter(({ isShared }) => !isShared)
-    .map(({ path, inode, sizeBytes, wasRemote }) => {
-      const size = Math.max(sizeBytes, endOffsets.get(path) ?? 0);
-      return `truncate=${inode}:${size}:${wasRemote ? 0 : Math.floor(bootedMs)}:${path}`;
-    });
+  return files.map(({ path, inode, sizeBytes, isShared, wasRemote }) => {
+    const size = Math.max(sizeBytes, endOffsets.get(path) ?? 0);
+    const sinceMs = isShared ? ANY_CHANGE_MS : wasRemote ? 0 : Math.floor(bootedMs);
+    return `truncate=${inode}:${size}:${sinceMs}:${path}`;
+  });
 }

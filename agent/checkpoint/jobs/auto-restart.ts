@@ -11,9 +11,7 @@ import { recreateOpenFiles } from '../../migration/home/open-file-backups';
 import { removeCopyOnError, removeCopy } from '../../platform/criu/compressed-memory';
 import type { Restarts } from '../restarts';
 import type { StoredCheckpoint, Manifest } from '../store';
-import { findWriteAheadLogObstacle } from '../read-write-files';
-import { restoreTemporaryFiles, readTemporaryFilesNote } from '../temporary-files';
-import { writtenFiles } from '../../platform/criu/images';
+import { readFileSnapshot } from '../read-write-files';
 import { spawn } from '../../platform/linux/child-process';
 import { readArgs } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
@@ -25,6 +23,7 @@ const REPORT_FD = 3; // the descriptor on which krg-restart reports the outcome
 const STREAM_HOLDER_PROGRAM = 'krg-job-streams';
 const RESTART_TIMEOUT_MS = 600_000; // a file system may be mounted late during boot
 const STANDARD_STREAMS = [0, 1, 2] as const;
+const OBSTACLE_PATTERN = /^restart: no rollback: (.*)$/m; // native/restart/roll-back-files.c
 const SUCCESS_PATTERN = /(?:^|\n)ok\n$/;
 
 /** Information about a job's files that is not stored in the checkpoint. */
@@ -35,6 +34,8 @@ export interface JobFiles {
   readonly listOtherJobsFiles: () => Promise<readonly string[]>;
   /** A Unix time by which the job had certainly died. Later changes to files were made by other programs. */
   readonly diedByMs: number;
+  /** True if the job's user has chosen a restart without a rollback. */
+  readonly keepsFiles?: boolean;
 }
 
 /** Returns the path of the socket through which new streams are attached to the job's krg-job-streams. */
@@ -43,8 +44,7 @@ export function streamSocketPath(runDirectory: string, pid: number): string {
 }
 
 /**
- * Restarts a job from a checkpoint, after restoring its temporary files and planning the rollback of its
- * other files.
+ * Restarts a job from a checkpoint. The job runs only if all files that it had open have been rolled back.
  *
  * @returns notes for the user once the job runs, or a refusal if the restart failed or needs a person's
  *   decision
@@ -53,36 +53,44 @@ export async function restartJob(
   agent: Pick<AgentContext, 'config' | 'files' | 'nativeDirectory' | 'table'>,
   restarts: Pick<Restarts, 'prepare'>,
   { manifest, directory }: StoredCheckpoint,
-  { appended, listOtherJobsFiles, diedByMs }: JobFiles,
+  { appended, listOtherJobsFiles, diedByMs, keepsFiles = false }: JobFiles,
 ): Promise<Result<string>> {
   const { user, pid } = manifest;
   if (user === null) return refuse('job-needs-root', { directory });
-  const writeAhead = findWriteAheadLogObstacle(writtenPaths(directory));
-  if (writeAhead !== undefined) return refuse('job-has-write-ahead-log', { obstacle: writeAhead, directory });
+  const { skipReason } = await readFileSnapshot(directory);
+  if (skipReason !== '' && !keepsFiles)
+    return refuse('job-files-not-rolled-back', { pid, obstacle: skipReason });
   const credentials = await revalidateCredentials(agent.nativeDirectory, user, manifest.userName);
   if (!credentials.ok) return credentials;
   const prepared = await restarts.prepare({ manifest: { ...manifest, user: credentials.value }, directory });
   if (!prepared.ok) return prepared;
   const { images, args } = prepared.value;
-  const temporary = await restoreTemporaryFiles(agent, images, credentials.value);
-  if (!temporary.ok) {
-    await removeCopy(images);
-    return temporary;
-  }
-  const rollbackPlan = await removeCopyOnError(images, () =>
-    prepareFileRollback(agent, { manifest, directory }, credentials.value, listOtherJobsFiles, diedByMs),
-  );
   const report = await removeCopyOnError(images, async () => {
-    await recreateOpenFiles(agent, directory, credentials.value);
-    return spawnRestart(agent, manifest, [
-      ...truncationArguments(directory, appended, diedByMs),
-      ...rollbackPlan.args,
-      ...args,
-    ]);
+    const rollback = keepsFiles
+      ? []
+      : [
+          ...(await prepareFileRollback(
+            agent,
+            { manifest, directory },
+            credentials.value,
+            listOtherJobsFiles,
+            diedByMs,
+          )),
+          ...truncationArguments(directory, appended, diedByMs),
+        ];
+    // Without the copies, an old file could come back next to newer files that belong with it.
+    if (skipReason === '') await recreateOpenFiles(agent, directory, credentials.value);
+    return spawnRestart(agent, manifest, [...rollback, ...args]);
   });
   if (report === undefined) return refuse('job-restart-stalled');
   // `images` is a temporary copy. krg-restart normally removes the copy, but may not have run.
   if (!SUCCESS_PATTERN.test(report)) await removeCopy(images);
+  return parseReport(report, pid, keepsFiles);
+}
+
+function parseReport(report: string, pid: number, keepsFiles: boolean): Result<string> {
+  const obstacle = SUCCESS_PATTERN.test(report) ? undefined : OBSTACLE_PATTERN.exec(report)?.[1];
+  if (obstacle !== undefined) return refuse('job-files-not-rolled-back', { pid, obstacle });
   const reportText = report
     .replace(SUCCESS_PATTERN, '')
     .trim()
@@ -90,37 +98,7 @@ export async function restartJob(
     .replaceAll('\n', '; ');
   if (!SUCCESS_PATTERN.test(report))
     return refuse('job-restart-failed', { error: reportText || `process ${pid} exited during the restart` });
-  const shared = [
-    ...appended.filter(({ isShared }) => isShared).map(({ path }) => path),
-    ...rollbackPlan.shared,
-  ];
-  const sharedFilesNote =
-    shared.length === 0 ? '' : `${shared.join(', ')}: not rolled back, because of other writers`;
-  const skippedRollbackNote =
-    rollbackPlan.skipReason === ''
-      ? ''
-      : `overwritten files were not rolled back: ${rollbackPlan.skipReason}`;
-  return ok(
-    [
-      reportText,
-      sharedFilesNote,
-      skippedRollbackNote,
-      temporary.value,
-      await readTemporaryFilesNote(directory),
-    ]
-      .filter(Boolean)
-      .join('; '),
-  );
-}
-
-// Ignores errors: the checksums will reveal a damaged checkpoint later, and the previous checkpoint is then
-// used.
-function writtenPaths(checkpointDirectory: string): string[] {
-  try {
-    return writtenFiles(checkpointDirectory).map(({ path }) => path);
-  } catch {
-    return [];
-  }
+  return ok([reportText, keepsFiles && 'no file was rolled back'].filter(Boolean).join('; '));
 }
 
 /**

@@ -1,26 +1,15 @@
 // Plans the rollback of a job's read-write files to the copies in its checkpoint, for a restart after the
-// home node has failed. Files that other programs also write to are left unchanged, together with their
-// SQLite journals. The copies are made by ../read-write-files.ts.
+// home node has failed. krg-restart carries the plan out, completely or not at all.
+// The copies are made by ../read-write-files.ts.
 import { join } from 'node:path';
-import { databaseOf, readFileSnapshot, type ReadWriteSnapshot } from '../read-write-files';
+import { readFileSnapshot } from '../read-write-files';
 import { READ_WRITE_DIRECTORY, type StoredCheckpoint } from '../store';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { findWrittenByOthers } from '../../migration/home/appended-files';
 import { formatUserArg } from '../../migration/home/open-file-backups';
 import type { AgentContext } from '../../context';
+import { ANY_CHANGE_MS } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
-
-export interface FileRollbackPlan {
-  /**
-   * Arguments for krg-restart, which rolls the files back only once the job has been restored. A failed
-   * restart therefore leaves the files unchanged.
-   */
-  readonly args: readonly string[];
-  /** The files that are skipped because other programs write to them. */
-  readonly shared: readonly string[];
-  /** Why no file can be rolled back, or empty. */
-  readonly skipReason: string;
-}
 
 /**
  * Recreates the job's open files that have been deleted, because the restore would fail without them, and
@@ -28,6 +17,8 @@ export interface FileRollbackPlan {
  *
  * @param listOtherJobsFiles lists the files that other jobs read and write
  * @param diedByMs a Unix time by which the job had died; later changes were made by other programs
+ * @returns arguments for krg-restart, which rolls the files back only once the job has been restored. A failed
+ *   restart therefore leaves the files unchanged.
  */
 export async function prepareFileRollback(
   agent: Pick<AgentContext, 'files' | 'table'>,
@@ -35,13 +26,11 @@ export async function prepareFileRollback(
   user: FileUser,
   listOtherJobsFiles: () => Promise<readonly string[]>,
   diedByMs: number,
-): Promise<FileRollbackPlan> {
-  const snapshot = await readFileSnapshot(directory);
-  const { copied, skipReason } = snapshot;
-  if (copied.length === 0) return { args: [], shared: [], skipReason };
+): Promise<string[]> {
+  const { copied, shared } = await readFileSnapshot(directory);
+  if (copied.length === 0) return [];
   const copies = join(directory, READ_WRITE_DIRECTORY);
-  const openFiles = copied.filter(({ isOpen }) => isOpen);
-  const recreateArgs = openFiles.map(({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`);
+  const recreateArgs = copied.map(({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`);
   // CRIU will report any file that is still missing
   await agent.files.run(['recreate', formatUserArg(user), copies, ...recreateArgs]).catch(() => undefined);
   const currentlyShared = await findWrittenByOthers(
@@ -49,32 +38,9 @@ export async function prepareFileRollback(
     manifest.members,
     new Set(copied.map(({ path }) => path)),
   );
-  const { args, shared } = excludeSharedFiles(snapshot, [
-    ...currentlyShared,
-    ...(await listOtherJobsFiles()),
-  ]);
-  return { args: [`copies=${copies}`, `changed-since=${Math.floor(diedByMs)}`, ...args], shared, skipReason };
-}
-
-/**
- * Splits a snapshot into the krg-restart arguments for the files to roll back, and the files to skip because
- * other programs write to them. Pure.
- */
-export function excludeSharedFiles(
-  { copied, absent, shared }: ReadWriteSnapshot,
-  writtenByOthers: readonly string[],
-): Pick<FileRollbackPlan, 'args' | 'shared'> {
-  const skipped = new Set([...shared, ...writtenByOthers].map(databaseOf));
-  const isSkipped = (path: string): boolean => skipped.has(databaseOf(path));
-  return {
-    args: [
-      ...absent.flatMap((path) => (isSkipped(path) ? [] : `rollback=-1:0:${path}`)),
-      ...copied.flatMap(({ path, mode }, copyIndex) =>
-        isSkipped(path) ? [] : `rollback=${copyIndex}:${mode}:${path}`,
-      ),
-    ],
-    shared: copied.flatMap(({ path, isOpen }) => (isOpen && isSkipped(path) ? path : [])),
-  };
+  const sharedPaths = new Set([...shared, ...currentlyShared, ...(await listOtherJobsFiles())]);
+  const sinceMs = (path: string): number => (sharedPaths.has(path) ? ANY_CHANGE_MS : Math.floor(diedByMs));
+  return [`copies=${copies}`, ...copied.map(({ path }) => `rollback=${sinceMs(path)}:${path}`)];
 }
 
 /**

@@ -37,8 +37,6 @@ export interface JobRecord {
   readonly pid: number;
   readonly comm: string;
   readonly uid: number;
-  /** The Unix time at which the root process first started. */
-  readonly startedMs?: number;
   /**
    * Together with `startTicks`, identifies the current root process. Both change when the job is restarted.
    */

@@ -84,7 +84,7 @@ interface Job {
   /** True if the undo log has asked for a checkpoint since the last checkpoint began. */
   isUndoLogFull?: boolean;
   /** True if the job's user has chosen a restart without a rollback of the files. */
-  keepsFiles?: boolean;
+  keepsFiles: boolean;
   /** Set if krg has lost the job. Such a job keeps its checkpoints, and restarts as after a reboot. */
   loss?: LossRecord | undefined;
   /** Resolves when the lost copy can no longer change files. Never rejects. */
@@ -237,6 +237,7 @@ export class Jobs {
       plan: { dueMs: performance.now() + Math.min(firstDelayMs, this.intervalMs(record)), failures: 0 },
       ...{ lastCheckpointMs: 0, sizeBytes: 0, command: record.comm, members: [record.pid] },
       checkpointUid: record.uid,
+      keepsFiles: false,
       loss: this.store.readLoss(record),
       ...{ checkpointNode: this.currentNodeName(record), wasMissing: false, state: 'running', reason: '' },
     });
@@ -246,7 +247,7 @@ export class Jobs {
     if (this.jobs.has(pid)) return;
     const { bootId } = this;
     const id = `${bootId}.${startTicks}.${pid}`;
-    const record = { id, pid, comm, uid, bootId, startTicks, startedMs: startedMs(startTicks) };
+    const record = { id, pid, comm, uid, bootId, startTicks };
     this.add({ ...record, costMs: INITIAL_COST_ESTIMATE_MS, appended: {} }, FIRST_CHECKPOINT_DELAY_MS);
   }
 
@@ -470,12 +471,19 @@ export class Jobs {
       awakeMs() - this.startedMs,
     );
     if (otherCopyReason !== undefined) return this.reschedule(job, 'busy', otherCopyReason);
+    return this.restartFromNewest(job, checkpoints);
+  }
+
+  private async restartFromNewest(job: Job, checkpoints: StoredCheckpoint[]): Promise<void> {
+    const { record } = job;
     const otherJobs = [...this.jobs.values()].flatMap((other) => (other === job ? [] : other.record));
     const listOtherJobsFiles = (): Promise<string[]> => listReadWriteFilesOfJobs(this.store, otherJobs);
-    const diedByMs = deathTimeOf(job);
+    const [diedByMs, { keepsFiles }] = [deathTimeOf(job), job];
     for (const checkpoint of checkpoints.reverse()) {
-      const restarted = await this.restartFrom(record, checkpoint, { listOtherJobsFiles, diedByMs });
+      const files = { listOtherJobsFiles, diedByMs, keepsFiles };
+      const restarted = await this.restartFrom(record, checkpoint, files);
       if (restarted.ok) return this.finishRestart(job, checkpoint, restarted.value);
+      if (job.keepsFiles !== keepsFiles) return; // chosen meanwhile, so the job is due again
       this.recordFailure(job, restarted.error);
       if (restarted.error.kind !== 'failed') return;
     }
@@ -533,6 +541,7 @@ export class Jobs {
     job.record = { ...job.record, bootId: this.bootId, startTicks, diedByMs: undefined };
     job.state = 'running';
     job.loss = undefined;
+    job.keepsFiles = false;
     this.reschedule(job, 'saved', note);
     await this.store.clearLoss(job.record);
     await this.store.write(job.record);

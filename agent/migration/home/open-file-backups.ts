@@ -19,13 +19,27 @@ const NOT_CANONICAL = /\/\.{0,2}(\/|$)/;
  *   checkpoint unusable.
  */
 export async function backUpOpenFiles(
-  { files }: Pick<AgentContext, 'files'>,
+  agent: Pick<AgentContext, 'files'>,
   directory: string,
   user: FileUser | 'root',
 ): Promise<string | undefined> {
-  const paths = listWritableFiles(directory).map(({ path }) => path);
-  if (paths.length === 0) return undefined;
-  return files.run(['backup', formatUserArg(user), directory, ...paths]).then(
+  const paths = listWritablePaths(directory);
+  return paths.length === 0 ? undefined : backUpPaths(agent, directory, user, paths);
+}
+
+/** Lists the files of the images in `directory` that get a backup, in the order of the backups. */
+export function listWritablePaths(directory: string): string[] {
+  return listWritableFiles(directory).map(({ path }) => path);
+}
+
+/** Copies the files into `directory`. Resolves with undefined on success, or with an error message. */
+export function backUpPaths(
+  { files }: Pick<AgentContext, 'files'>,
+  directory: string,
+  user: FileUser | 'root',
+  paths: readonly string[],
+): Promise<string | undefined> {
+  return files.run(['backup', formatUserArg(user), directory, ...paths.slice(0, MAX_FILES)]).then(
     () => undefined,
     (error: unknown) => (error instanceof Error ? error.message : String(error)),
   );

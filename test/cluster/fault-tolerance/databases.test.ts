@@ -1,10 +1,11 @@
 // Tests file rollback for jobs (programs that krg checkpoints and restarts after a failure) that overwrite
 // files in place, as SQLite does. After the home node loses power, each job must find its files as they were
-// at its checkpoint, unless the rollback would discard the writes of other processes.
+// at its checkpoint, or else wait with all its files unchanged.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 
 const TIMEOUT_MS = 90_000;
+const NO_ROLLBACK = "was not restarted: the job's files cannot be rolled back";
 let lab: Lab;
 
 const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
@@ -56,18 +57,6 @@ os.pwrite(file, b'%d' % (int(os.pread(file, 1, 0)) + 1), 0)
 reach('changed', 'lost')
 print(int(os.pread(file, 1, 0)))`;
 
-// Behaves like a compiler between two passes: at the checkpoint, a temporary file exists but is not open.
-const STEPPING = `${STEPS}
-import shutil, tempfile
-directory = tempfile.mkdtemp()
-assert directory.startswith('/home/')
-with open(directory + '/' + path, 'w') as file: file.write('first step')
-reach('ready', 'saved')
-with open(directory + '/' + path) as file: text = file.read()
-shutil.rmtree(directory)
-reach('changed', 'lost')
-print(text)`;
-
 const RENAMING = `${STEPS}
 with open(path + '.new', 'w') as file:
     print('before', file=file, flush=True); reach('ready', 'saved'); print('after', file=file)
@@ -81,9 +70,6 @@ const JOBS = [
   { name: 'logged', user: 'anna', node: 'n2', program: 'logged.py', file: 'logged.db' },
   { name: 'shared', user: 'anna', node: 'n1', program: 'counter.py', file: 'shared' },
   { name: 'large', user: 'anna', node: 'n1', program: 'counter.py', file: 'large' },
-  { name: 'steps-home', user: 'bob', node: 'n1', program: 'steps.py', file: 'step' },
-  { name: 'steps-away', user: 'bob', node: 'n2', program: 'steps.py', file: 'step' },
-  { name: 'steps-taken', user: 'bob', node: 'n1', program: 'steps.py', file: 'step' },
   { name: 'returned', user: 'bob', node: 'n2', program: 'renaming.py', file: 'renamed' },
   { name: 'later', user: 'bob', node: 'n1', program: 'counter.py', file: 'later' },
 ] as const;
@@ -124,17 +110,13 @@ beforeAll(async () => {
   await lab.output('n1', ['tee', '/srv/jobs/rows.py'], { cwd: '/', stdin: ROWS });
   await lab.output('n1', ['tee', '/srv/jobs/counter.py'], { cwd: '/', stdin: COUNTER });
   await lab.output('n1', ['tee', '/srv/jobs/logged.py'], { cwd: '/', stdin: WAL_PROGRAM });
-  await lab.output('n1', ['tee', '/srv/jobs/steps.py'], { cwd: '/', stdin: STEPPING });
   await lab.output('n1', ['tee', '/srv/jobs/renaming.py'], { cwd: '/', stdin: RENAMING });
   await asUser('anna', 'echo 0 | tee shared > large; truncate -s 65M large');
   await asUser('anna', 'exec 3<> shared; sleep 1000 > /dev/null 2>&1 &');
   await asUser('bob', 'echo 0 > later');
   for (const { name, user, node, program, file } of JOBS) {
     const start = node === 'n1' ? '' : `krgrun --node ${node}`;
-    await asUser(
-      user,
-      `mkdir ~/${name}; TMPDIR=~/${name} ${start} python3 ${program} ${name} ${file} < /dev/null > ${name}.out 2>&1 &`,
-    );
+    await asUser(user, `${start} python3 ${program} ${name} ${file} < /dev/null > ${name}.out 2>&1 &`);
   }
   await runInNode(`migrate ${await waitForFile('returned.ready')} n1`);
   for (const { name, node } of JOBS)
@@ -146,10 +128,8 @@ beforeAll(async () => {
   );
   for (const node of ['n1', 'n2'])
     await lab.output(node, ['sh', '-c', 'echo fail > /run/krg/failpoints/source-frozen']);
-  const taken = await runInNode('echo ~bob/steps-taken/*');
   await runInNode('touch /srv/jobs/saved');
   for (const { name } of JOBS) await waitForFile(`${name}.changed`);
-  await runInNode(`install -d -o anna ${taken}`);
   // Expire both accounts, so that no job restarts before the test has modified the file `later`.
   await runInNode('chage -E 1 anna; chage -E 1 bob');
   await lab.kill('n1');
@@ -185,42 +165,27 @@ describe.each(['home', 'away'])('a job that uses SQLite (%s)', (name) => {
   }, 120_000);
 });
 
-test.each(['home', 'away'])(
-  'restores the temporary files that a job removed after its checkpoint (%s)',
-  async (name) => {
-    expect(await waitForFile(`steps-${name}.out`)).toBe('first step');
-  },
-  120_000,
-);
-
-test('does not restart a job whose temporary directory now belongs to another user', async () => {
-  expect(await waitForLogLine('steps-taken', 'was not restarted: temporary file /home')).toContain(
-    'now belongs to another user',
-  );
-  expect(await runInNode('cat /srv/jobs/steps-taken.out; find ~bob/steps-taken -type f')).toBe('');
-}, 120_000);
-
 test('restores an open file that a job renamed after migrating back home', async () => {
   expect(await waitForFile('returned.out')).toBe('before after');
 }, 120_000);
 
-test('does not restart a job whose database has a write-ahead log, and restores no stale log', async () => {
+test('does not restart a job that held a lock on its database, and restores no stale log', async () => {
   const count = `python3 -c "import sqlite3; print(*sqlite3.connect('logged.db').execute('select count(*) from rows').fetchone())"`;
-  expect(await waitForLogLine('logged', 'was not restarted: /srv/jobs/logged.db')).toContain(
-    'has a write-ahead log',
-  );
+  expect(await waitForLogLine('logged', NO_ROLLBACK)).toMatch(/logged\.db\S* is locked/);
   expect(await asUser('anna', `${count}; ls logged.db*`)).toBe('1\nlogged.db');
 }, 120_000);
 
 test.each([
-  ['shared', '/srv/jobs/shared: not rolled back, because of other writers', '2'],
-  ['large', 'not rolled back: the read-write files total 65', '2'],
-  ['later', 'not rolled back: /srv/jobs/later was modified by another process', '6'],
+  ['shared', '/srv/jobs/shared may hold the work of another process', '1', '2'],
+  ['large', 'the read-write files total 65', '1', '2'],
+  ['later', '/srv/jobs/later may hold the work of another process', '5', '6'],
 ])(
-  'logs a file that is not rolled back: %s',
-  async (name, message, count) => {
-    expect(await waitForLogLine(name)).toContain(message);
-    expect(await waitForFile(`${name}.out`)).toBe(count);
+  'makes a job wait with its file unchanged until root keeps the files: %s',
+  async (name, message, before, after) => {
+    expect(await waitForLogLine(name, NO_ROLLBACK)).toContain(message);
+    expect(await runInNode(`cd /srv/jobs; cat ${name}.out; head -c 1 ${name}`)).toBe(before);
+    await runInNode(`krgadm jobs --keep-files ${await waitForFile(`${name}.ready`)}`);
+    expect(await waitForFile(`${name}.out`)).toBe(after);
   },
   120_000,
 );

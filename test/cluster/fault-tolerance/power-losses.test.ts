@@ -106,7 +106,6 @@ function readHeartbeats(pid: string): bigint {
 class Job {
   pid = 0;
   next = 1;
-  isInputPaused = false;
   private first = 1;
   private maxSent = 1;
   /** The processes that collect the job's output, one for each boot of the home node. */
@@ -121,7 +120,7 @@ class Job {
   }
 
   private feed(): void {
-    if (this.run?.hasEnded !== false || this.isInputPaused) return;
+    if (this.run?.hasEnded !== false) return;
     const acknowledged = Number(LAST_LINE.exec(this.run.stdout.slice(-40))?.[1] ?? this.first);
     if (this.next - acknowledged < MAX_UNACKNOWLEDGED) this.run.stdin.write(`${this.next++}\n`);
   }
@@ -169,21 +168,10 @@ interface ListedJob {
 const firstJob = async (): Promise<ListedJob | undefined> =>
   (JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as ListedJob[])[0];
 
-/**
- * Waits for a checkpoint that is newer than `sinceMs`. A checkpoint fails if the job renames an open file before
- * the home node has copied the file, and on a slow machine every attempt can lose that race. The input
- * therefore pauses after the first such failure.
- */
-async function waitForCheckpoint(job: Job, sinceMs: number): Promise<ListedJob | undefined> {
-  const poll = async (): Promise<ListedJob | undefined> => {
-    const found = await firstJob();
-    job.isInputPaused ||= found?.reason.includes('disappeared') === true;
-    return found;
-  };
+/** Waits for a checkpoint that is newer than `sinceMs`. */
+function waitForCheckpoint(sinceMs: number): Promise<ListedJob | undefined> {
   const isNew = (ageMs = 0): boolean => ageMs > 0 && ageMs < Date.now() - sinceMs;
-  const found = await eventually(poll, (listed) => isNew(listed?.checkpointAgeMs), 30_000);
-  job.isInputPaused = false;
-  return found;
+  return eventually(firstJob, (listed) => isNew(listed?.checkpointAgeMs), 30_000);
 }
 
 /** Counts the job's finished migrations in the log. A restart on another node is logged as a migration. */
@@ -196,7 +184,7 @@ async function failRemoteNode(job: Job, monitor: SplitBrainMonitor): Promise<voi
   await waitUntilConnected(lab, ['n1', 'n2', 'n3']);
   if ((await locateProcess(lab, job.pid)) === 'n1') {
     await migrateTo(lab, job.pid, pick(['n2', 'n3']));
-    await waitForCheckpoint(job, Date.now());
+    await waitForCheckpoint(Date.now());
   }
   await pause(MAX_PAUSE_MS * random());
   const remoteNode = await locateProcess(lab, job.pid);
@@ -254,7 +242,7 @@ test(
     const command = [...AS_USER, 'krgrun', '--node', 'n2', '--survive', program];
     const job = new Job(directory, lab.spawn('n1', command, { cwd: directory }));
     try {
-      job.pid = (await waitForCheckpoint(job, 0))?.pid ?? 0;
+      job.pid = (await waitForCheckpoint(0))?.pid ?? 0;
       const remaining = [
         ...Array<string>(LOSSES.host).fill('host'),
         ...Array<string>(LOSSES.home).fill('home'),

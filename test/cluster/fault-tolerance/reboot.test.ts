@@ -14,6 +14,7 @@ const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '
 interface Job {
   readonly pid: number;
   readonly checkpointAgeMs: number;
+  readonly nextCheckpointMs: number;
   readonly command: string;
   readonly state: string;
   readonly reason: string;
@@ -72,6 +73,12 @@ beforeAll(async () => {
   const killed = await waitForJob('killed', (job) => job !== undefined);
   await runInNode(`kill ${killed?.pid ?? 0}; gpasswd -d anna team; chage -E 1 bob`);
   await waitForJob('killed', (job) => job === undefined);
+  // The shared file must grow after the last checkpoint.
+  await runInNode(
+    `sed -i 's/^interval = "2s"/interval = "1h"/' /run/krg/krg.toml; kill -HUP $(pgrep -of '^krgd --config')`,
+  );
+  await waitForJob('ours', (job) => (job?.nextCheckpointMs ?? 0) > 600_000);
+  await runInNode('echo last >> /srv/jobs/shared');
   await lab.kill('n1');
   await lab.boot('n1');
   await runInNode('touch /srv/jobs/lost');
@@ -116,14 +123,17 @@ test('does not restore a group from which the user has been removed', async () =
   expect(groups).toBe(await runInNode('id -g anna'));
 }, 90_000);
 
-test('does not roll back a file that other processes also write, and logs the fact', async () => {
-  const log = await eventually(
-    () => runInNode('krgadm log'),
-    (text) => text.includes('shared: not rolled back'),
+test('makes a job wait if other processes also append to its file, until its user keeps the files', async () => {
+  const job = await waitForJob('ours', (found) =>
+    refusalText('job-files-not-rolled-back').test(found?.reason ?? ''),
   );
-  expect(log).toMatch(
-    /restarted from a checkpoint taken \d+s ago; \/srv\/jobs\/shared: not rolled back, because of other writers/,
-  );
+  expect(job).toMatchObject({
+    state: 'pending',
+    reason: expect.stringContaining('/srv/jobs/shared') as string,
+  });
+  await runInNode(`su anna -c 'krgadm jobs --keep-files ${job?.pid ?? 0}'`);
+  await waitForJob('ours', (found) => found?.state === 'running');
+  expect(await runInNode('grep -c last /srv/jobs/shared')).toBe('1');
 }, 90_000);
 
 test("delays the restart while an account is expired, and lets root restart root's job manually", async () => {

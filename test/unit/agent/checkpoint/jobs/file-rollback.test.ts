@@ -1,4 +1,4 @@
-// Tests which files of a job are copied at a checkpoint, and which copies are rolled back at a restart. A job
+// Tests which files of a job are copied at a checkpoint. A job
 // is a process tree that krg checkpoints periodically and restarts after a failure.
 import { existsSync, mkdirSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,10 +8,9 @@ import {
   readFileSnapshot,
   type ReadWriteSnapshot,
 } from '../../../../../agent/checkpoint/read-write-files';
-import { excludeSharedFiles } from '../../../../../agent/checkpoint/jobs/file-rollback';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
-const openFiles = (...rewritten: string[]): JobFileNames => ({ rewritten, variables: [] });
+const openFiles = (...rewritten: string[]): JobFileNames => ({ rewritten, written: [] });
 const TEST_USER = { uid: 1000, gid: 1000, groups: [] };
 const FILE = { mode: 0o100600, sizeBytes: 4096, mayRead: true, mayWrite: true };
 const scratch = scratchDirectory();
@@ -54,15 +53,8 @@ async function checkpointFiles({
   return readFileSnapshot(complete);
 }
 
-test('copies the journal files of a database, and records missing journals as absent', async () => {
-  expect(await checkpointFiles({ existingFiles: { '/a/base': {}, '/a/base-journal': {} } })).toMatchObject({
-    copied: [
-      { path: '/a/base', isOpen: true },
-      { path: '/a/base-journal', isOpen: false },
-    ],
-    absent: ['/a/base-wal'],
-    skipReason: '',
-  });
+test('copies a file that is open for reading and writing', async () => {
+  expect(await checkpointFiles({})).toMatchObject({ copied: [{ path: '/a/base' }], skipReason: '' });
 });
 
 test.each<[string, Scenario]>([
@@ -107,18 +99,4 @@ test('does no file access for a job without read-write files', async () => {
   await copies.takeSnapshot(TEST_USER, openFiles());
   await copies.addToCheckpoint();
   expect(existsSync(location.complete)).toBe(false);
-});
-
-test('skips a database that another job writes, with its journals, and rolls back the other files', () => {
-  const copied = ['/theirs', '/theirs-shm', '/own'].map((path) => ({
-    path,
-    mode: 384,
-    sizeBytes: 1,
-    isOpen: true,
-  }));
-  const rewritten = { copied, absent: ['/theirs-journal', '/own-journal'], shared: [], skipReason: '' };
-  expect(excludeSharedFiles(rewritten, ['/theirs'])).toEqual({
-    args: ['rollback=-1:0:/own-journal', 'rollback=2:384:/own'],
-    shared: ['/theirs', '/theirs-shm'],
-  });
 });
