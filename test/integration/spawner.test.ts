@@ -43,6 +43,13 @@ describe.each(SPAWN_METHODS)('started by %s', (_name, start) => {
     kill('SIGTERM');
   });
 
+  test("a program's stdin is closed when the program exits", async () => {
+    const { stdin, ended } = await start('sh', ['-c', 'read -r _'], { streams: ['stdin'] });
+    stdin.write('line\n');
+    await ended;
+    expect(stdin.destroyed).toBe(true);
+  });
+
   test('a missing program fails with ENOENT', async () => {
     await expect(start('/nowhere', [], { streams: ['stdout'] })).rejects.toMatchObject({ code: 'ENOENT' });
   });

@@ -102,6 +102,8 @@ export class Spawner {
       link.send(FRAME.pipesOpened, encodeControl('PipesOpened', { id }));
     }
     const [stdin, stdout, stderr] = streams;
+    // Node.js does the same for a forked child. Nothing else closes the pipe if the caller never ends stdin.
+    void end.then(() => stdin?.destroy());
     return { stdin, stdout, stderr, ended: end, kill } as Program;
   };
 
