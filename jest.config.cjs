@@ -7,6 +7,7 @@ const millisecondsPerTest = {
   integration: 120_000, // real namespaces, cgroups and CRIU; the machine may be busy
   cluster: 120_000, // includes starting and stopping a lab (a cluster of virtual nodes)
   conformance: 4 * 3_600_000, // a whole module in three modes; the suite detects hangs itself
+  soak: 7 * 24 * 3_600_000, // the caller chooses the duration; the test detects hangs itself
 };
 
 const needsPrivileges = { testRunner: '<rootDir>/scripts/jest/privileged-runner.cjs' };
@@ -54,5 +55,6 @@ module.exports = {
     ...('KRG_CONFORMANCE' in process.env
       ? [project('conformance', ['<rootDir>/test/conformance/suite.ts'])]
       : []),
+    ...('KRG_SOAK' in process.env ? [project('soak', ['<rootDir>/test/soak/suite.ts'])] : []),
   ],
 };
