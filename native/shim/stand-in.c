@@ -8,6 +8,7 @@
 #include "lib/linux-calls.h"
 #include "lib/passed-descriptor.h"
 #include "lib/proc.h"
+#include "lib/socket-directory.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -99,7 +100,7 @@ static int open_socket(const struct stand_in_spec *spec, bool is_listener) {
     snprintf(address.sun_path, sizeof address.sun_path, STAND_IN_SOCKET_FORMAT,
              strrchr(spec->socket_prefix, '/') + 1, spec->pid);
     const int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (is_listener) unlink(address.sun_path); /* left by a stand-in that was killed */
+    if (is_listener) unlink(address.sun_path); /* may belong to a stand-in that is exiting */
     if (is_listener ? bind(fd, generic, sizeof address) == 0 && listen(fd, SOMAXCONN) == 0
                     : connect(fd, generic, sizeof address) == 0)
         return fd;
@@ -127,7 +128,12 @@ _Noreturn static void exec_stand_in(const struct stand_in_spec *spec, const stru
  * listening socket.
  */
 static int prepare_stand_in(const struct stand_in_spec *spec, bool is_in_session, const int kept[3]) {
+    DIR *directory = opendir(".");
+    if (directory == NULL) die(EXIT_REFUSED, "cannot open the directory of %s: %m", spec->socket_prefix);
+    flock(dirfd(directory), LOCK_EX); /* released by closedir() */
+    remove_dead_sockets(directory);
     const int listener = open_socket(spec, true);
+    closedir(directory);
     if (listener < 0) die(EXIT_REFUSED, "cannot listen at %s.%d: %m", spec->socket_prefix, spec->pid);
     if (is_in_session) setpgid(0, 0); /* a group leader cannot create a session in detach_daemon() */
     detach_daemon((int[]){listener, kept[0], kept[1], kept[2]}, 4);

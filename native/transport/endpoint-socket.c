@@ -3,9 +3,9 @@
 
 #include "lib/errors.h"
 #include "lib/passed-descriptor.h"
+#include "lib/socket-directory.h"
 
 #include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <poll.h>
@@ -13,7 +13,6 @@
 #include <sys/file.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 /*
@@ -29,29 +28,9 @@ int open_endpoint_directory(const char *path) {
     return directory;
 }
 
-/* Goes through /proc, because the directory's path may be too long for a socket address. */
-static struct sockaddr_un address_in(int directory, const char *name) {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%.64s", directory, name);
-    return address;
-}
-
-/* An endpoint cannot remove its own socket: it may have dropped its privileges, and it may be killed. */
-static void remove_dead_sockets(DIR *directory) {
-    int probe = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (probe < 0) return;
-    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
-        struct sockaddr_un address = address_in(dirfd(directory), entry->d_name);
-        if (entry->d_name[0] != '.' && connect(probe, (struct sockaddr *)&address, sizeof address) != 0 &&
-            errno == ECONNREFUSED)
-            unlinkat(dirfd(directory), entry->d_name, 0);
-    }
-    close(probe);
-}
-
 /* The socket is writable for everyone, because the directory's mode already restricts the access. */
 static bool bind_as(int fd, int directory, const char *name) {
-    struct sockaddr_un address = address_in(directory, TEMPORARY_NAME);
+    struct sockaddr_un address = address_in_directory(directory, TEMPORARY_NAME);
     return bind(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
            fchmodat(directory, TEMPORARY_NAME, 0666, 0) == 0 &&
            renameat(directory, TEMPORARY_NAME, directory, name) == 0;
@@ -62,8 +41,8 @@ int open_endpoint_socket(const char *path, const char *name) {
     if (directory < 0) return -1;
     DIR *entries = fdopendir(directory);
     if (entries == NULL) die(EXIT_REFUSED, "out of memory");
-    flock(directory, LOCK_EX); /* protects TEMPORARY_NAME; released by closedir() */
-    remove_dead_sockets(entries);
+    flock(directory, LOCK_EX);    /* protects TEMPORARY_NAME; released by closedir() */
+    remove_dead_sockets(entries); /* an endpoint may have dropped its privileges, or may have been killed */
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     /* Without the shutdown, a compromised endpoint could send datagrams to any Unix socket, such as syslog.
      */

@@ -104,7 +104,8 @@ export class Inspector {
     if (directory === '/run/krg/proc') return [];
     return entriesOf(this.pathOn(node, directory)).flatMap((entry) => {
       const path = `${directory}/${entry.name}`;
-      if (!entry.isDirectory()) return [`file ${path.replace(/[0-9a-f]{32}$/, '*')}`];
+      if (!entry.isDirectory())
+        return [`file ${path.replace(/(?<=\/(endpoints|stand-ins)\/)[0-9a-f.]+$/, '*')}`];
       return [...(/\d/.test(entry.name) ? [`file ${path}/`] : []), ...this.#files(node, path)];
     });
   }

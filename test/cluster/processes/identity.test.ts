@@ -277,3 +277,15 @@ print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()
   );
   expect(lines).toEqual(['True True', 'True']);
 }, 120_000);
+
+test('removes the socket of a killed stand-in when the next stand-in starts', async () => {
+  const directory = '/run/krg/state/stand-ins';
+  const leaveSocket = `import os, socket
+os.makedirs("${directory}", 0o700, exist_ok=True)
+socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET).bind("${directory}/1.51000.2")`;
+  await lab.output('n2', ['/usr/bin/python3', '-c', leaveSocket]);
+  await drive(`
+child = start("print(); input(); print()")
+read(child); move(child, "n2"); ask(child); child.wait()`);
+  expect((await lab.output('n2', ['ls', directory])).split('\n')).not.toContain('1.51000.2');
+});
