@@ -1,7 +1,16 @@
 // Tests which appended files the home node truncates before restarting a job whose remote node has died. The
 // remote node wrote the checkpoint's images and could have named any file. Truncation to the length at the
 // checkpoint keeps the restarted job from appending the same data twice.
-import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  openSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
@@ -56,8 +65,9 @@ async function createContext(
     hidden: () => Promise.resolve([tempPath('secret')]),
     createWriteCheck: () => Promise.resolve(isExported),
   };
-  const remoteTrees = { findByProcess: () => ({ record: { fileServer } }) };
-  return { files, fileServers, remoteTrees, table: { all: () => [] } } as unknown as Context;
+  const remoteTrees = { findByProcess: () => ({ record: { fileServer, node: 1 } }) };
+  const table = { all: () => [], refreshChanged: () => undefined };
+  return { files, fileServers, remoteTrees, table, peers: { self: { id: 1 } } } as unknown as Context;
 }
 
 /** Returns the names of the files that the home node would truncate. */
@@ -104,6 +114,18 @@ test("keeps data appended after the home node's reboot, which the remote job can
   const found = await findAppendedFilesRemote(await createContext(['log'], [], 1), 7, images);
   const { ino } = statSync(tempPath('log'));
   expect(truncationArguments(images, found, 5000)).toEqual([`truncate=${ino}:4:5000:${tempPath('log')}`]);
+});
+
+test.each([
+  [7, false],
+  [8, true],
+])('for job 7, a writer at home with PID %i makes the file shared: %s', async (pid, isShared) => {
+  const context = await createContext(['log'], [], 1);
+  const writer = { pid, outerPid: process.pid, kind: 'guest' };
+  Object.assign(context.table, { all: () => [writer], treeOf: () => [writer] });
+  const log = openSync(tempPath('log'), 'a');
+  const found = await findAppendedFilesRemote(context, 7, images).finally(() => closeSync(log));
+  expect(found).toMatchObject([{ isShared, wasRemote: false }]);
 });
 
 test('truncates only the files that were exported to an untrusted node', async () => {

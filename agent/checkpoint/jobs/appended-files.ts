@@ -3,7 +3,11 @@
 // length. If other processes also write to such a file and the file has grown, the job waits.
 import { appendedFiles, isAppendMode } from '../../platform/criu/images';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { readAppendedLengths, findOpenForWriting } from '../../migration/home/appended-files';
+import {
+  readAppendedLengths,
+  findOpenForWriting,
+  findWrittenByOthers,
+} from '../../migration/home/appended-files';
 import type { AgentContext } from '../../context';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
@@ -60,18 +64,18 @@ export async function findAppendedFiles(
  * node recorded during the freeze.
  */
 export async function findAppendedFilesRemote(
-  agent: Pick<AgentContext, 'remoteTrees' | 'files' | 'fileServers' | 'table'>,
+  agent: Pick<AgentContext, 'remoteTrees' | 'files' | 'fileServers' | 'peers' | 'table'>,
   pid: number,
   images: string,
 ): Promise<AppendedFile[]> {
-  const fileServer = agent.remoteTrees.findByProcess(pid)?.record.fileServer;
+  const { fileServer, node } = agent.remoteTrees.findByProcess(pid)?.record ?? {};
   const lengths = await readAppendedLengths(agent, images, fileServer);
-  const otherProcesses = agent.table.all().filter(({ kind }) => kind !== 'krg' && kind !== 'deputy');
-  const shared = await findOpenForWriting(otherProcesses, new Set(lengths.map(({ path }) => path)));
+  // A job that has returned home runs on this node, and must not count as another writer.
+  const shared = await findWrittenByOthers(agent, [pid], new Set(lengths.map(({ path }) => path)));
   return lengths.map((file) => ({
     ...file,
     isShared: shared.has(file.path),
-    wasRemote: fileServer === undefined,
+    wasRemote: fileServer === undefined && node !== agent.peers.self.id,
   }));
 }
 
