@@ -61,7 +61,7 @@ export class Job {
     this.#follow(['bash', '-c', PARENT, 'bash', 'krgrun', ...options, ...this.#command()]);
     this.pid = Number((await this.#reader.waitForOutput(/^PID (\d+)\n/, COMMAND_TIMEOUT_MS))[1]);
     const feed = (): boolean => this.#reader.stdin.write(`${record(this.tag, this.#fedRecords++, true)}\n`);
-    if (workload === 'pipe') this.#feeder = setInterval(feed, FEED_INTERVAL_MS);
+    if (workload === 'pipe') this.#feeder = setInterval(feed, FEED_INTERVAL_MS).unref();
   }
 
   /** Connects to the streams of the job after krg has restarted the job on the rebooted home node. */
@@ -74,7 +74,10 @@ export class Job {
   #follow(argv: readonly string[]): void {
     const reader = (this.#reader = this.cluster.spawnAs(this.uid, argv));
     this.#readMessages = 0;
-    reader.child.once('exit', () => reader.stdin.end());
+    reader.child.once('exit', () => {
+      clearInterval(this.#feeder);
+      reader.stdin.end();
+    });
   }
 
   #command(): string[] {
