@@ -26,7 +26,10 @@ export class SentCheckpoints {
   async useAsBase(pid: number, token: string, images: string): Promise<number> {
     const hasMatchingBase = token !== '' && this.tokens.get(pid) === token;
     this.tokens.delete(pid);
-    if (!hasMatchingBase) return 0;
+    if (!hasMatchingBase) {
+      removePrivateDirectory(this.directoryOf(pid));
+      return 0;
+    }
     await rename(this.directoryOf(pid), roundDirectory(images, FIRST_ROUND));
     return FIRST_ROUND;
   }
@@ -39,6 +42,7 @@ export class SentCheckpoints {
     for (const name of await readdir(images))
       if (RETAINED_FILE_PATTERN.test(name)) await rename(join(images, name), join(directory, name));
     this.tokens.set(pid, token);
+    this.pruneDepartedGuests(); // the guest may have ended during the transfer
   }
 
   private pruneDepartedGuests(): void {
