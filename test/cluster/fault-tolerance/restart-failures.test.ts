@@ -96,14 +96,16 @@ test('restarts other jobs while one restore hangs, and restarts that job once ev
   // A restart truncates the log to its length at the checkpoint, but not while the restart may still fail.
   expect(await linesOf('log')).toEqual(before);
   await runInNode(`echo 0 >> /srv/jobs/kept; rm /srv/hold.${ANNA}`);
+  // Another process has appended the 0 after the checkpoint, so neither file may be truncated.
+  await waitForJob(ANNA, (job) => job?.reason.includes('job-files-not-rolled-back') === true);
+  expect([await linesOf('log'), (await linesOf('kept')).at(-1)]).toEqual([before, 0]);
+  await runInNode(': > /srv/jobs/kept');
   await waitForJob(ANNA, (job) => job?.state === 'running');
   const lines = await eventually(
     () => linesOf('log'),
     (now) => now.length > before.length + 5,
   );
   expect(lines).toEqual(lines.map((_, index) => index + 1));
-  // The restart must not truncate this file, because another process appended the 0 after the checkpoint.
-  expect(await linesOf('kept')).toContain(0);
 }, 120_000);
 
 test('restarts a job a second time, from the previous checkpoint if the latest is corrupt', async () => {
