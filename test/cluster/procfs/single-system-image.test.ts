@@ -160,11 +160,18 @@ test('shows all processes in ps -ef, top and pstree, in the format of a single m
 }, 120_000);
 
 test('keeps CPU times growing, and sums the CPUs and memory of all three nodes', async () => {
+  const pids = (await listProcesses('n1')).filter(({ args }) => args.startsWith('awk')).map(({ pid }) => pid);
+  // Reads clock ticks, because on a busy machine a niced process can need minutes for one CPU second.
+  const statFiles = pids.map((pid) => `/run/krg/proc/${pid}/stat`).join(' ');
   const times = async (): Promise<number[]> =>
-    (await listProcesses('n1')).filter(({ args }) => args.startsWith('awk')).map((row) => row.times);
+    (await shellOf('n1').run(`cut -d' ' -f14 ${statFiles}`)).split('\n').map(Number);
   const before = await times();
   expect(before).toHaveLength(3);
-  await eventually(times, (now) => now.every((seconds, index) => seconds > (before[index] ?? 0)), 60_000);
+  await eventually(
+    times,
+    (now) => now.length === 3 && now.every((ticks, index) => ticks > (before[index] ?? 0)),
+    60_000,
+  );
   const count = async (file: string): Promise<number> =>
     Number(await shellOf('n1').run(`grep -c '^cpu[0-9]' ${file}`));
   expect(await count('/run/krg/proc/stat')).toBe(3 * (await count('/proc/stat')));
