@@ -26,6 +26,25 @@ export function parseNode<T extends NamedNode>(text: string, nodes: readonly T[]
   return ID.test(item) ? byId(Number(item), nodes) : byName(item, nodes);
 }
 
+/** The properties of a node's status that `findByAddress` needs. */
+export interface NodeWithAddress {
+  readonly address: string;
+  readonly untrusted?: boolean;
+  /** `tasks` for a rootless agent. */
+  readonly admission?: string;
+}
+
+/**
+ * Finds the only trusted node with this address. An untrusted node or a rootless agent chooses its own address,
+ * and could otherwise receive the commands that a user means for another node.
+ */
+export function findByAddress<T extends NodeWithAddress>(text: string, nodes: readonly T[]): T | undefined {
+  const found = nodes.filter(
+    ({ address, untrusted, admission }) => address === text && untrusted !== true && admission !== 'tasks',
+  );
+  return found.length === 1 ? found[0] : undefined;
+}
+
 /**
  * Returns the nodes in a list, in order and without duplicates. Items are separated by commas. An item is an
  * ID, a range of IDs such as `3-5`, or a name. A name takes precedence over a range, because a node may be

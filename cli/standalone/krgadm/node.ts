@@ -6,7 +6,7 @@
 import type { Command } from 'commander';
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
 import { ok, refusal, type Result } from '../../../proto/errors';
-import { parseNode } from '../../../proto/node-list';
+import { findByAddress, parseNode } from '../../../proto/node-list';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
 import type { SelectVerb } from '../../in-agent/krgadm/query-verbs';
@@ -157,8 +157,8 @@ async function findNode(agent: LocalAgent, named: string | undefined): Promise<R
   if (!reply.ok) return reply;
   const { nodes } = reply.value;
   if (named !== undefined) {
-    const addressed = nodes.filter(({ address }) => address === named);
-    return addressed.length === 1 && addressed[0] !== undefined ? ok(addressed[0]) : parseNode(named, nodes);
+    const addressed = findByAddress(named, nodes);
+    return addressed === undefined ? parseNode(named, nodes) : ok(addressed);
   }
   const config = await agent.config();
   if (!config.ok) return config;

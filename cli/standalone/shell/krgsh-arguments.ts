@@ -2,10 +2,16 @@
 // syntax, the syntax of rsh and ssh, and the multi-node syntax of BProc's bpsh. This module does no I/O; the
 // caller supplies the node list.
 import { ok, refuse, type Refused, type Result } from '../../../proto/errors';
-import { parseNode, parseNodeList, type NamedNode } from '../../../proto/node-list';
+import {
+  findByAddress,
+  type NodeWithAddress,
+  parseNode,
+  parseNodeList,
+  type NamedNode,
+} from '../../../proto/node-list';
 
 /** A node that the user can specify by ID, name or address. */
-export interface AddressedNode extends NamedNode {
+export interface AddressedNode extends NamedNode, NodeWithAddress {
   /** The address without a port. */
   readonly address: string;
 }
@@ -180,7 +186,7 @@ function isNodes(arg: string, nodes: readonly AddressedNode[]): boolean {
 
 function findNodes(arg: string, nodes: readonly AddressedNode[]): Result<readonly AddressedNode[]> {
   const plain = arg.replace(/^[^@]+@/, ''); // user@node
-  const byAddress = nodes.find(({ address }) => address === plain);
+  const byAddress = findByAddress(plain, nodes);
   if (byAddress !== undefined) return ok([byAddress]);
   const single = parseNode(plain, nodes);
   return single.ok ? ok([single.value]) : parseNodeList(plain, nodes);

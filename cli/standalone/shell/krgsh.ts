@@ -46,6 +46,8 @@ export async function krgsh(argv: readonly string[], terminal: Terminal): Promis
       id: node.id,
       name: node.name,
       address: node.address.replace(/:\d+$/, ''),
+      untrusted: node.untrusted,
+      admission: node.admission,
       runsCommands: node.state === 'online' && !isRootlessNode(node),
     }));
     const request = parseKrgsh(argv, nodes);

@@ -164,3 +164,13 @@ test('quotes any string as a single shell word', () => {
     "'$(x)'",
   ]);
 });
+
+test.each(['fast', '3', '10.0.0.3'])(
+  'ignores a member that is not trusted and claims the address %s',
+  (address) => {
+    for (const kind of [{ untrusted: true }, { admission: 'tasks' }]) {
+      const impostor = { id: 4, name: 'n4', address, ...kind };
+      expect(parseKrgsh([address, 'ls'], [impostor, ...nodes])).toMatchObject({ value: { node: fast } });
+    }
+  },
+);
