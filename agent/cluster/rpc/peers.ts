@@ -178,7 +178,8 @@ export class Peers extends EventEmitter<PeersEvents> {
       if (!this.isSelfRemoved) this.emit('removed', node);
     }
     this.currentMembers = after;
-    this.removedMembers = this.roster?.removedNodes ?? [];
+    // The roster of a removed node still lists the other members as current, and calls to them may be open.
+    if (!this.isSelfRemoved) this.removedMembers = this.roster?.removedNodes ?? [];
     for (const node of moved) this.disconnect(node.id);
     this.emit('changed');
     for (const node of moved) this.emit('moved', node);

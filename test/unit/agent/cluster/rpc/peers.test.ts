@@ -1,4 +1,5 @@
 // Tests RPCs to a node whose agent was briefly down, over real TLS to a server that starts late.
+import { EventEmitter } from 'node:events';
 import { createAuthority, issueNodeCertificate } from '../../../../../agent/cluster/rpc/certificates';
 import type { Config } from '../../../../../agent/platform/config/config';
 import { Peers } from '../../../../../agent/cluster/rpc/peers';
@@ -41,4 +42,18 @@ test('reaches a node immediately after its reconnection backoff is reset', async
   peers.close();
   server.close();
   expect(reply).toMatch(refusalText('peer-call-failed', 'n1', 'reached'));
+});
+
+test('still describes the route to a former peer after this node has been removed', () => {
+  const [self, other] = [1, 2].map((id) => ({ id, name: `n${id}`, address: `10.0.0.${id}`, port: 7700 }));
+  let isRemoved = false;
+  const roster = Object.assign(new EventEmitter(), {
+    ...{ nodes: [self, other], removedNodes: [] },
+    ...{ isRevoked: () => isRemoved, isRemoved: () => false },
+  });
+  const peers = new Peers({ node: self, peers: [] } as unknown as Config, {} as TlsFiles, roster as never);
+  isRemoved = true;
+  roster.emit('changed');
+  expect(peers.otherNodes).toEqual([]);
+  expect(peers.route(2)).toEqual({ from: 'n1', node: 'n2', endpoint: '10.0.0.2:7700' });
 });
