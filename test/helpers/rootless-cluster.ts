@@ -64,10 +64,15 @@ export class RootlessNode {
 
   async start(): Promise<void> {
     this.agent = this.spawn('krgd', '--user');
+    await this.waitForLog('is up and runs only tasks');
+  }
+
+  /** Resolves when the running agent has logged `text`. */
+  async waitForLog(text: string): Promise<void> {
     const end = performance.now() + START_TIMEOUT_MS;
-    while (!this.agent.stderr.includes('is up and runs only tasks')) {
-      if (this.agent.hasEnded || performance.now() > end)
-        throw new Error(`krgd --user did not start on ${this.name}: ${this.agent.stderr}`);
+    while (this.agent?.stderr.includes(text) !== true) {
+      if (this.agent?.hasEnded !== false || performance.now() > end)
+        throw new Error(`krgd --user on ${this.name} did not log "${text}": ${this.agent?.stderr}`);
       await new Promise((resolve) => {
         setTimeout(resolve, 20);
       });
@@ -126,6 +131,7 @@ export async function startRootlessCluster(
         );
       await node.start();
     }
+    await waitUntilConnected(nodes);
     // Disable balancing, so that tasks migrate only when a test asks.
     await nodes[0]?.output('krgadm', 'cluster', 'stop', '--stay');
   } catch (error) {
@@ -133,6 +139,12 @@ export async function startRootlessCluster(
     throw error;
   }
   return { nodes, directory, stop };
+}
+
+// A call to a node fails until the caller has noticed that the node's agent has started.
+async function waitUntilConnected(nodes: readonly RootlessNode[]): Promise<void> {
+  for (const node of nodes)
+    for (const other of nodes) if (other !== node) await node.waitForLog(`${other.name} is connected`);
 }
 
 /** Writes a file that the cluster's user can read, and returns the file's path. */
