@@ -22,7 +22,7 @@ afterEach(() => rmSync(lib, { recursive: true }));
 function writeCheckpoint(user: { readonly uid: number } | null): JobStore {
   const record: JobRecord = {
     ...{ id: 'boot.1.70000', pid: 70_000, comm: 'program', uid: USER, bootId: 'boot', startTicks: 1 },
-    ...{ costMs: 1, appended: {} },
+    costMs: 1,
   };
   const directory = join(lib, 'jobs', record.id, '70000', 'v1');
   mkdirSync(directory, { recursive: true });

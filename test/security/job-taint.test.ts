@@ -19,7 +19,7 @@ test.each([
   try {
     const job: JobRecord = {
       ...{ id: 'job', pid: ROOT_PID, comm: 'daemon', uid: 0, bootId, startTicks: 1 },
-      ...{ costMs: 1, appended: {} },
+      costMs: 1,
     };
     const checkpoint = join(scratch.path, job.id, String(ROOT_PID), 'v1');
     mkdirSync(checkpoint, { recursive: true });

@@ -232,7 +232,7 @@ test("a job that awaits its restart adopts only a process of the job's own user"
       table: { byPid: () => ({ pid, stat: { startTicks } }) },
     };
     const jobs = new Jobs(agent as never, { capabilities: { sets: () => ({ effective: -1 }) } } as never);
-    jobs['add']({ id: 'job', pid, uid, bootId: 'earlier', appended: {} } as never);
+    jobs['add']({ id: 'job', pid, uid, bootId: 'earlier' } as never);
     const job = Object.assign(jobs['jobs'].get(pid) ?? {}, { state: 'pending' });
     await jobs['detectManualRestart'](job as never);
     return job.state === 'running';

@@ -61,14 +61,15 @@ export async function findAppendedFiles(
 
 /**
  * Lists the appended files of a job that was checkpointed on a remote node, from the data that the remote
- * node recorded during the freeze.
+ * node recorded during the freeze. The list serves a restart after a reboot, which a tainted job never gets.
  */
 export async function findAppendedFilesRemote(
   agent: Pick<AgentContext, 'remoteTrees' | 'files' | 'fileServers' | 'peers' | 'table'>,
   pid: number,
   images: string,
 ): Promise<AppendedFile[]> {
-  const { fileServer, node } = agent.remoteTrees.findByProcess(pid)?.record ?? {};
+  const { fileServer, node, taint } = agent.remoteTrees.findByProcess(pid)?.record ?? {};
+  if (taint !== undefined) return [];
   const lengths = await readAppendedLengths(agent, images, fileServer);
   // A job that has returned home runs on this node, and must not count as another writer.
   const shared = await findWrittenByOthers(agent, [pid], new Set(lengths.map(({ path }) => path)));

@@ -9,7 +9,7 @@ import { readStatus } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
 import type { AgentContext } from '../../context';
-import { findAppendedFiles, findAppendedFilesRemote, type AppendedFile } from './appended-files';
+import { findAppendedFiles, findAppendedFilesRemote } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
 import { ensureQuota } from './quota';
 
@@ -17,8 +17,6 @@ type Dependencies = Pick<
   AgentContext,
   'config' | 'fileServers' | 'files' | 'peers' | 'remoteTrees' | 'table'
 >;
-
-const RETAINED_VERSIONS = 2; // earlier checkpoints whose lists of appended files stay in the record
 
 export interface JobCheckpointResult {
   readonly record: JobRecord;
@@ -47,15 +45,8 @@ export async function checkpointJob(
   );
   if (!quota.ok) return quota;
   const version = 1 + (last[0]?.manifest.version ?? 0);
-  const retainedEntries = Object.entries(record.appended).filter(
-    ([key]) => Number(key) >= version - RETAINED_VERSIONS,
-  );
-  const recordWithAppended = (appended: readonly AppendedFile[]): JobRecord => ({
-    ...{ ...record, comm },
-    appended: { ...Object.fromEntries(retainedEntries), [version]: appended },
-  });
-  const appended = isRemote ? [] : await findAppendedFiles(agent, tree);
-  await store.write(recordWithAppended(appended));
+  await store.write({ ...record, comm });
+  await store.writeAppended(record, version, isRemote ? [] : await findAppendedFiles(agent, tree));
   const reply = await checkpoints.checkpointAtHome(
     {
       pid: record.pid,
@@ -68,7 +59,8 @@ export async function checkpointJob(
   );
   if (reply.refusal) return { ok: false, error: reply.refusal as Refusal };
   const [directory, downtimeMs] = [reply.checkpoint?.directory ?? '', Number(reply.downtimeMs ?? 0)];
-  const finalAppended = isRemote ? await findAppendedFilesRemote(agent, record.pid, directory) : appended;
+  if (isRemote)
+    await store.writeAppended(record, version, await findAppendedFilesRemote(agent, record.pid, directory));
   const costMs = (record.costMs + downtimeMs) / 2;
   const { skipReason } = await readFileSnapshot(directory);
   const notes = [
@@ -77,7 +69,7 @@ export async function checkpointJob(
       `the job will wait after a home node failure, because its files cannot be rolled back: ${skipReason}`,
   ];
   return ok({
-    record: { ...recordWithAppended(finalAppended), costMs },
+    record: { ...record, comm, costMs },
     downtimeMs,
     note: notes.filter(Boolean).join('; '),
   });

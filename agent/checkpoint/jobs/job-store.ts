@@ -2,7 +2,7 @@
 // reboot. Each job has a directory named after the boot ID, the job's start time and its PID, because PIDs
 // alone are reused. The directory holds job.json and the job's checkpoints, in the layout of ../store.ts.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { open, rm } from 'node:fs/promises';
+import { open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findLastIndependent } from '../incremental';
 import {
@@ -23,6 +23,7 @@ import type { AppendedFile } from './appended-files';
 const RECORD_FILE = 'job.json';
 const TAINT_FILE = 'taint.json';
 const LOSS_FILE = 'lost.json';
+const APPENDED_FILE_PATTERN = /^appended-(\d+)\.json$/;
 const VERSION_PATTERN = /^\.?v(\d+)/; // includes a checkpoint that is being written
 const RETAINED_CHECKPOINTS = 2; // the newest may fail to restore
 const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
@@ -46,8 +47,6 @@ export interface JobRecord {
   readonly diedByMs?: number | undefined;
   /** A moving average of the downtime that one checkpoint causes. */
   readonly costMs: number;
-  /** The files that were open for appending, by checkpoint version. */
-  readonly appended: Readonly<Record<number, readonly AppendedFile[]>>;
 }
 
 /** States that a process ran on the untrusted `node` after the job's checkpoints up to `version` were taken. */
@@ -177,6 +176,27 @@ export class JobStore {
       const opened = await open(path, 'r');
       await opened.sync().finally(() => opened.close());
     }
+  }
+
+  /**
+   * Durably stores the files that a job has open for appending at its checkpoint `version`. The list is not part
+   * of the record, because a user chooses its size and the agent keeps all records in memory. Call after `write`.
+   */
+  async writeAppended(record: JobRecord, version: number, files: readonly AppendedFile[]): Promise<void> {
+    const directory = this.directoryOf(record);
+    replaceFile(join(directory, `appended-${version}.json`), JSON.stringify(files), { sync: true });
+    syncDirectory(directory);
+    const stored = new Set(this.checkpointNames(record));
+    for (const name of await readdir(directory)) {
+      const other = Number(APPENDED_FILE_PATTERN.exec(name)?.[1] ?? version);
+      if (other !== version && !stored.has(`v${other}`)) await rm(join(directory, name), { force: true });
+    }
+  }
+
+  /** Returns the list that `writeAppended` has stored. Rejects if the list is unreadable. */
+  async readAppended(record: Pick<JobRecord, 'id'>, version: number): Promise<AppendedFile[]> {
+    const text = await readFile(join(this.directoryOf(record), `appended-${version}.json`), 'utf8');
+    return JSON.parse(text) as AppendedFile[];
   }
 
   /** Returns a job's complete checkpoints, oldest first. */

@@ -248,7 +248,7 @@ export class Jobs {
     const { bootId } = this;
     const id = `${bootId}.${startTicks}.${pid}`;
     const record = { id, pid, comm, uid, bootId, startTicks };
-    this.add({ ...record, costMs: INITIAL_COST_ESTIMATE_MS, appended: {} }, FIRST_CHECKPOINT_DELAY_MS);
+    this.add({ ...record, costMs: INITIAL_COST_ESTIMATE_MS }, FIRST_CHECKPOINT_DELAY_MS);
   }
 
   private intervalMs({ costMs }: JobRecord): number {
@@ -533,7 +533,7 @@ export class Jobs {
     const { version } = checkpoint.manifest;
     const node = this.store.taintSince(record, version);
     if (node !== undefined) return refuse('job-tainted', { node, directory: checkpoint.directory });
-    const appended = record.appended[version] ?? [];
+    const appended = files.keepsFiles === true ? [] : await this.store.readAppended(record, version);
     return restartJob(this.agent, this.deps.restarts, checkpoint, { ...files, appended });
   }
 

@@ -1,0 +1,68 @@
+// Tests that a job cannot choose the size of its record. The agent keeps the records of all jobs in memory and
+// reads them at each start, so large records would crash the agent again after every restart.
+import { mkdirSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { checkpointJob } from '../../agent/checkpoint/jobs/checkpoint-job';
+import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
+import { scratchDirectory } from '../helpers/migration';
+
+const FILES = Array.from({ length: 256 }, (_, inode) => ({
+  ...{ path: `/${'x'.repeat(4000)}${inode}`, inode, sizeBytes: 1 },
+  ...{ isShared: false, wasRemote: false },
+}));
+const RECORD: JobRecord = {
+  id: 'job',
+  pid: 70_000,
+  comm: 'job',
+  uid: 0,
+  bootId: '',
+  startTicks: 1,
+  costMs: 1,
+};
+
+jest.mock('../../agent/migration/home/appended-files', () => ({
+  readAppendedLengths: () => Promise.resolve(FILES),
+  findWrittenByOthers: () => Promise.resolve(new Set()),
+}));
+jest.mock('../../agent/checkpoint/jobs/quota', () => ({
+  ensureQuota: () => Promise.resolve({ ok: true, value: { note: '' } }),
+}));
+
+let scratch: ReturnType<typeof scratchDirectory>;
+beforeEach(() => {
+  scratch = scratchDirectory();
+});
+afterEach(() => scratch.remove());
+
+test.each([
+  ['trusted', undefined, FILES],
+  ['untrusted', { node: 'n2' }, []],
+])(
+  'keeps the appended files of a job on a node that is %s out of the record',
+  async (_kind, taint, stored) => {
+    const store = new JobStore(scratch.path);
+    const agent = {
+      remoteTrees: { findByProcess: () => ({ record: { node: 2, fileServer: 1, comm: 'job', taint } }) },
+      peers: { self: { id: 1 } },
+      table: { byPid: () => undefined },
+    };
+    const checkpoints = {
+      checkpointAtHome: () => Promise.resolve({ checkpoint: { directory: scratch.path } }),
+    };
+    const result = await checkpointJob(agent as never, checkpoints, store, RECORD);
+    expect(result.ok).toBe(true);
+    expect(JSON.stringify([result, store.readAll()]).length).toBeLessThan(1000);
+    expect(await store.readAppended(RECORD, 1)).toEqual(stored);
+  },
+);
+
+test('keeps a list of appended files exactly as long as its checkpoint', async () => {
+  const store = new JobStore(scratch.path);
+  await store.write(RECORD);
+  mkdirSync(join(store.directoryOf(RECORD), String(RECORD.pid), 'v1'), { recursive: true });
+  for (let version = 1; version <= 5; version++) await store.writeAppended(RECORD, version, []);
+  expect(readdirSync(store.directoryOf(RECORD)).filter((name) => name.startsWith('appended'))).toEqual([
+    'appended-1.json',
+    'appended-5.json',
+  ]);
+});
