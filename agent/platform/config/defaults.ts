@@ -107,11 +107,11 @@ const DEFAULTS_TABLE = {
     ),
     notice_url: withReason(
       '',
-      'URL that answers with status 200 when this machine is about to be evicted, and otherwise with 404',
+      'URL that answers with status 200 when this machine is about to be evicted, and otherwise with 404; visible to all users',
     ),
     notice_command: withReason(
       '',
-      'shell command that exits with status 0 when this machine is about to be evicted, and otherwise with 1',
+      'shell command that exits with status 0 when this machine is about to be evicted, and otherwise with 1; visible to all users',
     ),
     notice_interval_s: withReason(2, 'time between two polls for an eviction notice'),
     notice_deadline_s: withReason(
