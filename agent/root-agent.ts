@@ -620,7 +620,7 @@ function periodicWork(
     {
       intervalMs: 500,
       work: () => fileServers.stopIdle(performance.now()),
-      isActive: () => fileServers.count > 0,
+      isActive: () => fileServers.hasCleanupWork,
     },
     {
       intervalMs: 1000,

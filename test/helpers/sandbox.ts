@@ -19,7 +19,7 @@ import { eventually } from './eventually';
 
 // Strip a trailing /dist, because the benchmarks load the compiled copy of this file from dist/.
 const REPO_ROOT = join(__dirname, '../..').replace(/\/dist$/, '');
-const NATIVE = join(REPO_ROOT, 'native/build');
+export const NATIVE = join(REPO_ROOT, 'native/build');
 export const HOMEFS_FIXTURES = join(REPO_ROOT, 'test/fixtures/homefs');
 export const PYTHON = '/usr/bin/python3'; // an absolute path, because PATH is different inside the sandbox
 const ENVIRONMENT = { PATH: '/usr/bin:/bin' };
@@ -213,6 +213,8 @@ export class TcpProxy {
 interface SandboxOptions {
   /** The abstract address on which the server accepts requests for barriers. */
   readonly barrier?: string;
+  /** A new directory in which the server keeps its undo log. */
+  readonly undoDirectory?: string;
   readonly uid: number;
   readonly hide?: readonly string[];
   /** Restricts the server to the files that are exported later. */
@@ -246,6 +248,7 @@ export async function startHome({
   awaitsCommit,
   openFiles,
   barrier,
+  undoDirectory,
 }: SandboxOptions): Promise<StartedHome> {
   const home = await SandboxEndpoint.start('home');
   if (openFiles !== undefined)
@@ -267,6 +270,7 @@ export async function startHome({
       userName: basename(userHome ?? ''),
       locks,
       barrier,
+      undoDirectory,
     }),
     FRAME.listening,
   );

@@ -5,6 +5,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  appendFileSync,
   chmodSync,
   chownSync,
   lchownSync,
@@ -18,9 +19,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { rollBackFromDisk } from '../../agent/migration/sandbox/undo-logs';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME, type Frame } from '../../agent/platform/native/frames';
-import { collectOutput, PYTHON, Sandbox, runOutside, HOMEFS_FIXTURES } from '../helpers/sandbox';
+import { eventually } from '../helpers/eventually';
+import { collectOutput, NATIVE, PYTHON, Sandbox, runOutside, HOMEFS_FIXTURES } from '../helpers/sandbox';
 import { scratchCgroup, scratchDirectory } from '../helpers/scratch';
 
 const UID = 1234;
@@ -33,7 +36,11 @@ chmodSync(scratch.path, 0o755);
 const cgroups = scratchCgroup();
 
 let sandbox: Sandbox;
-beforeEach(async () => (sandbox = await Sandbox.open({ uid: UID })));
+let undoDirectory: string;
+beforeEach(async () => {
+  undoDirectory = join(mkdtempSync(join(scratch.path, 'undo-')), 'log');
+  sandbox = await Sandbox.open({ uid: UID, undoDirectory });
+});
 afterEach(() => sandbox.close());
 afterAll(() => [scratch, cgroups].forEach(({ remove }) => remove()));
 
@@ -72,6 +79,23 @@ async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number
   return decodeControl('RollbackResult', await home.request(FRAME.rollback, request)).outcome;
 }
 
+/** Kills all processes of the file server, and rolls back from the log on disk. Returns the outcome. */
+async function rollBackAfterDeath(savepoint: number, uid = UID): Promise<string> {
+  await killServer();
+  const [user, rollback] = [{ uid, gid: uid, groups: [uid] }, { tree: { savepoint, pid: JOB } }];
+  return (await rollBackFromDisk(NATIVE, { user, hiddenPaths: [], directory: undoDirectory, rollback }))
+    .outcome;
+}
+
+// Repeats the kill, because the supervisor may replace the worker just before its own death.
+async function killServer(): Promise<void> {
+  const { home } = sandbox;
+  await eventually(
+    async () => home.kill(0),
+    () => home.link.closed,
+  );
+}
+
 /**
  * Starts a command in the sandbox, in the cgroup where the agent would put a migrated process. homefs derives
  * the process tree behind each request from the cgroup path `guest`, which ends in PID.GENERATION.
@@ -92,24 +116,32 @@ const runAsGuest = (
 const run = (directory: string, script: string, targetSandbox = sandbox): Promise<string> =>
   runAsGuest(`${JOB}.1`, directory, script, targetSandbox);
 
-test.each(SEEDS)('rolls back a random sequence of changes (seed %i)', async (seed) => {
-  const directory = createUserDirectory();
-  await runOutside(UID, 'changes.py', directory, String(1000 + seed), '60');
-  const snapshots = [];
-  for (const savepoint of [1, 2]) {
-    snapshots.push(snapshotOf(directory));
-    await setSavepoint(savepoint);
-    expect(
-      await run(
-        '/',
-        `${PYTHON} ${HOMEFS_FIXTURES}/changes.py ${directory} ${100 * savepoint + seed} ${STEPS}`,
-      ),
-    ).toBe('');
-  }
-  const savepoint = 1 + (seed % 2);
-  expect(await rollBackTo(savepoint)).toBe('ROLLED_BACK');
-  expect(snapshotOf(directory)).toEqual(snapshots[savepoint - 1]);
-});
+const RANDOM_CASES = [
+  ...SEEDS.map((seed) => ({ seed, server: 'running', rollBack: rollBackTo })),
+  ...SEEDS.slice(SEEDS.length / 2).map((seed) => ({ seed, server: 'dead', rollBack: rollBackAfterDeath })),
+];
+
+test.each(RANDOM_CASES)(
+  'rolls back random changes (seed $seed, $server server)',
+  async ({ seed, rollBack }) => {
+    const directory = createUserDirectory();
+    await runOutside(UID, 'changes.py', directory, String(1000 + seed), '60');
+    const snapshots = [];
+    for (const savepoint of [1, 2]) {
+      snapshots.push(snapshotOf(directory));
+      await setSavepoint(savepoint);
+      expect(
+        await run(
+          '/',
+          `${PYTHON} ${HOMEFS_FIXTURES}/changes.py ${directory} ${100 * savepoint + seed} ${STEPS}`,
+        ),
+      ).toBe('');
+    }
+    const savepoint = 1 + (seed % 2);
+    expect(await rollBack(savepoint)).toBe('ROLLED_BACK');
+    expect(snapshotOf(directory)).toEqual(snapshots[savepoint - 1]);
+  },
+);
 
 // Records of all 4,200 files would overflow the undo log.
 test.each([
@@ -156,6 +188,37 @@ test('restores a replaced file after the worker process of the file server was k
   sandbox.home.killWorker();
   await run(directory, 'touch proof'); // only the next worker can answer
   expect([await rollBackTo(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
+});
+
+describe('after the death of all processes of the file server', () => {
+  const WORK = `echo job >> log; echo job 1<> sub/data; mv sub moved; echo job 1<> gone/file; rm -r gone
+    echo job > new; mv new state; exec 5> scratch; rm scratch; echo job >&5`;
+  let directory: string;
+  let before: Record<string, string>;
+
+  beforeEach(async () => {
+    directory = createUserDirectory();
+    await run(
+      directory,
+      'mkdir sub gone; ln -s file gone/link; echo old | tee log sub/data gone/file > state',
+    );
+    before = snapshotOf(directory);
+    await setSavepoint(1);
+    expect(await run(directory, WORK)).toBe('');
+  });
+
+  test("rolls back from the log on disk, only for the log's user, and only once", async () => {
+    expect(await rollBackAfterDeath(1, 0)).toBe('LOG_INCOMPLETE');
+    expect([await rollBackAfterDeath(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
+    expect([await rollBackAfterDeath(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
+  });
+
+  test.each(['log', 'state'])('changes no file if another process then writes to %s', async (name) => {
+    await killServer();
+    appendFileSync(join(directory, name), 'other');
+    const after = snapshotOf(directory);
+    expect([await rollBackAfterDeath(1), snapshotOf(directory)]).toEqual(['CONFLICT', after]);
+  });
 });
 
 test('changes no file if a large file was truncated without a copy', async () => {

@@ -9,6 +9,7 @@ import { removeCopy, makeDecompressedCopy } from '../../platform/criu/compressed
 import { roundDirectory, roundsIn } from '../../platform/criu/pre-dump-rounds';
 import type { CheckpointRecord, StreamPosition } from '../../platform/daemon/record-store';
 import { whyAccountRefused } from '../../platform/native/account-check';
+import type { FileUser } from '../../platform/linux/proc/credentials';
 import { reportedUserName } from '../../platform/linux/user-names';
 import type { RollbackResult } from '../../platform/native/control';
 import { pagesId } from '../../platform/native/native-link';
@@ -74,7 +75,7 @@ export class CheckpointSource implements MigrationSource {
     tree?.suspend();
     // Fence before the Prepare RPC to the target. Otherwise the failed node, if it came back as the target,
     // would be given its old file server.
-    await this.fenceAndRollBackFiles();
+    await this.fenceAndRollBackFiles(userOf(description));
     const processes = description.processes.map((process) => ({
       ...process,
       userName: reportedUserName(process.uid),
@@ -142,7 +143,7 @@ export class CheckpointSource implements MigrationSource {
   // Fences the tree's homefs server, so that processes left on the failed node can no longer change files
   // here, and rolls the files back to the checkpoint. The server is not fenced while another of its
   // trees runs. In that case the remote node is alive, and has itself reported the loss of this tree.
-  private async fenceAndRollBackFiles(): Promise<void> {
+  private async fenceAndRollBackFiles(user: FileUser | 'root'): Promise<void> {
     const { remoteTrees, fileServers, journal } = this.agent;
     const { before } = this.plan;
     const tree = remoteTrees.get(before.pid);
@@ -152,13 +153,13 @@ export class CheckpointSource implements MigrationSource {
       tree !== undefined && serverNumber !== undefined && remoteTrees.neighborsOf(tree).length === 0;
     if (isAbandoned) remoteTrees.abandonNode(trees);
     if (isAbandoned) await fileServers.fence(serverNumber);
-    if (remoteTrees.get(before.pid)?.keepsFiles !== true) return this.rollBackFiles();
+    if (remoteTrees.get(before.pid)?.keepsFiles !== true) return this.rollBackFiles(user);
     journal.add('note', `${before.pid}: no file is rolled back, as the job's user has chosen`, before);
   }
 
   // Rolls back the changes that the tree has made since the checkpoint, most recent file server first. Throws
   // if a server refuses, so that the tree never runs on files that are half restored.
-  private async rollBackFiles(): Promise<void> {
+  private async rollBackFiles(user: FileUser | 'root'): Promise<void> {
     const { pid } = this.plan.before;
     const { savepoints } = this.checkpoint;
     const servers = savepoints.map(({ server }) => server);
@@ -172,7 +173,7 @@ export class CheckpointSource implements MigrationSource {
       if (savepoint === undefined) continue;
       // Savepoints are timestamps, so the next server's savepoint marks the end of the range for this server.
       const leftAtMs = savepoints[servers.lastIndexOf(server) + 1]?.savepoint;
-      const result = await this.agent.fileServers.rollBack(server, savepoint, leftAtMs);
+      const result = await this.agent.fileServers.rollBack(server, { tree: savepoint, leftAtMs }, user);
       if (result.outcome !== 'ROLLED_BACK') refuseRollback(describeObstacle(result));
     }
   }

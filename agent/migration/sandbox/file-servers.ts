@@ -30,6 +30,7 @@ import {
   decodeControl,
   encodeControl,
   type ExportRequest,
+  type Rollback,
   type RollbackResult,
   type Transport,
   type User,
@@ -51,11 +52,11 @@ import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { ServerBarrier, type Barrier } from './file-barrier';
 import { resolverPaths, servedRunPaths } from './run-paths';
 import { visibleMounts } from './shared-mounts';
+import { rollBackFromDisk, ROLLBACK_TIMEOUT_MS, UndoLogs } from './undo-logs';
 
 const TOKEN_BYTES = 32;
 const TREE_ID_BYTES = 16;
 const RPC_TIMEOUT_MS = 2000;
-const ROLLBACK_TIMEOUT_MS = 60_000; // a rollback may write hundreds of MiB
 // Keeps a server alive until the caller of shareWithNode() has contacted the target node, which then reports
 // the sandbox as used.
 const SHARE_GRACE_MS = 5000;
@@ -187,6 +188,7 @@ export class FileServers {
   /** The server that each migrating tree will use on its target, by the tree's PID. */
   private readonly pendingByPid = new Map<number, RunningServer>();
   private readonly deadlockProbes = new DeadlockProbeRelay();
+  private readonly undoLogs: UndoLogs;
   private lastNumber = 0;
   private isClosing = false;
   /**
@@ -208,10 +210,12 @@ export class FileServers {
     private readonly remoteRecords: () => readonly Pick<HomeRecord, 'pid' | 'fileServer' | 'checkpoint'>[],
   ) {
     this.recordStore = new RecordStore(join(home.config.paths.state, 'file-servers'), 'agent');
+    this.undoLogs = new UndoLogs(home.config.paths);
   }
 
   /** Reconnects to the servers that an earlier agent started. */
   async adopt(): Promise<void> {
+    this.lastNumber = Math.max(this.lastNumber, await this.undoLogs.adopt());
     for (const record of this.recordStore.readAll()) {
       this.lastNumber = Math.max(this.lastNumber, record.number);
       const link = await findEndpoint(this.home, 'homefs-home', idOf(record));
@@ -540,6 +544,7 @@ export class FileServers {
         barrier: this.home.nativeSockets.address('homefs-barrier', id),
         hiddenPaths: hidden,
         exportsOnly: isLimited,
+        undoDirectory: jobPid === undefined ? undefined : await this.undoLogs.reserve(record.number),
         treeId,
         awaitsCommit: key.awaitsCommit,
         userName: isLimited ? await loginName(Number.parseInt(user)) : undefined,
@@ -593,13 +598,19 @@ export class FileServers {
   /**
    * Rolls back all of a tree's file changes on this server since the savepoint, or reports the obstacle.
    *
-   * @param leftAtMs the Unix time at which the tree migrated to another node, if it did
+   * @param user the tree's credentials, with which the undo log is read if the server has died
    */
-  async rollBack(number: number, tree: ProgramSavepoint, leftAtMs?: number): Promise<RollbackResult> {
+  async rollBack(number: number, rollback: Rollback, user: FileUser | 'root'): Promise<RollbackResult> {
     const server = await this.findServer((item) => item.number === number);
-    if (server === undefined) return { outcome: 'LOG_INCOMPLETE', path: '' }; // the log died with the server
+    if (server === undefined)
+      return rollBackFromDisk(this.home.nativeDirectory, {
+        user: parseUserArg(formatUserArg(user)),
+        hiddenPaths: await this.hidden(user),
+        directory: this.undoLogs.pathOf(number),
+        rollback,
+      });
     const result = server.link.expect([FRAME.rollback], ROLLBACK_TIMEOUT_MS);
-    server.link.send(FRAME.rollback, encodeControl('Rollback', { tree, leftAtMs }));
+    server.link.send(FRAME.rollback, encodeControl('Rollback', rollback));
     return decodeControl('RollbackResult', (await result).payload);
   }
 
@@ -660,9 +671,21 @@ export class FileServers {
     return running;
   }
 
-  /** Stops the servers whose last guest exited or left long enough ago. Called periodically. */
+  /**
+   * Stops the servers whose last guest exited or left long enough ago, and removes the undo logs that no tree
+   * needs. Called periodically, while `hasCleanupWork` is true.
+   */
   async stopIdle(nowMs: number): Promise<void> {
     await Promise.all([...this.servers].map(([name, starting]) => this.stopIfIdle(name, starting, nowMs)));
+    // A server that starts during the wait has a higher number.
+    const { lastNumber } = this;
+    const running = await Promise.all(this.all());
+    await this.undoLogs.removeUnless(
+      (number) =>
+        number > lastNumber ||
+        running.some((server) => server?.number === number) ||
+        this.remoteRecords().some((tree) => dependsOnServer(tree, number)),
+    );
   }
 
   private async stopIfIdle(name: string, starting: Promise<RunningServer>, nowMs: number): Promise<void> {
@@ -781,6 +804,10 @@ export class FileServers {
   /** Returns the sandbox IDs of all recorded servers, including those of an earlier agent. */
   ids(): string[] {
     return this.recordStore.readAll().map(idOf);
+  }
+
+  get hasCleanupWork(): boolean {
+    return this.count + this.undoLogs.count > 0;
   }
 
   get count(): number {

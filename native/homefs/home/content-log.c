@@ -1,7 +1,7 @@
 /*
  * Undo log for file contents, in the homefs file server on the home node. At each checkpoint of a remote
  * process tree, the agent sets a savepoint (see savepoints.h). Before the tree first overwrites a block after
- * a savepoint, this module copies the block to a temporary file, so that a rollback can restore the contents
+ * a savepoint, this module copies the block to a file of its own, so that a rollback can restore the contents
  * that the checkpoint expects.
  *
  * A "foreign" change is a change by any process outside the tree. A rollback would destroy foreign changes,
@@ -11,8 +11,8 @@
 
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
-#include "lib/supervisor.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -21,6 +21,8 @@
 #include <unistd.h>
 
 enum { BLOCK_BYTES = 1 << 16, MAX_CHANGES = 4096, BUCKETS = 4096 };
+/* The time in which a change that was in progress at the server's death must have reached the file. */
+enum { MAX_CHANGE_DELAY_MS = 50 };
 
 static const uint32_t ANY_TREE = UINT32_MAX; /* wildcard for a tree PID */
 static const uint64_t WHOLE_FILE = UINT64_MAX, MAX_TRUNCATED_BYTES = 1 << 26;
@@ -40,6 +42,7 @@ struct change {
     struct timespec last_mtime;
     uint32_t active_requests;   /* FUSE requests that are changing the file right now */
     uint64_t foreign_change_ms; /* Unix time of the first foreign change since this record; 0: none */
+    uint64_t last_request_ms;   /* Unix time at which the latest of those requests began */
     uint32_t node, tree_pid;
     uint32_t next;    /* next record in the hash bucket, as index + 1 */
     bool is_in_doubt; /* a worker was killed during a change, so `last_size` and `last_mtime` are unknown */
@@ -50,14 +53,16 @@ struct change {
 static struct {
     uint64_t count;
     struct change records[MAX_CHANGES];
-} *content_log; /* shared memory; outlives a killed worker process */
+} *content_log; /* see allocate_log() */
 static uint32_t buckets[BUCKETS];
-static int store_fd = -1; /* unnamed temporary file that holds the saved blocks */
+static int store_fd = -1; /* holds the saved blocks */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
-void init_content_log(int store_directory) {
-    content_log = allocate_shared(sizeof *content_log, true);
-    store_fd = openat(store_directory, ".", O_TMPFILE | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
+void init_content_log(int temp_directory) {
+    content_log = allocate_log(sizeof *content_log);
+    store_fd = undo_directory() >= 0
+                   ? open_undo_file("blocks")
+                   : openat(temp_directory, ".", O_TMPFILE | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
 }
 
 int content_store_descriptor(void) {
@@ -94,11 +99,15 @@ void recover_content_log(void) {
     uint64_t first = content_log->count > MAX_CHANGES ? content_log->count - MAX_CHANGES : 0;
     for (uint64_t i = first; i < content_log->count; i++) {
         struct change *change = &content_log->records[i % MAX_CHANGES];
+        if (change->ino != 0 && is_saved_copy(change->node))
+            identify_node(change->node, &change->dev, &change->ino);
+        if (is_gone_with_server(change->node))
+            change->ino = 0; /* the name log checks whether a name needs the file */
         if (change->ino == 0) continue;
         index_change(change);
         if (pins_node(change) && pin_node(change->node) < 0) {
             change->node = 0;
-            mark_unrecoverable(change->tree_pid, latest_savepoint());
+            mark_unrecoverable(change->tree_pid, change->savepoint);
         }
         change->is_in_doubt |= change->active_requests > 0;
         change->active_requests = 0;
@@ -126,10 +135,17 @@ static uint64_t wall_clock_ms(void) {
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
+/* No fanotify watch has replaced those of a dead server, so only the time can show a later foreign change. */
+static bool may_be_own_change(const struct change *latest, const struct stat *file) {
+    uint64_t changed_ms = (uint64_t)file->st_ctim.tv_sec * 1000 + (uint64_t)file->st_ctim.tv_nsec / 1000000;
+    return latest->is_in_doubt &&
+           (!is_log_reopened() || changed_ms <= latest->last_request_ms + MAX_CHANGE_DELAY_MS);
+}
+
 static bool is_as_left(const struct change *latest, const struct stat *file) {
-    return latest->is_in_doubt || (latest->last_size == (uint64_t)file->st_size &&
-                                   latest->last_mtime.tv_sec == file->st_mtim.tv_sec &&
-                                   latest->last_mtime.tv_nsec == file->st_mtim.tv_nsec);
+    return may_be_own_change(latest, file) || (latest->last_size == (uint64_t)file->st_size &&
+                                               latest->last_mtime.tv_sec == file->st_mtim.tv_sec &&
+                                               latest->last_mtime.tv_nsec == file->st_mtim.tv_nsec);
 }
 
 /*
@@ -152,6 +168,7 @@ static struct change *begin_file_change(uint32_t tree_pid, const struct stat *fi
     log_foreign_change_locked(tree_pid, file);
     struct change *latest = find_change(ANY_TREE, file, WHOLE_FILE);
     if (latest == NULL || latest->tree_pid != tree_pid) return NULL;
+    latest->last_request_ms = wall_clock_ms();
     bool has_foreign_change = latest->active_requests++ == 0 && !is_as_left(latest, file);
     if (has_foreign_change && latest->foreign_change_ms == 0) latest->foreign_change_ms = wall_clock_ms();
     return latest;
@@ -214,6 +231,7 @@ static struct change make_file_change(uint32_t id, uint32_t tree_pid, const stru
                            .modified = file->st_mtim,
                            .last_size = (uint64_t)file->st_size,
                            .last_mtime = file->st_mtim,
+                           .last_request_ms = wall_clock_ms(),
                            .node = id,
                            .tree_pid = tree_pid,
                            .is_new = id == 0};
@@ -235,6 +253,7 @@ static const struct change *log_file_state(uint32_t tree_pid, const struct stat 
         mark_unrecoverable(tree_pid, latest_savepoint());
         return NULL;
     }
+    save_node(id);
     struct change *at = allocate_change();
     add_change(at, make_file_change(id, tree_pid, file));
     at->active_requests = 1;
@@ -412,12 +431,14 @@ static bool roll_back_change(struct rollback *rollback, const struct change *cha
         futimens(writer, times); /* succeeds only if the user owns the file */
     } else if (done) {
         ssize_t size = (ssize_t)change->size;
-        done = pread(store_fd, block, change->size, store_offset(change)) == size &&
+        done = size <= BLOCK_BYTES && pread(store_fd, block, change->size, store_offset(change)) == size &&
                pwrite(writer, block, change->size, (off_t)change->offset) == size;
     }
     /* If the rollback has to be continued later, this step must not pass for a foreign change. */
     struct change *latest = fstat(writer, &now) == 0 ? find_change(change->tree_pid, &now, WHOLE_FILE) : NULL;
     if (latest != NULL) record_result(latest, &now);
+    /* The copy of a removed file (name-log.c) does not get the restored contents. */
+    if (latest != NULL && now.st_nlink == 0) mark_store_incomplete(change->savepoint);
     if (writer >= 0) close(writer);
     return done || stop_rollback(rollback, ROLLBACK_OUTCOME__NOT_WRITABLE, change->node, "");
 }

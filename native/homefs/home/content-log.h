@@ -15,11 +15,8 @@
 
 enum { END_OF_FILE = INT64_MAX };
 
-/*
- * Creates the log in shared memory, and the file for the saved blocks in `store_directory`. Call with the
- * user's credentials, so that the disk space is charged to the user.
- */
-void init_content_log(int store_directory);
+/* Allocates the log, and opens the file for the saved blocks. See init_undo_log(). */
+void init_content_log(int temp_directory);
 
 /* Rebuilds the index and pins the logged files. Call at the start of each worker process. */
 void recover_content_log(void);

@@ -28,6 +28,7 @@
 #include "homefs/home/server.h"
 #include "homefs/home/special-files.h"
 #include "homefs/home/temp-directories.h"
+#include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
 #include "homefs/mapping-helper.h"
 #include "homefs/protocol.h"
@@ -39,15 +40,9 @@
 #include "lib/supervisor.h"
 
 #include <fcntl.h>
-#include <linux/capability.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-/* The file-related capabilities that a server for root keeps. A server for any other user keeps none. */
-static const uint64_t FILE_CAPABILITIES =
-    1ULL << CAP_CHOWN | 1ULL << CAP_DAC_OVERRIDE | 1ULL << CAP_DAC_READ_SEARCH | 1ULL << CAP_FOWNER |
-    1ULL << CAP_FSETID | 1ULL << CAP_LINUX_IMMUTABLE | 1ULL << CAP_MKNOD | 1ULL << CAP_SETFCAP;
 
 /* The configuration from the agent's FRAME_LISTEN. */
 static const HomefsListen *config;
@@ -72,13 +67,9 @@ static void handle_export_frame(void) {
 
 static void roll_back_changes(const struct frame *frame) {
     Rollback *request = UNPACK_OR_EXIT(rollback, frame);
-    struct rollback rollback = {.tree_pid = request->tree->pid,
-                                .savepoint = request->tree->savepoint,
-                                .departed_ms = request->has_left_at_ms ? request->left_at_ms : UINT64_MAX};
+    RollbackResult result = run_rollback(request);
     free_control(request);
-    roll_back_tree(&rollback);
-    reply_to_agent(FRAME_ROLLBACK,
-                   CONTROL(rollback_result, .outcome = rollback.outcome, .path = rollback.path));
+    reply_to_agent(FRAME_ROLLBACK, &result);
     /* A sandbox that stays in use now has stale caches. */
     if (!is_server_fenced()) (config->exports_only ? invalidate_all_in_background : invalidate_all)();
 }
@@ -120,6 +111,9 @@ static void init_home(void) {
         report_fatal("cannot listen on the lock handover socket");
     if (!init_invalidation()) report_fatal("cannot watch for file changes: fanotify is unavailable");
     if (!init_barriers(config->barrier)) report_fatal("cannot listen on the barrier socket");
+    /* A restricted server must hold no directory outside its view. */
+    if (config->undo_directory != NULL && !config->exports_only)
+        create_undo_store(config->undo_directory, &user);
     int node_root = config->exports_only ? -1 : open("/", O_PATH | O_CLOEXEC);
     int empty, home_root = mask_files(config->hidden_paths, config->n_hidden_paths, &user,
                                       config->exports_only, &empty);
@@ -134,14 +128,12 @@ static void init_home(void) {
     init_nodes(home_root, empty);
     init_handles();
     init_lock_owners();
-    init_savepoints();
-    init_name_log();
     init_replies();
     init_special_files(user.uid);
     init_commit_gate(config->awaits_commit);
     if (!switch_credentials(&user, has_capabilities ? FILE_CAPABILITIES : 0))
         report_fatal("cannot switch to the user's credentials");
-    init_content_log(store_directory);
+    init_undo_log(store_directory);
     close(store_directory); /* the directory is outside the view */
     if (!allow_server_syscalls(is_server_restricted())) report_fatal(failure());
 }
@@ -155,6 +147,7 @@ static void close_leaked_descriptors(void) {
     kept[count++] = listener_descriptor();
     kept[count++] = fanotify_descriptor();
     kept[count++] = content_store_descriptor();
+    kept[count++] = undo_directory();
     count = list_agent_link_descriptors(kept, count);
     kept[count++] = lock_listener_descriptor();
     if (config->exports_only) kept[count++] = temp_broker_descriptor();

@@ -7,6 +7,8 @@
 #include "homefs/home/inodes.h"
 
 #include "homefs/home/exports.h"
+#include "homefs/home/savepoints.h"
+#include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
 #include "homefs/protocol.h"
 #include "lib/supervisor.h"
@@ -33,6 +35,17 @@ struct node {
     int fd;                 /* -1: evicted; reopened by name when needed */
     int pins;
     bool used, recent;
+    bool is_saved;         /* see save_node() */
+    bool is_copy, is_gone; /* see load_saved_nodes() */
+    char name[NAME_MAX + 1];
+};
+
+/* An entry of the undo log's file `nodes`, whose index is the node ID. */
+struct saved_node {
+    uint64_t dev, ino, btime_ns;
+    uint32_t parent; /* 0: the entry is free */
+    uint32_t type;
+    uint64_t is_deleted; /* the server itself has removed the file's last name */
     char name[NAME_MAX + 1];
 };
 
@@ -48,7 +61,7 @@ struct nodes {
  */
 static struct nodes *nodes;
 static uint32_t buckets[BUCKETS], name_buckets[BUCKETS], first_free;
-static int home_root_fd, fuse_root_fd;
+static int home_root_fd, fuse_root_fd, saved_nodes_fd = -1;
 static int open_count, max_open;
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -121,6 +134,96 @@ static void init_root_node(void) {
                                                  .fd = fuse_root_fd,
                                                  .used = true};
     nodes->highest = FUSE_ROOT_ID;
+}
+
+void init_saved_nodes(void) {
+    if (undo_directory() >= 0) saved_nodes_fd = open_undo_file("nodes");
+}
+
+const char *name_of_copy(uint32_t id) {
+    static __thread char name[16];
+    snprintf(name, sizeof name, "%u", id);
+    return name;
+}
+
+static bool write_saved_node(uint32_t id, const struct saved_node *saved) {
+    bool done = pwrite(saved_nodes_fd, saved, sizeof *saved, (off_t)(id * sizeof *saved)) == sizeof *saved;
+    if (!done) mark_store_incomplete(latest_savepoint());
+    return done;
+}
+
+/* Saves the parent first, so that the file describes a tree at any time. Returns false on a failure. */
+static bool save_locked(uint32_t id) {
+    struct node *node = &nodes->entries[id];
+    struct stat file;
+    if (id <= FUSE_ROOT_ID || node->is_saved) return true;
+    struct saved_node saved = {.dev = node->dev,
+                               .ino = node->ino,
+                               .btime_ns = node->fd >= 0 ? read_btime_ns(node->fd) : node->btime_ns,
+                               .parent = node->parent,
+                               .type = node->type,
+                               .is_deleted = node->name[0] == '\0' && fstat(node->fd, &file) == 0 &&
+                                             file.st_nlink == 0};
+    strcpy(saved.name, node->name);
+    return node->is_saved = save_locked(node->parent) && write_saved_node(id, &saved);
+}
+
+void save_node(uint32_t id) {
+    if (undo_directory() < 0) return;
+    pthread_mutex_lock(&state_lock);
+    save_locked(id);
+    pthread_mutex_unlock(&state_lock);
+}
+
+/* Removes the entry and the copy, before another file gets the node ID. */
+static void unsave_locked(uint32_t id) {
+    struct node *node = &nodes->entries[id];
+    if (node->is_saved) write_saved_node(id, &(struct saved_node){0});
+    if (undo_directory() >= 0 && node->name[0] == '\0')
+        unlinkat(undo_directory(), name_of_copy(id), node->type == S_IFDIR ? AT_REMOVEDIR : 0);
+    node->is_saved = false;
+}
+
+/* A named node is loaded as an evicted node, so open_locked() finds the file and checks its identity. */
+static void load_node(uint32_t id, const struct saved_node *saved) {
+    struct stat copy;
+    struct node *node = &nodes->entries[nodes->highest = id];
+    *node = (struct node){.dev = saved->dev,
+                          .ino = saved->ino,
+                          .btime_ns = saved->btime_ns,
+                          .parent = saved->parent,
+                          .type = saved->type,
+                          .lookups = 1,
+                          .fd = -1,
+                          .used = true,
+                          .is_saved = true};
+    memcpy(node->name, saved->name, NAME_MAX);
+    if (node->parent == FUSE_ROOT_ID) node->fd = home_root_fd;
+    if (!saved->is_deleted) return;
+    node->fd = openat(undo_directory(), name_of_copy(id), O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    node->is_copy = fstat(node->fd, &copy) == 0;
+    node->is_gone = !node->is_copy;
+    node->dev = node->is_copy ? copy.st_dev : 0;
+    node->ino = node->is_copy ? copy.st_ino : 0;
+}
+
+bool load_saved_nodes(void) {
+    struct saved_node saved;
+    init_root_node();
+    for (uint32_t id = FUSE_ROOT_ID + 1; id < MAX_NODES; id++) {
+        ssize_t size = pread(saved_nodes_fd, &saved, sizeof saved, (off_t)(id * sizeof saved));
+        if (size != sizeof saved) return size >= 0;
+        if (saved.parent != 0 && saved.parent < MAX_NODES) load_node(id, &saved);
+    }
+    return true;
+}
+
+bool is_saved_copy(uint32_t id) {
+    return id < MAX_NODES && nodes->entries[id].is_copy;
+}
+
+bool is_gone_with_server(uint32_t id) {
+    return id < MAX_NODES && nodes->entries[id].is_gone;
 }
 
 void recover_nodes(void) {
@@ -196,6 +299,7 @@ static void free_locked(uint32_t id) {
         unindex_node(id);
         unindex_name(id);
         unwatch_node(id, node->fd);
+        unsave_locked(id);
         int fd = node->fd;
         node->fd = -1;
         node->used = false;
@@ -262,6 +366,10 @@ static void rename_locked(uint32_t id, uint32_t parent, const char *name) {
     nodes->entries[parent].children++;
     node->parent = parent;
     index_name(id);
+    if (node->is_saved) {
+        node->is_saved = false;
+        save_locked(id);
+    }
     nodes->entries[old].children--;
     free_locked(old);
 }
@@ -413,6 +521,7 @@ uint32_t name_of_node(uint32_t id, char *name) {
 
 size_t list_node_descriptors(int *into, size_t count) {
     into[count++] = home_root_fd;
+    into[count++] = saved_nodes_fd;
     for (uint32_t id = 1; id <= nodes->highest; id++)
         if (nodes->entries[id].used && nodes->entries[id].fd >= 0) into[count++] = nodes->entries[id].fd;
     return count;

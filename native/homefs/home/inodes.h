@@ -91,5 +91,31 @@ void identify_node(uint64_t id, uint64_t *dev, uint64_t *ino);
  */
 uint32_t name_of_node(uint32_t id, char *name);
 
+/* Opens the file for save_node(). See init_undo_log(). */
+void init_saved_nodes(void);
+
+/*
+ * Writes the name and identity of a pinned node and of its ancestors to the undo log's directory
+ * (undo-store.h), and keeps them current until the node is freed. Does nothing if `id` is 0 or the log is in
+ * memory.
+ */
+void save_node(uint32_t id);
+
+/* Returns the name of a removed file's copy in the undo log's directory. Valid until the thread's next call.
+ */
+const char *name_of_copy(uint32_t id);
+
+/*
+ * Fills the table with the saved nodes of a dead server, under their old IDs. Call before recover_nodes().
+ * Returns false if the saved nodes are unreadable.
+ */
+bool load_saved_nodes(void);
+
+/* Whether load_saved_nodes() has replaced the node's removed file by the copy. */
+bool is_saved_copy(uint32_t id);
+
+/* Whether load_saved_nodes() has found that the node's file was deleted, and has no copy. */
+bool is_gone_with_server(uint32_t id);
+
 /* Appends this module's descriptors to the `count` entries of `into`. Returns the new count. */
 size_t list_node_descriptors(int *into, size_t count);

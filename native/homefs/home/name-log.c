@@ -2,7 +2,7 @@
  * Undo log for file names, in the homefs file server on the home node. At each checkpoint of a remote process
  * tree, the agent sets a savepoint (see savepoints.h). This module records the names that the tree creates,
  * renames and removes afterward, and reverses those changes in a rollback. Removed files are kept open
- * ("pinned"), up to a limit, so that they can be recreated.
+ * ("pinned"), up to a limit, so that they can be recreated. A log on disk also gets a copy of each such file.
  */
 #include "homefs/home/name-log.h"
 
@@ -12,9 +12,9 @@
 #include "homefs/home/proc-path.h"
 #include "homefs/home/symlink-guard.h"
 #include "homefs/home/temp-directories.h"
+#include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
 #include "lib/file-btime.h"
-#include "lib/supervisor.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -52,11 +52,11 @@ static struct {
     uint64_t pinned, pinned_bytes; /* number and total size of the removed files that stay open */
     _Atomic int active_changes;    /* see count_name_change() */
     struct change records[MAX_CHANGES];
-} *name_log; /* shared memory; outlives a killed worker process */
+} *name_log; /* see allocate_log() */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 void init_name_log(void) {
-    name_log = allocate_shared(sizeof *name_log, true);
+    name_log = allocate_log(sizeof *name_log);
 }
 
 void count_name_change(int difference) {
@@ -70,7 +70,17 @@ static void pin_for(const struct change *change, uint32_t *id) {
     mark_unrecoverable(change->tree_pid, change->savepoint);
 }
 
+/* Makes the records of the file `old` refer to its copy `new`. */
+static void replace_inode(uint64_t old, uint64_t new) {
+    for (struct change *at = name_log->records; at < name_log->records + MAX_CHANGES; at++) {
+        if (at->kind == CHANGE_NONE || at->ino != old) continue;
+        at->ino = new;
+        at->btime_ns = 0;
+    }
+}
+
 void recover_name_log(void) {
+    uint64_t dev, ino;
     if (name_log->active_changes != 0) mark_all_unrecoverable();
     name_log->active_changes = 0;
     name_log->pinned = name_log->pinned_bytes = 0;
@@ -79,6 +89,9 @@ void recover_name_log(void) {
         pin_for(at, &at->location.directory);
         pin_for(at, &at->to.directory);
         pin_for(at, &at->pinned);
+        /* A dead server no longer holds the removed file, so another file can get that inode number. */
+        identify_node(at->pinned, &dev, &ino);
+        if (is_saved_copy(at->pinned) && at->ino != ino) replace_inode(at->ino, ino);
         name_log->pinned += at->pinned != 0;
         name_log->pinned_bytes += at->pinned != 0 ? at->size : 0;
     }
@@ -123,6 +136,9 @@ static void add_change(struct change change) {
     change.savepoint = latest_savepoint();
     pin_for(&change, &change.location.directory);
     pin_for(&change, &change.to.directory);
+    save_node(change.location.directory);
+    save_node(change.to.directory);
+    save_node(change.pinned);
     *at = change;
 }
 
@@ -227,6 +243,14 @@ static bool is_pinned(uint32_t id) {
     return false;
 }
 
+static bool make_copy(int removed, int directory, const char *name, const struct stat *file);
+
+/* Copies a removed file to the log's directory, because the file itself disappears with this server. */
+static void save_copy(uint32_t id, int removed, const struct stat *file) {
+    if (undo_directory() >= 0 && !make_copy(removed, undo_directory(), name_of_copy(id), file))
+        mark_store_incomplete(latest_savepoint());
+}
+
 void log_removal(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t id) {
     struct stat file = {0};
     if (latest_savepoint() == 0) return;
@@ -236,6 +260,7 @@ void log_removal(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t 
     bool is_retained = log_removal_locked(tree_pid, parent, name, id, &file);
     bool is_deleted = !is_retained && file.st_nlink == 0 && !is_pinned(id);
     pthread_mutex_unlock(&state_lock);
+    if (fd >= 0 && file.st_nlink == 0 && !is_deleted) save_copy(id, fd, &file);
     if (fd < 0 || is_retained) return;
     if (is_deleted) forget_contents(tree_pid, &file);
     unpin_node(id);
@@ -279,11 +304,20 @@ static bool roll_back_creation(const struct change *change, int directory) {
            remove_at(directory, name, S_ISDIR(file.st_mode) ? AT_REMOVEDIR : 0) == 0;
 }
 
+/* Returns 0 at the end of the file, like copy_file_range(2), which fails between most file systems. */
+static ssize_t copy_some(int from, int to) {
+    char block[1 << 16];
+    ssize_t count = copy_file_range(from, NULL, to, NULL, MAX_PINNED_BYTES, 0);
+    if (count >= 0) return count;
+    count = read(from, block, sizeof block);
+    return count <= 0 || write(to, block, (size_t)count) == count ? count : -1;
+}
+
 static bool copy_back(int removed, int directory, const char *name) {
     int from = reopen(removed, O_RDONLY);
     int to = create_file_at(directory, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     ssize_t count = from >= 0 && to >= 0 ? 1 : -1;
-    while (count > 0) count = copy_file_range(from, NULL, to, NULL, MAX_PINNED_BYTES, 0);
+    while (count > 0) count = copy_some(from, to);
     if (from >= 0) close(from);
     if (to >= 0) close(to);
     if (to >= 0 && count != 0) remove_at(directory, name, 0);
@@ -343,6 +377,7 @@ static bool recreate_file(int removed, int directory, const char *name, const st
 
 static void retarget_location(struct location *location, uint32_t old, uint32_t new) {
     if (location->directory != old || pin_node(new) < 0) return;
+    save_node(new);
     location->directory = new;
     unpin_node(old);
 }
@@ -357,12 +392,9 @@ static void retarget_changes(const struct change *removed, const struct stat *fi
     int fd = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &now) != 0) return;
     uint32_t new = add_node(fd, &now, removed->location.directory, name);
+    replace_inode(file->st_ino, now.st_ino);
     for (struct change *change = name_log->records; change < name_log->records + MAX_CHANGES; change++) {
         if (change->kind == CHANGE_NONE) continue;
-        if (change->ino == file->st_ino) {
-            change->ino = now.st_ino;
-            change->btime_ns = 0;
-        }
         retarget_location(&change->location, removed->pinned, new);
         retarget_location(&change->to, removed->pinned, new);
     }
@@ -373,8 +405,8 @@ static bool roll_back_removal(const struct change *change, int directory) {
     const char *name = change->location.name;
     int removed = descriptor_of(change->pinned);
     if (fstat(removed, &file) != 0) return false;
-    if (file.st_nlink > 0 && !S_ISDIR(file.st_mode)) /* the file still has another hard link */
-        return link_at(change->pinned, removed, directory, name) == 0;
+    bool has_other_link = file.st_nlink > 0 && !S_ISDIR(file.st_mode) && !is_saved_copy(change->pinned);
+    if (has_other_link) return link_at(change->pinned, removed, directory, name) == 0;
     if (!recreate_file(removed, directory, name, &file)) return false;
     retarget_changes(change, &file, directory);
     return true;
@@ -383,8 +415,11 @@ static bool roll_back_removal(const struct change *change, int directory) {
 static bool roll_back_rename(const struct change *change, int directory) {
     struct stat file;
     int to = descriptor_of(change->to.directory);
-    return fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_ino == change->ino &&
-           rename_at(to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) == 0;
+    if (fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) != 0 || file.st_ino != change->ino ||
+        rename_at(to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) != 0)
+        return false;
+    rename_node(find_node(&file), change->location.directory, change->location.name);
+    return true;
 }
 
 static bool roll_back_change(struct rollback *rollback, const struct change *change) {

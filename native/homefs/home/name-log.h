@@ -10,7 +10,7 @@
 
 #include <stdint.h>
 
-/* Allocates the log in shared memory. Call before supervise_worker(). */
+/* Allocates the log. See init_undo_log(). */
 void init_name_log(void);
 
 /* Pins the logged files and directories again. Call at the start of each worker process. */

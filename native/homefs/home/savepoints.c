@@ -10,8 +10,8 @@
 #include "homefs/home/inodes.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/undo-store.h"
 #include "lib/agent-link.h"
-#include "lib/supervisor.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -33,12 +33,16 @@ static struct {
     _Atomic bool has_due_requests;
     uint32_t count;
     struct tree_state entries[MAX_TREES];
-} *trees; /* shared memory; outlives a killed worker process */
+} *trees; /* see allocate_log() */
 /* Lock order: an undo log's lock first, then this lock. */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
-void init_savepoints(void) {
-    trees = allocate_shared(sizeof *trees, true);
+bool init_undo_log(int temp_directory) {
+    trees = allocate_log(sizeof *trees);
+    init_name_log();
+    init_content_log(temp_directory);
+    init_saved_nodes();
+    return seal_undo_store();
 }
 
 /*
@@ -157,13 +161,25 @@ bool stop_rollback(struct rollback *rollback, RollbackOutcome outcome, uint32_t 
     return false;
 }
 
-void roll_back_tree(struct rollback *rollback) {
+static void roll_back_tree(struct rollback *rollback) {
     bool is_complete = lock_tree(rollback->tree_pid)->unrecoverable_since < rollback->savepoint;
     unlock_trees();
     rollback->outcome = is_complete ? ROLLBACK_OUTCOME__ROLLED_BACK : ROLLBACK_OUTCOME__LOG_INCOMPLETE;
     /* Contents come first, because a removed file is recreated from its restored contents. */
     if (is_complete && check_contents(rollback) && check_names(rollback) && roll_back_contents(rollback))
         roll_back_names(rollback);
+}
+
+RollbackResult run_rollback(const Rollback *request) {
+    static struct rollback rollback;
+    RollbackResult result = ROLLBACK_RESULT__INIT;
+    rollback = (struct rollback){.tree_pid = request->tree->pid,
+                                 .savepoint = request->tree->savepoint,
+                                 .departed_ms = request->has_left_at_ms ? request->left_at_ms : UINT64_MAX};
+    roll_back_tree(&rollback);
+    result.outcome = rollback.outcome;
+    result.path = rollback.path;
+    return result;
 }
 
 void set_fenced(void) {

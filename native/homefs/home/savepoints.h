@@ -15,8 +15,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Allocates the state in shared memory. Call before supervise_worker(). */
-void init_savepoints(void);
+/*
+ * Allocates all parts of the undo log (undo-store.h). Call with the user's credentials, after init_nodes()
+ * and before supervise_worker(). Returns whether the log is on disk. If not, the overwritten blocks go to an
+ * unnamed file in `temp_directory`.
+ */
+bool init_undo_log(int temp_directory);
 
 /* Handles FRAME_SAVEPOINT, which the agent sends while the tree is frozen. */
 void handle_savepoint_frame(const struct frame *frame);
@@ -71,11 +75,12 @@ struct rollback {
 };
 
 /*
- * Rolls back all of the tree's changes since the savepoint, or else sets `outcome`. No file is changed unless
- * the log is complete and every file passes its check. If a step fails nevertheless, as on a full disk, the
- * remaining records are kept, and the next call continues with them.
+ * Rolls back all of the tree's changes since the savepoint, or else reports why not. No file is changed
+ * unless the log is complete and every file passes its check. If a step fails nevertheless, as on a full
+ * disk, the remaining records are kept, and the next call continues with them. The result is valid until the
+ * next call.
  */
-void roll_back_tree(struct rollback *rollback);
+RollbackResult run_rollback(const Rollback *request);
 
 /* Whether the rollback covers a change that `tree_pid` made while `savepoint` was the latest. */
 bool is_in_rollback(const struct rollback *rollback, uint32_t tree_pid, uint64_t savepoint);

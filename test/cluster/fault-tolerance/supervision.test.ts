@@ -67,7 +67,7 @@ const HELPERS: readonly (readonly [string, (program: Program) => Promise<string>
 
 test.each(HELPERS)(
   "restarts a job whose %s is killed, and spares the user's other program on that node",
-  async (helper, kill) => {
+  async (_, kill) => {
     const directory = mkdtempSync(join(scratch.path, 'job'));
     const neighbor = await startOnN2(['perl', '-e', PROGRAM], directory);
     const job = await startOnN2(['--survive', 'perl', '-e', PROGRAM], directory);
@@ -80,12 +80,6 @@ test.each(HELPERS)(
     await lab.output('n1', ['checkpoint', job.pid]);
     await waitForRecordField('leasedGeneration');
     await kill(job);
-    if (helper === 'file server') {
-      // The undo log has died with the server, so the user must accept the files as they are.
-      const listJobs = (): Promise<string> => lab.output('n1', ['krgadm', 'jobs', '--json']);
-      await eventually(listJobs, (jobs) => jobs.includes('job-files-not-rolled-back'), TIMEOUT_MS);
-      await lab.output('n1', ['krgadm', 'jobs', '--keep-files', job.pid]);
-    }
     await waitForRecordField('restarted');
     writeFileSync(join(directory, 'done'), '');
     for (const { run, pid } of [job, neighbor])

@@ -80,12 +80,10 @@ static void start_server(void) {
     init_nodes(open("home", O_PATH), open("empty", O_PATH));
     init_handles();
     init_lock_owners();
-    init_savepoints();
-    init_name_log();
     init_replies();
     init_special_files(getuid());
     init_commit_gate(false);
-    init_content_log(AT_FDCWD);
+    init_undo_log(AT_FDCWD);
     recover_nodes_with_few_descriptors();
     recover_handles();
     REQUIRE(fchdir(proc_directory()) == 0);
@@ -109,7 +107,7 @@ static void set_savepoint(uint32_t pid) {
 }
 
 static void roll_back(uint32_t pid, uint64_t savepoint) {
-    roll_back_tree(&(struct rollback){.tree_pid = pid, .savepoint = savepoint, .departed_ms = UINT64_MAX});
+    run_rollback(&(Rollback){.tree = &(TreeSavepoint){.pid = pid, .savepoint = savepoint}});
 }
 
 static void play(struct reader input) {

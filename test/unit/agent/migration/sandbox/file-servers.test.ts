@@ -1,6 +1,6 @@
 // Tests how a home node sets savepoints in the undo log of a homefs file server, and rolls back file changes
 // after a remote node dies or is removed.
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stopEndpoint } from '../../../../../agent/migration/sandbox/endpoint';
 import { FileServers } from '../../../../../agent/migration/sandbox/file-servers';
@@ -51,7 +51,7 @@ async function adoptServers(
     hidden: [],
   };
   writeFileSync(join(state, '1.json'), JSON.stringify({ ...record, mounts: '', ...changes }));
-  const home = { config: { paths: { state: scratch.path } }, peers };
+  const home = { config: { paths: { state: scratch.path, lib: scratch.path } }, peers };
   const servers = new FileServers(
     home as unknown as ConstructorParameters<typeof FileServers>[0],
     () => trees,
@@ -71,7 +71,7 @@ test('sets a savepoint above all earlier savepoints of the server, regardless of
 test('waits for a slow rollback of large files', async () => {
   const servers = await adoptServers();
   mockLink.rollbackMs = 30_000;
-  await expect(servers.rollBack(1, { savepoint: 1, pid: 7 })).resolves.toMatchObject({
+  await expect(servers.rollBack(1, { tree: { savepoint: 1, pid: 7 } }, 'root')).resolves.toMatchObject({
     outcome: 'ROLLED_BACK',
   });
 });
@@ -83,6 +83,16 @@ test('stops the network proxy of an unused server when the agent stops', async (
   servers.close();
   await Promise.all(servers.all());
   expect(stopEndpoint).toHaveBeenCalledTimes(2);
+});
+
+test('removes an undo log that neither a server nor a tree needs, and follows no link', async () => {
+  const [logs, outside] = [join(scratch.path, 'undo'), join(scratch.path, 'outside')];
+  for (const name of ['1', '2', '3/7']) mkdirSync(join(logs, name), { recursive: true });
+  mkdirSync(join(outside, 'kept'), { recursive: true });
+  symlinkSync(outside, join(logs, '3/8'));
+  const servers = await adoptServers({ nodes: [{ id: 2 }] }, [{ pid: 7, fileServer: 2 }]);
+  await servers.stopIdle(0);
+  expect([readdirSync(logs), readdirSync(outside)]).toEqual([['1', '2'], ['kept']]);
 });
 
 describe('the server of a removed node', () => {
