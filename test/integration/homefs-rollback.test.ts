@@ -19,11 +19,20 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { rollBackFiles } from '../../agent/migration/home/roll-back-files';
 import { rollBackFromDisk } from '../../agent/migration/sandbox/undo-logs';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME, type Frame } from '../../agent/platform/native/frames';
 import { eventually } from '../helpers/eventually';
-import { collectOutput, NATIVE, PYTHON, Sandbox, runOutside, HOMEFS_FIXTURES } from '../helpers/sandbox';
+import {
+  collectOutput,
+  NATIVE,
+  PYTHON,
+  Sandbox,
+  runAs,
+  runOutside,
+  HOMEFS_FIXTURES,
+} from '../helpers/sandbox';
 import { scratchCgroup, scratchDirectory } from '../helpers/scratch';
 
 const UID = 1234;
@@ -278,6 +287,45 @@ test.each([
     await next.close();
   }
 });
+
+test.each([
+  { second: 'echo more | tee -a new old >> dir/file; mkdir dir/sub; mv new newer; touch gone', other: ':' },
+  { second: 'echo more >> old; mv old older', other: ':' },
+  { second: 'echo other > other; mv other old', other: ':', obstacle: 'old' },
+  { second: 'echo more >> old', other: 'echo other >> new', obstacle: 'new' },
+])(
+  'rolls back two sandboxes completely or not at all ($second; $other)',
+  async ({ second, other, obstacle }) => {
+    const directory = createUserDirectory();
+    await run(directory, 'echo old | tee gone > old');
+    const before = snapshotOf(directory);
+    const next = await Sandbox.open({ uid: UID });
+    try {
+      await setSavepoint(1);
+      expect(await run(directory, 'mkdir dir; echo new | tee new dir/file >> old; rm gone')).toBe('');
+      const leftMs = Date.now();
+      await setSavepoint(leftMs, next);
+      expect(await run(directory, `${second}; mkdir made`, next)).toBe('');
+      await collectOutput(runAs(UID, ['/bin/sh', '-c', `cd ${directory}; ${other}`]));
+      const after = snapshotOf(directory);
+      const savepoints = [1, leftMs].map((savepoint, index) => ({ server: index + 1, savepoint }));
+      const result = await rollBackFiles(JOB, savepoints, async (server, request) => {
+        const { home } = server === 1 ? sandbox : next;
+        return decodeControl(
+          'RollbackResult',
+          await home.request(FRAME.rollback, encodeControl('Rollback', request)),
+        );
+      });
+      expect([result, snapshotOf(directory)]).toEqual(
+        obstacle === undefined
+          ? [undefined, before]
+          : [expect.stringContaining(`${directory}/${obstacle}`), after],
+      );
+    } finally {
+      await next.close();
+    }
+  },
+);
 
 const mmapWriteScript = (text: string, wait = ''): string =>
   `import mmap, sys; file = open('mapped', 'r+b'); memory = mmap.mmap(file.fileno(), 0); memory[:3] = b'${text}'; memory.flush(); ${wait}`;

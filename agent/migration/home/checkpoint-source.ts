@@ -11,10 +11,8 @@ import type { CheckpointRecord, StreamPosition } from '../../platform/daemon/rec
 import { whyAccountRefused } from '../../platform/native/account-check';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { reportedUserName } from '../../platform/linux/user-names';
-import type { RollbackResult } from '../../platform/native/control';
 import { pagesId } from '../../platform/native/native-link';
 import type { PagesLink } from '../../platform/native/pages-link';
-import type { ProgramSavepoint } from '../sandbox/file-servers';
 import type { AgentContext } from '../../context';
 import { connectSender } from '../common/data-link';
 import { sendRound } from '../common/round-transfer';
@@ -22,6 +20,7 @@ import { readStoredDescription, readStoredManifest, sendManifest } from '../comm
 import { truncateAppendedFiles } from './appended-files';
 import type { MigrationSource } from './migration-source';
 import { isBackupName, recreateOpenFiles } from './open-file-backups';
+import { rollBackFiles } from './roll-back-files';
 import { userOf } from '../../../proto/owner';
 
 type Dependencies = Pick<
@@ -39,7 +38,6 @@ type Dependencies = Pick<
 >;
 
 const IMAGES_TIMEOUT_MS = 300_000;
-const NO_SERVER = 0; // the placeholder in commit-record.ts for a stay at home
 
 type DataEndpoint = NonNullable<PrepareReply__Output['data']>;
 
@@ -153,29 +151,14 @@ export class CheckpointSource implements MigrationSource {
       tree !== undefined && serverNumber !== undefined && remoteTrees.neighborsOf(tree).length === 0;
     if (isAbandoned) remoteTrees.abandonNode(trees);
     if (isAbandoned) await fileServers.fence(serverNumber);
-    if (remoteTrees.get(before.pid)?.keepsFiles !== true) return this.rollBackFiles(user);
-    journal.add('note', `${before.pid}: no file is rolled back, as the job's user has chosen`, before);
-  }
-
-  // Rolls back the changes that the tree has made since the checkpoint, most recent file server first. Throws
-  // if a server refuses, so that the tree never runs on files that are half restored.
-  private async rollBackFiles(user: FileUser | 'root'): Promise<void> {
-    const { pid } = this.plan.before;
-    const { savepoints } = this.checkpoint;
-    const servers = savepoints.map(({ server }) => server);
-    const refuseRollback = (obstacle: string): never => {
+    const { pid } = before;
+    if (remoteTrees.get(pid)?.keepsFiles === true)
+      return void journal.add('note', `${pid}: no file is rolled back, as the job's user has chosen`, before);
+    const obstacle = await rollBackFiles(pid, this.checkpoint.savepoints, (server, request) =>
+      fileServers.rollBack(server, request, user),
+    );
+    if (obstacle !== undefined)
       throw new RefusalError(refusal('job-files-not-rolled-back', { pid, obstacle }));
-    };
-    if (servers.includes(NO_SERVER))
-      refuseRollback('the job has since run at home, where no changes are logged');
-    for (const server of new Set([...servers].reverse())) {
-      const savepoint = findSavepoint(pid, this.checkpoint, server);
-      if (savepoint === undefined) continue;
-      // Savepoints are timestamps, so the next server's savepoint marks the end of the range for this server.
-      const leftAtMs = savepoints[servers.lastIndexOf(server) + 1]?.savepoint;
-      const result = await this.agent.fileServers.rollBack(server, { tree: savepoint, leftAtMs }, user);
-      if (result.outcome !== 'ROLLED_BACK') refuseRollback(describeObstacle(result));
-    }
   }
 
   // There is no frozen tree to thaw, and the checkpoint is unchanged. Resume monitoring the remote node,
@@ -189,23 +172,6 @@ export class CheckpointSource implements MigrationSource {
     // If the failed node comes back, it queries this home node and kills its stale copy.
     return Promise.resolve();
   }
-}
-
-// Returns the savepoint from which a file server has logged the tree's changes since the checkpoint, or
-// undefined if the tree has not used that server since.
-function findSavepoint(
-  pid: number,
-  checkpoint: CheckpointRecord | undefined,
-  server?: number,
-): ProgramSavepoint | undefined {
-  const since = checkpoint?.savepoints.find((item) => item.server === server);
-  return since && { pid, savepoint: since.savepoint };
-}
-
-// The path is quoted, because an untrusted node may have chosen the name.
-function describeObstacle({ outcome, path }: RollbackResult): string {
-  if (outcome === 'LOG_INCOMPLETE') return 'the undo log lacks some of the changes';
-  return `${JSON.stringify(path)} ${outcome === 'CONFLICT' ? 'may hold the work of another process' : 'cannot be written'}`;
 }
 
 function rejectOnTransferFailure(pages: PagesLink): Promise<never> {

@@ -166,15 +166,6 @@ export interface BorrowedServer {
   release(): void;
 }
 
-/**
- * A process tree's PID, and the savepoint (a position in the server's undo log) to which the tree's file
- * changes are rolled back.
- */
-export interface ProgramSavepoint {
-  readonly savepoint: number;
-  readonly pid: number;
-}
-
 interface HomeContext extends EndpointContext {
   readonly files: UserFiles;
   readonly config: Pick<Config, 'limits' | 'paths' | 'sandbox'>;

@@ -9,6 +9,7 @@
  */
 #include "homefs/home/content-log.h"
 
+#include "homefs/home/dry-run.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/undo-store.h"
@@ -368,7 +369,7 @@ static bool is_in_place(const struct change *change, const struct stat *file) {
     if (directory == 0) return true;
     int fd = pin_node(directory);
     if (fd < 0) return false;
-    bool same = fstatat(fd, name, &found, AT_SYMLINK_NOFOLLOW) == 0 && found.st_ino == file->st_ino &&
+    bool same = stat_as_forecast(fd, name, &found) == 0 && found.st_ino == file->st_ino &&
                 found.st_dev == file->st_dev;
     unpin_node(directory);
     return same;
@@ -382,12 +383,14 @@ static bool is_in_place(const struct change *change, const struct stat *file) {
 static bool has_foreign_changes_locked(const struct rollback *rollback, const struct stat *file) {
     const struct change *latest = find_change(rollback->tree_pid, file, WHOLE_FILE);
     if (latest == NULL) return false;
+    struct stat expected = *file;
+    bool is_known = apply_forecast(&expected) || file->st_mode != 0;
     for (const struct change *at = latest;; at = &content_log->records[at->next - 1]) {
         bool is_covered = is_change_of(at, file) && at->offset == WHOLE_FILE &&
                           (at == latest || is_in_rollback(rollback, at->tree_pid, at->savepoint));
         if (is_covered && at->foreign_change_ms != 0 && at->foreign_change_ms < rollback->departed_ms)
             return true;
-        if ((is_covered && at->is_new) || at->next == 0) return !is_as_left(latest, file);
+        if ((is_covered && at->is_new) || at->next == 0) return is_known && !is_as_left(latest, &expected);
     }
 }
 
@@ -460,9 +463,13 @@ bool check_contents(struct rollback *rollback) {
 bool roll_back_contents(struct rollback *rollback) {
     bool ok = true;
     pthread_mutex_lock(&state_lock);
-    for (uint64_t i = 1; ok && i <= content_log->count && i <= MAX_CHANGES; i++)
-        if (needs_rollback(rollback, from_end(i)) && (ok = roll_back_change(rollback, from_end(i))))
-            drop_change(from_end(i));
+    for (uint64_t i = 1; ok && i <= content_log->count && i <= MAX_CHANGES; i++) {
+        struct change *change = from_end(i);
+        if (!needs_rollback(rollback, change)) continue;
+        if (rollback->is_dry_run && change->offset == WHOLE_FILE)
+            forecast_contents(change->ino, change->size, change->modified);
+        if (!rollback->is_dry_run && (ok = roll_back_change(rollback, change))) drop_change(change);
+    }
     pthread_mutex_unlock(&state_lock);
     return ok;
 }

@@ -60,5 +60,6 @@ bool has_foreign_changes(const struct rollback *rollback, const struct stat *fil
 /* Checks that roll_back_contents() would destroy no foreign change, or else calls stop_rollback(). */
 bool check_contents(struct rollback *rollback);
 
-/* Restores the blocks and lengths, newest first. Calls stop_rollback() at the first failure. */
+/* Restores the blocks and lengths, newest first. Calls stop_rollback() at the first failure. A dry run only
+ * forecasts the result. */
 bool roll_back_contents(struct rollback *rollback);

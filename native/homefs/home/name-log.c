@@ -7,6 +7,7 @@
 #include "homefs/home/name-log.h"
 
 #include "homefs/home/content-log.h"
+#include "homefs/home/dry-run.h"
 #include "homefs/home/exports.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
@@ -400,13 +401,19 @@ static void retarget_changes(const struct change *removed, const struct stat *fi
     }
 }
 
+/* Whether the removed file still has another hard link, so that the same inode can get the name back. */
+static bool has_other_link(const struct change *removal) {
+    struct stat file;
+    return fstat(descriptor_of(removal->pinned), &file) == 0 && file.st_nlink > 0 && !S_ISDIR(file.st_mode) &&
+           !is_saved_copy(removal->pinned);
+}
+
 static bool roll_back_removal(const struct change *change, int directory) {
     struct stat file;
     const char *name = change->location.name;
     int removed = descriptor_of(change->pinned);
     if (fstat(removed, &file) != 0) return false;
-    bool has_other_link = file.st_nlink > 0 && !S_ISDIR(file.st_mode) && !is_saved_copy(change->pinned);
-    if (has_other_link) return link_at(change->pinned, removed, directory, name) == 0;
+    if (has_other_link(change)) return link_at(change->pinned, removed, directory, name) == 0;
     if (!recreate_file(removed, directory, name, &file)) return false;
     retarget_changes(change, &file, directory);
     return true;
@@ -457,6 +464,7 @@ static bool find_next_use(const struct rollback *rollback, uint64_t distance, ui
 static bool has_only_own_entries(const struct rollback *rollback, uint64_t distance, int parent,
                                  const char *name, const struct stat *file) {
     uint64_t ino;
+    struct stat entry;
     uint32_t id = find_node(file);
     int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     DIR *listing = fd < 0 ? NULL : fdopendir(fd);
@@ -464,7 +472,8 @@ static bool has_only_own_entries(const struct rollback *rollback, uint64_t dista
     bool is_own = listing != NULL;
     for (const struct dirent *at; is_own && (at = readdir(listing)) != NULL;)
         is_own = strcmp(at->d_name, ".") == 0 || strcmp(at->d_name, "..") == 0 ||
-                 (find_next_use(rollback, distance, id, at->d_name, &ino) && ino == 0);
+                 (find_next_use(rollback, distance, id, at->d_name, &ino) && ino == 0) ||
+                 (stat_as_forecast(fd, at->d_name, &entry) != 0 && errno == ENOENT);
     if (listing != NULL) closedir(listing);
     return is_own;
 }
@@ -483,10 +492,9 @@ static bool is_as_left(const struct rollback *rollback, uint64_t distance, const
     int directory = descriptor_of(location->directory);
     if (find_next_use(rollback, distance, location->directory, name, &ino))
         return ino == wanted || (is_created && ino == 0);
-    if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0)
-        return errno == ENOENT && (wanted == 0 || is_created);
+    if (stat_as_forecast(directory, name, &file) != 0) return errno == ENOENT && (wanted == 0 || is_created);
     if (file.st_ino != wanted || has_foreign_changes(rollback, &file)) return false;
-    if (!is_created) return true;
+    if (!is_created || file.st_mode == 0) return true;
     if (change->btime_ns != 0 && file_btime_ns(directory, name) != change->btime_ns) return false;
     if (S_ISDIR(file.st_mode)) return has_only_own_entries(rollback, distance, directory, name, &file);
     return change->is_monitored || change->is_link || !S_ISREG(file.st_mode) || file.st_size == 0;
@@ -518,12 +526,28 @@ bool check_names(struct rollback *rollback) {
     return ok;
 }
 
+/* Forecasts the result of rolling back the record from_end(`distance`). */
+static void forecast_change(const struct rollback *rollback, uint64_t distance) {
+    const struct change *change = from_end(distance);
+    uint64_t ino = change->kind == CHANGE_CREATED ? 0 : change->ino;
+    for (; distance > 0 && ino == change->ino; distance--) {
+        const struct change *later = from_end(distance);
+        if (later->kind == CHANGE_REMOVED && later->ino == ino && needs_rollback(rollback, later) &&
+            !has_other_link(later))
+            ino = RECREATED_INODE;
+    }
+    if (change->kind == CHANGE_RENAMED) forecast_name(change->to.directory, change->to.name, 0);
+    forecast_name(change->location.directory, change->location.name, ino);
+}
+
 bool roll_back_names(struct rollback *rollback) {
     bool ok = true;
     pthread_mutex_lock(&state_lock);
-    for (uint64_t i = 1; ok && i <= record_count(); i++)
-        if (needs_rollback(rollback, from_end(i)) && (ok = roll_back_change(rollback, from_end(i))))
-            release_change(from_end(i));
+    for (uint64_t i = 1; ok && i <= record_count(); i++) {
+        if (!needs_rollback(rollback, from_end(i))) continue;
+        if (rollback->is_dry_run) forecast_change(rollback, i);
+        else if ((ok = roll_back_change(rollback, from_end(i)))) release_change(from_end(i));
+    }
     pthread_mutex_unlock(&state_lock);
     return ok;
 }

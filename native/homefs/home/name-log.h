@@ -44,5 +44,6 @@ void log_rename(uint32_t tree_pid, uint32_t from, const char *name, uint32_t to,
 /* Checks that roll_back_names() would destroy no other process's work, or else calls stop_rollback(). */
 bool check_names(struct rollback *rollback);
 
-/* Reverses the logged changes, newest first. Calls stop_rollback() at the first failure. */
+/* Reverses the logged changes, newest first. Calls stop_rollback() at the first failure. A dry run only
+ * forecasts the result. */
 bool roll_back_names(struct rollback *rollback);

@@ -7,6 +7,7 @@
 #include "homefs/home/savepoints.h"
 
 #include "homefs/home/content-log.h"
+#include "homefs/home/dry-run.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/proc-path.h"
@@ -165,9 +166,9 @@ static void roll_back_tree(struct rollback *rollback) {
     bool is_complete = lock_tree(rollback->tree_pid)->unrecoverable_since < rollback->savepoint;
     unlock_trees();
     rollback->outcome = is_complete ? ROLLBACK_OUTCOME__ROLLED_BACK : ROLLBACK_OUTCOME__LOG_INCOMPLETE;
+    if (!is_complete || !check_contents(rollback) || !check_names(rollback)) return;
     /* Contents come first, because a removed file is recreated from its restored contents. */
-    if (is_complete && check_contents(rollback) && check_names(rollback) && roll_back_contents(rollback))
-        roll_back_names(rollback);
+    if (roll_back_contents(rollback)) roll_back_names(rollback);
 }
 
 RollbackResult run_rollback(const Rollback *request) {
@@ -175,8 +176,12 @@ RollbackResult run_rollback(const Rollback *request) {
     RollbackResult result = ROLLBACK_RESULT__INIT;
     rollback = (struct rollback){.tree_pid = request->tree->pid,
                                  .savepoint = request->tree->savepoint,
+                                 .is_dry_run = request->is_dry_run,
                                  .departed_ms = request->has_left_at_ms ? request->left_at_ms : UINT64_MAX};
+    begin_forecast(request->is_dry_run ? request->forecast : (ProtobufCBinaryData){0});
     roll_back_tree(&rollback);
+    result.has_forecast = request->is_dry_run;
+    result.forecast = own_forecast();
     result.outcome = rollback.outcome;
     result.path = rollback.path;
     return result;

@@ -70,6 +70,7 @@ struct rollback {
      * concern of the file server of the next sandbox.
      */
     uint64_t departed_ms;
+    bool is_dry_run; /* see dry-run.h */
     RollbackOutcome outcome;
     char path[PATH_MAX]; /* the file that stopped the rollback */
 };
