@@ -6,8 +6,8 @@ import type { Rollback, RollbackResult } from '../../platform/native/control';
 const NO_SERVER = 0; // the placeholder in commit-record.ts for a stay at home
 
 /**
- * Rolls back the part of each server, most recent server first. No file changes unless all servers have passed
- * a dry run (native/homefs/home/dry-run.h).
+ * Rolls back the part of each server, most recent server first. No file changes unless all servers have
+ * passed a dry run (native/homefs/home/dry-run.h).
  *
  * @param savepoints the savepoints since the checkpoint, in order of use
  * @returns undefined on success, or else a description of the obstacle

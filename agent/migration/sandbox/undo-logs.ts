@@ -44,7 +44,7 @@ export class UndoLogs {
     return join(this.paths.lib, 'undo');
   }
 
-  /** Finds the directories of earlier agents and boots. Returns the highest number, which must not be reused. */
+  /** Finds the directories of earlier agents and boots. Returns the highest number in use. */
   async adopt(): Promise<number> {
     for (const name of await list(this.baseDirectory)) if (/^\d+$/.test(name)) this.numbers.add(Number(name));
     return Math.max(0, ...this.numbers);
