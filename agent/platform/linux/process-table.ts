@@ -1,6 +1,7 @@
 // The agent's cached table of all processes on this node. Classifies each process and maps it to its
 // cluster-wide PID. The agent refreshes the table frequently, so unchanging facts are read only once, and
 // idle processes are not reread.
+import { findOutdatedChildren, orderParentsFirst } from './ancestry';
 import { isClusterPid, localPid } from '../../../proto/pid';
 import { attempt, listPids, readProcLink, readStat, readStatus, type ProcStat } from './proc/proc';
 import { SchedstatReader } from './proc/schedstat';
@@ -74,7 +75,7 @@ export const PAUSED_LAUNCH_COMM = 'krg-launching';
 export const SENTINEL_COMM = 'krg-sentinel';
 const DEPUTY_HELPER_COMMS: ReadonlySet<string> = new Set([SENTINEL_COMM, 'krg-locks']); // native/deputy/locks.c
 
-/** A snapshot of the node's processes, which `refresh` and `refreshChanged` update. */
+/** A snapshot of the node's processes, which `refresh` and `refreshChanged` update. Parent links form no cycle. */
 export class ProcessTable {
   private factsByPid = new Map<number, ProcessFacts>();
   private processes = new Map<number, NodeProcess>();
@@ -186,26 +187,26 @@ export class ProcessTable {
 
   private read(listed: readonly number[], isUnchanged: (old: NodeProcess) => boolean): void {
     const before = { factsByPid: this.factsByPid, processes: this.processes };
-    const pids = new Set(listed);
     this.factsByPid = new Map();
     this.processes = new Map();
     this.children = undefined;
     // Visit parents first, because a child is reparented when its parent exits.
-    const visit = (outerPid: number): NodeProcess | undefined => {
-      if (!pids.delete(outerPid)) return this.processes.get(outerPid);
+    for (const outerPid of orderParentsFirst(listed, before.processes)) {
       const old = before.processes.get(outerPid);
-      const parent = old === undefined || old.parentOuterPid === 0 ? undefined : visit(old.parentOuterPid);
       const facts = before.factsByPid.get(outerPid);
       if (
         old === undefined ||
         facts === undefined ||
         !isUnchanged(old) ||
-        (old.parentOuterPid !== 0 && !isStillAlive(before.processes.get(old.parentOuterPid), parent))
+        (old.parentOuterPid !== 0 &&
+          !isStillAlive(before.processes.get(old.parentOuterPid), this.processes.get(old.parentOuterPid)))
       )
-        return this.readOne(outerPid, facts);
-      return this.store(old, facts);
-    };
-    for (const outerPid of [...pids]) visit(outerPid);
+        this.readOne(outerPid, facts);
+      else this.store(old, facts);
+    }
+    // The empty schedstat makes the next refresh read the true parent.
+    for (const process of findOutdatedChildren(this.processes))
+      this.processes.set(process.outerPid, { ...process, parentOuterPid: 0, schedstat: '' });
     this.schedstats.closeAllExcept(this.factsByPid);
     this.listed = [...this.factsByPid.keys()];
   }

@@ -1,0 +1,30 @@
+// Tests that a user cannot crash the agent through the shape of the process tree. The tests replace the reading
+// of /proc, because a real cycle needs a race with 16,000 forks, and a real chain thousands of processes.
+import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
+
+// In this fake /proc, a process with a higher PID has started later.
+function tableOf(parents: ReadonlyMap<number, number>): ProcessTable {
+  const table = new ProcessTable('/nonexistent', 1);
+  table['list'] = () => [...parents.keys()];
+  table['readOne'] = (outerPid) => {
+    const stat = { startTicks: outerPid, state: 'S' };
+    const process = { outerPid, parentOuterPid: parents.get(outerPid), kind: 'local', stat };
+    return table['store'](process as NodeProcess, {} as never);
+  };
+  table.refresh();
+  return table;
+}
+
+test('detaches the oldest process of each cycle from its outdated parent', () => {
+  const pids = [13, 12, 11, 10, 20, 30, 31];
+  const parents = [12, 11, 10, 12, 20, 0, 30];
+  const table = tableOf(new Map(pids.map((pid, index) => [pid, parents[index]!])));
+  expect(pids.map((pid) => table.byOuterPid(pid)?.parentOuterPid)).toEqual([12, 11, 10, 0, 0, 0, 30]);
+  expect(table.treeOf(table.byOuterPid(10)!).map(({ outerPid }) => outerPid)).toEqual([10, 11, 12, 13]);
+});
+
+test('rereads a chain of 30,000 processes in which each child is listed before its parent', () => {
+  const table = tableOf(new Map(Array.from({ length: 30_000 }, (_, index) => [index + 1, index + 2])));
+  table.refresh();
+  expect(table.all()).toHaveLength(30_000);
+});
