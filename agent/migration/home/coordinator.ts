@@ -90,23 +90,21 @@ export class Coordinator {
     const { pid } = request;
     await this.agent.remoteTrees.remoteExec.get(pid);
     await this.agent.remoteTrees.activeCheckpoints.get(pid);
-    const result =
-      (await this.joinActiveMigration(pid, target.value)) ??
-      (await this.migrateExclusively(request, target.value));
+    const result = await this.joinOrMigrate(request, target.value);
     return result.ok && request.awaitMemory && result.value.mode === 'postcopy'
       ? ok(await this.awaitPostcopy(pid, result.value))
       : result;
   }
 
   // If the tree is already migrating to the same node, waits for that migration and shares its successful
-  // result. Resolves with undefined if there is no such migration or if the migration failed.
-  private async joinActiveMigration(
-    pid: number,
-    { id }: ClusterNode,
-  ): Promise<Result<MigrationResult> | undefined> {
-    const active = this.activeMigrations.get(pid);
-    const result = active?.target === id ? await active.result : undefined;
-    return result?.ok === true ? result : undefined;
+  // result. Otherwise takes the lock without yielding, so that a simultaneous request finds this migration.
+  private async joinOrMigrate(
+    request: MigrateRequest__Output,
+    target: ClusterNode,
+  ): Promise<Result<MigrationResult>> {
+    const active = this.activeMigrations.get(request.pid);
+    const shared = active?.target === target.id ? await active.result : undefined;
+    return shared?.ok === true ? shared : this.migrateExclusively(request, target);
   }
 
   /**
