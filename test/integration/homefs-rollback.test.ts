@@ -222,6 +222,15 @@ describe('after the death of all processes of the file server', () => {
     expect([await rollBackAfterDeath(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
   });
 
+  test('keeps no copy of a file that has grown between the removals of its two names', async () => {
+    const GROWN_BYTES = 2 ** 28 + 1; // more than the log retains
+    await run(directory, 'echo old > first; ln first second');
+    await setSavepoint(2);
+    expect(await run(directory, `rm first; truncate -s ${GROWN_BYTES} second; rm second`)).toBe('');
+    const sizes = readdirSync(undoDirectory).map((name) => lstatSync(join(undoDirectory, name)).size);
+    expect(sizes).not.toContain(GROWN_BYTES);
+  });
+
   test.each(['log', 'state'])('changes no file if another process then writes to %s', async (name) => {
     await killServer();
     appendFileSync(join(directory, name), 'other');

@@ -22,8 +22,6 @@
 #include <unistd.h>
 
 enum { BLOCK_BYTES = 1 << 16, MAX_CHANGES = 4096, BUCKETS = 4096 };
-/* The time in which a change that was in progress at the server's death must have reached the file. */
-enum { MAX_CHANGE_DELAY_MS = 50 };
 
 static const uint32_t ANY_TREE = UINT32_MAX; /* wildcard for a tree PID */
 static const uint64_t WHOLE_FILE = UINT64_MAX, MAX_TRUNCATED_BYTES = 1 << 26;
@@ -43,7 +41,6 @@ struct change {
     struct timespec last_mtime;
     uint32_t active_requests;   /* FUSE requests that are changing the file right now */
     uint64_t foreign_change_ms; /* Unix time of the first foreign change since this record; 0: none */
-    uint64_t last_request_ms;   /* Unix time at which the latest of those requests began */
     uint32_t node, tree_pid;
     uint32_t next;    /* next record in the hash bucket, as index + 1 */
     bool is_in_doubt; /* a worker was killed during a change, so `last_size` and `last_mtime` are unknown */
@@ -136,17 +133,18 @@ static uint64_t wall_clock_ms(void) {
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-/* No fanotify watch has replaced those of a dead server, so only the time can show a later foreign change. */
-static bool may_be_own_change(const struct change *latest, const struct stat *file) {
-    uint64_t changed_ms = (uint64_t)file->st_ctim.tv_sec * 1000 + (uint64_t)file->st_ctim.tv_nsec / 1000000;
-    return latest->is_in_doubt &&
-           (!is_log_reopened() || changed_ms <= latest->last_request_ms + MAX_CHANGE_DELAY_MS);
+/*
+ * No fanotify watch has replaced those of a dead server, so an interrupted change cannot be told from a later
+ * change by another process.
+ */
+static bool may_be_own_change(const struct change *latest) {
+    return latest->is_in_doubt && !is_log_reopened();
 }
 
 static bool is_as_left(const struct change *latest, const struct stat *file) {
-    return may_be_own_change(latest, file) || (latest->last_size == (uint64_t)file->st_size &&
-                                               latest->last_mtime.tv_sec == file->st_mtim.tv_sec &&
-                                               latest->last_mtime.tv_nsec == file->st_mtim.tv_nsec);
+    return may_be_own_change(latest) || (latest->last_size == (uint64_t)file->st_size &&
+                                         latest->last_mtime.tv_sec == file->st_mtim.tv_sec &&
+                                         latest->last_mtime.tv_nsec == file->st_mtim.tv_nsec);
 }
 
 /*
@@ -169,7 +167,6 @@ static struct change *begin_file_change(uint32_t tree_pid, const struct stat *fi
     log_foreign_change_locked(tree_pid, file);
     struct change *latest = find_change(ANY_TREE, file, WHOLE_FILE);
     if (latest == NULL || latest->tree_pid != tree_pid) return NULL;
-    latest->last_request_ms = wall_clock_ms();
     bool has_foreign_change = latest->active_requests++ == 0 && !is_as_left(latest, file);
     if (has_foreign_change && latest->foreign_change_ms == 0) latest->foreign_change_ms = wall_clock_ms();
     return latest;
@@ -232,7 +229,6 @@ static struct change make_file_change(uint32_t id, uint32_t tree_pid, const stru
                            .modified = file->st_mtim,
                            .last_size = (uint64_t)file->st_size,
                            .last_mtime = file->st_mtim,
-                           .last_request_ms = wall_clock_ms(),
                            .node = id,
                            .tree_pid = tree_pid,
                            .is_new = id == 0};

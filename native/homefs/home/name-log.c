@@ -246,9 +246,22 @@ static bool is_pinned(uint32_t id) {
 
 static bool make_copy(int removed, int directory, const char *name, const struct stat *file);
 
+/* Returns the bytes that count against MAX_PINNED_BYTES for a file, which may have grown since. */
+static uint64_t charged_bytes_of(uint32_t id) {
+    uint64_t bytes = 0;
+    pthread_mutex_lock(&state_lock);
+    for (int i = 0; i < MAX_CHANGES; i++)
+        if (name_log->records[i].kind == CHANGE_REMOVED && name_log->records[i].pinned == id)
+            bytes += name_log->records[i].size;
+    pthread_mutex_unlock(&state_lock);
+    return bytes;
+}
+
 /* Copies a removed file to the log's directory, because the file itself disappears with this server. */
 static void save_copy(uint32_t id, int removed, const struct stat *file) {
-    if (undo_directory() >= 0 && !make_copy(removed, undo_directory(), name_of_copy(id), file))
+    if (undo_directory() < 0) return;
+    if ((uint64_t)file->st_size > charged_bytes_of(id) ||
+        !make_copy(removed, undo_directory(), name_of_copy(id), file))
         mark_store_incomplete(latest_savepoint());
 }
 
@@ -306,19 +319,20 @@ static bool roll_back_creation(const struct change *change, int directory) {
 }
 
 /* Returns 0 at the end of the file, like copy_file_range(2), which fails between most file systems. */
-static ssize_t copy_some(int from, int to) {
+static ssize_t copy_some(int from, int to, size_t max_bytes) {
     char block[1 << 16];
-    ssize_t count = copy_file_range(from, NULL, to, NULL, MAX_PINNED_BYTES, 0);
+    ssize_t count = copy_file_range(from, NULL, to, NULL, max_bytes, 0);
     if (count >= 0) return count;
-    count = read(from, block, sizeof block);
+    count = read(from, block, max_bytes < sizeof block ? max_bytes : sizeof block);
     return count <= 0 || write(to, block, (size_t)count) == count ? count : -1;
 }
 
-static bool copy_back(int removed, int directory, const char *name) {
+/* Copies at most `size` bytes, because a process may be extending the removed file. */
+static bool copy_back(int removed, int directory, const char *name, size_t size) {
     int from = reopen(removed, O_RDONLY);
     int to = create_file_at(directory, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     ssize_t count = from >= 0 && to >= 0 ? 1 : -1;
-    while (count > 0) count = copy_some(from, to);
+    for (; count > 0; size -= (size_t)count) count = copy_some(from, to, size);
     if (from >= 0) close(from);
     if (to >= 0) close(to);
     if (to >= 0 && count != 0) remove_at(directory, name, 0);
@@ -347,7 +361,7 @@ static bool make_copy(int removed, int directory, const char *name, const struct
     if (S_ISLNK(file->st_mode))
         done = readlinkat(removed, "", target, sizeof target - 1) > 0 &&
                create_symlink_at(target, directory, name) == 0;
-    if (S_ISREG(file->st_mode)) done = copy_back(removed, directory, name);
+    if (S_ISREG(file->st_mode)) done = copy_back(removed, directory, name, (size_t)file->st_size);
     if (!done) return false;
     bool owned = fchownat(directory, name, file->st_uid, file->st_gid, AT_SYMLINK_NOFOLLOW) == 0;
     if (!S_ISLNK(file->st_mode)) done = restore_mode(directory, name, file->st_mode & (owned ? 07777 : 0777));
