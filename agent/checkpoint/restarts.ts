@@ -210,7 +210,7 @@ export class Restarts {
    * Checks a checkpoint, copies its images, and builds the arguments for krg-restart.
    *
    * @param recordParent the cgroup below which the program will run; undefined for root and for
-   *   automatic restarts
+   *   restarts after a reboot
    */
   async prepare(
     { manifest, directory }: StoredCheckpoint,

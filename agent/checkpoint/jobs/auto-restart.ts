@@ -46,6 +46,7 @@ export function streamSocketPath(runDirectory: string, pid: number): string {
 /**
  * Restarts a job from a checkpoint. The job runs only if all files that it had open have been rolled back.
  *
+ * @param cgroup the cgroup below which the job will run; by default, one of krg's
  * @returns notes for the user once the job runs, or a refusal if the restart failed or needs a person's
  *   decision
  */
@@ -54,6 +55,7 @@ export async function restartJob(
   restarts: Pick<Restarts, 'prepare'>,
   { manifest, directory }: StoredCheckpoint,
   { appended, listOtherJobsFiles, diedByMs, keepsFiles = false }: JobFiles,
+  cgroup?: string,
 ): Promise<Result<string>> {
   const { user, pid } = manifest;
   if (user === null) return refuse('job-needs-root', { directory });
@@ -62,7 +64,10 @@ export async function restartJob(
     return refuse('job-files-not-rolled-back', { pid, obstacle: skipReason });
   const credentials = await revalidateCredentials(agent.nativeDirectory, user, manifest.userName);
   if (!credentials.ok) return credentials;
-  const prepared = await restarts.prepare({ manifest: { ...manifest, user: credentials.value }, directory });
+  const prepared = await restarts.prepare(
+    { manifest: { ...manifest, user: credentials.value }, directory },
+    cgroup,
+  );
   if (!prepared.ok) return prepared;
   const { images, args } = prepared.value;
   const report = await removeCopyOnError(images, async () => {

@@ -45,6 +45,8 @@ export interface JobRecord {
   readonly startTicks: number;
   /** Set while the job awaits a restart: the Unix time of the home node's first boot after the job died. */
   readonly diedByMs?: number | undefined;
+  /** The cgroup that contained the job at its last checkpoint. Meaningless after a reboot. */
+  readonly cgroup?: string | undefined;
   /** A moving average of the downtime that one checkpoint causes. */
   readonly costMs: number;
 }

@@ -1,6 +1,7 @@
 // Manages the jobs of this home node. A job is a process tree with the capability SURVIVE. The agent
 // checkpoints each job periodically, restarts the jobs after the node reboots, and deletes the checkpoints of
 // jobs that have ended. See docs/design/fault-tolerance.md.
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseDuration } from '../../../cli/format/time';
@@ -403,6 +404,8 @@ export class Jobs {
     const { agent } = this;
     job.state = 'checkpointing';
     job.isUndoLogFull = false;
+    if (this.isProcessAlive(job))
+      job.record = { ...job.record, cgroup: agent.cgroups.recordParentOf(job.record.pid) };
     const result = await checkpointJob(agent, this.deps.checkpoints, this.store, job.record);
     if (!result.ok) {
       const { code, kind, message } = result.error;
@@ -500,14 +503,22 @@ export class Jobs {
     return this.markRunning(job, startTicksIfOwnedBy(record.pid, manifest.uid) ?? 0, cause && note);
   }
 
-  // Reports a lost job that only a person may restart: a job of root's, or a job whose command runs again
-  // because the parent has seen the job die.
+  // A user can make krg lose a job, and must not escape the limits of a service or a session that way.
+  private restartCgroupOf({ bootId, cgroup }: JobRecord): string | undefined {
+    return bootId === this.bootId ? cgroup : undefined;
+  }
+
+  // Reports a lost job that only a person may restart: a job of root's, a job whose cgroup is gone, or a job
+  // whose command runs again because the parent has seen the job die.
   private async needsDecision(job: Job, checkpoints: readonly StoredCheckpoint[]): Promise<boolean> {
     if (job.loss === undefined) return false;
     await job.fencing;
     if (job.loss.isRerun !== true && (await this.isRerun(job, job.loss)))
       this.markLost(job, { ...job.loss, isRerun: true });
-    if (job.loss.isRerun !== true && checkpoints.at(-1)?.manifest.user !== null) return false;
+    const cgroup = this.restartCgroupOf(job.record);
+    const mayRestart =
+      checkpoints.at(-1)?.manifest.user !== null && (cgroup === undefined || existsSync(cgroup));
+    if (job.loss.isRerun !== true && mayRestart) return false;
     const directory = join(this.store.directoryOf(job.record), String(job.record.pid));
     this.recordFailure(job, refusal('job-lost', { ...job.loss, directory }));
     return true;
@@ -534,11 +545,13 @@ export class Jobs {
     const node = this.store.taintSince(record, version);
     if (node !== undefined) return refuse('job-tainted', { node, directory: checkpoint.directory });
     const appended = files.keepsFiles === true ? [] : await this.store.readAppended(record, version);
-    return restartJob(this.agent, this.deps.restarts, checkpoint, { ...files, appended });
+    const cgroup = this.restartCgroupOf(record);
+    return restartJob(this.agent, this.deps.restarts, checkpoint, { ...files, appended }, cgroup);
   }
 
   private async markRunning(job: Job, startTicks: number, note = ''): Promise<void> {
-    job.record = { ...job.record, bootId: this.bootId, startTicks, diedByMs: undefined };
+    const cgroup = this.restartCgroupOf(job.record);
+    job.record = { ...job.record, bootId: this.bootId, startTicks, cgroup, diedByMs: undefined };
     job.state = 'running';
     job.loss = undefined;
     job.keepsFiles = false;

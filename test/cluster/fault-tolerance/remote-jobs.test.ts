@@ -115,13 +115,27 @@ test('keeps the checkpoints of a job that is lost before its first checkpoint on
   await eventually(jobs, (all) => all.length === 0);
 }, 180_000);
 
-test("restarts a user's job from a checkpoint taken at home, and again when its stream holder is killed", async () => {
+test("restarts a user's job in its cgroup from a checkpoint taken at home, and again when its stream holder is killed", async () => {
   const runOnN2 = (script: string): Promise<string> => lab.output('n2', ['sh', '-c', script], { cwd: '/' });
   const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
   const script = 'echo $$; exec krgrun --home --survive perl -e "sysread STDIN, \\$_, 1" > /dev/null 2>&1';
+  const enterCgroup = `limited=$(findmnt -nt cgroup2 -o TARGET | tail -1)/limited
+    mkdir $limited && echo $$ > $limited/cgroup.procs && exec "$@"`;
   const run = lab.spawn(
     'n1',
-    ['setpriv', '--reuid=anna', '--regid=anna', '--init-groups', 'sh', '-c', script],
+    [
+      'sh',
+      '-c',
+      enterCgroup,
+      'sh',
+      'setpriv',
+      '--reuid=anna',
+      '--regid=anna',
+      '--init-groups',
+      'sh',
+      '-c',
+      script,
+    ],
     { cwd: '/' },
   );
   const pid = Number((await run.waitForOutput(/^(\d+)\n/))[1]);
@@ -139,6 +153,7 @@ test("restarts a user's job from a checkpoint taken at home, and again when its 
   await runOnN2('rm /run/krg/failpoints/source-frozen');
   await runInNode("kill -9 $(pgrep -of 'krg-job-stream[s] socket=')"); // the job reads EOF and exits
   await waitForRestart('n1 .krg-job-streams');
+  expect(await runInNode(`grep ^0:: /proc/${pid}/cgroup`)).toContain('/limited/');
   await runInNode(`krgkill -9 ${pid}`);
   await eventually(jobs, (all) => all.length === 0);
 }, 180_000);
