@@ -1,6 +1,7 @@
 // Manages the sandboxes on a remote node. A sandbox is a set of namespaces in which the guests (migrated
 // processes) of one user and one home node see the home node's files and network. krg-homefs provides the
 // files (native/homefs), and krg-netproxy provides the network (native/netproxy).
+import { setTimeout as pause } from 'node:timers/promises';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import type { HomeFiles__Output, UserCredentials__Output } from '../../../proto';
@@ -40,6 +41,7 @@ interface ProxyRecord extends ProxySettings {
 }
 
 const HOME_DISCONNECT_GRACE_MS = 2000; // a brief interruption heals sooner than this
+const END_POLL_INTERVAL_MS = 100;
 const PROXY_START_INTERVAL_MS = 1000; // limits the restarts of a proxy that keeps crashing
 const PROXY_RETRY_INTERVAL_MS = 10_000;
 const COUNTS_TIMEOUT_MS = 2000;
@@ -273,6 +275,13 @@ export class Sandboxes {
     else sandbox.on('close', stop);
   }
 
+  // If this agent has closed the link, the holder exits only afterward.
+  private async reportEnd(record: SandboxRecord): Promise<void> {
+    while (!this.isClosing && isSandboxAlive(this.context.guestNamespace.initPid, record))
+      await pause(END_POLL_INTERVAL_MS, undefined, { ref: false });
+    if (!this.isClosing) this.onHelperExit(record.id);
+  }
+
   private register(id: string, creating: Promise<Sandbox>): void {
     this.sandboxes.set(id, creating);
     const forget = (): void => void (this.sandboxes.delete(id), this.waits.delete(id));
@@ -282,7 +291,7 @@ export class Sandboxes {
         forget();
         if (this.isClosing) return;
         if (this.proxies.delete(id)) this.proxyStore.remove(sandbox.record.holderPid);
-        this.onHelperExit(id);
+        void this.reportEnd(sandbox.record);
       });
       link.on('frame', ({ type }) => {
         if (type === FRAME.connected) sandbox.silentSinceMs = undefined;

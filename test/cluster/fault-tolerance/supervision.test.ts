@@ -92,6 +92,16 @@ test.each(HELPERS)(
   3 * TIMEOUT_MS,
 );
 
+test(
+  'ends an idle program whose file server is killed',
+  async () => {
+    const { run, sandbox } = await startOnN2(['perl', '-e', '$| = 1; print "$$\\n"; sleep']);
+    await lab.output('n1', ['pkill', '-KILL', '-f', `[k]rg-homefs home ${sandbox.id}`]);
+    expect(await run.result(TIMEOUT_MS)).toMatchObject({ code: 137 });
+  },
+  2 * TIMEOUT_MS,
+);
+
 const SERVER = `
 import socket
 server = socket.create_server(('127.0.0.1', 7010)); print('listening', flush=True)
