@@ -267,15 +267,18 @@ static bool has_signal_owner(const struct process_handle *process, int number) {
     return owner.pid != 0;
 }
 
-/* A queue looks like a regular file in "/". Other files are spared the statfs(2), which can be slow. */
-static bool is_message_queue(const struct process_handle *process, const char *path, const char *link) {
-    enum { MQUEUE_MAGIC = 0x19800202 }; /* from the kernel's ipc/mqueue.c */
+/*
+ * Returns the `f_type` of a file that may be on a kernel-internal mount, and otherwise 0. Such a file is a
+ * memfd, or appears to be in "/". Other files are spared the statfs(2), which can be slow.
+ */
+static long internal_file_system(const struct process_handle *process, const char *path, const char *link) {
+    const bool may_be_internal = strrchr(link, '/') == link || strncmp(link, "/memfd:", 7) == 0;
     struct statfs file_system;
-    const int fd = strrchr(link, '/') == link ? openat(process->directory, path, O_PATH | O_CLOEXEC) : -1;
-    if (fd < 0) return false;
-    const bool is_queue = fstatfs(fd, &file_system) == 0 && file_system.f_type == MQUEUE_MAGIC;
+    const int fd = may_be_internal ? openat(process->directory, path, O_PATH | O_CLOEXEC) : -1;
+    if (fd < 0) return 0;
+    const long type = fstatfs(fd, &file_system) == 0 ? file_system.f_type : 0;
     close(fd);
-    return is_queue;
+    return type;
 }
 
 static void print_descriptor(const struct process_handle *process, const char *name,
@@ -319,8 +322,8 @@ static void print_descriptor(const struct process_handle *process, const char *n
     if (strcmp(link, EPOLL_LINK) == 0) open->n_watched = list_closed_targets(process, file, watched);
     if (S_ISDIR(file_stat.st_mode) && has_signal_owner(process, atoi(name)))
         watched[open->n_watched++] = file_stat.st_ino;
-    open->has_is_message_queue = open->is_message_queue =
-        S_ISREG(file_stat.st_mode) && is_message_queue(process, path, link);
+    if (S_ISREG(file_stat.st_mode)) open->file_system = (uint32_t)internal_file_system(process, path, link);
+    open->has_file_system = open->file_system != 0;
     open->has_target_pid = strcmp(link, PIDFD_LINK) == 0;
     if (open->has_target_pid) open->target_pid = (int32_t)read_fdinfo_number(info, "\nPid:", 10);
     open->locks = read_lock_kinds(info, &open->n_locks);

@@ -6,6 +6,8 @@
  */
 #include "user-files/user-files.h"
 
+#include "lib/text-files.h"
+
 #include <arpa/inet.h>
 #include <linux/sockios.h>
 #include <linux/tcp.h>
@@ -13,6 +15,7 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
@@ -79,9 +82,18 @@ static int poll_events(int fd) {
     return poll(&state, 1, 0) == 1 ? state.revents : 0;
 }
 
+/* Whether an unread message carries descriptors (SCM_RIGHTS). The field exists since Linux 5.6. */
+static bool has_unread_descriptors(int fd) {
+    char path[40], info[512];
+    snprintf(path, sizeof path, "/proc/self/fdinfo/%d", fd);
+    return read_text(path, info, sizeof info) > 0 && strstr(info, "\nscm_fds:") != NULL &&
+           strstr(info, "\nscm_fds: 0\n") == NULL;
+}
+
 static SocketState unix_socket_state(int fd) {
     const int events = poll_events(fd);
     const bool is_datagram = read_option(fd, SOL_SOCKET, SO_TYPE) == SOCK_DGRAM;
+    if ((events & POLLIN) != 0 && has_unread_descriptors(fd)) return SOCKET_STATE__UNREAD_DESCRIPTORS;
     if (has_queued(fd, SIOCINQ)) {
         const bool has_timestamps = is_datagram && (read_option(fd, SOL_SOCKET, SO_TIMESTAMP) != 0 ||
                                                     read_option(fd, SOL_SOCKET, SO_TIMESTAMPNS) != 0);

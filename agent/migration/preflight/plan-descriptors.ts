@@ -382,14 +382,23 @@ function classifyDevice({ pid, fd }: ProcessFd, masters: ReadonlySet<number>): V
 }
 
 const SHARED_MEMORY = /^\/memfd:|^\/dev\/zero \(deleted\)$/;
+const MQUEUE_MAGIC = 0x19800202; // from the kernel's ipc/mqueue.c
+const HUGETLBFS_MAGIC = 0x958458f6; // from linux/magic.h
+
+// Such memory is on a kernel-internal mount that is in no namespace.
+function classifySharedMemory({ pid, fd }: ProcessFd): Verdict {
+  return fd.fileSystem === HUGETLBFS_MAGIC
+    ? { reason: refusal('unsupported-kernel-object', { pid, fd: fd.fd, link: 'a memfd with huge pages' }) }
+    : 'restored-by-criu';
+}
 
 function classifyFile(descriptor: ProcessFd, outside: OutsideFacts): Verdict {
   const { pid, fd } = descriptor;
-  if (SHARED_MEMORY.test(fd.link)) return 'restored-by-criu'; // on a kernel-internal mount that is in no namespace
+  if (SHARED_MEMORY.test(fd.link)) return classifySharedMemory(descriptor);
   if (/^\w+:\[\d+\]$/.test(fd.link))
     return { reason: refusal('namespace-open', { pid, fd: fd.fd, path: fd.link }) };
   // The next two kinds of files are on kernel-internal mounts as well.
-  if (fd.isMessageQueue === true)
+  if (fd.fileSystem === MQUEUE_MAGIC)
     return { reason: refusal('uses-posix-message-queue', { pid, fd: fd.fd, name: fd.link }) };
   if (fd.link === '/secretmem (deleted)')
     return {

@@ -49,7 +49,6 @@ test.each([
   ['epoll with eventfd, timerfd, signalfd, pipe and another epoll', 'events', []],
   ['a deleted file, two appenders, a shared offset, an open directory', 'files', [freshDirectory()]],
   ['unread bytes in pipes and sockets within the tree', 'messages', []],
-  ['descriptors in flight in a Unix socket', 'messages', ['rights']],
   ['zombies, sessions, process groups, pidfd and vfork', 'family', []],
 ])('preserves %s', async (_name, fixture, args) => {
   const { running, pid } = await start([compileFixture(fixture, scratch.path), ...args]);

@@ -182,6 +182,11 @@ ready(pid)`,
     refusalText('private-namespace', /child \d+ \(python3\)/, ' pid '),
   ],
   [
+    'a memfd with huge pages',
+    "os.memfd_create('a/b', os.MFD_HUGETLB); ready()",
+    refusalText('unsupported-kernel-object', 'a memfd with huge pages', /descriptor \d+/),
+  ],
+  [
     'a POSIX message queue',
     "n = b'/q%d' % os.getpid(); assert libc.mq_open(n, os.O_CREAT | os.O_RDWR, 0o600, None) >= 0; libc.mq_unlink(n); ready()",
     refusalText('uses-posix-message-queue', /queue \/q\d+/, /descriptor \d+/),
@@ -209,6 +214,9 @@ test('finds the socket queues that CRIU cannot dump, and accepts the others', as
     ['connection-not-accepted', 'c = socket(AF_UNIX); c.connect(outside.getsockname())'],
     ['socket-queue-not-empty', "a, b = socketpair(); b.send(b'x'); a.send(b'x'); a.close()"],
     ['socket-queue-not-empty', "a, b = socketpair(); b.setsockopt(SOL_SOCKET, SO_PASSCRED, 1); a.send(b'x')"],
+    ['socket-queue-not-empty', "a, b = socketpair(); send_fds(a, [b'x'], [1])"],
+    ['socket-queue-not-empty', "a, b = socketpair(type=SOCK_DGRAM); send_fds(a, [b''], [a.fileno()])"],
+    ['none', "a, b = socketpair(); send_fds(a, [b'xy'], [1]); recv_fds(b, 1, 1)"],
     [
       'socket-queue-not-empty',
       "s = socket(AF_NETLINK, SOCK_RAW); s.send(struct.pack('IHH12x', 20, 18, 0x301))",

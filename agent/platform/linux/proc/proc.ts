@@ -113,7 +113,8 @@ export interface ProcFd {
   readonly watched?: readonly number[];
   /** A state that decides whether CRIU can dump the socket; see proto/native/control.proto. */
   readonly socketState?: OpenDescriptor['socketState'];
-  readonly isMessageQueue?: boolean | undefined;
+  /** The `f_type` of statfs(2), for a file that may be on a kernel-internal mount. */
+  readonly fileSystem?: number | undefined;
   /** For a pidfd, the outer PID of its process, or -1 if the process has been reaped. */
   readonly targetPid?: number | undefined;
 }
