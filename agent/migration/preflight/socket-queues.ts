@@ -18,12 +18,19 @@ const UNDUMPABLE_CONTENTS: Readonly<Partial<Record<NonNullable<ProcFd['socketSta
 /** Returns a refusal for the first of the tree's sockets whose queue CRIU could not dump or restore. */
 export function socketQueueReason(descriptors: readonly ProcessFd[], unix: UnixSockets): Refusal | undefined {
   const sockets = descriptors.filter(({ fd }) => isSocket(fd));
-  for (const { pid, fd } of sockets) {
+  const contentsReason = queueContentsReason(sockets);
+  if (contentsReason !== undefined) return contentsReason;
+  const found = findUnaccepted([...new Map(sockets.map((item) => [item.fd.inode, item])).values()], unix);
+  return found && refusal('connection-not-accepted', { pid: found.pid, fd: found.fd.fd });
+}
+
+/** Returns a refusal for the first socket whose queue holds more than plain data. A relay would drop the rest. */
+export function queueContentsReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  for (const { pid, fd } of descriptors) {
     const contents = fd.socketState && UNDUMPABLE_CONTENTS[fd.socketState];
     if (contents !== undefined) return refusal('socket-queue-not-empty', { pid, fd: fd.fd, contents });
   }
-  const found = findUnaccepted([...new Map(sockets.map((item) => [item.fd.inode, item])).values()], unix);
-  return found && refusal('connection-not-accepted', { pid: found.pid, fd: found.fd.fd });
+  return undefined;
 }
 
 // CRIU preserves an unaccepted Unix connection only if the client has sent nothing, and both the client and the

@@ -22,6 +22,7 @@ import {
 } from '../../platform/native/channel';
 import type { LaunchDescriptor } from '../../platform/native/control';
 import type { ProcFd } from '../../platform/linux/proc/proc';
+import { queueContentsReason } from '../../migration/preflight/socket-queues';
 
 const UNLINKED_PATTERN = / \(deleted\)$/;
 const MAX_DESCRIPTORS = 1024; // MAX_LAUNCH_DESCRIPTORS in native/lib/launch-spec.h
@@ -77,7 +78,8 @@ export function planLaunch(
   const inheritedFds = open.filter((item) => !isUnreachable(item));
   const files = open.filter((item) => isUnreachable(item) && item.fd.locks.length === 0);
   const plan = planDescriptors(inheritedFds, outside);
-  if (plan.reason !== undefined) return refused(plan.reason);
+  const reason = plan.reason ?? queueContentsReason(open);
+  if (reason !== undefined) return refused(reason);
   const streams = planFileStreams(files, plan.channels, duplicateOf, outside.sharedFiles);
   if (!streams.ok) return streams;
   const channels = [...plan.channels, ...streams.value];

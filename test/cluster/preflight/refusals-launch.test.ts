@@ -56,6 +56,18 @@ test.each([
   });
 });
 
+test('refuses a remote start while descriptors wait in an inherited socket', async () => {
+  const script = `
+import socket, subprocess, sys
+ours, theirs = socket.socketpair()
+socket.send_fds(ours, [b'x'], [1])
+sys.exit(subprocess.call(['krgrun', '--node', 'n2', 'echo', 'started'], stdin=theirs))`;
+  expect(await lab.exec('n1', ['python3', '-c', script])).toMatchObject({
+    stdout: '',
+    stderr: expect.stringContaining('[socket-queue-not-empty]') as string,
+  });
+});
+
 test("rejects a user's false claim that another seccomp filter is krgrun's", async () => {
   const script = `
 import ctypes, os, socket, struct
