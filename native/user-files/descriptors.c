@@ -326,6 +326,7 @@ static void print_descriptor(const struct process_handle *process, const char *n
     open->has_file_system = open->file_system != 0;
     open->has_target_pid = strcmp(link, PIDFD_LINK) == 0;
     if (open->has_target_pid) open->target_pid = (int32_t)read_fdinfo_number(info, "\nPid:", 10);
+    open->has_is_semaphore = open->is_semaphore = read_fdinfo_number(info, "eventfd-semaphore:", 10) == 1;
     open->locks = read_lock_kinds(info, &open->n_locks);
     print_open(open, name, &file_stat);
 }
@@ -376,11 +377,42 @@ static void print_descriptors_as_owner(const struct process_handle *process,
         die(EXIT_REFUSED, "the listing of the open files of process %d was interrupted", process->ref.pid);
 }
 
+/* An exiting thread gives up its descriptors and working directory, which kcmp(2) reports as a difference. */
+static bool is_exiting(const struct process_handle *process, long tid) {
+    enum { PF_EXITING = 4 };
+    char path[48], text[1024];
+    unsigned flags = PF_EXITING;
+    snprintf(path, sizeof path, "task/%ld/stat", tid);
+    const char *fields = read_process_text(process, path, text, sizeof text) ? strrchr(text, ')') : NULL;
+    if (fields != NULL) sscanf(fields, ") %*c %*d %*d %*d %*d %*d %u", &flags);
+    return (flags & PF_EXITING) != 0;
+}
+
+/* Whether a thread has a descriptor table or a working directory of its own, which CRIU would discard. */
+static bool has_private_thread(const struct process_handle *process) {
+    const long pid = process->ref.pid;
+    int fd = openat(process->directory, "task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *threads = fd < 0 ? NULL : fdopendir(fd);
+    bool is_found = false;
+    for (struct dirent *entry; !is_found && threads != NULL && (entry = readdir(threads)) != NULL;) {
+        const long tid = strtol(entry->d_name, NULL, 10);
+        is_found = tid > 0 && tid != pid &&
+                   (syscall(SYS_kcmp, pid, tid, KCMP_FILES, 0, 0) > 0 ||
+                    syscall(SYS_kcmp, pid, tid, KCMP_FS, 0, 0) > 0) &&
+                   !is_exiting(process, tid) && !is_exiting(process, pid);
+    }
+    if (threads != NULL) closedir(threads);
+    else if (fd >= 0) close(fd);
+    return is_found;
+}
+
 static void print_process(const ExpectedProcess *expected, const struct mount_set *unresponsive) {
     struct process_handle process;
     print_result(CONTROL(descriptors_result, .has_outer_pid = true, .outer_pid = expected->outer_pid));
     bool is_open = open_expected_process(&process, expected);
     if (is_open) print_descriptors_as_owner(&process, unresponsive);
+    if (is_open && has_private_thread(&process))
+        print_result(CONTROL(descriptors_result, .has_has_private_thread = true, .has_private_thread = true));
     if (!is_open || !verify_process(&process))
         print_result(CONTROL(descriptors_result, .has_is_rejected = true, .is_rejected = true));
     close_process(&process);

@@ -78,7 +78,7 @@ static bool has_queued(int fd, unsigned long request) {
 
 /* Unlike SO_ERROR, poll(2) leaves a pending error in place. */
 static int poll_events(int fd) {
-    struct pollfd state = {.fd = fd, .events = POLLIN};
+    struct pollfd state = {.fd = fd, .events = POLLIN | POLLPRI | POLLRDHUP};
     return poll(&state, 1, 0) == 1 ? state.revents : 0;
 }
 
@@ -90,19 +90,28 @@ static bool has_unread_descriptors(int fd) {
            strstr(info, "\nscm_fds: 0\n") == NULL;
 }
 
+/* Returns the state of a receive queue that CRIU would not restore exactly, or 0. */
+static SocketState unix_queue_state(int fd, int type, int events) {
+    int peek_offset = -1;
+    getsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &peek_offset, &(socklen_t){sizeof peek_offset});
+    if (peek_offset >= 0) return SOCKET_STATE__PEEK_OFFSET;
+    if ((events & POLLPRI) != 0) return SOCKET_STATE__UNREAD_URGENT;
+    if ((events & POLLIN) == 0) return 0;
+    if (has_unread_descriptors(fd)) return SOCKET_STATE__UNREAD_DESCRIPTORS;
+    const bool has_bytes = has_queued(fd, SIOCINQ);
+    /* CRIU stops at an empty message. No call shows whether one is queued behind the first message. */
+    if (type != SOCK_STREAM && (has_bytes || (events & POLLRDHUP) == 0)) return SOCKET_STATE__UNREAD_MESSAGES;
+    if (has_bytes && (events & POLLERR) != 0) return SOCKET_STATE__UNREAD_RESET;
+    return has_bytes && read_option(fd, SOL_SOCKET, SO_PASSCRED) != 0 ? SOCKET_STATE__UNREAD_METADATA : 0;
+}
+
 static SocketState unix_socket_state(int fd) {
-    const int events = poll_events(fd);
-    const bool is_datagram = read_option(fd, SOL_SOCKET, SO_TYPE) == SOCK_DGRAM;
-    if ((events & POLLIN) != 0 && has_unread_descriptors(fd)) return SOCKET_STATE__UNREAD_DESCRIPTORS;
-    if (has_queued(fd, SIOCINQ)) {
-        const bool has_timestamps = is_datagram && (read_option(fd, SOL_SOCKET, SO_TIMESTAMP) != 0 ||
-                                                    read_option(fd, SOL_SOCKET, SO_TIMESTAMPNS) != 0);
-        if ((events & POLLERR) != 0) return SOCKET_STATE__UNREAD_RESET;
-        if (has_timestamps || read_option(fd, SOL_SOCKET, SO_PASSCRED) != 0)
-            return SOCKET_STATE__UNREAD_METADATA;
-    }
+    if (read_option(fd, SOL_SOCKET, SO_ACCEPTCONN) != 0) return 0;
+    const int events = poll_events(fd), type = read_option(fd, SOL_SOCKET, SO_TYPE);
+    const SocketState queue = unix_queue_state(fd, type, events);
+    if (queue != 0) return queue;
     /* An unconnected socket reports POLLHUP too. */
-    if (is_datagram || (events & POLLHUP) != 0 || read_option(fd, SOL_SOCKET, SO_ACCEPTCONN) != 0) return 0;
+    if (type == SOCK_DGRAM || (events & POLLHUP) != 0) return 0;
     return has_queued(fd, SIOCOUTQ) ? SOCKET_STATE__UNIX_SENDING : SOCKET_STATE__UNIX_CONNECTED;
 }
 

@@ -179,7 +179,7 @@ describe('the listing that justifies a root-opened file', () => {
     ]);
     expect([await accessTo('/etc/passwd', ref, wanted), await accessTo('/', ref, wanted)]).toEqual([1, 0]);
     const expectNothing = async (expected: ProcessRef): Promise<void> => {
-      expect(await files.descriptors([expected])).toEqual({ open: [[]], rejected: [pid] });
+      expect(await files.descriptors([expected])).toMatchObject({ open: [[]], rejected: [pid] });
       expect(await listMaps(expected)).toEqual([]);
       expect(await accessTo('/', expected, wanted)).toBeUndefined();
     };

@@ -1,16 +1,24 @@
 // Preflight checks for descriptors that refer to something that CRIU cannot find again: the targets of an
 // epoll instance, the files of inotify watches, files that exist only in this node's kernel, the message
-// boundaries in a pipe, the process of a pidfd, and a socket file that is open with O_PATH.
+// boundaries in a pipe, the process of a pidfd, and kinds of files that CRIU would restore wrongly.
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
-import { listTasks, MAX_WATCHED, readMounts, readStat, type Mount } from '../../platform/linux/proc/proc';
+import {
+  listTasks,
+  MAX_WATCHED,
+  readMounts,
+  readStat,
+  type Mount,
+  type ProcFd,
+} from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
-import { descriptorKey, isPipe } from './plan-descriptors';
+import { descriptorKey, directionOf, isPipe } from './plan-descriptors';
 import { openDirectories } from './safe-points';
 
 const EPOLL_LINK = 'anon_inode:[eventpoll]';
 const INOTIFY_LINK = /^anon_inode:\[?inotify\]?$/;
+const TMPFILE_FLAG = 0o20000000; // __O_TMPFILE in asm-generic/fcntl.h
 const CGROUP_TYPE = /^cgroup2?$/;
 // These file systems cannot open a file by its handle, or are not served to other nodes.
 const UNWATCHABLE_TYPE = /^(overlay|proc|sysfs|cgroup2?|devpts|devtmpfs)$/;
@@ -34,7 +42,7 @@ export function kernelFilesReason(
     packetPipeReason(descriptors) ??
     dnotifyReason(descriptors) ??
     pidfdReason(processes, descriptors) ??
-    socketFileReason(descriptors)
+    unsupportedFileReason(descriptors)
   );
 }
 
@@ -53,18 +61,22 @@ function pidfdReason(
   return found && refusal('pidfd-of-other-process', { pid: found.pid, fd: found.fd.fd });
 }
 
-function socketFileReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
-  const found = descriptors.find(
-    ({ fd }) => (fd.mode & constants.S_IFMT) === constants.S_IFSOCK && fd.link.startsWith('/'),
-  );
-  return (
-    found &&
-    refusal('unsupported-kernel-object', {
-      pid: found.pid,
-      fd: found.fd.fd,
-      link: `the socket file ${found.fd.link}`,
-    })
-  );
+function unsupportedFileReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  for (const { pid, fd } of descriptors) {
+    const link = describeUnsupportedFile(fd);
+    if (link !== undefined) return refusal('unsupported-kernel-object', { pid, fd: fd.fd, link });
+  }
+  return undefined;
+}
+
+function describeUnsupportedFile(fd: ProcFd): string | undefined {
+  if (fd.isSemaphore === true) return 'an eventfd in semaphore mode';
+  // The copy of an unnamed file cannot be linked. The kernel does not show whether a program may link such a
+  // file, but a write-only file has no other use.
+  if ((fd.flags & TMPFILE_FLAG) !== 0 && fd.linkCount === 0 && directionOf(fd) === 'out')
+    return 'a file from O_TMPFILE that has no name yet';
+  const isSocketFile = (fd.mode & constants.S_IFMT) === constants.S_IFSOCK && fd.link.startsWith('/');
+  return isSocketFile ? `the socket file ${fd.link}` : undefined;
 }
 
 function packetPipeReason(descriptors: readonly ProcessFd[]): Refusal | undefined {

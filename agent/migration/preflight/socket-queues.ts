@@ -8,7 +8,10 @@ import { isSocket } from './plan-descriptors';
 
 const UNDUMPABLE_CONTENTS: Readonly<Partial<Record<NonNullable<ProcFd['socketState']>, string>>> = {
   UNREAD_RESET: 'unread data of a connection that was reset',
-  UNREAD_METADATA: 'unread messages with credentials or timestamps',
+  UNREAD_METADATA: 'unread data with credentials',
+  UNREAD_MESSAGES: 'unread datagrams',
+  UNREAD_URGENT: 'unread urgent data',
+  PEEK_OFFSET: 'a peek offset (SO_PEEK_OFF)',
   // CRIU can dump these, but no check can see their locks, or their sharing with other processes.
   UNREAD_DESCRIPTORS: 'descriptors that the program has not received yet',
   UNREAD_NETLINK: 'unread netlink messages',

@@ -403,7 +403,8 @@ function earlyReason(
   );
 }
 
-// Refuses a tree in which a process has gained privileges since the check of the credentials.
+// Refuses a tree in which a process has gained privileges since the check of the credentials, or has a thread
+// to which the listing does not apply.
 async function listDescriptors(
   files: UserFiles,
   processes: readonly NodeProcess[],
@@ -412,9 +413,12 @@ async function listDescriptors(
   const found = await files.descriptors(processes.map((proc) => processRef(proc, owner)));
   if ('reason' in found) return found;
   const changed = processes.find((proc) => found.rejected.includes(proc.outerPid) && !hasEnded(proc));
-  return changed === undefined
-    ? found
-    : { reason: refusal('setuid-program', { pid: changed.pid, comm: changed.stat.comm }) };
+  if (changed !== undefined)
+    return { reason: refusal('setuid-program', { pid: changed.pid, comm: changed.stat.comm }) };
+  const split = processes.find((proc) => found.withPrivateThread.includes(proc.outerPid));
+  if (split === undefined) return found;
+  const link = 'a thread with its own working directory or descriptors';
+  return { reason: refusal('unsupported-kernel-object', { pid: split.pid, link }) };
 }
 
 /**

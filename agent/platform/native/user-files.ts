@@ -59,6 +59,8 @@ export type OpenFiles =
       readonly open: readonly (readonly ProcFd[])[];
       /** The PIDs of the processes that have exited or gained privileges. Their lists are empty. */
       readonly rejected: readonly number[];
+      /** The PIDs of the processes in which a thread has its own descriptors or working directory. */
+      readonly withPrivateThread: readonly number[];
     }
   | { readonly reason: Refusal };
 
@@ -485,8 +487,9 @@ function statFailureReason(link: string, errno: number): Refusal {
 function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFiles {
   const processes: ProcFd[][] = [];
   const rejected: number[] = [];
+  const withPrivateThread: number[] = [];
   let pid = 0;
-  for (const { isTooMany, isRejected, outerPid, open } of results) {
+  for (const { isTooMany, isRejected, hasPrivateThread, outerPid, open } of results) {
     if (isTooMany === true) return { reason: refusal('too-many-descriptors', { limit: MAX_DESCRIPTORS }) };
     if (outerPid !== undefined) {
       pid = outerPid;
@@ -496,6 +499,7 @@ function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFil
       rejected.push(pid);
       processes.at(-1)?.splice(0);
     }
+    if (hasPrivateThread === true) withPrivateThread.push(pid);
     if (open === undefined) continue;
     const { error, internet, ...fields } = open;
     if (error !== 0) return { reason: statFailureReason(open.link, error) };
@@ -505,5 +509,5 @@ function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFil
       procPath: `/proc/${pid}/fd/${open.fd}`,
     });
   }
-  return { open: processes, rejected };
+  return { open: processes, rejected, withPrivateThread };
 }

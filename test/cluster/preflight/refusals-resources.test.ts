@@ -187,6 +187,24 @@ ready(pid)`,
     refusalText('unsupported-kernel-object', 'a memfd with huge pages', /descriptor \d+/),
   ],
   [
+    'an eventfd in semaphore mode',
+    'os.eventfd(2, os.EFD_SEMAPHORE); ready()',
+    refusalText('unsupported-kernel-object', 'semaphore mode', /descriptor \d+/),
+  ],
+  [
+    'a write-only file from O_TMPFILE',
+    'os.open(D, os.O_TMPFILE | os.O_WRONLY); ready()',
+    refusalText('unsupported-kernel-object', 'has no name yet', /descriptor \d+/),
+  ],
+  ...['CLONE_FS', 'CLONE_FILES'].map(
+    (flag, index) =>
+      [
+        `a thread that has unshared ${flag}`,
+        `import threading; threading.Thread(target=lambda: (libc.unshare(0x200 << ${index}), ready())).start(); time.sleep(600)`,
+        refusalText('unsupported-kernel-object', 'a thread with its own'),
+      ] as const,
+  ),
+  [
     'a POSIX message queue',
     "n = b'/q%d' % os.getpid(); assert libc.mq_open(n, os.O_CREAT | os.O_RDWR, 0o600, None) >= 0; libc.mq_unlink(n); ready()",
     refusalText('uses-posix-message-queue', /queue \/q\d+/, /descriptor \d+/),
@@ -216,6 +234,11 @@ test('finds the socket queues that CRIU cannot dump, and accepts the others', as
     ['socket-queue-not-empty', "a, b = socketpair(); b.setsockopt(SOL_SOCKET, SO_PASSCRED, 1); a.send(b'x')"],
     ['socket-queue-not-empty', "a, b = socketpair(); send_fds(a, [b'x'], [1])"],
     ['socket-queue-not-empty', "a, b = socketpair(type=SOCK_DGRAM); send_fds(a, [b''], [a.fileno()])"],
+    ['socket-queue-not-empty', "a, b = socketpair(type=SOCK_DGRAM); a.send(b''); a.send(b'x')"],
+    ['socket-queue-not-empty', "a, b = socketpair(type=SOCK_SEQPACKET); a.send(b'x'); a.send(b'')"],
+    ['socket-queue-not-empty', "a, b = socketpair(); a.send(b'x', MSG_OOB)"],
+    ['socket-queue-not-empty', 'a, b = socketpair(); a.setsockopt(SOL_SOCKET, 42, 0) # SO_PEEK_OFF'],
+    ['none', 'a, b = socketpair(type=SOCK_SEQPACKET); a.close(); c, d = socketpair(type=SOCK_DGRAM)'],
     ['none', "a, b = socketpair(); send_fds(a, [b'xy'], [1]); recv_fds(b, 1, 1)"],
     [
       'socket-queue-not-empty',

@@ -115,6 +115,8 @@ export interface ProcFd {
   readonly socketState?: OpenDescriptor['socketState'];
   /** The `f_type` of statfs(2), for a file that may be on a kernel-internal mount. */
   readonly fileSystem?: number | undefined;
+  /** True for an eventfd with EFD_SEMAPHORE. Linux reports the flag since version 6.5. */
+  readonly isSemaphore?: boolean | undefined;
   /** For a pidfd, the outer PID of its process, or -1 if the process has been reaped. */
   readonly targetPid?: number | undefined;
 }
