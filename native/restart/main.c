@@ -328,9 +328,9 @@ static pid_t start_criu(const struct plan *plan, int *parent_end, int *log) {
         const char *problem = guard_user_restore(&plan->user, USER_CRIU_TIMEOUT_MS);
         if (problem == NULL && plan->caller_cgroup != NULL && join_cgroup(plan->caller_cgroup) != 0)
             problem = "cannot join your cgroup";
-        /* The cgroup determines the program's krg capabilities and the nodes on which the program may run. */
-        if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0)
-            warn("the process's capabilities were not restored: cannot join %s: %m", plan->cgroup);
+        /* The cgroup determines the program's limits, its krg capabilities and its node set. */
+        if (problem == NULL && plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0)
+            problem = "cannot join the program's cgroup";
         umask(022);
         join_new_keyring();
         if (problem == NULL) problem = enter_criu_credentials(plan);

@@ -164,6 +164,19 @@ test("krg-restart parses CRIU's messages and log in a confined process", async (
   expect(parseStatus(readFileSync(statusFile, 'utf8'))).toMatchObject(RELAY_STATUS);
 });
 
+test("does not restart a job outside the job's cgroup", async () => {
+  const images = join(scratch.path, 'unjoinable');
+  mkdirSync(images);
+  const args = `pid=4000000 images=${images} user=root cgroup=${images}/missing request=0802`.split(' ');
+  const restart = promisify(execFile)(join(NATIVE_DIRECTORY, 'krg-restart'), [
+    ...args,
+    `preload=${NATIVE_DIRECTORY}/krg-ctty.so`,
+    ...['--', 'sh', '-c', `touch ${images}.started`],
+  ]);
+  await expect(restart).rejects.toMatchObject({ code: 1 });
+  expect(existsSync(`${images}.started`)).toBe(false);
+});
+
 describe('a shim without an agent', () => {
   let shim: LoneShim;
 

@@ -37,6 +37,7 @@ import { hasPid, identifyProcesses, type StartedProcess } from './proc/process-r
 const WARM_UP_TIMEOUT_MS = 50; // Node.js's thread pool may be busy with a slow disk
 // A thread in uninterruptible sleep can delay a freeze. A freeze or a kill fails after this timeout.
 const FREEZE_TIMEOUT_MS = 5000;
+const RECORD_RESERVATION_MS = 30_000; // how long a new, empty record cgroup waits for its program
 const DELEGATED_FREEZER_GID = 65_534; // nogroup; the group has no write access to cgroup.freeze
 
 // The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
@@ -57,6 +58,8 @@ export class Cgroups {
    * or sees a process in it.
    */
   private readonly externalRecordPaths = new Set<string>();
+  /** For each record whose program may not have started yet, the end of the wait in monotonic time. */
+  private readonly reservedUntilMs = new Map<string, number>();
   /** For each `guests/PID.GENERATION`, the shared levels between `guests` and the guest's own cgroup. */
   private readonly sharedLevelsByGuest = new Map<string, string>();
   /** The expected memory of each incoming guest whose limits are not applied yet. */
@@ -178,10 +181,10 @@ export class Cgroups {
    * cgroup is created below `parent` (see `recordParentOf`), or by default below MOUNT/krg/cap.
    */
   createRecordCgroup(name: string, parent?: string): string {
-    if (parent === undefined) return this.make(`cap/${name}`);
-    const path = join(parent, name);
+    const path = parent === undefined ? this.make(`cap/${name}`) : join(parent, name);
     mkdirSync(cgroupFile(path), { recursive: true });
-    this.externalRecordPaths.add(path);
+    if (parent !== undefined) this.externalRecordPaths.add(path);
+    this.reservedUntilMs.set(path, performance.now() + RECORD_RESERVATION_MS);
     return path;
   }
 
@@ -336,8 +339,10 @@ export class Cgroups {
     return found;
   }
 
-  /** Removes a capability record cgroup if it contains no process. */
+  /** Removes a capability record cgroup if it contains no process, and awaits none. */
   removeRecordIfEmpty(path: string): void {
+    if ((this.reservedUntilMs.get(path) ?? 0) > performance.now()) return;
+    this.reservedUntilMs.delete(path);
     if (Cgroups.pidsIn(path).length === 0 && (Cgroups.remove(path) || !existsSync(cgroupFile(path))))
       this.externalRecordPaths.delete(path);
   }
