@@ -2,7 +2,7 @@
 // The test takes the agent's role. The namespace also holds a bystander, a root process that is not the guest's.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { attempt } from '../../agent/platform/linux/proc/proc';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
@@ -28,10 +28,11 @@ export function statusOf(pid: number): Record<string, string> {
   return parseStatus(readFileSync(`/proc/${pid}/status`, 'utf8'));
 }
 
-function descendantsOf(pid: number): number[] {
-  const children =
-    attempt(() => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'))?.match(/\d+/g) ?? [];
-  return children.map(Number).flatMap((child) => [child, ...descendantsOf(child)]);
+// /proc/PID/task/TID/children can omit a live child while another child exits (proc(5)), so scan all of /proc.
+function membersOf(pidNamespace: string): number[] {
+  return readdirSync('/proc')
+    .map(Number)
+    .filter((pid) => pid > 0 && attempt(() => readlinkSync(`/proc/${pid}/ns/pid`)) === pidNamespace);
 }
 
 export class LoneShim {
@@ -105,7 +106,7 @@ export class LoneShim {
       const status = attempt(() => statusOf(pid)); // any process may just have been reaped
       return status?.['Name'] === name && !status['State']?.startsWith('Z');
     };
-    return descendantsOf(this.namespace.pid ?? 0).find(isMatch) ?? 0;
+    return membersOf(readlinkSync(`/proc/${this.namespace.pid}/ns/pid_for_children`)).find(isMatch) ?? 0;
   }
 
   /** Kills every process of the namespace. */
