@@ -18,6 +18,7 @@ import { describeLab, labJson } from './status';
 import { stopLab } from './stop';
 
 const DEFAULT_LAB = 'lab';
+const MAX_LATENCY_MS = 100;
 
 interface NameOption {
   readonly name?: string;
@@ -36,6 +37,7 @@ interface StartFlags extends NameOption {
   readonly root: readonly string[];
   readonly share: readonly string[];
   readonly clockOffset: string;
+  readonly latency: string;
 }
 
 /** Builds the krglab command. `setStatus` receives the exit status of the command that `krglab exec` runs. */
@@ -58,6 +60,7 @@ function addLifecycle(program: Command): void {
     .option('--max-nodes <63|127|255>', 'maximum cluster size (default: the smallest that fits)')
     .option('--cpus <list>', 'CPUs to assign round-robin, one per node (default: all)')
     .option('--balance <on|off>', 'automatic load balancing', 'on')
+    .option('--latency <delay>', 'one-way delay between any two nodes, such as 1ms or 100us', '0')
     .option('--dead-after <seconds>', 'declare an unresponsive node dead after this time (default: 60)')
     .option(
       '--mode <mode>',
@@ -169,6 +172,7 @@ async function start(name: string, flags: StartFlags): Promise<void> {
     deadAfterS: flags.deadAfter === undefined ? undefined : secondsOf(flags.deadAfter),
     mode: flags.mode === undefined ? undefined : modeOf(flags.mode),
     clockOffset: flags.clockOffset,
+    latencyUs: microsecondsOf(flags.latency),
   };
   const { startLab } = await loadStart();
   const lab = await interruptible((signal) => startLab(name, options, signal));
@@ -185,6 +189,15 @@ function secondsOf(text: string): number {
   return /^[1-9]\d{0,4}$/.test(text)
     ? Number(text)
     : badFlag('--dead-after', text, 'a whole number of seconds from 1 to 99999');
+}
+
+function microsecondsOf(text: string): number {
+  if (text === '0') return 0;
+  const [, number, unit] = /^(\d*\.?\d+)(ms|us)$/.exec(text) ?? [];
+  const microseconds = Math.round(Number(number) * (unit === 'ms' ? 1000 : 1));
+  return microseconds <= MAX_LATENCY_MS * 1000
+    ? microseconds
+    : badFlag('--latency', text, `a delay of up to ${MAX_LATENCY_MS}ms with its unit, such as 1ms or 100us`);
 }
 
 function modeOf(text: string): RequestedMode {

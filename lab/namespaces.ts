@@ -110,9 +110,12 @@ export function failedStart(name: string, log: string): LabRefusal {
   return new LabRefusal(refusal('lab-node-start-failed', { node: name, log: tailOf(log, 10) }));
 }
 
-/** Creates the bridge in the hub's network namespace. Called once per lab. */
-export function makeBridge(hubPid: number): void {
-  ip(hubPid, [`link add ${BRIDGE} type bridge`, `link set ${BRIDGE} up`]);
+/**
+ * Creates the bridge in the hub's network namespace. Called once per lab. A bridge that is down forwards
+ * nothing, which leaves the frames to krg-lab-switch.
+ */
+export function makeBridge(hubPid: number, state: 'up' | 'down'): void {
+  ip(hubPid, [`link add ${BRIDGE} type bridge`, `link set ${BRIDGE} ${state}`]);
 }
 
 /**

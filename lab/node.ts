@@ -39,16 +39,21 @@ export const NODE_CONFIG = '/run/krg/krg.toml';
  */
 const BARE_CONFIG = '/etc/krg/krg.toml';
 
-/** Starts the hub, and resolves when the bridge is up. */
+/** Starts the hub, and resolves when nodes can connect. */
 export async function bootHub(lab: Lab, signal?: AbortSignal): Promise<void> {
   mkdirSync(nodeFolder(lab.name, HUB), { recursive: true });
-  const launched = launchHub(launchOf(lab, HUB, [treeFile('native/build/krg-init'), '--ready', '3']));
+  const command = [treeFile('native/build/krg-init'), '--ready', '3'];
+  if (lab.latencyUs > 0) {
+    const delaySwitch = treeFile('native/build/krg-lab-switch');
+    command.push('--respawn', '--', delaySwitch, String(lab.nodes.length), String(lab.latencyUs));
+  }
+  const launched = launchHub(launchOf(lab, HUB, command));
   await finishBoot(
     lab,
     HUB,
     launched,
     (init) => {
-      makeBridge(init.pid);
+      makeBridge(init.pid, lab.latencyUs > 0 ? 'down' : 'up');
     },
     signal,
   );

@@ -43,6 +43,8 @@ export interface StartOptions extends AgentSettings {
    * comma-separated list with one offset per node.
    */
   readonly clockOffset: string;
+  /** The one-way delay between any two nodes, in microseconds. */
+  readonly latencyUs: number;
 }
 
 /**
@@ -133,6 +135,7 @@ function planLab(name: string, options: StartOptions): Lab {
     bare,
     systemd: options.systemd,
     nodes,
+    latencyUs: options.latencyUs,
     size: options.size ?? CLUSTER_SIZES.find((size) => size >= options.nodes) ?? MAX_NODE,
   };
 }

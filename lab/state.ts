@@ -48,6 +48,8 @@ export interface Lab {
   readonly nodes: readonly LabNode[];
   /** The maximum number of nodes for which the cluster was created. */
   readonly size: ClusterSize;
+  /** The one-way delay between any two nodes, in microseconds. */
+  readonly latencyUs: number;
 }
 
 /** A one-way network partition: packets from node `from` to node `to` are dropped. */

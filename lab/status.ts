@@ -11,7 +11,8 @@ export function describeLab(lab: Lab): string {
   const partitions = readPartitions(lab.name).map(
     (partition) => `partition: packets from ${partition.from} to ${partition.to} are dropped`,
   );
-  return [...alignColumns(rows), ...partitions].join('\n');
+  const latency = lab.latencyUs > 0 ? [`latency: ${lab.latencyUs / 1000} ms each way`] : [];
+  return [...alignColumns(rows), ...latency, ...partitions].join('\n');
 }
 
 /** Returns the output of `krglab status --json`; see docs/reference/json.md. */

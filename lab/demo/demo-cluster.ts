@@ -75,6 +75,7 @@ async function startLabCluster(
       roots: [],
       shares: shares.map((folder) => `n1=${folder}`),
       clockOffset: '0',
+      latencyUs: 0,
     },
     signal,
   );

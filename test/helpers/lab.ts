@@ -57,6 +57,8 @@ export interface LabOptions {
   readonly shares?: readonly string[];
   /** The seconds by which each node's uptime exceeds that of the previous node; default 0. */
   readonly clockOffset?: number;
+  /** The one-way delay between any two nodes; default 0. */
+  readonly latencyMs?: number;
   readonly name?: string;
   /** The seconds after which an unresponsive node is declared dead; default 60. */
   readonly deadAfterS?: number;
@@ -98,6 +100,8 @@ function startFlags(options: LabOptions): string[] {
     options.balance === true ? 'on' : 'off',
     '--cpus',
     rotateCpus(options.cpus),
+    '--latency',
+    `${options.latencyMs ?? 0}ms`,
   ];
   if (options.deadAfterS !== undefined) flags.push('--dead-after', String(options.deadAfterS));
   const mode = options.mode ?? process.env['KRG_MODE'];

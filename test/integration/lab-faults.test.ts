@@ -1,6 +1,7 @@
-// Tests the faults that krglab can inject into its virtual nodes and their network: power loss, reboot, and
-// network partitions (`krglab partition` and `krglab heal`).
+// Tests the faults that krglab can inject into its virtual nodes and their network: power loss, reboot,
+// latency, and network partitions (`krglab partition` and `krglab heal`).
 import { readFileSync, readlinkSync } from 'node:fs';
+import { constants } from 'node:os';
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
 import { hasArrived, canConnect, sendTo, serve } from '../helpers/lab-network';
@@ -131,5 +132,32 @@ describe('krglab partition and heal', () => {
     await lab.heal('n3', 'n2');
     await echoClient.waitForOutput(/back two/);
     for (const running of [echoClient, server]) running.kill();
+  });
+});
+
+describe('krglab start --latency', () => {
+  // Only a lower bound is checked, which no load can violate.
+  const ROUND_TRIP = `
+import socket, time
+for _ in range(2):  # the first attempt includes ARP
+    start = time.monotonic()
+    error = socket.socket().connect_ex(("10.77.0.2", 9))
+print(error, time.monotonic() - start >= 0.1)`;
+
+  test('delays both directions, also after a reboot', async () => {
+    const slow = await startLab({ agent: false, latencyMs: 50 });
+    expect(await slow.status()).toContain('latency: 50 ms each way');
+    expect(await slow.output('n1', ['python3', '-c', ROUND_TRIP])).toBe(
+      `${constants.errno.ECONNREFUSED} True`,
+    );
+    await slow.kill('n2');
+    await slow.boot('n2');
+    expect(await slow.output('n1', ['python3', '-c', ROUND_TRIP])).toBe(
+      `${constants.errno.ECONNREFUSED} True`,
+    );
+  });
+
+  test.each(['1', '1s', '-1ms', '101ms'])('rejects the delay %s', async (delay) => {
+    await expect(lab.runKrglab(['start', `--latency=${delay}`])).rejects.toThrow('such as 1ms or 100us');
   });
 });

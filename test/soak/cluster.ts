@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { nodeFiles, nodeLog, nodePersistentDir } from '../../lab/layout';
 import { KRGLAB, startLab, type Lab } from '../helpers/lab';
-import { compileFixture } from '../helpers/migration';
 import { waitUntilConnected } from '../helpers/node-client';
 import { TestProcess } from '../helpers/running';
 import { scratchDirectory } from '../helpers/scratch';
@@ -42,17 +41,22 @@ export class SoakCluster {
   readonly dataDirectory = join(this.#scratch.path, 'data');
   readonly workloadsPath = join(this.#scratch.path, 'workloads.py');
   #disks: TestProcess | undefined;
-  #networkSwitch: TestProcess | undefined;
 
   private constructor(readonly lab: Lab) {
     this.inspector = new Inspector(lab);
   }
 
   static async start(latencyMs: number): Promise<SoakCluster> {
-    const lab = await startLab({ nodes: NODES.length, balance: true, disks: 'own', clockOffset: 1000 });
+    const lab = await startLab({
+      nodes: NODES.length,
+      balance: true,
+      disks: 'own',
+      clockOffset: 1000,
+      latencyMs,
+    });
     const cluster = new SoakCluster(lab);
     try {
-      await cluster.#prepare(latencyMs);
+      await cluster.#prepare();
     } catch (error) {
       await cluster.stop();
       throw error;
@@ -60,7 +64,7 @@ export class SoakCluster {
     return cluster;
   }
 
-  async #prepare(latencyMs: number): Promise<void> {
+  async #prepare(): Promise<void> {
     const { lab } = this;
     chmodSync(this.#scratch.path, 0o755);
     mkdirSync(this.dataDirectory);
@@ -73,12 +77,6 @@ export class SoakCluster {
     const lib = join(nodePersistentDir(lab.name, HOME), 'krg');
     this.#disks = new TestProcess('unshare', ['-m', 'sh', '-c', HOLD_DISKS, 'sh', lib, this.dataDirectory]);
     await this.#disks.waitForOutput(/ready/);
-    this.#networkSwitch = new TestProcess('nsenter', [
-      `--net=/proc/${lab.initPid('hub')}/ns/net`,
-      ...['sh', '-c', 'ip link set br0 down && exec "$@"', 'sh'],
-      ...[compileFixture('delay-switch', this.#scratch.path), String(NODES.length), String(latencyMs * 1000)],
-    ]);
-    await this.#networkSwitch.waitForOutput(/ready/);
     await Promise.all(NODES.map((node) => this.#boot(node)));
     await waitUntilConnected(lab, NODES);
   }
@@ -157,10 +155,8 @@ export class SoakCluster {
 
   async stop(): Promise<void> {
     await this.lab.stop();
-    for (const holder of [this.#disks, this.#networkSwitch]) {
-      holder?.stdin.end();
-      await holder?.result();
-    }
+    this.#disks?.stdin.end();
+    await this.#disks?.result();
     this.#scratch.remove();
   }
 }
