@@ -5,6 +5,7 @@
 // runs the process now. A sandbox is the set of namespaces in which a guest sees its home node's files and
 // network.
 import type { Bandwidth } from './migration/trees/migration-history';
+import type { DepartureImages } from './migration/common/departure-images';
 import type { Guests } from './migration/trees/guests';
 import type { Cgroups } from './platform/linux/cgroups';
 import type { CriuFeatures } from './platform/criu/features';
@@ -48,6 +49,7 @@ export interface AgentContext extends ClusterContext {
   /** The file locks and sockets that this node holds on behalf of its migrated processes. */
   readonly homeLocks: HomeLocks;
   readonly homeSockets: HomeSockets;
+  readonly departureImages: DepartureImages;
   /** Measurements from earlier migrations. */
   readonly bandwidth: Bandwidth;
   readonly dirtyRates: DirtyRates;

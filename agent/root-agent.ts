@@ -37,6 +37,7 @@ import { testedCriuRange } from './platform/daemon/version';
 import { executeMigrationDecision } from './scheduling/balancing/execute-migration';
 import { OutgoingMigrations } from './migration/source/outgoing-migrations';
 import { SourceOutcome } from './migration/source/source-outcome';
+import { DepartureImages } from './migration/common/departure-images';
 import { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
 import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
@@ -225,6 +226,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
       log,
       (tree, reason) => failedNodes.tryRestart(tree, reason),
     ),
+    departureImages: new DepartureImages(config.paths),
     bandwidth: new Bandwidth(),
     dirtyRates: new DirtyRates(),
     homeCooldowns: new HomeCooldowns(),
@@ -621,6 +623,11 @@ function periodicWork(
       intervalMs: 500,
       work: () => fileServers.stopIdle(performance.now()),
       isActive: () => fileServers.hasCleanupWork,
+    },
+    {
+      intervalMs: 1000,
+      work: () => agent.departureImages.removeUnused(agent.remoteTrees),
+      isActive: () => agent.departureImages.hasCleanupWork,
     },
     {
       intervalMs: 1000,

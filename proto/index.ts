@@ -47,6 +47,12 @@ function defineMethod(service: Service, method: Method): MethodDefinition<object
   };
 }
 
+/** Returns a message as its receiver would decode it: every omitted field has its default value. */
+export function withDefaults<Decoded>(typeName: string, message: object): Decoded {
+  const { serialize, deserialize } = codecOf(protoSchema.lookupType(typeName));
+  return deserialize(serialize(message)) as Decoded;
+}
+
 function codecOf(type: Type | null): {
   serialize: (value: object) => Buffer;
   deserialize: (bytes: Buffer) => object;

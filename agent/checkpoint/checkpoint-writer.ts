@@ -50,7 +50,7 @@ import {
   checkCanFreeze,
 } from '../migration/source/freeze-tree';
 import { createBlockingLockFinder } from '../migration/source/file-locks';
-import { disconnectSyslog } from '../migration/source/socket-handover';
+import { disconnectSyslog, socketsAfterRestart } from '../migration/source/socket-handover';
 import type { FrozenTree, FrozenTrees } from '../migration/source/frozen-trees';
 import type { NodeProcess } from '../platform/linux/process-table';
 import { clocksOf } from '../platform/linux/proc/clocks';
@@ -62,7 +62,7 @@ import { readSocketOptions } from '../migration/common/socket-options';
 import type { TreeManifest } from '../migration/common/tree-manifest';
 import { StepTimer } from '../platform/daemon/step-timer';
 import type { FileComparison } from '../migration/preflight/file-identity';
-import type { HomeSocket, TreeFacts } from '../migration/preflight/tree-facts';
+import type { TreeFacts } from '../migration/preflight/tree-facts';
 import { isServiceConnection } from '../platform/linux/sockets';
 import { readWaits } from '../migration/source/thread-waits';
 import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
@@ -473,16 +473,6 @@ export class CheckpointWriter {
       })),
     };
   }
-}
-
-// Describes the sockets as they will be after a restart: listening ports listen again, and connections are
-// reset.
-function socketsAfterRestart({ sockets }: Pick<TreeFacts, 'sockets'>): HomeSocket[] {
-  return sockets
-    .filter((socket) => !isServiceConnection(socket))
-    .map((socket) =>
-      socket.remote === '' || socket.state === 'ping' ? socket : { ...socket, state: 'lost' },
-    );
 }
 
 /** Returns a refusal if a checkpoint of `bytes` exceeds the capacity, and otherwise undefined. */

@@ -28,7 +28,7 @@ import { listenForData } from '../migration/target/receive-images';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migration/home/open-file-backups';
 import { applyHomeRecord, type RecordedTree } from '../migration/common/sanitize-description';
-import { withHomeSettings } from '../migration/trees/taint';
+import { usesHomeFilesDirectly, withHomeSettings } from '../migration/trees/taint';
 import {
   ManifestReceiver,
   sendManifest,
@@ -152,6 +152,7 @@ export async function fetchRemoteCheckpoint(
         survives,
         streams,
         savepoints: survives ? fileSavepoints : [],
+        hasUnloggedChanges: usesHomeFilesDirectly(agent.peers, node, homeFacts),
       };
       const checkpoint = await toCheckpointMessage({ manifest, directory });
       const { downtimeMs = 0, noPrecopyReason = '' } = reply.ok ? reply.value : {};
@@ -180,15 +181,6 @@ function receivedManifest({ manifest }: ManifestReceiver, nodeName: string): Tre
   return manifest;
 }
 
-// A tainted tree has a file server even at home.
-function usesHomeFilesDirectly(
-  { peers }: Dependencies,
-  node: number,
-  fileServer: number | undefined,
-): boolean {
-  return node === peers.self.id && fileServer === undefined;
-}
-
 // A job on another node uses this node's files only if homefs serves them. The remote node could name
 // arbitrary paths, so the paths are checked against what the file server allows.
 async function copyReadWriteFiles(
@@ -201,7 +193,8 @@ async function copyReadWriteFiles(
   const { owner, fileServer } = homeFacts ?? {};
   const user = owner?.kind === 'user' ? owner.credentials : 'root';
   const hasNoNames = names.rewritten.length + names.written.length === 0;
-  if (hasNoNames || usesHomeFilesDirectly(agent, node, fileServer)) return copies.takeSnapshot(user, names);
+  if (hasNoNames || usesHomeFilesDirectly(agent.peers, node, homeFacts))
+    return copies.takeSnapshot(user, names);
   if (fileServer !== undefined)
     await copies.takeSnapshot(user, names, await createWriteCheck(agent, user, fileServer));
 }
@@ -241,9 +234,7 @@ export async function acceptCheckpoint(
     precopyRounds,
     streams: received.streams,
   });
-  const backUp = usesHomeFilesDirectly(agent, node, homeFacts.fileServer)
-    ? backUpOpenFiles
-    : backUpServedFiles;
+  const backUp = usesHomeFilesDirectly(agent.peers, node, homeFacts) ? backUpOpenFiles : backUpServedFiles;
   const missingFileReason = (await copies?.addToCheckpoint())
     ? undefined
     : await backUp(agent, paths.complete, userOf(description), homeFacts.fileServer);

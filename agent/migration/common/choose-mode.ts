@@ -27,6 +27,30 @@ export interface MigrationCandidate {
    * restricted files). CRIU must then dump with the user's credentials, which rules out pre-copy.
    */
   readonly hasRestrictedFiles: boolean;
+  /** Whether the images must contain all memory, because they become a checkpoint (departure-images.ts). */
+  readonly isJobLeavingHome: boolean;
+}
+
+const DEPARTURE_REASON = 'a job that leaves its home node is checkpointed in the same freeze';
+
+/** Returns why no memory may be sent after the images, or undefined if post-copy is possible. */
+export function whyNoPostcopy({
+  isJobLeavingHome,
+  noPostcopyReason,
+}: MigrationCandidate): string | undefined {
+  if (isJobLeavingHome) return DEPARTURE_REASON;
+  return noPostcopyReason === '' ? undefined : noPostcopyReason;
+}
+
+function whyNoPrecopy(
+  agent: Dependencies,
+  { root, hasRestrictedFiles, isJobLeavingHome }: MigrationCandidate,
+): string | undefined {
+  if (!agent.criuFeatures.canPrecopy)
+    return 'the kernel of the source node has no dirty page tracking (available in Linux 6.7 and later)';
+  if (isJobLeavingHome) return DEPARTURE_REASON;
+  if (hasRestrictedFiles) return 'the process has open files that root cannot access';
+  return sandboxOf(agent, root) === undefined ? undefined : 'pre-copy does not work inside a sandbox';
 }
 
 /**
@@ -56,17 +80,14 @@ export function chooseFallbackMode(
     ...input.policy,
     mode: input.policy.mode === 'precopy' ? 'auto' : input.policy.mode,
   };
-  const fallback = chooseMode({ ...input, wanted: 'auto', policy, dirtyTracking: false });
+  const fallback = chooseMode({ ...input, wanted: 'auto', policy, noPrecopyReason: precopyFailure });
   // Unreachable: only an explicitly requested mode can be refused.
   if (!fallback.ok) throw new Error(fallback.error.message);
   return { ...fallback.value, reason: `precopy was aborted: ${precopyFailure}; ${fallback.value.reason}` };
 }
 
-function buildModeInput(
-  agent: Dependencies,
-  { root, target, wanted, noPostcopyReason, hasRestrictedFiles }: MigrationCandidate,
-  memory: TreeMemory,
-): ModeInput {
+function buildModeInput(agent: Dependencies, candidate: MigrationCandidate, memory: TreeMemory): ModeInput {
+  const { root, target, wanted } = candidate;
   return {
     subject: `${root.pid} (${root.stat.comm})`,
     wanted,
@@ -74,9 +95,8 @@ function buildModeInput(
     policy: modePolicyFromConfig(agent.config),
     bandwidthBytesPerS: agent.bandwidth.estimateFor(target),
     dirtyBytesPerS: agent.dirtyRates.estimateFor(root),
-    dirtyTracking:
-      agent.criuFeatures.canPrecopy && !hasRestrictedFiles && sandboxOf(agent, root) === undefined,
-    noPostcopyReason: noPostcopyReason === '' ? undefined : noPostcopyReason,
+    noPrecopyReason: whyNoPrecopy(agent, candidate),
+    noPostcopyReason: whyNoPostcopy(candidate),
   };
 }
 

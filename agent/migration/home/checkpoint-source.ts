@@ -7,7 +7,11 @@ import type { MigrationPlan } from '../protocol/home-record';
 import { describeDamage, findDamaged } from '../../platform/criu/checksums';
 import { removeCopy, makeDecompressedCopy } from '../../platform/criu/compressed-memory';
 import { roundDirectory, roundsIn } from '../../platform/criu/pre-dump-rounds';
-import type { CheckpointRecord, StreamPosition } from '../../platform/daemon/record-store';
+import {
+  describeCheckpoint,
+  type CheckpointRecord,
+  type StreamPosition,
+} from '../../platform/daemon/record-store';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { reportedUserName } from '../../platform/linux/user-names';
@@ -114,7 +118,7 @@ export class CheckpointSource implements MigrationSource {
       await removeCopy(images);
     }
     const { processes, channels, ppid, limits } = description;
-    const modeReason = `restored from checkpoint version ${this.checkpoint.version}`;
+    const modeReason = `restored from ${describeCheckpoint(this.checkpoint)}`;
     return { refusal: null, processes, channels, ppid, limits, steps: [], mode: 'copy', modeReason };
   }
 

@@ -12,6 +12,7 @@ import type {
   StreamPosition,
 } from '../../platform/daemon/record-store';
 import type { AgentContext } from '../../context';
+import { usesHomeFilesDirectly } from '../trees/taint';
 import { outerPidsOf } from '../trees/nested-trees';
 
 type Dependencies = Pick<AgentContext, 'peers' | 'remoteTrees' | 'table'>;
@@ -24,6 +25,8 @@ interface TargetFileServer {
   readonly fileServer: number | undefined;
   /** The result of `FileServers.setSavepoint` for the server. */
   readonly savepoints: readonly FileServerSavepoint[];
+  /** The checkpoint that the savepoints belong to. */
+  readonly checkpoint: CheckpointRecord | undefined;
 }
 
 /**
@@ -41,7 +44,7 @@ export function buildCommitRecord(
   },
   previousRecord: HomeRecord | undefined,
   nodeOptions: NodeLocalResources,
-  { fileServer, savepoints }: TargetFileServer,
+  { fileServer, savepoints, checkpoint }: TargetFileServer,
   streams: readonly StreamPosition[] | undefined,
 ): HomeRecord {
   return {
@@ -60,8 +63,8 @@ export function buildCommitRecord(
     ppid: tree.ppid,
     limits: tree.limits ?? undefined,
     ...checkpointFields(
-      usesOwnFiles(agent, target, fileServer),
-      previousRecord?.checkpoint,
+      usesHomeFilesDirectly(agent.peers, target, previousRecord),
+      checkpoint,
       savepoints,
       streams,
     ),
@@ -86,14 +89,7 @@ function forkedFields(
   return forkedPids.length === 0 ? {} : { forkedPids };
 }
 
-// A tainted tree has a file server even at home.
-function usesOwnFiles({ peers }: Dependencies, target: number, fileServer: number | undefined): boolean {
-  return target === peers.self.id && fileServer === undefined;
-}
-
-// Carries the tree's checkpoint over to the new record, and adds the savepoint of the target's file server.
-// No server logs the file changes of a tree that uses its home node's files directly (`isAtHome`), so that
-// case is recorded as the placeholder server 0.
+// Adds the savepoint of the target's file server to the tree's checkpoint.
 function checkpointFields(
   isAtHome: boolean,
   checkpoint: CheckpointRecord | undefined,
@@ -104,10 +100,9 @@ function checkpointFields(
   // A restart has already rolled back all changes since the earlier savepoints.
   const earlier = streams === undefined ? checkpoint.savepoints : [];
   return {
-    checkpoint: {
-      ...checkpoint,
-      savepoints: isAtHome ? [{ server: 0, savepoint: 0 }] : [...earlier, ...savepoints],
-    },
+    checkpoint: isAtHome
+      ? { ...checkpoint, savepoints: [], hasUnloggedChanges: true }
+      : { ...checkpoint, savepoints: [...earlier, ...savepoints] },
   };
 }
 

@@ -19,6 +19,7 @@ import { TreeMigration, type FrozenOriginals } from './tree-migration';
 type Dependencies = Pick<
   AgentContext,
   | 'config'
+  | 'departureImages'
   | 'failpoints'
   | 'fileServers'
   | 'files'

@@ -3,8 +3,6 @@
 import type { FileServerSavepoint } from '../../platform/daemon/record-store';
 import type { Rollback, RollbackResult } from '../../platform/native/control';
 
-const NO_SERVER = 0; // the placeholder in commit-record.ts for a stay at home
-
 /**
  * Rolls back the part of each server, most recent server first. No file changes unless all servers have
  * passed a dry run (native/homefs/home/dry-run.h).
@@ -18,7 +16,6 @@ export async function rollBackFiles(
   rollBack: (server: number, request: Rollback) => Promise<RollbackResult>,
 ): Promise<string | undefined> {
   const servers = savepoints.map(({ server }) => server);
-  if (servers.includes(NO_SERVER)) return 'the job has since run at home, where no changes are logged';
   const newestFirst = new Set([...servers].reverse());
   // A single server checks all files anyway before it changes any.
   for (const isDryRun of newestFirst.size > 1 ? [true, false] : [false]) {

@@ -11,12 +11,23 @@ import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import { userOf, ownerOf } from '../../../proto/owner';
 import type { MigrationPlan } from '../protocol/home-record';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import type { HomeRecord, NodeLocalResources, FileServerSavepoint } from '../../platform/daemon/record-store';
+import type {
+  CheckpointRecord,
+  HomeRecord,
+  NodeLocalResources,
+  FileServerSavepoint,
+} from '../../platform/daemon/record-store';
 import { msBefore, StepTimer } from '../../platform/daemon/step-timer';
 import { mappedFileLockerReason } from '../preflight/shared-resources';
 import { checkUserRestrictions } from '../preflight/node-affinity';
 import type { RemoteTree } from '../trees/remote-tree';
-import { hasOptedIn, taintAfterPlacement, userSettingsOf, withHomeSettings } from '../trees/taint';
+import {
+  hasOptedIn,
+  taintAfterPlacement,
+  userSettingsOf,
+  usesHomeFilesDirectly,
+  withHomeSettings,
+} from '../trees/taint';
 import { isUserListedNow } from '../../platform/linux/account-names';
 import type { AgentContext } from '../../context';
 import type { MigrationResult } from '../trees/migration-metrics';
@@ -30,6 +41,7 @@ import { assertTreeOwner } from '../../platform/native/may-signal';
 type Dependencies = Pick<
   AgentContext,
   | 'config'
+  | 'departureImages'
   | 'failpoints'
   | 'fileServers'
   | 'files'
@@ -173,10 +185,20 @@ export class TreeMigration {
     const preparing = prepareTarget(this.agent, this.target, subject, request);
     this.source.expectDump();
     const { reply, files: fileServer } = await preparing;
-    this.prepared = reply;
+    this.prepared = this.withoutUnsafePostcopy(reply);
     this.fileServer = fileServer;
     this.stepTimer.end('prepare', this.target.id);
     await this.agent.failpoints.trigger('home-prepared');
+  }
+
+  // No undo log covers a job at home, so the job must not depend on the source once the job runs there.
+  private withoutUnsafePostcopy(reply: PrepareReply__Output): PrepareReply__Output {
+    const isJobReturning =
+      this.checkpoint?.survives === true &&
+      usesHomeFilesDirectly(this.agent.peers, this.target.id, this.record);
+    if (!isJobReturning || reply.data === null) return reply;
+    const noPostcopyReason = 'a job resumes on its home node only when all of its memory has arrived';
+    return { ...reply, data: { ...reply.data, noPostcopyReason } };
   }
 
   private async dump(): Promise<void> {
@@ -199,7 +221,7 @@ export class TreeMigration {
         homeLocks.settle(this.pid, true);
         // A tree that has returned home holds its locks again, so its former server releases them. A tainted
         // tree has a server even at home, and its locks have passed to that server.
-        const usesOwnFiles = this.target.id === peers.self.id && this.fileServer === undefined;
+        const usesOwnFiles = usesHomeFilesDirectly(peers, this.target.id, this.record);
         if (this.previousRecord?.fileServer === undefined || !usesOwnFiles) return;
         const pids = this.dumped.processes.map(({ pid }) => pid);
         await homeLocks.release(this.previousRecord.fileServer, pids);
@@ -242,7 +264,7 @@ export class TreeMigration {
       },
       prepare: async () => {
         // The tree runs nowhere at this point, so all file changes after the savepoint come from the target.
-        if (this.previousRecord?.checkpoint?.survives === true)
+        if (this.checkpoint?.survives === true)
           this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
         await this.assertNoSharedMappedFile();
       },
@@ -305,7 +327,11 @@ export class TreeMigration {
   private writeRecord(): void {
     const { dumped, description } = this;
     const { streams } = this.source;
-    const fileServer = { fileServer: this.fileServer?.number, savepoints: this.savepoints };
+    const fileServer = {
+      fileServer: this.fileServer?.number,
+      savepoints: this.savepoints,
+      checkpoint: this.checkpoint,
+    };
     const { limits = null, ppid = 0 } = this.previousRecord ?? {};
     const tree = this.agent.peers.isTrusted(this.source.node) ? dumped : { ...dumped, limits, ppid };
     const record = buildCommitRecord(
@@ -325,6 +351,11 @@ export class TreeMigration {
       filesHome: this.filesHome(),
       ...(taint === undefined ? {} : { taint }),
     });
+  }
+
+  // The checkpoint from which the tree would restart. The dump of a job that leaves home replaces the checkpoint.
+  private get checkpoint(): CheckpointRecord | undefined {
+    return this.agent.departureImages.checkpointOf(this.plan.before) ?? this.previousRecord?.checkpoint;
   }
 
   // The current home record. Unlike `previousRecord`, it has the changes made during this migration.

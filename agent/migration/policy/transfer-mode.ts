@@ -36,8 +36,8 @@ export interface ModeInput {
   readonly dirtyBytesPerS: number | undefined;
   /** Estimated throughput from the source to the target. */
   readonly bandwidthBytesPerS: number;
-  /** Whether the source can track this tree's dirty pages, which pre-copy requires. */
-  readonly dirtyTracking: boolean;
+  /** Why pre-copy is impossible for this tree, without a final period. Undefined if pre-copy is possible. */
+  readonly noPrecopyReason: string | undefined;
   /**
    * Why post-copy is impossible between these two nodes, without a final period. Undefined if post-copy is
    * possible.
@@ -78,8 +78,6 @@ const EXPECTED_ROUNDS = 4;
  * why post-copy is preferred.
  */
 const RESTORED_BYTES_PER_S = 1 << 30;
-const NO_TRACKING_MESSAGE =
-  'the kernel of the source node has no dirty page tracking (available in Linux 6.7 and later)';
 
 /**
  * Chooses the transfer mode for a migration.
@@ -124,7 +122,7 @@ function useRequestedMode(input: ModeInput, mode: MigrationMode): Result<ModeCho
 
 // Returns why a mode is impossible between these two nodes, or undefined if the mode is possible.
 function whyModeImpossible(input: ModeInput, mode: MigrationMode): string | undefined {
-  if (mode === 'precopy' && !input.dirtyTracking) return NO_TRACKING_MESSAGE;
+  if (mode === 'precopy') return input.noPrecopyReason;
   return mode === 'postcopy' ? input.noPostcopyReason : undefined;
 }
 
@@ -189,7 +187,7 @@ export function predictDowntimes(input: ModeInput): Partial<Record<MigrationMode
   return {
     copy: minMs + transferMs(lazyBytes, bandwidthBytesPerS),
     ...(input.noPostcopyReason === undefined && lazyBytes > 0 ? { postcopy: minMs } : {}),
-    ...(input.dirtyTracking
+    ...(input.noPrecopyReason === undefined
       ? {
           precopy:
             minMs +

@@ -3,7 +3,11 @@
 // the tree.
 import { formatRefusal } from '../../../proto/errors';
 import type { Coordinator } from '../home/coordinator';
-import type { CheckpointRecord } from '../../platform/daemon/record-store';
+import {
+  allowsFailover,
+  describeCheckpoint,
+  type CheckpointRecord,
+} from '../../platform/daemon/record-store';
 import type { RemoteTree } from '../trees/remote-tree';
 import type { AgentContext } from '../../context';
 
@@ -46,8 +50,7 @@ export class Failover {
    */
   tryRestart(tree: RemoteTree, reason: string): boolean {
     const { pid, pids: processes, checkpoint } = tree.record;
-    if (checkpoint?.survives !== true || !processes.includes(pid) || this.unrecoverable.has(tree))
-      return false;
+    if (!allowsFailover(checkpoint) || !processes.includes(pid) || this.unrecoverable.has(tree)) return false;
     // A checkpoint or migration was in progress and will fail soon. Try again afterward.
     if (this.agent.remoteTrees.locate(pid).migrating) return true;
     const earlier = this.backoffs.get(tree);
@@ -76,7 +79,7 @@ export class Failover {
     const { pid, comm, node } = tree.record;
     journal.add(
       'error',
-      `${pid} (${comm}) was lost on ${peers.name(node)}, restarting from checkpoint version ${checkpoint.version}: ${reason}`,
+      `${pid} (${comm}) was lost on ${peers.name(node)}, restarting from ${describeCheckpoint(checkpoint)}: ${reason}`,
     );
     const tried = new Set<number>();
     let lastError = 'no node is available';

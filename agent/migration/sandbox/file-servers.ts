@@ -16,6 +16,7 @@ import { isSameHolder, tenureOf } from '../../cluster/rpc/member-names';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Config } from '../../platform/config/config';
 import {
+  allowsFailover,
   RecordStore,
   type HomeRecord,
   type FileServerSavepoint,
@@ -453,7 +454,7 @@ export class FileServers {
       if (this.isClosing || server.link.closed || server.isAbandoned) return;
       server.network = undefined;
       const trees = this.treesOf(server);
-      if (trees.length > 0 && trees.every(({ checkpoint }) => checkpoint?.survives === true)) {
+      if (trees.length > 0 && trees.every(({ checkpoint }) => allowsFailover(checkpoint))) {
         void this.endSandbox(server);
         return onAbandoned();
       }

@@ -31,7 +31,12 @@ import { dumpOwnerReason, runDump } from './dump';
 import type { SourceOutcome } from './source-outcome';
 import { markInDoubt, refOfFrozen, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { beginFreezing, freezeTree, describeFrozenProcesses, checkCanFreeze } from './freeze-tree';
-import { chooseModeFor, chooseFallbackMode, type MigrationCandidate } from '../common/choose-mode';
+import {
+  chooseModeFor,
+  chooseFallbackMode,
+  whyNoPostcopy,
+  type MigrationCandidate,
+} from '../common/choose-mode';
 import { pagesId } from '../../platform/native/native-link';
 import { endGuestProcess } from '../trees/end-process';
 import { isTreeRoot } from '../trees/nested-trees';
@@ -48,7 +53,7 @@ import {
   HomeLockQuery,
   createBlockingLockFinder,
 } from './file-locks';
-import { handOverSockets, disconnectSyslog } from './socket-handover';
+import { handOverSockets, disconnectSyslog, socketsAfterRestart } from './socket-handover';
 import { frozenExternallyRefusal, type TreeInspector } from './tree-inspector';
 import { beginSending, finishSending, selectLazyProcesses } from './send-images';
 import { moveSocketFilesAside } from './socket-files';
@@ -68,6 +73,7 @@ type Dependencies = Pick<
   | 'cgroups'
   | 'config'
   | 'criuFeatures'
+  | 'departureImages'
   | 'dirtyRates'
   | 'failpoints'
   | 'files'
@@ -188,6 +194,7 @@ export class OutgoingMigrations {
         ? `${this.agent.peers.self.name} is about to go offline`
         : data.noPostcopyReason,
       hasRestrictedFiles,
+      isJobLeavingHome: this.isJobLeavingHome(root, processes),
       isUserListed,
       force,
     };
@@ -195,11 +202,8 @@ export class OutgoingMigrations {
     if (!chosen.ok) return chosen;
     let tree: FrozenTree | undefined;
     try {
-      tree = beginFreezing(this.agent, this.frozen, ref, root, {
-        id: pagesId({ ...ref, generation }),
-        target,
-        ...data,
-      });
+      const link = { id: pagesId({ ...ref, generation }), target, ...data };
+      tree = beginFreezing(this.agent, this.frozen, ref, root, link, this.dumpDirectory(ref, candidate));
       tree.needsSafePoint = !force;
       warmUpLockTable(this.agent, root);
       tree.pages = await connectSender(this.agent, tree.record.data);
@@ -238,6 +242,19 @@ export class OutgoingMigrations {
       await tree?.socketHandover?.catch(() => undefined);
       stopPrecopy(tree);
     }
+  }
+
+  // Only the home node knows of a job's checkpoints. A tainted job uses homefs even at home.
+  private isJobLeavingHome(root: NodeProcess, processes: readonly NodeProcess[]): boolean {
+    return (
+      processes.some(({ pid }) => this.agent.remoteTrees.hasJobCheckpoint(pid)) &&
+      sandboxOf(this.agent, root)?.hasFiles !== true
+    );
+  }
+
+  // Undefined selects the default directory.
+  private dumpDirectory(ref: TreeRef__Output, { isJobLeavingHome }: OwnedCandidate): string | undefined {
+    return isJobLeavingHome ? this.agent.departureImages.dumpDirectory(ref) : undefined;
   }
 
   // Returns whether the tree has open files that root cannot access. Skipped in a sandbox, where CRIU runs
@@ -291,9 +308,10 @@ export class OutgoingMigrations {
     mode: MigrationMode,
     stepTimer: StepTimer,
   ): Promise<Result<TreeDescription>> {
-    const { root, noPostcopyReason, target, hasRestrictedFiles } = candidate;
+    const { root, target, hasRestrictedFiles } = candidate;
+    const lockServer = lockServerOf(candidate, files);
     const homeLockQuery = new HomeLockQuery(this.agent, root);
-    const findLock = await createBlockingLockFinder(this.agent, root, files, homeLockQuery);
+    const findLock = await createBlockingLockFinder(this.agent, root, lockServer, homeLockQuery);
     await freezeTree(this.agent, this.frozen, tree, root, stepTimer, findLock);
     // The latest time that the tree can have seen. A later reading could make the target replace its shim.
     const clocks = clocksOf(root.outerPid);
@@ -303,7 +321,7 @@ export class OutgoingMigrations {
     if (frozenRefusal !== undefined) return frozenRefusal;
     const draining = this.drainStreams(tree);
     const facts = await this.treeInspector.facts(root, {
-      ignoresLock: transferableLockFilter(files),
+      ignoresLock: transferableLockFilter(lockServer),
       isServed: files !== null,
       keepsNetwork: homeNetwork,
     });
@@ -325,7 +343,7 @@ export class OutgoingMigrations {
       this.agent,
       facts.processes.map((process) => process.outerPid),
     );
-    const lazy = noPostcopyReason === '' ? selectLazyProcesses(facts, mode) : [];
+    const lazy = whyNoPostcopy(candidate) === undefined ? selectLazyProcesses(facts, mode) : [];
     this.frozen.update(tree, {
       processes: await describeFrozenProcesses(facts, lazy),
       channels: facts.channels,
@@ -379,6 +397,7 @@ export class OutgoingMigrations {
     await moveSocketFilesAside(this.agent, this.frozen, tree, facts.listening);
     const scheduling = readPrivilegedScheduling(facts, root.kind === 'guest', tree.directory);
     const manifest = { description: { ...description, scheduling }, mode, lazy, streams };
+    await this.keepDepartureImages(ref, candidate, facts, manifest);
     stepTimer.end('images');
     const sendRefusal = await finishSending(this.agent, tree, {
       ...manifest,
@@ -386,6 +405,20 @@ export class OutgoingMigrations {
     });
     stepTimer.end('send');
     return sendRefusal === undefined ? ok(description) : { ok: false, error: sendRefusal };
+  }
+
+  private async keepDepartureImages(
+    ref: TreeRef__Output,
+    { isJobLeavingHome }: OwnedCandidate,
+    facts: TreeFacts,
+    { description, streams }: { readonly description: TreeDescription; readonly streams: Buffer },
+  ): Promise<void> {
+    if (isJobLeavingHome)
+      await this.agent.departureImages.keep(
+        ref,
+        { ...description, sockets: socketsAfterRestart(facts) },
+        streams,
+      );
   }
 
   // Repeats the home node's checks for the frozen tree, before any memory or socket is handed over. An untrusted
@@ -465,4 +498,13 @@ export class OutgoingMigrations {
     draining.catch(() => undefined); // awaited after the preflight checks
     return draining;
   }
+}
+
+// Returns the homefs mount that may take over the tree's locks. A restart cannot take over locks, so a job's
+// departure images must contain none, like any other checkpoint.
+function lockServerOf(
+  { isJobLeavingHome }: OwnedCandidate,
+  files: OutgoingMigration['files'],
+): OutgoingMigration['files'] {
+  return isJobLeavingHome ? null : files;
 }

@@ -5,7 +5,8 @@ import { homeNode, type TreeRef } from '../../../proto';
 import { refusal, RefusalError, withContext } from '../../../proto/errors';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import type { TreeFacts } from '../preflight/tree-facts';
+import { isServiceConnection } from '../../platform/linux/sockets';
+import type { HomeSocket, TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 import { formatDescriptorArg, formatSocketArg } from '../common/socket-argument';
 import { toOwner } from '../../platform/linux/proc/credentials';
@@ -70,4 +71,13 @@ export async function handOverSockets(
     await agent.peers.call(home, 'TransferSockets', tree, HANDOVER_TIMEOUT_MS),
   );
   if (rejection !== undefined) throw new RefusalError(rejection);
+}
+
+/** Describes the sockets as they will be after a restart: ports listen again, and connections are reset. */
+export function socketsAfterRestart({ sockets }: Pick<TreeFacts, 'sockets'>): HomeSocket[] {
+  return sockets
+    .filter((socket) => !isServiceConnection(socket))
+    .map((socket) =>
+      socket.remote === '' || socket.state === 'ping' ? socket : { ...socket, state: 'lost' },
+    );
 }

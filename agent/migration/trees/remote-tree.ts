@@ -50,6 +50,8 @@ const SILENCE_REPORT_AFTER_MS = 3000; // a quick reconnection is not worth repor
 const MAX_RETRY_DELAY_MS = 2000;
 const MAX_REASON_LENGTH = 200;
 const UNASSIGNABLE_PID = 2 ** 22; // the kernel's PID_MAX_LIMIT
+const RETENTION_ACTIONS = { keep: 'RECORD', hold: 'HOLD_OUTPUT', done: 'TAKEN', discard: 'DISCARD' } as const;
+type RetentionMode = keyof typeof RETENTION_ACTIONS;
 
 /** The keys of `[limits]` that decide when a silent node counts as dead. */
 export interface FailureTimeouts {
@@ -133,6 +135,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   problem: string | undefined;
   /** Returns whether the tree contains a job with a checkpoint, even one that was taken at home. */
   hasJobCheckpoint = (): boolean => false;
+  /** Returns whether the tree has the capability HOLD_OUTPUT. */
+  holdsOutput = (): boolean => false;
   /** True if the user has chosen that the next attempt at a restart rolls back no files. */
   keepsFiles = false;
   /** Sends a signal to the root's parent, and never rejects. */
@@ -264,8 +268,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   // Tells a deputy that the relay is up. After a restart from a checkpoint, the deputy first rewinds its
   // streams. A deputy that has already rewound ignores the repeated frame.
   private linkDeputy(link: NativeLink): void {
-    const { restarted, taint } = this.record;
+    const { checkpoint, restarted, taint } = this.record;
     if (taint !== undefined) link.send(FRAME.tainted);
+    // A job's departure images are older than its first deputies, which must keep the streams from the start.
+    if (checkpoint?.version === 0) sendRetention(link, this.holdsOutput() ? 'hold' : 'keep');
     if (restarted !== undefined)
       link.send(
         FRAME.checkpoint,
@@ -286,12 +292,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    * - `done`: a checkpoint is complete, so keep only the data after the positions in `streams`
    * - `discard`: stop keeping data
    */
-  setStreamRetention(mode: 'keep' | 'hold' | 'done' | 'discard', streams?: readonly StreamPosition[]): void {
-    const action = ({ keep: 'RECORD', hold: 'HOLD_OUTPUT', done: 'TAKEN', discard: 'DISCARD' } as const)[
-      mode
-    ];
-    for (const deputyLink of this.deputies.values())
-      deputyLink.send(FRAME.checkpoint, encodeControl('CheckpointEvent', { action, generation: 0, streams }));
+  setStreamRetention(mode: RetentionMode, streams?: readonly StreamPosition[]): void {
+    for (const deputyLink of this.deputies.values()) sendRetention(deputyLink, mode, streams);
   }
 
   // A deputy that was killed individually leaves its sentinel alive. The sentinel then listens on the
@@ -690,6 +692,17 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.suspend();
     for (const deputyLink of this.deputies.values()) deputyLink.close();
   }
+}
+
+function sendRetention(
+  deputyLink: NativeLink,
+  mode: RetentionMode,
+  streams?: readonly StreamPosition[],
+): void {
+  deputyLink.send(
+    FRAME.checkpoint,
+    encodeControl('CheckpointEvent', { action: RETENTION_ACTIONS[mode], generation: 0, streams }),
+  );
 }
 
 function packNumbers(numbers: readonly number[]): Buffer {

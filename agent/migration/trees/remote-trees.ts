@@ -287,6 +287,7 @@ export class RemoteTrees {
     const tree = new RemoteTree(record, this.sockets, this.appended, this.peers, this.limits, this.log);
     tree.barriers = () => this.barriersOf(tree.record);
     tree.hasJobCheckpoint = () => tree.record.pids.some((pid) => this.hasJobCheckpoint(pid));
+    tree.holdsOutput = () => this.holdsOutput(tree);
     this.trees.set(record.pid, tree);
     tree.signalParent = (signal) => this.signalParent(tree, signal);
     tree.on('ended', (pid, status, withGroup) => {

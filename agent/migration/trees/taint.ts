@@ -135,3 +135,15 @@ export function confineDescription(
   const terminals = frozen.terminals && { ...frozen.terminals, internal: [], masterHolders: [] };
   return withHomeSettings({ ...frozen, terminals }, userSettingsOf(announced.processes));
 }
+
+/**
+ * Returns whether a tree of this home node bypasses homefs, and thus the undo log, while the tree runs on `node`.
+ * Having a file server proves nothing, because a tree with sockets keeps its network proxy at home.
+ */
+export function usesHomeFilesDirectly(
+  { self }: { readonly self: { readonly id: number } },
+  node: number,
+  record: { readonly taint?: Taint | undefined } | undefined,
+): boolean {
+  return node === self.id && record?.taint === undefined;
+}

@@ -116,12 +116,25 @@ export interface StreamPosition {
 /** The latest checkpoint of a remote tree, from which the tree can be restarted. */
 export interface CheckpointRecord {
   readonly directory: string;
+  /** 0 for the images with which a job left its home node (departure-images.ts). */
   readonly version: number;
   /** Whether the tree is restarted automatically if the remote node fails. */
   readonly survives: boolean;
   readonly streams: readonly StreamPosition[];
   /** The savepoints of the file servers that the tree has used since the checkpoint, in order of use. */
   readonly savepoints: readonly FileServerSavepoint[];
+  /** True if the tree has since used the home node's files directly, so that no undo log has all its changes. */
+  readonly hasUnloggedChanges?: boolean;
+}
+
+/** Returns whether a lost tree can restart from its checkpoint on any node, and keep its parent. */
+export function allowsFailover(checkpoint: CheckpointRecord | undefined): checkpoint is CheckpointRecord {
+  return checkpoint?.survives === true && checkpoint.hasUnloggedChanges !== true;
+}
+
+/** Returns a phrase that names the checkpoint, for the journal. */
+export function describeCheckpoint({ version }: CheckpointRecord): string {
+  return version === 0 ? 'the state in which it left its home node' : `checkpoint version ${version}`;
 }
 
 /**

@@ -10,6 +10,8 @@ let lab: Lab;
 
 const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 
+const killShim = (pid: number): string => `kill -9 $(pgrep -of 'krg-shi[m] ${pid} ')`;
+
 interface Job {
   readonly pid: number;
   readonly node: number;
@@ -86,18 +88,16 @@ test('runs a child of a remote program that requests SURVIVE, and reports that i
   expect(await runInNode('krgadm log')).toContain('is not checkpointed: its parent was migrated');
 }, 60_000);
 
-test('keeps the checkpoints of a job that is lost before its first checkpoint on the remote node', async () => {
-  const runOnN2 = (script: string): Promise<string> => lab.output('n2', ['sh', '-c', script], { cwd: '/' });
+test('keeps the checkpoints of a job that is lost after its return home', async () => {
   const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
   const pid = Number(await runInNode('krgrun --home --survive sleep 1000 > /dev/null 2>&1 & echo $!'));
   await eventually(jobs, ([job]) => job?.pid === pid && job.checkpointAgeMs > 0, 60_000);
-  await runOnN2('echo fail > /run/krg/failpoints/source-frozen'); // no checkpoint succeeds on n2
   await migrateTo(lab, pid, 'n2');
-  await runOnN2(`kill -9 $(pgrep -of 'krg-shi[m] ${pid} ')`);
+  await migrateTo(lab, pid, 'n1');
+  await runInNode(killShim(pid));
   const [lost] = await eventually(jobs, ([job]) => job === undefined || job.reason.includes('[job-lost]'));
-  await runOnN2('rm /run/krg/failpoints/source-frozen');
   expect(lost?.state).toBe('pending');
-  expect(lost?.reason).toMatch(refusalText('job-lost', 'n2'));
+  expect(lost?.reason).toMatch(refusalText('job-lost', 'n1'));
   // The next agent must not take the job's absence for an exit.
   await runInNode(
     "agent=$(pgrep -of '^krgd --config'); kill -STOP $agent; rm /run/krg/ready; kill -9 $agent",
@@ -115,8 +115,7 @@ test('keeps the checkpoints of a job that is lost before its first checkpoint on
   await eventually(jobs, (all) => all.length === 0);
 }, 180_000);
 
-test("restarts a user's job in its cgroup from a checkpoint taken at home, and again when its stream holder is killed", async () => {
-  const runOnN2 = (script: string): Promise<string> => lab.output('n2', ['sh', '-c', script], { cwd: '/' });
+test("restarts a user's job in its cgroup when it is lost at home, and again when its stream holder is killed", async () => {
   const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
   const script = 'echo $$; exec krgrun --home --survive perl -e "sysread STDIN, \\$_, 1" > /dev/null 2>&1';
   const enterCgroup = `limited=$(findmnt -nt cgroup2 -o TARGET | tail -1)/limited
@@ -146,11 +145,10 @@ test("restarts a user's job in its cgroup from a checkpoint taken at home, and a
       60_000,
     );
   await eventually(jobs, ([job]) => job?.pid === pid && job.checkpointAgeMs > 0, 60_000);
-  await runOnN2('echo fail > /run/krg/failpoints/source-frozen'); // no checkpoint succeeds on n2
   await migrateTo(lab, pid, 'n2');
-  await runOnN2(`kill -9 $(pgrep -of 'krg-shi[m] ${pid} ')`);
-  await waitForRestart('n2');
-  await runOnN2('rm /run/krg/failpoints/source-frozen');
+  await migrateTo(lab, pid, 'n1');
+  await runInNode(killShim(pid));
+  await waitForRestart('n1');
   await runInNode("kill -9 $(pgrep -of 'krg-job-stream[s] socket=')"); // the job reads EOF and exits
   await waitForRestart('n1 .krg-job-streams');
   expect(await runInNode(`grep ^0:: /proc/${pid}/cgroup`)).toContain('/limited/');

@@ -73,6 +73,7 @@ test('chooses copy if the target reports that post-copy is unavailable', () => {
       wanted: 'auto',
       noPostcopyReason,
       hasRestrictedFiles: false,
+      isJobLeavingHome: false,
     } as const;
     const choice = chooseModeFor(agent, candidate, { lazyBytes: 100 * MIB, eagerBytes: 0 });
     return choice.ok ? choice.value.mode : choice.error.message;

@@ -130,6 +130,7 @@ async function runMigration(
       find: () => Promise.resolve(undefined),
       setSavepoint: async () => (actions.push('mark'), []),
     },
+    departureImages: { checkpointOf: () => undefined },
     homeLocks: { settle: () => undefined },
     homeSockets: { settle: () => Promise.resolve() },
     table: { byPid: () => undefined },

@@ -23,7 +23,8 @@ const anInput = (overrides: Partial<ModeInput> = {}): ModeInput => ({
   eagerBytes: 0,
   dirtyBytesPerS: undefined,
   bandwidthBytesPerS: 512 * MIB,
-  dirtyTracking: false,
+  noPrecopyReason:
+    'the kernel of the source node has no dirty page tracking (available in Linux 6.7 and later)',
   policy: { mode: 'auto', postcopy: 'auto', postcopyMinBytes: 0, copyWithinMs: 20 },
   ...overrides,
 });
@@ -56,32 +57,32 @@ test.each<[Partial<ModeInput>, string, string]>([
     'copying 10 MiB would take 20 ms at 512 MiB/s, which is fast enough; expected downtime: copy 80 ms, postcopy 60 ms',
   ],
   [
-    { dirtyTracking: true },
+    { noPrecopyReason: undefined },
     'postcopy',
     `${FROZEN_TEXT}; expected downtime: copy 2.1 s, postcopy 60 ms, precopy 1.1 s`,
   ],
   [
-    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd' },
+    { noPrecopyReason: undefined, noPostcopyReason: 'n2 has no userfaultfd' },
     'precopy',
     `${FROZEN_TEXT}, but n2 has no userfaultfd, and the dirty rate is not known yet; expected downtime: copy 2.1 s, precopy 1.1 s`,
   ],
   [
-    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', dirtyBytesPerS: 256 * MIB },
+    { noPrecopyReason: undefined, noPostcopyReason: 'n2 has no userfaultfd', dirtyBytesPerS: 256 * MIB },
     'precopy',
     `${FROZEN_TEXT}, but n2 has no userfaultfd, and the dirty rate is 256 MiB/s; expected downtime: copy 2.1 s, precopy 1.2 s`,
   ],
   [
-    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', dirtyBytesPerS: 300 * MIB },
+    { noPrecopyReason: undefined, noPostcopyReason: 'n2 has no userfaultfd', dirtyBytesPerS: 300 * MIB },
     'copy',
     `${FROZEN_TEXT}, but n2 has no userfaultfd; expected downtime: copy 2.1 s, precopy 1.3 s`,
   ],
   [
-    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', lazyBytes: 46 * GIB },
+    { noPrecopyReason: undefined, noPostcopyReason: 'n2 has no userfaultfd', lazyBytes: 46 * GIB },
     'copy',
     'copying 46 GiB would take 92 s at 512 MiB/s, but n2 has no userfaultfd; expected downtime: copy 92 s, precopy 46 s',
   ],
   [
-    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', bandwidthBytesPerS: 2 * GIB },
+    { noPrecopyReason: undefined, noPostcopyReason: 'n2 has no userfaultfd', bandwidthBytesPerS: 2 * GIB },
     'copy',
     'copying 1.0 GiB would take 500 ms at 2.0 GiB/s, but n2 has no userfaultfd; expected downtime: copy 560 ms, precopy 1.1 s',
   ],
@@ -143,7 +144,7 @@ const arbitraryInputs = fc.record({
   eagerBytes: arbitraryBytes,
   dirtyBytesPerS: fc.option(fc.nat({ max: 8 * GIB }), { nil: undefined }),
   bandwidthBytesPerS: fc.integer({ min: 1, max: 16 * GIB }),
-  dirtyTracking: fc.boolean(),
+  noPrecopyReason: fc.constantFrom(undefined, 'no tracking'),
   noPostcopyReason: fc.option(fc.constant('n2 is old'), { nil: undefined }),
   policy: fc.record({
     mode: fc.constantFrom(...REQUESTED_MODES),
@@ -160,13 +161,13 @@ test('chooses only available modes, and refuses only an explicitly requested mod
       if (!choice.ok) {
         const impossible =
           input.wanted === 'precopy'
-            ? !input.dirtyTracking
+            ? input.noPrecopyReason !== undefined
             : input.wanted === 'postcopy' && input.noPostcopyReason !== undefined;
         return impossible;
       }
       const { mode, downtimesMs } = choice.value;
       return (
-        (mode !== 'precopy' || input.dirtyTracking) &&
+        (mode !== 'precopy' || input.noPrecopyReason === undefined) &&
         (mode !== 'postcopy' || (input.noPostcopyReason === undefined && input.lazyBytes > 0)) &&
         downtimesMs[mode] !== undefined
       );

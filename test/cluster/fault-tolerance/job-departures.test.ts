@@ -1,0 +1,97 @@
+// Tests that a job is protected from the moment at which it leaves its home node, although no undo log covers
+// the job's file changes at home. See agent/migration/common/departure-images.ts.
+import { startLab, type Lab } from '../../helpers/lab';
+import { eventually, migrateTo } from '../../helpers/migration';
+import { callAgent } from '../../helpers/node-client';
+import { refusalText } from '../../helpers/refusal-matchers';
+import type { TestProcess } from '../../helpers/running';
+
+// For each line of input, checks and replaces a file that is closed in between, and echoes the line.
+const PROGRAM = `
+import os, socket, sys
+port = socket.create_server(("127.0.0.1", 0)) if sys.argv[1] == "port" else None
+path, previous = f"/tmp/state-{os.getpid()}", ""
+open(path, "w").close()
+print(os.getpid(), flush=True)
+for line in sys.stdin:
+    assert open(path).read() == previous, "the file does not match the memory"
+    with open(path, "w") as state: state.write(previous := line)
+    print(line, end="", flush=True)`;
+const AS_ANNA = ['setpriv', '--reuid=anna', '--regid=anna', '--init-groups'];
+
+let lab: Lab;
+const previousFailpoints = process.env.KRG_FAILPOINTS;
+const run = (node: string, script: string): Promise<string> =>
+  lab.output(node, ['sh', '-c', script], { cwd: '/' });
+
+jest.setTimeout(180_000);
+
+beforeAll(async () => {
+  process.env.KRG_FAILPOINTS = '1';
+  lab = await startLab({ nodes: 2, disks: 'own', latencyMs: 0.5 });
+  await run('n1', 'useradd -m anna');
+});
+
+afterAll(() => {
+  if (previousFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
+  else process.env.KRG_FAILPOINTS = previousFailpoints;
+});
+
+async function startJob(variant: string): Promise<{ job: TestProcess; pid: number }> {
+  const command = ['krgrun', '--home', '--survive', '/usr/bin/python3', '-c', PROGRAM, variant];
+  const job = lab.spawn('n1', [...AS_ANNA, ...command], { cwd: '/' });
+  const pid = Number((await job.waitForOutput(/^(\d+)\n/))[1]);
+  await eventually(
+    () => callAgent(lab, 'n1', (agent) => agent.jobs()),
+    (reply) => reply.ok && reply.value.jobs.some((one) => one.pid === pid && one.checkpointAgeMs > 0),
+    90_000,
+  );
+  return { job, pid };
+}
+
+async function echo(job: TestProcess, line: string): Promise<void> {
+  job.stdin.write(`${line}\n`);
+  await job.waitForOutput(new RegExp(`^${line}$`, 'm'), 60_000);
+}
+
+test.each([
+  ['its first departure', 'plain', []],
+  ['a second departure', 'plain', ['n2', 'n1']],
+  ['a second departure with an open port', 'port', ['n2', 'n1']],
+])(
+  'a job that is lost just after %s keeps its parent, streams and files',
+  async (_case, variant, earlierNodes) => {
+    const { job, pid } = await startJob(variant);
+    for (const node of earlierNodes) await migrateTo(lab, pid, node);
+    await echo(job, 'home');
+    await run('n2', 'echo fail > /run/krg/failpoints/source-frozen'); // no checkpoint succeeds on n2
+    await migrateTo(lab, pid, 'n2');
+    await echo(job, 'remote');
+    await run('n2', `kill -9 $(pgrep -of 'krg-shi[m] ${pid} '); rm /run/krg/failpoints/source-frozen`);
+    await echo(job, 'restarted');
+    job.stdin.end();
+    expect(await job.result()).toMatchObject({
+      code: 0,
+      stdout: `${pid}\nhome\nremote\nrestarted\n`,
+      stderr: '',
+    });
+    expect(await run('n1', 'krgadm log')).toMatch(
+      new RegExp(`${pid} .* restarting from the state in which it left`),
+    );
+    await eventually(
+      () => run('n1', 'ls -A /run/krg/lib/departures'),
+      (names) => names === '',
+    );
+  },
+);
+
+test('a job neither leaves nor reaches its home node by post-copy', async () => {
+  const { job, pid } = await startJob('plain');
+  const tryPostcopy = async (node: string): Promise<string> =>
+    (await lab.exec('n1', ['migrate', '--mode', 'postcopy', String(pid), node])).stderr;
+  expect(await tryPostcopy('n2')).toMatch(refusalText('mode-unavailable', 'checkpointed in the same freeze'));
+  await migrateTo(lab, pid, 'n2');
+  expect(await tryPostcopy('n1')).toMatch(refusalText('mode-unavailable', 'all of its memory'));
+  job.stdin.end();
+  expect((await job.result()).code).toBe(0);
+});
