@@ -4,8 +4,10 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { constants } from 'node:os';
 import { join } from 'node:path';
 import { ProcessListing } from '../../agent/api/processes/listing';
+import { ViewSource } from '../../agent/api/procfs/node-view';
 import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
@@ -172,5 +174,34 @@ file = os.open('file', os.O_RDONLY | os.O_CREAT)`;
     const [rows] = await Promise.all([listing.list(request), listing.list(request)]);
     expect(indexes.map((index) => indexes.indexOf(index))).toEqual([0, 0, 0, 3, 3, 3]);
     expect(rows[0]?.cantmove).toContain('no room');
+  });
+});
+
+describe('a single file of the cluster-wide /proc', () => {
+  function readViewFile(pid: number, name: string): ReturnType<ViewSource['readFile']> {
+    const process = { pid, outerPid: pid };
+    const source = Object.assign(Object.create(ViewSource.prototype) as object, {
+      findProcess: () => process,
+    });
+    return (source as unknown as ViewSource).readFile({ pid, tid: 0, name });
+  }
+
+  test('is refused if the paths of the descriptors are too long in total', async () => {
+    const pid = await start(`for _ in range(14): os.mkdir('d' * 255); os.chdir('d' * 255)
+kept = [os.open('.', os.O_RDONLY) for _ in range(900)]`);
+    expect((await readViewFile(pid, 'fd')).error).toBe(constants.errno.EFBIG);
+  });
+
+  const DUMPABLE = 'libc.prctl(4, 1, 0, 0, 0)';
+  test.each([
+    ['an ordinary process', `os.setgid(1234); os.setuid(1234); ${DUMPABLE}`, 1234],
+    ['a process that can become root again', `os.setegid(1234); os.seteuid(1234); ${DUMPABLE}`, 0],
+    [
+      'a process with capabilities',
+      `libc.prctl(8, 1, 0, 0, 0); os.setgid(1234); os.setuid(1234); ${DUMPABLE}`,
+      0,
+    ],
+  ])('of %s has the owner that the kernel would let read the file', async (_case, code, uid) => {
+    expect(await readViewFile(await start(code), 'cwd')).toMatchObject({ error: 0, uid });
   });
 });

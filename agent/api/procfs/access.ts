@@ -54,7 +54,8 @@ export function mayReadFile(
 
 /**
  * Returns true if a process belongs to one user alone: its real, effective and saved UIDs are equal, so are
- * its GIDs, and the kernel shows that user as the owner of the process's /proc files.
+ * its GIDs, and the kernel shows that user as the owner of the process's /proc files. Only root's processes
+ * may have capabilities, as in the kernel's check for ptrace(2).
  *
  * @param status the text of /proc/PID/status; see proc(5)
  * @param fileOwner the UID that owns the process's private /proc files
@@ -63,5 +64,6 @@ export function hasSingleOwner(status: string, fileOwner: number | undefined): b
   const ids = (key: string): Set<string> =>
     new Set(new RegExp(`^${key}:\\t(\\d+)\\t(\\d+)\\t(\\d+)`, 'm').exec(status)?.slice(1) ?? ['', '-']);
   const [uid] = ids('Uid');
+  if (fileOwner !== 0 && /^CapPrm:\t0*[^0\n]/m.test(status)) return false;
   return ids('Uid').size === 1 && ids('Gid').size === 1 && Number(uid) === fileOwner;
 }

@@ -20,6 +20,7 @@ import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import {
+  listDescriptors,
   listOtherThreads,
   MACHINE_FILES,
   EXTRA_MACHINE_FILES,
@@ -30,7 +31,7 @@ import {
   readViewText,
 } from '../../platform/linux/proc/view-files';
 import { RowDeltaEncoder } from './row-deltas';
-import { hasSingleOwner, includesPrivateFiles, RESTRICTED_KIND } from './access';
+import { hasSingleOwner, includesPrivateFiles, isPrivateKind, RESTRICTED_KIND } from './access';
 import { encodeRow, partNumberOf, type ViewRow } from './row-format';
 import { ownerOf, rewriteStatus, splitStat, type Relations } from './rewrite';
 
@@ -45,6 +46,7 @@ const BATCH_SIZE = 200; // processes per event loop iteration: about 10 ms
 const MAX_CACHE_AGE_MS = 2000;
 const CACHE_IDLE_TIMEOUT_MS = 30_000; // the caches are freed after this long without a reader
 const MAX_FILE_BYTES = 65_536;
+const MAX_FD_LIST_BYTES = 960 << 10; // fits in one frame
 const MAX_ENVIRONMENT_BYTES = 8 << 20; // the kernel accepts no larger environment
 const MAX_TOTAL_FILE_BYTES = 8 << 20; // for one file name, summed over all processes
 /**
@@ -58,6 +60,7 @@ const NO_FILES: ReadonlyMap<string, string> = new Map();
 const ENOENT = 2;
 const ESRCH = 3;
 const EINVAL = 22;
+const EFBIG = 27;
 
 /** The /proc data of a process, which is reused while `isCacheFresh` holds. */
 interface CachedProcess {
@@ -214,21 +217,22 @@ export class ViewSource {
     const process = this.findProcess(pid);
     if (process === undefined) return { error: ESRCH, ...emptyFile };
     const stamp = readOwnerStamp(process.outerPid);
-    const owner = readViewOwner(process.outerPid, name);
-    const memoryFile = MEMORY_FILES.find((file) => file === name);
-    const text =
-      memoryFile === undefined
-        ? readViewText(
-            process.outerPid,
-            name,
-            tid === 0 || tid === pid ? process.outerPid : this.outerThreadId(process, tid),
-          )
-        : (await this.agent.files.procMemory.read(memoryFile, [process], MAX_ENVIRONMENT_BYTES))[0]?.toString(
-            'latin1',
-          );
-    return owner === undefined || text === undefined || stamp !== readOwnerStamp(process.outerPid)
-      ? { error: ENOENT, ...emptyFile }
+    const outerTid = tid === 0 || tid === pid ? process.outerPid : this.outerThreadId(process, tid);
+    const text = await this.readText(process, outerTid, name);
+    const owner = readOwnerForAccess(process.outerPid, outerTid, name);
+    if (owner === undefined || text === undefined || stamp !== readOwnerStamp(process.outerPid))
+      return { error: ENOENT, ...emptyFile };
+    return name === 'fd' && text.length > MAX_FD_LIST_BYTES
+      ? { error: EFBIG, ...emptyFile }
       : { error: 0, uid: owner.uid, gid: owner.gid, text: Buffer.from(text, 'latin1') };
+  }
+
+  private async readText(process: NodeProcess, outerTid: number, name: string): Promise<string | undefined> {
+    if (name === 'fd') return listDescriptors(process.outerPid, outerTid, MAX_FD_LIST_BYTES);
+    const memoryFile = MEMORY_FILES.find((file) => file === name);
+    if (memoryFile === undefined) return readViewText(process.outerPid, name, outerTid);
+    const [bytes] = await this.agent.files.procMemory.read(memoryFile, [process], MAX_ENVIRONMENT_BYTES);
+    return bytes?.toString('latin1');
   }
 
   private findProcess(pid: number): NodeProcess | undefined {
@@ -432,4 +436,13 @@ function clusterStatus(cached: CachedProcess, relations: Relations): string {
     previous.state === relations.state;
   if (!isSame) cached.rewritten = { relations, status: rewriteStatus(cached.status, relations) };
   return cached.rewritten?.status ?? '';
+}
+
+// Returns the owner against which the reader's node checks access. The kernel denies a private file even to the
+// file's owner if the thread has further IDs or capabilities, so such a file counts as root's.
+function readOwnerForAccess(pid: number, tid: number, name: string): ReturnType<typeof readViewOwner> {
+  const owner = readViewOwner(pid, name);
+  if (owner === undefined || !isPrivateKind(name)) return owner;
+  const isOwners = [pid, tid].every((id) => hasSingleOwner(readViewText(pid, 'status', id) ?? '', owner.uid));
+  return isOwners ? owner : { uid: 0, gid: 0 };
 }

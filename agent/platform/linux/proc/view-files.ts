@@ -1,6 +1,7 @@
 // Reads the local /proc files that appear in krg's cluster-wide /proc (docs/design/pids-and-proc.md). The
 // files are allowlisted, because a future kernel may add a file that blocks or has side effects when read.
-import { lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
+import { opendir, readlink } from 'node:fs/promises';
 import { attempt, listTasks, readStat } from './proc';
 import { readProcFile, readLongProcFile, readStatusFile } from './read-text';
 
@@ -35,7 +36,7 @@ export const EXTRA_MACHINE_FILES = ['cpuinfo', 'vmstat'] as const;
 
 /**
  * Returns a file of a process or thread, decoded as latin1, or undefined if the file does not exist. For a
- * link, returns the target. For `fd`, returns one line per descriptor.
+ * link, returns the target.
  */
 export function readViewText(pid: number, name: string, tid = pid): string | undefined {
   const folder = tid === pid ? `/proc/${pid}` : `/proc/${pid}/task/${tid}`;
@@ -44,16 +45,32 @@ export function readViewText(pid: number, name: string, tid = pid): string | und
   if (name === 'status') return attempt(() => readStatusFile(folder));
   if ((VIEW_LINKS as readonly string[]).includes(name))
     return attempt(() => readlinkSync(`${folder}/${name}`));
-  if (name === 'fd') return attempt(() => listDescriptors(folder));
   // These files can exceed one page and need several reads.
   if (name === 'environ' || name === 'cmdline') return attempt(() => readLongProcFile(`${folder}/${name}`));
   return attempt(() => readProcFile(`${folder}/${name}`));
 }
 
-function listDescriptors(folder: string): string {
-  return readdirSync(`${folder}/fd`)
-    .map((fd) => `${fd}\t${attempt(() => readlinkSync(`${folder}/fd/${fd}`)) ?? ''}\n`)
-    .join('');
+/**
+ * Returns one line per descriptor of a thread, decoded as latin1, or undefined if the thread has exited. A user
+ * chooses the number of descriptors and the length of their paths, so the function stops as soon as the text is
+ * longer than `maxBytes`, and does its reads in the thread pool.
+ */
+export async function listDescriptors(
+  pid: number,
+  tid: number,
+  maxBytes: number,
+): Promise<string | undefined> {
+  const folder = `/proc/${pid}/task/${tid}/fd`;
+  let text = '';
+  try {
+    for await (const { name } of await opendir(folder)) {
+      text += `${name}\t${await readlink(`${folder}/${name}`, 'latin1').catch(() => '')}\n`;
+      if (text.length > maxBytes) break;
+    }
+    return text;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Returns the owner of a file in /proc/PID. The owner is root if the process is non-dumpable. */
