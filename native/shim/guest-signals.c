@@ -31,13 +31,20 @@ static bool send_as_sender(pid_t sender_pid, int pidfd, const struct user_signal
     if (sender_pid <= 1) return false;
     if (signal_from_stand_in(sender_pid, pidfd, signal)) return true;
     /* The child has no exit signal, so that the shim gets no SIGCHLD as it does when the guest exits. */
-    struct clone_args args = {
-        .flags = CLONE_VFORK, .set_tid = (uint64_t)(uintptr_t)&sender_pid, .set_tid_size = 1};
+    struct clone_args args = {.set_tid = (uint64_t)(uintptr_t)&sender_pid, .set_tid_size = 1};
     pid_t child = clone3(&args);
     if (child < 0) return false;
     while (child == 0) syscall(SYS_exit_group, send_user_signal(pidfd, signal) ? 0 : 1);
-    while (wait4(child, &status, __WALL, NULL) < 0)
-        if (errno != EINTR) return false;
+    /* The child takes the sender's user ID, so that user can stop the child, and must not block the shim. */
+    for (;;) {
+        if (wait4(child, &status, __WALL | WUNTRACED, NULL) < 0) {
+            if (errno != EINTR) return false;
+        } else if (WIFSTOPPED(status)) {
+            kill(child, SIGKILL);
+        } else {
+            break;
+        }
+    }
     return WIFEXITED(status) && WEXITSTATUS(status) == 0;
 }
 

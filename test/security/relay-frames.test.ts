@@ -7,8 +7,9 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { budgetOf } from '../../agent/cluster/rpc/peer-budget';
 import { RelaySocket } from '../../agent/cluster/rpc/relay-socket';
+import { Guest } from '../../agent/migration/trees/guest';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
-import { encodeFrame, FRAME, ReceivedFrame } from '../../agent/platform/native/frames';
+import { encodeFrame, FRAME, FrameReader, ReceivedFrame } from '../../agent/platform/native/frames';
 
 const payload = Buffer.from(Uint32Array.of(process.pid, 0).buffer);
 
@@ -81,4 +82,35 @@ test('keeps nothing of a dropped relay while the node withholds a file barrier',
   (runInNewContext('gc') as () => void)();
   expect(frames.filter((frame) => frame.deref() !== undefined)).toHaveLength(0);
   expect(waits).toHaveLength(1);
+});
+
+describe("a guest's node", () => {
+  const frameOf = (type: number): ReceivedFrame => new FrameReader().push(encodeFrame(type, payload))[0]!;
+  const newLink = (): EventEmitter & Record<'send' | 'resume' | 'close' | 'forward', jest.Mock> =>
+    Object.assign(new EventEmitter(), {
+      send: jest.fn(),
+      resume: jest.fn(),
+      close: jest.fn(),
+      forward: jest.fn(() => true),
+    });
+
+  test('bounds the frames for a stalled shim, and has them repeated when the shim has caught up', () => {
+    const [shim, relay] = [newLink(), newLink()];
+    new Guest({} as never, shim as never, () => undefined).attach(relay as never);
+    for (let count = 0; count < 100_000; count++) relay.emit('frame', frameOf(FRAME.groupSignal));
+    expect(shim.forward.mock.calls.length).toBeLessThan(50_000);
+    expect(relay.close).not.toHaveBeenCalled();
+    for (const [, onSent] of shim.forward.mock.calls as [unknown, () => void][]) onSent();
+    expect(relay.close).toHaveBeenCalled();
+  });
+
+  test('keeps no frames during a stalled post-copy, and has them repeated afterward', () => {
+    const [shim, relay] = [newLink(), newLink()];
+    const guest = new Guest({ postcopySource: 2 } as never, shim as never, () => undefined);
+    guest.attach(relay as never);
+    for (const type of [FRAME.eof, FRAME.data]) shim.emit('frame', frameOf(type));
+    guest.completePostcopy();
+    expect(relay.forward).not.toHaveBeenCalled();
+    expect(relay.close).toHaveBeenCalled();
+  });
 });

@@ -13,7 +13,10 @@ import {
 import type { NativeLink } from '../../platform/native/native-link';
 import type { GuestRecord, SandboxRecord } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
+import { RelayWindow } from './relay-window';
 
+/** Sizes the queue for the shim. More channels with full windows only cause a retransmission. */
+const BUSY_CHANNELS = 4;
 /** The frames that the death of a tree causes. */
 const END_FRAMES: ReadonlySet<number> = new Set([FRAME.eof, FRAME.hup, FRAME.exit]);
 
@@ -33,11 +36,10 @@ export class Guest extends EventEmitter<GuestEvents> {
   private isClosing = false;
   /** True once the home node has offered a lease, which shows that the tree can restart from a checkpoint. */
   private isRestartable = false;
-  /**
-   * The shim's frames that wait for the outcome of post-copy. The flow-control windows limit their size, and the
-   * shim repeats them on a new relay.
-   */
-  private readonly heldFrames: ReceivedFrame[] = [];
+  /** True if the shim's frames are being dropped until post-copy has succeeded. */
+  private isWithholding = false;
+  /** The user controls the deputies, so their flow control does not limit the frames for the shim. */
+  private readonly toShim: RelayWindow;
   /** The awakeMs() time since which no relay has been attached; undefined while a relay is attached. */
   detachedSinceMs: number | undefined = awakeMs();
   /** True if the tree is frozen because its home node is unreachable, and not for a migration. */
@@ -51,6 +53,7 @@ export class Guest extends EventEmitter<GuestEvents> {
     private readonly findHelperFailure: HelperCheck,
   ) {
     super();
+    this.toShim = new RelayWindow(shim, BUSY_CHANNELS, () => this.detachRelay());
     shim.on('frame', (frame) => {
       if (frame.type === FRAME.failed) this.emit('lost', 'CRIU failed to resume the process');
       else this.onShimFrame(frame);
@@ -68,8 +71,7 @@ export class Guest extends EventEmitter<GuestEvents> {
     this.detachedSinceMs = undefined;
     relay.on('frame', (frame) => {
       if (frame.type === FRAME.lease) this.isRestartable = true;
-      // No backpressure is needed, because the channels' flow-control windows limit the queue of a slow shim.
-      if (this.relay === relay && isEndToEnd(frame)) this.shim.forward(frame);
+      if (this.relay === relay && isEndToEnd(frame)) this.toShim.forward(frame);
     });
     relay.on('drain', () => this.shim.resume());
     relay.on('close', () => this.onRelayClosed(relay));
@@ -82,7 +84,7 @@ export class Guest extends EventEmitter<GuestEvents> {
     if (this.relay !== relay) return;
     this.relay = undefined;
     this.detachedSinceMs = awakeMs();
-    this.heldFrames.length = 0;
+    this.isWithholding = false;
     this.shim.resume();
     this.shim.send(FRAME.unlink);
   }
@@ -98,7 +100,7 @@ export class Guest extends EventEmitter<GuestEvents> {
     // continues.
     const mayShowFailure = END_FRAMES.has(frame.type) || (this.isRestartable && frame.type === FRAME.data);
     if (mayShowFailure && !this.checkHelpers()) return;
-    if (this.awaitsPostcopy(frame)) this.heldFrames.push(frame);
+    if (this.awaitsPostcopy(frame)) this.isWithholding = true;
     else if (!this.relay.forward(frame)) this.shim.pause();
   }
 
@@ -119,17 +121,17 @@ export class Guest extends EventEmitter<GuestEvents> {
 
   // krg-pages kills the tree when post-copy fails, possibly before the agent learns of the failure. The home node
   // must not take that kill for the program's own end, because it would close a job's streams and delete the
-  // job's checkpoints. Later frames wait too, so that the order is preserved.
+  // job's checkpoints. Later frames are dropped too, so that the order is preserved.
   private awaitsPostcopy({ type }: ReceivedFrame): boolean {
     if (this.record.postcopySource === undefined || type === FRAME.lease) return false;
-    return this.heldFrames.length > 0 || END_FRAMES.has(type);
+    return this.isWithholding || END_FRAMES.has(type);
   }
 
-  /** Records that post-copy has succeeded, and sends the frames that have waited for that outcome. */
+  /** Records that post-copy has succeeded. The shim repeats any withheld frames on the next relay. */
   completePostcopy(): void {
     const { postcopySource: _postcopySource, ...record } = this.record;
     this.record = record;
-    for (const frame of this.heldFrames.splice(0)) this.onShimFrame(frame);
+    if (this.isWithholding) this.detachRelay();
   }
 
   /**

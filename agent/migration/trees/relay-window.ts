@@ -1,5 +1,5 @@
-// The home node's limits on the frames that a remote node relays to a deputy. An honest shim respects the
-// flow-control window of each channel, but an untrusted node can send anything, and can make the deputy stop.
+// The agent's limits on the frames that it relays to a deputy or a shim. An honest sender respects the
+// flow-control window of each channel, but an untrusted node or a user's deputy can send anything.
 import { mayQueueGrow } from '../../cluster/rpc/heap-guard';
 import type { FramedSocket } from '../../platform/native/framed-socket';
 import { FRAME, routeOf, type Frame, type ReceivedFrame } from '../../platform/native/frames';
@@ -29,9 +29,10 @@ export function isAllowedFromShim(frame: Frame, pids: readonly number[]): boolea
 }
 
 /**
- * Bounds the memory of the frames that wait for one deputy. After an overflow, all frames are dropped until
- * the deputy has read its queue. The relay is never paused instead, because the tree's other deputies and the
- * lease depend on the relay.
+ * Bounds the memory of the frames that wait for one deputy or shim. After an overflow, all frames are dropped
+ * until that receiver has read its queue.
+ *
+ * The relay is never paused instead, because the tree's other deputies and the lease depend on the relay.
  */
 export class RelayWindow {
   private queuedBytes = 0;
@@ -39,7 +40,7 @@ export class RelayWindow {
   private readonly maxBytes: number;
   hasOverflowed = false;
 
-  /** @param onRecovered called when the deputy has caught up after an overflow, and so needs a retransmission */
+  /** @param onRecovered called when the receiver has caught up after an overflow, and so needs a retransmission */
   constructor(
     private readonly link: Pick<FramedSocket, 'forward' | 'closed'>,
     channelCount: number,
@@ -48,7 +49,7 @@ export class RelayWindow {
     this.maxBytes = BASE_BYTES + channelCount * BYTES_PER_CHANNEL;
   }
 
-  /** Sends a frame to the deputy, or drops the frame if the window is full. */
+  /** Sends a frame, or drops the frame if the window is full. */
   forward(frame: ReceivedFrame): void {
     this.hasOverflowed ||= this.queuedBytes > this.maxBytes || !mayQueueGrow(this.queuedBytes);
     if (this.hasOverflowed) return;
