@@ -11,7 +11,7 @@ import type { Cgroups } from './platform/linux/cgroups';
 import type { CriuFeatures } from './platform/criu/features';
 import type { CriuHealth } from './platform/criu/health';
 import type { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
-import type { GuestNamespace } from './platform/linux/guest-namespace';
+import type { SupervisedNamespace } from './platform/linux/guest-namespace';
 import type { RemoteTrees } from './migration/trees/remote-trees';
 import type { ClusterContext } from './cluster/membership/cluster-context';
 import type { DialingHelpers } from './cluster/rpc/data-route';
@@ -30,7 +30,7 @@ export interface AgentContext extends ClusterContext {
   readonly table: ProcessTable;
   readonly cgroups: Cgroups;
   readonly pidCursor: PidCursor;
-  readonly guestNamespace: GuestNamespace;
+  readonly guestNamespace: SupervisedNamespace;
   readonly sleepTimes: SleepTimes;
   /** Accesses users' files through the helper krg-user-files, so that the agent never blocks. */
   readonly files: UserFiles;

@@ -52,7 +52,7 @@ import { drainIfSystemStops, watchLogind } from './scheduling/drain/system-event
 import { PostcopyServer } from './migration/source/postcopy-server';
 import { FrozenTrees } from './migration/source/frozen-trees';
 import { InDoubtResolver } from './migration/recovery/in-doubt-resolver';
-import { openGuestNamespace } from './platform/linux/guest-namespace';
+import { SupervisedNamespace } from './platform/linux/guest-namespace';
 import { Inventory } from './api/inventory/inventory';
 import { ReservedPids } from './migration/recovery/reserved-pids';
 import { RemoteTrees } from './migration/trees/remote-trees';
@@ -169,7 +169,7 @@ async function openNode(config: Config, nativeDirectory: string) {
   // keep the PIDs of checkpointed jobs free
   pidCursor.avoid(openJobStore(config.paths).neededPids(readBootId()));
   setProgramStarter(new Spawner(nativeDirectory, undefined, member.log).start);
-  const guestNamespace = await openGuestNamespace(config.paths.run, nativeDirectory, config.node.id);
+  const guestNamespace = await SupervisedNamespace.open(config.paths.run, nativeDirectory, config.node.id);
   const table = new ProcessTable(nativeDirectory, config.node.id);
   table.setGuestNamespace(guestNamespace.pidNamespace);
   const cgroups = new Cgroups();
@@ -624,6 +624,7 @@ function periodicWork(
       work: () => fileServers.stopIdle(performance.now()),
       isActive: () => fileServers.hasCleanupWork,
     },
+    { intervalMs: 2000, work: () => superviseGuestNamespace(agent) },
     {
       intervalMs: 1000,
       work: () => agent.departureImages.removeUnused(agent.remoteTrees),
@@ -697,4 +698,11 @@ function announceReady({ config, log, peers }: RootAgentContext, balancer: Balan
   };
   write();
   return every(READY_INTERVAL_MS, log, write, () => (written?.length ?? 0) < peers.nodes.length);
+}
+
+// The kernel kills all guests together with krg-init, and their home nodes find them lost.
+async function superviseGuestNamespace({ guestNamespace, journal, table }: RootAgentContext): Promise<void> {
+  if (!(await guestNamespace.restartIfDead())) return;
+  table.setGuestNamespace(guestNamespace.pidNamespace);
+  journal.add('error', "krg-init exited, which killed this node's guests, and was restarted");
 }

@@ -23,11 +23,48 @@ export interface GuestNamespace {
   readonly commandPrefix: readonly string[];
 }
 
-/**
- * Finds the running guest namespace, or starts a new namespace. Rejects if krg-init does not start within 5
- * s.
- */
-export async function openGuestNamespace(
+/** The node's guest namespace, which a new namespace replaces after the death of krg-init. */
+export class SupervisedNamespace implements GuestNamespace {
+  private constructor(
+    private current: GuestNamespace,
+    private readonly open: () => Promise<GuestNamespace>,
+  ) {}
+
+  /** Finds the running guest namespace, or starts one. Rejects if krg-init does not start within 5 s. */
+  static async open(
+    runDirectory: string,
+    nativeDirectory: string,
+    node: number,
+  ): Promise<SupervisedNamespace> {
+    const open = (): Promise<GuestNamespace> => openGuestNamespace(runDirectory, nativeDirectory, node);
+    return new SupervisedNamespace(await open(), open);
+  }
+
+  /** Starts a new namespace if krg-init has died, and returns whether it did so. Calls must not overlap. */
+  async restartIfDead(): Promise<boolean> {
+    if (this.initPid !== 0) return false;
+    this.current = await this.open();
+    return true;
+  }
+
+  get initPid(): number {
+    return this.current.initPid;
+  }
+
+  get unsharePid(): number {
+    return this.current.unsharePid;
+  }
+
+  get pidNamespace(): string {
+    return this.current.pidNamespace;
+  }
+
+  get commandPrefix(): readonly string[] {
+    return this.current.commandPrefix;
+  }
+}
+
+async function openGuestNamespace(
   runDirectory: string,
   nativeDirectory: string,
   node: number,

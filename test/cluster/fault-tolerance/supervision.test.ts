@@ -160,3 +160,18 @@ test(
   },
   4 * TIMEOUT_MS,
 );
+
+test('a node accepts guests again after its krg-init was killed', async () => {
+  const before = await startOnN2(['perl', '-e', PROGRAM]);
+  await lab.output('n2', ['sh', '-c', 'kill -9 $(cat /run/krg/guest.pid)']);
+  expect((await before.run.result(TIMEOUT_MS)).code).toBe(137);
+  await eventually(
+    () => lab.output('n2', ['krgadm', 'log']),
+    (log) => log.includes('krg-init exited'),
+    TIMEOUT_MS,
+  );
+  const after = await startOnN2(['sh', '-c', 'echo $$; exec cat']);
+  await lab.output('n1', ['migrate', after.pid, 'n1']);
+  after.run.stdin.end();
+  expect((await after.run.result()).code).toBe(0);
+}, 180_000);
