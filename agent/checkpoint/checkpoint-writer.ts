@@ -41,7 +41,7 @@ import { readHardLimits } from '../platform/linux/proc/hard-limits';
 import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { backUpOpenFiles } from '../migration/home/open-file-backups';
-import { dumpOwnerReason, runDump } from '../migration/source/dump';
+import { dumpOwnerReason, runDump, stopDumpWithGuest } from '../migration/source/dump';
 import type { SourceOutcome } from '../migration/source/source-outcome';
 import {
   beginFreezing,
@@ -402,13 +402,8 @@ export class CheckpointWriter {
       serviceSocketInodes: new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode)),
     };
     await copied;
-    // Stop CRIU if the guest ends, because CRIU may be blocked on files served by a home node that has
-    // failed.
-    const stopCriuOnExit = (endedPid: number): void => void (endedPid === pid && criu.stop());
-    agent.guests.on('ended', stopCriuOnExit);
-    const refusal = await runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer).finally(() =>
-      agent.guests.off('ended', stopCriuOnExit),
-    );
+    const dumping = runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer);
+    const refusal = await stopDumpWithGuest(agent.guests, pid, criu, dumping);
     if (refusal !== undefined) return { ok: false, error: refusal };
     const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
     const guestManifest = tree.record.isOriginal

@@ -58,7 +58,15 @@ def run_pipe(tag):
         yield
 
 
+def remove_old_files(tag):
+    """A reboot of the home node does not undo the creation of a file, so the guide asks jobs to expect the file."""
+    for name in os.listdir():
+        if name.startswith(f'{tag}.'):
+            os.unlink(name)
+
+
 def run_append(tag):
+    remove_old_files(tag)
     log, size = when_disk_has_space(lambda: os.open(f'{tag}.log', os.O_WRONLY | os.O_APPEND | os.O_CREAT)), 0
     for index in itertools.count():
         data = record(tag, index, True)
@@ -88,6 +96,7 @@ def run_rename(tag):
 
 def run_sqlite(tag):
     import sqlite3
+    remove_old_files(tag)
     db = sqlite3.connect(f'{tag}.db', isolation_level=None, timeout=60)
     accounts = ''.join(f'insert into account values({n}, 100);' for n in range(20))
     db.executescript('begin; create table account(id integer primary key, money);'

@@ -65,13 +65,14 @@ export function decidePaused(
  * guest lost and restarted the program, so the guest is suspended until the home node confirms it.
  *
  * A guest that is frozen for a migration is left to `decideFrozen`, because the target may still need the
- * guest's memory. This function kills such a guest only if the home node is permanently gone. A guest that is
- * frozen for a checkpoint has no such protection, because only the home node needs the checkpoint.
+ * guest's memory. This function kills such a guest only if the home node is permanently gone. A guest whose
+ * dump has not finished has no such protection: no commit can have happened, and CRIU may be blocked on the
+ * files of a home node that has rebooted.
  *
  * @param answer the home node's reply, or undefined if the home node is unreachable
  */
 export function decideGuest(
-  copy: TreeCopy & { readonly isFrozen: boolean; readonly isCheckpointing?: boolean },
+  copy: TreeCopy & { readonly isFrozen: boolean; readonly isBeingDumped?: boolean },
   answer: HomeAnswer | undefined,
   detachedMs: number,
   homeTimeoutMs: number,
@@ -81,7 +82,7 @@ export function decideGuest(
     return detachedMs > homeTimeoutMs && !copy.isFrozen ? 'suspend' : 'wait';
   }
   const isHere = answer.node === copy.node && answer.generation === copy.generation;
-  if (answer.migrating || (copy.isFrozen && (isHere || copy.isCheckpointing !== true))) return 'wait';
+  if (answer.migrating || (copy.isFrozen && (isHere || copy.isBeingDumped !== true))) return 'wait';
   return isHere ? 'run' : 'end-unknown';
 }
 

@@ -41,11 +41,11 @@ export class OrphanedGuests {
       await guests.kill(guest, `home node ${peers.name(home)} no longer has a record of the process`);
   }
 
-  // Builds the input of `decideGuest`. A frozen tree whose target is this node itself is being checkpointed.
+  // Builds the input of `decideGuest`.
   private describeCopy({ record: { pid, generation } }: Guest): Parameters<typeof decideGuest>[0] {
     const node = this.agent.peers.self.id;
-    const frozen = this.frozen.get(pid)?.record;
-    const isFrozen = frozen?.generation === generation;
-    return { node, generation, isFrozen, isCheckpointing: frozen?.target === node };
+    const frozen = this.frozen.get(pid);
+    const isFrozen = frozen?.record.generation === generation;
+    return { node, generation, isFrozen, isBeingDumped: frozen?.phase === 'dumping' };
   }
 }

@@ -54,6 +54,14 @@ async function echo(job: TestProcess, line: string): Promise<void> {
   await job.waitForOutput(new RegExp(`^${line}$`, 'm'), 60_000);
 }
 
+async function waitUntilImagesRemoved(): Promise<void> {
+  await eventually(
+    () => run('n1', 'ls -A /run/krg/lib/departures'),
+    (names) => names === '',
+    60_000,
+  );
+}
+
 test.each([
   ['its first departure', 'plain', []],
   ['a second departure', 'plain', ['n2', 'n1']],
@@ -78,10 +86,7 @@ test.each([
     expect(await run('n1', 'krgadm log')).toMatch(
       new RegExp(`${pid} .* restarting from the state in which it left`),
     );
-    await eventually(
-      () => run('n1', 'ls -A /run/krg/lib/departures'),
-      (names) => names === '',
-    );
+    await waitUntilImagesRemoved();
   },
 );
 
@@ -94,4 +99,21 @@ test('a job neither leaves nor reaches its home node by post-copy', async () => 
   expect(await tryPostcopy('n1')).toMatch(refusalText('mode-unavailable', 'all of its memory'));
   job.stdin.end();
   expect((await job.result()).code).toBe(0);
+});
+
+test('a job restarts if its home node reboots while the remote node is stuck in a dump', async () => {
+  const { pid } = await startJob('plain');
+  await migrateTo(lab, pid, 'n2');
+  await waitUntilImagesRemoved(); // by the first checkpoint on n2
+  const failpoint = '/run/krg/failpoints/source-frozen';
+  await run('n2', `echo pause > ${failpoint}`);
+  lab.spawn('n1', ['migrate', String(pid), 'n1'], { stdin: '' });
+  await run('n2', `until [ -e ${failpoint}.reached ]; do sleep 0.1; done`);
+  await lab.kill('n1');
+  await lab.boot('n1');
+  await eventually(
+    () => run('n1', 'krgadm log'),
+    (log) => new RegExp(`${pid} \\S+ restarted from`).test(log),
+    90_000,
+  );
 });

@@ -81,7 +81,7 @@ test.each<[string, boolean, HomeAnswer | undefined, number, string]>([
 );
 
 test('kills a guest that is frozen for a checkpoint if the home node no longer knows the guest', () => {
-  const checkpointing = { node: 3, generation: 4, isFrozen: true, isCheckpointing: true };
+  const checkpointing = { node: 3, generation: 4, isFrozen: true, isBeingDumped: true };
   expect(decideGuest(checkpointing, location(0, 0), 5000, 60_000)).toBe('end-unknown');
   expect(decideGuest(checkpointing, location(3, 4), 5000, 60_000)).toBe('wait');
 });
