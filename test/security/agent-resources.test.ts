@@ -123,3 +123,11 @@ test("lays out krgview's bricks for any demand that an untrusted node reports", 
   const positions = stack(Array<number>(1000).fill(1e12), 1);
   expect(Math.max(...positions.map(({ row, rowSpan }) => row + rowSpan))).toBeLessThanOrEqual(2048);
 });
+
+test('checks only the outer levels of a deeply nested cgroup for a freeze', () => {
+  const cgroups = new Cgroups();
+  const read = jest.spyOn(Cgroups, 'isFrozenItself');
+  cgroups.isFrozenOrUnderFrozen(cgroups.path(`${'d/'.repeat(1500)}leaf`));
+  expect(read).toHaveBeenCalledTimes(17);
+  read.mockRestore();
+});

@@ -43,7 +43,7 @@ const DELEGATED_FREEZER_GID = 65_534; // nogroup; the group has no write access 
 // The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
 // node. All guests from that cgroup are placed in the shared level, so that they share its limits.
 const SHARED_PREFIX = '@';
-const MAX_LIMIT_DEPTH = 16; // levels of cgroups whose limits follow a process
+const MAX_DEPTH = 16; // see `outerLevelsOf`
 const SHARED_LEVELS_PATTERN = /(?<=\/)@[^/]*\//g;
 
 /**
@@ -216,10 +216,21 @@ export class Cgroups {
     );
   }
 
-  /**
-   * Returns the combined limits of a cgroup directory and its ancestors, or undefined if nothing is limited.
-   * Reads only the outermost MAX_LIMIT_DEPTH levels, because a user can nest delegated cgroups very deeply.
-   */
+  // Returns the outermost MAX_DEPTH cgroups on a path, innermost first, without the root cgroup. Every walk over
+  // a user's cgroups must use this method, because a user can nest delegated cgroups thousands of levels deep.
+  private outerLevelsOf(cgroup: string): string[] {
+    const levels: string[] = [];
+    const innermost = cgroup.split('/', this.mount.split('/').length + MAX_DEPTH).join('/');
+    for (let path = innermost; path.startsWith(`${this.mount}/`); path = dirname(path)) levels.push(path);
+    return levels;
+  }
+
+  private selfAndOuterLevelsOf(cgroup: string): string[] {
+    const levels = this.outerLevelsOf(cgroup);
+    return levels.length < MAX_DEPTH || levels[0] === cgroup ? levels : [cgroup, ...levels];
+  }
+
+  /** Returns the combined limits of a cgroup directory and its ancestors, or undefined if nothing is limited. */
   limitsAt(cgroup = ''): CgroupLimits | undefined {
     const found: (LimitTexts & { path: string })[] = [];
     const read = (path: string, controller: Controller): string | undefined => {
@@ -227,8 +238,7 @@ export class Cgroups {
       // Most of the files are missing, and an exception costs far more than the check.
       return existsSync(file) ? attempt(() => readFileSync(file, 'latin1')) : undefined;
     };
-    const innermost = cgroup.split('/', this.mount.split('/').length + MAX_LIMIT_DEPTH).join('/');
-    for (let path = innermost; path.startsWith(`${this.mount}/`); path = dirname(path))
+    for (const path of this.outerLevelsOf(cgroup))
       found.push({ path, cpu: read(path, 'cpu'), memory: read(path, 'memory'), pids: read(path, 'pids') });
     return sharedLimits(found);
   }
@@ -313,8 +323,7 @@ export class Cgroups {
 
   /** Whether a freeze was requested for the cgroup or for any ancestor. */
   isFrozenOrUnderFrozen(path: string): boolean {
-    if (!path.startsWith(`${this.mount}/`)) return false;
-    return Cgroups.isFrozenItself(path) || this.isFrozenOrUnderFrozen(dirname(path));
+    return this.selfAndOuterLevelsOf(path).some((level) => Cgroups.isFrozenItself(level));
   }
 
   /** Whether a freeze was requested for this cgroup itself, regardless of its ancestors. */
@@ -324,8 +333,11 @@ export class Cgroups {
 
   /** Whether a non-root user owns the cgroup or an ancestor, and can therefore freeze the cgroup. */
   isUserControlled(path: string): boolean {
-    if (!path.startsWith(`${this.mount}/`)) return false;
-    return (attempt(() => statSync(cgroupFile(path)).uid) ?? 0) !== 0 || this.isUserControlled(dirname(path));
+    const levels = this.selfAndOuterLevelsOf(path);
+    return (
+      levels.length > MAX_DEPTH ||
+      levels.some((level) => (attempt(() => statSync(cgroupFile(level)).uid) ?? 0) !== 0)
+    );
   }
 
   // Returns the cgroups that contain a process, innermost first, without the root cgroup and any capability
@@ -333,10 +345,7 @@ export class Cgroups {
   private foreignAncestorsOf(pid: number): string[] {
     const current = this.pathOf(pid);
     if (current === undefined || this.nameOf(pid) !== undefined) return [];
-    const found: string[] = [];
-    const first = this.recordAt(current) === '' ? current : dirname(current);
-    for (let path = first; path.startsWith(`${this.mount}/`); path = dirname(path)) found.push(path);
-    return found;
+    return this.selfAndOuterLevelsOf(this.recordAt(current) === '' ? current : dirname(current));
   }
 
   /** Removes a capability record cgroup if it contains no process, and awaits none. */
