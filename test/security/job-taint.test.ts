@@ -2,6 +2,8 @@
 // the UID at the job's discovery, which a wrapper or a daemon may have given up since.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { buildCommitRecord } from '../../agent/migration/home/commit-record';
+import { allowsFailover } from '../../agent/platform/daemon/record-store';
 import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
 import type { HomeRecord } from '../../agent/platform/daemon/record-store';
 import { readBootId } from '../../agent/platform/linux/proc/machine';
@@ -34,3 +36,33 @@ test.each([
     scratch.remove();
   }
 });
+
+test.each([
+  ['an untrusted', 3, false],
+  ['a trusted', 4, true],
+])(
+  "a job's undo log from a trusted node is usable after a migration to %s node (%i): %s",
+  (_kind, target, isUsable) => {
+    const agent = {
+      peers: { self: { id: 1 }, isTrusted: (node: number) => node !== 3 },
+      remoteTrees: new Map(),
+    };
+    const checkpoint = {
+      directory: '',
+      version: 1,
+      survives: true,
+      streams: [],
+      savepoints: [{ server: 1, savepoint: 1 }],
+    };
+    const record = buildCommitRecord(
+      agent as never,
+      { after: { pid: 70_000 }, target } as never,
+      { processes: [], channels: [], ppid: 1, limits: null },
+      { node: 2 } as never,
+      { nodeFiles: false, nodeNetwork: false },
+      { fileServer: 2, savepoints: [{ server: 2, savepoint: 2 }], checkpoint },
+      undefined,
+    );
+    expect(allowsFailover(record.checkpoint)).toBe(isUsable);
+  },
+);

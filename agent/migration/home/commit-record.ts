@@ -29,6 +29,11 @@ interface TargetFileServer {
   readonly checkpoint: CheckpointRecord | undefined;
 }
 
+interface Placement {
+  readonly isAtHome: boolean;
+  readonly becomesTainted: boolean;
+}
+
 /**
  * Returns the record that commits a migration.
  *
@@ -62,12 +67,7 @@ export function buildCommitRecord(
     nmigs: (previousRecord?.nmigs ?? 0) + 1,
     ppid: tree.ppid,
     limits: tree.limits ?? undefined,
-    ...checkpointFields(
-      usesHomeFilesDirectly(agent.peers, target, previousRecord),
-      checkpoint,
-      savepoints,
-      streams,
-    ),
+    ...checkpointFields(placementOf(agent, target, previousRecord), checkpoint, savepoints, streams),
     ...(streams === undefined ? {} : restartFields(after.generation, streams, previousRecord)),
   };
 }
@@ -89,9 +89,20 @@ function forkedFields(
   return forkedPids.length === 0 ? {} : { forkedPids };
 }
 
+function placementOf(
+  { peers }: Dependencies,
+  target: number,
+  previousRecord: HomeRecord | undefined,
+): Placement {
+  return {
+    isAtHome: usesHomeFilesDirectly(peers, target, previousRecord),
+    becomesTainted: previousRecord?.taint === undefined && !peers.isTrusted(target),
+  };
+}
+
 // Adds the savepoint of the target's file server to the tree's checkpoint.
 function checkpointFields(
-  isAtHome: boolean,
+  { isAtHome, becomesTainted }: Placement,
   checkpoint: CheckpointRecord | undefined,
   savepoints: readonly FileServerSavepoint[],
   streams: readonly StreamPosition[] | undefined,
@@ -99,10 +110,13 @@ function checkpointFields(
   if (checkpoint === undefined) return {};
   // A restart has already rolled back all changes since the earlier savepoints.
   const earlier = streams === undefined ? checkpoint.savepoints : [];
+  // The rollback of an unrestricted server could move an untrusted node's files out of the exports, or bring a
+  // deleted file back into them.
   return {
-    checkpoint: isAtHome
-      ? { ...checkpoint, savepoints: [], hasUnloggedChanges: true }
-      : { ...checkpoint, savepoints: [...earlier, ...savepoints] },
+    checkpoint:
+      isAtHome || (becomesTainted && earlier.length > 0)
+        ? { ...checkpoint, savepoints: [], hasUnloggedChanges: true }
+        : { ...checkpoint, savepoints: [...earlier, ...savepoints] },
   };
 }
 

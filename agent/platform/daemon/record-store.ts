@@ -123,7 +123,7 @@ export interface CheckpointRecord {
   readonly streams: readonly StreamPosition[];
   /** The savepoints of the file servers that the tree has used since the checkpoint, in order of use. */
   readonly savepoints: readonly FileServerSavepoint[];
-  /** True if the tree has since used the home node's files directly, so that no undo log has all its changes. */
+  /** True if no usable undo log has all later file changes, as after the tree has run at home. */
   readonly hasUnloggedChanges?: boolean;
 }
 
