@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/fanotify.h>
 
@@ -58,15 +59,18 @@ static bool mark_mount(int fanotify, const char *line) {
         return false;
     if (!can_hold_executables(options, type)) return false;
     unescape(point);
-    return fanotify_mark(fanotify, FAN_MARK_ADD | FAN_MARK_MOUNT, FAN_OPEN_EXEC_PERM, AT_FDCWD, point) == 0;
+    return fanotify_mark(fanotify, FAN_MARK_ADD | FAN_MARK_MOUNT | FAN_MARK_DONT_FOLLOW, FAN_OPEN_EXEC_PERM,
+                         AT_FDCWD, point) == 0;
 }
 
 int mark_mounts(int fanotify) {
-    char line[2 * PATH_MAX];
+    char *line = NULL;
+    size_t capacity = 0;
     int count = 0;
     FILE *mounts = fopen("/proc/self/mountinfo", "re");
     if (mounts == NULL) return 0;
-    while (fgets(line, sizeof line, mounts) != NULL) count += mark_mount(fanotify, line);
+    while (getline(&line, &capacity, mounts) > 0) count += mark_mount(fanotify, line);
+    free(line);
     fclose(mounts);
     fanotify_mark(fanotify, FAN_MARK_ADD | FAN_MARK_IGNORED_MASK | FAN_MARK_IGNORED_SURV_MODIFY,
                   FAN_OPEN_EXEC_PERM, AT_FDCWD, LOADER);
