@@ -55,7 +55,7 @@ import type { FrozenTree, FrozenTrees } from '../migration/source/frozen-trees';
 import type { NodeProcess } from '../platform/linux/process-table';
 import { clocksOf } from '../platform/linux/proc/clocks';
 import { reportedGroupNames, reportedUserName } from '../platform/linux/user-names';
-import { readArgs, readStatus } from '../platform/linux/proc/proc';
+import { readStatus } from '../platform/linux/proc/proc';
 import type { TreeInspector } from '../migration/source/tree-inspector';
 import { formatBytes } from '../../scheduler/state/format';
 import { readSocketOptions } from '../migration/common/socket-options';
@@ -386,7 +386,7 @@ export class CheckpointWriter {
       agent,
       facts.processes.map(({ outerPid }) => outerPid),
     );
-    const processes = await describeFrozenProcesses(facts, []);
+    const processes = await describeFrozenProcesses(agent, facts, []);
     frozenTrees.update(tree, { processes, channels: facts.channels });
     await agent.failpoints.trigger('source-frozen');
     const criu = this.warmWorkers.take(pid, root.kind === 'guest');
@@ -440,7 +440,7 @@ export class CheckpointWriter {
       pid: tree.record.pid,
       version,
       comm: root.stat.comm,
-      command: readArgs(root.outerPid).join(' '),
+      command: tree.record.processes[0]?.args.join(' ') ?? '',
       timeMs: Date.now(),
       node: peers.self.name,
       uid,

@@ -157,10 +157,15 @@ void query_proc_files(const ProcFilesQuery *query) {
     bool shared = strcmp(query->name, "shared") == 0;
     bool wants_key = strcmp(query->name, "protection-keys") == 0;
     bool wants_pair = strcmp(query->name, "directory-pair") == 0;
-    const char *name = shared ? "maps" : wants_key ? "smaps" : wants_pair ? "syscall" : query->name;
+    bool wants_all_maps = strcmp(query->name, "all-maps") == 0; /* unfiltered, unlike "maps" */
+    const char *name = shared || wants_all_maps ? "maps"
+                       : wants_key              ? "smaps"
+                       : wants_pair             ? "syscall"
+                                                : query->name;
     for (output.index = 0; output.index < query->n_outer_pids; output.index++) {
         int fd = open_proc_file(query, output.index, name);
-        if (strcmp(name, "maps") == 0) print_mappings(&output, fd, query->max_bytes, shared);
+        if (strcmp(name, "maps") == 0 && !wants_all_maps)
+            print_mappings(&output, fd, query->max_bytes, shared);
         else if (wants_key) print_protection_key(&output, fd);
         else if (wants_pair) print_directory_pair(&output, fd, open_proc_file(query, output.index, "mem"));
         else print_file(&output, fd, query->max_bytes);

@@ -12,6 +12,7 @@ import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-inde
 import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
 import { readMaps } from '../../agent/migration/preflight/tree-facts';
+import { killUnreachablePages } from '../../agent/migration/recovery/leftovers';
 import { readStat } from '../../agent/platform/linux/proc/proc';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
@@ -94,10 +95,11 @@ sockets = [socket.socket(socket.AF_INET, socket.SOCK_RAW, 253) for _ in range(99
 const MANY_MAPPINGS = `import mmap
 maps = [mmap.mmap(-1, 4096, mmap.MAP_PRIVATE, 1 + 2 * (number % 2)) for number in range(30000)]`;
 
-test('the agent reads only the start of a huge list of mappings', async () => {
+test("the agent's main thread reads no list of mappings, and a huge list is skipped", async () => {
   const pid = await start(MANY_MAPPINGS);
-  const read = (): unknown => readLazyProcesses([{ pid, outerPid: pid }], () => true);
-  expect(withoutLongReads(read, 9 << 20)).toEqual([]);
+  const read = (): unknown =>
+    readLazyProcesses(files.procMemory, [{ pid, outerPid: pid, uid: 0 }], () => true);
+  expect(await withoutLongReads(read)).toEqual([]);
 });
 
 test.each([
@@ -105,8 +107,19 @@ test.each([
   ['smaps that are too large', true],
 ])('the agent reads the %s of only the first of many forks', async (_, withFlags) => {
   const pid = await start(MANY_MAPPINGS);
-  const forks = Array.from({ length: 40 }, () => ({ pid, outerPid: pid }));
-  withoutLongReads(() => readLazyProcesses(forks, () => withFlags), 25 << 20);
+  const forks = Array.from({ length: 40 }, () => ({ pid, outerPid: pid, uid: 0 }));
+  const read = jest.fn(files.procMemory.read.bind(files.procMemory));
+  await readLazyProcesses({ read }, forks, () => withFlags);
+  expect(read.mock.calls.length).toBeLessThan(20);
+});
+
+test("a starting agent reads the helpers' command lines only through krg-user-files", async () => {
+  const pid = await start('');
+  const exited = once(children[0]!, 'exit');
+  const table = { all: () => [{ outerPid: pid, uid: 0, kind: 'krg', stat: readStat(pid) }] };
+  const procMemory = { arguments: () => Promise.resolve([['krg-pages', 'serve', 'id']]) };
+  await killUnreachablePages({ table, files: { procMemory } } as never, 'id');
+  expect(await exited).toEqual([null, 'SIGKILL']);
 });
 
 describe('many processes with long paths', () => {

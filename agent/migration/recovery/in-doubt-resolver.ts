@@ -56,7 +56,7 @@ export class InDoubtResolver {
       // The post-copy server already owns the connection.
       if (this.postcopyServer.get(pid)?.generation === generation) continue;
       tree.pages = await PagesLink.find(this.agent, 'serve', data.id);
-      if (tree.pages === undefined) killUnreachablePages(this.agent, data.id);
+      if (tree.pages === undefined) await killUnreachablePages(this.agent, data.id);
     }
   }
 

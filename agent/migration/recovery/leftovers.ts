@@ -4,11 +4,11 @@ import { readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { removePrivateDirectory } from '../../platform/daemon/private-directory';
 import { Cgroups } from '../../platform/linux/cgroups';
-import { readArgs } from '../../platform/linux/proc/proc';
+import { argumentBytesLimit } from '../../platform/native/proc-memory-reader';
 import type { AgentContext } from '../../context';
 import type { FrozenTrees } from '../source/frozen-trees';
 import type { PostcopyServer } from '../source/postcopy-server';
-import { identifyProcesses } from '../../platform/linux/proc/process-ref';
+import { hasPid, identifyProcesses } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<
   AgentContext,
@@ -42,7 +42,7 @@ export async function removeLeftovers(agent: Dependencies, adopted: AdoptedState
     );
     await agent.guests.erase(pid, generation);
   }
-  killStrayHelpers(agent, recordedGuests, adopted);
+  await killStrayHelpers(agent, recordedGuests, adopted);
   agent.sandboxes.removeStaleRecords();
   thawUnrecordedCgroups(agent, adopted);
   removeImages(agent, adopted);
@@ -50,11 +50,11 @@ export async function removeLeftovers(agent: Dependencies, adopted: AdoptedState
 
 // Kills helper processes that no record mentions. The peer of a killed krg-pages gets no more replies, and is
 // then terminated by the agent on the peer's node.
-function killStrayHelpers(
+async function killStrayHelpers(
   agent: Dependencies,
   recordedGuests: ReadonlySet<string>,
   { frozen, postcopyServer }: AdoptedState,
-): void {
+): Promise<void> {
   const links = new Set([
     ...agent.guests.dataLinkIds(),
     ...frozen.all().map(({ record }) => record.data.id),
@@ -62,7 +62,7 @@ function killStrayHelpers(
   ]);
   const sandboxIds = new Set([...agent.sandboxes.ids(), ...agent.fileServers.ids()]);
   agent.table.refresh();
-  for (const { outerPid, program, args } of listHelpers(agent)) {
+  for (const { outerPid, program, args } of await listHelpers(agent)) {
     const [first = '', second = ''] = args;
     const isStray =
       (program === 'krg-shim' && Number(first) > 0 && !recordedGuests.has(`${first}.${second}`)) ||
@@ -85,19 +85,26 @@ function killIfAlive(outerPid: number): void {
  * Kills a krg-pages that the previous agent had only just started, and whose control socket therefore cannot
  * be reached.
  */
-export function killUnreachablePages(agent: Dependencies, id: string): void {
-  for (const { outerPid, program, args } of listHelpers(agent))
+export async function killUnreachablePages(agent: Dependencies, id: string): Promise<void> {
+  for (const { outerPid, program, args } of await listHelpers(agent))
     if (program === 'krg-pages' && args[1] === id) killIfAlive(outerPid);
 }
 
-function listHelpers({ table }: Dependencies): { outerPid: number; program: string; args: string[] }[] {
-  return table
-    .all()
-    .filter(({ kind }) => kind === 'krg')
-    .map(({ outerPid }) => {
-      const [path = '', ...args] = readArgs(outerPid);
-      return { outerPid, program: basename(path), args };
-    });
+// Any user can execute one of krg's programs, and can then block reads of its command line.
+async function listHelpers({
+  files,
+  table,
+}: Dependencies): Promise<{ outerPid: number; program: string; args: string[] }[]> {
+  const helpers = table.all().filter(({ kind }) => kind === 'krg');
+  const commandLines = await files.procMemory.arguments(helpers);
+  return helpers.flatMap(({ outerPid, stat: { startTicks } }, index) => {
+    const [path = '', ...args] = commandLines[index] ?? [];
+    // A user's many processes shorten all command lines, and a truncated ID must not pass for an unknown one.
+    const isComplete = [path, ...args.slice(0, 2)].join(' ').length < argumentBytesLimit(helpers.length);
+    return isComplete && hasPid({ outerPid, startTicks })
+      ? [{ outerPid, program: basename(path), args }]
+      : [];
+  });
 }
 
 // A tree's record is written before the freeze, so a tree that awaits a commit decision always has a record.

@@ -18,7 +18,7 @@ import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
 import { checkCgroups, checkForLandlock } from './hidden-confinement';
 import { findPrivateResources } from './private-resources';
 import { readPosixLocks } from '../../platform/linux/proc/lock-table';
-import { hasSocket, listTasks, readArgs, readFdLinks, readStat } from '../../platform/linux/proc/proc';
+import { hasSocket, listTasks, readFdLinks, readStat } from '../../platform/linux/proc/proc';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { StepTimer } from '../../platform/daemon/step-timer';
@@ -323,6 +323,7 @@ function readSettledState(tid: number): string {
 
 /** Builds the per-process entries of the recovery record. Call once the tree is frozen. */
 export async function describeFrozenProcesses(
+  { files }: Pick<AgentContext, 'files'>,
   { processes, locked, ownLocked, terminals, user }: TreeFacts,
   lazy: readonly LazyProcess[],
 ): Promise<FrozenProcess[]> {
@@ -331,7 +332,8 @@ export async function describeFrozenProcesses(
     new Set(terminals?.internal?.map(({ index }) => index ?? 0)),
   );
   const writers = ownLocked.length > 0 ? await readPosixLocks() : new Map<number, boolean>();
-  return processes.map(({ pid, outerPid, stat }) => {
+  const commandLines = await files.procMemory.arguments(processes);
+  return processes.map(({ pid, outerPid, stat }, index) => {
     const keptFds = locked
       .filter((descriptor) => descriptor.pid === pid)
       .map((descriptor) => descriptor.fd.fd);
@@ -341,7 +343,7 @@ export async function describeFrozenProcesses(
       startTicks: stat.startTicks,
       owner: user === 'root' ? { uid: 0, gid: 0 } : { uid: user.uid, gid: user.gid },
       comm: stat.comm,
-      args: readArgs(outerPid),
+      args: commandLines[index] ?? [],
       dumpedSignals: [],
       keptFds,
       ownLocked:

@@ -343,9 +343,10 @@ export class OutgoingMigrations {
       this.agent,
       facts.processes.map((process) => process.outerPid),
     );
-    const lazy = whyNoPostcopy(candidate) === undefined ? selectLazyProcesses(facts, mode) : [];
+    const lazy =
+      whyNoPostcopy(candidate) === undefined ? await selectLazyProcesses(this.agent, facts, mode) : [];
     this.frozen.update(tree, {
-      processes: await describeFrozenProcesses(facts, lazy),
+      processes: await describeFrozenProcesses(this.agent, facts, lazy),
       channels: facts.channels,
       isPostcopy: mode === 'postcopy' && lazy.length > 0,
     });

@@ -39,10 +39,11 @@ const MAX_LAZY_DESCRIPTOR = 3800;
  * opens no memory that the tree's user may not read, so a non-dumpable process is omitted. A user's tree
  * with very high descriptor numbers has no lazy memory either.
  */
-export function selectLazyProcesses(
+export async function selectLazyProcesses(
+  { files }: Pick<AgentContext, 'files'>,
   { processes, user, highestDescriptor }: Pick<TreeFacts, 'processes' | 'user' | 'highestDescriptor'>,
   mode: MigrationMode,
-): LazyProcess[] {
+): Promise<LazyProcess[]> {
   if (user !== 'root' && highestDescriptor > MAX_LAZY_DESCRIPTOR) return [];
   const isWorthwhile =
     mode === 'postcopy' || (mode === 'copy' && estimateMemory(processes).lazyBytes >= MIN_LAZY_BYTES);
@@ -50,6 +51,7 @@ export function selectLazyProcesses(
     user === 'root' || !isNonDumpable(outerPid, user.uid);
   return isWorthwhile
     ? readLazyProcesses(
+        files.procMemory,
         processes.filter(readable),
         (outerPid) => (readStatus(outerPid)?.lockedBytes ?? 0) > 0,
       )

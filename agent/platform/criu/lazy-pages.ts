@@ -1,7 +1,7 @@
 // Selects the "lazy" memory ranges of a process tree: large private anonymous mappings. The preloaded library
 // krg-skip.so hides these ranges from CRIU's dump, and krg-pages transfers them directly to the target node.
 // See docs/design/memory-transfer.md.
-import { MAX_MAPS_BYTES, readMapsText } from '../linux/proc/proc';
+import type { OwnedProcess, ProcMemoryReader } from '../native/proc-memory-reader';
 
 /** A range of virtual addresses. User addresses are below 2^47, so a JavaScript number holds them exactly. */
 export interface Range {
@@ -15,7 +15,8 @@ export interface Range {
  */
 export const MIN_RANGE_BYTES = 1 << 20;
 
-/** The files are read synchronously, and a fork copies up to 65,000 mappings at almost no cost. */
+const MAX_MAPS_BYTES = 8 << 20; // per process
+/** A fork copies up to 65,000 mappings at almost no cost. */
 const MAX_TREE_MAPS_BYTES = 16 << 20;
 
 const MAPPING = /^([0-9a-f]+)-([0-9a-f]+) (\S+) \S+ \S+ (\d+) *(.*)$/s;
@@ -75,18 +76,24 @@ function rangesOf(processes: readonly LazyProcess[]): [number, string][] {
  * only for the processes for which `hasLockedMemory` returns true, because the kernel walks every page to
  * produce smaps. The processes after the first MAX_TREE_MAPS_BYTES get no ranges, so CRIU dumps their memory.
  */
-export function readLazyProcesses(
-  processes: readonly { readonly pid: number; readonly outerPid: number }[],
+export async function readLazyProcesses(
+  reader: Pick<ProcMemoryReader, 'read'>,
+  processes: readonly (OwnedProcess & { readonly pid: number })[],
   hasLockedMemory: (outerPid: number) => boolean,
-): LazyProcess[] {
+): Promise<LazyProcess[]> {
   const found: LazyProcess[] = [];
   let readBytes = 0;
-  for (const { pid, outerPid } of processes) {
+  for (const process of processes) {
     if (readBytes >= MAX_TREE_MAPS_BYTES) break;
-    const text = readMapsText(outerPid, hasLockedMemory(outerPid));
+    const [text] = await reader.read(
+      hasLockedMemory(process.outerPid) ? 'smaps' : 'all-maps',
+      [process],
+      MAX_MAPS_BYTES,
+    );
     readBytes += text?.length ?? MAX_MAPS_BYTES;
-    const ranges = pickLazyRanges(text ?? '');
-    if (ranges.length > 0) found.push({ pid, ranges });
+    if (text === undefined || text.length >= MAX_MAPS_BYTES) continue;
+    const ranges = pickLazyRanges(text.toString('latin1'));
+    if (ranges.length > 0) found.push({ pid: process.pid, ranges });
   }
   return found;
 }

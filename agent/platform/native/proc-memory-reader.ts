@@ -9,7 +9,16 @@ import type { ProcessRef } from '../linux/proc/process-ref';
  * `directory-pair` is empty unless the main thread's stack holds the `struct stat` of two directories.
  */
 export type MemoryFile =
-  'cmdline' | 'directory-pair' | 'environ' | 'io' | 'maps' | 'numa_maps' | 'protection-keys' | 'shared';
+  | 'all-maps'
+  | 'cmdline'
+  | 'directory-pair'
+  | 'environ'
+  | 'io'
+  | 'maps'
+  | 'numa_maps'
+  | 'protection-keys'
+  | 'shared'
+  | 'smaps';
 
 // After a read times out, all processes of the same user are skipped for this long.
 const BACKOFF_MS = 10_000;

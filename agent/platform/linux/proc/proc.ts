@@ -4,7 +4,7 @@
 import type { OpenDescriptor } from '../../../../proto/generated/control';
 import { lstatSync, opendirSync, readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
-import { OpenProcFile, readProcFile, readProcTable, readStatusFile, requireProcTable } from './read-text';
+import { OpenProcFile, readProcFile, readStatusFile, requireProcTable } from './read-text';
 
 /** Selected fields of /proc/PID/stat. Times are in clock ticks (USER_HZ, which is always 100 on Linux). */
 export interface ProcStat {
@@ -138,7 +138,6 @@ export const MAX_WATCHED = 32;
 export const TICK_MS = 10;
 const PAGE_BYTES = 4096;
 const MAX_FDS = 4096;
-export const MAX_MAPS_BYTES = 8 << 20;
 const NOBODY = 65_534;
 const NO_USER = 0xffff_ffff;
 const uptime = new OpenProcFile('/proc/uptime');
@@ -321,7 +320,7 @@ function readSeccomp(pid: number, text: string): { strict: boolean; filters: num
 
 /**
  * Returns the command line of a process. The read blocks while the kernel holds the process's mmap lock, so
- * use this function only for krg's own processes and frozen processes. For other processes, use
+ * use this function only for krg's own root processes. For other processes, even frozen ones, use
  * agent/platform/native/proc-memory-reader.ts.
  */
 export function readArgs(pid: number): string[] {
@@ -446,14 +445,6 @@ export function deviceToDecimal(device: string): string {
     .split(':')
     .map((number) => Number.parseInt(number, 16))
     .join(':');
-}
-
-/**
- * Returns the text of /proc/PID/maps, or of smaps if `withFlags` is true. smaps is slow, because the kernel
- * walks all of the process's memory. Returns undefined if the file is too large.
- */
-export function readMapsText(pid: number, withFlags: boolean): string | undefined {
-  return readProcTable(`/proc/${pid}/${withFlags ? 'smaps' : 'maps'}`, MAX_MAPS_BYTES);
 }
 
 /** One line of /proc/PID/mountinfo; see proc(5). */
