@@ -218,3 +218,20 @@ kept = [os.open('.', os.O_RDONLY) for _ in range(900)]`);
     expect(await readViewFile(await start(code), 'cwd')).toMatchObject({ error: 0, uid });
   });
 });
+
+test('the lookup of a shared open file does not scan the other holders again', async () => {
+  const code = "kept = [os.open('common', os.O_CREAT) for _ in range(500)]";
+  const processes = [await start(code), await start(code)].map((pid) => ({
+    pid,
+    outerPid: pid,
+    uid: 0,
+    stat: readStat(pid),
+  }));
+  const outerPid = processes[0]?.outerPid ?? 0;
+  const treePids = new Set([outerPid]);
+  const index = new DescriptorIndex({ files, table: { all: () => processes } } as never);
+  const lookUp = await index.sharedOpenFiles([join(scratch.path, 'common')], treePids);
+  const isInTree = jest.spyOn(treePids, 'has');
+  expect(lookUp({ outerPid, fd: 10 })).toBeUndefined();
+  expect(isInTree).not.toHaveBeenCalled();
+});

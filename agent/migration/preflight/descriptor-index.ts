@@ -104,7 +104,7 @@ export class DescriptorIndex {
   async sharedOpenFiles(
     links: Iterable<string>,
     treePids: ReadonlySet<number>,
-  ): Promise<(holder: DescriptorRef, link: string) => string | undefined> {
+  ): Promise<(holder: DescriptorRef) => string | undefined> {
     const holders = await this.holdersOf(links, treePids);
     const isShared = [...holders.values()].some((holdersOfLink) =>
       holdersOfLink.some(({ outerPid }) => !treePids.has(outerPid)),
@@ -112,12 +112,13 @@ export class DescriptorIndex {
     const openFileClasses = isShared
       ? await (this.openFileClasses ??= this.classifyOpenFiles())
       : new Map<string, string>();
-    return (holder, link) => {
+    const heldOutside = new Set<string | undefined>();
+    for (const holdersOfLink of holders.values())
+      for (const other of holdersOfLink)
+        if (!treePids.has(other.outerPid)) heldOutside.add(openFileClasses.get(keyOf(other)));
+    return (holder) => {
       const openFileClass = openFileClasses.get(keyOf(holder));
-      const others = (holders.get(link) ?? []).filter((other) => !treePids.has(other.outerPid));
-      return others.some((other) => openFileClasses.get(keyOf(other)) === openFileClass)
-        ? openFileClass
-        : undefined;
+      return heldOutside.has(openFileClass) ? openFileClass : undefined;
     };
   }
 

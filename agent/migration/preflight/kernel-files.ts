@@ -52,10 +52,12 @@ function pidfdReason(
   descriptors: readonly ProcessFd[],
 ): Refusal | undefined {
   const members = new Set(processes.map(({ outerPid }) => outerPid));
+  let threads: Set<number> | undefined;
   const isOutside = (target: number): boolean => {
     const parent = members.has(target) ? undefined : readStat(target)?.ppid;
     if (parent === undefined || members.has(parent)) return false;
-    return !processes.some(({ outerPid }) => listTasks(outerPid).includes(target));
+    threads ??= new Set(processes.flatMap(({ outerPid }) => listTasks(outerPid)));
+    return !threads.has(target);
   };
   const found = descriptors.find(({ fd: { targetPid = -1 } }) => targetPid > 0 && isOutside(targetPid));
   return found && refusal('pidfd-of-other-process', { pid: found.pid, fd: found.fd.fd });

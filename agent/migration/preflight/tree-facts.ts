@@ -685,8 +685,8 @@ async function sharingOfLocal(
     descriptors.filter(({ fd }) => isRegular(fd) || fd.locks.length > 0).map(({ fd }) => fd.link),
     treePids,
   );
-  const openFileOf = ({ pid, fd: { fd, link } }: ProcessFd): string | undefined =>
-    sharedOpenFile({ outerPid: outerPids.get(pid) ?? 0, fd }, link);
+  const openFileOf = ({ pid, fd: { fd } }: ProcessFd): string | undefined =>
+    sharedOpenFile({ outerPid: outerPids.get(pid) ?? 0, fd });
   const shared = descriptors
     .filter(({ fd }) => isRegular(fd))
     .flatMap((entry): [string, string][] => {

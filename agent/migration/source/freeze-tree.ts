@@ -35,8 +35,6 @@ type Dependencies = Pick<
 const MAX_GATHER_ROUNDS = 100;
 const ROUNDS_WITHOUT_DELAY = 3; // Later rounds sleep first, so that other processes get the CPU.
 const POLL_DELAY_MS = 1;
-// Never notified; `Atomics.wait` on this cell is a synchronous sleep.
-const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4));
 const MAX_STATE_POLLS = 50;
 const MAX_FREEZE_ROUNDS = 50;
 const MAX_ROUNDS_AFTER_STAT = 4; // A program that does nothing but call stat(2) must migrate too.
@@ -179,9 +177,8 @@ async function gatherInFreezeCgroup(
     if (round >= ROUNDS_WITHOUT_DELAY) await pause(POLL_DELAY_MS * round);
     agent.table.refreshChanged();
     if (hasEnded(root)) throw new RefusalError(refusal('process-exited', { pid: root.pid }));
-    const missing = agent.table
-      .treeOf(root)
-      .filter((process) => !Cgroups.pidsIn(tree.freezeCgroup).includes(process.outerPid));
+    const gathered = new Set(Cgroups.pidsIn(tree.freezeCgroup));
+    const missing = agent.table.treeOf(root).filter((process) => !gathered.has(process.outerPid));
     if (missing.length === 0) return;
     frozen.update(tree, { origins: { ...readOriginCgroups(agent, missing), ...tree.record.origins } });
     // Failures are ignored: a process that has exited is absent from the next round's process table.
@@ -230,7 +227,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
       const processes = table.treeOf(root);
       await restartHeldCalls(agent, processes);
       const isTooEarly =
-        findVforkParent(processes) !== undefined ||
+        (await findVforkParent(processes)) !== undefined ||
         (needsSafePoint === true && round <= MAX_ROUNDS_AFTER_STAT && isReturningFromStat(processes));
       if (!isTooEarly && !(await hasUnacceptedConnection(agent, processes))) return;
       thawBriefly(agent, cgroup, root);
@@ -240,7 +237,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
   await Cgroups.freeze(cgroup);
   table.refreshAfterFreeze();
   await restartHeldCalls(agent, table.treeOf(root));
-  const vforkParent = findVforkParent(table.treeOf(root));
+  const vforkParent = await findVforkParent(table.treeOf(root));
   if (isRestorerStillRunning(agent, root))
     throw new Error(`the CRIU that restored ${root.pid} has not exited`);
   if (vforkParent !== undefined)
@@ -302,20 +299,25 @@ function isRestorerStillRunning({ table, guests, cgroups }: Dependencies, root: 
 
 // Finds a process with a thread that waits for its vfork child, or is entering or leaving that wait. Such a
 // thread is in state D or R, whereas all other frozen threads are in interruptible sleep.
-function findVforkParent(processes: readonly NodeProcess[]): NodeProcess | undefined {
+async function findVforkParent(processes: readonly NodeProcess[]): Promise<NodeProcess | undefined> {
   const parents = new Set(processes.map((process) => process.parentOuterPid));
-  return processes.find(({ outerPid, stat }) => {
-    const threads = stat.threads > 1 && parents.has(outerPid) ? listTasks(outerPid) : [outerPid];
-    return threads.some((tid) => /[DR]/.test(readSettledState(tid)));
-  });
+  const timeSlice = new TimeSlice();
+  for (const process of processes) {
+    const { outerPid, stat } = process;
+    for (const tid of stat.threads > 1 && parents.has(outerPid) ? listTasks(outerPid) : [outerPid]) {
+      await timeSlice.yieldIfExpired();
+      if (/[DR]/.test(await readSettledState(tid))) return process;
+    }
+  }
+  return undefined;
 }
 
 // Reads a frozen thread's state, and waits briefly while the state is R. The kernel counts a thread as frozen
 // just before the thread leaves its CPU, which can take milliseconds on a busy machine.
-function readSettledState(tid: number): string {
+async function readSettledState(tid: number): Promise<string> {
   let state = readStat(tid)?.state ?? '';
   for (let polls = 1; state === 'R' && polls < MAX_STATE_POLLS; polls++) {
-    Atomics.wait(SLEEP_CELL, 0, 0, POLL_DELAY_MS);
+    await pause(POLL_DELAY_MS);
     state = readStat(tid)?.state ?? '';
   }
   return state;
