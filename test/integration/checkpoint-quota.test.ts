@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MANIFEST_FORMAT } from '../../agent/checkpoint/store';
 import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
+import { DepartureImages } from '../../agent/migration/common/departure-images';
 import { ensureQuota } from '../../agent/checkpoint/jobs/quota';
 
 const USER = 51_000;
@@ -40,7 +41,10 @@ test.each([{ uid: USER }, null])(
   async (user) => {
     const { blocks, bsize } = statfsSync(lib);
     const limits = { checkpoint_disk_percent: (100 * CHECKPOINT_BYTES) / 2 / (blocks * bsize) };
-    const agent = { config: { paths: { lib }, limits } } as Parameters<typeof ensureQuota>[0];
+    const agent = {
+      config: { paths: { lib }, limits },
+      departureImages: new DepartureImages({ lib }),
+    } as Parameters<typeof ensureQuota>[0];
     const store = writeCheckpoint(user);
     expect(await ensureQuota(agent, store, { uid: USER }, 1)).toMatchObject({
       ok: false,

@@ -226,6 +226,7 @@ test("a job that awaits its restart adopts only a process of the job's own user"
   const isAdopted = async (uid: number): Promise<boolean> => {
     const agent = {
       config: { paths: { lib: scratch.path }, survive: { interval: '1h' } },
+      departureImages: {},
       fileServers: {},
       remoteTrees: { findByProcess: () => undefined },
       peers: { name: () => 'n1', self: { id: 1 } },

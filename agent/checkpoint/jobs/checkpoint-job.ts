@@ -15,7 +15,7 @@ import { ensureQuota } from './quota';
 
 type Dependencies = Pick<
   AgentContext,
-  'config' | 'fileServers' | 'files' | 'peers' | 'remoteTrees' | 'table'
+  'config' | 'departureImages' | 'fileServers' | 'files' | 'peers' | 'remoteTrees' | 'table'
 >;
 
 export interface JobCheckpointResult {

@@ -38,12 +38,14 @@ import { describeBlockedInput } from './blocked-input';
 import { UptimeHistory } from './uptime-history';
 import { findPossibleLiveCopy } from './split-brain-check';
 import { listReadWriteFilesOfJobs } from './file-rollback';
+import { ensureQuota } from './quota';
 import { checkpointJob } from './checkpoint-job';
 
 type Dependencies = Pick<
   AgentContext,
   | 'cgroups'
   | 'config'
+  | 'departureImages'
   | 'fileServers'
   | 'files'
   | 'gossip'
@@ -162,6 +164,10 @@ export class Jobs {
     agent.fileServers.onUndoLogFull = (pid) => {
       const job = this.jobOfTree(pid);
       if (job !== undefined) job.isUndoLogFull = true;
+    };
+    agent.departureImages.checkQuota = async (uid, bytes) => {
+      const quota = await ensureQuota(agent, this.store, { uid }, bytes);
+      if (!quota.ok) throw new RefusalError(quota.error);
     };
     agent.remoteTrees.beforeTaint = (record) => this.store.recordTaint(record);
     agent.remoteTrees.beforeLoss = (tree, reason) => this.onTreeLost(tree, reason);
@@ -303,9 +309,8 @@ export class Jobs {
     return {};
   }
 
-  // Schedules an immediate checkpoint after a migration to a remote node. A checkpoint taken at home cannot
-  // be restarted on another node, and the file lengths recorded before the migration are not known for the
-  // new node.
+  // Schedules an immediate checkpoint after a migration to a remote node. That checkpoint replaces the job's
+  // departure images, and the undo logs of its earlier nodes.
   private rescheduleAfterMigration(job: Job): void {
     const { remoteTrees, peers } = this.agent;
     const checkpointNode = this.currentNodeName(job.record);

@@ -34,6 +34,7 @@ import { beginFreezing, freezeTree, describeFrozenProcesses, checkCanFreeze } fr
 import {
   chooseModeFor,
   chooseFallbackMode,
+  estimateMemory,
   whyNoPostcopy,
   type MigrationCandidate,
 } from '../common/choose-mode';
@@ -174,6 +175,8 @@ export class OutgoingMigrations {
   async dump(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
     const { target, generation, mode, data, files, homeNetwork, isUserListed, force } = request;
     const owner = ownerOf(request);
+    const overQuota = await this.checkDepartureQuota(ref.pid);
+    if (overQuota !== undefined) return refused(overQuota);
     const hasRestrictedFiles = await this.checkRestrictedFiles(ref.pid);
     const stepTimer = new StepTimer(this.agent.peers.self.id);
     this.agent.table.refreshChanged();
@@ -249,6 +252,18 @@ export class OutgoingMigrations {
     return (
       processes.some(({ pid }) => this.agent.remoteTrees.hasJobCheckpoint(pid)) &&
       sandboxOf(this.agent, root)?.hasFiles !== true
+    );
+  }
+
+  private async checkDepartureQuota(pid: number): Promise<Refusal | undefined> {
+    const { departureImages, table } = this.agent;
+    const root = table.byPid(pid);
+    const processes = root === undefined ? [] : table.treeOf(root);
+    if (root === undefined || !this.isJobLeavingHome(root, processes)) return undefined;
+    const { lazyBytes, eagerBytes } = estimateMemory(processes);
+    return departureImages.checkQuota(root.uid, lazyBytes + eagerBytes).then(
+      () => undefined,
+      (error: unknown) => failure(`cannot checkpoint ${pid} for its migration`, error),
     );
   }
 

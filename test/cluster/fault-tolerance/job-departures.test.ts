@@ -101,6 +101,23 @@ test('a job neither leaves nor reaches its home node by post-copy', async () => 
   expect((await job.result()).code).toBe(0);
 });
 
+test("a job stays at home if its images would exceed the user's quota", async () => {
+  const { job, pid } = await startJob('plain');
+  const setQuota = (percent: number): Promise<string> =>
+    run(
+      'n1',
+      `sed -i 's/^checkpoint_disk_percent = .*/checkpoint_disk_percent = ${percent}/' /run/krg/krg.toml
+      kill -HUP $(pgrep -of '^krgd --config')
+      until krgadm log | grep -q 'checkpoint_disk_percent changed from .* to ${percent}$'; do sleep 0.1; done`,
+    );
+  await setQuota(0);
+  const { stderr } = await lab.exec('n1', ['migrate', String(pid), 'n2']);
+  await setQuota(10);
+  expect(stderr).toMatch(refusalText('checkpoint-too-large'));
+  job.stdin.end();
+  expect((await job.result()).code).toBe(0);
+});
+
 test('a job restarts if its home node reboots while the remote node is stuck in a dump', async () => {
   const { pid } = await startJob('plain');
   await migrateTo(lab, pid, 'n2');
