@@ -1,5 +1,7 @@
 // Entry point of `npm run bench [-- NAME...]`. Runs the named benchmarks, or else those marked
-// `runsByDefault`. Prints a summary of the results. See docs/reference/performance.md.
+// `runsByDefault`. Prints a summary of the results. With `--compare`, as in `npm run bench:compare`, the
+// benchmarks are those of compare/. See docs/reference/performance.md.
+import { COMPARISONS } from './compare/comparisons';
 import { benchGossip } from './measures/gossip';
 import { benchDistantFork } from './measures/remote-exec';
 import { benchDirtying, dirtyingTargetRow } from './measures/dirtying';
@@ -39,7 +41,7 @@ interface Benchmark {
   readonly targetRows?: readonly Row[];
 }
 
-const benchmarks: Readonly<Record<string, Benchmark>> = {
+const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   tools: { run: benchTools, seconds: 15, runsByDefault: true, targetRows: toolsTargetRows },
   small: { run: benchSmall, seconds: 70, runsByDefault: true, targetRows: smallTargetRows },
   busy: { run: benchBusy, seconds: 260, runsByDefault: true, targetRows: busyTargetRows },
@@ -69,11 +71,6 @@ const benchmarks: Readonly<Record<string, Benchmark>> = {
   'home-files': { run: benchHomeFiles, seconds: 240, runsByDefault: false },
   distant: { run: benchDistantFork, seconds: 240, runsByDefault: false },
 };
-
-const TOTAL_S = Object.values(benchmarks).reduce(
-  (sum, { runsByDefault, seconds }) => sum + (runsByDefault ? seconds : 0),
-  0,
-);
 
 // Runs one benchmark and returns whether it succeeded. An error is published as the result instead of being
 // thrown, so that the remaining benchmarks still run.
@@ -107,7 +104,13 @@ async function runBenchmark(
  *
  * @returns the exit code: 2 for an unknown benchmark name, 1 if a benchmark failed, otherwise 0
  */
-export async function main(names: readonly string[]): Promise<number> {
+export async function main(args: readonly string[]): Promise<number> {
+  const benchmarks: typeof BENCHMARKS = args.includes('--compare') ? COMPARISONS : BENCHMARKS;
+  const names = args.filter((arg) => arg !== '--compare');
+  const totalS = Object.values(benchmarks).reduce(
+    (sum, { runsByDefault, seconds }) => sum + (runsByDefault ? seconds : 0),
+    0,
+  );
   const unknown = names.find((name) => benchmarks[name] === undefined);
   if (unknown !== undefined) {
     process.stderr.write(
@@ -115,7 +118,7 @@ export async function main(names: readonly string[]): Promise<number> {
     );
     return 2;
   }
-  const scale = Number(process.env['KRG_BENCH_SECONDS'] ?? TOTAL_S) / TOTAL_S;
+  const scale = Number(process.env['KRG_BENCH_SECONDS'] ?? totalS) / totalS;
   const chosen = Object.entries(benchmarks).filter(([name, { runsByDefault }]) =>
     names.length === 0 ? runsByDefault : names.includes(name),
   );

@@ -68,8 +68,11 @@ export class BenchLab {
    * Starts a lab, runs `body`, and stops the lab. The default is two nodes with a shared disk; `flags` are
    * further options for `krglab start`.
    */
-  static async with<T>(flags: readonly string[], body: (lab: BenchLab) => Promise<T>): Promise<T> {
-    const lab = new BenchLab();
+  static async with<T>(
+    flags: readonly string[],
+    body: (lab: BenchLab) => Promise<T>,
+    lab = new BenchLab(),
+  ): Promise<T> {
     const interrupted = (): never => {
       lab.remove();
       process.exit(130);
