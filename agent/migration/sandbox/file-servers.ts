@@ -523,9 +523,27 @@ export class FileServers {
         token,
         hidden,
       },
+      hasNetwork: this.home.config.sandbox.network && nodeNetwork !== true,
       ...(isLimited ? { exportedPaths: [] } : {}),
     };
-    const id = sandboxIdFromToken(token);
+    // The record comes first, because no agent would ever stop a server that lacks a record.
+    this.recordStore.write(record.number, record);
+    let link: NativeLink | undefined;
+    try {
+      link = await this.startFiles(record, key.awaitsCommit);
+      const network = record.hasNetwork ? await this.startNetwork(record) : undefined;
+      return this.trackRunning(record, link, network?.link);
+    } catch (error) {
+      if (link !== undefined) stopEndpoint(link);
+      this.recordStore.remove(record.number);
+      throw error;
+    }
+  }
+
+  private async startFiles(record: FileServerRecord, awaitsCommit: boolean | undefined): Promise<NativeLink> {
+    const { hidden, jobPid, treeId, user } = record;
+    const isLimited = record.confinedTree !== undefined;
+    const id = idOf(record);
     const locks = this.home.nativeSockets.address('homefs-locks', id);
     const { link } = await startEndpoint(this.home, 'homefs-home', id, {
       type: FRAME.listen,
@@ -538,15 +556,11 @@ export class FileServers {
         exportsOnly: isLimited,
         undoDirectory: jobPid === undefined ? undefined : await this.undoLogs.reserve(record.number),
         treeId,
-        awaitsCommit: key.awaitsCommit,
+        awaitsCommit,
         userName: isLimited ? await loginName(Number.parseInt(user)) : undefined,
       }),
     });
-    const hasNetwork = this.home.config.sandbox.network && nodeNetwork !== true;
-    const network = hasNetwork ? await this.startNetwork(record) : undefined;
-    const server = { ...record, hasNetwork };
-    this.recordStore.write(server.number, server);
-    return this.trackRunning(server, link, network?.link);
+    return link;
   }
 
   /**

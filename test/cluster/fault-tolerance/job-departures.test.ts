@@ -134,3 +134,15 @@ test('a job restarts if its home node reboots while the remote node is stuck in 
     90_000,
   );
 });
+
+test('a file server whose record cannot be written is not left running', async () => {
+  const records = '/run/krg/state/file-servers';
+  await run('n1', `useradd -m bob; mount -t tmpfs -o size=4k full ${records}; echo >${records}/full`);
+  try {
+    const launch = 'setpriv --reuid=bob --regid=bob --init-groups krgrun --node n2 true';
+    expect(await run('n1', `${launch} 2>&1; true`)).toContain('is full');
+    expect(await run('n1', 'ps -u bob -o comm=; true')).not.toMatch(/homefs|netproxy/);
+  } finally {
+    await run('n1', `umount ${records}`);
+  }
+});
