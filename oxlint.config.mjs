@@ -154,10 +154,18 @@ const userFacingFolders = [
   ...['trees', 'tasks', 'preflight', 'common', 'source', 'target', 'home', 'recovery'].map(
     (folder) => `migration/${folder}`,
   ),
-  ...['scheduling/balancing', 'scheduling/remote-exec', 'api/processes', 'api/procfs', 'api/services'],
+  ...[
+    'scheduling/balancing',
+    'scheduling/queue',
+    'scheduling/remote-exec',
+    'api/processes',
+    'api/procfs',
+    'api/services',
+  ],
 ];
 const onRootsOwnFiles = [
   // These access CRIU images in the agent's own directories.
+  'migration/common/departure-images',
   'migration/common/round-transfer',
   'migration/common/tree-manifest',
   'migration/source/precopy',

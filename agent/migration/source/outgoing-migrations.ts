@@ -173,10 +173,13 @@ export class OutgoingMigrations {
    * tree stays frozen until the home node commits or aborts.
    */
   async dump(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
+    const overQuota = await this.checkDepartureQuota(ref.pid);
+    return overQuota === undefined ? this.freezeAndSend(ref, request) : refused(overQuota);
+  }
+
+  private async freezeAndSend(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
     const { target, generation, mode, data, files, homeNetwork, isUserListed, force } = request;
     const owner = ownerOf(request);
-    const overQuota = await this.checkDepartureQuota(ref.pid);
-    if (overQuota !== undefined) return refused(overQuota);
     const hasRestrictedFiles = await this.checkRestrictedFiles(ref.pid);
     const stepTimer = new StepTimer(this.agent.peers.self.id);
     this.agent.table.refreshChanged();
