@@ -5,10 +5,10 @@ import { AUTOMATIC_MODE_DESCRIPTIONS, type AutomaticMode } from '../../proto/aut
 import { formatMs } from '../state/format';
 
 /**
- * Minimum CPU time that a program must have used. The value matches the default of `min-age-ms`, which
- * applies to all processes.
+ * Minimum time for which a program must have run or waited for a CPU. Waiting counts, because a program on an
+ * overloaded node gets little CPU time. The value matches the default of `min-age-ms`.
  */
-export const MIN_CPU_MS = 1000;
+export const MIN_BUSY_MS = 1000;
 
 const FIRST_REGULAR_UID = 1000; // lower UIDs are system accounts
 const MIN_BUSY_SHARE = 0.5;
@@ -94,6 +94,6 @@ function interactiveReason(traits: ProgramTraits): string | undefined {
   if (rootReason !== undefined) return `it ${rootReason}`;
   const child = traits.descendants.find((descendant) => shellOrSecretReason(descendant) !== undefined);
   if (child !== undefined) return `its descendant (${child.comm}) ${shellOrSecretReason(child) ?? ''}`;
-  if (cpuMs < MIN_CPU_MS) return `it has used only ${formatMs(cpuMs)} of CPU so far`;
+  if (busyMs < MIN_BUSY_MS) return `it has used only ${formatMs(cpuMs)} of CPU so far`;
   return busyMs < MIN_BUSY_SHARE * ageMs ? 'it is mostly idle, like an interactive program' : undefined;
 }

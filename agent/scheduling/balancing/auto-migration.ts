@@ -1,7 +1,7 @@
 // Decides which local processes may migrate automatically without the `CAN_MIGRATE` capability, according to
 // `krgadm scheduler automatic`. This module reads a process's traits from /proc and caches the verdict; the
 // rules are in scheduler/rules/auto-migration.ts. `mayMigrate` inspects a process only after the process has
-// used enough CPU time to be a candidate.
+// been busy for long enough to be a candidate.
 import {
   accountOf,
   AUTOMATIC,
@@ -10,7 +10,7 @@ import {
 } from '../../../proto/automatic-modes';
 import {
   classifyProgram,
-  MIN_CPU_MS,
+  MIN_BUSY_MS,
   type InteractiveTraits,
   type ProgramTraits,
 } from '../../../scheduler/rules/auto-migration';
@@ -63,13 +63,13 @@ export class AutoMigration implements AutoMigrationPolicy {
 
   /**
    * Returns whether the process may migrate automatically. Verdicts are cached, and /proc is not read for a
-   * process that has used little CPU time.
+   * process that has hardly been runnable.
    */
   mayMigrate(process: NodeProcess): boolean {
     const { outerPid, kind, stat } = process;
     const modes = this.modes();
     const isOff = Object.values(modes).every((mode) => mode === 'opt-in');
-    if (isOff || kind !== 'local' || stat.cpuTicks * TICK_MS < MIN_CPU_MS) return false;
+    if (isOff || kind !== 'local' || busyMsOf(process) < MIN_BUSY_MS) return false;
     const cached = this.verdictCache.get(outerPid);
     const isSameProcess = cached?.startTicks === stat.startTicks && cached.modes === modes;
     const nowMs = performance.now();
@@ -129,6 +129,11 @@ export class AutoMigration implements AutoMigrationPolicy {
     for (const outerPid of this.verdictCache.keys())
       if (this.table().byOuterPid(outerPid) === undefined) this.verdictCache.delete(outerPid);
   }
+}
+
+// Adds the main thread's time on a run queue, which is the second field of /proc/PID/schedstat, in ns.
+function busyMsOf({ stat, schedstat }: NodeProcess): number {
+  return stat.cpuTicks * TICK_MS + Number(schedstat.split(' ')[1] ?? 0) / 1e6;
 }
 
 function readInteractiveTraits({ outerPid, uid, stat }: NodeProcess): InteractiveTraits {
