@@ -97,6 +97,7 @@ import { relayBarriers } from './migration/sandbox/tree-barriers';
 import { Sandboxes } from './migration/sandbox/sandboxes';
 import { Restarts } from './checkpoint/restarts';
 import { PreExecMigrations } from './scheduling/remote-exec/pre-exec-migrations';
+import { QueueService } from './scheduling/queue/queue-service';
 import { RunServer } from './scheduling/remote-exec/run-server';
 import { Sampler } from './scheduling/balancing/sampler';
 import { AutoMigration } from './scheduling/balancing/auto-migration';
@@ -293,11 +294,19 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     );
   });
 
-  const listing = new ProcessListing(agent, treeInspector, capabilities, (pid) => balancer.loadOf(pid), {
-    frozenTrees,
-    incomingMigrations,
-    postcopyClient,
-  });
+  const queue = new QueueService(agent, balancer);
+  const listing = new ProcessListing(
+    agent,
+    treeInspector,
+    capabilities,
+    (pid) => balancer.loadOf(pid),
+    {
+      frozenTrees,
+      incomingMigrations,
+      postcopyClient,
+    },
+    (process) => queue.waitReasonOf(process),
+  );
   const callers = new CallerCheck(agent);
   const execPlacement = new ExecPlacement(agent, balancer, capabilities, callers);
   const requests = new ProcessRequests(agent, listing, balancer, capabilities, execPlacement);
@@ -327,9 +336,11 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     preExecMigrations,
     restarts,
     callers,
+    queue,
   );
   return {
     agent,
+    queue,
     callers,
     frozenTrees,
     capabilities,
@@ -461,7 +472,9 @@ async function serve(
     drainService,
     priorities,
     homeLimits,
-    scheduler: new SchedulerRequests(agent, balancer, capabilities),
+    scheduler: new SchedulerRequests(agent, balancer, capabilities, (process) =>
+      components.queue.waitReasonOf(process),
+    ),
     membership: membership.requests,
     signals: new Signals(agent, priorities),
     waits: new ProcessWaits(agent),
@@ -502,6 +515,7 @@ async function serve(
   balancer.start(); // other nodes now learn of this node, and may call immediately
   await remoteTrees.adopt(); // needs the peer listener, because some guests run on this node
   preExecMigrations.recover(); // reports the outcome to callers that were waiting for a migration
+  components.queue.adopt();
   void agent.criuFeatures.probe();
   // The first CRIU run after a boot probes the kernel. The self-test waits, to reuse the cached results.
   void agent.criuFeatures.probed.then(() => agent.criuHealth.check());
@@ -569,6 +583,7 @@ interface PeriodicWork {
 function periodicWork(
   {
     agent,
+    queue,
     balancer,
     frozenTrees,
     inDoubtResolver,
@@ -624,6 +639,8 @@ function periodicWork(
       work: () => fileServers.stopIdle(performance.now()),
       isActive: () => fileServers.hasCleanupWork,
     },
+    { intervalMs: 50, work: () => queue.dispatch(), isActive: () => queue.hasWaitingJobs },
+    { intervalMs: 250, work: () => queue.measure(), isActive: () => queue.hasJobs },
     { intervalMs: 2000, work: () => superviseGuestNamespace(agent) },
     {
       intervalMs: 1000,

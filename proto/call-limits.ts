@@ -120,6 +120,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   CreateSavepoint: limits(LARGE, SMALL),
   ExportFiles: limits(SMALL, MEDIUM),
   FileBarrier: limits(SMALL),
+  JobUsage: limits(SMALL),
   SandboxUsage: limits(SMALL),
   EndSandbox: limits(SMALL),
 };

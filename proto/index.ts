@@ -200,6 +200,7 @@ export type * from './generated/krg/TransferEnd';
 export type * from './generated/krg/TreeDescription';
 export type * from './generated/krg/TreeRef';
 export type * from './generated/krg/UserCredentials';
+export type * from './generated/krg/JobUsageReply';
 export type * from './generated/krg/ProcFileReply';
 export type * from './generated/krg/ProcFileRequest';
 export type * from './generated/krg/ProcViewReply';

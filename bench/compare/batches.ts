@@ -45,7 +45,7 @@ export function compareCrowd(budgetMs: number): Promise<Row[]> {
     const shared = await startSlurm(lab);
     await lab.installFixture('job');
     const { krg, slurm } = await interleave(budgetMs, {
-      krg: () => runBatch(lab, 60, 'for _ in $(seq 60); do krgrun job 1500 & done; wait'),
+      krg: () => runBatch(lab, 60, 'for _ in $(seq 60); do krgrun --queue job 1500 & done; wait'),
       slurm: () =>
         runBatch(
           lab,

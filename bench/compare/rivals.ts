@@ -5,7 +5,7 @@ import { USER, type UserLab } from './user-lab';
 
 const ARCHIVES = join(process.env['KRG_PREFIX'] ?? '/opt/krg', 'compare');
 /** The memory of each node, as Slurm is told. */
-export const NODE_MEMORY_MIB = 1000;
+const NODE_MEMORY_MIB = 1000;
 
 const SLURM_CONF = `ClusterName=lab
 SlurmctldHost=n1

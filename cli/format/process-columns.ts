@@ -60,6 +60,7 @@ export function stayReason({ cantmove, noAutoReason }: Pick<Process, 'cantmove' 
 export function shortStayReason({ cantmove, noAutoReason, state }: Process): string {
   if (cantmove === '') return noAutoReason === '' ? '' : 'manual-only';
   if (state.startsWith('F')) return 'node-unreachable';
+  if (state.startsWith('Q')) return 'queued';
   return /\[([a-z0-9-]+)\]$/.exec(cantmove)?.[1] ?? (state.endsWith('m') ? 'post-copy' : 'not-ready');
 }
 

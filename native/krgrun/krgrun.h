@@ -74,3 +74,15 @@ _Noreturn void become_deputy(const DeputyConfig *deputy_config, char *const *com
  * the background process erases in its copy.
  */
 void register_in_background(const RunOptions *request, char *arguments, size_t size);
+
+/* SIGURG, which ends a wait in the queue. The signal stays blocked, so that it cannot be missed. */
+#define QUEUE_SIGNAL_MASK (1ULL << (SIGURG - 1))
+
+/* Parses a size with a binary unit, such as 500M or 1.5GiB. Returns 0 if the text is invalid. */
+uint64_t parse_memory_size(const char *text);
+
+/*
+ * Sleeps, with the signal mask `mask`, until the request should be repeated. `is_queued` is false if the
+ * agent was absent or busy; the timeout then grows with each call.
+ */
+void wait_in_queue(bool is_queued, uint64_t mask);

@@ -46,13 +46,15 @@ struct options {
     const char *network;      /* "home" or "node"; NULL to follow `files` */
     const char *allow, *deny; /* allowed and forbidden nodes; "" to inherit */
     bool lock;
-    bool allow_untrusted; /* opt in to running on untrusted nodes */
-    bool survive;         /* checkpoint periodically, and restart after a node failure */
-    bool buffer_output;   /* withhold output until a checkpoint covers the output */
-    bool io_uring;        /* allow io_uring: install no seccomp filter */
-    bool no_io_uring;     /* block io_uring, even if that requires no_new_privs */
-    bool ipc;             /* use a private System V IPC namespace */
-    const char *file;     /* the command's executable; NULL to search PATH */
+    bool queue;            /* wait until a CPU and enough memory are free */
+    uint64_t memory_bytes; /* the argument of --memory, or 0 */
+    bool allow_untrusted;  /* opt in to running on untrusted nodes */
+    bool survive;          /* checkpoint periodically, and restart after a node failure */
+    bool buffer_output;    /* withhold output until a checkpoint covers the output */
+    bool io_uring;         /* allow io_uring: install no seccomp filter */
+    bool no_io_uring;      /* block io_uring, even if that requires no_new_privs */
+    bool ipc;              /* use a private System V IPC namespace */
+    const char *file;      /* the command's executable; NULL to search PATH */
     char **command;
 };
 
@@ -78,10 +80,18 @@ static const char *parse_home_or_node(char **next) {
     return next[1];
 }
 
+static void parse_memory(char **next, struct options *options) {
+    options->queue = true;
+    options->memory_bytes = next[1] == NULL ? 0 : parse_memory_size(next[1]);
+    if (options->memory_bytes == 0)
+        die_of_usage("--memory requires a size with a unit, such as 500M or 1.5G");
+}
+
 /* Parses an option that takes a value. Returns false if `*next` is no such option. */
 static bool parse_option_with_value(char **next, struct options *options) {
     if (strcmp(*next, "--files") == 0) options->files = parse_home_or_node(next);
     else if (strcmp(*next, "--network") == 0) options->network = parse_home_or_node(next);
+    else if (strcmp(*next, "--memory") == 0) parse_memory(next, options);
     else if (strcmp(*next, "--allow") == 0)
         options->allow = parse_nodes_argument(next, "a list of nodes such as n2,n3, or all");
     else if (strcmp(*next, "--deny") == 0)
@@ -101,6 +111,7 @@ static bool parse_option_with_value(char **next, struct options *options) {
 static int parse_option(char **next, struct options *options) {
     if (strcmp(*next, "--lock") == 0) options->lock = true;
     else if (strcmp(*next, "--allow-untrusted") == 0) options->allow_untrusted = true;
+    else if (strcmp(*next, "--queue") == 0) options->queue = true;
     else if (strcmp(*next, "--survive") == 0) options->survive = true;
     else if (strcmp(*next, "--output=held") == 0) options->survive = options->buffer_output = true;
     else if (strcmp(*next, "--io-uring") == 0) options->io_uring = true;
@@ -118,7 +129,8 @@ static int parse_option(char **next, struct options *options) {
  */
 static bool is_task(char **next) {
     static const char *const value_options[] = {
-        "--node", "--files", "--network", "--checkpoint-every", "--checkpoint-dir", "--allow", "--deny"};
+        "--node",           "--files", "--network", "--checkpoint-every",
+        "--checkpoint-dir", "--allow", "--deny",    "--memory"};
     for (; *next != NULL && **next == '-' && strcmp(*next, "--") != 0; next++) {
         if (strcmp(*next, "--task") == 0) return true;
         for (size_t i = 0; i < sizeof value_options / sizeof *value_options; i++)
@@ -166,6 +178,8 @@ enum launch_outcome {
     LAUNCH_LOCAL,   /* this process, which may have been migrated, executes the command */
     LAUNCH_REMOTE,  /* launched on another node; this process becomes the deputy */
     LAUNCH_REFUSED, /* not started; failure() gives the reason */
+    LAUNCH_QUEUED,  /* not started; the agent sends SIGURG when capacity is free */
+    LAUNCH_RETRY,   /* not started or queued, because the agent is busy or restarting */
 };
 
 static struct options options;
@@ -175,6 +189,7 @@ static bool is_unregistered;              /* the command starts locally, unknown
 /* Records the agent's refusal. */
 static enum launch_outcome refuse(const struct frame *reply) {
     const RunRefusal *refusal = reply->type == FRAME_RUN_REFUSED ? UNPACK(run_refusal, reply) : NULL;
+    if (refusal != NULL && refusal->is_overloaded && options.queue) return LAUNCH_RETRY;
     if (refusal != NULL && refusal->exit_code >= 1 && refusal->exit_code <= 255)
         refusal_status = refusal->exit_code;
     fail("%s", refusal != NULL ? refusal->message : "unexpected reply from the agent");
@@ -184,6 +199,7 @@ static enum launch_outcome refuse(const struct frame *reply) {
 /* Returns the first option that only an agent can honor, or NULL. */
 static const char *option_needing_agent(void) {
     if (strcmp(options.placement, "node") == 0) return "--node";
+    if (options.queue) return "--queue";
     if (options.allow[0] != '\0') return "--allow";
     if (options.deny[0] != '\0') return "--deny";
     if (options.buffer_output) return "--output=held";
@@ -200,6 +216,13 @@ static enum launch_outcome start_without_agent(void) {
     char reason[256];
     snprintf(reason, sizeof reason, "%s", failure());
     clear_failure();
+    if (options.queue && is_cluster_node()) {
+        static bool has_warned;
+        if (!has_warned && isatty(STDERR_FILENO))
+            warn("%s waits for the local agent: %s", *options.command, reason);
+        has_warned = true;
+        return LAUNCH_RETRY;
+    }
     if (option != NULL) {
         fail("%s requires the local agent: %s", option, reason);
         return LAUNCH_REFUSED;
@@ -216,11 +239,15 @@ static bool ask_agent(int agent, enum frame_type type, const void *message, stru
 }
 
 static RunOptions describe_options(int agent, bool filtered) {
+    static char name[64];
+    snprintf(name, sizeof name, "%s", basename(*options.command));
     return *CONTROL(run_options, .pid = getpid(), .connection = agent,
                     .placement = control_string(options.placement), .node = control_string(options.node),
                     .allow = control_string(options.allow), .deny = control_string(options.deny),
                     .locked = options.lock, .filtered = filtered, .survive = options.survive,
                     .hold_output = options.buffer_output, .allow_untrusted = options.allow_untrusted,
+                    .queued_command = options.queue ? control_string(name) : NULL,
+                    .has_memory_bytes = options.queue, .memory_bytes = options.memory_bytes,
                     .node_files = strcmp(options.files, "node") == 0,
                     .node_network = strcmp(options.network, "node") == 0);
 }
@@ -247,21 +274,20 @@ static enum launch_outcome wait_for_migration(int agent) {
     return ask_agent(agent, FRAME_RUN_WHY, NULL, &reply) ? refuse(&reply) : LAUNCH_REFUSED;
 }
 
-static enum launch_outcome request_placement(bool filtered, struct launch_origin *origin,
+/* The signals with which the agent reports events. They are blocked during a request. */
+static uint64_t agent_signals(void) {
+    return 1ULL << (SIGUSR1 - 1) | 1ULL << (SIGUSR2 - 1) | (options.queue ? QUEUE_SIGNAL_MASK : 0);
+}
+
+static enum launch_outcome request_placement(int agent, bool filtered, const struct launch_origin *origin,
                                              const DeputyConfig **deputy_config) {
     struct frame reply;
-    const uint64_t reply_signals = 1ULL << (SIGUSR1 - 1) | 1ULL << (SIGUSR2 - 1);
-    *origin = (struct launch_origin){.mask = change_signal_mask(reply_signals, SIG_BLOCK),
-                                     .filtered = filtered || is_seccomp_filter_active(),
-                                     .file = options.file};
-    int agent = open_agent_client();
-    if (agent < 0) return start_without_agent();
     const RunOptions request = describe_options(agent, filtered);
     if (!ask_agent(agent, FRAME_RUN, &request, &reply)) return start_without_agent();
     if (reply.type == FRAME_RUN_DESCRIBE) {
         *deputy_config = launch_remotely(agent, options.command, origin, &reply);
         if (*deputy_config != NULL) return LAUNCH_REMOTE;
-        change_signal_mask(origin->mask | reply_signals, SIG_SETMASK);
+        change_signal_mask(origin->mask | agent_signals(), SIG_SETMASK);
         if (*failure() != '\0') return LAUNCH_REFUSED;
         if (reply.type == 0) {
             fail("the agent exited before the command started");
@@ -269,7 +295,23 @@ static enum launch_outcome request_placement(bool filtered, struct launch_origin
         }
     }
     if (reply.type == FRAME_RUN_WAIT) return wait_for_migration(agent);
+    if (reply.type == FRAME_RUN_QUEUED) return LAUNCH_QUEUED;
     return reply.type == FRAME_RUN_HERE ? LAUNCH_LOCAL : refuse(&reply);
+}
+
+/* Requests a placement. With --queue, repeats the request until the command may start. */
+static enum launch_outcome await_placement(bool filtered, const struct launch_origin *origin,
+                                           const DeputyConfig **deputy_config) {
+    for (;;) {
+        change_signal_mask(agent_signals(), SIG_BLOCK);
+        int agent = open_agent_client();
+        enum launch_outcome outcome =
+            agent < 0 ? start_without_agent() : request_placement(agent, filtered, origin, deputy_config);
+        if (outcome != LAUNCH_QUEUED && outcome != LAUNCH_RETRY) return outcome;
+        if (agent >= 0) close(agent);
+        clear_failure();
+        wait_in_queue(outcome == LAUNCH_QUEUED, origin->mask);
+    }
 }
 
 /* Arranges for the next agent that starts to learn about the command and its options. */
@@ -279,7 +321,6 @@ static void register_later(char **argv, int argc, bool filtered) {
 }
 
 int main(int argc, char **argv) {
-    struct launch_origin origin;
     const DeputyConfig *deputy_config = NULL;
     program_name = "krgrun";
     if (is_task(argv + 1)) exec_package_script("dist/cli/standalone/task/krgrun-task-main.js", argv + 1);
@@ -296,7 +337,10 @@ int main(int argc, char **argv) {
     bool filter = !options.io_uring && options.file == NULL && (options.no_io_uring || geteuid() == 0);
     if (filter && geteuid() != 0) prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
     bool filtered = filter && install_seccomp_filter();
-    enum launch_outcome outcome = request_placement(filtered, &origin, &deputy_config);
+    const struct launch_origin origin = {.mask = change_signal_mask(0, SIG_BLOCK),
+                                         .filtered = filtered || is_seccomp_filter_active(),
+                                         .file = options.file};
+    enum launch_outcome outcome = await_placement(filtered, &origin, &deputy_config);
     if (outcome == LAUNCH_REMOTE)
         become_deputy(deputy_config, options.command, options.file == NULL ? *options.command : options.file);
     /*

@@ -352,6 +352,12 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A child has migrated separately.',
     remedy: 'Retry after the child exits.',
   },
+  'job-queued': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) => `process ${pid} is waiting in the queue of its home node`,
+    summary: 'The process or a descendant is a `krgrun --queue` command that has not started yet.',
+    remedy: 'Retry after the queued commands have started.',
+  },
   'kernel-thread': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) => `process ${pid} is a kernel thread`,

@@ -47,6 +47,13 @@ export const REMOTE_EXEC_REFUSALS = {
     summary: 'The agent no longer has the cause of the failure.',
     remedy: 'Check `krgadm log`.',
   },
+  'queue-memory-impossible': {
+    kind: 'bad-input',
+    message: ({ wanted, largest }: { wanted: string; largest: string }) =>
+      `--memory asks for ${wanted}, but no allowed node can provide more than ${largest}`,
+    summary: 'No allowed node has as much memory as `--memory` requests.',
+    remedy: 'Lower or omit `--memory`, or allow a larger node.',
+  },
   'krgrun-connection-limit': {
     kind: 'busy',
     message: ({ limit }: { limit: string }) => limit,

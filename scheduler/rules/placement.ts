@@ -6,7 +6,7 @@ import { mayRunOn } from '../../proto/node-sets';
 import type { PendingRequest } from '../state/pending-requests';
 import { withReservationRefused, requestReservation, withoutPendingRequest } from './reservations';
 import { withLocalLaunch } from '../state/reservation-ledger';
-import type { Policy } from '../policies/policy';
+import type { PlacementChoice, Policy } from '../policies/policy';
 import type { PlaceEvent, ReserveReplyEvent } from '../state/events';
 import { withReportedLoad } from './migrations';
 import type { Step } from '../state/step-outcome';
@@ -16,6 +16,10 @@ import { BALANCE } from '../policies/balance';
 import { getPolicy } from '../policies/registry';
 import type { PlacementSpec } from '../state/requests';
 import { assumedRunnableOf } from '../policies/targets';
+import { chooseQueueNode, listQueueNodes } from '../queue/placement';
+import type { QueueNode } from '../queue/types';
+import { NO_NODE } from '../state/decisions';
+import type { ClusterView } from '../policies/view';
 import { buildClusterView } from './cluster-view';
 
 /**
@@ -51,7 +55,9 @@ export function handlePlacementReply(
     // A refusal arrives quickly, but after a timeout the user has waited long enough, so start the program
     // locally.
     const isUnreachable =
-      reply.refusalKind === 'unreachable' && mayRunOn(placement.spec, state.config.nodeId);
+      reply.refusalKind === 'unreachable' &&
+      placement.spec.mode !== 'queue' &&
+      mayRunOn(placement.spec, state.config.nodeId);
     if (isUnreachable)
       return placeAtHome(
         refused,
@@ -94,13 +100,9 @@ function tryNextNode(
       `${state.config.nodeName} does not know its own load yet: launching locally`,
       now,
     );
-  // An explicit request for the best node counts as a manual migration, which is allowed even if balancing
-  // is off or the node's `stay` or `lstay` switch pins processes.
-  const pinnedReason = spec.mode === 'best' ? undefined : localOnlyReason(state);
-  const choice =
-    pinnedReason === undefined
-      ? policy.choosePlacement(view, spec, triedNodes, now, state.config.policy, rng)
-      : ({ kind: 'home', reason: `${pinnedReason}: launching locally` } as const);
+  const choice = chooseNode(state, view, spec, triedNodes, now, rng);
+  if (choice === undefined)
+    return { state, decisions: [{ kind: 'placed', id, nodeId: NO_NODE, reason: 'no CPU is free' }] };
   if (choice.kind === 'home') return placeAtHome(state, placement, choice.reason, now);
   const { target, limitRunnable, reason } = choice;
   const expectedRunnable = assumedRunnableOf(view, target) + 1;
@@ -124,6 +126,29 @@ function tryNextNode(
   };
 }
 
+function chooseNode(
+  state: SchedulerState,
+  view: ClusterView,
+  spec: PlacementSpec,
+  triedNodes: readonly number[],
+  now: number,
+  rng: Rng,
+): PlacementChoice | undefined {
+  if (spec.mode === 'queue') return chooseQueueNode(view, spec, triedNodes, now, state.config.policy, rng);
+  // An explicit request for the best node counts as a manual migration, which is allowed even if balancing
+  // is off or the node's `stay` or `lstay` switch pins processes.
+  const pinnedReason = spec.mode === 'best' ? undefined : localOnlyReason(state);
+  return pinnedReason === undefined
+    ? placementPolicy(state, spec).choosePlacement(view, spec, triedNodes, now, state.config.policy, rng)
+    : { kind: 'home', reason: `${pinnedReason}: launching locally` };
+}
+
+/** Returns the nodes that the queue may use. Like `--best`, `--queue` is explicit, and works without balancing. */
+export function queueNodesOf(state: SchedulerState, now: number): QueueNode[] {
+  const view = buildClusterView(state);
+  return view === undefined ? [] : listQueueNodes(view, now, state.config.policy);
+}
+
 function localOnlyReason({ balance, switches, config: { nodeName } }: SchedulerState): string | undefined {
   if (!balance) return `balancing is off on ${nodeName}`;
   return switches.stay || switches.lstay
@@ -135,7 +160,7 @@ function localOnlyReason({ balance, switches, config: { nodeName } }: SchedulerS
 // programs remotely, the `balance` policy handles the request.
 function placementPolicy({ policyName }: SchedulerState, { mode }: PlacementSpec): Policy {
   const policy = getPolicy(policyName);
-  return mode === 'best' && !policy.placesRemotely ? BALANCE : policy;
+  return mode !== 'auto' && !policy.placesRemotely ? BALANCE : policy;
 }
 
 // A local launch counts as load immediately, so that the next placement takes it into account.

@@ -109,3 +109,6 @@ export type Decision =
   | StealDecision
   | StealReplyDecision
   | PlacedDecision;
+
+/** The `nodeId` of a `PlacedDecision` for a queued job that must continue to wait. */
+export const NO_NODE = 0;

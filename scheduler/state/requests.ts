@@ -27,9 +27,9 @@ export interface IdleNodeReport extends Capacity {
 export interface PlacementSpec {
   /**
    * Under the `balance` policy, `auto` starts the program locally unless all CPUs are busy, and `best` starts
-   * the program wherever it would run fastest.
+   * the program wherever it would run fastest. Under every policy, `queue` starts the program only on a free CPU.
    */
-  readonly mode: 'best' | 'auto';
+  readonly mode: 'best' | 'auto' | 'queue';
   readonly rssBytes: number;
   /** The program's future PID, if known. */
   readonly pid?: number | undefined;

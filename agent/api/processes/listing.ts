@@ -35,6 +35,7 @@ type Dependencies = Pick<
 const MAX_CHILDREN = 100; // listed with `withRelatives`
 // The process waits for its home node, or the home node cannot reach the node that runs the process.
 const STATE_WAITING_FOR_NODE = 'F';
+const STATE_QUEUED = 'Q'; // krgrun waits for capacity
 const STATE_POSTCOPY = 'm'; // part of the memory is still on the source node
 
 /**
@@ -78,6 +79,7 @@ export class ProcessListing {
     private readonly capabilities: CapabilityStore,
     private readonly loadOf: (pid: number) => number,
     private readonly migrationState: MigrationState,
+    private readonly queueReasonOf: (process: NodeProcess) => string | undefined = () => undefined,
   ) {}
 
   /**
@@ -222,7 +224,13 @@ export class ProcessListing {
       tty: terminalName(relations.ttyNr),
       cantmove: waitReason ?? postcopyStatus ?? '',
       isKrg: this.isKrg(process),
+      ...this.queueFields(process, letters),
     };
+  }
+
+  private queueFields(process: NodeProcess, letters: string): Partial<Process> {
+    const cantmove = this.queueReasonOf(process);
+    return cantmove === undefined ? {} : { state: letters.replace(/^[RS]/, STATE_QUEUED), cantmove };
   }
 
   // Detects the agent, and the `unshare` process that created the guest PID namespace. krg's other helpers

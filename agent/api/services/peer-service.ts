@@ -25,6 +25,7 @@ import type { PostcopyClient } from '../../migration/target/postcopy-client';
 import { createOwnCalls } from '../../cluster/rpc/own-calls';
 import { RpcServer } from '../../cluster/rpc/rpc-server';
 import type { Jobs } from '../../checkpoint/jobs/jobs';
+import { measureJobs } from '../../scheduling/queue/job-usage';
 import type { Checkpoints } from '../../checkpoint/checkpoints';
 import type { DrainService } from '../../scheduling/drain/drain-service';
 import type { PowerControl } from '../../scheduling/drain/power';
@@ -73,6 +74,7 @@ type Dependencies = Pick<
   | 'remoteTrees'
   | 'roster'
   | 'sandboxes'
+  | 'table'
   | 'taskHost'
   | 'tasks'
 >;
@@ -301,6 +303,7 @@ function createPeerHandlers({
       await agent.fileServers.passBarriers(target, uid, FOREIGN_TIMEOUT_MS);
       return undefined;
     }),
+    JobUsage: unary(({ pids }) => measureJobs(agent.table, pids)),
     SandboxUsage: unary(({ id }) => ({ used: agent.sandboxes.isUsed(id) || incomingMigrations.hasIncoming })),
     EndSandbox: (call, answer) =>
       unary(async ({ id }: SandboxRef__Output) => {

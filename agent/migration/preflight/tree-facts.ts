@@ -30,7 +30,12 @@ import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeRea
 import { socketQueueReason } from './socket-queues';
 import { openDirectories, type DirectoryPair } from './safe-points';
 import { ipcReason } from './sysv-ipc';
-import { hasHome, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
+import {
+  QUEUED_COMM,
+  hasHome,
+  type NodeProcess,
+  type ProcessTable,
+} from '../../platform/linux/process-table';
 import {
   describeUnmigratableUnixSocket,
   isLogSocket,
@@ -270,7 +275,8 @@ async function gatherFacts(
 ): Promise<TreeFacts> {
   const { table, index, reference } = context;
   const processes = table.treeOf(root);
-  const credentials = await readTreeCredentials(context.files, processes);
+  // A shell can have thousands of queued children, which need not be inspected.
+  const credentials = await readTreeCredentials(context.files, queuedReason(processes) ? [root] : processes);
   const { user } = credentials;
   const blockedFacts = (reason: Refusal): TreeFacts => ({
     processes,
@@ -396,11 +402,18 @@ function earlyReason(
   hasDeputies: boolean,
 ): Refusal | undefined {
   return (
+    queuedReason(processes) ??
     processesReason(processes, context) ??
     credentialsReason ??
     (hasDeputies || context.isCheckpoint === true ? undefined : wordSizeReason(processes)) ??
     addressSpaceReason(processes)
   );
+}
+
+// On another node, a queued job would lose its place and start immediately.
+function queuedReason(processes: readonly NodeProcess[]): Refusal | undefined {
+  const queued = processes.find(({ stat }) => stat.comm === QUEUED_COMM);
+  return queued && refusal('job-queued', { pid: queued.pid });
 }
 
 // Refuses a tree in which a process has gained privileges since the check of the credentials, or has a thread

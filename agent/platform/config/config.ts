@@ -122,6 +122,10 @@ const configSchema = v.strictObject({
         ),
         defaults.balance.interactive_factor,
       ),
+      fair_share_half_life_s: v.optional(
+        integerBetween(1, 31_536_000),
+        defaults.balance.fair_share_half_life_s,
+      ),
       max_guests: v.optional(integerBetween(0, 65_536), defaults.balance.max_guests),
     }),
     {},

@@ -63,6 +63,10 @@ const DEFAULTS_TABLE = {
       1.5,
       'load multiplier for an interactive node; the default makes the node the last choice without excluding it',
     ),
+    fair_share_half_life_s: withReason(
+      3600,
+      "time after which a user's CPU use counts half for the order of queued jobs",
+    ),
     max_guests: withReason(
       65_536,
       'maximum number of guests on this node; with the default, memory runs out first',

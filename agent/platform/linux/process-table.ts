@@ -64,11 +64,14 @@ const CRIU = /\/criu( \(deleted\))?$/;
 // to another user does so early, often without changing its name.
 const RECHECK_PERIOD_MS = 5000;
 const MAX_HELPER_DEPTH = 16;
+const MAX_ANCESTRY_READS = 32;
 const MAX_SKIPPED_LISTINGS = 5; // /proc is listed at least once in this many refreshes
 
 // The name of a remotely launched process that is paused before its execve (native/shim/launch.c). Such a
 // process already counts as a guest.
 export const PAUSED_LAUNCH_COMM = 'krg-launching';
+/** The name of a krgrun process that waits in the queue (native/krgrun/queue.c). */
+export const QUEUED_COMM = 'krgrun-queued';
 /**
  * The name of a deputy's helper that detects signals to the process group (native/deputy/group-sentinel.c).
  */
@@ -140,6 +143,15 @@ export class ProcessTable {
   refreshAfterFreeze(): void {
     this.lastPid = undefined;
     this.refreshChanged();
+  }
+
+  /** Rereads only one process and its ancestors, so that the cost does not grow with the number of processes. */
+  refreshAncestry(outerPid: number): void {
+    this.children = undefined;
+    let next: number | undefined = outerPid;
+    for (let count = 0; next !== undefined && next !== 0 && count < MAX_ANCESTRY_READS; count++)
+      next = this.readOne(next, this.factsByPid.get(next))?.parentOuterPid;
+    if (next !== 0) this.refreshAfterFreeze();
   }
 
   private hasNotRun(old: NodeProcess): boolean {

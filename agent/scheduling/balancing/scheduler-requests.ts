@@ -40,6 +40,7 @@ export class SchedulerRequests extends SettingsRequests {
     private readonly agent: Dependencies,
     balancer: Balancer,
     private readonly capabilities: CapabilityStore,
+    private readonly queueReasonOf: (process: NodeProcess) => string | undefined,
   ) {
     super(agent, balancer);
   }
@@ -130,6 +131,8 @@ export class SchedulerRequests extends SettingsRequests {
     agent.table.refreshChanged();
     const process = this.findProcess(pid);
     if (process === undefined) return (await this.explainTaintedTree(pid)) ?? this.explainMissing(pid);
+    const queueReason = this.queueReasonOf(process);
+    if (queueReason !== undefined) return { reasons: [`${pid} is ${queueReason}`] };
     return {
       reasons: [
         ...(this.describeUnbalanced(process) ?? [...this.balancer.explain(pid), this.describeRule(process)]),

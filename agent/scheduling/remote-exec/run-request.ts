@@ -34,6 +34,9 @@ export interface RunRequest extends NodeLocalResources {
   /** The arguments of `--allow` and `--deny` as typed. An empty value keeps the inherited set. */
   readonly allow: string;
   readonly deny: string;
+  /** The command's file name if `--queue` was given, and the value of `--memory`. */
+  readonly queuedCommand?: string | undefined;
+  readonly memoryBytes?: number | undefined;
 }
 
 /** Converts krgrun's options to a request. */

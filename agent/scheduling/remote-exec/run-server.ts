@@ -34,6 +34,7 @@ import { failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
 import { decodeControl, encodeControl } from '../../platform/native/control';
 import { encodeFrame, FRAME, type Frame } from '../../platform/native/frames';
+import type { QueueService } from '../queue/queue-service';
 import { RunClient } from './run-client';
 import {
   checkNamedNodeAllowed,
@@ -49,6 +50,7 @@ type Dependencies = Pick<
 >;
 
 const RUN_HERE = encodeFrame(FRAME.runHere);
+const RUN_QUEUED = encodeFrame(FRAME.runQueued);
 const REQUEST_TIMEOUT_MS = 10_000; // generous: krgrun sends its request immediately
 const OPTIONS_WITH_VALUE: ReadonlySet<string> = new Set([
   '--node',
@@ -70,6 +72,8 @@ interface Placement {
   readonly reason: string;
   /** The target refuses if its load exceeds this number of runnable threads; 0 means no limit. */
   readonly limitRunnable: number;
+  /** True if the queue has chosen the node. After a failed launch, the job then waits for another node. */
+  readonly isFromQueue?: boolean;
 }
 
 /**
@@ -107,6 +111,7 @@ export class RunServer {
     private readonly preExecMigrations: PreExecMigrations,
     private readonly restarts: Restarter,
     private readonly callers: Pick<CallerCheck, 'whyConfined'>,
+    private readonly queue: Pick<QueueService, 'request' | 'requeue'>,
   ) {}
 
   close(): void {
@@ -126,17 +131,16 @@ export class RunServer {
 
   /** Rejects a connection with a `krgrun-connection-limit` refusal. */
   refuse(socket: Socket, message: string): void {
-    new RunClient(socket).end(answerOf(refuse('krgrun-connection-limit', { limit: message }).error));
+    new RunClient(socket).end(answerOf(refuse('krgrun-connection-limit', { limit: message }).error, true));
   }
 
   private async handleRequest(client: RunClient, caller: LocalCaller): Promise<void> {
     const frame = await client.readFrame(REQUEST_TIMEOUT_MS);
-    if (frame === undefined) return client.end(answerOf(refuse('invalid-krgrun-request').error));
+    if (frame === undefined) return client.end(answerOf(refuse('invalid-krgrun-request').error, true));
     const warmedUp = this.warmUpCgroups(frame);
     const denial = await caller.whyDenied('control');
     if (denial !== undefined) return client.end(this.answerDenied(frame, denial));
-    this.agent.table.refreshChanged();
-    const process = caller.pid > 0 ? this.agent.table.byOuterPid(caller.pid) : undefined;
+    const process = this.findCaller(caller, frame);
     if (process === undefined || isHidden(process))
       return client.end(answerOf(refuse('caller-not-on-node').error));
     if (!isOwnedByCaller(process, caller))
@@ -165,6 +169,16 @@ export class RunServer {
     );
   }
 
+  // Thousands of jobs may be submitted to the queue, so a submission must not scan all processes.
+  private findCaller({ pid }: LocalCaller, frame: Frame): NodeProcess | undefined {
+    const { table } = this.agent;
+    if (pid <= 0) return undefined;
+    if (frame.type === FRAME.run && readRunRequest(frame).queuedCommand !== undefined)
+      table.refreshAncestry(pid);
+    else table.refreshChanged();
+    return table.byOuterPid(pid);
+  }
+
   // `grantCapabilities` will move the caller to another cgroup, except for `DISTANT_FORK`.
   private warmUpCgroups(frame: Frame): Promise<void> | undefined {
     const isMoving = frame.type === FRAME.run && readRunRequest(frame).placement !== 'distant';
@@ -182,6 +196,7 @@ export class RunServer {
       denial.code !== 'user-not-listed' &&
       runRequest.placement !== 'node' &&
       runRequest.capabilities.length === 0 &&
+      runRequest.queuedCommand === undefined &&
       sets.ok &&
       mayRunOn(sets.value, self.id);
     return mayRunHere ? RUN_HERE : answerOf(denial);
@@ -216,8 +231,11 @@ export class RunServer {
     const { self, nodes } = this.agent.peers;
     const sets = requestedNodeSets(runRequest, this.capabilities.nodeSets(process), nodes);
     if (!sets.ok) return client.end(answerOf(sets.error));
-    const placement = await this.resolvePlacement(runRequest, sets.value, process);
+    const placement = this.usesQueue(runRequest, process)
+      ? this.queuedPlacement(runRequest, sets.value, process)
+      : await this.resolvePlacement(runRequest, sets.value, process);
     if (!placement.ok) return client.end(answerOf(placement.error));
+    if (placement.value === undefined) return client.end(RUN_QUEUED);
     const isHere = placement.value.node.id === self.id;
     if (!isHere) this.agent.peers.dialRelayEarly(placement.value.node.id, process.pid);
     await cgroupsWarmedUp;
@@ -262,10 +280,55 @@ export class RunServer {
     const failure = await this.tryLaunch(client, runRequest, process, placement);
     if (failure === undefined) return;
     if (runRequest.placement !== 'node' && mayRunOn(sets, this.agent.peers.self.id))
-      return this.runLocally(client, runRequest, process, placement.node.name, failure.refusal);
+      return placement.isFromQueue === true
+        ? this.requeue(client, process, placement.node, failure)
+        : this.runLocally(client, runRequest, process, placement.node.name, failure.refusal);
     if (failure.needsMigration)
       return this.preExecMigrations.start(client, runRequest, process, placement.node.name);
     client.end(answerOf(failure.refusal));
+  }
+
+  private requeue(
+    client: RunClient,
+    { pid }: NodeProcess,
+    node: ClusterNode,
+    { needsMigration, refusal }: LaunchFailure,
+  ): void {
+    const { journal, peers } = this.agent;
+    journal.add('note', `${pid} is queued again instead of starting on ${node.name}: ${refusal.message}`);
+    this.queue.requeue(pid, needsMigration ? { allow: [peers.self.id] } : { deny: [node.id] });
+    client.end(RUN_QUEUED);
+  }
+
+  // A command inside a guest or inside a checkpointed job belongs to that tree, and starts immediately.
+  private usesQueue({ queuedCommand }: RunRequest, process: NodeProcess): boolean {
+    return (
+      queuedCommand !== undefined &&
+      process.kind === 'local' &&
+      findEnclosingJob(this.agent.table, this.capabilities, process) === undefined
+    );
+  }
+
+  // Returns undefined as the value while the job must wait.
+  private queuedPlacement(
+    runRequest: CallerRunRequest,
+    userSets: NodeSets,
+    process: NodeProcess,
+  ): Result<Placement | undefined> {
+    const { caller, placement, queuedCommand: command = '', memoryBytes: declaredBytes = 0 } = runRequest;
+    const named =
+      placement === 'home' || placement === 'node' ? this.namedPlacement(runRequest, userSets) : undefined;
+    if (named?.ok === false) return named;
+    const nodes =
+      named === undefined
+        ? this.withTrustRules(runRequest, userSets, process)
+        : { allow: [named.value.node.id] };
+    if (!this.agent.peers.nodes.some(({ id }) => mayRunOn(nodes, id)))
+      return this.refuseAllNodes(runRequest, userSets, nodes);
+    const granted = this.queue.request(process, { uid: caller.uid, command, declaredBytes, nodes });
+    return granted.ok
+      ? ok(granted.value && { ...this.toPlacement(granted.value), isFromQueue: true })
+      : granted;
   }
 
   // A process that was redirected into krgrun by `DISTANT_FORK` keeps its existing capabilities.
@@ -307,18 +370,27 @@ export class RunServer {
     }
   }
 
-  private async scheduledPlacement(
+  private withTrustRules(
     { pid, caller, capabilities }: CallerRunRequest,
+    userSets: NodeSets,
+    process: NodeProcess,
+  ): NodeSets {
+    return applyUntrustedRestrictions(userSets, this.agent.peers, pid, () =>
+      capabilities.includes('ALLOW_UNTRUSTED')
+        ? caller.uid !== 0
+        : this.capabilities.hasUntrustedOptIn([process]),
+    );
+  }
+
+  private async scheduledPlacement(
+    runRequest: CallerRunRequest,
     userSets: NodeSets,
     mode: 'best' | 'auto',
     process: NodeProcess,
   ): Promise<Result<Placement>> {
     const { peers } = this.agent;
-    const sets = applyUntrustedRestrictions(userSets, peers, pid, () =>
-      capabilities.includes('ALLOW_UNTRUSTED')
-        ? caller.uid !== 0
-        : this.capabilities.hasUntrustedOptIn([process]),
-    );
+    const { pid } = runRequest;
+    const sets = this.withTrustRules(runRequest, userSets, process);
     const placement = this.toPlacement(
       await this.balancer.placeProgram({ mode, pid, rssBytes: UNKNOWN_BYTES, ...sets }),
     );
@@ -328,6 +400,16 @@ export class RunServer {
     const best = findLeastLoadedNode(this.balancer, (id) => mayRunOn(sets, id));
     const node = peers.nodes.find(({ id }) => id === best);
     if (node !== undefined) return ok({ node, reason: 'node sets exclude the home node', limitRunnable: 0 });
+    return this.refuseAllNodes(runRequest, userSets, sets);
+  }
+
+  // `sets` are the user's sets without the untrusted nodes that the program may not use.
+  private refuseAllNodes(
+    { pid, caller }: CallerRunRequest,
+    userSets: NodeSets,
+    sets: NodeSets,
+  ): Result<never> {
+    const { peers } = this.agent;
     const excluded = peers.nodes.find(({ id }) => mayRunOn(userSets, id) && !mayRunOn(sets, id));
     const subject =
       caller.uid === 0 ? ({ kind: 'root' } as const) : ({ kind: 'user', pid, hasOptIn: false } as const);
@@ -446,11 +528,11 @@ function readRunRequest({ payload }: Frame): RunRequest {
   return parseRunRequest(decodeControl('RunOptions', payload));
 }
 
-function answerOf(refusal: Refusal): Buffer {
+function answerOf(refusal: Refusal, isOverloaded?: true): Buffer {
   const message = formatRefusal(refusal).replaceAll('\0', ''); // the message may quote the request
   return encodeFrame(
     FRAME.runRefused,
-    encodeControl('RunRefusal', { exitCode: exitCodeOf(refusal), message }),
+    encodeControl('RunRefusal', { exitCode: exitCodeOf(refusal), message, isOverloaded }),
   );
 }
 

@@ -8,6 +8,7 @@ import { showJobs, type JobsOptions } from './jobs';
 import { showLog, type LogOptions } from './log';
 import { setNodes } from './node-sets';
 import { nodesStatus, type NodesOptions } from './nodes';
+import { showCpuCount } from './nproc';
 import { scheduler, why, type SchedulerOptions, type SchedulerVerb } from './scheduler';
 
 type Verb = () => Promise<number>;
@@ -43,7 +44,7 @@ export async function runVerb(
  * action other than `status`, makes the command rerun in its own process.
  */
 export async function krgadmInAgent(argv: readonly string[], terminal: Terminal): Promise<number> {
-  if (!/^(nodes|scheduler|allow|deny|config|why|log|jobs)$/.test(argv[0] ?? '')) terminal.standalone();
+  if (!/^(nodes|scheduler|allow|deny|config|why|log|jobs|nproc)$/.test(argv[0] ?? '')) terminal.standalone();
   return runVerb(argv, terminal, (command, selectVerb) => {
     addNodesVerb(command, selectVerb, (verb, _node, options) => {
       if (verb !== 'status') terminal.standalone();
@@ -175,6 +176,11 @@ export function addDiagnostics(command: Command, terminal: Terminal, selectVerb:
     .option('--json', 'print JSON')
     .option('--keep-files <pid>', 'restart a waiting job without rolling back its files')
     .action((options: JobsOptions) => selectVerb(() => showJobs(options, terminal)));
+
+  command
+    .command('nproc')
+    .description("print the number of the cluster's usable CPUs")
+    .action(() => selectVerb(() => showCpuCount(terminal)));
 
   command
     .command('log')

@@ -25,6 +25,8 @@ export function krgrunCommand(terminal: Terminal): Command {
     .option('--allow <nodes>', 'run only on these nodes, such as 1,3-5,node7, or on all')
     .option('--deny <nodes>', 'never run on these nodes; none clears the inherited list')
     .option('--allow-untrusted', 'also run on untrusted nodes, which can read and change the command')
+    .option('--queue', 'wait until a CPU and enough memory are free on some node')
+    .option('--memory <size>', 'like --queue, with this much memory (such as 2G) instead of an estimate')
     .option('--lock', 'stay on the starting node')
     .option('--survive', 'checkpoint periodically, and restart after a node failure')
     .option('--output=held', 'like --survive, and hold output until a checkpoint covers it')

@@ -35,6 +35,7 @@ test('uses defaults for omitted keys', () => {
       policy: 'balance',
       interactive: 'auto',
       interactive_factor: 1.5,
+      fair_share_half_life_s: 3600,
       max_guests: 65_536,
       nbmin: 1,
     },
@@ -80,6 +81,7 @@ test('uses the given values', () => {
     policy: 'mosix',
     interactive: 'no',
     interactive_factor: 2,
+    fair_share_half_life_s: 3600,
     max_guests: 4,
     nbmin: 1,
   });

@@ -81,6 +81,7 @@ async function sendRunRequest(
     new PreExecMigrations(agent as unknown as RootAgentContext, { migrateAs }, {} as never, () => false),
     {} as never,
     {} as never,
+    {} as never,
   );
   let closed: Promise<unknown> | undefined;
   const listener = createServer((socket) => {

@@ -1,0 +1,279 @@
+// Drives this home node's queue (scheduler/queue/). A waiting job is a sleeping krgrun process without a
+// connection. When its turn comes, the agent reserves a node and sends SIGURG, and krgrun repeats its request.
+// The waiting processes are the only persistent state: a new agent wakes them, and they submit themselves again.
+// See docs/design/queue.md.
+import { ok, refuse, type Result } from '../../../proto';
+import { intersectNodeSets, mayRunOn, type NodeSets } from '../../../proto/node-sets';
+import { memoryReserveBytes } from '../../../scheduler/load/memory';
+import { JobQueue } from '../../../scheduler/queue/job-queue';
+import type { QueuedJob } from '../../../scheduler/queue/types';
+import { queueNodesOf } from '../../../scheduler/rules/placement';
+import { NO_NODE, type PlacedDecision } from '../../../scheduler/state/decisions';
+import { formatBytes } from '../../../scheduler/state/format';
+import type { AgentContext } from '../../context';
+import { findOneWayNodes } from '../../migration/source/required-cpu-features';
+import { attempt, isKrgrun, readProcLink, readStat } from '../../platform/linux/proc/proc';
+import type { StartedProcess } from '../../platform/linux/proc/process-ref';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import type { Balancer } from '../balancing/balancer';
+import { MAX_MEASURED_JOBS } from './job-usage';
+
+type Dependencies = Pick<AgentContext, 'config' | 'log' | 'peers' | 'remoteTrees' | 'table'>;
+
+/** Limits the agent's memory. Further jobs keep waiting, and repeat their requests. */
+const MAX_JOBS_PER_USER = 20_000;
+const MAX_COMMAND_LENGTH = 64;
+const MAX_NESTING_DEPTH = 32;
+/** A job that does not answer in this time, such as a stopped job, loses its node. Matches a reservation. */
+const CLAIM_TIMEOUT_MS = 5000;
+/** Per call of `dispatch`. These limits keep the agent responsive, and stay below the limit on connections. */
+const MAX_WAKEUPS = 8;
+const MAX_EXIT_CHECKS = 64;
+const RPC_TIMEOUT_MS = 1000;
+
+const WAIT_REASONS = {
+  turn: 'earlier jobs to start',
+  node: 'one of its allowed nodes to accept processes',
+  cpu: 'a free CPU',
+  siblings: "the program's running jobs to show how much memory it needs",
+};
+
+/** The queue's part of krgrun's request. */
+export type Submission = Pick<QueuedJob, 'uid' | 'command' | 'declaredBytes' | 'nodes'>;
+
+interface TrackedJob extends StartedProcess {
+  job: QueuedJob;
+  /** The node that is reserved for the job, until krgrun has asked for the node. */
+  grant?: { readonly placement: PlacedDecision; readonly deadlineMs: number } | undefined;
+}
+
+export class QueueService {
+  private readonly queue: JobQueue;
+  /** The waiting and the running jobs, by PID. */
+  private readonly jobs = new Map<number, TrackedJob>();
+  private readonly countByUser = new Map<number, number>();
+  /** The krgrun processes from before this agent's start that have not been woken yet, oldest first. */
+  private inherited: StartedProcess[] = [];
+  private isDispatching = false;
+
+  constructor(
+    private readonly agent: Dependencies,
+    private readonly balancer: Pick<
+      Balancer,
+      'featuresOf' | 'nodes' | 'onProcessExited' | 'place' | 'schedulerState'
+    >,
+  ) {
+    this.queue = new JobQueue(() => 1000 * agent.config.balance.fair_share_half_life_s);
+  }
+
+  /** True while `dispatch` should be called frequently. */
+  get hasWaitingJobs(): boolean {
+    return this.queue.waitingCount + this.inherited.length > 0;
+  }
+
+  /** True while `measure` has work. */
+  get hasJobs(): boolean {
+    return this.jobs.size > 0;
+  }
+
+  /** Finds the jobs that were waiting when the previous agent stopped. Call once run.sock accepts requests. */
+  adopt(): void {
+    this.agent.table.refreshChanged();
+    this.inherited = this.agent.table
+      .all()
+      .filter(({ stat }) => stat.comm.startsWith('krgrun'))
+      .map(({ outerPid, stat: { startTicks } }) => ({ outerPid, startTicks }))
+      .sort((left, right) => left.startTicks - right.startTicks);
+  }
+
+  /**
+   * Handles the first or a repeated request of a job.
+   *
+   * @returns the node on which the job may start now, undefined if the job must wait, or a refusal
+   */
+  request(process: NodeProcess, submission: Submission): Result<PlacedDecision | undefined> {
+    const known = this.jobs.get(process.pid);
+    if (known?.startTicks === process.stat.startTicks && known.job.uid === submission.uid) {
+      const placement = known.grant?.placement;
+      known.grant = undefined;
+      if (placement !== undefined || !this.queue.running.has(process.pid)) return ok(placement);
+    }
+    this.forget(process.pid);
+    return this.submit(process, submission);
+  }
+
+  private submit(process: NodeProcess, submission: Submission): Result<undefined> {
+    const { pid, outerPid, stat } = process;
+    const { uid, declaredBytes } = submission;
+    const nodes = this.withoutOneWayNodes(submission.nodes);
+    const largestBytes = this.largestMemoryAmong(nodes);
+    if (declaredBytes > largestBytes)
+      return refuse('queue-memory-impossible', {
+        wanted: formatBytes(declaredBytes),
+        largest: formatBytes(largestBytes),
+      });
+    const count = this.countByUser.get(uid) ?? 0;
+    if (count >= MAX_JOBS_PER_USER) return ok(undefined);
+    const job = {
+      ...{ pid, uid, declaredBytes, nodes, position: stat.startTicks },
+      command: Buffer.from(submission.command).toString('utf8', 0, MAX_COMMAND_LENGTH),
+      isNested: this.hasRunningAncestor(process),
+      hasPipe: ['fd/0', 'fd/1'].some((name) => readProcLink(outerPid, name)?.startsWith('pipe:')),
+    };
+    this.jobs.set(pid, { outerPid, startTicks: stat.startTicks, job });
+    this.countByUser.set(uid, count + 1);
+    this.queue.submit(job);
+    // The periodic call is up to a second away while the queue is empty.
+    if (this.queue.waitingCount <= MAX_WAKEUPS)
+      this.dispatch().catch((error: unknown) =>
+        this.agent.log.error({ error: String(error) }, 'cannot start a queued job'),
+      );
+    return ok(undefined);
+  }
+
+  // Excludes the nodes from which a program could not return, unless the user has excluded the home node.
+  private withoutOneWayNodes(sets: NodeSets): NodeSets {
+    const { nodes, self } = this.agent.peers;
+    const deny = findOneWayNodes(self.id, nodes, self.id, (id) => this.balancer.featuresOf(id));
+    return deny.length > 0 && mayRunOn(sets, self.id) ? intersectNodeSets([sets, { deny }]) : sets;
+  }
+
+  // A node that has not reported its memory may be large enough for any job.
+  private largestMemoryAmong(sets: NodeSets): number {
+    const { policy } = this.balancer.schedulerState.config;
+    const totals = this.balancer
+      .nodes()
+      .filter(({ id = 0 }) => mayRunOn(sets, id))
+      .map((node) => Number(node.memTotalBytes ?? 0));
+    return Math.max(
+      0,
+      ...totals.map((bytes) => (bytes === 0 ? Infinity : bytes - memoryReserveBytes(bytes, policy))),
+    );
+  }
+
+  private hasRunningAncestor(process: NodeProcess): boolean {
+    let ancestor = this.agent.table.byOuterPid(process.parentOuterPid);
+    for (let depth = 0; ancestor !== undefined && depth < MAX_NESTING_DEPTH; depth++) {
+      if (this.queue.running.has(ancestor.pid)) return true;
+      ancestor = this.agent.table.byOuterPid(ancestor.parentOuterPid);
+    }
+    return false;
+  }
+
+  /** Lets a job whose remote start has failed wait again, at its old position, for one of `nodes`. */
+  requeue(pid: number, nodes: NodeSets): void {
+    const tracked = this.jobs.get(pid);
+    if (tracked === undefined) return;
+    tracked.job = { ...tracked.job, nodes: intersectNodeSets([tracked.job.nodes, nodes]) };
+    this.queue.submit(tracked.job);
+  }
+
+  /** Starts the jobs for which there is capacity. Called periodically. */
+  async dispatch(): Promise<void> {
+    if (this.isDispatching || !this.hasWaitingJobs) return;
+    this.isDispatching = true;
+    try {
+      this.inherited.splice(0, MAX_WAKEUPS).forEach(wake);
+      this.noticeExits();
+      for (let count = 0; count < MAX_WAKEUPS && (await this.startNext()); count++) continue;
+    } finally {
+      this.isDispatching = false;
+    }
+  }
+
+  // The scheduler would notice an exit only in the next sample or load report, and the CPU would be idle until then.
+  private noticeExits(): void {
+    const { peers, remoteTrees } = this.agent;
+    const unwatched = [...this.queue.running].filter(([pid]) => remoteTrees.get(pid) === undefined);
+    for (const [pid, { node }] of unwatched.slice(0, MAX_EXIT_CHECKS)) {
+      if (isAlive(this.jobs.get(pid))) continue;
+      this.forget(pid);
+      if (node === peers.self.id) this.balancer.onProcessExited(pid);
+    }
+  }
+
+  // Returns false if no further job can start now.
+  private async startNext(): Promise<boolean> {
+    const state = this.balancer.schedulerState;
+    const admission = this.queue.next(queueNodesOf(state, performance.now()), performance.now());
+    if (admission === undefined) return false;
+    const { job, nodes: allow, requiredBytes } = admission;
+    const tracked = this.jobs.get(job.pid);
+    if (tracked === undefined || !isAlive(tracked)) return (this.forget(job.pid), true);
+    const rssBytes = Math.floor(requiredBytes / state.config.policy.memoryMargin); // the target adds the margin
+    const placement = await this.balancer.place({ mode: 'queue', pid: job.pid, rssBytes, allow });
+    if (placement.nodeId === NO_NODE || this.jobs.get(job.pid) !== tracked) return false;
+    this.queue.start(job, placement.nodeId, performance.now());
+    tracked.grant = { placement, deadlineMs: performance.now() + CLAIM_TIMEOUT_MS };
+    wake(tracked);
+    return true;
+  }
+
+  /** Forgets the jobs that have exited, and measures the running jobs. Called periodically. */
+  async measure(): Promise<void> {
+    const { peers, remoteTrees } = this.agent;
+    this.forgetExited();
+    const pidsByNode = new Map<number, number[]>();
+    for (const pid of this.queue.dueForMeasurement(performance.now())) {
+      if (this.isStarting(pid)) continue;
+      const node = remoteTrees.get(pid)?.record.node ?? peers.self.id;
+      const pids = pidsByNode.get(node) ?? [];
+      if (pids.length < MAX_MEASURED_JOBS) pids.push(pid);
+      pidsByNode.set(node, pids);
+    }
+    await Promise.all([...pidsByNode].map(([node, pids]) => this.measureOn(node, pids)));
+  }
+
+  private isStarting(pid: number): boolean {
+    return (
+      this.agent.table.byOuterPid(this.jobs.get(pid)?.outerPid ?? 0)?.stat.comm.startsWith('krgrun') === true
+    );
+  }
+
+  // A job that has missed its turn has SIGURG pending, and submits itself again when it continues.
+  private forgetExited(): void {
+    const nowMs = performance.now();
+    for (const [pid, tracked] of this.jobs) {
+      const stat = this.agent.table.byOuterPid(tracked.outerPid)?.stat;
+      const isListed = stat?.startTicks === tracked.startTicks && stat.state !== 'Z';
+      if ((!isListed && !isAlive(tracked)) || nowMs > (tracked.grant?.deadlineMs ?? nowMs)) this.forget(pid);
+    }
+  }
+
+  // An untrusted node could use false measurements to delay the user's other jobs.
+  private async measureOn(node: number, pids: number[]): Promise<void> {
+    const { peers } = this.agent;
+    if (!peers.isTrusted(node)) return;
+    const reply = await peers.call(node, 'JobUsage', { pids }, RPC_TIMEOUT_MS);
+    const asked = new Set(pids);
+    for (const { pid, ...usage } of reply.ok ? reply.value.jobs : [])
+      if (asked.has(pid)) this.queue.observe(pid, node, usage, performance.now());
+  }
+
+  private forget(pid: number): void {
+    const uid = this.jobs.get(pid)?.job.uid;
+    if (uid !== undefined) this.countByUser.set(uid, (this.countByUser.get(uid) ?? 1) - 1);
+    this.jobs.delete(pid);
+    this.queue.remove(pid);
+  }
+
+  /** Returns what a queued process waits for, or undefined if the process is not waiting in the queue. */
+  waitReasonOf({ pid, stat }: NodeProcess): string | undefined {
+    const obstacle =
+      this.jobs.get(pid)?.startTicks === stat.startTicks ? this.queue.obstacleOf(pid) : undefined;
+    if (obstacle === undefined) return undefined;
+    return obstacle.kind === 'memory'
+      ? `queued: waits for ${formatBytes(obstacle.requiredBytes)} of memory on a node with a free CPU`
+      : `queued: waits for ${WAIT_REASONS[obstacle.kind]}`;
+  }
+}
+
+function isAlive(process: StartedProcess | undefined): boolean {
+  const stat = process && readStat(process.outerPid);
+  return stat !== undefined && stat.startTicks === process?.startTicks && stat.state !== 'Z';
+}
+
+// The user could have made the process execute a setuid program, which the user may not signal.
+function wake(job: StartedProcess): void {
+  if (isAlive(job) && isKrgrun(job.outerPid)) attempt(() => process.kill(job.outerPid, 'SIGURG'));
+}

@@ -1,0 +1,59 @@
+// The inputs and outputs of the queue behind `krgrun --queue`. Times are in ms on the scheduler's clock.
+import type { NodeSets } from '../../proto/node-sets';
+
+/** A command that has been submitted to the queue. */
+export interface QueuedJob {
+  readonly pid: number;
+  readonly uid: number;
+  /** The file name of the command. A user's jobs with equal names are siblings, and share a memory estimate. */
+  readonly command: string;
+  /** Orders the jobs of one user; a lower value starts first. */
+  readonly position: number;
+  /** The value of `--memory`, which replaces the estimate. 0 if the option was not given. */
+  readonly declaredBytes: number;
+  readonly nodes: NodeSets;
+  /** Whether the job descends from a running job, which probably waits for this job. */
+  readonly isNested: boolean;
+  /** Whether stdin or stdout is a pipe, on whose other end a running job may be blocked. */
+  readonly hasPipe: boolean;
+}
+
+/** A measurement of a running job, summed over its process tree. */
+export interface JobUsage {
+  readonly rssBytes: number;
+  readonly peakBytes: number;
+  /** The CPU time on the job's current node. */
+  readonly cpuMs: number;
+}
+
+export interface RunningJob {
+  readonly job: QueuedJob;
+  readonly startedAtMs: number;
+  node: number;
+  usage: JobUsage;
+  measuredAtMs: number;
+  /** The smaller of the last two measurements of `rssBytes`. The node's load report includes this much. */
+  reportedBytes: number;
+  /** When the job started or last used CPU time. */
+  activeAtMs: number;
+}
+
+/** A node that accepts jobs from this home node. */
+export interface QueueNode {
+  readonly id: number;
+  readonly hasFreeCpu: boolean;
+  /** The free memory above the node's reserve. Negative during a shortage. */
+  readonly availableBytes: number;
+}
+
+/** A job that may start now, on any of `nodes`. */
+export interface Admission {
+  readonly job: QueuedJob;
+  readonly nodes: readonly number[];
+  readonly requiredBytes: number;
+}
+
+/** What a job waits for. `siblings` means that earlier runs must first show how much memory the program needs. */
+export type Obstacle =
+  | { readonly kind: 'node' | 'cpu' | 'siblings' }
+  | { readonly kind: 'memory'; readonly requiredBytes: number };

@@ -1,0 +1,127 @@
+// Tests the order in which queued jobs start, and the memory that each job is given.
+import { JobQueue } from '../../../../scheduler/queue/job-queue';
+import type { QueuedJob, QueueNode } from '../../../../scheduler/queue/types';
+
+const HALF_LIFE_MS = 60_000;
+const NODE: QueueNode = { id: 1, hasFreeCpu: true, availableBytes: 1000 };
+
+let queue: JobQueue;
+let lastPid: number;
+
+beforeEach(() => {
+  queue = new JobQueue(() => HALF_LIFE_MS);
+  lastPid = 0;
+});
+
+function submit(changes: Partial<QueuedJob> = {}): number {
+  const pid = ++lastPid;
+  const defaults = { uid: 1, command: 'job', declaredBytes: 0, nodes: {}, isNested: false, hasPipe: false };
+  queue.submit({ ...defaults, pid, position: pid, ...changes });
+  return pid;
+}
+
+function startNext(now = 0, node = NODE): number | undefined {
+  const job = queue.next([node], now)?.job;
+  if (job !== undefined) queue.start(job, node.id, now);
+  return job?.pid;
+}
+
+function startAll(now = 0): number {
+  let count = 0;
+  while (startNext(now) !== undefined) count++;
+  return count;
+}
+
+function runToEnd(changes: Partial<QueuedJob>, peakBytes: number, cpuMs = 0, now = 0): void {
+  const pid = submit(changes);
+  expect(startNext(now)).toBe(pid);
+  queue.observe(pid, 1, { rssBytes: peakBytes, peakBytes, cpuMs }, now);
+  queue.remove(pid);
+}
+
+describe('order', () => {
+  test("one user's thousand jobs delay another user's job only until the next free CPU", () => {
+    for (let count = 0; count < 1000; count++) submit({ declaredBytes: 1 });
+    expect(startNext()).toBe(1);
+    const single = submit({ uid: 2 });
+    expect([startNext(), startNext()]).toEqual([single, 2]);
+  });
+
+  test.each([
+    [1, 2],
+    [3, 1],
+  ])('after %d half-lives, user %d comes first', (halfLives, uid) => {
+    const now = halfLives * HALF_LIFE_MS;
+    runToEnd({ uid: 1 }, 1, 40_000);
+    runToEnd({ uid: 2 }, 1, 10_000, now);
+    submit({ uid: 1 });
+    submit({ uid: 2 });
+    expect(queue.next([NODE], now)?.job.uid).toBe(uid);
+  });
+
+  test('a job for an absent node does not block later jobs', () => {
+    const [blocked, free] = [submit({ nodes: { allow: [2] } }), submit()];
+    expect(startNext()).toBe(free);
+    expect(queue.obstacleOf(blocked)).toEqual({ kind: 'node' });
+  });
+
+  test('an exit frees one CPU before the next load report shows it', () => {
+    const busy = { ...NODE, hasFreeCpu: false };
+    for (let count = 0; count < 3; count++) submit({ declaredBytes: 1 });
+    expect([startNext(), startNext(0, busy)]).toEqual([1, undefined]);
+    queue.remove(1);
+    expect([startNext(0, busy), startNext(0, busy)]).toEqual([2, undefined]);
+  });
+
+  test('small jobs overtake a large job only for a limited time', () => {
+    const [first, large, second] = [300, 900, 300, 300].map((declaredBytes) => submit({ declaredBytes }));
+    expect([startNext(), startNext(), startNext(31_000)]).toEqual([first, second, undefined]);
+    for (const pid of [...queue.running.keys()]) queue.remove(pid);
+    expect(startNext(31_000)).toBe(large);
+  });
+});
+
+describe('memory', () => {
+  const submitMany = (): void => {
+    for (let count = 0; count < 20; count++) submit();
+  };
+
+  test('the highest peak of earlier runs limits the number of jobs', () => {
+    runToEnd({}, 300);
+    runToEnd({}, 30);
+    submitMany();
+    expect(startAll()).toBe(3);
+  });
+
+  test("another user's runs do not count", () => {
+    runToEnd({ uid: 2 }, 300);
+    submit();
+    expect(queue.next([NODE], 0)?.requiredBytes).toBe(0);
+  });
+
+  test('the jobs of an unknown program double each second, until a sibling shows its size', () => {
+    submitMany();
+    expect([startAll(0), startAll(1000), startAll(2000)]).toEqual([1, 1, 2]);
+    queue.observe(1, 1, { rssBytes: 180, peakBytes: 180, cpuMs: 1 }, 2500);
+    expect(startAll(9000)).toBe(1);
+  });
+
+  test('an estimate above the size of every node does not make a job wait forever', () => {
+    runToEnd({}, 5000);
+    submitMany();
+    expect(startAll()).toBe(1);
+  });
+
+  test.each([
+    [{ isNested: true }, 1],
+    [{ hasPipe: true }, 1],
+    [{}, 0],
+  ])('once the running jobs have stalled, %j starts %d jobs without memory', (changes, count) => {
+    submit({ declaredBytes: 900 });
+    startAll();
+    submit({ declaredBytes: 900, ...changes });
+    submit({ declaredBytes: 900, ...changes });
+    queue.observe(1, 1, { rssBytes: 0, peakBytes: 0, cpuMs: 10 }, 4000);
+    expect([startAll(6000), startAll(10_000)]).toEqual([0, count]);
+  });
+});
