@@ -60,7 +60,7 @@ test.each<[string, Partial<ProgramTraits>]>([
     'its descendant (zsh) is an interactive shell',
     { descendants: [{ ...AWK, comm: 'zsh', isSessionLeader: true }] },
   ],
-  ['it has used only 900 ms of CPU so far', { cpuMs: 900 }],
+  ['it has used only 900 ms of CPU so far', { cpuMs: 900, busyMs: 950 }],
   ['it is mostly idle, like an interactive program', { comm: 'emacs', busyMs: 20_000 }],
 ])('no mode migrates the program: %s', (reason, facts) => {
   for (const mode of ['sessions', 'everything'] as const)
@@ -84,4 +84,10 @@ test.each<[string, Partial<ProgramTraits>]>([
 
 test('mode opt-in migrates no program without CAN_MIGRATE', () => {
   expect(classifyProgram(LOOP, 'opt-in')).toEqual({ mayMigrate: false, reason: 'it lacks CAN_MIGRATE' });
+});
+
+test('time spent waiting for a CPU makes a program on an overloaded node eligible', () => {
+  expect(classifyProgram({ ...LOOP, cpuMs: 20, busyMs: 1200, ageMs: 1200 }, 'sessions').mayMigrate).toBe(
+    true,
+  );
 });
