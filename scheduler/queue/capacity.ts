@@ -1,6 +1,7 @@
 // Decides on which nodes a waiting job fits, given the nodes' load reports and the home node's running jobs.
 // See docs/design/queue.md for the reasons behind each rule.
 import { mayRunOn } from '../../proto/node-sets';
+import { mayBeDeadlocked } from './deadlock';
 import type { MemoryHistory } from './memory-history';
 import type { Admission, Obstacle, QueuedJob, QueueNode, RunningJob } from './types';
 
@@ -8,12 +9,16 @@ import type { Admission, Obstacle, QueuedJob, QueueNode, RunningJob } from './ty
 const PEAK_MARGIN = 1.1;
 /** Until a run has finished, the number of a program's jobs on one node may double once in this time. */
 const SLOW_START_MS = 1000;
-/** If none of a user's running jobs has used CPU time for this long, they may be waiting for a queued job. */
-const STALL_MS = 5000;
 
 /** Returns the key under which siblings share a memory estimate. */
 export function programOf({ uid, command }: QueuedJob): string {
   return `${uid} ${command}`;
+}
+
+/** A node that is being emptied for a large job. Jobs that fit beside the large job may still start there. */
+export interface ReservedNode {
+  readonly id: number;
+  readonly spareBytes: number;
 }
 
 interface Siblings {
@@ -25,14 +30,13 @@ interface Siblings {
 /** A snapshot of the cluster's capacity, for the decisions of one moment. */
 export class Capacity {
   private readonly siblings = new Map<string, Siblings>();
-  private readonly activeAtMsByUser = new Map<number, number>();
   /** By node, the memory that the running jobs use, and the memory that they are expected to take in addition. */
   private readonly usedBytes = new Map<number, number>();
   private readonly promisedBytes = new Map<number, number>();
 
   constructor(
     private readonly nodes: readonly QueueNode[],
-    running: readonly RunningJob[],
+    private readonly running: readonly RunningJob[],
     private readonly history: MemoryHistory,
     private readonly now: number,
   ) {
@@ -43,7 +47,7 @@ export class Capacity {
     }
   }
 
-  private count({ job, node, usage, startedAtMs, activeAtMs }: RunningJob): void {
+  private count({ job, node, usage, startedAtMs }: RunningJob): void {
     const siblings = this.siblings.get(programOf(job)) ?? {
       peakBytes: 0,
       firstStartMs: startedAtMs,
@@ -53,36 +57,39 @@ export class Capacity {
     siblings.firstStartMs = Math.min(siblings.firstStartMs, startedAtMs);
     add(siblings.countByNode, node, 1);
     this.siblings.set(programOf(job), siblings);
-    this.activeAtMsByUser.set(
-      job.uid,
-      Math.max(activeAtMs, this.activeAtMsByUser.get(job.uid) ?? activeAtMs),
-    );
   }
 
   /**
    * Returns the nodes on which the job may start now, or what the job waits for.
    *
-   * @param reservedNode a node whose memory is being freed for another job
+   * @param reserved a node whose memory is being freed for another job
    */
-  admit(job: QueuedJob, reservedNode?: number): Admission | Obstacle {
+  admit(job: QueuedJob, reserved?: ReservedNode): Admission | Obstacle {
     const allowed = this.nodes.filter(({ id }) => mayRunOn(job.nodes, id));
     const idle = allowed.filter(({ hasFreeCpu }) => hasFreeCpu);
     if (idle.length === 0) return { kind: allowed.length === 0 ? 'node' : 'cpu' };
-    if (this.mayBeDeadlocked(job))
-      return { job, nodes: [maxBy(idle, (node) => this.unclaimedBytes(node)).id], requiredBytes: 0 };
     const requiredBytes = this.requiredBytes(job);
     const roomy = idle.filter(
-      (node) => node.id !== reservedNode && this.unclaimedBytes(node) >= requiredBytes,
+      (node) =>
+        requiredBytes <= this.unclaimedBytes(node) &&
+        (node.id !== reserved?.id || requiredBytes < reserved.spareBytes),
     );
-    if (roomy.length === 0) return { kind: 'memory', requiredBytes };
+    if (roomy.length === 0)
+      return mayBeDeadlocked(job, this.running, this.now)
+        ? { job, nodes: [maxBy(idle, (node) => this.unclaimedBytes(node)).id], requiredBytes: 0 }
+        : { kind: 'memory', requiredBytes };
     const nodes = roomy.map(({ id }) => id).filter((id) => !this.isInSlowStart(job, id));
     return nodes.length === 0 ? { kind: 'siblings' } : { job, nodes, requiredBytes };
   }
 
-  /** Returns a node on which the job would fit once the running jobs there have ended, if there is such a node. */
-  nodeToReserveFor(job: QueuedJob): number | undefined {
+  /** Returns a node on which the job fits once the jobs from before `sinceMs` have ended, if there is such a node. */
+  nodeToReserveFor(job: QueuedJob, sinceMs: number): ReservedNode | undefined {
     const node = this.largestNodeFor(job);
-    return this.emptyBytes(node) >= this.requiredBytes(job) ? node.id : undefined;
+    const surplusBytes = this.emptyBytes(node) - this.requiredBytes(job);
+    const laterBytes = this.running
+      .filter((run) => run.node === node.id && run.startedAtMs > sinceMs)
+      .reduce((sum, run) => sum + this.expectedBytes(run.job), 0);
+    return surplusBytes < 0 ? undefined : { id: node.id, spareBytes: surplusBytes - laterBytes };
   }
 
   private expectedBytes(job: QueuedJob): number {
@@ -113,10 +120,6 @@ export class Capacity {
   // Returns the memory that the node would have without the running jobs.
   private emptyBytes({ id, availableBytes }: QueueNode): number {
     return availableBytes + (this.usedBytes.get(id) ?? 0);
-  }
-
-  private mayBeDeadlocked({ uid, isNested, hasPipe }: QueuedJob): boolean {
-    return (isNested || hasPipe) && this.now - (this.activeAtMsByUser.get(uid) ?? this.now) >= STALL_MS;
   }
 
   private isInSlowStart(job: QueuedJob, node: number): boolean {

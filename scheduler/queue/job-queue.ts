@@ -1,7 +1,7 @@
 // The queue behind `krgrun --queue`: decides which waiting job starts next. Every home node has a queue for its
 // own jobs, and the nodes' reservations (rules/admission.ts) arbitrate between the queues. The queue does no
 // I/O; agent/scheduling/queue/ drives it. See docs/design/queue.md.
-import { Capacity, programOf } from './capacity';
+import { Capacity, programOf, type ReservedNode } from './capacity';
 import { FairShare } from './fair-share';
 import { MemoryHistory } from './memory-history';
 import type { Admission, JobUsage, Obstacle, QueuedJob, QueueNode, RunningJob } from './types';
@@ -11,7 +11,9 @@ const START_CHARGE_MS = 100;
 /** Smaller jobs may overtake a job that lacks memory for this long. After that, a node is emptied for the job. */
 const MAX_BACKFILL_MS = 30_000;
 /** Bounds the work of one decision. A user's further kinds of jobs wait for the earlier kinds. */
-const MAX_KINDS_PER_USER = 16;
+const MAX_KINDS_PER_USER = 64;
+/** A job that uses less of a CPU is only polling. */
+const MIN_ACTIVE_SHARE = 0.05;
 /** A job is measured again after a quarter of its age, because young jobs grow fastest, and at least this often. */
 const MAX_MEASUREMENT_INTERVAL_MS = 2000;
 
@@ -19,7 +21,7 @@ interface WaitingJob {
   readonly job: QueuedJob;
   /** Equal for jobs that fit on the same nodes, so that only the first of those jobs needs a check. */
   readonly kind: string;
-  lacksMemorySinceMs?: number;
+  backfillEndMs?: number;
   obstacle?: Obstacle;
 }
 
@@ -49,11 +51,10 @@ export class JobQueue {
 
   /** Adds a waiting job. Also takes back a job whose start has failed. */
   submit(job: QueuedJob): void {
-    const { uid, command, declaredBytes, nodes, isNested, hasPipe } = job;
     this.started.delete(job.pid);
     this.waiting.set(job.pid, {
       job,
-      kind: JSON.stringify([uid, command, declaredBytes, nodes, isNested, hasPipe]),
+      kind: JSON.stringify({ ...job, pid: 0, position: 0 }),
     });
     this.heads = undefined;
   }
@@ -64,16 +65,15 @@ export class JobQueue {
     const nodes = reported.map((node) => (node.id === vacated ? { ...node, hasFreeCpu: true } : node));
     const capacity = new Capacity(nodes, [...this.started.values()], this.history, now);
     const usageOf = ({ job }: WaitingJob): number => this.fairShare.usageOf(job.uid, now);
-    let reservedNode: number | undefined;
+    let reservedNode: ReservedNode | undefined;
     this.heads ??= findHeads(this.waiting.values());
     for (const head of [...this.heads].sort((left, right) => usageOf(left) - usageOf(right))) {
       const verdict = capacity.admit(head.job, reservedNode);
       if ('job' in verdict) return verdict;
       head.obstacle = verdict;
       if (verdict.kind !== 'memory') continue;
-      head.lacksMemorySinceMs ??= now;
-      if (now - head.lacksMemorySinceMs > MAX_BACKFILL_MS)
-        reservedNode ??= capacity.nodeToReserveFor(head.job);
+      head.backfillEndMs ??= now + MAX_BACKFILL_MS;
+      if (now > head.backfillEndMs) reservedNode ??= capacity.nodeToReserveFor(head.job, head.backfillEndMs);
     }
     return undefined;
   }
@@ -105,12 +105,19 @@ export class JobQueue {
   observe(pid: number, node: number, usage: JobUsage, now: number): void {
     const run = this.started.get(pid);
     if (run === undefined) return;
-    if (usage.cpuMs !== run.usage.cpuMs) run.activeAtMs = now;
+    if (Math.abs(usage.cpuMs - run.usage.cpuMs) > MIN_ACTIVE_SHARE * (now - run.measuredAtMs))
+      run.activeAtMs = now;
     this.fairShare.charge(run.job.uid, Math.max(0, usage.cpuMs - run.usage.cpuMs), now);
     run.node = node;
     run.measuredAtMs = now;
     run.reportedBytes = Math.min(run.usage.rssBytes, usage.rssBytes);
     run.usage = { ...usage, peakBytes: Math.max(run.usage.peakBytes, usage.peakBytes) };
+  }
+
+  /** Charges the user of a job that has not used its turn for the time in which a CPU was reserved. */
+  chargeMissedTurn(pid: number, now: number): void {
+    const run = this.started.get(pid);
+    if (run !== undefined) this.fairShare.charge(run.job.uid, now - run.startedAtMs, now);
   }
 
   /** Removes a job that has exited, and learns from its peak if the job was ever measured. */
@@ -133,7 +140,9 @@ export class JobQueue {
 // Nested jobs come first, because their parents already hold memory.
 function compareJobs({ job: left }: WaitingJob, { job: right }: WaitingJob): number {
   return (
-    Number(right.isNested) - Number(left.isNested) || left.position - right.position || left.pid - right.pid
+    Number(right.parent !== undefined) - Number(left.parent !== undefined) ||
+    left.position - right.position ||
+    left.pid - right.pid
   );
 }
 

@@ -12,10 +12,11 @@ export interface QueuedJob {
   /** The value of `--memory`, which replaces the estimate. 0 if the option was not given. */
   readonly declaredBytes: number;
   readonly nodes: NodeSets;
-  /** Whether the job descends from a running job, which probably waits for this job. */
-  readonly isNested: boolean;
-  /** Whether stdin or stdout is a pipe, on whose other end a running job may be blocked. */
-  readonly hasPipe: boolean;
+  /** The PID of the running job from which this job descends. */
+  readonly parent?: number | undefined;
+  /** Identify the pipes or sockets at stdin and stdout. Undefined for other kinds of file. */
+  readonly inputPipe?: string | undefined;
+  readonly outputPipe?: string | undefined;
 }
 
 /** A measurement of a running job, summed over its process tree. */
@@ -34,7 +35,7 @@ export interface RunningJob {
   measuredAtMs: number;
   /** The smaller of the last two measurements of `rssBytes`. The node's load report includes this much. */
   reportedBytes: number;
-  /** When the job started or last used CPU time. */
+  /** When the job started, or last used more CPU time than polling takes. */
   activeAtMs: number;
 }
 

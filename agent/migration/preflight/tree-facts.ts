@@ -412,7 +412,7 @@ function earlyReason(
 
 // On another node, a queued job would lose its place and start immediately.
 function queuedReason(processes: readonly NodeProcess[]): Refusal | undefined {
-  const queued = processes.find(({ stat }) => stat.comm === QUEUED_COMM);
+  const queued = processes.find(({ kind, stat }) => kind === 'local' && stat.comm === QUEUED_COMM);
   return queued && refusal('job-queued', { pid: queued.pid });
 }
 

@@ -21,7 +21,7 @@ export async function measureJobs(table: ProcessTable, pids: readonly number[]):
       .filter(({ kind }) => kind === 'local' || kind === 'guest')
       .map((process) => [process.pid, process]),
   );
-  for (const pid of pids.slice(0, MAX_MEASURED_JOBS)) {
+  for (const pid of new Set(pids.slice(0, MAX_MEASURED_JOBS))) {
     await timeSlice.yieldIfExpired();
     const root = byPid.get(pid);
     if (root === undefined) continue;

@@ -24,7 +24,7 @@ type Dependencies = Pick<AgentContext, 'config' | 'log' | 'peers' | 'remoteTrees
 const MAX_JOBS_PER_USER = 20_000;
 const MAX_COMMAND_LENGTH = 64;
 const MAX_NESTING_DEPTH = 32;
-/** A job that does not answer in this time, such as a stopped job, loses its node. Matches a reservation. */
+/** A job that does not answer in this time loses its node. Matches a reservation. */
 const CLAIM_TIMEOUT_MS = 5000;
 /** Per call of `dispatch`. These limits keep the agent responsive, and stay below the limit on connections. */
 const MAX_WAKEUPS = 8;
@@ -117,8 +117,9 @@ export class QueueService {
     const job = {
       ...{ pid, uid, declaredBytes, nodes, position: stat.startTicks },
       command: Buffer.from(submission.command).toString('utf8', 0, MAX_COMMAND_LENGTH),
-      isNested: this.hasRunningAncestor(process),
-      hasPipe: ['fd/0', 'fd/1'].some((name) => readProcLink(outerPid, name)?.startsWith('pipe:')),
+      parent: this.findRunningAncestor(process),
+      inputPipe: readPipe(outerPid, 0),
+      outputPipe: readPipe(outerPid, 1),
     };
     this.jobs.set(pid, { outerPid, startTicks: stat.startTicks, job });
     this.countByUser.set(uid, count + 1);
@@ -151,21 +152,26 @@ export class QueueService {
     );
   }
 
-  private hasRunningAncestor(process: NodeProcess): boolean {
+  private findRunningAncestor(process: NodeProcess): number | undefined {
     let ancestor = this.agent.table.byOuterPid(process.parentOuterPid);
     for (let depth = 0; ancestor !== undefined && depth < MAX_NESTING_DEPTH; depth++) {
-      if (this.queue.running.has(ancestor.pid)) return true;
+      if (this.queue.running.has(ancestor.pid)) return ancestor.pid;
       ancestor = this.agent.table.byOuterPid(ancestor.parentOuterPid);
     }
-    return false;
+    return undefined;
   }
 
-  /** Lets a job whose remote start has failed wait again, at its old position, for one of `nodes`. */
-  requeue(pid: number, nodes: NodeSets): void {
+  /**
+   * Lets a job whose remote start has failed wait again, at its old position, for one of `nodes`. Returns false if
+   * none of those nodes has enough memory.
+   */
+  requeue(pid: number, nodes: NodeSets): boolean {
     const tracked = this.jobs.get(pid);
-    if (tracked === undefined) return;
+    if (tracked === undefined) return false;
     tracked.job = { ...tracked.job, nodes: intersectNodeSets([tracked.job.nodes, nodes]) };
+    if (tracked.job.declaredBytes > this.largestMemoryAmong(tracked.job.nodes)) return false;
     this.queue.submit(tracked.job);
+    return true;
   }
 
   /** Starts the jobs for which there is capacity. Called periodically. */
@@ -199,7 +205,11 @@ export class QueueService {
     if (admission === undefined) return false;
     const { job, nodes: allow, requiredBytes } = admission;
     const tracked = this.jobs.get(job.pid);
-    if (tracked === undefined || !isAlive(tracked)) return (this.forget(job.pid), true);
+    if (tracked === undefined || !isAlive(tracked) || readStat(tracked.outerPid)?.state === 'T') {
+      if (tracked !== undefined) wake(tracked); // a stopped job submits itself again when it continues
+      this.forget(job.pid);
+      return true;
+    }
     const rssBytes = Math.floor(requiredBytes / state.config.policy.memoryMargin); // the target adds the margin
     const placement = await this.balancer.place({ mode: 'queue', pid: job.pid, rssBytes, allow });
     if (placement.nodeId === NO_NODE || this.jobs.get(job.pid) !== tracked) return false;
@@ -225,9 +235,7 @@ export class QueueService {
   }
 
   private isStarting(pid: number): boolean {
-    return (
-      this.agent.table.byOuterPid(this.jobs.get(pid)?.outerPid ?? 0)?.stat.comm.startsWith('krgrun') === true
-    );
+    return isKrgrun(this.jobs.get(pid)?.outerPid ?? 0);
   }
 
   // A job that has missed its turn has SIGURG pending, and submits itself again when it continues.
@@ -236,7 +244,9 @@ export class QueueService {
     for (const [pid, tracked] of this.jobs) {
       const stat = this.agent.table.byOuterPid(tracked.outerPid)?.stat;
       const isListed = stat?.startTicks === tracked.startTicks && stat.state !== 'Z';
-      if ((!isListed && !isAlive(tracked)) || nowMs > (tracked.grant?.deadlineMs ?? nowMs)) this.forget(pid);
+      const hasMissedTurn = nowMs > (tracked.grant?.deadlineMs ?? nowMs);
+      if (hasMissedTurn) this.queue.chargeMissedTurn(pid, nowMs);
+      if (hasMissedTurn || (!isListed && !isAlive(tracked))) this.forget(pid);
     }
   }
 
@@ -266,6 +276,11 @@ export class QueueService {
       ? `queued: waits for ${formatBytes(obstacle.requiredBytes)} of memory on a node with a free CPU`
       : `queued: waits for ${WAIT_REASONS[obstacle.kind]}`;
   }
+}
+
+// Some shells build pipelines from socket pairs.
+function readPipe(outerPid: number, fd: number): string | undefined {
+  return /^(pipe|socket):\[\d+\]$/.exec(readProcLink(outerPid, `fd/${fd}`) ?? '')?.[0];
 }
 
 function isAlive(process: StartedProcess | undefined): boolean {

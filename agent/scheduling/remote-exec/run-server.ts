@@ -295,8 +295,9 @@ export class RunServer {
     { needsMigration, refusal }: LaunchFailure,
   ): void {
     const { journal, peers } = this.agent;
+    if (!this.queue.requeue(pid, needsMigration ? { allow: [peers.self.id] } : { deny: [node.id] }))
+      return client.end(answerOf(refusal));
     journal.add('note', `${pid} is queued again instead of starting on ${node.name}: ${refusal.message}`);
-    this.queue.requeue(pid, needsMigration ? { allow: [peers.self.id] } : { deny: [node.id] });
     client.end(RUN_QUEUED);
   }
 

@@ -15,7 +15,7 @@ beforeEach(() => {
 
 function submit(changes: Partial<QueuedJob> = {}): number {
   const pid = ++lastPid;
-  const defaults = { uid: 1, command: 'job', declaredBytes: 0, nodes: {}, isNested: false, hasPipe: false };
+  const defaults = { uid: 1, command: 'job', declaredBytes: 0, nodes: {} };
   queue.submit({ ...defaults, pid, position: pid, ...changes });
   return pid;
 }
@@ -76,7 +76,9 @@ describe('order', () => {
   test('small jobs overtake a large job only for a limited time', () => {
     const [first, large, second] = [300, 900, 300, 300].map((declaredBytes) => submit({ declaredBytes }));
     expect([startNext(), startNext(), startNext(31_000)]).toEqual([first, second, undefined]);
-    for (const pid of [...queue.running.keys()]) queue.remove(pid);
+    const [tiny] = [submit({ declaredBytes: 60 }), submit({ declaredBytes: 60 })];
+    expect([startNext(31_000), startNext(31_000)]).toEqual([tiny, undefined]);
+    for (const pid of [first, second]) queue.remove(pid ?? 0);
     expect(startNext(31_000)).toBe(large);
   });
 });
@@ -111,17 +113,35 @@ describe('memory', () => {
     submitMany();
     expect(startAll()).toBe(1);
   });
+});
+
+describe('a stalled job that holds the memory', () => {
+  const BOTH_PIPES = { inputPipe: 'a', outputPipe: 'b' };
 
   test.each([
-    [{ isNested: true }, 1],
-    [{ hasPipe: true }, 1],
-    [{}, 0],
-  ])('once the running jobs have stalled, %j starts %d jobs without memory', (changes, count) => {
-    submit({ declaredBytes: 900 });
+    ['gets one nested job', {}, { parent: 1 }, 1],
+    ['gets its reader', { outputPipe: 'a' }, { inputPipe: 'a' }, 1],
+    ['gets its indirect writer', { inputPipe: 'b' }, { outputPipe: 'a' }, 1],
+    ['gets no job that only shares its pipes', BOTH_PIPES, BOTH_PIPES, 0],
+    ['gets no unrelated job', {}, {}, 0],
+  ])('%s', (_name, stalled, waiting, count) => {
+    submit({ declaredBytes: 900, ...stalled });
+    const unrelated = submit({ declaredBytes: 1 });
     startAll();
-    submit({ declaredBytes: 900, ...changes });
-    submit({ declaredBytes: 900, ...changes });
-    queue.observe(1, 1, { rssBytes: 0, peakBytes: 0, cpuMs: 10 }, 4000);
-    expect([startAll(6000), startAll(10_000)]).toEqual([0, count]);
+    submit({ declaredBytes: 900, ...waiting });
+    submit({ declaredBytes: 900, ...waiting });
+    queue.observe(1, 1, { rssBytes: 0, peakBytes: 0, cpuMs: 4000 }, 4000);
+    expect(startAll(6000)).toBe(0);
+    queue.observe(1, 1, { rssBytes: 0, peakBytes: 0, cpuMs: 4020 }, 9000); // polls
+    queue.observe(unrelated, 1, { rssBytes: 0, peakBytes: 0, cpuMs: 9000 }, 9000);
+    expect(startAll(10_000)).toBe(count);
+  });
+
+  test('gets no second nested job while the first one sleeps', () => {
+    for (const parent of [undefined, 1, 1]) {
+      submit({ declaredBytes: 900, parent });
+      startAll();
+    }
+    expect([startAll(10_000), startAll(20_000)]).toEqual([1, 0]);
   });
 });
