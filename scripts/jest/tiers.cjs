@@ -40,11 +40,11 @@ const QUICK = [
 const UNPRIVILEGED =
   /^test\/integration\/(rootless-[^/]*|tasks|task-restart|netboot-file-server|closed-stdout)[.]test[.]ts$/;
 /**
- * Nothing else may run at the same time as these tests, because they measure how CPU time is distributed, or
- * compile the sanitized build.
+ * Nothing else may run at the same time as these tests, because they measure how CPU time is distributed,
+ * keep all CPUs busy, or compile the sanitized build.
  */
 const ALONE =
-  /^test\/(cluster\/.*\/(balancing|distant-fork|agent-priority)|security\/fuzz-corpus)[.]test[.]ts$/;
+  /^test\/(cluster\/.*\/(balancing|distant-fork|agent-priority|soak)|security\/fuzz-corpus)[.]test[.]ts$/;
 
 /**
  * The tests that the full tier runs a second time, with the sanitized build of the C programs: the integration
