@@ -19,7 +19,7 @@ const MEASUREMENTS: readonly (readonly [string, number, (budgetMs: number) => Pr
   ['drain', 40, compareDrain],
   ['build', 240, compareBuild],
   ['short-jobs', 130, compareShortJobs],
-  ['crowd', 300, compareCrowd],
+  ['crowd', 200, compareCrowd],
 ];
 
 export const COMPARISONS = Object.fromEntries(

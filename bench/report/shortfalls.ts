@@ -77,6 +77,21 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
     nextStep:
       "fork CRIU from a preloaded process, and send the images of small process trees over the agents' existing connection.",
   },
+  'CPU time of a warm remote start, both nodes': {
+    cause:
+      'The two agents use 72 % of the time, in a flat profile: 17 % for reading /proc, 9 % for garbage collection and 7 % for a TLS handshake.',
+    nextStep: 'start programs in an existing sandbox without involving the agents.',
+  },
+  'plain krgps, over ps -e': {
+    cause:
+      "The profile is dominated by the preflight behind the CANTMOVE column, which reads every process's descriptors.",
+    nextStep: 'cache the result for processes that have not run.',
+  },
+  'CPU time of tar x with 5,000 files, over home': {
+    cause:
+      'The profile is flat. Each creation, write and change of attributes is a separate request to the home node.',
+    nextStep: 'delegate files and directories to their only user, and send the changes in batches.',
+  },
   'task downtime, 1 MB': {
     cause:
       'Most of the downtime is spent relaying the state through both agents (see tasks in docs/reference/performance.md).',
