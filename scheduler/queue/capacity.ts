@@ -9,6 +9,8 @@ import type { Admission, Obstacle, QueuedJob, QueueNode, RunningJob } from './ty
 const PEAK_MARGIN = 1.1;
 /** Until a run has finished, the number of a program's jobs on one node may double once in this time. */
 const SLOW_START_MS = 1000;
+/** A job that has been idle for this long counts only with the memory that the job uses. */
+const PROMISE_TIMEOUT_MS = 60_000;
 
 /** Returns the key under which siblings share a memory estimate. */
 export function programOf({ uid, command }: QueuedJob): string {
@@ -41,9 +43,10 @@ export class Capacity {
     private readonly now: number,
   ) {
     for (const run of running) this.count(run);
-    for (const { job, node, reportedBytes } of running) {
+    for (const { job, node, reportedBytes, activeAtMs } of running) {
       add(this.usedBytes, node, reportedBytes);
-      add(this.promisedBytes, node, Math.max(0, this.expectedBytes(job) - reportedBytes));
+      if (now - activeAtMs < PROMISE_TIMEOUT_MS)
+        add(this.promisedBytes, node, Math.max(0, this.expectedBytes(job) - reportedBytes));
     }
   }
 

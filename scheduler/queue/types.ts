@@ -14,7 +14,7 @@ export interface QueuedJob {
   readonly nodes: NodeSets;
   /** The PID of the running job from which this job descends. */
   readonly parent?: number | undefined;
-  /** Identify the pipes or sockets at stdin and stdout. Undefined for other kinds of file. */
+  /** Identify the anonymous pipes at stdin and stdout. Undefined for other kinds of file. */
   readonly inputPipe?: string | undefined;
   readonly outputPipe?: string | undefined;
 }

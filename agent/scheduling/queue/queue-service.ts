@@ -1,7 +1,8 @@
 // Drives this home node's queue (scheduler/queue/). A waiting job is a sleeping krgrun process without a
 // connection. When its turn comes, the agent reserves a node and sends SIGURG, and krgrun repeats its request.
-// The waiting processes are the only persistent state: a new agent wakes them, and they submit themselves again.
+// A new agent reads the records of the running jobs, and wakes the waiting jobs, which submit themselves again.
 // See docs/design/queue.md.
+import { join } from 'node:path';
 import { ok, refuse, type Result } from '../../../proto';
 import { intersectNodeSets, mayRunOn, type NodeSets } from '../../../proto/node-sets';
 import { memoryReserveBytes } from '../../../scheduler/load/memory';
@@ -12,6 +13,7 @@ import { NO_NODE, type PlacedDecision } from '../../../scheduler/state/decisions
 import { formatBytes } from '../../../scheduler/state/format';
 import type { AgentContext } from '../../context';
 import { findOneWayNodes } from '../../migration/source/required-cpu-features';
+import { RecordStore } from '../../platform/daemon/record-store';
 import { attempt, isKrgrun, readProcLink, readStat } from '../../platform/linux/proc/proc';
 import type { StartedProcess } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
@@ -49,11 +51,13 @@ interface TrackedJob extends StartedProcess {
 
 export class QueueService {
   private readonly queue: JobQueue;
+  private readonly runningRecords: RecordStore<TrackedJob>;
   /** The waiting and the running jobs, by PID. */
   private readonly jobs = new Map<number, TrackedJob>();
   private readonly countByUser = new Map<number, number>();
   /** The krgrun processes from before this agent's start that have not been woken yet, oldest first. */
   private inherited: StartedProcess[] = [];
+  private hasAdopted = false;
   private isDispatching = false;
 
   constructor(
@@ -64,6 +68,7 @@ export class QueueService {
     >,
   ) {
     this.queue = new JobQueue(() => 1000 * agent.config.balance.fair_share_half_life_s);
+    this.runningRecords = new RecordStore(join(agent.config.paths.state, 'queue'), 'agent');
   }
 
   /** True while `dispatch` should be called frequently. */
@@ -76,8 +81,14 @@ export class QueueService {
     return this.jobs.size > 0;
   }
 
-  /** Finds the jobs that were waiting when the previous agent stopped. Call once run.sock accepts requests. */
+  /** Finds the jobs of the previous agent. Call once run.sock accepts requests. */
   adopt(): void {
+    for (const tracked of this.runningRecords.readAll()) {
+      if (this.jobs.has(tracked.job.pid)) continue;
+      this.track(tracked);
+      this.queue.start(tracked.job, this.nodeOf(tracked.job.pid), performance.now());
+    }
+    this.hasAdopted = true;
     this.agent.table.refreshChanged();
     this.inherited = this.agent.table
       .all()
@@ -112,8 +123,7 @@ export class QueueService {
         wanted: formatBytes(declaredBytes),
         largest: formatBytes(largestBytes),
       });
-    const count = this.countByUser.get(uid) ?? 0;
-    if (count >= MAX_JOBS_PER_USER) return ok(undefined);
+    if ((this.countByUser.get(uid) ?? 0) >= MAX_JOBS_PER_USER) return ok(undefined);
     const job = {
       ...{ pid, uid, declaredBytes, nodes, position: stat.startTicks },
       command: Buffer.from(submission.command).toString('utf8', 0, MAX_COMMAND_LENGTH),
@@ -121,8 +131,7 @@ export class QueueService {
       inputPipe: readPipe(outerPid, 0),
       outputPipe: readPipe(outerPid, 1),
     };
-    this.jobs.set(pid, { outerPid, startTicks: stat.startTicks, job });
-    this.countByUser.set(uid, count + 1);
+    this.track({ outerPid, startTicks: stat.startTicks, job });
     this.queue.submit(job);
     // The periodic call is up to a second away while the queue is empty.
     if (this.queue.waitingCount <= MAX_WAKEUPS)
@@ -176,7 +185,7 @@ export class QueueService {
 
   /** Starts the jobs for which there is capacity. Called periodically. */
   async dispatch(): Promise<void> {
-    if (this.isDispatching || !this.hasWaitingJobs) return;
+    if (!this.hasAdopted || this.isDispatching || !this.hasWaitingJobs) return;
     this.isDispatching = true;
     try {
       this.inherited.splice(0, MAX_WAKEUPS).forEach(wake);
@@ -214,6 +223,7 @@ export class QueueService {
     const placement = await this.balancer.place({ mode: 'queue', pid: job.pid, rssBytes, allow });
     if (placement.nodeId === NO_NODE || this.jobs.get(job.pid) !== tracked) return false;
     this.queue.start(job, placement.nodeId, performance.now());
+    attempt(() => this.runningRecords.write(job.pid, tracked)); // a full disk must not stop the queue
     tracked.grant = { placement, deadlineMs: performance.now() + CLAIM_TIMEOUT_MS };
     wake(tracked);
     return true;
@@ -221,12 +231,11 @@ export class QueueService {
 
   /** Forgets the jobs that have exited, and measures the running jobs. Called periodically. */
   async measure(): Promise<void> {
-    const { peers, remoteTrees } = this.agent;
     this.forgetExited();
     const pidsByNode = new Map<number, number[]>();
     for (const pid of this.queue.dueForMeasurement(performance.now())) {
       if (this.isStarting(pid)) continue;
-      const node = remoteTrees.get(pid)?.record.node ?? peers.self.id;
+      const node = this.nodeOf(pid);
       const pids = pidsByNode.get(node) ?? [];
       if (pids.length < MAX_MEASURED_JOBS) pids.push(pid);
       pidsByNode.set(node, pids);
@@ -260,7 +269,18 @@ export class QueueService {
       if (asked.has(pid)) this.queue.observe(pid, node, usage, performance.now());
   }
 
+  private nodeOf(pid: number): number {
+    return this.agent.remoteTrees.get(pid)?.record.node ?? this.agent.peers.self.id;
+  }
+
+  private track(tracked: TrackedJob): void {
+    const { pid, uid } = tracked.job;
+    this.jobs.set(pid, tracked);
+    this.countByUser.set(uid, (this.countByUser.get(uid) ?? 0) + 1);
+  }
+
   private forget(pid: number): void {
+    attempt(() => this.runningRecords.remove(pid));
     const uid = this.jobs.get(pid)?.job.uid;
     if (uid !== undefined) this.countByUser.set(uid, (this.countByUser.get(uid) ?? 1) - 1);
     this.jobs.delete(pid);
@@ -278,9 +298,8 @@ export class QueueService {
   }
 }
 
-// Some shells build pipelines from socket pairs.
 function readPipe(outerPid: number, fd: number): string | undefined {
-  return /^(pipe|socket):\[\d+\]$/.exec(readProcLink(outerPid, `fd/${fd}`) ?? '')?.[0];
+  return /^pipe:\[\d+\]$/.exec(readProcLink(outerPid, `fd/${fd}`) ?? '')?.[0];
 }
 
 function isAlive(process: StartedProcess | undefined): boolean {

@@ -65,28 +65,28 @@ async function terminate({ shell, pid }: Job): Promise<void> {
   await shell.waitForOutput(/^status 143$/m, TIMEOUT_MS);
 }
 
-test('a job waits for memory, and keeps its PID, streams and exit status', async () => {
+test('a job waits for memory across an agent restart, and keeps its PID, streams and status', async () => {
   const [local, remote] = [await submit(`${LARGE} --home`), await submit(`${LARGE} --node n2`)];
   expect([await waitForStart(local), await waitForStart(remote)]).toEqual(['n1', 'n2']);
   const waiting = await submit(LARGE);
   await waitUntilQueued(waiting, '600 MiB of memory');
   expect(await asAnna(`krgps -p ${waiting.pid}`)).toMatch(/queued +Q/);
   expect(await asAnna(`migrate ${waiting.pid} n2 2>&1; true`)).toContain('[job-queued]');
+  await asRoot('n1', "kill -9 $(pgrep -o -f '^krgd --config')");
+  await waitUntilQueued(waiting, '600 MiB of memory');
   await finish(remote);
   expect(await waitForStart(waiting)).toBe('n2');
   await finish(waiting);
   await finish(local);
 });
 
-test('a job waits for a CPU, can be killed meanwhile, and survives a restart of the agent', async () => {
+test('a job waits for a CPU, and can be killed meanwhile', async () => {
   const busy = await submit('krgrun --queue --node n2', 'while :; do :; done');
   await waitForStart(busy);
   const canceled = await submit('krgrun --queue --node n2');
   await waitUntilQueued(canceled, 'a free CPU');
   const waiting = await submit('krgrun --queue --node n2');
   await terminate(canceled);
-  await waitUntilQueued(waiting, 'a free CPU');
-  await asRoot('n1', "kill -9 $(pgrep -o -f '^krgd --config')");
   await waitUntilQueued(waiting, 'a free CPU');
   await terminate(busy);
   expect(await waitForStart(waiting)).toBe('n2');

@@ -121,12 +121,13 @@ describe('a stalled job that holds the memory', () => {
   test.each([
     ['gets one nested job', {}, { parent: 1 }, 1],
     ['gets its reader', { outputPipe: 'a' }, { inputPipe: 'a' }, 1],
-    ['gets its indirect writer', { inputPipe: 'b' }, { outputPipe: 'a' }, 1],
+    ['gets its writer', { inputPipe: 'a' }, { outputPipe: 'a' }, 1],
+    ['gets no job of another pipeline', BOTH_PIPES, { inputPipe: 'c', outputPipe: 'd' }, 0],
     ['gets no job that only shares its pipes', BOTH_PIPES, BOTH_PIPES, 0],
     ['gets no unrelated job', {}, {}, 0],
   ])('%s', (_name, stalled, waiting, count) => {
     submit({ declaredBytes: 900, ...stalled });
-    const unrelated = submit({ declaredBytes: 1 });
+    const unrelated = submit({ declaredBytes: 1, outputPipe: 'z' });
     startAll();
     submit({ declaredBytes: 900, ...waiting });
     submit({ declaredBytes: 900, ...waiting });
@@ -135,6 +136,15 @@ describe('a stalled job that holds the memory', () => {
     queue.observe(1, 1, { rssBytes: 0, peakBytes: 0, cpuMs: 4020 }, 9000); // polls
     queue.observe(unrelated, 1, { rssBytes: 0, peakBytes: 0, cpuMs: 9000 }, 9000);
     expect(startAll(10_000)).toBe(count);
+  });
+
+  test('loses its unused memory to any other job after a minute, but keeps the used memory', () => {
+    submit({ declaredBytes: 900 });
+    startAll();
+    const other = submit({ uid: 2, declaredBytes: 900 });
+    expect(startNext(59_000)).toBeUndefined();
+    expect(startNext(61_000, { ...NODE, availableBytes: 100 })).toBeUndefined();
+    expect(startNext(61_000)).toBe(other);
   });
 
   test('gets no second nested job while the first one sleeps', () => {
