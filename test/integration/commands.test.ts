@@ -164,7 +164,7 @@ test('each subcommand of krgadm has its own help, rejects foreign options, and h
     expect(foreign.filter((option) => command.parseOptions([option]).unknown.length === 0)).toEqual([]);
 
     const entries = tags.filter(
-      (tag) => tag.startsWith(`${words[0]} `) && words.every((word) => tag.split(/[\s|[\]]/).includes(word)),
+      (tag) => tag.split(' ')[0] === words[0] && words.every((word) => tag.split(/[\s|[\]]/).includes(word)),
     );
     expect([words, entries.length > 0]).toEqual([words, true]);
     // Options that several subcommands share have entries of their own.
