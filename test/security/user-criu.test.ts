@@ -514,7 +514,7 @@ print(os.getpid(), flush=True); print(sys.stdin.readline(), end="")`;
   const result = await lab.exec('n1', ['migrate', String(pid), 'n2']).finally(() => rmSync(failpoint));
   expect(result).toMatchObject({
     code: 1,
-    stderr: expect.stringMatching(/old-shadow.*\[deleted-file-unreadable\]/) as string,
+    stderr: expect.stringMatching(/holds descriptors.*\[socket-queue-not-empty\]/) as string,
   });
   run.stdin.end('alive\n');
   expect(await run.result()).toMatchObject({ code: 0, stdout: `${pid}\nalive\n` });

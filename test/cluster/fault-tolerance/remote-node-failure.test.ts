@@ -374,7 +374,15 @@ test('keeps data that was written through a file mapping before the checkpoint',
     cwd: directory,
   });
   await run.waitForOutput(/started/);
-  await lab.output('n1', ['checkpoint', String(await pidOf(lab, 'python3'))]);
+  // The writeback can block the balancer's periodic stat of the file. krg then avoids the mount for 10 s, and
+  // asks the user to retry.
+  const pid = String(await pidOf(lab, 'python3'));
+  const checkpoint = await eventually(
+    () => lab.exec('n1', ['checkpoint', pid]),
+    ({ stderr }) => !stderr.includes('[file-system-timeout]'),
+    30_000,
+  );
+  expect(checkpoint).toMatchObject({ code: 0 });
   await rebootN3();
   run.stdin.end('1\n');
   expect((await run.result(90_000)).stdout).toBe('started\n25600\n');
