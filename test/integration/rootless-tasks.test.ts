@@ -103,8 +103,9 @@ test('supports querying and configuring the scheduler', async () => {
   const task = n1!.spawn('krgrun', '--best', '--task', LINES, join(cluster.directory, 'end-4'));
   await task.waitForOutput(/line 3\n/);
   const pid = (await n2!.output('krgps', '-o', 'pid=')).trim();
-  await eventually('its node has looked at it twice', async () =>
-    /\(lines\.mjs\) started on n\d .* ago/.test(await n2!.output('krgadm', 'why', pid)),
+  // Rootless agents measure the whole machine, so the load of other tests can make the task migrate.
+  await eventually('the scheduler has sampled the task', async () =>
+    /\(lines\.mjs\) (started on|migrated to) n\d .* ago/.test(await n2!.output('krgadm', 'why', pid)),
   );
   await n2!.output('krgadm', 'scheduler', 'set', 'policy=none');
   expect(await n1!.output('krgadm', 'scheduler', 'show')).toMatch(/policy +none/);
