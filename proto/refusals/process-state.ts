@@ -629,6 +629,13 @@ export const PROCESS_STATE_REFUSALS = {
       "The user's processes have too many open files or mappings, or the node has too many Unix sockets.",
     remedy: 'Find their holders with lsof, and retry after the holders have closed them.',
   },
+  'tree-too-large': {
+    kind: 'cannot-move',
+    message: ({ limit }: { limit: string }) =>
+      `the process tree is too large: checking the tree would take more than ${limit}`,
+    summary: 'The check of a tree with very many processes, threads or mappings exceeded its time or memory.',
+    remedy: 'Migrate the subtrees separately, or retry when the tree is smaller or the node is less busy.',
+  },
   'file-system-timeout': {
     kind: 'cannot-move',
     message: ({ path }: { path: string }) => `the file system of ${path} does not respond`,

@@ -15,7 +15,12 @@ afterAll(() => scratch.remove());
 test('runs one worker per source node, and none for a migration that is aborted while it waits', async () => {
   const workers: EventEmitter[] = [];
   jest.mocked(Worker).mockImplementation(() => {
-    workers.push(Object.assign(new EventEmitter(), { terminate: () => Promise.resolve(0) }));
+    workers.push(
+      Object.assign(new EventEmitter(), {
+        postMessage: () => undefined,
+        terminate: () => Promise.resolve(0),
+      }),
+    );
     return workers.at(-1) as Worker;
   });
   writeFileSync(join(scratch.path, 'files.img'), Buffer.alloc(1 << 20));
@@ -25,10 +30,10 @@ test('runs one worker per source node, and none for a migration that is aborted 
   const [first, aborted, second, otherNode] = [prepare(2), prepare(2, true), prepare(2), prepare(3)];
   await expect(aborted).rejects.toThrow('aborted');
   expect(workers).toHaveLength(2);
-  for (const [index, worker] of workers.entries()) worker.emit('message', index);
+  for (const [index, worker] of workers.entries()) worker.emit('message', { value: index });
   expect(await Promise.all([first, otherNode])).toEqual([0, 1]);
   await nextTurn();
   expect(workers).toHaveLength(3);
-  workers[2]?.emit('message', 2);
+  workers[2]?.emit('message', { value: 2 });
   expect(await second).toBe(2);
 });

@@ -5,10 +5,10 @@ import type { ProcessFd } from '../../platform/native/channel';
 import { compareOpenFiles, type DescriptorRef } from '../../platform/native/open-files';
 import { readFdAccess, readFdLinks, readProcLink, type ProcFd } from '../../platform/linux/proc/proc';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
-import type { NodeProcess } from '../../platform/linux/process-table';
+import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import { readOtherSockets, type OtherSockets, type UnixSockets } from '../../platform/linux/sockets';
 import { TimeSlice } from '../../platform/daemon/time-slice';
-import type { AgentContext } from '../../context';
+import type { UserFiles } from '../../platform/native/user-files';
 import { assertScanned, ScanCache } from './scan-cache';
 import { SharedResources } from './shared-resources';
 import { descriptorKey, isSocket } from './plan-descriptors';
@@ -26,6 +26,12 @@ interface NetworkSockets {
 interface PipeEnds {
   readonly readers: readonly number[];
   readonly writers: readonly number[];
+}
+
+interface Dependencies {
+  readonly table: ProcessTable;
+  readonly files: UserFiles;
+  readonly remoteTrees: { readonly appended: { has(key: string): boolean | Promise<boolean> } };
 }
 
 type Holders = ReadonlyMap<string, readonly DescriptorRef[]>;
@@ -54,7 +60,7 @@ export class DescriptorIndex {
   private readonly processes: readonly NodeProcess[];
   readonly sharedResources: SharedResources;
 
-  constructor(private readonly agent: Pick<AgentContext, 'remoteTrees' | 'files' | 'table'>) {
+  constructor(private readonly agent: Dependencies) {
     this.processes = agent.table.all();
     linkCache.keepOnly(this.processes);
     this.sharedResources = new SharedResources(this.processes, agent.files);
@@ -162,8 +168,8 @@ export class DescriptorIndex {
    * Returns whether krg has set O_APPEND on this file on behalf of a migrated tree. `key` is CRIU's name for
    * the file.
    */
-  isAppended(key: string): boolean {
-    return this.agent.remoteTrees.appended.has(key);
+  isAppended(key: string): Promise<boolean> {
+    return Promise.resolve(this.agent.remoteTrees.appended.has(key));
   }
 
   /**

@@ -20,11 +20,13 @@ import {
   planDescriptors,
   type OutsideFacts,
 } from './plan-descriptors';
+import { assertFitsMainThread } from '../../platform/daemon/worker-jobs';
 import { type ChannelPlan, type ProcessFd } from '../../platform/native/channel';
 import type { FoundFile, OpenFiles, UserFiles } from '../../platform/native/user-files';
 import type { OwnedProcess } from '../../platform/native/proc-memory-reader';
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findListeners, findPrivateListeners } from './private-listeners';
+import { limitDescriptors, limitProcesses, maxMapsBytes } from './inline-limits';
 import { kernelFilesReason } from './kernel-files';
 import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeReason } from './process-limits';
 import { socketQueueReason } from './socket-queues';
@@ -152,7 +154,7 @@ export interface PreflightContext {
    */
   readonly record: (proc: NodeProcess) => CapabilityRecord | undefined;
   /** By default, no lock is ignored. */
-  readonly ignoresLock?: IgnoredLocks | undefined;
+  readonly ignoresLock?: ((...lock: Parameters<IgnoredLocks>) => boolean | Promise<boolean>) | undefined;
   /**
    * True if the target will access files through the home node's file server, and so cannot open files that
    * the user may not open. Undefined if the target is not known yet.
@@ -228,13 +230,18 @@ export function gatherGuestFacts(
 /**
  * Reads the memory mappings of the processes. `isComplete` is false if some process's maps were unreadable.
  * A process that has other credentials than those of `owner` has no mappings.
+ *
+ * @throws {TooLargeForMainThread} if the files have more than `maxBytes` in total
  */
 export async function readMaps(
   files: Pick<UserFiles, 'procMemory'>,
   processes: readonly NodeProcess[],
   owner: Owner,
+  maxBytes = Infinity,
 ): Promise<{ readonly maps: readonly ProcMap[]; readonly isComplete: boolean }> {
   const texts = await files.procMemory.read('maps', ownedBy(owner, processes), MAX_MAPS_BYTES);
+  const totalBytes = texts.reduce((sum, text) => sum + (text?.length ?? 0), 0);
+  assertFitsMainThread(totalBytes, maxBytes);
   return {
     maps: processes.flatMap(({ outerPid }, index) =>
       parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), outerPid),
@@ -276,7 +283,9 @@ async function gatherFacts(
   const { table, index, reference } = context;
   const processes = table.treeOf(root);
   // A shell can have thousands of queued children, which need not be inspected.
-  const credentials = await readTreeCredentials(context.files, queuedReason(processes) ? [root] : processes);
+  const inspected = queuedReason(processes) ? [root] : processes;
+  limitProcesses(inspected);
+  const credentials = await readTreeCredentials(context.files, inspected);
   const { user } = credentials;
   const blockedFacts = (reason: Refusal): TreeFacts => ({
     processes,
@@ -307,10 +316,10 @@ async function gatherFacts(
   if ('reason' in found) return blockedFacts(found.reason);
   const all = pairWithPids(processes, found.open);
   const foreignMountFiles = await findForeignMountFiles(all, context);
-  const descriptors = all.map((item) =>
-    withoutLocks(withLocalMountId(item, foreignMountFiles), context.ignoresLock),
+  const descriptors = await Promise.all(
+    all.map((item) => withoutLocks(withLocalMountId(item, foreignMountFiles), context.ignoresLock)),
   );
-  const { maps, isComplete } = await readMaps(context.files, processes, owner);
+  const { maps, isComplete } = await readMaps(context.files, processes, owner, maxMapsBytes());
   const directoryPairs = await readDirectoryPairs(context.files, processes, owner);
   const sockets = await index.unixSockets(root, descriptors);
   const sharing = await sharingOf({ processes, descriptors, maps }, user, sockets);
@@ -425,6 +434,7 @@ async function listDescriptors(
 ): Promise<OpenFiles> {
   const found = await files.descriptors(processes.map((proc) => processRef(proc, owner)));
   if ('reason' in found) return found;
+  limitDescriptors(found.open);
   const changed = processes.find((proc) => found.rejected.includes(proc.outerPid) && !hasEnded(proc));
   if (changed !== undefined)
     return { reason: refusal('setuid-program', { pid: changed.pid, comm: changed.stat.comm }) };
@@ -607,10 +617,15 @@ function withLocalMountId(
 
 // Only the locks of regular files can migrate. FUSE passes no lock on a directory, named pipe or device to the
 // home node, so such a lock would exclude nobody after a migration.
-function withoutLocks(descriptor: ProcessFd, isIgnored: IgnoredLocks | undefined): ProcessFd {
+async function withoutLocks(
+  descriptor: ProcessFd,
+  isIgnored: PreflightContext['ignoresLock'],
+): Promise<ProcessFd> {
   const { pid, fd } = descriptor;
   if (isIgnored === undefined || fd.locks.length === 0 || !isRegular(fd)) return descriptor;
-  return { pid, fd: { ...fd, locks: fd.locks.filter((kind) => !isIgnored(kind, fd.link)) } };
+  const ignored = new Set<string>();
+  for (const kind of new Set(fd.locks)) if (await isIgnored(kind, fd.link)) ignored.add(kind);
+  return { pid, fd: { ...fd, locks: fd.locks.filter((kind) => !ignored.has(kind)) } };
 }
 
 /** Collects the input of planDescriptors() for a single local process. */
@@ -712,7 +727,9 @@ async function sharingOfLocal(
   // other holder was found.
   const released = await index.withoutLocks(processes, unshared);
   const keptLocks = [...locked.filter((entry) => openFileOf(entry) !== undefined), ...released];
-  const appended = descriptors.filter(({ fd }) => isRegular(fd) && index.isAppended(channelKey('file', fd)));
+  const regular = descriptors.filter(({ fd }) => isRegular(fd));
+  const isAppended = await Promise.all(regular.map(({ fd }) => index.isAppended(channelKey('file', fd))));
+  const appended = regular.filter((_entry, at) => isAppended[at]);
   return {
     sharedFiles: new Map(shared),
     keptLocks: new Set(keptLocks.map(descriptorKey)),

@@ -218,7 +218,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
     // The CRIU that restored a guest stays in the guest's cgroup for a few milliseconds.
     if (!isRestorerStillRunning(agent, root)) {
       if (needsSafePoint === true) assertNoLargeWrite(table, root);
-      confirmSleeps(
+      await confirmSleeps(
         agent.sleepTimes,
         table.treeOf(root).map(({ outerPid }) => outerPid),
       );

@@ -6,6 +6,7 @@
 // other filters.
 import { refusal, RefusalError } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import { listTasks, readStatusText } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { probeCgroup, probeConfinement } from '../../platform/native/confinement-probe';
@@ -38,8 +39,13 @@ export async function checkCgroups(agent: Dependencies, root: NodeProcess): Prom
  */
 export async function checkForLandlock(agent: Dependencies, root: NodeProcess): Promise<() => void> {
   const probed = new Set<string>();
+  const timeSlice = new TimeSlice();
   for (const process of agent.table.treeOf(root)) {
-    const tids = listTasks(process.outerPid).filter(needsProbe);
+    const tids: number[] = [];
+    for (const tid of listTasks(process.outerPid)) {
+      await timeSlice.yieldIfExpired();
+      if (needsProbe(tid)) tids.push(tid);
+    }
     if (tids.length === 0) continue;
     await probeThreads(agent, process, tids);
     probed.add(keyOf(process));

@@ -11,6 +11,7 @@ import {
   withRestartMark,
   type FrozenThread,
 } from '../../platform/criu/syscall-restart';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import { listTasks } from '../../platform/linux/proc/proc';
 import {
   readThreadSyscall,
@@ -38,9 +39,11 @@ export interface ThreadWait extends FrozenThread {
 }
 
 /** Notes which threads are still in the sleep of the last sample. Call just before each freeze. */
-export function confirmSleeps(sleepTimes: SleepTimes, outerPids: readonly number[]): void {
+export async function confirmSleeps(sleepTimes: SleepTimes, outerPids: readonly number[]): Promise<void> {
+  const timeSlice = new TimeSlice();
   for (const outerPid of outerPids)
     for (const tid of listTasks(outerPid)) {
+      await timeSlice.yieldIfExpired();
       const switches = readVoluntarySwitches(outerPid, tid);
       const times = readThreadTimes(outerPid, tid);
       if (times !== undefined) sleepTimes.confirm(times, switches);
@@ -162,12 +165,12 @@ function timespecAddress({ call, restartedSyscall = call?.number }: ThreadWait):
  * a signal may have arrived after the freeze.
  */
 export function patchWaitsInImages(directory: string, waits: ReadonlyMap<number, ThreadWait>): void {
-  for (const [leaderTid, { tid, outerPid }] of waits) {
-    if (tid !== outerPid) continue;
-    const threads = [...waits].filter(([, thread]) => thread.outerPid === outerPid);
-    threads.sort(([a], [b]) => Number(b === leaderTid) - Number(a === leaderTid));
-    patchProcess(directory, threads);
-  }
+  const byProcess = new Map<number, [number, ThreadWait][]>();
+  for (const [leaderTid, thread] of waits)
+    if (thread.tid === thread.outerPid) byProcess.set(thread.outerPid, [[leaderTid, thread]]);
+  for (const [tid, thread] of waits)
+    if (thread.tid !== thread.outerPid) byProcess.get(thread.outerPid)?.push([tid, thread]);
+  for (const threads of byProcess.values()) patchProcess(directory, threads);
 }
 
 // `threads` starts with the main thread.

@@ -49,14 +49,13 @@ import { isNonCanonical } from '../../platform/linux/terminal';
 import { mappedFileLockerReason, sharedWritableMaps } from '../preflight/shared-resources';
 import { DescriptorIndex } from '../preflight/descriptor-index';
 import { largeWriteReason } from '../preflight/blocked-calls';
+import { gatherTreeFacts } from '../preflight/large-trees';
 import { memoryPolicyReason } from '../preflight/memory-policies';
 import { directoryFingerprints, unsafePointReason } from '../preflight/safe-points';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 
 import {
   verifiedLookup,
-  gatherGuestFacts,
-  gatherLocalFacts,
   type IgnoredLocks,
   type PreflightContext,
   type TreeFacts,
@@ -188,15 +187,16 @@ export class TreeInspector {
   /**
    * Returns why a tree cannot migrate, if there is a reason, and the traffic on the tree's sockets. Meant for
    * callers that check many trees or check often, such as the scheduler. These checks run one at a time
-   * across all callers, and yield to the event loop first. Real migrations do not wait in this queue.
+   * across all callers, and yield to the event loop first. Real migrations do not wait in this queue, and a
+   * large tree leaves the queue when it moves to its user's worker.
    */
   quickCheck(root: NodeProcess, index: DescriptorIndex): Promise<QuickCheckResult> {
-    return this.scanMutex.runExclusive(GLOBAL_MUTEX_KEY, async () => {
+    return this.scanMutex.runReleasable(GLOBAL_MUTEX_KEY, async (release) => {
       await new Promise((resolve) => setImmediate(resolve));
       const ignoresLock = this.agent.fileServers.hasServedFiles
         ? transferableLockFilter({ shared: [] })
         : undefined;
-      const facts = await this.facts(root, { index, ignoresLock });
+      const facts = await this.facts(root, { index, ignoresLock }, release);
       const reason =
         facts.reason ??
         this.whyTiedToParent(root) ??
@@ -250,8 +250,14 @@ export class TreeInspector {
   /**
    * Runs the preflight checks and gathers the facts about a tree. The options say what is known about the
    * destination.
+   *
+   * @param onLarge called if the tree is too large for the main thread
    */
-  async facts(root: NodeProcess, { index, ...options }: FactsOptions = {}): Promise<TreeFacts> {
+  async facts(
+    root: NodeProcess,
+    { index, ...options }: FactsOptions = {},
+    onLarge?: () => void,
+  ): Promise<TreeFacts> {
     const nested = isNestedRoot(this.agent, root);
     const context: PreflightContext = {
       table: this.agent.table,
@@ -265,10 +271,8 @@ export class TreeInspector {
       nodeName: (pid) => this.agent.remoteTrees.nodeNameOf(pid),
     };
     const channels = this.agent.guests.get(root.pid)?.record.channels ?? [];
-    const facts =
-      root.kind === 'local' || nested
-        ? await gatherLocalFacts(root, context)
-        : await gatherGuestFacts(root, context, new Set(channels.map(({ key }) => key)));
+    const channelKeys = root.kind === 'local' || nested ? undefined : new Set(channels.map(({ key }) => key));
+    const facts = await gatherTreeFacts(root, context, channelKeys, onLarge);
     const blockingReason =
       this.whyConfinedToTree(root) ??
       (await this.preflightOrUserReason(root, facts)) ??

@@ -1,15 +1,13 @@
 // Edits a tree's CRIU images for the restore, on the target node. An untrusted node can forge images that take
 // minutes to parse, so the images of a tainted tree are edited in a worker thread unless they are small.
-import { once } from 'node:events';
 import { join } from 'node:path';
-import { Worker } from 'node:worker_threads';
 import type { Refusal } from '../../../proto';
 import { renameGhosts } from '../../platform/criu/image-ghosts';
 import { markPrograms } from '../../platform/criu/image-programs';
 import { joinShimSession } from '../../platform/criu/image-sessions';
 import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
-import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { listFilesUpTo } from '../../platform/daemon/private-directory';
+import { WorkerPool } from '../../platform/daemon/worker-pool';
 import { startPayload, type ShimPlan } from './shim';
 
 // Enough for a tree with dozens of threads. Starting a worker would add to the downtime of such a tree.
@@ -17,11 +15,14 @@ const MAX_INLINE_BYTES = 256 << 10;
 const MAX_INLINE_FILES = 512;
 const PAGES_PATTERN = /\/pages-\d+\.img$/; // never parsed
 const WORKER_TIMEOUT_MS = 60_000;
-const WORKER_HEAP_MIB = 512;
-const ABORT_POLL_INTERVAL_MS = 20;
 
 // By source node. A node can send all its guests at once, and a worker's heap counts against no user's limit.
-const workerMutex = new KeyedMutex();
+const workers = new WorkerPool<ImageJob, PreparedImages>({
+  script: join(__dirname, 'prepare-images-main.js'),
+  timeoutMs: WORKER_TIMEOUT_MS,
+  idleMs: 0,
+  limitError: (limit) => new Error(`editing the images took more than ${limit}`),
+});
 
 export interface ImageJob {
   readonly plan: ShimPlan;
@@ -58,51 +59,14 @@ export function prepareImages(
   isAborted: () => boolean,
 ): Promise<PreparedImages> {
   const { isFromUntrusted = false, directory } = job.plan;
-  return isFromUntrusted && !areImagesSmall(directory) ? editInTurn(job, source, isAborted) : editImages(job);
+  if (!isFromUntrusted || areImagesSmall(directory)) return editImages(job);
+  // An aborted migration also stops waiting for its turn, because the rollback waits for the restore.
+  const whyCanceled = (): Error | undefined =>
+    isAborted() ? new Error('the migration was aborted') : undefined;
+  return workers.run(source, { build: () => job, calls: {}, whyCanceled });
 }
 
 function areImagesSmall(directory: string): boolean {
   const parsed = listFilesUpTo(directory, MAX_INLINE_FILES)?.filter(({ path }) => !PAGES_PATTERN.test(path));
   return parsed !== undefined && parsed.reduce((sum, { size }) => sum + size, 0) <= MAX_INLINE_BYTES;
-}
-
-// An aborted migration stops waiting for its turn, because the rollback waits for the restore.
-function editInTurn(job: ImageJob, source: number, isAborted: () => boolean): Promise<PreparedImages> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => {
-      clearInterval(timer);
-      reject(new Error('the migration was aborted'));
-    };
-    const timer = setInterval(() => isAborted() && abort(), ABORT_POLL_INTERVAL_MS);
-    void workerMutex.runExclusive(source, async () => {
-      if (isAborted()) return abort();
-      clearInterval(timer);
-      await editInWorker(job, isAborted).then(resolve, reject);
-    });
-  });
-}
-
-async function editInWorker(job: ImageJob, isAborted: () => boolean): Promise<PreparedImages> {
-  const worker = new Worker(join(__dirname, 'prepare-images-main.js'), {
-    workerData: job,
-    execArgv: [],
-    resourceLimits: { maxOldGenerationSizeMb: WORKER_HEAP_MIB },
-  });
-  const deadlineMs = performance.now() + WORKER_TIMEOUT_MS;
-  let timer: NodeJS.Timeout | undefined;
-  const canceled = new Promise<never>((_resolve, reject) => {
-    worker.on('error', reject);
-    timer = setInterval(() => {
-      if (isAborted()) reject(new Error('the migration was aborted'));
-      if (performance.now() > deadlineMs)
-        reject(new Error(`editing the images took more than ${WORKER_TIMEOUT_MS / 1000} s`));
-    }, ABORT_POLL_INTERVAL_MS);
-  });
-  try {
-    const [prepared] = (await Promise.race([canceled, once(worker, 'message')])) as [PreparedImages];
-    return prepared;
-  } finally {
-    clearInterval(timer);
-    await worker.terminate();
-  }
 }

@@ -30,4 +30,12 @@ export class KeyedMutex {
     this.tails.set(pid, settled);
     return result;
   }
+
+  /** Like `runExclusive`, but `act` can let the next operation start early, by calling `release`. */
+  runReleasable<T>(pid: number, act: (release: () => void) => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const hold = (release: () => void): void => void act(release).then(resolve, reject).finally(release);
+      void this.runExclusive(pid, () => new Promise<void>(hold));
+    });
+  }
 }

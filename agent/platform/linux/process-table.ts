@@ -99,6 +99,13 @@ export class ProcessTable {
     private readonly node: number,
   ) {}
 
+  /** Returns a table with the entries of another table, for a worker thread. Do not refresh the result. */
+  static snapshotOf(entries: Iterable<NodeProcess>): ProcessTable {
+    const table = new ProcessTable('', 0);
+    for (const entry of entries) table.processes.set(entry.outerPid, entry);
+    return table;
+  }
+
   /** Sets the PID namespace in which guests run, as the link target of /proc/PID/ns/pid. */
   setGuestNamespace(namespace: string): void {
     this.guestNamespace = namespace;

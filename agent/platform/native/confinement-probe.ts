@@ -38,6 +38,12 @@ export function isKnownLandlocked({ outerPid, startTicks }: ProcessIdentity): bo
   return knownLandlocked.get(outerPid) === startTicks;
 }
 
+/** Records for `isKnownLandlocked` that the process is in a Landlock domain. */
+export function rememberLandlocked({ outerPid, startTicks }: ProcessIdentity): void {
+  if (knownLandlocked.size >= MAX_REMEMBERED_PROCESSES) knownLandlocked.clear();
+  knownLandlocked.set(outerPid, startTicks);
+}
+
 /**
  * Probes threads of a process, by default the main thread. Never rejects. Probes of one process run one at a
  * time, because a thread can have only one tracer.
@@ -58,8 +64,7 @@ export async function probeConfinement(
   }
   const result = runHelper(nativeDirectory, args).then((found) => {
     running.delete(outerPid);
-    if (knownLandlocked.size >= MAX_REMEMBERED_PROCESSES) knownLandlocked.clear();
-    if ('confinement' in found && found.confinement === LANDLOCK) knownLandlocked.set(outerPid, startTicks);
+    if ('confinement' in found && found.confinement === LANDLOCK) rememberLandlocked(process);
     return found;
   });
   running.set(outerPid, { args: `${startTicks} ${args.join(' ')}`, result });

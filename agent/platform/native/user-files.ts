@@ -82,7 +82,7 @@ function encodeDescriptors(descriptors: readonly ProcessDescriptor[]): Buffer {
 export type { FoundFile };
 
 /** A query timed out. `partialResults` are the encoded results that had arrived. */
-class HelperTimeout extends RefusalError {
+export class HelperTimeout extends RefusalError {
   constructor(readonly partialResults: readonly Buffer[]) {
     super(refusal('file-query-timeout'));
   }
@@ -346,10 +346,15 @@ export class UserFiles {
     resultName: Name,
     timeoutMs = QUERY_TIMEOUT_MS,
   ): Promise<Outputs[Name][]> {
+    const results = await this.exchange(encodeFrame(type, request), timeoutMs);
+    return results.map((result) => decodeControl(resultName, result));
+  }
+
+  /** Sends an encoded query to a helper, and resolves with the encoded results. For relayed-files.ts. */
+  async exchange(frame: Buffer, timeoutMs: number): Promise<Buffer[]> {
     const helper = await this.acquireHelper();
     try {
-      const results = await helper.query(encodeFrame(type, request), timeoutMs);
-      return results.map((result) => decodeControl(resultName, result));
+      return await helper.query(frame, timeoutMs);
     } catch (error) {
       this.abandonHelper(helper);
       throw error;

@@ -470,6 +470,11 @@ export function readMounts(pid: number | 'self' = 'self'): ReadonlyMap<number, M
   return lastMounts.mounts;
 }
 
+/** Returns the size of the table that `readMounts` has read last. */
+export function lastMountTableBytes(): number {
+  return lastMounts.text.length;
+}
+
 /** Parses the text of a mountinfo file into a map by mount ID. */
 export function parseMounts(text: string): Map<number, Mount> {
   const line = /(?<=^|\n)(\d+) (\d+) (\S+) ([^ ]+) ([^ ]+) [^\n]*? - ([^ ]+) ([^ ]*) /g;

@@ -2,7 +2,8 @@
 // is expensive for an agent that reads hundreds of files per second.
 import { closeSync, openSync, readSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
-import { refusal, RefusalError } from '../../../../proto/errors';
+import { refusal } from '../../../../proto/errors';
+import { mainThreadLimit, TooLargeForMainThread } from '../../daemon/worker-jobs';
 
 /** `names` decodes UTF-8 and escapes all other bytes, as in byte-text.ts. */
 type Encoding = 'latin1' | 'utf8' | 'names';
@@ -86,11 +87,11 @@ export function readProcTable(path: string, maxBytes: number): string | undefine
 // The kernel walks a table of sockets from its start for each page, so the time for a read grows quadratically.
 const MAX_TABLE_BYTES = 1 << 20;
 
-/** Reads a table of sockets. @throws {RefusalError} if the table exceeds `MAX_TABLE_BYTES` */
+/** Reads a table of sockets. @throws {TooLargeForMainThread} if the table exceeds `MAX_TABLE_BYTES` */
 export function requireProcTable(path: string): string {
-  const text = readProcTable(path, MAX_TABLE_BYTES);
+  const text = readProcTable(path, mainThreadLimit(MAX_TABLE_BYTES));
   if (text !== undefined) return text;
-  throw new RefusalError(refusal('kernel-table-too-large', { path, mib: MAX_TABLE_BYTES >> 20 }));
+  throw new TooLargeForMainThread(refusal('kernel-table-too-large', { path, mib: MAX_TABLE_BYTES >> 20 }));
 }
 
 /**
