@@ -97,6 +97,8 @@ import { relayBarriers } from './migration/sandbox/tree-barriers';
 import { Sandboxes } from './migration/sandbox/sandboxes';
 import { Restarts } from './checkpoint/restarts';
 import { PreExecMigrations } from './scheduling/remote-exec/pre-exec-migrations';
+import { HistoryRequests } from './scheduling/history/history-requests';
+import { JobAccounting } from './scheduling/history/job-accounting';
 import { QueueService } from './scheduling/queue/queue-service';
 import { RunServer } from './scheduling/remote-exec/run-server';
 import { Sampler } from './scheduling/balancing/sampler';
@@ -294,6 +296,8 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     );
   });
 
+  const accounting = new JobAccounting(agent);
+  capabilities.on('changed', (process) => accounting.onCgroupChanged(process));
   const queue = new QueueService(agent, balancer);
   const listing = new ProcessListing(
     agent,
@@ -337,9 +341,11 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     restarts,
     callers,
     queue,
+    accounting,
   );
   return {
     agent,
+    accounting,
     queue,
     callers,
     frozenTrees,
@@ -386,8 +392,9 @@ type Components = ReturnType<typeof buildComponents>;
 
 // Closes the connections to deputies, guests and memory transfers. All of those keep running, and the next
 // agent reconnects.
-function closeComponents({ agent, runServer, postcopyClient, postcopyServer }: Components): void {
+function closeComponents({ agent, accounting, runServer, postcopyClient, postcopyServer }: Components): void {
   for (const part of [
+    accounting,
     runServer,
     agent.files,
     agent.tasks,
@@ -408,12 +415,14 @@ function closeComponents({ agent, runServer, postcopyClient, postcopyServer }: C
 // a process is not on this node.
 async function recover({
   agent,
+  accounting,
   frozenTrees,
   inDoubtResolver,
   postcopyServer,
   incomingMigrations,
 }: Components): Promise<ReservedPids> {
   agent.remoteTrees.load(); // first, because the other steps query the home records
+  accounting.adopt();
   await agent.fileServers.adopt();
   await agent.homeSockets.adopt(agent.remoteTrees.all().map(({ record }) => record));
   frozenTrees.adopt();
@@ -477,6 +486,7 @@ async function serve(
     ),
     membership: membership.requests,
     signals: new Signals(agent, priorities),
+    history: new HistoryRequests(agent.peers, components.accounting.history),
     waits: new ProcessWaits(agent),
     power: new PowerControl(agent, drainService, () => jobs.checkpointAll()),
     inventory: new Inventory(agent.peers, (id) => gossip.failureDetector.isReachable(id)),
@@ -584,6 +594,7 @@ function periodicWork(
   {
     agent,
     queue,
+    accounting,
     balancer,
     frozenTrees,
     inDoubtResolver,
@@ -672,7 +683,10 @@ function periodicWork(
     // An empty capability cgroup uses almost no resources, so the cleanup can be infrequent.
     {
       intervalMs: 10_000,
-      work: () => (capabilities.removeEmptyCgroups(frozenTrees.origins()), execPlacement.refresh()),
+      work: () => {
+        capabilities.removeEmptyCgroups(new Set([...frozenTrees.origins(), ...accounting.cgroupsInUse()]));
+        return execPlacement.refresh();
+      },
     },
   ];
 }

@@ -73,6 +73,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   ProcView: { ...limits(SMALL, LARGE), isScan: true },
   ProcFile: limits(SMALL, LARGE),
   Log: limits(SMALL, LARGE),
+  FinishedJobs: limits(SMALL, MEDIUM),
   Watch: openEnded(TINY, LARGE),
   History: limits(SMALL, LARGE),
   Inventory: limits(SMALL),

@@ -23,6 +23,8 @@ import type {
   DestinationsReply__Output,
   DrainEvent__Output,
   DrainRequest,
+  FinishedJobsReply__Output,
+  FinishedJobsRequest,
   InventoryList__Output,
   JobList__Output,
   KeepFilesReply__Output,
@@ -86,6 +88,8 @@ export interface LocalAgent {
   nodes(): Promise<Result<NodeList__Output>>;
   inventories(): Promise<Result<InventoryList__Output>>;
   log(request: LogRequest): Promise<Result<LogEntries__Output>>;
+  /** Fetches one page of one home node's job history. */
+  finishedJobs(request: FinishedJobsRequest): Promise<Result<FinishedJobsReply__Output>>;
   config(): Promise<Result<ConfigReply__Output>>;
   balance(on: boolean): Promise<Result<BalanceReply__Output>>;
   scheduler(request: SchedulerRequest): Promise<Result<SchedulerReply__Output>>;
@@ -277,6 +281,8 @@ export function createAgentClient(
     destinations: (pid) =>
       call(controlMs, (options, callback) => client.destinations({ pid }, options, callback)),
     progress: (pid) => call(otherMs, (options, callback) => client.progress({ pid }, options, callback)),
+    finishedJobs: (request) =>
+      call(otherMs, (options, callback) => client.finishedJobs(request, options, callback)),
     history: (request) => call(otherMs, (options, callback) => client.history(request, options, callback)),
     close: () => client.close(),
   };

@@ -75,6 +75,12 @@ _Noreturn void become_deputy(const DeputyConfig *deputy_config, char *const *com
  */
 void register_in_background(const RunOptions *request, char *arguments, size_t size);
 
+/*
+ * timing.c: forks for --time, and returns in the child. The parent waits for the child, prints the totals,
+ * and exits with the child's status.
+ */
+void continue_in_timed_child(void);
+
 /* SIGURG, which ends a wait in the queue. The signal stays blocked, so that it cannot be missed. */
 #define QUEUE_SIGNAL_MASK (1ULL << (SIGURG - 1))
 

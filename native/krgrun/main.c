@@ -47,6 +47,7 @@ struct options {
     const char *allow, *deny; /* allowed and forbidden nodes; "" to inherit */
     bool lock;
     bool queue;            /* wait until a CPU and enough memory are free */
+    bool time;             /* print the command's totals */
     uint64_t memory_bytes; /* the argument of --memory, or 0 */
     bool allow_untrusted;  /* opt in to running on untrusted nodes */
     bool survive;          /* checkpoint periodically, and restart after a node failure */
@@ -112,6 +113,7 @@ static int parse_option(char **next, struct options *options) {
     if (strcmp(*next, "--lock") == 0) options->lock = true;
     else if (strcmp(*next, "--allow-untrusted") == 0) options->allow_untrusted = true;
     else if (strcmp(*next, "--queue") == 0) options->queue = true;
+    else if (strcmp(*next, "--time") == 0) options->time = true;
     else if (strcmp(*next, "--survive") == 0) options->survive = true;
     else if (strcmp(*next, "--output=held") == 0) options->survive = options->buffer_output = true;
     else if (strcmp(*next, "--io-uring") == 0) options->io_uring = true;
@@ -183,6 +185,7 @@ enum launch_outcome {
 };
 
 static struct options options;
+static long long start_ms;
 static int refusal_status = EXIT_REFUSED; /* exit status for LAUNCH_REFUSED */
 static bool is_unregistered;              /* the command starts locally, unknown to any agent */
 
@@ -238,6 +241,15 @@ static bool ask_agent(int agent, enum frame_type type, const void *message, stru
            fail("the agent closed the connection without replying");
 }
 
+/* Returns the beginning of the command's arguments, separated by spaces. */
+static char *join_arguments(void) {
+    static char text[201];
+    size_t length = 0;
+    for (char **next = options.command + 1; *next != NULL && length < sizeof text; next++)
+        length += (size_t)snprintf(text + length, sizeof text - length, "%s%s", length > 0 ? " " : "", *next);
+    return text;
+}
+
 static RunOptions describe_options(int agent, bool filtered) {
     static char name[64];
     snprintf(name, sizeof name, "%s", basename(*options.command));
@@ -247,8 +259,10 @@ static RunOptions describe_options(int agent, bool filtered) {
                     .locked = options.lock, .filtered = filtered, .survive = options.survive,
                     .hold_output = options.buffer_output, .allow_untrusted = options.allow_untrusted,
                     .queued_command = options.queue ? control_string(name) : NULL,
-                    .has_memory_bytes = options.queue, .memory_bytes = options.memory_bytes,
-                    .node_files = strcmp(options.files, "node") == 0,
+                    .has_memory_bytes = options.queue, .memory_bytes = options.memory_bytes, .command = name,
+                    .arguments = join_arguments(), .has_wait_ms = true,
+                    .wait_ms = (uint32_t)(now_ms() - start_ms), .has_is_timed = true,
+                    .is_timed = options.time, .node_files = strcmp(options.files, "node") == 0,
                     .node_network = strcmp(options.network, "node") == 0);
 }
 
@@ -323,9 +337,11 @@ static void register_later(char **argv, int argc, bool filtered) {
 int main(int argc, char **argv) {
     const DeputyConfig *deputy_config = NULL;
     program_name = "krgrun";
+    start_ms = now_ms();
     if (is_task(argv + 1)) exec_package_script("dist/cli/standalone/task/krgrun-task-main.js", argv + 1);
     parse_options(argv, &options);
     check_files_and_network(&options);
+    if (options.time) continue_in_timed_child();
     if (options.ipc && unshare(CLONE_NEWIPC) != 0)
         die(EXIT_REFUSED, "--ipc: cannot create an IPC namespace: %m");
     if (options.io_uring && options.no_io_uring)

@@ -109,7 +109,7 @@ const ALWAYS_LOCAL: ReadonlySet<string> = new Set([
   ...INTERACTIVE_PROGRAMS,
 ]);
 const KRG_PROGRAM =
-  /^krg(?:adm|d|lab|run|sh|ps|top|pstree|pgrep|kill|pkill|renice|wait|capset|-(?:init|lab-enter|inject|deputy|shim|user-files|criu-worker|exec-watch|pages|proc-view|procfs))$/;
+  /^krg(?:adm|d|lab|run|sh|ps|top|pstree|pgrep|kill|pkill|renice|wait|capset|-(?:init|lab-enter|inject|deputy|shim|user-files|criu-worker|exec-watch|exit-watch|pages|proc-view|procfs))$/;
 /**
  * Compiler stages pass files to each other through /tmp, which nodes may not share. The stages therefore run
  * on the same node as the compiler driver.

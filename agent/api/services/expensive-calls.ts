@@ -10,6 +10,7 @@ const EXPENSIVE_METHODS = [
   'ListProcesses',
   'History',
   'Log',
+  'FinishedJobs',
   'Inventories',
   'Why',
   'Destinations',

@@ -23,6 +23,7 @@ import { RequestBudget } from '../../cluster/rpc/request-budget';
 import { guardMessages } from '../../cluster/rpc/message-validation';
 import type { AdminRequests } from '../../cluster/membership/admin-requests';
 import type { Inventory } from '../inventory/inventory';
+import type { HistoryRequests } from '../../scheduling/history/history-requests';
 import type { LiveConfig } from '../../platform/config/live-config';
 import type { PowerControl } from '../../scheduling/drain/power';
 import type { Netboot } from '../../cluster/netboot/netboot';
@@ -56,6 +57,7 @@ export interface LocalServiceDeps {
   readonly progress: ProgressRequests;
   readonly liveConfig: LiveConfig;
   readonly inventory: Inventory;
+  readonly history: HistoryRequests;
   readonly scheduler: SchedulerRequests;
   readonly drainService: DrainService;
   readonly membership: AdminRequests;
@@ -77,6 +79,7 @@ function handlers(
     progress,
     liveConfig,
     inventory,
+    history,
     scheduler,
     drainService,
     membership,
@@ -100,6 +103,7 @@ function handlers(
     Nodes: unary(() => requests.nodes()),
     Inventories: unary(() => inventory.ofCluster()),
     Log: unary((request) => requests.clusterLog(request)),
+    FinishedJobs: unary((request) => history.query(request, actor)),
     Balance: unary(async ({ on }) => ({ unreachable: await requests.setClusterBalance(on) })),
     Scheduler: unary((request) => scheduler.handleCluster(request)),
     Why: unary(({ pid }) => scheduler.explain(pid)),

@@ -32,6 +32,7 @@ import type { PowerControl } from '../../scheduling/drain/power';
 import type { LimitSync } from '../../migration/trees/limit-sync';
 import type { PrioritySync } from '../../migration/trees/priority-sync';
 import type { Inventory } from '../inventory/inventory';
+import type { HistoryRequests } from '../../scheduling/history/history-requests';
 import type { Identity } from '../../cluster/rpc/identity';
 import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
@@ -85,6 +86,7 @@ export interface PeerServiceDeps {
   readonly migrations: MigrationRequests;
   readonly progress: ProgressRequests;
   readonly inventory: Inventory;
+  readonly history: HistoryRequests;
   readonly scheduler: SchedulerRequests;
   readonly treeInspector: TreeInspector;
   readonly outgoingMigrations: OutgoingMigrations;
@@ -164,6 +166,7 @@ function createPeerHandlers({
   drainService,
   progress,
   viewSource,
+  history,
   signals,
   waits,
   priorities,
@@ -193,6 +196,7 @@ function createPeerHandlers({
     ProcView: unary((request) => viewSource.snapshotDelta(request)),
     ProcFile: unary((request) => viewSource.readFile(request)),
     Log: unary((request) => requests.localLog(request)),
+    FinishedJobs: unary((request) => history.queryLocal(request)),
     Watch: (stream) => nodeWatch.serve(stream),
     History: unary((request) => requests.localHistory(request)),
     Inventory: unaryFrom((caller) => inventory.shownTo(caller)),

@@ -25,6 +25,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   ProcView: 'any',
   ProcFile: 'any',
   Log: 'any',
+  FinishedJobs: 'any',
   Watch: 'any',
   History: 'any',
   Inventory: 'any',

@@ -69,6 +69,8 @@ const REPLY_FILTERS: { readonly [Name in PeerCallName]?: ReplyFilter<Name> } = {
     }),
   },
   Log: { apply: ({ entries }, { sender }) => ({ entries: filterLog(sender, entries) }) },
+  // The sender could attribute any job to any user.
+  FinishedJobs: { apply: () => ({ jobs: [], hasMore: false, refusal: null }) },
   Jobs: {
     apply: ({ jobs }, { sender: { id } }) => ({
       jobs: jobs

@@ -469,6 +469,7 @@ export class TreeInspector {
       openDirectories: directoryFingerprints(facts),
       ...(await this.targetRequirements(root, facts)),
       cpuMs: root.stat.cpuTicks * TICK_MS + (guest?.cpuMsBefore ?? 0),
+      guestUsage: this.agent.guests.usageOf(root.pid),
       startTimeMs:
         guest?.startTimeMs ?? Math.round(Date.now() - readUptimeMs() + root.stat.startTicks * TICK_MS),
       ppid: guest?.ppid ?? table.byOuterPid(root.parentOuterPid)?.pid ?? 0,

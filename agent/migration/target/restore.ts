@@ -206,6 +206,7 @@ function buildGuestRecord(
     cpuFeatures: description.cpuFeatures,
     codeAddresses: description.code,
     cpuMsBefore: description.cpuMs,
+    usageBefore: description.guestUsage,
     startTimeMs: description.startTimeMs,
     arrivedMs: Date.now(),
     pids: processes,

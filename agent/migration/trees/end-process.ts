@@ -32,9 +32,10 @@ export function endGuestProcess(
   const shouldKill = ({ uid, stat }: NodeProcess): boolean =>
     (job && (user === 0 || uid === user)) || (group && uid === ended?.uid && stat.pgrp === ended.stat.pgrp);
   for (const process of treeProcesses) if (process === ended || shouldKill(process)) kill(process);
-  if (guest !== undefined && belongsToTree(guest) && processPid === guest.record.pid)
-    agent.guests.endWhenEmpty(guest);
-  return {};
+  if (guest === undefined || !belongsToTree(guest) || processPid !== guest.record.pid) return {};
+  const usage = agent.guests.usageOf(processPid);
+  agent.guests.endWhenEmpty(guest);
+  return { usage };
 }
 
 function kill({ outerPid }: NodeProcess): void {

@@ -17,6 +17,14 @@ import type { NativeSockets } from '../../platform/native/native-sockets';
 import type { TreeRef } from '../protocol/types';
 import { RecordStore, type GuestRecord } from '../../platform/daemon/record-store';
 import { identifyProcesses } from '../../platform/linux/proc/process-ref';
+import {
+  addUsage,
+  NO_USAGE,
+  PeakSampler,
+  readCgroupUsage,
+  UNKNOWN_USAGE,
+  type Usage,
+} from '../../platform/linux/resource-usage';
 
 const EMPTY_POLL_INTERVAL_MS = 100; // how often to check whether a guest's last process has exited
 const PID_SPACE_SIZE = 2 ** 22; // record keys for left-behind processes lie above all PIDs
@@ -37,6 +45,7 @@ interface GuestsEvents {
 export class Guests extends EventEmitter<GuestsEvents> {
   private readonly guests = new Map<number, Guest>();
   private readonly leftBehind = new Map<string, EnclosingGuest>();
+  private readonly peakSamplers = new Map<Guest, PeakSampler>();
   private readonly recordStore: RecordStore<GuestRecord>;
   /** Set by the root agent. */
   findHelperFailure: HelperCheck = () => undefined;
@@ -120,6 +129,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     this.recordStore.write(record.pid, record);
     const guest = new Guest(record, shim, this.findHelperFailure);
     this.guests.set(record.pid, guest);
+    this.peakSamplers.set(guest, new PeakSampler(() => this.pidsToSample(guest)));
     guest.on('lost', (reason) => {
       this.journal.add('error', `${record.pid} (${record.comm}) was killed: ${reason}`);
       this.guests.delete(record.pid);
@@ -135,6 +145,36 @@ export class Guests extends EventEmitter<GuestsEvents> {
     });
     this.emit('changed');
     return guest;
+  }
+
+  private pidsToSample(guest: Guest): number[] {
+    if (this.guests.get(guest.record.pid) === guest) return this.outerPidsOf(guest.record);
+    this.peakSamplers.get(guest)?.stop();
+    this.peakSamplers.delete(guest);
+    return [];
+  }
+
+  /** Returns the totals of all of a tree's stays as a guest, or null if the tree is not a guest here. */
+  usageOf(pid: number): Usage | null {
+    const guest = this.guests.get(pid);
+    if (guest === undefined) return null;
+    const sampled = { ...NO_USAGE, peakBytes: this.peakSamplers.get(guest)?.peakBytes ?? 0 };
+    return addUsage(
+      guest.record.usageBefore ?? NO_USAGE,
+      readCgroupUsage(this.cgroupOf(guest.record)),
+      sampled,
+    );
+  }
+
+  /** Records that a guest's usage omits a descendant, which has left this node as a tree of its own. */
+  markUsagePartial(pid: number): void {
+    const guest = this.guests.get(pid);
+    if (guest === undefined || guest.record.usageBefore?.isPartial === true) return;
+    guest.record = {
+      ...guest.record,
+      usageBefore: addUsage(guest.record.usageBefore ?? NO_USAGE, UNKNOWN_USAGE),
+    };
+    this.recordStore.write(pid, guest.record);
   }
 
   /** Kills the guests of a sandbox that cannot continue after one of the sandbox's helpers has exited. */

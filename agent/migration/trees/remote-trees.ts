@@ -4,7 +4,7 @@
 //
 // A guest is a migrated process on the remote node. A deputy replaces the guest on the home node, and the
 // relay is the connection between the two nodes; see remote-tree.ts.
-import type { TransferEnd__Output } from '../../../proto';
+import type { TransferEnd__Output, TreeUsage__Output } from '../../../proto';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Location } from '../../../proto';
@@ -65,6 +65,13 @@ export class RemoteTrees {
   beforeTaint: (record: HomeRecord) => void = () => undefined;
   /** Called before the deputies of a lost tree are killed. Must not throw. Set by the checkpoint module. */
   beforeLoss: (tree: RemoteTree, reason: string) => void = () => undefined;
+  /** Called after the commit of a launch, migration or restart. Must not throw. Set by the job accounting. */
+  onMigrated: (record: HomeRecord) => void = () => undefined;
+  /**
+   * Called at least once after a tree's root has ended. The first call has the totals of the tree's stays as a
+   * guest, if those are known. Set by the job accounting.
+   */
+  onRootEnded: (record: HomeRecord, usage: TreeUsage__Output | null) => void = () => undefined;
   /** Returns whether a process is a job with a checkpoint. Set by the checkpoint module. */
   hasJobCheckpoint: (pid: number) => boolean = () => false;
   /** Returns the barriers for a tree's relay. Set by the root agent. */
@@ -176,7 +183,9 @@ export class RemoteTrees {
     if (!mayCommit(previous, plan))
       throw new Error(`the record of ${record.pid} changed during the migration`);
     if (record.taint !== undefined && previous?.taint === undefined) this.beforeTaint(record);
-    return this.commit({ ...record, startTicks: previous?.startTicks ?? readStartTicks(record) });
+    const tree = this.commit({ ...record, startTicks: previous?.startTicks ?? readStartTicks(record) });
+    this.onMigrated(tree.record);
+    return tree;
   }
 
   /** Writes a tree's record to disk and updates the copy in memory. */
@@ -382,6 +391,7 @@ export class RemoteTrees {
       };
       const reply = await this.peers.call(node, 'Terminate', request, END_TIMEOUT_MS);
       const { record } = tree;
+      if (reply.ok && processPid === pid) this.onRootEnded(record, reply.value.usage);
       if (reply.ok && record.generation === generation && this.trees.get(pid) === tree)
         this.commit({
           ...record,
@@ -432,6 +442,7 @@ export class RemoteTrees {
     tree.close();
     if (this.trees.get(tree.record.pid) !== tree) return;
     this.trees.delete(tree.record.pid);
+    this.onRootEnded(tree.record, null);
     this.recordStore.remove(tree.record.pid);
   }
 

@@ -8,7 +8,7 @@ import { chmodSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs
 import { join } from 'node:path';
 import { replaceFile, syncDirectory } from './replace-file';
 import type { Export } from '../../../proto/generated/control';
-import type { Owner, CgroupLimits__Output, ProcessRelations } from '../../../proto';
+import type { Owner, CgroupLimits__Output, ProcessRelations, TreeUsage__Output } from '../../../proto';
 import type { UntrustedChoice } from '../../../proto/capabilities';
 import type { NodeSets } from '../../../proto/node-sets';
 
@@ -294,6 +294,8 @@ export interface GuestRecord {
   /** The limits of the tree's cgroups at home. */
   readonly limits?: Partial<CgroupLimits__Output>;
   readonly cpuMsBefore: number;
+  /** The totals of the tree's earlier stays as a guest. */
+  readonly usageBefore?: TreeUsage__Output | null;
   readonly startTimeMs: number;
   readonly arrivedMs: number;
   readonly pids: readonly number[];

@@ -37,6 +37,11 @@ export interface RunRequest extends NodeLocalResources {
   /** The command's file name if `--queue` was given, and the value of `--memory`. */
   readonly queuedCommand?: string | undefined;
   readonly memoryBytes?: number | undefined;
+  /** For the job history; see `RunOptions`. */
+  readonly command?: string | undefined;
+  readonly arguments?: string | undefined;
+  readonly waitMs?: number | undefined;
+  readonly isTimed?: boolean | undefined;
 }
 
 /** Converts krgrun's options to a request. */

@@ -34,6 +34,7 @@ import { failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
 import { decodeControl, encodeControl } from '../../platform/native/control';
 import { encodeFrame, FRAME, type Frame } from '../../platform/native/frames';
+import type { JobAccounting } from '../history/job-accounting';
 import type { QueueService } from '../queue/queue-service';
 import { RunClient } from './run-client';
 import {
@@ -63,7 +64,7 @@ const UNKNOWN_BYTES = 0; // memory use is unknown before the program starts
 
 /** A krgrun request with the caller's identity, as the kernel reports it. */
 interface CallerRunRequest extends RunRequest {
-  readonly caller: Caller;
+  readonly caller: LocalCaller;
 }
 
 /** The node on which a program starts, and the reason for the choice. */
@@ -112,6 +113,7 @@ export class RunServer {
     private readonly restarts: Restarter,
     private readonly callers: Pick<CallerCheck, 'whyConfined'>,
     private readonly queue: Pick<QueueService, 'request' | 'requeue'>,
+    private readonly accounting: Pick<JobAccounting, 'start' | 'takeTotals'>,
   ) {}
 
   close(): void {
@@ -140,6 +142,7 @@ export class RunServer {
     const warmedUp = this.warmUpCgroups(frame);
     const denial = await caller.whyDenied('control');
     if (denial !== undefined) return client.end(this.answerDenied(frame, denial));
+    if (frame.type === FRAME.runTimes) return client.end(await this.totalsFor(caller));
     const process = this.findCaller(caller, frame);
     if (process === undefined || isHidden(process))
       return client.end(answerOf(refuse('caller-not-on-node').error));
@@ -167,6 +170,41 @@ export class RunServer {
       process,
       warmedUp,
     );
+  }
+
+  // Returns an empty reply if the caller's child is unknown.
+  private async totalsFor({ pid, uid }: LocalCaller): Promise<Buffer> {
+    const totals = await this.accounting.takeTotals(pid, uid);
+    if (totals === undefined) return Buffer.alloc(0);
+    const { peers } = this.agent;
+    const nodes = totals.nodes.map((id) => peers.name(id)).join(',') || 'none';
+    const message = {
+      ...totals.usage,
+      waitMs: totals.waitMs,
+      nodes,
+      isLocal: totals.nodes[0] === peers.self.id,
+    };
+    return encodeFrame(FRAME.runTotals, encodeControl('RunTotals', message));
+  }
+
+  // A command inside a guest, and a program that `DISTANT_FORK` has redirected, belong to the enclosing job.
+  private async startAccounting(
+    runRequest: CallerRunRequest,
+    process: NodeProcess,
+    isHere: boolean,
+  ): Promise<void> {
+    if (process.kind !== 'local' || runRequest.placement === 'distant') return;
+    const { caller, command = '', arguments: text = '', waitMs = 0, isTimed = false } = runRequest;
+    const { uid, limitsUid } = caller;
+    await this.accounting.start(process, {
+      uid,
+      limitsUid,
+      command,
+      arguments: text,
+      waitMs,
+      isTimed,
+      isHere,
+    });
   }
 
   // Thousands of jobs may be submitted to the queue, so a submission must not scan all processes.
@@ -242,6 +280,7 @@ export class RunServer {
     if (isPidReused(process)) return client.end(answerOf(refuse('caller-not-on-node').error));
     const allowed = this.grantCapabilities(runRequest, process, runRequest.locked && isHere, sets.value);
     if (!allowed.ok) return client.end(answerOf(allowed.error));
+    await this.startAccounting(runRequest, process, isHere);
     await this.registerJobAtHome(runRequest, process);
     if (!isHere) return this.launchRemotely(client, runRequest, process, sets.value, placement.value);
     await this.execPlacement.ensureMonitoring(); // so that the command's execs are intercepted
@@ -485,13 +524,13 @@ export class RunServer {
     }
   }
 
-  private runLocally(
+  private async runLocally(
     client: RunClient,
     runRequest: CallerRunRequest,
     process: NodeProcess,
     node: string,
     refusal: Refusal,
-  ): void {
+  ): Promise<void> {
     const { pid } = runRequest;
     if (runRequest.placement === 'distant') this.execPlacement.onRefused(pid, refusal.message);
     this.agent.journal.add('note', `${pid} starts locally instead of on ${node}: ${refusal.message}`);
@@ -501,6 +540,7 @@ export class RunServer {
       runRequest.locked,
       this.capabilities.nodeSets(process),
     );
+    if (allowed.ok) await this.startAccounting(runRequest, process, true);
     client.end(allowed.ok ? RUN_HERE : answerOf(allowed.error));
   }
 }

@@ -16,6 +16,7 @@ import { addAddress } from './address';
 import { attach } from './attach';
 import { addCa } from './ca';
 import { doctor, type DoctorOptions } from './doctor';
+import { addHistory } from './history';
 import { image, type ImageOptions } from './image';
 import { install, uninstall, type InstallOptions, type UninstallOptions } from './install';
 import { findTokenId } from './join-token';
@@ -39,6 +40,7 @@ export function krgadm(argv: readonly string[], terminal: Terminal): Promise<num
     addConfig(command, terminal, selectVerb);
     addInstallation(command, terminal, selectVerb);
     addDiagnostics(command, terminal, selectVerb);
+    addHistory(command, terminal, selectVerb);
     addDoctor(command, terminal, selectVerb);
     addAttach(command, terminal, selectVerb);
   });

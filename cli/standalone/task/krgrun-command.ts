@@ -28,6 +28,7 @@ export function krgrunCommand(terminal: Terminal): Command {
     .option('--queue', 'wait until a CPU and enough memory are free on some node')
     .option('--memory <size>', 'like --queue, with this much memory (such as 2G) instead of an estimate')
     .option('--lock', 'stay on the starting node')
+    .option('--time', 'afterward, print the times and the peak memory on all nodes')
     .option('--survive', 'checkpoint periodically, and restart after a node failure')
     .option('--output=held', 'like --survive, and hold output until a checkpoint covers it')
     .option('--io-uring', 'keep io_uring available; a process that uses it cannot migrate')

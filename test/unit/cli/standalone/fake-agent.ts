@@ -18,6 +18,8 @@ import {
   type ConfigReply,
   type DrainEvent,
   type DrainRequest__Output,
+  type FinishedJobsReply,
+  type FinishedJobsRequest__Output,
   type InventoryList,
   type JobList,
   type ListRequest__Output,
@@ -66,6 +68,7 @@ export interface AgentStubs {
   nodes?: Stub<unknown, NodeList>;
   inventories?: Stub<unknown, InventoryList>;
   log?: Stub<LogRequest__Output, LogEntries>;
+  finishedJobs?: Stub<FinishedJobsRequest__Output, FinishedJobsReply>;
   config?: Stub<unknown, ConfigReply>;
   balance?: Stub<{ on: boolean }, BalanceReply>;
   scheduler?: Stub<SchedulerRequest__Output, SchedulerReply>;
@@ -123,6 +126,7 @@ export async function startFakeAgent(stubs: AgentStubs): Promise<FakeAgent> {
     Nodes: unaryHandler(stubs.nodes),
     Inventories: unaryHandler(stubs.inventories),
     Log: unaryHandler(stubs.log),
+    FinishedJobs: unaryHandler(stubs.finishedJobs),
     Config: unaryHandler(stubs.config),
     Balance: unaryHandler(stubs.balance),
     Scheduler: unaryHandler(stubs.scheduler),

@@ -82,6 +82,7 @@ async function sendRunRequest(
     {} as never,
     {} as never,
     {} as never,
+    { start: () => Promise.resolve() } as never,
   );
   let closed: Promise<unknown> | undefined;
   const listener = createServer((socket) => {

@@ -1,0 +1,140 @@
+// Tests `krgadm history` and `krgrun --time` as ordinary users.
+import type { JobSummary, UserTotals } from '../../../cli/format/history-table';
+import { startLab, type Lab } from '../../helpers/lab';
+import { eventually } from '../../helpers/migration';
+
+const TIMEOUT_MS = 60_000;
+/** Uses one second of CPU time, however busy the machine is. */
+const BURN = `perl -e 'until ((times)[0] + (times)[1] >= 1) { 1 for 1..100000 }'`;
+
+let lab: Lab;
+const asUser = (user: string): string[] => [
+  'setpriv',
+  `--reuid=${user}`,
+  `--regid=${user}`,
+  '--init-groups',
+  'bash',
+  '-c',
+];
+const run = (user: string, script: string, node = 'n1'): Promise<string> =>
+  lab.output(node, [...asUser(user), script], { cwd: '/' });
+
+jest.setTimeout(180_000);
+
+beforeAll(async () => {
+  lab = await startLab({ nodes: 2, disks: 'own', balance: false });
+  for (const node of ['n1', 'n2']) await run('root', 'useradd -mu 2001 anna; useradd -mu 2002 bert', node);
+});
+
+async function history(filter: string, count = 1, user = 'anna'): Promise<JobSummary[]> {
+  const list = async (): Promise<JobSummary[]> =>
+    JSON.parse((await run(user, `krgadm history --json ${filter} || echo []`, 'n2')) || '[]') as JobSummary[];
+  return eventually(list, (jobs) => jobs.length >= count, TIMEOUT_MS);
+}
+
+// Runs a script that prints a PID first, and returns the record of that PID.
+async function recordOf(script: string): Promise<JobSummary | undefined> {
+  return (await history((await run('anna', `${script}; true`)).split('\n')[0] ?? ''))[0];
+}
+
+function expectCpuSeconds(cpuMs: number | null | undefined, seconds: number): void {
+  expect(cpuMs).toBeGreaterThan(seconds * 950);
+  expect(cpuMs).toBeLessThan(seconds * 1000 + 900); // below the time of one more burner
+}
+
+test('records the status of very short jobs, at home and remote, and filters them', async () => {
+  await run('bert', `for n in 1 2; do for s in 0 3; do krgrun --node n$n sh -c "exit $s"; done; done; true`);
+  await run('bert', `krgrun --queue --home sh -c 'kill $$'; true`);
+  const jobs = await history('--user bert', 5, 'bert');
+  expect(
+    jobs.map((job) => `${job.nodes.join()} ${job.exitCode} ${job.signal} ${job.arguments}`).sort(),
+  ).toEqual([
+    'n1 0 null -c exit 0',
+    'n1 3 null -c exit 3',
+    'n1 null 15 -c kill $$',
+    'n2 0 null -c exit 0',
+    'n2 3 null -c exit 3',
+  ]);
+  expect(jobs.filter(({ cpuMs }) => cpuMs === null)).toEqual([]);
+  expect(await history('--user bert --failed --node n2')).toMatchObject([{ exitCode: 3, arguments: '' }]);
+  const totals = JSON.parse(await run('anna', 'krgadm history --totals --json -u bert')) as UserTotals[];
+  expect(totals).toMatchObject([{ user: 'bert', jobs: 5, failed: 3 }]);
+  expect(await run('bert', 'krgadm history -n 1')).toMatch(/^ +PID USER +ENDED .*\n *\d+ bert .* sh -c /);
+});
+
+test('adds up the CPU time of a job that migrates twice, including its exited children', async () => {
+  const steps = `echo $$; for i in 1 2 3; do ${BURN}; echo "done $i"; read -r line; done; exit 4`;
+  const job = lab.spawn('n1', [...asUser('anna'), 'krgrun --time --home sh -c "$0" 2>&1', steps], {
+    cwd: '/',
+  });
+  const [, pid = ''] = await job.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
+  for (const [index, target] of ['n2', 'home', undefined].entries()) {
+    await job.waitForOutput(new RegExp(`done ${index + 1}`), TIMEOUT_MS);
+    if (target !== undefined) await run('anna', `migrate ${pid} ${target}`);
+    job.stdin.write('\n');
+  }
+  const { code, stdout } = await job.result();
+  const [, user, system] = /^user +([\d.]+) s\nsys +([\d.]+) s\npeak .*\nnodes n1,n2$/m.exec(stdout) ?? [];
+  expect(code).toBe(4);
+  expectCpuSeconds(1000 * (Number(user) + Number(system)), 3);
+  const [record] = await history(pid);
+  expect(record).toMatchObject({ user: 'anna', command: 'sh', exitCode: 4, nodes: ['n1', 'n2'] });
+  expectCpuSeconds(record?.cpuMs, 3);
+});
+
+test('counts a nested job in the totals of --time, but only once in the history', async () => {
+  const output = await run(
+    'anna',
+    `krgrun --time --home bash -c "echo \\$\\$; krgrun --node n2 ${BURN}; true" 2>&1`,
+  );
+  const [, pid = '', user, system] = /^(\d+)\n[^]*user +([\d.]+) s\nsys +([\d.]+) s/.exec(output) ?? [];
+  expectCpuSeconds(1000 * (Number(user) + Number(system)), 1);
+  expect((await history(pid))[0]?.cpuMs).toBeLessThan(900);
+  expectCpuSeconds((await history('--command perl'))[0]?.cpuMs, 1);
+});
+
+test('records a tree that was migrated without krgrun, with its peak memory at home', async () => {
+  const script = `$| = 1; $_ = "x"; $_ x= 50e6; undef $_; 1 until (times)[0] + (times)[1] >= 1; print "$$\\n"; <STDIN>; exit 5`;
+  const job = lab.spawn('n1', [...asUser('anna'), 'perl -e "$0"; exit', script], { cwd: '/' });
+  const [, pid = ''] = await job.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
+  await run('anna', `migrate ${pid} n2`);
+  job.stdin.write('\n');
+  const [record] = await history(pid);
+  expect(record).toMatchObject({ command: 'perl', exitCode: 5, nodes: ['n1', 'n2'] });
+  expect(record?.peakBytes).toBeGreaterThan(45e6);
+  expectCpuSeconds(record?.cpuMs, 1);
+});
+
+test('marks the status as unknown if a job ends while no agent runs', async () => {
+  const agent = "$(pgrep -o -f '^krgd --config')";
+  const job = lab.spawn('n1', [...asUser('anna'), `krgrun --home sh -c 'echo $$; read -r line'; exit`], {
+    cwd: '/',
+  });
+  const [, pid = ''] = await job.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
+  await run('root', `kill -STOP ${agent}`);
+  job.stdin.write('\n');
+  await job.result();
+  await run('root', `kill -9 ${agent}`);
+  expect(await history(pid)).toMatchObject([{ exitCode: null, signal: null, endedMs: null }]);
+});
+
+test('survives a power loss', async () => {
+  const record = await recordOf(`krgrun --home sh -c 'echo $$; exit 9'`);
+  await eventually(
+    () => run('root', 'cat /run/krg/lib/job-history.jsonl'),
+    (text) => text.includes('exit 9'),
+    TIMEOUT_MS,
+  );
+  await lab.kill('n1');
+  await lab.boot('n1');
+  expect(await history(String(record?.pid))).toEqual([record]);
+});
+
+test.each(['--since soon', '--node n9', '--user nobody-at-all', '-n 0', 'x'])(
+  'rejects %s',
+  async (option) => {
+    expect(await run('anna', `krgadm history ${option} 2>&1; echo "status $?"`)).toMatch(
+      /^krgadm: .*\n(.*\n)*status 2$/,
+    );
+  },
+);
