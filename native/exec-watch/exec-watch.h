@@ -62,16 +62,16 @@ void clear_query_policies(void);
  */
 bool prepare_krgrun_execve(pid_t pid, bool is_script, const char *krgrun, struct user_regs_struct *registers);
 
-/* watchdog.c: kills krg-exec-watch if it hangs. */
+/* watchdog.c: ends the interception if krg-exec-watch hangs. */
 
 /*
- * Starts the watchdog process. Returns a socket on which pings arrive, or -1 with errno. Call
- * answer_watchdog() whenever the socket is readable.
+ * Starts the watchdog process. Returns a pipe on which pings arrive, or -1 with errno. Call
+ * answer_watchdog() whenever the pipe is readable. `*watchdog_pidfd` becomes readable if the watchdog dies.
  */
-int start_watchdog(void);
+int start_watchdog(int *watchdog_pidfd);
 
 /* Replies to a pending ping. */
-void answer_watchdog(int watchdog_fd);
+void answer_watchdog(void);
 
 /*
  * exit-accounting.c: reports each tracked program's CPU time when the program exits, using one pidfd per
@@ -118,12 +118,16 @@ bool inspect_execve(pid_t pid, enum file_kind kind, char name[NAME_BYTES]);
 bool is_interpreter(const char *name);
 
 /*
- * memory-reader.c: inspects non-root processes in a helper process, because a read of their memory can block
- * indefinitely.
+ * memory-reader.c: inspects non-root processes in a helper process, because a read of their memory or files
+ * can block indefinitely.
  */
 
 /* Starts the helper process, without waiting for the helper to become ready. */
 void start_memory_reader(void);
+
+/* Runs classify_executable() in the helper process. Returns KIND_OTHER if the result is not available in
+ * time. */
+enum file_kind classify_user_executable(uid_t user, int fd);
 
 /* Runs inspect_execve() in the helper process. Also returns false if the result is not available in time. */
 bool inspect_user_execve(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]);

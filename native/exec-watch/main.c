@@ -23,11 +23,19 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { TAG_FANOTIFY = 1, TAG_AGENT, TAG_MOUNTS, TAG_CHILDREN, TAG_WATCHDOG, TAG_PROCESS_EXIT };
+enum {
+    TAG_FANOTIFY = 1,
+    TAG_AGENT,
+    TAG_MOUNTS,
+    TAG_CHILDREN,
+    TAG_WATCHDOG,
+    TAG_WATCHDOG_EXIT,
+    TAG_PROCESS_EXIT
+};
 enum { MAX_EVENTS = 64, EVENT_BYTES = 8192, MAX_SCRIPTS = 64, FLUSH_INTERVAL_MS = 100 };
 static const uint64_t PROCESS_EXIT_TAG = (uint64_t)TAG_PROCESS_EXIT << 32;
 
-static int fanotify, epoll_fd, watchdog_fd;
+static int fanotify, epoll_fd;
 static pid_t scripts[MAX_SCRIPTS]; /* processes whose next event is for a script's interpreter */
 static size_t next_script;
 
@@ -84,7 +92,7 @@ static bool handle_exec_event(pid_t pid, int event) {
     struct pending_exec exec = {.pid = pid, .event = event};
     uid_t user;
     if (pid <= 0 || !has_distant_fork(pid) || !read_process_uid(pid, &user)) return false;
-    enum file_kind kind = classify_executable(event);
+    enum file_kind kind = user == 0 ? classify_executable(event) : classify_user_executable(user, event);
     bool is_script_interpreter = is_interpreter_of_script(pid);
     if (kind == KIND_SCRIPT) scripts[next_script++ % MAX_SCRIPTS] = pid;
     if (is_script_interpreter) return false;
@@ -155,7 +163,8 @@ static void dispatch_event(const struct epoll_event *event, int children, int mo
         /* __WNOTHREAD leaves the ptrace stops to the tracer threads. */
         while (waitpid(-1, NULL, __WNOTHREAD | WNOHANG) > 0) continue;
         return poll_tracers();
-    case TAG_WATCHDOG: return answer_watchdog(watchdog_fd);
+    case TAG_WATCHDOG: return answer_watchdog();
+    case TAG_WATCHDOG_EXIT: die(EXIT_REFUSED, "the watchdog was killed");
     default: return report_process_exit((uint32_t)event->data.u64);
     }
 }
@@ -165,8 +174,7 @@ int main(int argc, char **argv) {
     program_name = "krg-exec-watch";
     if (argc != 2) die(EXIT_USAGE, "usage: krg-exec-watch KRGRUN_PATH");
     init_tracers(argv[1]);
-    /* Fork first, so that the watchdog does not inherit the fanotify descriptor. */
-    watchdog_fd = start_watchdog();
+    int watchdog = -1, pings = start_watchdog(&watchdog);
     start_memory_reader();
     raise_priority();
     open_agent_pipe();
@@ -183,7 +191,8 @@ int main(int argc, char **argv) {
     watch_fd(AGENT_FD, EPOLLIN, TAG_AGENT);
     watch_fd(children, EPOLLIN, TAG_CHILDREN);
     watch_fd(mounts, EPOLLPRI, TAG_MOUNTS);
-    watch_fd(watchdog_fd, EPOLLIN, TAG_WATCHDOG);
+    watch_fd(pings, EPOLLIN, TAG_WATCHDOG);
+    watch_fd(watchdog, EPOLLIN, TAG_WATCHDOG_EXIT);
     if (mark_mounts(fanotify) == 0) die(EXIT_REFUSED, "cannot watch any mount with fanotify: %m");
     send_to_agent(FRAME_WATCHING, NULL);
     for (long long flushed_ms = now_ms();;) {

@@ -1,8 +1,8 @@
 /*
- * Part of krg-exec-watch: reads the execve arguments of non-root processes in a helper process. A user can
- * map a file whose reads never complete (over FUSE, for example), and a blocked krg-exec-watch would stall
- * every execve on the node. A helper that times out is killed and replaced, and that user's programs run
- * locally for a while.
+ * Part of krg-exec-watch: reads the executable and the execve arguments of non-root processes in a helper
+ * process. A user can map a file whose reads never complete (over FUSE, for example), or hold a file's lock
+ * in the same way. A blocked krg-exec-watch would stall every execve on the node. A helper that times out is
+ * killed and replaced, and that user's programs run locally for a while.
  */
 #include "exec-watch/exec-watch.h"
 
@@ -17,9 +17,11 @@
 #include <unistd.h>
 
 #include "lib/clock.h"
+#include "lib/passed-descriptor.h"
 
 static const int READ_TIMEOUT_MS = 100;
-static const long long BLOCK_DURATION_MS = 60000;
+/* How long a timeout excludes a user. A busy disk can delay the read of a file without anybody's fault. */
+static const long long MEMORY_BLOCK_MS = 60000, FILE_BLOCK_MS = 2000;
 enum { MAX_BLOCKED_USERS = 32 };
 
 struct inspection {
@@ -34,8 +36,8 @@ static pid_t reader_pid;
 static bool is_ready; /* On a busy machine, the helper takes a while to start and raise its priority. */
 
 /*
- * Users whose memory made a helper time out. A user stays blocked until the deadline has passed and the stuck
- * helper has exited.
+ * Users whose memory or file made a helper time out. A user stays blocked until the deadline has passed and
+ * the stuck helper has exited.
  */
 static struct blocked_user {
     uid_t user;
@@ -55,8 +57,10 @@ static _Noreturn void run_reader(int socket) {
      */
     clear_query_policies();
     send(0, &inspection, sizeof inspection, MSG_NOSIGNAL);
-    while (recv(0, &inspection, sizeof inspection, 0) == (ssize_t)sizeof inspection) {
-        inspection.can_run_remotely = inspect_execve(inspection.pid, inspection.kind, inspection.name);
+    for (int file; poll(&(struct pollfd){.fd = 0, .events = POLLIN}, 1, -1) > 0 &&
+                   receive_with_fd(0, &inspection, sizeof inspection, &file) == 0;) {
+        if (file >= 0) inspection.kind = classify_executable(file), close(file);
+        else inspection.can_run_remotely = inspect_execve(inspection.pid, inspection.kind, inspection.name);
         if (send(0, &inspection, sizeof inspection, MSG_NOSIGNAL) != (ssize_t)sizeof inspection) break;
     }
     _exit(0);
@@ -95,30 +99,39 @@ static bool is_user_blocked(uid_t user) {
     return !has_free_slot;
 }
 
-static void abandon_reader(uid_t user) {
+static void abandon_reader(uid_t user, long long block_ms) {
     kill(reader_pid, SIGKILL);
     close(reader);
     reader = -1;
     for (size_t i = 0; i < MAX_BLOCKED_USERS; i++) {
         if (blocked_users[i].reader_pid != 0) continue;
-        blocked_users[i] = (struct blocked_user){
-            .user = user, .reader_pid = reader_pid, .deadline_ms = now_ms() + BLOCK_DURATION_MS};
+        blocked_users[i] =
+            (struct blocked_user){.user = user, .reader_pid = reader_pid, .deadline_ms = now_ms() + block_ms};
         return;
     }
 }
 
-static bool query_reader(struct inspection *inspection) {
+/* Classifies `file`, or inspects the process if `file` is -1. Returns false if no result is available. */
+static bool query_reader(uid_t user, struct inspection *inspection, int file) {
+    if (is_user_blocked(user) || !ensure_reader()) return false;
     struct pollfd answer = {.fd = reader, .events = POLLIN};
-    return send(reader, inspection, sizeof *inspection, MSG_NOSIGNAL) == (ssize_t)sizeof *inspection &&
-           poll(&answer, 1, READ_TIMEOUT_MS) == 1 &&
-           recv(reader, inspection, sizeof *inspection, MSG_DONTWAIT) == (ssize_t)sizeof *inspection;
+    bool is_answered =
+        send_with_fd(reader, inspection, sizeof *inspection, file) == 0 &&
+        poll(&answer, 1, READ_TIMEOUT_MS) == 1 &&
+        recv(reader, inspection, sizeof *inspection, MSG_DONTWAIT) == (ssize_t)sizeof *inspection;
+    if (!is_answered) abandon_reader(user, file >= 0 ? FILE_BLOCK_MS : MEMORY_BLOCK_MS);
+    return is_answered;
+}
+
+enum file_kind classify_user_executable(uid_t user, int fd) {
+    struct inspection inspection = {.kind = KIND_OTHER};
+    return query_reader(user, &inspection, fd) ? inspection.kind : KIND_OTHER;
 }
 
 bool inspect_user_execve(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
     struct inspection inspection = {.pid = pid, .kind = kind};
-    if (is_user_blocked(user) || !ensure_reader()) return false;
     snprintf(inspection.name, sizeof inspection.name, "%s", name);
-    if (!query_reader(&inspection)) return abandon_reader(user), false;
+    if (!query_reader(user, &inspection, -1)) return false;
     snprintf(name, NAME_BYTES, "%s", inspection.name);
     return inspection.can_run_remotely;
 }

@@ -11,6 +11,14 @@ const FIXTURE = [
 ];
 const NAMESPACES = ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
+test('lets programs start while the monitor hangs and cannot be killed', () => {
+  const fixture = join(__dirname, '../fixtures/exec-watch-hangs.py');
+  const [command, ...options] = [...NAMESPACES, 'python3', fixture, FIXTURE[1]];
+  expect(execFileSync(command, options, { encoding: 'utf8', timeout: 60_000, killSignal: 'SIGKILL' })).toBe(
+    'started\n',
+  );
+});
+
 test.each([
   ['on this kernel', []],
   ['on a kernel that reports a version before 6.8', ['--uname-2.6']],
