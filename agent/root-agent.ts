@@ -159,6 +159,8 @@ export async function startRootAgent(
 // Step 1: sets up the node's directories, cluster identity and kernel resources.
 async function openNode(config: Config, nativeDirectory: string) {
   mkdirSync(config.paths.run, { recursive: true, mode: 0o755 });
+  // A user who can list a directory can hold its kernel lock indefinitely, and so block this thread.
+  chmodSync(config.paths.run, 0o711);
   acquireInstanceLock(config.paths.run); // first, because another agent may be using these directories
   for (const directory of reserveDirectories(config)) releaseReserveIfFull(directory);
   mkdirSync(config.paths.state, { recursive: true });
