@@ -22,7 +22,9 @@
 static const int READ_TIMEOUT_MS = 100;
 /* How long a timeout excludes a user. A busy disk can delay the read of a file without anybody's fault. */
 static const long long MEMORY_BLOCK_MS = 60000, FILE_BLOCK_MS = 2000;
-enum { MAX_BLOCKED_USERS = 32 };
+enum { MAX_BLOCKED_USERS = 32, BUDGET_SLOTS = 256 };
+/* A user's queries may take a quarter of the time, after a burst of one second. */
+static const long long COST_FACTOR = 4, BURST_US = 1000000;
 
 struct inspection {
     pid_t pid;
@@ -44,6 +46,12 @@ static struct blocked_user {
     pid_t reader_pid; /* 0 if the slot is free */
     long long deadline_ms;
 } blocked_users[MAX_BLOCKED_USERS];
+
+/*
+ * By UID modulo BUDGET_SLOTS, the time at which a user's past queries are paid off (generic cell rate
+ * algorithm). Every execve on the node waits during a query, and a user chooses what a query costs.
+ */
+static long long paid_off_us[BUDGET_SLOTS];
 
 static _Noreturn void run_reader(int socket) {
     struct inspection inspection = {0};
@@ -113,12 +121,15 @@ static void abandon_reader(uid_t user, long long block_ms) {
 
 /* Classifies `file`, or inspects the process if `file` is -1. Returns false if no result is available. */
 static bool query_reader(uid_t user, struct inspection *inspection, int file) {
-    if (is_user_blocked(user) || !ensure_reader()) return false;
+    long long start_us = now_us(), *paid_off = &paid_off_us[user % BUDGET_SLOTS];
+    if (*paid_off - start_us > BURST_US * COST_FACTOR || is_user_blocked(user) || !ensure_reader())
+        return false;
     struct pollfd answer = {.fd = reader, .events = POLLIN};
     bool is_answered =
         send_with_fd(reader, inspection, sizeof *inspection, file) == 0 &&
         poll(&answer, 1, READ_TIMEOUT_MS) == 1 &&
         recv(reader, inspection, sizeof *inspection, MSG_DONTWAIT) == (ssize_t)sizeof *inspection;
+    *paid_off = (*paid_off > start_us ? *paid_off : start_us) + (now_us() - start_us) * COST_FACTOR;
     if (!is_answered) abandon_reader(user, file >= 0 ? FILE_BLOCK_MS : MEMORY_BLOCK_MS);
     return is_answered;
 }

@@ -5,18 +5,19 @@ import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
 
 const ROUNDS = 20;
-const FIXTURE = [
-  join(__dirname, '../fixtures/exec-watch.py'),
-  join(__dirname, '../../native/build/krg-exec-watch'),
-];
+const MONITOR = join(__dirname, '../../native/build/krg-exec-watch');
+const FIXTURE = [join(__dirname, '../fixtures/exec-watch.py'), MONITOR];
 const NAMESPACES = ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 test('lets programs start while the monitor hangs and cannot be killed', () => {
   const fixture = join(__dirname, '../fixtures/exec-watch-hangs.py');
-  const [command, ...options] = [...NAMESPACES, 'python3', fixture, FIXTURE[1]];
-  expect(execFileSync(command, options, { encoding: 'utf8', timeout: 60_000, killSignal: 'SIGKILL' })).toBe(
-    'started\n',
-  );
+  const command = ['x86_64', ...NAMESPACES, 'python3', fixture, MONITOR];
+  const output = execFileSync('setarch', command, {
+    encoding: 'utf8',
+    timeout: 60_000,
+    killSignal: 'SIGKILL',
+  });
+  expect(output).toBe('started\n');
 });
 
 test.each([
