@@ -281,6 +281,21 @@ static long internal_file_system(const struct process_handle *process, const cha
     return type;
 }
 
+/* Whether a file has extended attributes that the user has set. CRIU copies a deleted file without them. */
+static bool has_user_attributes(const struct process_handle *process, const char *path) {
+    static char names[XATTR_LIST_MAX];
+    char name[32];
+    const int fd = openat(process->directory, path, O_PATH | O_CLOEXEC);
+    if (fd < 0) return false;
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    const ssize_t length = listxattr(name, names, sizeof names - 1);
+    close(fd);
+    names[length > 0 ? length : 0] = '\0';
+    for (const char *at = names; at < names + length; at += strlen(at) + 1)
+        if (strncmp(at, "user.", strlen("user.")) == 0) return true;
+    return false;
+}
+
 static void print_descriptor(const struct process_handle *process, const char *name,
                              const struct mount_set *unresponsive, long *announced) {
     char path[32], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
@@ -327,6 +342,8 @@ static void print_descriptor(const struct process_handle *process, const char *n
     open->has_target_pid = strcmp(link, PIDFD_LINK) == 0;
     if (open->has_target_pid) open->target_pid = (int32_t)read_fdinfo_number(info, "\nPid:", 10);
     open->has_is_semaphore = open->is_semaphore = read_fdinfo_number(info, "eventfd-semaphore:", 10) == 1;
+    open->has_is_attributed = open->is_attributed =
+        S_ISREG(file_stat.st_mode) && file_stat.st_nlink == 0 && has_user_attributes(process, path);
     open->locks = read_lock_kinds(info, &open->n_locks);
     print_open(open, name, &file_stat);
 }

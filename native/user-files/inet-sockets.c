@@ -120,6 +120,7 @@ static SocketState socket_state(int fd, int protocol) {
     const int domain = read_option(fd, SOL_SOCKET, SO_DOMAIN);
     if (domain == AF_UNIX) return unix_socket_state(fd);
     if (domain == AF_NETLINK) return (poll_events(fd) & POLLIN) != 0 ? SOCKET_STATE__UNREAD_NETLINK : 0;
+    if (protocol == IPPROTO_UDP && (poll_events(fd) & POLLERR) != 0) return SOCKET_STATE__UNREAD_ERROR;
     const bool is_corked = protocol == IPPROTO_UDP && read_option(fd, IPPROTO_UDP, UDP_CORK) != 0;
     return is_corked && has_queued(fd, SIOCOUTQ) ? SOCKET_STATE__CORKED : 0;
 }

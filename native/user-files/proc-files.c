@@ -3,6 +3,7 @@
  * process's memory, such as maps. The agent does not read these files itself, because any process that shares
  * the memory can hold the memory lock indefinitely and block the reader.
  */
+#include "lib/mappings.h"
 #include "user-files/user-files.h"
 
 #include <fcntl.h>
@@ -66,22 +67,37 @@ static void print_mappings(struct output *output, int fd, size_t max_bytes, bool
 }
 
 /*
- * Prints the first line of smaps that names a protection key. Ignores executable mappings, whose keys only
- * harden code: the kernel assigns one to execute-only memory, and Node.js to compiled WebAssembly.
+ * Returns the name of the setting that a line of smaps shows and that CRIU does not restore, or NULL. The
+ * names must match agent/migration/preflight/memory-policies.ts.
  */
-static void print_protection_key(struct output *output, int fd) {
+static const char *setting_in(const char *line, const struct mapping *mapping) {
+    unsigned key;
+    /*
+     * The keys of executable mappings only harden code: the kernel assigns one to execute-only memory, and
+     * Node.js to compiled WebAssembly.
+     */
+    if (sscanf(line, "ProtectionKey: %u", &key) == 1)
+        return key != 0 && mapping->permissions[2] != 'x' ? "key" : NULL;
+    if (strncmp(line, "VmFlags:", strlen("VmFlags:")) != 0) return NULL;
+    /* Some kernels seal [vdso] and [vvar] in every process. */
+    if (strstr(line, " sl ") != NULL && strncmp(mapping->name, "[v", 2) != 0) return "seal";
+    if (strstr(line, " ht ") != NULL && strncmp(mapping->name, "/memfd:", 7) == 0) return "huge-memfd";
+    /* mlock(2) of a buffer splits the stack, and only mlockall(2) locks the part that holds the arguments. */
+    return strstr(line, " lo ") != NULL && strcmp(mapping->name, "[stack]") == 0 ? "mlockall" : NULL;
+}
+
+/* Prints the first such setting in smaps. */
+static void print_memory_setting(struct output *output, int fd) {
     static char *line;
     static size_t size;
-    ssize_t length;
-    char mode[5] = "";
-    unsigned key = 0;
+    struct mapping mapping = {.name = ""};
+    const char *setting = NULL;
     FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
-    while (file != NULL && (length = getline(&line, &size, file)) > 0) {
-        if (line[0] < 'A' || line[0] > 'Z') sscanf(line, "%*s %4s", mode); /* the first line of a mapping */
-        if (sscanf(line, "ProtectionKey: %u", &key) != 1 || key == 0 || mode[2] == 'x') continue;
-        append_output(output, line, (size_t)length);
-        break;
+    while (file != NULL && setting == NULL && getline(&line, &size, file) > 0) {
+        if (line[0] >= 'A' && line[0] <= 'Z') setting = setting_in(line, &mapping);
+        else parse_mapping(line, &mapping);
     }
+    if (setting != NULL) append_output(output, setting, strlen(setting));
     if (file != NULL) fclose(file);
     else if (fd >= 0) close(fd);
 }
@@ -155,18 +171,18 @@ static void print_directory_pair(struct output *output, int syscall_fd, int memo
 void query_proc_files(const ProcFilesQuery *query) {
     static struct output output;
     bool shared = strcmp(query->name, "shared") == 0;
-    bool wants_key = strcmp(query->name, "protection-keys") == 0;
+    bool wants_setting = strcmp(query->name, "memory-setting") == 0;
     bool wants_pair = strcmp(query->name, "directory-pair") == 0;
     bool wants_all_maps = strcmp(query->name, "all-maps") == 0; /* unfiltered, unlike "maps" */
     const char *name = shared || wants_all_maps ? "maps"
-                       : wants_key              ? "smaps"
+                       : wants_setting          ? "smaps"
                        : wants_pair             ? "syscall"
                                                 : query->name;
     for (output.index = 0; output.index < query->n_outer_pids; output.index++) {
         int fd = open_proc_file(query, output.index, name);
         if (strcmp(name, "maps") == 0 && !wants_all_maps)
             print_mappings(&output, fd, query->max_bytes, shared);
-        else if (wants_key) print_protection_key(&output, fd);
+        else if (wants_setting) print_memory_setting(&output, fd);
         else if (wants_pair) print_directory_pair(&output, fd, open_proc_file(query, output.index, "mem"));
         else print_file(&output, fd, query->max_bytes);
         flush_output(&output);

@@ -35,6 +35,7 @@ static const struct option {
                {IPPROTO_TCP, TCP_NOTSENT_LOWAT},
                {IPPROTO_TCP, TCP_LINGER2},
                {IPPROTO_TCP, TCP_SYNCNT},
+               {IPPROTO_TCP, TCP_MAXSEG},
                {IPPROTO_TCP, TCP_DEFER_ACCEPT},
                {IPPROTO_TCP, TCP_BYTES_UNREAD},
                /* The remaining DATAGRAM_ONLY_COUNT options have no effect on stream sockets. */
@@ -87,13 +88,21 @@ static const int *default_values(int fd) {
     return values;
 }
 
+/* For a connection, TCP_MAXSEG reports the negotiated segment size instead of the program's setting. */
+static bool is_negotiated(int fd, const struct option *option) {
+    /* The first byte of struct tcp_info is the state. */
+    if (option->level != IPPROTO_TCP || option->name != TCP_MAXSEG) return false;
+    const int state = read_option(fd, &(struct option){IPPROTO_TCP, TCP_INFO}) & 0xff;
+    return state != TCP_CLOSE && state != TCP_LISTEN;
+}
+
 static void print_options(int fd) {
     SocketOption changed[OPTION_COUNT], *list[OPTION_COUNT];
     size_t count = 0;
     const int *defaults = default_values(fd);
     for (int i = 0; fd >= 0 && i < OPTION_COUNT; i++) {
         int value = is_applicable(&OPTIONS[i]) ? read_option(fd, &OPTIONS[i]) : defaults[i];
-        if (value == defaults[i]) continue;
+        if (value == defaults[i] || is_negotiated(fd, &OPTIONS[i])) continue;
         changed[count] =
             *CONTROL(socket_option, .level = OPTIONS[i].level, .name = OPTIONS[i].name, .value = value);
         list[count] = &changed[count];

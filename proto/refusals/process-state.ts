@@ -62,6 +62,20 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process guards data with a memory protection key.',
     remedy: 'Run the program on this node, or use `migrate --force` if the program can do without the key.',
   },
+  'uses-mseal': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} has sealed memory with mseal, and a migration would remove the seal`,
+    summary: 'The process has sealed memory against changes.',
+    remedy: 'Run the program on this node.',
+  },
+  'uses-mlockall': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} has called mlockall, and memory that it allocates after a migration would not be locked`,
+    summary: 'The process has locked all its memory with mlockall.',
+    remedy: 'Run the program on this node, or use `migrate --force` if new memory may be swapped out.',
+  },
   'uses-numa-policy': {
     kind: 'cannot-move',
     message: ({ pid, policy }: { pid: number; policy: string }) =>

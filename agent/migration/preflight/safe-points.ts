@@ -59,8 +59,9 @@ export function unsafePointReason(
 // Recognizes a directory that has never been read, and is open only to be locked or to be passed to other
 // programs, as by `flock DIRECTORY COMMAND` or `exec 9<DIRECTORY`. The libraries that walk directories open
 // them close-on-exec. An offset of 0 alone proves nothing, because fts(3) reopens each parent through "..".
-function isMereHandle({ pos, flags, locks }: ProcFd): boolean {
-  return pos === 0 && ((flags & O_CLOEXEC) === 0 || locks.length > 0);
+// A deleted directory is recreated elsewhere (image-ghosts.ts), where ".." would lead to other files.
+function isMereHandle({ pos, flags, locks, link }: ProcFd): boolean {
+  return pos === 0 && !link.endsWith(' (deleted)') && ((flags & O_CLOEXEC) === 0 || locks.length > 0);
 }
 
 // Omits the PID, because children inherit the descriptor.

@@ -15,6 +15,7 @@ const UNDUMPABLE_CONTENTS: Readonly<Partial<Record<NonNullable<ProcFd['socketSta
   // CRIU can dump these, but no check can see their locks, or their sharing with other processes.
   UNREAD_DESCRIPTORS: 'descriptors that the program has not received yet',
   UNREAD_NETLINK: 'unread netlink messages',
+  UNREAD_ERROR: 'an error that the program has not read yet',
   CORKED: 'an unfinished UDP datagram',
 };
 

@@ -14,6 +14,7 @@ import { changeFileLocks, type ImageLock } from '../../platform/criu/image-locks
 import { disconnectServices, clearAcceptedSocketNames } from '../../platform/criu/image-sockets';
 import { clearForeignSessions, clearFileSizes, nameExternalFiles } from '../../platform/criu/images';
 import { clearLazyFlags } from '../../platform/criu/image-pagemaps';
+import { readProcessFlags, setProcessFlags } from '../../platform/criu/image-process-flags';
 import { coreOf, isStopped, pendingSignals } from '../../platform/criu/image-signals';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../platform/criu/image-timers';
 import { setZombieStatus } from '../../platform/criu/image-zombies';
@@ -134,6 +135,12 @@ export async function runDump(
   patchWaitsInImages(tree.directory, waits);
   makeTimersRelative(tree.directory);
   recordZombieStatuses(tree, isGuest);
+  for (const process of processes)
+    setProcessFlags(
+      tree.directory,
+      isGuest ? process.pid : process.outerPid,
+      readProcessFlags(process.outerPid),
+    );
   for (const { outerPid } of processes)
     rearmDueTimers(tree.directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
   return rejection ?? imagesReason(tree, owner);

@@ -5,7 +5,7 @@ import type { ProcessRef } from '../linux/proc/process-ref';
 
 /**
  * The files in /proc/PID whose reads can block on the process. Three are not real files: `shared` selects the
- * mappings that other processes may share, `protection-keys` is empty unless a mapping has such a key, and
+ * mappings that other processes may share, `memory-setting` names a setting in smaps that CRIU drops, and
  * `directory-pair` is empty unless the main thread's stack holds the `struct stat` of two directories.
  */
 export type MemoryFile =
@@ -15,8 +15,8 @@ export type MemoryFile =
   | 'environ'
   | 'io'
   | 'maps'
+  | 'memory-setting'
   | 'numa_maps'
-  | 'protection-keys'
   | 'shared'
   | 'smaps';
 

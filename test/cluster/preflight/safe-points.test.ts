@@ -190,7 +190,23 @@ id = libc.semget(0, 3, 0o600); assert libc.semctl(id, 2, 16, 1) == 0; step('read
     python(`import resource; resource.setrlimit(resource.${limit}, (${value},) * 2); step('ready')`);
   const DNOTIFY = `import fcntl; os.mkdir('d'); fd = os.open('d', 0); os.set_inheritable(fd, True)
 fcntl.fcntl(fd, fcntl.F_NOTIFY, fcntl.DN_CREATE); step('ready')`;
+  const DELETED_ATTRIBUTES = `f = open('f', 'w+'); os.setxattr('f', 'user.a', b'1'); os.unlink('f'); step('ready')`;
+  const DELETED_DIRECTORY = `os.mkdir('d'); os.set_inheritable(os.open('d', 0), True); os.rmdir('d'); step('ready')`;
+  const UDP_ERROR = `import select, socket; s = socket.socket(type=socket.SOCK_DGRAM)
+s.connect(('127.0.0.1', 9)); s.send(b'x'); select.select([s], [], []); step('ready')`;
+  const MLOCKALL = `#include <stdio.h>
+#include <sys/mman.h>
+int main(void) { return mlockall(MCL_CURRENT | MCL_FUTURE) || puts("ready") < 0 || fflush(stdout) || getchar() < 0; }`;
+  const SEAL = `libc.mmap.restype = ctypes.c_long; page = ctypes.c_long(libc.mmap(None, 4096, 1, 0x22, -1, 0))
+assert libc.syscall(462, page, ctypes.c_long(4096), ctypes.c_long(0)) == 0; step('ready')`;
+  // MFD_HUGETLB, and MAP_SHARED with MAP_NORESERVE, which needs no huge page to be free.
+  const HUGE_MEMFD = `fd = os.memfd_create('m', 4); os.ftruncate(fd, 2 << 20)
+assert libc.mmap(None, 2 << 20, 1, 0x4001, fd, 0) != -1; os.close(fd); step('ready')`;
   const cases: [string, RefusalCode, string[]][] = [
+    ['a deleted file with extended attributes', 'unsupported-kernel-object', python(DELETED_ATTRIBUTES)],
+    ['a deleted directory that it could leave through ".."', 'directory-open', python(DELETED_DIRECTORY)],
+    ['an unread error of a UDP socket', 'socket-queue-not-empty', python(UDP_ERROR)],
+    ['mlockall', 'uses-mlockall', ['sh', '-c', 'echo "$0" | gcc -xc -o p - && exec ./p', MLOCKALL]],
     ['an exited main thread', 'main-thread-exited', python(EXITED_MAIN_THREAD)],
     [
       'a child that has lost its main thread',
@@ -209,6 +225,10 @@ fcntl.fcntl(fd, fcntl.F_NOTIFY, fcntl.DN_CREATE); step('ready')`;
   // No program can have this state on a machine without the feature.
   if (readFileSync('/proc/cpuinfo', 'utf8').includes(' ospke'))
     cases.push(['a protection key', 'uses-protection-keys', python(PROTECTION_KEY)]);
+  if (readFileSync('/proc/kallsyms', 'utf8').includes('sys_mseal'))
+    cases.push(['sealed memory', 'uses-mseal', python(SEAL)]);
+  if (existsSync('/sys/kernel/mm/hugepages/hugepages-2048kB'))
+    cases.push(['a mapped memfd with huge pages', 'unsupported-kernel-object', python(HUGE_MEMFD)]);
   if (existsSync('/proc/self/numa_maps'))
     cases.push(['a NUMA policy', 'uses-numa-policy', python(NUMA_POLICY)]);
 
@@ -245,6 +265,24 @@ fcntl.fcntl(fd, fcntl.F_NOTIFY, fcntl.DN_CREATE); step('ready')`;
     const remote = await start(['krgrun', '--node', 'n2', path]);
     await migrateTo(lab, remote.pid, 'n1');
     await finish(remote);
+  });
+});
+
+describe('state that CRIU drops', () => {
+  test('keeps the personality, the machine check policy, the umask and TCP_MAXSEG', async () => {
+    const program = await start([
+      ...['setarch', 'linux32', '--addr-no-randomize', '--3gb'],
+      ...python(`import socket; s = socket.socket(); s.setsockopt(6, socket.TCP_MAXSEG, 777)
+os.umask(0o27); libc.prctl(33, 1, 1, 0, 0); step('ready')
+for node in range(3):
+    step(f'{node}: {libc.personality(-1):x} {os.uname().machine} {libc.prctl(34, 0, 0, 0, 0)} {os.umask(0o27):o} {s.getsockopt(6, socket.TCP_MAXSEG)}')`),
+    ]);
+    for (const [index, node] of ['n2', 'n3', 'n1'].entries()) {
+      await migrateTo(lab, program.pid, node);
+      await advance(program, new RegExp(`${index}: .*\n`));
+      expect(program.running.stdout).toContain(`${index}: 8040008 i686 1 27 777\n`);
+    }
+    await finish(program);
   });
 });
 

@@ -117,6 +117,8 @@ export interface ProcFd {
   readonly fileSystem?: number | undefined;
   /** True for an eventfd with EFD_SEMAPHORE. Linux reports the flag since version 6.5. */
   readonly isSemaphore?: boolean | undefined;
+  /** True for a deleted file or a memfd that has extended attributes of the class `user`. */
+  readonly isAttributed?: boolean | undefined;
   /** For a pidfd, the outer PID of its process, or -1 if the process has been reaped. */
   readonly targetPid?: number | undefined;
 }
