@@ -84,8 +84,7 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
 }
 
 // Besides directory walks: a monitor such as ps reads /proc, an exiting process loses its main thread first, a
-// watcher is about to read its events, a write ends, a socket's queue empties, and the next attempt provides for
-// a new socket.
+// watcher is about to read its events, a socket's queue empties, and the next attempt provides for a new socket.
 const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'connection-not-accepted',
   'directory-open',
@@ -95,7 +94,6 @@ const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'socket-just-opened',
   'socket-queue-not-empty',
   'unread-inotify-events',
-  'write-in-progress',
 ]);
 
 /** Whether the refusal only means that the process has yet to reach a safe point, so that waiting can help. */

@@ -16,6 +16,7 @@
 #include "lib/mappings.h"
 #include "lib/proc.h"
 #include "lib/seccomp-filter.h"
+#include "lib/short-transfers.h"
 #include "lib/syscall-filter.h"
 #include "lib/text-files.h"
 
@@ -151,6 +152,7 @@ static enum verdict probe_landlock(pid_t tid, pid_t outsider, int *status) {
     /* Some calls, such as epoll_wait(2), fail with EINTR merely because of the stop. */
     if ((long)original.orig_rax >= 0 && (long)original.rax == -EINTR)
         original.rax = -(unsigned long)ERESTARTNOHAND;
+    continue_short_transfer(tid, &original);
     call = original;
     call.rip = find_syscall_instruction(tid);
     call.orig_rax = ~0UL;

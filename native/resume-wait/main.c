@@ -4,16 +4,18 @@
  * calls about to return EINTR.
  *
  *   krg-resume-wait PID@START_TICKS/UID < LINES
- *   krg-resume-wait PID@START_TICKS/UID --held
+ *   krg-resume-wait PID@START_TICKS/UID --held | --short
  *
  * Each line is "TID CALL NEWCALL ARG1 ARG2 ARG3 ARG4", in decimal. If thread TID is about to return EINTR
  * from system call CALL, the thread will instead execute NEWCALL with the given arguments. Other threads are
  * not changed, and the process stays frozen.
  *
- * With --held, each thread that is about to return EREMOTE repeats its call instead. homefs ends the calls
- * that it holds with that error (homefs/remote/held-calls.h).
+ * The agent uses the options just after a freeze. With --held, each thread that is about to return EREMOTE
+ * repeats its call instead. homefs ends the calls that it holds with that error (homefs/remote/held-calls.h).
+ * With --short, each thread that is about to return a short count continues (lib/short-transfers.h).
  */
 #include "lib/errors.h"
+#include "lib/short-transfers.h"
 #include "lib/traced-process.h"
 
 #include <errno.h>
@@ -72,18 +74,24 @@ static void restart_held_calls(struct tracee *tracee) {
     }
 }
 
+static void continue_short_transfers(struct tracee *tracee) {
+    for (int i = 0; i < tracee->count; i++)
+        continue_short_transfer(tracee->threads[i].tid, &tracee->threads[i].registers);
+}
+
 int main(int argc, char **argv) {
     struct sigaction alarm_action = {.sa_handler = on_alarm};
     struct tracee tracee;
     struct process_ref ref;
     program_name = "krg-resume-wait";
     bool is_held = argc == 3 && strcmp(argv[2], "--held") == 0;
-    if (argc != 2 + is_held || !parse_process_ref(atoi(argv[1]), argv[1], &ref))
-        die(EXIT_USAGE, "usage: krg-resume-wait PID@START_TICKS/UID {--held | < LINES}");
+    bool is_short = argc == 3 && strcmp(argv[2], "--short") == 0;
+    if (argc != 2 + is_held + is_short || !parse_process_ref(atoi(argv[1]), argv[1], &ref))
+        die(EXIT_USAGE, "usage: krg-resume-wait PID@START_TICKS/UID {--held | --short | < LINES}");
     sigaction(SIGALRM, &alarm_action, NULL);
     alarm(TIMEOUT_S);
     bool ok = seize_verified(&tracee, ref);
-    if (ok) (is_held ? restart_held_calls : read_requests)(&tracee);
+    if (ok) (is_held ? restart_held_calls : is_short ? continue_short_transfers : read_requests)(&tracee);
     ok = restore_threads(&tracee) && ok;
     detach_all(&tracee);
     if (!ok) die(EXIT_REFUSED, "%s", failure());

@@ -15,13 +15,6 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process has a directory open, and may be walking it.',
     remedy: 'Retry later, or use `migrate --force` if the program only keeps the directory open.',
   },
-  'write-in-progress': {
-    kind: 'busy',
-    message: ({ pid, fd, bytes }: { pid: number; fd: number; bytes: number }) =>
-      `process ${pid} is blocked in a write of ${bytes} bytes (descriptor ${fd}), which a migration would end early`,
-    summary: 'The process is blocked in a write of more than 256 KiB to a pipe, socket or terminal.',
-    remedy: 'Retry later, or use `migrate --force` if the program handles short writes.',
-  },
   'socket-just-opened': {
     kind: 'busy',
     message: () => 'the process tree opened a socket while the migration was being prepared',

@@ -69,7 +69,7 @@ test.each([
 ])("migrates %s without touching root's directory", async (_title, uid, linkPrefix) => {
   const before = statRootDirs();
   const { running, pid } = await start(uid, linkPrefix);
-  await migrateTo(lab, pid, 'n2');
+  await lab.output('n1', ['migrate', '--force', String(pid), 'n2']); // a deleted directory is no safe point
   expect(statRootDirs()).toEqual(before);
   expect(await locateProcess(lab, pid)).toBe('n2');
   await expectToContinue(running);

@@ -1,53 +1,25 @@
 // Preflight checks of the system calls in which the threads of a process tree are blocked. The checks read one
 // file of /proc for each thread, and therefore cover a limited number of threads.
-import { refusal, type Refusal } from '../../../proto/errors';
-import { listTasks, readProcLink } from '../../platform/linux/proc/proc';
+import { listTasks } from '../../platform/linux/proc/proc';
 import { readThreadSyscall, type ThreadSyscall } from '../../platform/linux/proc/threads';
 import type { NodeProcess } from '../../platform/linux/process-table';
 
 const MAX_THREADS_CHECKED = 128;
-// Copy loops such as cat(1) write at most this much at a time. They handle short counts, and are blocked
-// nearly all the time when they feed a slower program, so their writes must not postpone a migration.
-const MAX_COPY_BUFFER_BYTES = 256n << 10n;
-const STREAM_LINK = /^(pipe:|socket:|\/dev\/(pts\/|tty))/;
 
 // System call numbers from the kernel's arch/x86/entry/syscalls/syscall_64.tbl.
-const WRITE_CALLS = new Set([1, 44]); // write, sendto
 const SEMAPHORE_CALLS = new Set([65, 220]); // semop, semtimedop
 const STAT_CALLS = new Set([4, 5, 6, 262, 332]); // stat, fstat, lstat, newfstatat, statx
 // epoll_wait, epoll_pwait, epoll_pwait2 and rt_sigtimedwait
 const FAIL_AFTER_THAW = new Set([232, 281, 441, 128, ...SEMAPHORE_CALLS]);
 
-interface BlockedThread extends ThreadSyscall {
-  readonly process: NodeProcess;
-}
-
-function blockedThreads(processes: readonly NodeProcess[]): BlockedThread[] {
+function blockedThreads(processes: readonly NodeProcess[]): ThreadSyscall[] {
   const threads: { process: NodeProcess; tid: number }[] = [];
   for (const process of processes) {
     if (threads.length >= MAX_THREADS_CHECKED) break;
     const tids = process.stat.threads > 1 ? listTasks(process.outerPid) : [process.outerPid];
     for (const tid of tids.slice(0, MAX_THREADS_CHECKED - threads.length)) threads.push({ process, tid });
   }
-  return threads.flatMap(({ process, tid }) => {
-    const call = readThreadSyscall(process.outerPid, tid, 1);
-    return call === undefined ? [] : [{ ...call, process }];
-  });
-}
-
-/**
- * Returns a refusal if a thread is blocked in a large write to a pipe, socket or terminal. The freeze itself
- * would end the call with a short count, so the check is of use only before the freeze.
- */
-export function largeWriteReason(processes: readonly NodeProcess[]): Refusal | undefined {
-  for (const { number, args, process } of blockedThreads(processes)) {
-    const [descriptor = 0n, , bytes = 0n] = args;
-    if (!WRITE_CALLS.has(number) || bytes <= MAX_COPY_BUFFER_BYTES) continue;
-    const fd = Number(BigInt.asIntN(32, descriptor));
-    if (STREAM_LINK.test(readProcLink(process.outerPid, `fd/${fd}`) ?? ''))
-      return refusal('write-in-progress', { pid: process.pid, fd, bytes: Number(bytes) });
-  }
-  return undefined;
+  return threads.flatMap(({ process, tid }) => readThreadSyscall(process.outerPid, tid, 1) ?? []);
 }
 
 /** Returns whether a thread waits for a System V semaphore. */

@@ -3,7 +3,7 @@
 // moment when CRIU can dump them.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Refusal, TreeRef__Output } from '../../../proto';
-import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
+import { refusal, RefusalError } from '../../../proto/errors';
 import { decideDump } from '../protocol/source-copy';
 import type { AgentContext } from '../../context';
 import { diskFullReason } from '../../platform/daemon/private-directory';
@@ -12,7 +12,7 @@ import { Cgroups } from '../../platform/linux/cgroups';
 import type { DataLink } from '../common/data-link';
 import { toFrozenRef, type FrozenProcess, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { freezeWithoutLocks, type BlockingLockFinder } from './file-locks';
-import { restartHeldCalls } from './held-calls';
+import { continueCutCalls } from './cut-calls';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
 import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
 import { checkCgroups, checkForLandlock } from './hidden-confinement';
@@ -23,7 +23,7 @@ import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { confirmSleeps, recordInterruptedWaits } from './thread-waits';
-import { isReturningFromStat, largeWriteReason } from '../preflight/blocked-calls';
+import { isReturningFromStat } from '../preflight/blocked-calls';
 import { hasEnded, type TreeFacts } from '../preflight/tree-facts';
 
 type Dependencies = Pick<
@@ -217,7 +217,6 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
     table.refreshChanged();
     // The CRIU that restored a guest stays in the guest's cgroup for a few milliseconds.
     if (!isRestorerStillRunning(agent, root)) {
-      if (needsSafePoint === true) assertNoLargeWrite(table, root);
       await confirmSleeps(
         agent.sleepTimes,
         table.treeOf(root).map(({ outerPid }) => outerPid),
@@ -225,7 +224,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
       await Cgroups.freeze(cgroup);
       table.refreshAfterFreeze();
       const processes = table.treeOf(root);
-      await restartHeldCalls(agent, processes);
+      await continueCutCalls(agent, processes);
       const isTooEarly =
         (await findVforkParent(processes)) !== undefined ||
         (needsSafePoint === true && round <= MAX_ROUNDS_AFTER_STAT && isReturningFromStat(processes));
@@ -236,17 +235,12 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
   }
   await Cgroups.freeze(cgroup);
   table.refreshAfterFreeze();
-  await restartHeldCalls(agent, table.treeOf(root));
+  await continueCutCalls(agent, table.treeOf(root));
   const vforkParent = await findVforkParent(table.treeOf(root));
   if (isRestorerStillRunning(agent, root))
     throw new Error(`the CRIU that restored ${root.pid} has not exited`);
   if (vforkParent !== undefined)
     throw new RefusalError(refusal('in-vfork', { pid: vforkParent.pid, comm: vforkParent.stat.comm }));
-}
-
-function assertNoLargeWrite(table: ProcessTable, root: NodeProcess): void {
-  const reason = largeWriteReason(table.treeOf(root));
-  if (reason !== undefined) throw new RefusalError(cannotMigrate(root.pid, root.stat.comm, reason));
 }
 
 // Thaws a tree that will be frozen again shortly. First records the interrupted system calls, which the

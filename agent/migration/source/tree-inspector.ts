@@ -48,7 +48,6 @@ import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../pla
 import { isNonCanonical } from '../../platform/linux/terminal';
 import { mappedFileLockerReason, sharedWritableMaps } from '../preflight/shared-resources';
 import { DescriptorIndex } from '../preflight/descriptor-index';
-import { largeWriteReason } from '../preflight/blocked-calls';
 import { gatherTreeFacts } from '../preflight/large-trees';
 import { memoryPolicyReason } from '../preflight/memory-policies';
 import { directoryFingerprints, unsafePointReason } from '../preflight/safe-points';
@@ -141,7 +140,7 @@ export class TreeInspector {
       const residentRanges = await this.residentFiles(facts);
       const servedFiles = this.servedFiles(root, facts);
       const unsafePoint = toRefusalMessage(
-        this.whyUnsafeToFreeze(root, facts) ?? (await memoryPolicyReason(this.agent.files, facts.processes)),
+        this.whyUnsafe(root, facts) ?? (await memoryPolicyReason(this.agent.files, facts.processes)),
       );
       const description = await this.description(ref, root, facts);
       return ok({ ...description, lockObstacle, residentRanges, servedFiles, unsafePoint });
@@ -153,11 +152,6 @@ export class TreeInspector {
   /** Returns why the tree is not at a safe point (preflight/safe-points.ts), or undefined if it is. */
   whyUnsafe(root: NodeProcess, facts: TreeFacts): Refusal | undefined {
     return unsafePointReason(facts, this.agent.guests.get(root.pid)?.record.openDirectories);
-  }
-
-  // Adds the check that is of use only while the tree still runs.
-  private whyUnsafeToFreeze(root: NodeProcess, facts: TreeFacts): Refusal | undefined {
-    return this.whyUnsafe(root, facts) ?? largeWriteReason(facts.processes);
   }
 
   private whyFrozenOrInJob(root: NodeProcess): Refusal | undefined {
@@ -201,7 +195,7 @@ export class TreeInspector {
         facts.reason ??
         this.whyTiedToParent(root) ??
         (this.migratesAutomatically(root) ? await this.whyInteractive(facts) : undefined);
-      const unsafePoint = this.whyUnsafeToFreeze(root, facts);
+      const unsafePoint = this.whyUnsafe(root, facts);
       return { reason, unsafePoint, socketBytes: facts.socketBytes };
     });
   }

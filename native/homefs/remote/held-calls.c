@@ -71,7 +71,7 @@ bool hold_after_reply(const struct fuse_in_header *in, uint64_t kernel_unique, u
     return is_held;
 }
 
-/* agent/migration/source/held-calls.ts has the same list of calls. */
+/* agent/migration/source/cut-calls.ts has the same list of calls. */
 static bool connects_processes(const struct held_call *call, int number) {
     if (call->in.opcode == FUSE_MKNOD) return number == SYS_bind;
     if (call->type == S_IFIFO)

@@ -117,19 +117,6 @@ describe('safe points', () => {
     await finish(program);
   });
 
-  test('waits for a large write, which the freeze would cut short', async () => {
-    const program = await start(
-      python(`import select, threading; r, w = os.pipe(); counts = []; size = 1 << 20
-writer = threading.Thread(target=lambda: (counts.append(os.write(w, bytes(size))), os.close(w))); writer.start()
-select.select([r], [], []); step('ready')
-while os.read(r, size): pass
-writer.join(); step(f'wrote {counts[0]}')`),
-    );
-    expect(await refusalOf(program, 'n2')).toMatch(refusalStderr('migrate', 'write-in-progress'));
-    await advance(program, /wrote 1048576/);
-    await finish(program);
-  });
-
   test('provides for a socket that is opened just before the freeze', async () => {
     const program = await start(
       python(`import socket; step('ready'); server = socket.create_server(('127.0.0.1', 0)); step('open')
