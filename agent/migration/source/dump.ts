@@ -135,12 +135,7 @@ export async function runDump(
   patchWaitsInImages(tree.directory, waits);
   makeTimersRelative(tree.directory);
   recordZombieStatuses(tree, isGuest);
-  for (const process of processes)
-    setProcessFlags(
-      tree.directory,
-      isGuest ? process.pid : process.outerPid,
-      readProcessFlags(process.outerPid),
-    );
+  recordProcessFlags(tree, isGuest);
   for (const { outerPid } of processes)
     rearmDueTimers(tree.directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
   return rejection ?? imagesReason(tree, owner);
@@ -174,6 +169,11 @@ function recordZombieStatuses({ record, directory }: FrozenTree, isGuest: boolea
     readZombies(parent.outerPid),
   ))
     setZombieStatus(directory, isGuest ? innerPid : outerPid, status);
+}
+
+function recordProcessFlags({ record, directory }: FrozenTree, isGuest: boolean): void {
+  for (const { pid, outerPid } of record.processes)
+    setProcessFlags(directory, isGuest ? pid : outerPid, readProcessFlags(outerPid));
 }
 
 async function imagesReason({ record, directory }: FrozenTree, owner: Owner): Promise<Refusal | undefined> {
