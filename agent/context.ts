@@ -6,6 +6,7 @@
 // network.
 import type { Bandwidth } from './migration/trees/migration-history';
 import type { DepartureImages } from './migration/common/departure-images';
+import type { IdlePriority } from './platform/linux/idle-priority';
 import type { Guests } from './migration/trees/guests';
 import type { Cgroups } from './platform/linux/cgroups';
 import type { CriuFeatures } from './platform/criu/features';
@@ -29,6 +30,7 @@ import type { Sandboxes } from './migration/sandbox/sandboxes';
 export interface AgentContext extends ClusterContext {
   readonly table: ProcessTable;
   readonly cgroups: Cgroups;
+  readonly idlePriority: IdlePriority;
   readonly pidCursor: PidCursor;
   readonly guestNamespace: SupervisedNamespace;
   readonly sleepTimes: SleepTimes;

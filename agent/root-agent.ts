@@ -53,6 +53,8 @@ import { PostcopyServer } from './migration/source/postcopy-server';
 import { FrozenTrees } from './migration/source/frozen-trees';
 import { InDoubtResolver } from './migration/recovery/in-doubt-resolver';
 import { SupervisedNamespace } from './platform/linux/guest-namespace';
+import { IdlePriority } from './platform/linux/idle-priority';
+import { Workstation } from './scheduling/workstation/workstation';
 import { Inventory } from './api/inventory/inventory';
 import { ReservedPids } from './migration/recovery/reserved-pids';
 import { RemoteTrees } from './migration/trees/remote-trees';
@@ -187,6 +189,7 @@ async function openNode(config: Config, nativeDirectory: string) {
     guestNamespace,
     table,
     cgroups,
+    idlePriority: new IdlePriority(cgroups.idleRoot),
     sleepTimes: new SleepTimes(),
     files: new UserFiles(nativeDirectory, member.log),
   };
@@ -207,7 +210,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
       recordArrival: (pid, isHere) => balancer.onArrivalFinished(pid, isHere),
     },
     taskMemory,
-    (start) => buildRunAsCommand(node.nativeDirectory, cgroups, peers.self.id, start),
+    (start) => buildRunAsCommand(node.nativeDirectory, cgroups, config, start),
   );
   const sandboxes = new Sandboxes(node, (id) =>
     agent.guests.allWithLeftBehind().some(({ record }) => record.sandbox?.id === id),
@@ -468,6 +471,7 @@ async function serve(
   const checkpoints = new Checkpoints(agent, components);
   const jobs = new Jobs(agent, { ...components, checkpoints, requests });
   const drainService = new DrainService({ ...components, checkpoints, jobs });
+  const workstation = new Workstation(components, drainService);
   const netboot = new Netboot(agent, (action) =>
     membership.requests.manageJoinRequests({
       action,
@@ -481,9 +485,10 @@ async function serve(
     requests,
     migrations,
     drainService,
+    workstation,
     priorities,
     homeLimits,
-    scheduler: new SchedulerRequests(agent, balancer, capabilities, (process) =>
+    scheduler: new SchedulerRequests(agent, balancer, capabilities, workstation, (process) =>
       components.queue.waitReasonOf(process),
     ),
     membership: membership.requests,
@@ -524,6 +529,7 @@ async function serve(
   );
   await socketListener.open();
   clusterProcfs.mount(); // needs view.sock
+  const stopWorkstation = workstation.start(); // first, so that a reclaimed node never appears open
   balancer.start(); // other nodes now learn of this node, and may call immediately
   await remoteTrees.adopt(); // needs the peer listener, because some guests run on this node
   preExecMigrations.recover(); // reports the outcome to callers that were waiting for a migration
@@ -545,6 +551,7 @@ async function serve(
     ),
     ...membership.loops,
     jobs.start(),
+    stopWorkstation,
     watchEvictionNotice(agent, drainService),
     components.nodeWatch.start(agent.log),
     components.clusterWatch.start(),

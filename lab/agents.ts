@@ -137,6 +137,7 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     survive: defaults.survive,
     drain: defaults.drain,
     untrusted: { users: [] },
+    workstation: { ...defaults.workstation, owners: [] },
     sandbox: {
       ...defaults.sandbox,
       hidden: [...defaults.sandbox.hidden],

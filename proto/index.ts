@@ -147,6 +147,8 @@ export type * from './generated/krg/LogEntry';
 export type * from './generated/krg/LogRequest';
 export type * from './generated/krg/ProgressReply';
 export type * from './generated/krg/ProgressRequest';
+export type * from './generated/krg/ReclaimReply';
+export type * from './generated/krg/ReclaimRequest';
 export type * from './generated/krg/LoggedMigration';
 export type * from './generated/krg/ProcessDescription';
 export type * from './generated/krg/MemberRumor';

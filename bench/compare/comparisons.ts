@@ -5,6 +5,7 @@ import { compareCrowd, compareShortJobs } from './batches';
 import { compareBuild } from './build';
 import { compareDowntime, compareDrain } from './downtime';
 import { compareCommands, compareFileCreation } from './overhead';
+import { compareOwner } from './owner';
 import { countRoundTrips } from './round-trips';
 import { LAN_LATENCY_MS } from './user-lab';
 
@@ -20,6 +21,7 @@ const MEASUREMENTS: readonly (readonly [string, number, (budgetMs: number) => Pr
   ['build', 240, compareBuild],
   ['short-jobs', 130, compareShortJobs],
   ['crowd', 200, compareCrowd],
+  ['owner', 40, compareOwner],
 ];
 
 export const COMPARISONS = Object.fromEntries(

@@ -41,6 +41,8 @@ import type {
   HistoryRequest,
   ProcessList__Output,
   ProgressReply__Output,
+  ReclaimReply__Output,
+  ReclaimRequest,
   Refusal__Output,
   RestartReply__Output,
   RestartRequest,
@@ -93,6 +95,7 @@ export interface LocalAgent {
   config(): Promise<Result<ConfigReply__Output>>;
   balance(on: boolean): Promise<Result<BalanceReply__Output>>;
   scheduler(request: SchedulerRequest): Promise<Result<SchedulerReply__Output>>;
+  reclaim(request: ReclaimRequest): Promise<Result<ReclaimReply__Output>>;
   why(pid: number): Promise<Result<WhyReply__Output>>;
   createToken(request: TokenRequest): Promise<Result<TokenReply__Output>>;
   listTokens(): Promise<Result<TokenReply__Output>>;
@@ -235,6 +238,8 @@ export function createAgentClient(
     balance: (on) => call(otherMs, (options, callback) => client.balance({ on }, options, callback)),
     scheduler: async (request) =>
       unwrapRefusal(await call(otherMs, (options, callback) => client.scheduler(request, options, callback))),
+    reclaim: async (request) =>
+      unwrapRefusal(await call(migrateMs, (options, callback) => client.reclaim(request, options, callback))),
     why: async (pid) =>
       unwrapRefusal(await call(otherMs, (options, callback) => client.why({ pid }, options, callback))),
     createToken: async (request) =>

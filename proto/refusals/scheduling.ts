@@ -56,6 +56,43 @@ export const SCHEDULING_REFUSALS = {
     summary: 'The scheduler ignores the processes of krg itself.',
     remedy: 'Choose a process that `krgps` lists.',
   },
+  'target-in-use': {
+    kind: 'busy',
+    message: ({ node }: { node: string }) => `${node} accepts no guests while its owner needs the machine`,
+    summary: 'The owner of the workstation is active, or has run `krgadm reclaim`.',
+    remedy: 'Choose another node, or wait until `krgadm nodes` shows the node as plainly online.',
+  },
+  'guest-memory-cap': {
+    kind: 'no-room',
+    message: ({ node, available, needed }: { node: string; available: string; needed: string }) =>
+      `the workstation ${node} has ${available} left for guests, and ${needed} are needed`,
+    summary: 'The guests of the workstation would exceed their memory cap.',
+    remedy: 'Choose another node, or raise `workstation.guest_memory_percent` there.',
+  },
+  'real-time-guest': {
+    kind: 'no-room',
+    message: () => 'a workstation accepts no guest that has or may take a real-time scheduling policy',
+    summary: 'A real-time thread would escape the idle priority that guests have on a workstation.',
+    remedy: 'Start the program without a real-time policy and after `ulimit -r 0`, or choose another node.',
+  },
+  'not-the-owner': {
+    kind: 'not-permitted',
+    message: ({ node }: { node: string }) => `only root and the owners of ${node} may reclaim the node`,
+    summary: 'The user is not an owner of the workstation.',
+    remedy: 'Ask the administrator to add you to `workstation.owners` in krg.toml.',
+  },
+  'reclaim-by-guest': {
+    kind: 'not-permitted',
+    message: ({ node }: { node: string }) => `a guest cannot reclaim ${node}`,
+    summary: 'The command came from another node.',
+    remedy: 'Log in on the workstation, and run `krgadm reclaim` there.',
+  },
+  'invalid-reclaim-duration': {
+    kind: 'bad-input',
+    message: ({ text }: { text: string }) => `invalid duration ${JSON.stringify(text)} for --for`,
+    summary: 'The duration of a reclaim is not a duration of at most 30 days.',
+    remedy: 'Give a duration of at most 30d, such as `--for 8h`.',
+  },
   'drain-in-progress': {
     kind: 'busy',
     message: ({ node }: { node: string }) => `${node} is already draining`,

@@ -10,8 +10,10 @@ import type { Capacity } from '../load/samples';
  * - `draining`: accepts no guests, and is migrating its processes away.
  * - `quiet`: accepts manual migrations, but hides its load and so receives no automatic migrations.
  * - `no-criu`: has no usable CRIU, and so neither sends nor accepts migrations.
+ * - `in-use`, `reclaimed`: a workstation that accepts no guests, because its owner is active or has run
+ *   `krgadm reclaim`.
  */
-export type Admission = 'open' | 'blocked' | 'draining' | 'quiet' | 'no-criu';
+export type Admission = 'open' | 'blocked' | 'draining' | 'quiet' | 'no-criu' | 'in-use' | 'reclaimed';
 
 /** The load report that a node publishes about itself. Loads are in runnable threads. */
 export interface NodeReport extends Capacity {

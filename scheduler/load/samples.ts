@@ -31,6 +31,8 @@ export interface NodeSample extends Capacity {
   /** Number of guests (migrated process trees) that run on this node. */
   readonly guests: number;
   readonly maxGuests: number;
+  /** On a workstation, the memory that arriving guests may still take (see rules/owner.ts). */
+  readonly admissibleGuestBytes?: number | undefined;
 }
 
 /**

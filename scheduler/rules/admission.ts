@@ -14,6 +14,7 @@ import { withNextSeq } from '../load/local-load';
 import { formatBytes } from '../state/format';
 import { capacityHints } from '../load-exchange/capacity-hints';
 import { projectLocalRunnable } from './cluster-view';
+import { isOwnerClaim, whyOverGuestCap } from './owner';
 
 /**
  * Decides whether this node accepts an incoming process now. After an ok result, the caller must immediately
@@ -88,7 +89,7 @@ function hintsFor(state: SchedulerState, requester: number, now: number): readon
 
 function findRejection(
   state: SchedulerState,
-  { purpose, rssBytes, limitRunnable }: ReserveRequestEvent,
+  { purpose, pid, rssBytes, limitRunnable }: ReserveRequestEvent,
   runnable: number,
   config: PolicyConfig,
 ): Refusal | undefined {
@@ -112,6 +113,12 @@ function findRejection(
       incoming,
       limit: sample.maxGuests,
     });
+  const overCap = whyOverGuestCap(
+    nodeName,
+    sample.admissibleGuestBytes,
+    reservedBytes(reservations) + rssBytes,
+  );
+  if (overCap !== undefined && homeOf(pid) !== state.config.nodeId) return overCap;
   if (memoryDeficitBytes(sample, 0, config) > 0) return refusal('target-memory-pressure', { node: nodeName });
   const free =
     sample.freeMemoryBytes -
@@ -129,6 +136,7 @@ function closedReason(state: SchedulerState): Refusal | undefined {
   const { nodeName } = state.config;
   const admission = localAdmission(state);
   if (admission === 'blocked') return refusal('target-blocked', { node: nodeName });
+  if (isOwnerClaim(admission)) return refusal('target-in-use', { node: nodeName });
   return admission === 'open'
     ? undefined
     : refusal('target-not-accepting', { node: nodeName, state: admission });

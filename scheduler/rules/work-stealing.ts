@@ -1,6 +1,7 @@
 // Both sides of work stealing in the scheduler. A node with a free CPU requests work from the most loaded
 // node in its load table, and that node (the donor) sends the process that gains most. Many idle nodes can
 // thus relieve an overloaded node concurrently.
+import { isOwnerClaim } from './owner';
 import { withChanges, advertisedAdmission, statusOf, type SchedulerState } from '../state/state';
 import { runnableAfterArrival, EPSILON } from '../policies/balance-targets';
 import { findReservation, withReservation } from '../state/reservation-ledger';
@@ -198,7 +199,7 @@ export function withEarlyStolenArrival(
 function mayDonateWork(state: SchedulerState): boolean {
   return (
     state.balance &&
-    state.admission === 'open' &&
+    (state.admission === 'open' || isOwnerClaim(state.admission)) &&
     state.config.policy.pull &&
     getPolicy(state.policyName).stealsWork
   );

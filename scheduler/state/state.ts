@@ -23,7 +23,7 @@ export interface SchedulerState {
   readonly config: SchedulerConfig;
   readonly policyName: PolicyName;
   readonly balance: boolean;
-  /** Whether the node is draining. `localAdmission` combines this field with `switches.block`. */
+  /** Whether the node is draining or claimed by its owner. `localAdmission` combines this field with `switches.block`. */
   readonly admission: Admission;
   /** False while the node's CRIU is missing, untested or failing the self-test. */
   readonly hasCriu: boolean;

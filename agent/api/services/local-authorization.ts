@@ -43,6 +43,7 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMeth
   Balance: 'only root may switch automatic migration on or off',
   Scheduler: ({ settings }) => (settings.length > 0 ? 'only root may change scheduler settings' : undefined),
   Drain: 'only root may drain a node',
+  Reclaim: undefined, // agent/scheduling/workstation/workstation.ts admits only the node's owners
   CreateToken: 'only root may add nodes',
   ListTokens: 'only root may list join tokens',
   RevokeToken: 'only root may revoke a token',

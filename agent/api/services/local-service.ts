@@ -17,6 +17,7 @@ import type { Caller, LocalCaller } from '../../platform/native/peer-credentials
 import type { Jobs } from '../../checkpoint/jobs/jobs';
 import type { Checkpoints } from '../../checkpoint/checkpoints';
 import type { DrainService } from '../../scheduling/drain/drain-service';
+import type { Workstation } from '../../scheduling/workstation/workstation';
 import { guardCaller } from './caller-guard';
 import { guardRootOnly, refusedCalls } from './local-authorization';
 import { RequestBudget } from '../../cluster/rpc/request-budget';
@@ -60,6 +61,7 @@ export interface LocalServiceDeps {
   readonly history: HistoryRequests;
   readonly scheduler: SchedulerRequests;
   readonly drainService: DrainService;
+  readonly workstation: Workstation;
   readonly membership: AdminRequests;
   readonly signals: Signals;
   readonly waits: ProcessWaits;
@@ -82,6 +84,7 @@ function handlers(
     history,
     scheduler,
     drainService,
+    workstation,
     membership,
     signals,
     waits,
@@ -108,6 +111,7 @@ function handlers(
     Scheduler: unary((request) => scheduler.handleCluster(request)),
     Why: unary(({ pid }) => scheduler.explain(pid)),
     Drain: (stream) => drainService.serve(stream),
+    Reclaim: unary((request) => workstation.reclaim(request, caller)),
     CreateToken: unary((request) => membership.createToken(request)),
     ListTokens: unary(() => membership.listTokens()),
     RevokeToken: unary(({ id }) => membership.revokeToken(id)),

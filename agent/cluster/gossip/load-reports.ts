@@ -3,6 +3,7 @@
 //
 // To keep reports small, a node's rarely changing *facts* (CPU count, speed, total memory) travel separately.
 // Each version of the facts is sent only once per stream.
+import { isOwnerClaim } from '../../../scheduler/rules/owner';
 import type {
   LoadReport,
   LoadReport__Output,
@@ -24,6 +25,8 @@ const FLAG = {
   interactive: 16,
   quiet: 32,
   noCriu: 64,
+  inUse: 128,
+  reclaimed: 256,
 } as const;
 const DECISECOND_MS = 100;
 
@@ -205,10 +208,13 @@ function toReport(
 
 function flagsOf({ admission, degraded, interactive }: WireEntry, balance: boolean): number {
   // A quiet node (which hides its load and accepts only manual migrations) also sets the `blocked` flag.
-  // Older agents that do not know the `quiet` flag then still send the node nothing automatically.
+  // Older agents that do not know the `quiet` flag then still send the node nothing automatically. The
+  // same applies to a workstation that its owner claims.
   const set = {
     quiet: admission === 'quiet',
-    blocked: admission === 'blocked' || admission === 'quiet',
+    blocked: admission === 'blocked' || admission === 'quiet' || isOwnerClaim(admission),
+    inUse: admission === 'in-use',
+    reclaimed: admission === 'reclaimed',
     draining: admission === 'draining',
     noCriu: admission === 'no-criu',
     balance,
@@ -279,6 +285,8 @@ function admissionOf(flags: number): Admission {
   if ((flags & FLAG.draining) !== 0) return 'draining';
   if ((flags & FLAG.quiet) !== 0) return 'quiet';
   if ((flags & FLAG.noCriu) !== 0) return 'no-criu';
+  if ((flags & FLAG.inUse) !== 0) return 'in-use';
+  if ((flags & FLAG.reclaimed) !== 0) return 'reclaimed';
   return (flags & FLAG.blocked) !== 0 ? 'blocked' : 'open';
 }
 

@@ -41,6 +41,7 @@ import { checkFrozenTree, confirmedRootOpened } from './arrival-checks';
 import { resolveArrivalFiles, type ArrivalFiles } from './arrival-files';
 import { IncomingMemory } from './incoming-memory';
 import { queryHomeForVerdict } from './query-home';
+import { checkWorkstation } from './workstation-checks';
 import { assertOwnProcesses, sanitizeDescription } from '../common/sanitize-description';
 import { ManifestReceiver } from '../common/tree-manifest';
 import {
@@ -70,6 +71,7 @@ type Dependencies = Pick<
   | 'files'
   | 'guestNamespace'
   | 'guests'
+  | 'idlePriority'
   | 'homeLocks'
   | 'identity'
   | 'journal'
@@ -193,7 +195,11 @@ export class IncomingMigrations {
     const isMaintenance =
       schedulerState.admission === 'draining' && program.length > 0 && files === null && description.isRoot;
     const limit = limitRunnable > 0 ? limitRunnable : undefined;
-    return isMaintenance ? ok(undefined) : acceptArrival(schedulerState, limit, pid, source);
+    if (isMaintenance) return ok(undefined);
+    const admission = acceptArrival(schedulerState, limit, pid, source);
+    if (!admission.ok) return admission;
+    const reason = checkWorkstation(this.agent.config, schedulerState, { files, program }, description);
+    return reason === undefined ? admission : refused(reason);
   }
 
   // Admits a tree and decides how the tree accesses its files. Also rolls back any earlier attempt to bring

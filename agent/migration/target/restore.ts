@@ -28,6 +28,7 @@ import {
   assignCapabilityCgroups,
 } from './restored-guest';
 import { planShim, reuseOrStartShim, startLaunch, type PlannedShim, type ShimPlan } from './shim';
+import { whyRealTime } from './workstation-checks';
 import { assertSocketSyntax } from './socket-syntax';
 import { setSocketOptions } from '../common/socket-options';
 import { StepTimer } from '../../platform/daemon/step-timer';
@@ -40,6 +41,7 @@ type Dependencies = Pick<
   | 'files'
   | 'guestNamespace'
   | 'guests'
+  | 'idlePriority'
   | 'log'
   | 'nativeDirectory'
   | 'nativeSockets'
@@ -102,8 +104,9 @@ export async function restorePaused(
   stepTimer.end('restore');
   if (refusal !== undefined) return refusal;
   const restored = readRestoredProcesses(agent.cgroups, plan);
-  const pidRefusal = checkRestoredPids(plan, restored, agent.peers.self.id);
-  if (pidRefusal !== undefined) return pidRefusal;
+  const treeRefusal =
+    checkRestoredPids(plan, restored, agent.peers.self.id) ?? applyIdlePriority(agent, plan);
+  if (treeRefusal !== undefined) return treeRefusal;
   await fetchLazyMemory(tree.pages, plan);
   if (plan.lazy.length > 0 && plan.mode !== 'postcopy') stepTimer.end('memory');
   assertSocketSyntax(plan.description);
@@ -118,6 +121,18 @@ export async function restorePaused(
   agent.guests.writePaused(record);
   stepTimer.end('record');
   enterPhase(tree, { name: 'paused', shim, record, steps: stepTimer.steps });
+  return undefined;
+}
+
+// Returns a refusal if the tree must have idle priority, but could escape that priority.
+function applyIdlePriority(
+  { cgroups, idlePriority, peers }: Dependencies,
+  plan: RestorePlan,
+): Refusal | undefined {
+  if (!cgroups.isIdleGuest(`guests/${plan.pid}.${plan.generation}`)) return undefined;
+  const reason = whyRealTime(plan.description, plan.program);
+  if (reason !== undefined) return cannotAccept(peers.self.name, plan.pid, reason);
+  idlePriority.syncV1();
   return undefined;
 }
 

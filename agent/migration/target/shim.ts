@@ -8,6 +8,7 @@ import type { AgentContext } from '../../context';
 import { holderArgument } from '../sandbox/holder';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { startDaemon } from '../../platform/linux/child-process';
+import { mustRunIdle } from '../../platform/linux/idle-priority';
 import { restoreRequest } from '../../platform/criu/criu';
 import {
   inheritFdEntries,
@@ -83,6 +84,8 @@ export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<Pla
   // CRIU changes into the image directory with the user's credentials, after entering the sandbox and before
   // the user may read the images.
   if (plan.program === undefined && plan.owner.kind === 'user') makeTraversable(plan.directory);
+  if (mustRunIdle(agent.config, plan.pid, plan.fileServerNode))
+    agent.cgroups.markIdle(`guests/${plan.pid}.${plan.generation}`);
   const { limits } = plan.description;
   const restoreBytes = RESTORE_MEMORY_FACTOR * plan.description.rssBytes;
   if (limits !== null)

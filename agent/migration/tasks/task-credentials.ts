@@ -15,7 +15,9 @@ import {
 import { refusal } from '../../../proto/errors';
 import { UNKNOWN_USER_NAME, userMismatchReason } from '../../platform/linux/user-names';
 import { whyAccountRefused } from '../../platform/native/account-check';
-import type { Cgroups } from '../../platform/linux/cgroups';
+import { Cgroups } from '../../platform/linux/cgroups';
+import { mustRunIdle, whyNotIdle } from '../../platform/linux/idle-priority';
+import type { Config } from '../../platform/config/config';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { claimUid } from '../../platform/linux/visiting-users';
@@ -40,7 +42,7 @@ export const RUN_AS_VARIABLE_PREFIX = 'KRG_ENV_';
 export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Buffer> {
   // Read the cgroup first. If the process is then found to belong entirely to the caller's user, the same was
   // true when the cgroup was read.
-  const cgroup = cgroups.nameOf(krgrun.pid) === undefined ? cgroups.pathOf(krgrun.pid) : undefined;
+  const cgroup = preferredCgroupOf(cgroups, krgrun.pid);
   const procTexts = readProcessSnapshot(krgrun.pid);
   if (procTexts === undefined) return refuse('task-caller-exited', { pid: krgrun.pid });
   const credentials = kernelCredentials(procTexts, krgrun);
@@ -58,6 +60,17 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Bu
   );
 }
 
+// The task of a guest that has idle priority gets idle priority too.
+function preferredCgroupOf(cgroups: Cgroups, pid: number): string | undefined {
+  if (cgroups.isIdle(pid)) return makeIdleTasksCgroup(cgroups);
+  return cgroups.nameOf(pid) === undefined ? cgroups.pathOf(pid) : undefined;
+}
+
+function makeIdleTasksCgroup(cgroups: Cgroups): string {
+  Cgroups.ensure(cgroups.idlePath('tasks'));
+  return cgroups.idlePath('tasks');
+}
+
 /**
  * The root agent's implementation of RunAsCommand. On the home node, a task joins krgrun's cgroup, unless
  * that is one of krg's own cgroups, and shares its CPU weight and limits. Other tasks join the `tasks`
@@ -66,12 +79,13 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Bu
 export function buildRunAsCommand(
   nativeDirectory: string,
   cgroups: Cgroups,
-  selfId: number,
+  config: Config,
   start: TaskStart__Output,
 ): string[] {
   const request = runAsRequestOf(start);
-  const preferred = homeOf(start.pid) === selfId ? (request.cgroups ?? []) : [];
-  const encoded = encodeControl('RunAs', { ...request, cgroups: [...preferred, cgroups.make('tasks')] });
+  const preferred = homeOf(start.pid) === config.node.id ? (request.cgroups ?? []) : [];
+  const fallback = mustRunIdle(config, start.pid) ? makeIdleTasksCgroup(cgroups) : cgroups.make('tasks');
+  const encoded = encodeControl('RunAs', { ...request, cgroups: [...preferred, fallback] });
   return [join(nativeDirectory, 'krg-run-as'), encoded.toString('hex')];
 }
 
@@ -101,7 +115,16 @@ export async function whyTaskUserRefused(
     { uid, gid, groups: groupsOf(start) },
     credentials.length > 0 ? groupNames : undefined,
   );
-  return accountReason ?? claimUid(agent, uid, userName);
+  const realTimeReason = mustRunIdle(agent.config, pid) ? whyTaskNotIdle(start) : undefined;
+  return accountReason ?? realTimeReason ?? claimUid(agent, uid, userName);
+}
+
+function whyTaskNotIdle(start: TaskIdentity): Refusal | undefined {
+  const { limits = [], policy } = runAsRequestOf(start).resources;
+  return whyNotIdle(
+    limits.map(({ hard }) => hard.low | hard.high),
+    [policy],
+  );
 }
 
 // A task arrives without credentials if its home node has a rootless agent. Such an agent could claim any

@@ -245,6 +245,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     const { isSuspended: _isSuspended, postcopySource: _memory, ...record } = guest.record;
     const leftRecord = { ...record, generation: -generation };
     this.recordStore.write(keyOf(leftRecord), leftRecord); // write the record before populating the cgroup
+    if (this.cgroups.isIdleGuest(name)) this.cgroups.markIdle(`guests/${pid}.${-generation}`);
     if (leftRecord.limits !== undefined)
       this.cgroups.enableAccounting(`guests/${pid}.${-generation}`, leftRecord.limits);
     for (const stray of strays) {

@@ -7,6 +7,7 @@ import { ok, refusal, refuse, refused, type Refusal, type Refused, type Result }
 import { REQUESTED_MODES } from '../../../proto/migration-mode';
 import { MAX_NODE, MIN_NODE } from '../../../proto/pid';
 import { POLICY_NAMES } from '../../../scheduler/config/config';
+import { OWNER_POLICIES } from '../../../scheduler/rules/owner';
 import { parseDuration } from '../../../cli/format/time';
 import { accountListSchema } from './account-list';
 import { defaults } from './defaults';
@@ -43,7 +44,7 @@ const nodeId = integerBetween(MIN_NODE, MAX_NODE);
 const nodeName = v.pipe(text('a name without spaces'), v.regex(/[^\d]/, 'a name that is not only digits'));
 const address = text('a host name or an IP address');
 const port = v.optional(integerBetween(1, 65535), defaults.node.port);
-const speed = v.pipe(
+const positiveNumber = v.pipe(
   v.number('a number above 0'),
   v.finite('a number above 0'),
   v.gtValue(0, 'a number above 0'),
@@ -105,7 +106,7 @@ const configSchema = v.strictObject({
       ),
       // The relative CPU speed of this node. If absent, the speed is measured once
       // (agent/scheduling/balancing/cpu-benchmark.ts).
-      speed: v.optional(speed),
+      speed: v.optional(positiveNumber),
       // For a rootless agent that shares its machine with other agents: the number of CPUs that the agent
       // offers. The agent's load then counts only its own tasks.
       cpus: v.optional(integerBetween(1, 4096)),
@@ -127,6 +128,20 @@ const configSchema = v.strictObject({
         defaults.balance.fair_share_half_life_s,
       ),
       max_guests: v.optional(integerBetween(0, 65_536), defaults.balance.max_guests),
+    }),
+    {},
+  ),
+  // The priority of the machine's owner over the guests. scheduler/rules/owner.ts explains the policies.
+  workstation: v.optional(
+    v.strictObject({
+      owner_policy: v.optional(
+        v.picklist(OWNER_POLICIES, '"share", "yield" or "leave"'),
+        defaults.workstation.owner_policy,
+      ),
+      owners: v.optional(accountListSchema, [...defaults.workstation.owners]),
+      guest_memory_percent: v.optional(integerBetween(1, 100), defaults.workstation.guest_memory_percent),
+      idle_time_s: v.optional(integerBetween(1, 604_800), defaults.workstation.idle_time_s),
+      busy_cpus: v.optional(positiveNumber, defaults.workstation.busy_cpus),
     }),
     {},
   ),

@@ -72,6 +72,28 @@ const DEFAULTS_TABLE = {
       'maximum number of guests on this node; with the default, memory runs out first',
     ),
   },
+  workstation: {
+    owner_policy: withReason(
+      'share',
+      '"share" treats guests like local processes, "yield" gives guests idle priority and a memory cap, and "leave" also sends guests away while the owner is active',
+    ),
+    owners: withReason(
+      [],
+      'who may run krgadm reclaim on this node, such as ["alice", "@staff"]; root always may',
+    ),
+    guest_memory_percent: withReason(
+      50,
+      'share of memory above which the guests of a workstation must leave; the rest stays free for the owner',
+    ),
+    idle_time_s: withReason(
+      900,
+      'time without activity before a workstation accepts guests again; outlasts a short break',
+    ),
+    busy_cpus: withReason(
+      0.5,
+      "number of CPUs that local processes must use for 10 s to count as the owner's activity; above the load of an idle desktop",
+    ),
+  },
   limits: {
     remote_timeout_s: withReason(
       60,

@@ -10,6 +10,7 @@ const SECTIONS = [
   'access',
   'criu',
   'balance',
+  'workstation',
   'limits',
   'survive',
   'drain',

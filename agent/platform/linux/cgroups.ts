@@ -5,6 +5,9 @@
 // "capability record" is a cgroup whose name encodes the krg capabilities of its processes, such as
 // CAN_MIGRATE. Record cgroups are also created outside MOUNT/krg, below the cgroup that a process is already
 // in.
+//
+// On a workstation, the cgroups of guests are below MOUNT/krg-idle/krg instead, under the same names. A CPU
+// weight counts only among siblings, so idle priority needs a top-level cgroup (idle-priority.ts).
 import {
   chownSync,
   existsSync,
@@ -34,6 +37,9 @@ import {
 import { attempt, findCgroup2Mount, readCgroupPath, readStat } from './proc/proc';
 import { hasPid, identifyProcesses, type StartedProcess } from './proc/process-ref';
 
+export const IDLE_CGROUP = 'krg-idle';
+const OWN_PREFIX_PATTERN = new RegExp(`^(/${IDLE_CGROUP})?/krg/`);
+
 const WARM_UP_TIMEOUT_MS = 50; // Node.js's thread pool may be busy with a slow disk
 // A thread in uninterruptible sleep can delay a freeze. A freeze or a kill fails after this timeout.
 const FREEZE_TIMEOUT_MS = 5000;
@@ -62,6 +68,8 @@ export class Cgroups {
   private readonly reservedUntilMs = new Map<string, number>();
   /** For each `guests/PID.GENERATION`, the shared levels between `guests` and the guest's own cgroup. */
   private readonly sharedLevelsByGuest = new Map<string, string>();
+  /** The guests below MOUNT/krg-idle, each as `guests/PID.GENERATION`. */
+  private readonly idleGuests = new Set<string>();
   /** The expected memory of each incoming guest whose limits are not applied yet. */
   private readonly incomingBytes = new Map<string, number>();
   /** The original memory.max of each shared level whose limit was raised for incoming guests, by path. */
@@ -73,7 +81,9 @@ export class Cgroups {
     if (mount === undefined)
       throw new Error('cgroup v2 is not mounted; mount it with: mount -t cgroup2 none /sys/fs/cgroup');
     this.mount = mount;
-    for (const guestPath of listLeafCgroups(this.path('guests')))
+    const idlePaths = listLeafCgroups(this.idlePath('guests'));
+    for (const guestPath of idlePaths) this.idleGuests.add(`guests/${basename(guestPath)}`);
+    for (const guestPath of [...listLeafCgroups(this.path('guests')), ...idlePaths])
       if (guestPath.includes('/'))
         this.sharedLevelsByGuest.set(`guests/${basename(guestPath)}`, dirname(guestPath));
   }
@@ -82,10 +92,38 @@ export class Cgroups {
     const [guest = ''] = /^guests\/[^/]+/.exec(name) ?? [];
     const sharedLevels = this.sharedLevelsByGuest.get(guest);
     return join(
-      this.mount,
+      this.idleGuests.has(guest) ? this.idleRoot : this.mount,
       'krg',
       sharedLevels === undefined ? name : join('guests', sharedLevels, relative('guests', name)),
     );
+  }
+
+  /** The directory of the cgroup that has idle priority. */
+  get idleRoot(): string {
+    return join(this.mount, IDLE_CGROUP);
+  }
+
+  /** Returns the directory that a cgroup other than a guest's has below the idle cgroup. */
+  idlePath(name: string): string {
+    return join(this.idleRoot, 'krg', name);
+  }
+
+  /** Places a guest's cgroup below the idle cgroup. Has no effect once the guest's cgroup exists. */
+  markIdle(name: string): void {
+    if (!existsSync(this.path(name))) this.idleGuests.add(name);
+  }
+
+  isIdleGuest(name: string): boolean {
+    return this.idleGuests.has(name);
+  }
+
+  get hasIdleGuests(): boolean {
+    return this.idleGuests.size > 0;
+  }
+
+  /** Whether a process is below the idle cgroup. */
+  isIdle(pid: number): boolean {
+    return this.pathOf(pid)?.startsWith(`${this.idleRoot}/`) === true;
   }
 
   make(name: string): string {
@@ -114,8 +152,8 @@ export class Cgroups {
   /** Returns the name of a process's cgroup, or undefined if the process is outside MOUNT/krg. */
   nameOf(pid: number): string | undefined {
     const path = readCgroupPath(pid);
-    return path?.startsWith('/krg/')
-      ? path.slice('/krg/'.length).replace(SHARED_LEVELS_PATTERN, '')
+    return path !== undefined && OWN_PREFIX_PATTERN.test(path)
+      ? path.replace(OWN_PREFIX_PATTERN, '').replace(SHARED_LEVELS_PATTERN, '')
       : undefined;
   }
 
@@ -127,8 +165,8 @@ export class Cgroups {
     const name = basename(path ?? '');
     if (path === undefined || decodeSets(name) === undefined) return '';
     if (attempt(() => statSync(cgroupFile(path)).uid) !== 0) return '';
-    if (dirname(path) !== this.path('cap') && !path.startsWith(this.path('guests')))
-      this.externalRecordPaths.add(path);
+    const isOfGuest = path.startsWith(this.path('guests')) || path.startsWith(this.idlePath('guests'));
+    if (dirname(path) !== this.path('cap') && !isOfGuest) this.externalRecordPaths.add(path);
     return name;
   }
 
@@ -311,7 +349,7 @@ export class Cgroups {
   // Enables a controller for the children of `path`, and for each ancestor up to MOUNT/krg. The controllers
   // that the system enables for MOUNT/krg itself are left unchanged.
   private enableController(path: string, controller: string): void {
-    if (path !== this.path('')) this.enableController(dirname(path), controller);
+    if (dirname(path) !== this.mount) this.enableController(dirname(path), controller);
     writeLimit(path, 'cgroup.subtree_control', `+${controller}`);
   }
 
@@ -357,7 +395,8 @@ export class Cgroups {
   }
 
   childNames(parent: string): string[] {
-    return listLeafCgroups(this.path(parent)).map((name) => basename(name));
+    const paths = [this.path(parent), ...(parent === 'guests' ? [this.idlePath(parent)] : [])];
+    return paths.flatMap((path) => listLeafCgroups(path)).map((name) => basename(name));
   }
 
   /**
@@ -441,6 +480,7 @@ export class Cgroups {
     if (!Cgroups.remove(this.path(name)) && existsSync(this.path(name))) return;
     this.incomingBytes.delete(name);
     this.sharedLevelsByGuest.delete(name);
+    this.idleGuests.delete(name);
     for (const path of ancestors) {
       const originalLimit = this.originalMemoryLimits.get(path);
       if (Cgroups.remove(path)) this.originalMemoryLimits.delete(path);

@@ -1,13 +1,15 @@
 // Detects whether a person is working at this machine, so that the scheduler can avoid sending load here. A
 // person is present if a login terminal had recent input, as `w` would show, or if a graphical session is
-// active. The terminals of migrated programs do not count.
+// neither idle nor locked. The terminals of migrated programs do not count.
 import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { execFile } from './child-process';
 import { attempt } from './proc/proc';
 
 /** A user who has not typed for this long counts as absent. */
 const IDLE_THRESHOLD_MS = 5 * 60_000;
 /** Polls can be rare, because a person who sits down does not notice background load within seconds. */
 const POLL_INTERVAL_MS = 10_000;
+const LOGINCTL_TIMEOUT_MS = 2000;
 
 const RECORD_BYTES = 384; // size of struct utmp on 64-bit Linux; see utmp(5)
 const LINE_OFFSET = 8;
@@ -19,34 +21,64 @@ const SESSIONS = '/run/systemd/sessions';
 /** Caches the detection result. `setting` is the value of balance.interactive in krg.toml. */
 export class UserPresence {
   private lastPollMs = -Infinity;
-  private present = false;
+  private polling = Promise.resolve();
+  private inputAtMs: number | undefined;
 
   constructor(private readonly setting: 'auto' | 'yes' | 'no') {}
 
-  /** `nowMs` is a monotonic time. */
+  /** Returns the result of the last finished poll. `nowMs` is a monotonic time. */
   isPresent(nowMs: number): boolean {
     if (this.setting !== 'auto') return this.setting === 'yes';
-    if (nowMs - this.lastPollMs < POLL_INTERVAL_MS) return this.present;
-    this.lastPollMs = nowMs;
-    this.present = detectActiveUser(Date.now());
-    return this.present;
+    void this.lastInputMs(nowMs, POLL_INTERVAL_MS);
+    return Date.now() - (this.inputAtMs ?? -Infinity) < IDLE_THRESHOLD_MS;
+  }
+
+  /**
+   * Returns the Unix time at which a user last typed or used the desktop, or undefined if nobody is logged in.
+   * Polls unless the last poll is younger than `maxAgeMs`. Never rejects.
+   */
+  async lastInputMs(nowMs: number, maxAgeMs: number): Promise<number | undefined> {
+    if (this.setting !== 'auto') return this.setting === 'yes' ? Date.now() : undefined;
+    if (nowMs - this.lastPollMs >= maxAgeMs) {
+      this.lastPollMs = nowMs;
+      this.polling = detectLastInput().then((atMs) => void (this.inputAtMs = atMs));
+    }
+    await this.polling;
+    return this.inputAtMs;
   }
 }
 
-function detectActiveUser(unixMs: number): boolean {
+async function detectLastInput(): Promise<number | undefined> {
   const sessions = (attempt(() => readdirSync(SESSIONS)) ?? [])
-    .filter((name) => !name.endsWith('.ref'))
-    .map((name) => readSession(attempt(() => readFileSync(`${SESSIONS}/${name}`, 'utf8')) ?? ''));
-  if (sessions.some(({ isActiveDesktop }) => isActiveDesktop)) return true;
+    .filter((id) => !id.endsWith('.ref'))
+    .map((id) => ({ id, ...readSession(attempt(() => readFileSync(`${SESSIONS}/${id}`, 'utf8')) ?? '') }));
+  const desktops = sessions.filter(({ isActiveDesktop }) => isActiveDesktop).map(({ id }) => id);
+  if (desktops.length > 0 && (await isAnyDesktopInUse(desktops))) return Date.now();
   const terminals = new Set([
     ...loginTerminals(attempt(() => readFileSync(UTMP)) ?? Buffer.alloc(0)),
     ...sessions.map(({ terminal }) => terminal),
   ]);
-  return [...terminals].some(
-    (terminal) =>
-      terminal !== '' &&
-      unixMs - (attempt(() => statSync(`/dev/${terminal}`).atimeMs) ?? 0) < IDLE_THRESHOLD_MS,
+  terminals.delete('');
+  const times = [...terminals].flatMap((name) => attempt(() => statSync(`/dev/${name}`).atimeMs) ?? []);
+  return times.length === 0 ? undefined : times.reduce((latest, time) => Math.max(latest, time));
+}
+
+// logind keeps the hints only in memory, and not in the session files. Without an answer, the desktop counts as
+// in use.
+function isAnyDesktopInUse(ids: readonly string[]): Promise<boolean> {
+  const query = ['show-session', '--property=IdleHint', '--property=LockedHint', '--', ...ids];
+  return execFile('loginctl', query, { timeout: LOGINCTL_TIMEOUT_MS }).then(
+    ({ stdout }) => hasSessionInUse(stdout),
+    () => true,
   );
+}
+
+/** Returns whether the output of `loginctl show-session` has a session that is neither idle nor locked. */
+export function hasSessionInUse(output: string): boolean {
+  return output
+    .trim()
+    .split('\n\n')
+    .some((session) => !/^(Idle|Locked)Hint=yes$/m.test(session));
 }
 
 /** Returns the terminals of login sessions, such as `tty1` and `pts/3`, from the contents of /run/utmp. */
@@ -61,18 +93,14 @@ export function loginTerminals(utmp: Buffer): string[] {
 
 /**
  * Parses a session file of systemd-logind. Returns the session's terminal (empty if none), and whether the
- * session is a user's graphical session that is active, unlocked and not idle.
+ * session is a user's graphical session in the foreground of its seat.
  */
 export function readSession(text: string): { readonly terminal: string; readonly isActiveDesktop: boolean } {
   const values = new Map(
     text.split('\n').map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]),
   );
   const isGraphical = ['x11', 'wayland', 'mir'].includes(values.get('TYPE') ?? '');
-  const isActiveUser =
-    values.get('CLASS') === 'user' &&
-    values.get('ACTIVE') === '1' &&
-    values.get('LOCKED_HINT') !== '1' &&
-    values.get('IDLE_HINT') !== '1';
+  const isActiveUser = values.get('CLASS') === 'user' && values.get('ACTIVE') === '1';
   return { terminal: values.get('TTY') ?? '', isActiveDesktop: isGraphical && isActiveUser };
 }
 

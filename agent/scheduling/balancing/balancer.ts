@@ -46,6 +46,8 @@ export class Balancer {
   readonly history = new LoadHistory();
   /** Why this node cannot use CRIU, for display. Empty if no problem is known. */
   criuProblem = '';
+  /** Returns the memory that arriving guests may still take, if a cap applies. Set by the workstation. */
+  admissibleGuestBytes = (): number | undefined => undefined;
   private stopSampling: () => void = () => undefined;
   /**
    * True if the node has so many processes that a sample exceeds the CPU budget. Sampling then slows to once
@@ -53,7 +55,7 @@ export class Balancer {
    */
   private isSamplingExpensive = false;
   private loads = new Map<number, number>();
-  private readonly userPresence: UserPresence;
+  readonly userPresence: UserPresence;
   private readonly pendingPlacements = new Map<number, (placement: PlacedDecision) => void>();
   private lastPlacementId = 0;
   private isWaitingForMinNodes: boolean; // balancing starts once `balance.nbmin` nodes are online
@@ -169,6 +171,7 @@ export class Balancer {
       hasInteractiveUser: this.userPresence.isPresent(nowMs),
       guests: this.workload.guests,
       maxGuests: this.agent.config.balance.max_guests,
+      admissibleGuestBytes: this.admissibleGuestBytes(),
     };
     this.reconcileArrivals();
     this.reconcileExits();

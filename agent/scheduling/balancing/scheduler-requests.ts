@@ -40,6 +40,7 @@ export class SchedulerRequests extends SettingsRequests {
     private readonly agent: Dependencies,
     balancer: Balancer,
     private readonly capabilities: CapabilityStore,
+    private readonly workstation: { explain(process: NodeProcess): string[] },
     private readonly queueReasonOf: (process: NodeProcess) => string | undefined,
   ) {
     super(agent, balancer);
@@ -139,6 +140,7 @@ export class SchedulerRequests extends SettingsRequests {
         ...this.describeFilesAndNetwork(pid),
         ...(await this.describeCpuMismatch(process)),
         ...this.describeNodeSets(process),
+        ...this.workstation.explain(process),
         ...this.describeTrust(process),
         ...this.describeRejections(pid),
       ],

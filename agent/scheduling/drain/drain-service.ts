@@ -11,6 +11,7 @@ import { refusalIn, callRefusal, toRefusalMessage } from '../../cluster/rpc/peer
 import { failure, formatRefusal, refusal } from '../../../proto/errors';
 import type { ConfirmedGuests } from '../../cluster/rpc/process-claims';
 import { homeOf } from '../../../proto/pid';
+import type { OwnerClaim } from '../../../scheduler/rules/owner';
 import { formatMs } from '../../../scheduler/state/format';
 
 const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // the longest that a migration may take
@@ -36,6 +37,7 @@ export class DrainService {
   private isShuttingDown = false;
   private isBringingHome = false;
   private departureCount = 0;
+  private ownerClaim: OwnerClaim | undefined;
 
   constructor(private readonly deps: DepartureDeps) {}
 
@@ -56,6 +58,12 @@ export class DrainService {
    */
   setShuttingDown(isShuttingDown: boolean): void {
     this.isShuttingDown = isShuttingDown;
+    this.updateAdmission();
+  }
+
+  /** Closes a workstation to guests, or reopens the workstation. A drain takes precedence. */
+  setOwnerClaim(claim: OwnerClaim | undefined): void {
+    this.ownerClaim = claim;
     this.updateAdmission();
   }
 
@@ -92,7 +100,7 @@ export class DrainService {
   }
 
   private updateAdmission(): void {
-    this.deps.balancer.setAdmission(this.isClosed ? 'draining' : 'open');
+    this.deps.balancer.setAdmission(this.isClosed ? 'draining' : (this.ownerClaim ?? 'open'));
   }
 
   private journalReopening(): void {

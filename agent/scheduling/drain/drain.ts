@@ -67,8 +67,12 @@ export interface DrainDeps {
   readonly postcopyServer: PostcopyServer;
 }
 
-/** How a drain with a deadline (departure.ts) differs from an ordinary drain. */
+/** How a drain with a deadline (departure.ts) or an eviction from a workstation differs from an ordinary drain. */
 interface DrainOptions {
+  /** The PIDs of the only trees that must leave. */
+  readonly only?: ReadonlySet<number>;
+  /** The reason for the migrations, for the log. */
+  readonly reason?: string;
   readonly retryTimeoutMs?: number;
   readonly migration?: MigrationOptions;
 }
@@ -112,7 +116,8 @@ export class Drain {
 
   /** Returns the trees that must leave and have not been tried yet. */
   listPending(): DrainCandidate[] {
-    return treesToDrain(this.listResidents(), new Set(this.state.stuck.keys()));
+    const trees = treesToDrain(this.listResidents(), new Set(this.state.stuck.keys()));
+    return trees.filter(({ pid }) => this.options.only?.has(pid) ?? true);
   }
 
   /** Returns the latest reason why a tree could not migrate, if any. */
@@ -123,6 +128,7 @@ export class Drain {
   /** Returns the admitted trees and tasks that do not run yet, and that will have to leave. */
   listArrivals(): Arrival[] {
     const { agent, incomingMigrations } = this.deps;
+    if (this.options.only !== undefined) return [];
     return [
       ...incomingMigrations.incomingPids.map((pid) => ({ pid, comm: incomingMigrations.commOf(pid) })),
       ...agent.taskHost.incomingTasks().map(({ pid, file }) => ({ pid, comm: file })),
@@ -202,7 +208,7 @@ export class Drain {
   private async migrateTree(migration: DrainMigration): Promise<void> {
     const { agent, migrations } = this.deps;
     const { pid, name } = migration.tree;
-    const reason = `draining ${agent.peers.self.name}`;
+    const reason = this.options.reason ?? `draining ${agent.peers.self.name}`;
     const refusal = await migrations.migrateAsSystem(
       pid,
       String(migration.node),

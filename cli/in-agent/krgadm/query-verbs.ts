@@ -9,6 +9,7 @@ import { showLog, type LogOptions } from './log';
 import { setNodes } from './node-sets';
 import { nodesStatus, type NodesOptions } from './nodes';
 import { showCpuCount } from './nproc';
+import { reclaim, type ReclaimOptions } from './reclaim';
 import { scheduler, why, type SchedulerOptions, type SchedulerVerb } from './scheduler';
 
 type Verb = () => Promise<number>;
@@ -44,12 +45,14 @@ export async function runVerb(
  * action other than `status`, makes the command rerun in its own process.
  */
 export async function krgadmInAgent(argv: readonly string[], terminal: Terminal): Promise<number> {
-  if (!/^(nodes|scheduler|allow|deny|config|why|log|jobs|nproc)$/.test(argv[0] ?? '')) terminal.standalone();
+  if (!/^(nodes|reclaim|scheduler|allow|deny|config|why|log|jobs|nproc)$/.test(argv[0] ?? ''))
+    terminal.standalone();
   return runVerb(argv, terminal, (command, selectVerb) => {
     addNodesVerb(command, selectVerb, (verb, _node, options) => {
       if (verb !== 'status') terminal.standalone();
       return nodesStatus(options, terminal);
     });
+    addReclaim(command, terminal, selectVerb);
     addScheduler(command, terminal, selectVerb);
     addNodeSets(command, terminal, selectVerb);
     addConfig(command, terminal, selectVerb);
@@ -105,6 +108,16 @@ export function addNodesVerb<Options extends NodesOptions>(
     .option('-f, --force', 'reboot even if the node cannot be drained; its remaining processes are lost')
     .option('--wait <seconds>', 'timeout for the node to come back online (default: 900)');
   addListVerb('wake', 'power on nodes with Wake-on-LAN');
+}
+
+/** Registers `krgadm reclaim`. */
+export function addReclaim(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
+  command
+    .command('reclaim')
+    .description('send the guests away from your workstation until it is idle again')
+    .option('--for <duration>', 'accept no guests for at least this long, such as 8h')
+    .addOption(new Option('--cancel', 'end the reclaim').conflicts('for'))
+    .action((options: ReclaimOptions) => selectVerb(() => reclaim(options, terminal)));
 }
 
 /** Registers `krgadm scheduler`. */

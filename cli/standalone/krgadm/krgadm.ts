@@ -8,6 +8,7 @@ import {
   addConfig,
   addNodeSets,
   addDiagnostics,
+  addReclaim,
   addScheduler,
   runVerb,
   type SelectVerb,
@@ -35,6 +36,7 @@ export function krgadm(argv: readonly string[], terminal: Terminal): Promise<num
     addNetboot(command, terminal, selectVerb);
     addCluster(command, terminal, selectVerb);
     addNode(command, terminal, selectVerb);
+    addReclaim(command, terminal, selectVerb);
     addScheduler(command, terminal, selectVerb);
     addNodeSets(command, terminal, selectVerb);
     addConfig(command, terminal, selectVerb);

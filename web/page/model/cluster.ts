@@ -160,7 +160,8 @@ export function healthOf({ state, admission, silentS }: NodeRow): Health {
   if (state === 'unreachable') return { className: 'gone', label: 'unreachable' };
   if (state === 'suspect') return { className: 'suspect', label: `no reply ${silentS} s` };
   if (admission === 'draining') return { className: 'draining', label: 'draining' };
-  if (admission === 'blocked' || admission === 'no-criu') return { className: 'closed', label: admission };
+  if (['blocked', 'no-criu', 'in-use', 'reclaimed'].includes(admission))
+    return { className: 'closed', label: admission };
   return { className: '', label: '' };
 }
 

@@ -130,6 +130,7 @@ export async function startFakeAgent(stubs: AgentStubs): Promise<FakeAgent> {
     Config: unaryHandler(stubs.config),
     Balance: unaryHandler(stubs.balance),
     Scheduler: unaryHandler(stubs.scheduler),
+    Reclaim: unaryHandler(undefined),
     Why: unaryHandler(stubs.why),
     CreateToken: unaryHandler(stubs.createToken),
     ListTokens: unaryHandler(stubs.listTokens),

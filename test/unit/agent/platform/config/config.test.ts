@@ -23,6 +23,13 @@ function errorMessageOf(toml: string): string {
 test('uses defaults for omitted keys', () => {
   expect(parseOrThrow(NODE + TLS)).toEqual({
     access: { users: ['*'] },
+    workstation: {
+      owner_policy: 'share',
+      owners: [],
+      guest_memory_percent: 50,
+      idle_time_s: 900,
+      busy_cpus: 0.5,
+    },
     node: { id: 1, name: 'n1', address: '10.77.0.1', port: 7700 },
     tls: { ca: '/tls/ca.pem', cert: '/tls/cert.pem', key: '/tls/key.pem' },
     peers: [],

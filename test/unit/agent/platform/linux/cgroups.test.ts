@@ -34,6 +34,24 @@ function writeHomeLimit(path: string, file: string, text: string): string {
 
 const readMemoryMax = (path: string): string => readFileSync(join(path, 'memory.max'), 'latin1');
 
+test('places an idle guest and its shared limits below the idle cgroup, also for a restarted agent', () => {
+  const cgroups = new Cgroups();
+  const limits = cgroups.limitsAt(writeHomeLimit('user.slice', 'memory.max', '4000\n')) ?? {};
+  cgroups.markIdle(FIRST);
+  for (const name of [FIRST, SECOND]) {
+    cgroups.enableAccounting(name, limits);
+    cgroups.make(name);
+  }
+  cgroups.markIdle(SECOND); // too late
+  for (const view of [cgroups, new Cgroups()]) {
+    expect([FIRST, SECOND].map((name) => dirname(dirname(view.path(name))))).toEqual([
+      join(mount, 'krg-idle/krg/guests'),
+      join(mount, 'krg/guests'),
+    ]);
+    expect(view.childNames('guests').sort()).toEqual(['65601.1', '65602.1']);
+  }
+});
+
 test('nests guests under the shared limits of their slice and their service', () => {
   const slice = writeHomeLimit('user.slice', 'memory.max', '4000\n');
   const service = writeHomeLimit('user.slice/job.service', 'memory.max', '1000\n');

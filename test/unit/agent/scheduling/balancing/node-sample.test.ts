@@ -8,7 +8,12 @@ import {
   speedFromRoundMs,
   REFERENCE_ROUND_MS,
 } from '../../../../../agent/scheduling/balancing/cpu-benchmark';
-import { loginTerminals, UserPresence, readSession } from '../../../../../agent/platform/linux/user-presence';
+import {
+  hasSessionInUse,
+  loginTerminals,
+  UserPresence,
+  readSession,
+} from '../../../../../agent/platform/linux/user-presence';
 import { readIoBytes } from '../../../../../agent/platform/linux/proc/threads';
 
 test('benchmarks each CPU model once and uses the fastest round', () => {
@@ -79,8 +84,8 @@ test('counts only login records in utmp', () => {
 test('counts an active desktop session, but not a locked, idle or greeter session', () => {
   const graphicalSession = 'UID=1000\nACTIVE=1\nTYPE=wayland\nCLASS=user\nSEAT=seat0\n';
   expect(readSession(graphicalSession)).toEqual({ terminal: '', isActiveDesktop: true });
-  expect(readSession(`${graphicalSession}LOCKED_HINT=1\n`).isActiveDesktop).toBe(false);
-  expect(readSession(`${graphicalSession}IDLE_HINT=1\n`).isActiveDesktop).toBe(false);
+  expect(hasSessionInUse('IdleHint=no\nLockedHint=yes\n\nIdleHint=yes\nLockedHint=no\n')).toBe(false);
+  expect(hasSessionInUse('IdleHint=yes\nLockedHint=no\n\nIdleHint=no\nLockedHint=no\n')).toBe(true);
   expect(readSession(graphicalSession.replace('CLASS=user', 'CLASS=greeter')).isActiveDesktop).toBe(false);
   expect(readSession('ACTIVE=1\nTYPE=tty\nCLASS=user\nTTY=pts/0\n')).toEqual({
     terminal: 'pts/0',
