@@ -23,6 +23,7 @@ import type { ProcessTable } from './platform/linux/process-table';
 import type { SleepTimes } from './platform/linux/sleep-times';
 import type { UserFiles } from './platform/native/user-files';
 import type { FileServers } from './migration/sandbox/file-servers';
+import type { GpuAllocations } from './migration/trees/gpu-allocations';
 import type { HomeLocks } from './migration/sandbox/home-locks';
 import type { HomeSockets } from './migration/sandbox/home-sockets';
 import type { Sandboxes } from './migration/sandbox/sandboxes';
@@ -51,6 +52,8 @@ export interface AgentContext extends ClusterContext {
   /** The file locks and sockets that this node holds on behalf of its migrated processes. */
   readonly homeLocks: HomeLocks;
   readonly homeSockets: HomeSockets;
+  /** This node's GPUs, and the jobs that hold them. */
+  readonly gpus: GpuAllocations;
   readonly departureImages: DepartureImages;
   /** Measurements from earlier migrations. */
   readonly bandwidth: Bandwidth;

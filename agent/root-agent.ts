@@ -17,6 +17,8 @@ import { Bandwidth } from './migration/trees/migration-history';
 import { isKrgrun } from './platform/linux/proc/proc';
 import { RemoteExec } from './scheduling/remote-exec/remote-exec';
 import { awakeMs } from './platform/daemon/awake-clock';
+import { GpuAllocations } from './migration/trees/gpu-allocations';
+import { isHomeGpuInReach } from './migration/trees/home-gpu';
 import { Guests } from './migration/trees/guests';
 import { PostcopyClient } from './migration/target/postcopy-client';
 import { calibrate } from './scheduling/balancing/cpu-benchmark';
@@ -234,6 +236,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
       log,
       (tree, reason) => failedNodes.tryRestart(tree, reason),
     ),
+    gpus: new GpuAllocations(node),
     departureImages: new DepartureImages(config.paths),
     bandwidth: new Bandwidth(),
     dirtyRates: new DirtyRates(),
@@ -270,6 +273,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     isMigrating,
     automaticMigrations,
     (uid) => isUserListedNow(config.untrusted.users, uid),
+    (process) => isHomeGpuInReach(agent, process),
   );
   const postcopyServer = new PostcopyServer(agent, frozenTrees);
   const postcopyClient = new PostcopyClient(agent);

@@ -24,6 +24,7 @@ export const CAPABILITY_BITS = {
   SURVIVE: 12,
   HOLD_OUTPUT: 13,
   ALLOW_UNTRUSTED: 14,
+  NO_GPU: 15,
 } as const;
 
 export type CapabilityName = keyof typeof CAPABILITY_BITS;
@@ -56,9 +57,9 @@ const ALL: CapabilityMask = 2 ** NAMES.length - 1;
 
 /**
  * The capabilities that Kerrighed 3.x supported, plus SURVIVE and ALLOW_UNTRUSTED. Only these are checked
- * against the permitted set. HOLD_OUTPUT needs no check, because it affects no other user. The remaining
- * names are obsolete: they have no effect, but are stored, inherited and shown so that old scripts keep
- * working.
+ * against the permitted set. HOLD_OUTPUT and NO_GPU need no check, because they affect no other user. The
+ * remaining names are obsolete: they have no effect, but are stored, inherited and shown so that old scripts
+ * keep working.
  */
 export const SUPPORTED: CapabilityMask = maskOf([
   'CHANGE_KERRIGHED_CAP',

@@ -1,6 +1,7 @@
 // The rules for message fields that need more, or less, than the defaults of validate.ts. A key is
 // MESSAGE.FIELD, and a rule for a list applies to each element. A rule must accept everything that an honest
 // node can send, because one invalid field invalidates the whole message. Pure functions.
+import { LABEL_PATTERN, MAX_GPUS, MAX_LABELS } from './node-resources';
 import { MAX_NODE } from './pid';
 
 /** Returns the reason why a value is invalid, or undefined if the value is valid. */
@@ -101,6 +102,9 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'NodeFacts.mac': maxLength(6),
   'NodeFacts.agentVersion': identifier,
   'NodeFacts.cpuFeatures': matches(/^\w{0,24}$/, 'a valid CPU feature'),
+  'NodeFacts.labels': matches(LABEL_PATTERN, 'a valid label'),
+  'NodeFacts.gpus': between(0, MAX_GPUS),
+  'PrepareRequest.gpus': between(0, MAX_GPUS),
   'MemberRumor.bootId': maxLength(16),
   'StealRequest.speed': speed,
   'ReserveReply.refusalKind': identifier,
@@ -140,6 +144,7 @@ export const LIST_LENGTHS: Readonly<Record<string, number | undefined>> = {
   'SwimPacket.rumors': FEW_PER_NODE,
   'LoadWindow.reports': FEW_PER_NODE,
   'NodeFacts.cpuFeatures': 256, // the lists of all nodes must fit into one gossip message
+  'NodeFacts.labels': MAX_LABELS,
   'ReserveReply.updates': FEW_PER_NODE,
   'Roster.certificates': MAX_NODE,
   'Roster.removals': MAX_NODE,

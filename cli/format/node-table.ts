@@ -40,7 +40,7 @@ export function shortStatus(nodes: readonly NodeStatus[], options?: TableOptions
     const state = [node.state, ...restrictionsOf(node)].join(',');
     return [node.name, state, String(node.id), cpus, load, mem, guests, remote];
   });
-  return layoutTable(SHORT_COLUMNS, rows, options);
+  return layoutWithResources(SHORT_COLUMNS, rows, nodes, options);
 }
 
 /**
@@ -48,7 +48,24 @@ export function shortStatus(nodes: readonly NodeStatus[], options?: TableOptions
  * online are shown as `-`.
  */
 export function longStatus(nodes: readonly NodeStatus[], options?: TableOptions): string[] {
-  return layoutTable(COLUMNS, byId(nodes).map(cells), options);
+  return layoutWithResources(COLUMNS, byId(nodes).map(cells), nodes, options);
+}
+
+// Appends the columns GPUS (in use/total) and LABELS, if any node has a GPU or a label.
+function layoutWithResources(
+  columns: readonly TableColumn[],
+  rows: readonly string[][],
+  nodes: readonly NodeStatus[],
+  options: TableOptions | undefined,
+): string[] {
+  if (nodes.every(({ gpus, labels }) => gpus === 0 && labels.length === 0))
+    return layoutTable(columns, rows, options);
+  const extended = byId(nodes).map(({ state, gpus, gpusInUse, labels }, index) => [
+    ...(rows[index] ?? []),
+    gpus === 0 ? '-' : `${state === 'online' ? gpusInUse : '-'}/${gpus}`,
+    labels.join(',') || '-',
+  ]);
+  return layoutTable([...columns, right('GPUS'), left('LABELS')], extended, options);
 }
 
 export function countOnline(nodes: readonly NodeStatus[]): number {

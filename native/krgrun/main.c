@@ -34,6 +34,8 @@ enum { MIGRATION_TIMEOUT_MS = 120000 };
 
 enum { MAX_NODES_BYTES = 1024 };
 
+static const char GPU_VARIABLE[] = "CUDA_VISIBLE_DEVICES";
+
 struct options {
     /* "node", "best", "home", "distant", or "auto", which lets the agent decide by this node's load. */
     const char *placement;
@@ -43,8 +45,11 @@ struct options {
      * command.
      */
     const char *files;
-    const char *network;      /* "home" or "node"; NULL to follow `files` */
-    const char *allow, *deny; /* allowed and forbidden nodes; "" to inherit */
+    const char *network;          /* "home" or "node"; NULL to follow `files` */
+    const char *allow, *deny;     /* allowed and forbidden nodes; "" to inherit */
+    char labels[MAX_NODES_BYTES]; /* the arguments of --label, separated by commas */
+    bool has_gpus;
+    unsigned gpus; /* the argument of --gpus */
     bool lock;
     bool queue;            /* wait until a CPU and enough memory are free */
     bool time;             /* print the command's totals */
@@ -88,11 +93,29 @@ static void parse_memory(char **next, struct options *options) {
         die_of_usage("--memory requires a size with a unit, such as 500M or 1.5G");
 }
 
+static void parse_label(char **next, struct options *options) {
+    const char *label = parse_nodes_argument(next, "a label, as shown by krgadm nodes");
+    size_t used = strlen(options->labels), left = sizeof options->labels - used;
+    if ((size_t)snprintf(options->labels + used, left, "%s%s", used > 0 ? "," : "", label) >= left)
+        die_of_usage("--label: the labels are too long");
+}
+
+static void parse_gpus(char **next, struct options *options) {
+    size_t digits = next[1] == NULL ? 0 : strspn(next[1], "0123456789");
+    if (digits == 0 || digits > 6 || next[1][digits] != '\0')
+        die_of_usage("--gpus requires the number of GPUs, or 0 for a command that uses none");
+    options->has_gpus = true;
+    options->gpus = (unsigned)strtoul(next[1], NULL, 10);
+    if (options->gpus > 0) options->queue = true;
+}
+
 /* Parses an option that takes a value. Returns false if `*next` is no such option. */
 static bool parse_option_with_value(char **next, struct options *options) {
     if (strcmp(*next, "--files") == 0) options->files = parse_home_or_node(next);
     else if (strcmp(*next, "--network") == 0) options->network = parse_home_or_node(next);
     else if (strcmp(*next, "--memory") == 0) parse_memory(next, options);
+    else if (strcmp(*next, "--label") == 0) parse_label(next, options);
+    else if (strcmp(*next, "--gpus") == 0) parse_gpus(next, options);
     else if (strcmp(*next, "--allow") == 0)
         options->allow = parse_nodes_argument(next, "a list of nodes such as n2,n3, or all");
     else if (strcmp(*next, "--deny") == 0)
@@ -131,8 +154,8 @@ static int parse_option(char **next, struct options *options) {
  */
 static bool is_task(char **next) {
     static const char *const value_options[] = {
-        "--node",           "--files", "--network", "--checkpoint-every",
-        "--checkpoint-dir", "--allow", "--deny",    "--memory"};
+        "--node",   "--files", "--network", "--checkpoint-every", "--checkpoint-dir", "--allow", "--deny",
+        "--memory", "--label", "--gpus"};
     for (; *next != NULL && **next == '-' && strcmp(*next, "--") != 0; next++) {
         if (strcmp(*next, "--task") == 0) return true;
         for (size_t i = 0; i < sizeof value_options / sizeof *value_options; i++)
@@ -202,7 +225,9 @@ static enum launch_outcome refuse(const struct frame *reply) {
 /* Returns the first option that only an agent can honor, or NULL. */
 static const char *option_needing_agent(void) {
     if (strcmp(options.placement, "node") == 0) return "--node";
+    if (options.gpus > 0) return "--gpus";
     if (options.queue) return "--queue";
+    if (options.labels[0] != '\0') return "--label";
     if (options.allow[0] != '\0') return "--allow";
     if (options.deny[0] != '\0') return "--deny";
     if (options.buffer_output) return "--output=held";
@@ -263,7 +288,8 @@ static RunOptions describe_options(int agent, bool filtered) {
                     .arguments = join_arguments(), .has_wait_ms = true,
                     .wait_ms = (uint32_t)(now_ms() - start_ms), .has_is_timed = true,
                     .is_timed = options.time, .node_files = strcmp(options.files, "node") == 0,
-                    .node_network = strcmp(options.network, "node") == 0);
+                    .labels = options.labels[0] != '\0' ? options.labels : NULL, .has_gpus = options.has_gpus,
+                    .gpus = options.gpus, .node_network = strcmp(options.network, "node") == 0);
 }
 
 /*
@@ -293,6 +319,15 @@ static uint64_t agent_signals(void) {
     return 1ULL << (SIGUSR1 - 1) | 1ULL << (SIGUSR2 - 1) | (options.queue ? QUEUE_SIGNAL_MASK : 0);
 }
 
+static enum launch_outcome start_here(const struct frame *reply) {
+    if (options.gpus == 0) return LAUNCH_LOCAL;
+    const RunHere *here = UNPACK(run_here, reply);
+    if (here != NULL && here->visible_gpus != NULL && setenv(GPU_VARIABLE, here->visible_gpus, 1) == 0)
+        return LAUNCH_LOCAL;
+    fail("the agent has allocated no GPU; restart krgd if krg was updated");
+    return LAUNCH_REFUSED;
+}
+
 static enum launch_outcome request_placement(int agent, bool filtered, const struct launch_origin *origin,
                                              const DeputyConfig **deputy_config) {
     struct frame reply;
@@ -310,7 +345,7 @@ static enum launch_outcome request_placement(int agent, bool filtered, const str
     }
     if (reply.type == FRAME_RUN_WAIT) return wait_for_migration(agent);
     if (reply.type == FRAME_RUN_QUEUED) return LAUNCH_QUEUED;
-    return reply.type == FRAME_RUN_HERE ? LAUNCH_LOCAL : refuse(&reply);
+    return reply.type == FRAME_RUN_HERE ? start_here(&reply) : refuse(&reply);
 }
 
 /* Requests a placement. With --queue, repeats the request until the command may start. */
@@ -344,6 +379,11 @@ int main(int argc, char **argv) {
     if (options.time) continue_in_timed_child();
     if (options.ipc && unshare(CLONE_NEWIPC) != 0)
         die(EXIT_REFUSED, "--ipc: cannot create an IPC namespace: %m");
+    if (options.gpus > 0 && options.survive)
+        die_of_usage(
+            "--gpus and --survive are mutually exclusive: a checkpoint cannot contain a GPU's state");
+    /* Hide the home node's GPUs too, so that the command behaves the same on every node. */
+    if (options.has_gpus && options.gpus == 0) setenv(GPU_VARIABLE, "", 1);
     if (options.io_uring && options.no_io_uring)
         die_of_usage("--io-uring and --no-io-uring are mutually exclusive");
     /*

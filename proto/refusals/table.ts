@@ -3,6 +3,7 @@
 import { AUTHORIZATION_REFUSALS } from './authorization';
 import { CHECKPOINT_REFUSALS } from './checkpoint';
 import { CLUSTER_REFUSALS } from './cluster';
+import { GPUS_LABELS_REFUSALS } from './gpus-labels';
 import { MEMBERSHIP_REFUSALS } from './membership';
 import { MIGRATION_REFUSALS } from './migration';
 import { PROCESS_STATE_REFUSALS } from './process-state';
@@ -18,6 +19,7 @@ export const REFUSALS_BY_SUBJECT: Readonly<Record<string, RefusalDefinitions>> =
   'Process state': PROCESS_STATE_REFUSALS,
   'Target node and migration': MIGRATION_REFUSALS,
   'Remote exec': REMOTE_EXEC_REFUSALS,
+  'GPUs and labels': GPUS_LABELS_REFUSALS,
   'Scheduling and draining': SCHEDULING_REFUSALS,
   'Checkpoints and jobs': CHECKPOINT_REFUSALS,
   Tasks: TASKS_REFUSALS,
@@ -33,6 +35,7 @@ export const REFUSALS = checkAdviceKeys({
   ...PROCESS_STATE_REFUSALS,
   ...MIGRATION_REFUSALS,
   ...REMOTE_EXEC_REFUSALS,
+  ...GPUS_LABELS_REFUSALS,
   ...SCHEDULING_REFUSALS,
   ...CHECKPOINT_REFUSALS,
   ...TASKS_REFUSALS,

@@ -3,6 +3,7 @@
 // I/O; agent/scheduling/queue/ drives it. See docs/design/queue.md.
 import { Capacity, programOf, type ReservedNode } from './capacity';
 import { FairShare } from './fair-share';
+import { GpuCapacity } from './gpus';
 import { MemoryHistory } from './memory-history';
 import type { Admission, JobUsage, Obstacle, QueuedJob, QueueNode, RunningJob } from './types';
 
@@ -64,16 +65,19 @@ export class JobQueue {
     const vacated = this.vacatedNodes.shift();
     const nodes = reported.map((node) => (node.id === vacated ? { ...node, hasFreeCpu: true } : node));
     const capacity = new Capacity(nodes, [...this.started.values()], this.history, now);
+    const gpus = new GpuCapacity(nodes, this.started.values(), now);
     const usageOf = ({ job }: WaitingJob): number => this.fairShare.usageOf(job.uid, now);
     let reservedNode: ReservedNode | undefined;
     this.heads ??= findHeads(this.waiting.values());
     for (const head of [...this.heads].sort((left, right) => usageOf(left) - usageOf(right))) {
-      const verdict = capacity.admit(head.job, reservedNode);
+      const job = gpus.restrict(head.job);
+      const verdict = job === undefined ? ({ kind: 'gpus' } as const) : capacity.admit(job, reservedNode);
       if ('job' in verdict) return verdict;
       head.obstacle = verdict;
       if (verdict.kind !== 'memory') continue;
       head.backfillEndMs ??= now + MAX_BACKFILL_MS;
-      if (now > head.backfillEndMs) reservedNode ??= capacity.nodeToReserveFor(head.job, head.backfillEndMs);
+      if (now > head.backfillEndMs)
+        reservedNode ??= capacity.nodeToReserveFor(job ?? head.job, head.backfillEndMs);
     }
     return undefined;
   }

@@ -12,6 +12,8 @@ export interface QueuedJob {
   /** The value of `--memory`, which replaces the estimate. 0 if the option was not given. */
   readonly declaredBytes: number;
   readonly nodes: NodeSets;
+  /** The value of `--gpus`. */
+  readonly gpus?: number | undefined;
   /** The PID of the running job from which this job descends. */
   readonly parent?: number | undefined;
   /** Identify the anonymous pipes at stdin and stdout. Undefined for other kinds of file. */
@@ -45,6 +47,9 @@ export interface QueueNode {
   readonly hasFreeCpu: boolean;
   /** The free memory above the node's reserve. Negative during a shortage. */
   readonly availableBytes: number;
+  /** The node's GPUs, and those that jobs from any home node hold according to the node's last report. */
+  readonly gpus?: number;
+  readonly gpusInUse?: number;
 }
 
 /** A job that may start now, on any of `nodes`. */
@@ -56,5 +61,5 @@ export interface Admission {
 
 /** What a job waits for. `siblings` means that earlier runs must first show how much memory the program needs. */
 export type Obstacle =
-  | { readonly kind: 'node' | 'cpu' | 'siblings' }
+  | { readonly kind: 'node' | 'gpus' | 'cpu' | 'siblings' }
   | { readonly kind: 'memory'; readonly requiredBytes: number };

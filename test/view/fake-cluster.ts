@@ -460,6 +460,9 @@ function fakeNode(index: number, nodes: number): NodeStatus__Output {
       untrusted: false,
       bootId: '',
       mac: '',
+      labels: [],
+      gpus: 0,
+      gpusInUse: 0,
       certificateExpiresMs: 0,
     },
   };

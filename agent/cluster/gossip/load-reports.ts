@@ -43,6 +43,7 @@ export interface NodeMetrics {
   readonly usedPercent: number;
   readonly guestPercent: number;
   readonly unusedPercent: number;
+  readonly gpusInUse: number;
 }
 
 /** The latest facts and load report of one node. */
@@ -69,6 +70,7 @@ const EMPTY_METRICS: NodeMetrics = {
   usedPercent: 0,
   guestPercent: 0,
   unusedPercent: 0,
+  gpusInUse: 0,
 };
 const EMPTY_REPORT = {
   report: { epoch: 0, seq: -1 },
@@ -91,14 +93,19 @@ export class LoadReportStore {
     return record === undefined || record.report.seq < 0 ? undefined : record;
   }
 
+  /** Returns a node's latest facts, even if no load report has followed the facts yet. */
+  factsOf(id: number): NodeFacts__Output | undefined {
+    return this.records.get(id)?.facts;
+  }
+
   /** Discards the facts and the report of a node that has left the cluster. */
   forget(id: number): void {
     this.records.delete(id);
   }
 
   /**
-   * Stores this node's own sample. Increments the version of the facts if the CPU count, speed or total
-   * memory changed.
+   * Stores this node's own sample. Increments the version of the facts if the CPU count, speed, total
+   * memory, labels or GPU count changed.
    */
   updateSelf(
     id: number,
@@ -110,6 +117,8 @@ export class LoadReportStore {
       old !== undefined &&
       old.cpus === facts.cpus &&
       old.speed === facts.speed &&
+      old.gpus === facts.gpus &&
+      old.labels.join() === facts.labels.join() &&
       old.memTotalMib === facts.memTotalMib;
     this.records.set(id, {
       ...record,
@@ -185,7 +194,7 @@ function versionKeyOf({ epoch, version }: NodeFacts__Output): number {
 
 function toReport(
   entry: WireEntry,
-  { guests, remoteCount, balance, usedPercent, guestPercent, unusedPercent }: NodeMetrics,
+  { guests, remoteCount, balance, usedPercent, guestPercent, unusedPercent, gpusInUse }: NodeMetrics,
 ): LoadReport {
   return {
     node: entry.nodeId,
@@ -194,6 +203,7 @@ function toReport(
     ageMs: Math.max(0, Math.round(entry.ageMs)),
     guests,
     remoteCount,
+    gpusInUse: gpusInUse === 0 ? undefined : gpusInUse,
     flags: flagsOf(entry, balance),
     upperCenti: toHundredths(entry.upperRunnable),
     runnableCenti: toHundredths(entry.runnable),
@@ -240,6 +250,7 @@ function parseReport(
     usedPercent,
     guestPercent,
     unusedPercent,
+    gpusInUse,
   }: LoadReport__Output,
   nowMs: number,
 ): Omit<NodeLoadRecord, 'facts'> {
@@ -251,6 +262,7 @@ function parseReport(
     usedPercent,
     guestPercent,
     unusedPercent,
+    gpusInUse,
   };
   return { report: { epoch, seq }, metrics, freeMemoryBytes: memFreeMib * MIB, sampledAtMs: nowMs - ageMs };
 }

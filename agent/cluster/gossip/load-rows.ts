@@ -32,6 +32,7 @@ const COLUMNS = [
   'guestPercent',
   'usedPercent',
   'unusedPercent',
+  'gpusInUse',
 ] as const satisfies readonly (keyof LoadReport)[];
 const MAX_ROWS = 1024; // more than any peer sends
 
@@ -48,14 +49,16 @@ export function packRows(
 ): LoadWindow {
   const matchesSentEpoch = ({ node, epoch }: LoadReport): boolean =>
     node !== undefined && epochOf(node) === epoch;
+  // Omit the last column unless a node has a GPU in use.
+  const columns = reports.some(({ gpusInUse = 0 }) => gpusInUse > 0) ? COLUMNS : COLUMNS.slice(0, -1);
   const rows = reports
     .filter(matchesSentEpoch)
-    .flatMap((report) => COLUMNS.map((column) => report[column] ?? 0));
+    .flatMap((report) => columns.map((column) => report[column] ?? 0));
   return {
     wantsReply,
     reports: reports.filter((report) => !matchesSentEpoch(report)),
     rows,
-    columns: COLUMNS.length,
+    columns: columns.length,
   };
 }
 

@@ -189,7 +189,13 @@ async function prepareWithFileServer(
   const { user, taint } = subject;
   const openFiles = filesInUse(request);
   const isJob = containsJob(request.description ?? {});
-  const borrower = { ...subject, target: target.id, files: openFiles, isJob };
+  const borrower = {
+    ...subject,
+    target: target.id,
+    files: openFiles,
+    isJob,
+    hasGpus: (request.gpus ?? 0) > 0,
+  };
   const described = await fileServers.describe();
   const callPrepare = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {
     const { token = '', hasNetwork = false } = server ?? {};

@@ -96,6 +96,8 @@ interface FileServerRecord {
   readonly treeId?: string;
   /** The PID of the job that has this server to itself, so that fencing the job harms no other tree. */
   readonly jobPid?: number;
+  /** The PID of the job that has this server to itself, because the job's sandbox contains the job's GPUs. */
+  readonly gpuPid?: number;
   /** True if the server only keeps its undo log, and serves no requests. */
   isFenced?: boolean;
 }
@@ -103,7 +105,7 @@ interface FileServerRecord {
 /** Guests with equal keys share a server, and therefore a sandbox. */
 type ServerKey = Pick<
   FileServerRecord,
-  'target' | 'tenure' | 'user' | 'nodeNetwork' | 'confinedTree' | 'treeId' | 'jobPid'
+  'target' | 'tenure' | 'user' | 'nodeNetwork' | 'confinedTree' | 'treeId' | 'jobPid' | 'gpuPid'
 > & {
   /** True if only the commit will taint the tree; see native/homefs/home/commit-gate.h. */
   readonly awaitsCommit?: boolean;
@@ -148,6 +150,8 @@ export interface Borrower {
   readonly taint: Taint | undefined;
   /** True if a process of the tree has the capability SURVIVE. */
   readonly isJob?: boolean;
+  /** True if the target allocates GPUs to the tree. */
+  readonly hasGpus?: boolean;
 }
 
 /**
@@ -326,10 +330,10 @@ export class FileServers {
   // A restricted server serves a single tree, so that no tree gains another tree's exports, and the exports
   // end when the tree leaves or its migration fails. A tainted tree never uses the target's own network, where
   // no filter applies.
-  private serverKeyOf({ pid, target, user, nodeNetwork, taint, isJob }: Borrower): ServerKey {
+  private serverKeyOf({ pid, target, user, nodeNetwork, taint, isJob, hasGpus }: Borrower): ServerKey {
     const key = { target, user: formatUserArg(user), nodeNetwork: nodeNetwork && taint === undefined };
     if (taint === undefined && !this.isUntrusted(target))
-      return isJob === true ? { ...key, jobPid: pid } : key;
+      return { ...key, ...(isJob === true && { jobPid: pid }), ...(hasGpus === true && { gpuPid: pid }) };
     const treeId = taint?.treeId ?? randomBytes(TREE_ID_BYTES).toString('hex');
     return { ...key, confinedTree: pid, treeId, awaitsCommit: taint === undefined };
   }
@@ -505,7 +509,7 @@ export class FileServers {
   }
 
   private async start(key: ServerKey): Promise<RunningServer> {
-    const { target, tenure = 0, user, nodeNetwork, confinedTree, treeId, jobPid } = key;
+    const { target, tenure = 0, user, nodeNetwork, confinedTree, treeId, jobPid, gpuPid } = key;
     const token = randomBytes(TOKEN_BYTES).toString('hex');
     const isLimited = confinedTree !== undefined;
     const hidden = await this.hiddenPathsFor(user, isLimited ? requireHomeDirectory : homeDirectory);
@@ -519,6 +523,7 @@ export class FileServers {
         confinedTree,
         treeId,
         jobPid,
+        gpuPid,
         mounts: mountTableDigest(),
         token,
         hidden,
@@ -917,8 +922,17 @@ function markNeeded(server: RunningServer): void {
   Object.assign(server, { lastNeededMs: performance.now(), isUnused: false });
 }
 
-function formatServerKey({ target, tenure = 0, user, nodeNetwork, confinedTree, jobPid }: ServerKey): string {
-  const network = `${nodeNetwork === true ? 'node' : 'home'}${jobPid === undefined ? '' : `-job-${jobPid}`}`;
+function formatServerKey({
+  target,
+  tenure = 0,
+  user,
+  nodeNetwork,
+  confinedTree,
+  jobPid,
+  gpuPid,
+}: ServerKey): string {
+  const gpus = gpuPid === undefined ? '' : `-gpus-${gpuPid}`;
+  const network = `${nodeNetwork === true ? 'node' : 'home'}${jobPid === undefined ? '' : `-job-${jobPid}`}${gpus}`;
   return `${target}.${tenure} ${user} ${confinedTree === undefined ? network : `${network}-${confinedTree}`}`;
 }
 
@@ -931,8 +945,8 @@ function mountTableDigest(): string {
 // A server is reusable only if its mount table is current and its node is trusted. Paths exported to an
 // untrusted node for one guest must not stay available for the next guest, and a job's server has no next
 // guest.
-function isReusable({ exportedPaths, jobPid, mounts }: FileServerRecord): boolean {
-  return exportedPaths === undefined && jobPid === undefined && mounts === mountTableDigest();
+function isReusable({ exportedPaths, jobPid, gpuPid, mounts }: FileServerRecord): boolean {
+  return exportedPaths === undefined && (jobPid ?? gpuPid) === undefined && mounts === mountTableDigest();
 }
 
 function formatUserArg(user: FileUser | 'root'): string {

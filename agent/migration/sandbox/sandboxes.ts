@@ -10,6 +10,7 @@ import type { Peers } from '../../cluster/rpc/peers';
 import type { Config } from '../../platform/config/config';
 import type { Journal } from '../../platform/daemon/log';
 import { RecordStore, type SandboxRecord } from '../../platform/daemon/record-store';
+import type { GpuFiles } from '../../platform/linux/gpus';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
 import { updateFileWaits, type FileWaits } from '../../../scheduler/load/file-waits';
 import { decodeControl, encodeControl, type Transport } from '../../platform/native/control';
@@ -99,16 +100,18 @@ export class Sandboxes {
    * @param route leads from this node to the home node
    * @param user the guests' credentials
    * @param shared mount points of the file systems that this node has too, which bypass the file server
+   * @param gpuFiles the files of this node that a new sandbox contains for its job's GPUs
    */
   async open(
     route: DataRoute,
     files: HomeFiles__Output,
     user: UserCredentials__Output | 'root',
     shared: readonly string[],
+    gpuFiles?: GpuFiles,
   ): Promise<SandboxRecord> {
     const id = sandboxIdFromToken(files.token);
     const found = this.sandboxes.get(id);
-    const creating = found ?? this.create(id, route, files, user, shared);
+    const creating = found ?? this.create(id, route, files, user, shared, gpuFiles);
     if (found === undefined) this.register(id, creating);
     const sandbox = await creating;
     if (found !== undefined) await this.ensureNetwork(sandbox, route, files);
@@ -121,6 +124,7 @@ export class Sandboxes {
     files: HomeFiles__Output,
     user: UserCredentials__Output | 'root',
     shared: readonly string[],
+    gpuFiles: GpuFiles | undefined,
   ): Promise<Sandbox> {
     const { commandPrefix } = this.context.guestNamespace;
     const hasNetwork = files.hasNetwork && this.tunError === undefined;
@@ -133,6 +137,8 @@ export class Sandboxes {
         hasNetwork,
         sharedPaths: shared,
         isConfined: files.confined,
+        gpuDevices: gpuFiles?.devices,
+        gpuLibraries: gpuFiles?.libraries,
       }),
       answer: FRAME.sandbox,
       route,

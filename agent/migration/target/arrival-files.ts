@@ -21,6 +21,7 @@ import { readMounts } from '../../platform/linux/proc/proc';
 import { prefetchFiles } from '../sandbox/prefetch-files';
 import { findSharedMounts, visibleMounts } from '../sandbox/shared-mounts';
 import type { AgentContext } from '../../context';
+import type { GpuAllocation } from '../trees/gpu-allocations';
 import { checkArrival, checkLocalFiles } from './arrival-checks';
 
 type Dependencies = Pick<
@@ -52,6 +53,7 @@ export interface ArrivalFiles {
  * Checks an incoming tree, and opens a sandbox if the tree needs one.
  *
  * @param source the node that has described the tree
+ * @param gpus the GPUs that the tree's sandbox must contain
  * @returns how the tree accesses its files; `needs-home-files` if the home node must start a file server and
  *   call again; or a refusal
  */
@@ -60,13 +62,16 @@ export async function resolveArrivalFiles(
   tree: TreeDescription__Output,
   offered: HomeFiles__Output | null,
   source: number,
+  gpus?: GpuAllocation,
 ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
   const refusal =
     whyUnconfined(agent, offered, source) ?? (await checkArrival(agent, tree)) ?? whyCannotConfine(offered);
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = offered === null ? 'everything' : await findMountsSharedWith(agent, offered);
   if (shared !== 'everything' && offered !== null)
-    return offered.token === '' ? ok('needs-home-files') : openFileSandbox(agent, tree, offered, shared);
+    return offered.token === ''
+      ? ok('needs-home-files')
+      : openFileSandbox(agent, tree, offered, shared, gpus);
   const localCheck = await checkLocalFiles(agent, tree);
   if (!localCheck.ok) return localCheck;
   return tree.sockets.length === 0 || offered === null
@@ -112,12 +117,13 @@ async function openFileSandbox(
   tree: TreeDescription__Output,
   offered: HomeFiles__Output,
   shared: readonly string[],
+  gpus: GpuAllocation | undefined,
 ): Promise<Result<ArrivalFiles>> {
   // Wait until CRIU has probed the kernel's features. A sandbox gets the cached results when it is created,
   // and CRIU cannot probe from inside a sandbox.
   await agent.criuFeatures.probed;
   const sandbox = await openSandboxWith(agent, tree, offered, async (route) => {
-    const opened = await agent.sandboxes.open(route, offered, userOf(tree), shared);
+    const opened = await agent.sandboxes.open(route, offered, userOf(tree), shared, gpus?.files());
     await prefetchFiles(agent, opened, userOf(tree), tree.residentRanges);
     return opened;
   });

@@ -8,6 +8,7 @@ import {
   homeNode,
   ok,
   ownerOf,
+  userOf,
   type TransferEnd__Output,
   type DataEndpoint,
   type Result,
@@ -39,6 +40,8 @@ import { sampleResumedWaits } from './resumed-waits';
 import type { PostcopyClient } from './postcopy-client';
 import { checkFrozenTree, confirmedRootOpened } from './arrival-checks';
 import { resolveArrivalFiles, type ArrivalFiles } from './arrival-files';
+import { withGpuEnvironment } from './gpu-program';
+import type { GpuAllocation } from '../trees/gpu-allocations';
 import { IncomingMemory } from './incoming-memory';
 import { queryHomeForVerdict } from './query-home';
 import { checkWorkstation } from './workstation-checks';
@@ -69,6 +72,7 @@ type Dependencies = Pick<
   | 'criuHealth'
   | 'failpoints'
   | 'files'
+  | 'gpus'
   | 'guestNamespace'
   | 'guests'
   | 'idlePriority'
@@ -107,6 +111,7 @@ interface ArrivalScheduler {
 export class IncomingMigrations {
   private readonly trees = new Map<number, IncomingTree>();
   private readonly incomingMemory = new IncomingMemory();
+  private readonly incomingGpus = new Map<number, GpuAllocation>();
   private readonly prepareMutex = new KeyedMutex();
 
   /** @param scheduler a getter, to break a dependency cycle: the scheduler also queries the incoming trees */
@@ -155,7 +160,7 @@ export class IncomingMigrations {
       );
     if (prepared.ok && prepared.value.needsHomeFiles !== true)
       this.scheduler().onArrivalStarted(pid, request.limitRunnable > 0 ? request.source : undefined);
-    if (!this.trees.has(pid)) this.incomingMemory.release(pid);
+    if (!this.trees.has(pid)) this.releaseClaims(pid);
     await this.agent.failpoints.trigger('target-prepared');
     return prepared;
   }
@@ -218,6 +223,13 @@ export class IncomingMigrations {
       return refuse('already-incoming', { pid, node: name });
     if (earlier !== undefined) await this.rollBack(earlier);
     await this.oldCopies.waitUntilReleased(pid, OLD_COPY_TIMEOUT_MS);
+    if (request.gpus > 0) {
+      const holder = { pid, cgroup: `guests/${pid}.${generation}` };
+      this.incomingGpus.get(pid)?.settle();
+      const allocation = await this.agent.gpus.allocate(holder, request.gpus, userOf(description));
+      if (!allocation.ok) return allocation;
+      this.incomingGpus.set(pid, allocation.value);
+    }
     return this.resolveFiles(pid, description, files, source);
   }
 
@@ -227,7 +239,13 @@ export class IncomingMigrations {
     files: PrepareRequest__Output['files'],
     source: number,
   ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
-    const arrivalFiles = await resolveArrivalFiles(this.agent, description, files, source);
+    const arrivalFiles = await resolveArrivalFiles(
+      this.agent,
+      description,
+      files,
+      source,
+      this.incomingGpus.get(pid),
+    );
     if (arrivalFiles.ok) return arrivalFiles;
     return refused(cannotAccept(this.agent.peers.self.name, pid, arrivalFiles.error));
   }
@@ -252,7 +270,7 @@ export class IncomingMigrations {
     if (program.length > 0) {
       const expected = {
         name: 'expected',
-        plan: { ...plan, program },
+        plan: { ...plan, program: this.withGpus(pid, program, sandbox) },
         rootOpened,
         earlyShim: undefined,
         manifestReceiver: new ManifestReceiver(),
@@ -282,6 +300,11 @@ export class IncomingMigrations {
       });
     await this.rollBack(expected);
     return planned;
+  }
+
+  private withGpus(pid: number, program: Buffer, sandbox: ArrivalFiles['sandbox']): Buffer {
+    const gpus = this.incomingGpus.get(pid);
+    return gpus === undefined ? program : withGpuEnvironment(program, gpus, sandbox?.hasFiles === true);
   }
 
   private add(tree: IncomingTree): IncomingTree {
@@ -626,7 +649,14 @@ export class IncomingMigrations {
 
   // Releases the tree's reservations, whether the tree now runs here or the migration was aborted.
   private finishArrival(pid: number, isHere: boolean): void {
-    this.incomingMemory.release(pid);
+    this.releaseClaims(pid);
     this.scheduler().onArrivalFinished(pid, isHere);
+  }
+
+  // A tree that now runs here keeps its GPUs through its cgroup.
+  private releaseClaims(pid: number): void {
+    this.incomingMemory.release(pid);
+    this.incomingGpus.get(pid)?.settle();
+    this.incomingGpus.delete(pid);
   }
 }

@@ -81,6 +81,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
    * @param nodes returns the IDs of all nodes
    * @param isMigrating returns whether a process is frozen or about to be, so that its cgroup must not change
    * @param isOptedInByAdmin returns whether `untrusted.users` lists a UID
+   * @param isHomeGpuInReach returns whether a process runs on its home node, and that node has a GPU
    */
   constructor(
     private readonly cgroups: Cgroups,
@@ -88,6 +89,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     private readonly isMigrating: (process: NodeProcess) => boolean,
     private readonly autoMigration: AutoMigrationPolicy,
     private readonly isOptedInByAdmin: (uid: number) => boolean,
+    private readonly isHomeGpuInReach: (process: NodeProcess) => boolean = () => false,
   ) {
     super();
   }
@@ -138,6 +140,13 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return choice === 'undecided'
       ? processes.every(({ uid }) => this.isOptedInByAdmin(uid))
       : choice === 'opted-in';
+  }
+
+  /** Returns whether one of these processes might use its home node's GPU, and must not leave automatically. */
+  mightUseHomeGpu(processes: readonly NodeProcess[]): boolean {
+    return processes.some(
+      (process) => this.isHomeGpuInReach(process) && !hasCapability(this.sets(process).effective, 'NO_GPU'),
+    );
   }
 
   /** Returns the same decision as mayMigrate(), with an explanation for the user. */

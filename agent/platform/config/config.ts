@@ -5,6 +5,7 @@ import type * as Toml from 'smol-toml' with { 'resolution-mode': 'import' };
 import * as v from 'valibot';
 import { ok, refusal, refuse, refused, type Refusal, type Refused, type Result } from '../../../proto/errors';
 import { REQUESTED_MODES } from '../../../proto/migration-mode';
+import { LABEL_PATTERN, MAX_GPUS, MAX_LABELS } from '../../../proto/node-resources';
 import { MAX_NODE, MIN_NODE } from '../../../proto/pid';
 import { POLICY_NAMES } from '../../../scheduler/config/config';
 import { OWNER_POLICIES } from '../../../scheduler/rules/owner';
@@ -61,6 +62,22 @@ const durationOr = (keyword: string): v.GenericSchema<string> => {
 const urlOrEmpty = v.pipe(
   v.string('an http or https URL'),
   v.check((url) => url === '' || (/^https?:\/\//.test(url) && URL.canParse(url)), 'an http or https URL'),
+);
+
+const LABEL = 'a label of at most 32 letters, digits, dots, hyphens and underscores';
+const labels = v.pipe(
+  v.array(v.pipe(v.string(LABEL), v.regex(LABEL_PATTERN, LABEL)), 'a list of labels'),
+  v.maxLength(MAX_LABELS, `a list of at most ${MAX_LABELS} labels`),
+);
+// A sandbox has /dev/pts and /dev/shm already.
+const DEVICE_PATTERN = /^\/dev\/(?!pts\/|shm\/)([\w-]+\/)?\w[\w.-]*$/;
+const GPUS = `"auto" or a list of at most ${MAX_GPUS} devices, such as ["/dev/nvidia0"]`;
+const gpus = v.union(
+  [
+    v.literal('auto'),
+    v.pipe(v.array(v.pipe(v.string(GPUS), v.regex(DEVICE_PATTERN, GPUS))), v.maxLength(MAX_GPUS, GPUS)),
+  ],
+  GPUS,
 );
 
 const configSchema = v.strictObject({
@@ -142,6 +159,17 @@ const configSchema = v.strictObject({
       guest_memory_percent: v.optional(integerBetween(1, 100), defaults.workstation.guest_memory_percent),
       idle_time_s: v.optional(integerBetween(1, 604_800), defaults.workstation.idle_time_s),
       busy_cpus: v.optional(positiveNumber, defaults.workstation.busy_cpus),
+    }),
+    {},
+  ),
+  // What jobs can request with `krgrun --label` and `krgrun --gpus`.
+  resources: v.optional(
+    v.strictObject({
+      labels: v.optional(labels, [...defaults.resources.labels]),
+      gpus: v.optional(gpus, defaults.resources.gpus),
+      gpu_library_dirs: v.optional(v.array(path, 'a list of paths'), [
+        ...defaults.resources.gpu_library_dirs,
+      ]),
     }),
     {},
   ),

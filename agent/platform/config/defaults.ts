@@ -94,6 +94,17 @@ const DEFAULTS_TABLE = {
       "number of CPUs that local processes must use for 10 s to count as the owner's activity; above the load of an idle desktop",
     ),
   },
+  resources: {
+    labels: withReason([], 'names by which krgrun --label selects this node, such as ["avx512", "office"]'),
+    gpus: withReason(
+      'auto',
+      'the GPUs for krgrun --gpus, such as ["/dev/nvidia0"]; "auto" detects NVIDIA and AMD GPUs. Processes that start on a node with a GPU stay there unless they opt out',
+    ),
+    gpu_library_dirs: withReason(
+      ['/usr/lib/x86_64-linux-gnu', '/usr/lib/x86_64-linux-gnu/nvidia/current', '/usr/lib64', '/usr/lib'],
+      "where to find the libraries of NVIDIA's driver, which GPU jobs from other nodes need",
+    ),
+  },
   limits: {
     remote_timeout_s: withReason(
       60,

@@ -11,6 +11,7 @@ const SECTIONS = [
   'criu',
   'balance',
   'workstation',
+  'resources',
   'limits',
   'survive',
   'drain',

@@ -538,6 +538,14 @@ export class Cgroups {
     });
   }
 
+  /** Whether the cgroup or a descendant has a process. A cgroup whose state cannot be read counts as populated. */
+  static isPopulated(path: string): boolean {
+    const events = cgroupFile(path, 'cgroup.events');
+    return (
+      existsSync(events) && attempt(() => readFileSync(events, 'latin1'))?.includes('populated 0') !== true
+    );
+  }
+
   /** Removes an empty cgroup. Returns false if the cgroup is populated or already gone. */
   static remove(path: string): boolean {
     try {

@@ -6,6 +6,7 @@
 // (*placement*). See docs/design/scheduler.md.
 import type { MemberStatus } from '../../cluster/swim/messages';
 import type { GossipMessage__Output, NodeStatus, Refusal, TaskStart__Output } from '../../../proto';
+import type { NodeResources } from '../../../proto/node-resources';
 import { acceptArrival } from '../../../scheduler/rules/admission';
 import type { Admission } from '../../../scheduler/load-exchange/types';
 import { DEFAULT_GOSSIP } from '../../../scheduler/config/config';
@@ -20,7 +21,7 @@ import { explainPlacement } from '../../../scheduler/explain';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import { findOneWayNodes } from '../../migration/source/required-cpu-features';
 import { every } from '../../platform/daemon/ticker';
-import { ClusterLoad } from './cluster-load';
+import { ClusterLoad, type GpuCounts } from './cluster-load';
 import { UserPresence } from '../../platform/linux/user-presence';
 import { readMemory, readMemoryPressure } from '../../platform/linux/proc/machine';
 import { LoadHistory, type ActiveProcess } from './load-history';
@@ -88,6 +89,11 @@ export class Balancer {
   /** Returns the CPU features that a node has reported, or an empty list if the node has not reported. */
   featuresOf(id: number): readonly string[] {
     return this.clusterLoad.featuresOf(id);
+  }
+
+  /** Returns the labels and GPUs that a node has last reported. */
+  resourcesOf(id: number): NodeResources & GpuCounts {
+    return this.clusterLoad.resourcesOf(id);
   }
 
   /**
@@ -183,6 +189,7 @@ export class Balancer {
         unusedBytes: memory.unusedBytes,
         balance: this.state.balance,
         remoteCount: this.workload.remoteCount,
+        ...(this.workload.countGpus?.() ?? { gpus: 0, gpusInUse: 0 }),
       },
       nowMs,
     );

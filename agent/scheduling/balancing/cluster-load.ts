@@ -2,6 +2,7 @@
 // reports between the gossip format, the scheduler's format and the `NodeStatus` that tools display.
 import { join } from 'node:path';
 import type { LoadWindow__Output, NodeFacts__Output, NodeStatus } from '../../../proto';
+import { NO_RESOURCES, type NodeResources } from '../../../proto/node-resources';
 import type { LoadUpdates, WireEntry } from '../../../scheduler/load-exchange/types';
 import type { NodeSample } from '../../../scheduler/load/samples';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
@@ -16,6 +17,7 @@ import { localCpuFeatures } from '../../platform/linux/cpu-features';
 import { readBootId } from '../../platform/linux/proc/machine';
 import { agentVersion } from '../../platform/daemon/version';
 import { formatMac, MacAddressStore, localMacAddress } from './mac-addresses';
+import { ResourceStore } from './resource-store';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'epoch' | 'gossip' | 'identity' | 'peers' | 'roster'>;
 
@@ -32,17 +34,25 @@ export interface DisplayMetrics {
   readonly unusedBytes: number;
 }
 
+/** The number of a node's GPUs, and of those that jobs hold. */
+export interface GpuCounts {
+  readonly gpus: number;
+  readonly gpusInUse: number;
+}
+
 export class ClusterLoad {
   private readonly reports: LoadReportStore;
   private readonly bootId = encodeBootId(readBootId());
   private readonly version = agentVersion();
   private readonly mac: Buffer;
   private readonly macStore: MacAddressStore;
+  private readonly resources: ResourceStore;
 
   constructor(private readonly agent: Dependencies) {
     const { config, peers } = agent;
     this.mac = localMacAddress(peers.self.address);
     this.macStore = new MacAddressStore(join(config.paths.lib, 'network-cards.json'));
+    this.resources = new ResourceStore(join(config.paths.lib, 'node-resources.json'));
     this.reports = new LoadReportStore(
       (id) => peers.members.some((node) => node.id === id),
       (id) => peers.name(id),
@@ -50,13 +60,14 @@ export class ClusterLoad {
     peers.on('removed', ({ id }) => {
       this.reports.forget(id);
       this.macStore.forget(id);
+      this.resources.set(id, NO_RESOURCES);
     });
   }
 
   /** Stores this node's load sample, taken at `nowMs`. */
   updateSelf(
     sample: NodeSample,
-    { balance, usedCpus, guestLoad, unusedBytes, remoteCount }: DisplayMetrics,
+    { balance, usedCpus, guestLoad, unusedBytes, remoteCount, gpus, gpusInUse }: DisplayMetrics & GpuCounts,
     nowMs: number,
   ): void {
     const { agent, bootId, mac, version } = this;
@@ -64,6 +75,7 @@ export class ClusterLoad {
       runnable: sample.runnable,
       guests: sample.guests,
       remoteCount,
+      gpusInUse,
       balance,
       usedPercent: percent(usedCpus, sample.cpus),
       guestPercent: percent(guestLoad, sample.runnable),
@@ -79,7 +91,10 @@ export class ClusterLoad {
       agentVersion: version,
       cpuFeatures: localCpuFeatures(),
       mac,
+      labels: agent.config.resources.labels,
+      gpus,
     };
+    this.resources.set(agent.peers.self.id, facts);
     this.reports.updateSelf(
       agent.peers.self.id,
       {
@@ -95,6 +110,18 @@ export class ClusterLoad {
   /** Returns the CPU instruction set features of a node, or an empty list if the node has not reported. */
   featuresOf(id: number): readonly string[] {
     return this.reports.get(id)?.facts.cpuFeatures ?? [];
+  }
+
+  /**
+   * Returns the labels and GPUs that a node has last reported, even to an earlier agent. An untrusted node has
+   * none, because that node could attract jobs with false claims.
+   */
+  resourcesOf(id: number): NodeResources & GpuCounts {
+    const resources = this.agent.peers.isTrusted(id) ? this.resources.get(id) : NO_RESOURCES;
+    return {
+      ...resources,
+      gpusInUse: Math.min(resources.gpus, this.reports.get(id)?.metrics.gpusInUse ?? 0),
+    };
   }
 
   /**
@@ -115,7 +142,13 @@ export class ClusterLoad {
     window: Pick<LoadWindow__Output, 'reports'>,
     nowMs: number,
   ): WireEntry[] {
-    return this.reports.decodeUpdates(facts, window, this.agent.peers.self.id, nowMs);
+    const { peers } = this.agent;
+    const entries = this.reports.decodeUpdates(facts, window, peers.self.id, nowMs);
+    for (const { node } of facts) {
+      const latest = this.reports.factsOf(node);
+      if (latest !== undefined && peers.isTrusted(node)) this.resources.set(node, latest);
+    }
+    return entries;
   }
 
   /** Returns one status per member. A member that has not reported yet has no load fields. */
@@ -123,6 +156,7 @@ export class ClusterLoad {
     return this.agent.peers.members.map(({ id, name, address, owner, isUntrusted }) => {
       const record = this.reports.get(id);
       const state = this.stateOf(id, record !== undefined);
+      const { labels, gpus, gpusInUse } = this.resourcesOf(id);
       const node = {
         id,
         name,
@@ -132,6 +166,9 @@ export class ClusterLoad {
         uid: owner?.uid ?? 0,
         untrusted: isUntrusted === true,
         mac: this.macOf(id) || this.macStore.get(id),
+        labels: [...labels],
+        gpus,
+        gpusInUse,
       };
       return record === undefined ? node : { ...toNodeStatus(record, nowMs), ...node };
     });

@@ -17,6 +17,7 @@ import { formatRate } from '../../../scheduler/state/format';
 import type { RootAgentContext } from '../../root-context';
 import type { CapabilityStore, MigrationPermissions } from '../../migration/trees/capability-store';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
+import { HOME_GPU_REASON } from '../../migration/trees/home-gpu';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import { findLocalPosixLock } from '../../migration/source/file-locks';
@@ -236,6 +237,7 @@ export class MigratableProcesses {
     return (
       (mayStay
         ? (this.jobBlocker(root) ??
+          this.gpuBlocker(root, tree) ??
           this.remoteExecBlocker(root, tree, load) ??
           this.agent.homeCooldowns.reasonFor(root.pid, performance.now()))
         : undefined) ?? cachedBlocker()
@@ -245,6 +247,13 @@ export class MigratableProcesses {
   private jobBlocker(root: NodeProcess): string | undefined {
     const job = findEnclosingJob(this.agent.table, this.capabilities, root);
     return job && `it is part of job ${job.pid} (${job.stat.comm}) and migrates with the job (SURVIVE)`;
+  }
+
+  // A lock is the stronger reason, and opting out would not help.
+  private gpuBlocker(root: NodeProcess, tree: readonly NodeProcess[]): string | undefined {
+    return this.capabilities.mightUseHomeGpu(tree) && !this.capabilities.isLocked(root)
+      ? HOME_GPU_REASON
+      : undefined;
   }
 
   private remoteExecBlocker(

@@ -7,6 +7,7 @@ import { refusal, refuse } from '../../../proto/errors';
 import { formatMs } from '../../../scheduler/state/format';
 import type { RootAgentContext } from '../../root-context';
 import type { Balancer } from './balancer';
+import { HOME_GPU_REASON } from '../../migration/trees/home-gpu';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import { clusterVisiblePid } from '../../migration/trees/process-relations';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
@@ -22,6 +23,7 @@ type Dependencies = Pick<
   RootAgentContext,
   | 'cgroups'
   | 'files'
+  | 'gpus'
   | 'guestNamespace'
   | 'guests'
   | 'journal'
@@ -139,6 +141,7 @@ export class SchedulerRequests extends SettingsRequests {
         ...(this.describeUnbalanced(process) ?? [...this.balancer.explain(pid), this.describeRule(process)]),
         ...this.describeFilesAndNetwork(pid),
         ...(await this.describeCpuMismatch(process)),
+        ...this.describeGpus(process),
         ...this.describeNodeSets(process),
         ...this.workstation.explain(process),
         ...this.describeTrust(process),
@@ -207,6 +210,16 @@ export class SchedulerRequests extends SettingsRequests {
         ? `The process uses the files and network of ${files}`
         : `The process uses the files of ${files} and the network of ${network}`,
     ];
+  }
+
+  private describeGpus(process: NodeProcess): string[] {
+    const { gpus, peers, table } = this.agent;
+    const devices = gpus.heldBy(process.pid).map(({ device }) => device);
+    if (devices.length > 0)
+      return [`The process holds ${devices.join(', ')} of ${peers.self.name}, and stays there`];
+    return this.capabilities.mightUseHomeGpu(table.treeOf(process))
+      ? [`The process does not leave automatically: ${HOME_GPU_REASON}`]
+      : [];
   }
 
   private describeNodeSets(process: NodeProcess): string[] {

@@ -12,11 +12,12 @@ import type { SmoothedUsage } from './smoothed-usage';
 import type { MigratableProcesses } from './migratable-processes';
 import type { ActiveProcess } from './load-history';
 import type { LoadSample, Sampler } from './sampler';
+import type { GpuCounts } from './cluster-load';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
 
 type Dependencies = Pick<
   RootAgentContext,
-  'bandwidth' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
+  'bandwidth' | 'gpus' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
 >;
 
 /** The measurements for one sampling period. */
@@ -33,6 +34,8 @@ export interface Workload {
   readonly guests: number;
   /** The number of programs that started on this node and run elsewhere. */
   readonly remoteCount: number;
+  /** Absent for a rootless agent, which offers no GPUs. */
+  countGpus?(): GpuCounts;
   /**
    * Returns whether the PID belongs to a running guest or task, whether migrated here or launched here by
    * another node.
@@ -105,6 +108,12 @@ export class RootWorkload implements Workload {
     const { guests, peers, taskHost } = this.agent;
     const programs = guests.allWithLeftBehind().filter(({ record }) => record.home !== peers.self.id);
     return programs.length + taskHost.countGuests(peers.self.id);
+  }
+
+  countGpus(): GpuCounts {
+    const { gpus } = this.agent;
+    const total = gpus.all.length;
+    return { gpus: total, gpusInUse: total - gpus.listFree().length };
   }
 
   get remoteCount(): number {

@@ -24,6 +24,7 @@ import {
 import { treesToDrain, type DrainCandidate } from '../../../scheduler/rules/drain-order';
 import type { RootAgentContext } from '../../root-context';
 import type { Balancer } from '../balancing/balancer';
+import { HOME_GPU_REASON } from '../../migration/trees/home-gpu';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { PostcopyServer } from '../../migration/source/postcopy-server';
@@ -259,6 +260,7 @@ export class Drain {
   // that is merely down does not count, because the outage is temporary.
   private nodeSetObstacle(process: NodeProcess): string | undefined {
     const { peers } = this.deps.agent;
+    if (this.staysWithGpu(process)) return HOME_GPU_REASON;
     const sets = this.allowedNodeSets(process);
     if (peers.otherNodes.some(({ id }) => mayRunOn(sets, id))) return undefined;
     if (peers.self.isUntrusted !== true && peers.otherNodes.every(({ isUntrusted }) => isUntrusted === true))
@@ -274,8 +276,14 @@ export class Drain {
     return setsDescription === undefined ? '' : ` (its user ${setsDescription})`;
   }
 
+  private staysWithGpu(process: NodeProcess): boolean {
+    const { agent, capabilities } = this.deps;
+    return capabilities.mightUseHomeGpu(agent.table.treeOf(process));
+  }
+
   private allowedNodeSets(process: NodeProcess): NodeSets {
     const { peers, table } = this.deps.agent;
+    if (this.staysWithGpu(process)) return { allow: [peers.self.id] };
     const tree = table.treeOf(process);
     return applyUntrustedRestrictions(
       intersectNodeSets(tree.map((treeProcess) => this.deps.capabilities.nodeSets(treeProcess))),

@@ -36,12 +36,13 @@ const RPC_TIMEOUT_MS = 1000;
 const WAIT_REASONS = {
   turn: 'earlier jobs to start',
   node: 'one of its allowed nodes to accept processes',
+  gpus: 'enough free GPUs on one node',
   cpu: 'a free CPU',
   siblings: "the program's running jobs to show how much memory it needs",
 };
 
 /** The queue's part of krgrun's request. */
-export type Submission = Pick<QueuedJob, 'uid' | 'command' | 'declaredBytes' | 'nodes'>;
+export type Submission = Pick<QueuedJob, 'uid' | 'command' | 'declaredBytes' | 'gpus' | 'nodes'>;
 
 interface TrackedJob extends StartedProcess {
   job: QueuedJob;
@@ -64,7 +65,7 @@ export class QueueService {
     private readonly agent: Dependencies,
     private readonly balancer: Pick<
       Balancer,
-      'featuresOf' | 'nodes' | 'onProcessExited' | 'place' | 'schedulerState'
+      'featuresOf' | 'nodes' | 'onProcessExited' | 'place' | 'resourcesOf' | 'schedulerState'
     >,
   ) {
     this.queue = new JobQueue(() => 1000 * agent.config.balance.fair_share_half_life_s);
@@ -115,8 +116,13 @@ export class QueueService {
 
   private submit(process: NodeProcess, submission: Submission): Result<undefined> {
     const { pid, outerPid, stat } = process;
-    const { uid, declaredBytes } = submission;
-    const nodes = this.withoutOneWayNodes(submission.nodes);
+    const { uid, declaredBytes, gpus } = submission;
+    const parent = this.findRunningAncestor(process);
+    // The parent would keep its GPUs while it waits for the child.
+    if (gpus !== undefined && this.jobs.get(parent ?? 0)?.job.gpus !== undefined)
+      return refuse('gpus-in-job');
+    // A job with GPUs never migrates.
+    const nodes = gpus === undefined ? this.withoutOneWayNodes(submission.nodes) : submission.nodes;
     const largestBytes = this.largestMemoryAmong(nodes);
     if (declaredBytes > largestBytes)
       return refuse('queue-memory-impossible', {
@@ -125,9 +131,8 @@ export class QueueService {
       });
     if ((this.countByUser.get(uid) ?? 0) >= MAX_JOBS_PER_USER) return ok(undefined);
     const job = {
-      ...{ pid, uid, declaredBytes, nodes, position: stat.startTicks },
+      ...{ pid, uid, declaredBytes, gpus, nodes, parent, position: stat.startTicks },
       command: Buffer.from(submission.command).toString('utf8', 0, MAX_COMMAND_LENGTH),
-      parent: this.findRunningAncestor(process),
       inputPipe: readPipe(outerPid, 0),
       outputPipe: readPipe(outerPid, 1),
     };
@@ -172,12 +177,13 @@ export class QueueService {
 
   /**
    * Lets a job whose remote start has failed wait again, at its old position, for one of `nodes`. Returns false if
-   * none of those nodes has enough memory.
+   * none of those nodes has enough memory and GPUs.
    */
   requeue(pid: number, nodes: NodeSets): boolean {
     const tracked = this.jobs.get(pid);
     if (tracked === undefined) return false;
     tracked.job = { ...tracked.job, nodes: intersectNodeSets([tracked.job.nodes, nodes]) };
+    if (tracked.job.nodes.allow?.some((id) => mayRunOn(tracked.job.nodes, id)) === false) return false;
     if (tracked.job.declaredBytes > this.largestMemoryAmong(tracked.job.nodes)) return false;
     this.queue.submit(tracked.job);
     return true;
@@ -210,7 +216,11 @@ export class QueueService {
   // Returns false if no further job can start now.
   private async startNext(): Promise<boolean> {
     const state = this.balancer.schedulerState;
-    const admission = this.queue.next(queueNodesOf(state, performance.now()), performance.now());
+    const nodes = queueNodesOf(state, performance.now()).map((node) => ({
+      ...node,
+      ...this.balancer.resourcesOf(node.id),
+    }));
+    const admission = this.queue.next(nodes, performance.now());
     if (admission === undefined) return false;
     const { job, nodes: allow, requiredBytes } = admission;
     const tracked = this.jobs.get(job.pid);

@@ -174,10 +174,12 @@ function capabilityName(agent: Pick<AgentContext, 'cgroups'>, { outerPid }: Node
 }
 
 // Sets the lock flag in an encoded capability record. With `krgrun --lock`, the program is locked on the node
-// where it starts and never migrates.
-function withLockFlag(name: string): string {
+// where it starts and never migrates. `pinnedTo` also becomes the only allowed node.
+function withLockFlag(name: string, pinnedTo: number | undefined): string {
   const record = decodeSets(name);
-  return record === undefined ? name : withRecordChanges(name, record.ownerPid, { locked: true });
+  if (record === undefined) return name;
+  const nodes = pinnedTo === undefined ? record.nodes : { allow: [pinnedTo] };
+  return withRecordChanges(name, record.ownerPid, { locked: true, nodes });
 }
 
 /** A description, with the fields that the home record takes from it. */
@@ -192,7 +194,7 @@ export async function describeLaunch(
   agent: Pick<AgentContext, 'table' | 'cgroups' | 'guests' | 'peers' | 'files'>,
   facts: LaunchFacts,
   program: ProgramSpec,
-  options: { migrationId: number; locked: boolean; nodeFiles: boolean },
+  options: { migrationId: number; locked: boolean; pinnedTo?: number | undefined; nodeFiles: boolean },
 ): Promise<LaunchDescription> {
   const { process } = facts;
   const { pid, outerPid, parentOuterPid, stat } = process;
@@ -213,7 +215,8 @@ export async function describeLaunch(
         ppid,
         comm: program.comm,
         args: program.args,
-        capabilities: options.locked ? withLockFlag(name) : name,
+        capabilities:
+          options.locked || options.pinnedTo !== undefined ? withLockFlag(name, options.pinnedTo) : name,
         uid: user.uid,
         userName: reportedUserName(user.uid),
       },

@@ -48,7 +48,7 @@ export class ExecPlacement {
       Balancer,
       'schedulerState' | 'place' | 'placeProgram' | 'onProcessExited'
     >,
-    private readonly capabilities: Pick<CapabilityStore, 'sets' | 'hasUntrustedOptIn'>,
+    private readonly capabilities: Pick<CapabilityStore, 'sets' | 'hasUntrustedOptIn' | 'mightUseHomeGpu'>,
     private readonly callers: Pick<CallerCheck, 'mayBeConfined'>,
   ) {
     this.restarts = new HelperRestarts('krg-exec-watch', agent.log, MONITOR_RETRY_DELAY_MS);
@@ -129,7 +129,7 @@ export class ExecPlacement {
     if (isKrgrun(pid)) return false; // krgrun has just received a placement for its command
     const verdict = this.programStats.classify(name, workMs, performance.now());
     if (verdict === 'never') this.sendRule(name, false);
-    if (verdict !== 'long' || this.isPartOfJob(pid)) return false;
+    if (verdict !== 'long' || this.mustStay(pid)) return false;
     const { cgroups } = this.agent;
     const record = decodeSets(cgroups.recordAt(cgroups.pathOf(pid)));
     if (record === undefined || this.callers.mayBeConfined(pid, readFileCredentials(pid).uid, 'control'))
@@ -148,11 +148,15 @@ export class ExecPlacement {
     return true;
   }
 
-  private isPartOfJob(outerPid: number): boolean {
+  private mustStay(outerPid: number): boolean {
     const { table } = this.agent;
     table.refreshChanged();
     const process = table.byOuterPid(outerPid);
-    return process !== undefined && findEnclosingJob(table, this.capabilities, process) !== undefined;
+    return (
+      process !== undefined &&
+      (findEnclosingJob(table, this.capabilities, process) !== undefined ||
+        this.capabilities.mightUseHomeGpu([process]))
+    );
   }
 
   /**

@@ -52,6 +52,8 @@ export interface RemoteProgram extends NodeLocalResources {
   readonly facts: LaunchFacts;
   readonly program: ProgramSpec;
   readonly locked: boolean;
+  /** The number of GPUs that the target must allocate. The program is then pinned to the target. */
+  readonly gpus?: number | undefined;
   readonly limitRunnable: number;
   readonly reason: string;
 }
@@ -137,21 +139,28 @@ class Launch {
   }
 
   private async describe(): Promise<void> {
-    const { facts, program, locked, nodeFiles } = this.request;
+    const { facts, program, locked, nodeFiles, gpus } = this.request;
     const { migrationId } = this.plan.after;
-    this.description = await describeLaunch(this.agent, facts, program, { migrationId, locked, nodeFiles });
+    const pinnedTo = gpus === undefined ? undefined : this.target.id;
+    this.description = await describeLaunch(this.agent, facts, program, {
+      migrationId,
+      locked,
+      pinnedTo,
+      nodeFiles,
+    });
     await this.agent.failpoints.trigger('launch-described');
     if (!this.client.isConnected) throw this.canceled();
   }
 
   private async prepare(): Promise<void> {
-    const { program, facts, nodeFiles, nodeNetwork, limitRunnable } = this.request;
+    const { program, facts, nodeFiles, nodeNetwork, limitRunnable, gpus = 0 } = this.request;
     const { pid, generation } = this.plan.after;
     const request = {
       description: this.description,
       generation,
       nmigs: 0,
       limitRunnable,
+      gpus,
       source: this.agent.peers.self.id,
       program: withDescriptors(program, facts.descriptors, nodeFiles),
     };

@@ -42,6 +42,10 @@ export interface RunRequest extends NodeLocalResources {
   readonly arguments?: string | undefined;
   readonly waitMs?: number | undefined;
   readonly isTimed?: boolean | undefined;
+  /** The arguments of `--label`. */
+  readonly labels: readonly string[];
+  /** The value of `--gpus`, unless that value is 0, which requests the capability `NO_GPU` instead. */
+  readonly gpus?: number | undefined;
 }
 
 /** Converts krgrun's options to a request. */
@@ -50,11 +54,16 @@ export function parseRunRequest({
   holdOutput,
   allowUntrusted,
   placement,
+  labels,
+  gpus,
   ...rest
 }: RunOptions): RunRequest {
   return {
     ...rest,
+    labels: labels?.split(',') ?? [],
+    gpus: gpus === 0 ? undefined : gpus,
     capabilities: [
+      ...(gpus === 0 ? (['NO_GPU'] as const) : []),
       ...(survive ? (['SURVIVE'] as const) : []),
       ...(holdOutput ? (['HOLD_OUTPUT'] as const) : []),
       ...(allowUntrusted ? (['ALLOW_UNTRUSTED'] as const) : []),

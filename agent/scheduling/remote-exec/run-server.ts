@@ -5,8 +5,10 @@
 // The command starts locally, or on another node by remote exec (remote-exec.ts). If only CRIU can carry the
 // inherited state, krgrun migrates first and executes the command afterward (pre-exec-migrations.ts).
 import type { Socket } from 'node:net';
-import { basename } from 'node:path';
+import { basename, relative } from 'node:path';
 import { ANYWHERE, mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
+import { decodeSets } from '../../../proto/capability-cgroup';
+import { requireResources } from '../../../proto/node-resources';
 import { exitCodeOf, ok, refuse, refused, type Refusal, type Result } from '../../../proto';
 import type { PlacedDecision } from '../../../scheduler/state/decisions';
 import { isLauncher } from '../../../scheduler/load/program-lifetimes';
@@ -28,7 +30,8 @@ import { receiveProgram } from './receive-program';
 import { findLeastLoadedNode } from '../balancing/balancer';
 import { applyUntrustedRestrictions, untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import { readProcLink, readStat, readStatus } from '../../platform/linux/proc/proc';
+import { formatVisibleGpus } from '../../platform/linux/gpus';
+import { readFileCredentials, readProcLink, readStat, readStatus } from '../../platform/linux/proc/proc';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
@@ -47,7 +50,7 @@ import {
 
 type Dependencies = Pick<
   AgentContext,
-  'cgroups' | 'files' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+  'cgroups' | 'files' | 'gpus' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
 >;
 
 const RUN_HERE = encodeFrame(FRAME.runHere);
@@ -59,6 +62,8 @@ const OPTIONS_WITH_VALUE: ReadonlySet<string> = new Set([
   '--network',
   '--allow',
   '--deny',
+  '--label',
+  '--gpus',
 ]); // krgrun's options that take an argument.
 const UNKNOWN_BYTES = 0; // memory use is unknown before the program starts
 
@@ -104,11 +109,11 @@ export class RunServer {
     private readonly agent: Dependencies,
     private readonly capabilities: Pick<
       CapabilityStore,
-      'sets' | 'nodeSets' | 'makeMigratable' | 'adopt' | 'hasUntrustedOptIn'
+      'sets' | 'nodeSets' | 'makeMigratable' | 'adopt' | 'hasUntrustedOptIn' | 'mightUseHomeGpu'
     >,
     private readonly remoteExec: RemoteExec,
     private readonly execPlacement: ExecPlacement,
-    private readonly balancer: Pick<Balancer, 'placeProgram' | 'nodes' | 'acceptsProcesses'>,
+    private readonly balancer: Pick<Balancer, 'placeProgram' | 'nodes' | 'acceptsProcesses' | 'resourcesOf'>,
     private readonly preExecMigrations: PreExecMigrations,
     private readonly restarts: Restarter,
     private readonly callers: Pick<CallerCheck, 'whyConfined'>,
@@ -233,7 +238,8 @@ export class RunServer {
     const mayRunHere =
       denial.code !== 'user-not-listed' &&
       runRequest.placement !== 'node' &&
-      runRequest.capabilities.length === 0 &&
+      runRequest.capabilities.every((name) => name === 'NO_GPU') &&
+      runRequest.labels.length === 0 &&
       runRequest.queuedCommand === undefined &&
       sets.ok &&
       mayRunOn(sets.value, self.id);
@@ -266,8 +272,8 @@ export class RunServer {
     process: NodeProcess,
     cgroupsWarmedUp: Promise<void> | undefined,
   ): Promise<void> {
-    const { self, nodes } = this.agent.peers;
-    const sets = requestedNodeSets(runRequest, this.capabilities.nodeSets(process), nodes);
+    const { self } = this.agent.peers;
+    const sets = this.nodeSetsFor(runRequest, process);
     if (!sets.ok) return client.end(answerOf(sets.error));
     const placement = this.usesQueue(runRequest, process)
       ? this.queuedPlacement(runRequest, sets.value, process)
@@ -278,6 +284,7 @@ export class RunServer {
     if (!isHere) this.agent.peers.dialRelayEarly(placement.value.node.id, process.pid);
     await cgroupsWarmedUp;
     if (isPidReused(process)) return client.end(answerOf(refuse('caller-not-on-node').error));
+    if (isHere && runRequest.gpus !== undefined) return this.runWithGpus(client, runRequest, process);
     const allowed = this.grantCapabilities(runRequest, process, runRequest.locked && isHere, sets.value);
     if (!allowed.ok) return client.end(answerOf(allowed.error));
     await this.startAccounting(runRequest, process, isHere);
@@ -285,6 +292,52 @@ export class RunServer {
     if (!isHere) return this.launchRemotely(client, runRequest, process, sets.value, placement.value);
     await this.execPlacement.ensureMonitoring(); // so that the command's execs are intercepted
     client.end(RUN_HERE);
+  }
+
+  // Labels and GPUs become an allow list, which the command's descendants inherit and every migration obeys.
+  private nodeSetsFor(runRequest: CallerRunRequest, process: NodeProcess): Result<NodeSets> {
+    const { nodes } = this.agent.peers;
+    const { labels, gpus = 0 } = runRequest;
+    const sets = requestedNodeSets(runRequest, this.capabilities.nodeSets(process), nodes);
+    if (!sets.ok || (labels.length === 0 && gpus === 0)) return sets;
+    if (gpus > 0 && !this.usesQueue(runRequest, process)) return refuse('gpus-in-job');
+    if (gpus > 0)
+      this.agent.gpus.releaseUnused({ outerPid: process.outerPid, startTicks: process.stat.startTicks });
+    const resources = nodes.map(({ id }) => ({ id, ...this.balancer.resourcesOf(id) }));
+    const narrowed = requireResources(sets.value, { labels, gpus }, resources);
+    if (!narrowed.ok) return narrowed;
+    const onNamedNode = requireResources(this.namedNodeSets(runRequest), { labels, gpus }, resources);
+    return onNamedNode.ok ? narrowed : onNamedNode;
+  }
+
+  // An unknown node restricts nothing here, and is refused later.
+  private namedNodeSets({ placement, node }: RunRequest): NodeSets {
+    const { peers } = this.agent;
+    if (placement === 'home') return { allow: [peers.self.id] };
+    const found = placement === 'node' ? peers.find(node) : undefined;
+    return found?.ok === true ? { allow: [found.value.id] } : ANYWHERE;
+  }
+
+  // Starts a job that the queue has placed on this node, and pins the job here.
+  private async runWithGpus(
+    client: RunClient,
+    runRequest: CallerRunRequest,
+    process: NodeProcess,
+  ): Promise<void> {
+    const { cgroups, gpus, peers } = this.agent;
+    const { pid, outerPid, stat } = process;
+    const holder = { pid, process: { outerPid, startTicks: stat.startTicks } };
+    const allocation = await gpus.allocate(holder, runRequest.gpus ?? 0, readFileCredentials(outerPid));
+    if (!allocation.ok)
+      return this.requeue(client, process, peers.self, { needsMigration: false, refusal: allocation.error });
+    allocation.value.settle(); // the process keeps the GPUs from now on, even if the next step throws
+    const allowed = this.grantCapabilities(runRequest, process, true, { allow: [peers.self.id] });
+    if (!allowed.ok) return client.end(answerOf(allowed.error));
+    const cgroup = cgroups.pathOf(outerPid);
+    if (cgroup !== undefined && decodeSets(cgroups.recordAt(cgroup))?.ownerPid === pid)
+      allocation.value.settle(relative(cgroups.path(''), cgroup));
+    const visibleGpus = formatVisibleGpus(allocation.value.gpus, allocation.value.accessible);
+    client.end(encodeFrame(FRAME.runHere, encodeControl('RunHere', { visibleGpus })));
   }
 
   // Forwards the `SURVIVE` capability, which makes a tree a job, to the home node when krgrun runs inside a
@@ -318,6 +371,8 @@ export class RunServer {
   ): Promise<void> {
     const failure = await this.tryLaunch(client, runRequest, process, placement);
     if (failure === undefined) return;
+    // Only remote exec allocates GPUs.
+    if (runRequest.gpus !== undefined) return this.requeue(client, process, placement.node, failure);
     if (runRequest.placement !== 'node' && mayRunOn(sets, this.agent.peers.self.id))
       return placement.isFromQueue === true
         ? this.requeue(client, process, placement.node, failure)
@@ -334,7 +389,8 @@ export class RunServer {
     { needsMigration, refusal }: LaunchFailure,
   ): void {
     const { journal, peers } = this.agent;
-    if (!this.queue.requeue(pid, needsMigration ? { allow: [peers.self.id] } : { deny: [node.id] }))
+    const otherNodes = needsMigration ? { allow: [peers.self.id] } : { deny: [node.id] };
+    if (!this.queue.requeue(pid, refusal.code === 'gpus-busy' ? ANYWHERE : otherNodes))
       return client.end(answerOf(refusal));
     journal.add('note', `${pid} is queued again instead of starting on ${node.name}: ${refusal.message}`);
     client.end(RUN_QUEUED);
@@ -361,11 +417,17 @@ export class RunServer {
     if (named?.ok === false) return named;
     const nodes =
       named === undefined
-        ? this.withTrustRules(runRequest, userSets, process)
+        ? this.automaticNodeSets(runRequest, userSets, process)
         : { allow: [named.value.node.id] };
     if (!this.agent.peers.nodes.some(({ id }) => mayRunOn(nodes, id)))
       return this.refuseAllNodes(runRequest, userSets, nodes);
-    const granted = this.queue.request(process, { uid: caller.uid, command, declaredBytes, nodes });
+    const granted = this.queue.request(process, {
+      uid: caller.uid,
+      command,
+      declaredBytes,
+      gpus: runRequest.gpus,
+      nodes,
+    });
     return granted.ok
       ? ok(granted.value && { ...this.toPlacement(granted.value), isFromQueue: true })
       : granted;
@@ -410,11 +472,16 @@ export class RunServer {
     }
   }
 
-  private withTrustRules(
-    { pid, caller, capabilities }: CallerRunRequest,
+  // Returns the nodes among which the scheduler or the queue may choose.
+  private automaticNodeSets(
+    { pid, caller, capabilities, gpus }: CallerRunRequest,
     userSets: NodeSets,
     process: NodeProcess,
   ): NodeSets {
+    const { id } = this.agent.peers.self;
+    const isGpuUseUnknown = gpus === undefined && !capabilities.includes('NO_GPU');
+    if (isGpuUseUnknown && mayRunOn(userSets, id) && this.capabilities.mightUseHomeGpu([process]))
+      return { allow: [id] };
     return applyUntrustedRestrictions(userSets, this.agent.peers, pid, () =>
       capabilities.includes('ALLOW_UNTRUSTED')
         ? caller.uid !== 0
@@ -430,7 +497,7 @@ export class RunServer {
   ): Promise<Result<Placement>> {
     const { peers } = this.agent;
     const { pid } = runRequest;
-    const sets = this.withTrustRules(runRequest, userSets, process);
+    const sets = this.automaticNodeSets(runRequest, userSets, process);
     const placement = this.toPlacement(
       await this.balancer.placeProgram({ mode, pid, rssBytes: UNKNOWN_BYTES, ...sets }),
     );
@@ -504,6 +571,7 @@ export class RunServer {
         facts: facts.value,
         program: program.value,
         locked: runRequest.locked,
+        gpus: runRequest.gpus,
         nodeFiles: runRequest.nodeFiles,
         nodeNetwork: runRequest.nodeNetwork,
         limitRunnable,

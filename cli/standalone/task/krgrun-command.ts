@@ -27,6 +27,8 @@ export function krgrunCommand(terminal: Terminal): Command {
     .option('--allow-untrusted', 'also run on untrusted nodes, which can read and change the command')
     .option('--queue', 'wait until a CPU and enough memory are free on some node')
     .option('--memory <size>', 'like --queue, with this much memory (such as 2G) instead of an estimate')
+    .option('--label <name>', 'run only on nodes with this label; may be repeated')
+    .option('--gpus <count>', 'like --queue, with this many GPUs; 0 lets the command leave a node with a GPU')
     .option('--lock', 'stay on the starting node')
     .option('--time', 'afterward, print the times and the peak memory on all nodes')
     .option('--survive', 'checkpoint periodically, and restart after a node failure')

@@ -63,6 +63,10 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     config.sandbox.is_confined = request->is_confined;
     config.sandbox.shared = request->shared_paths;
     config.sandbox.shared_count = request->n_shared_paths;
+    config.sandbox.gpu_devices = request->gpu_devices;
+    config.sandbox.gpu_device_count = request->n_gpu_devices;
+    config.sandbox.gpu_libraries = request->gpu_libraries;
+    config.sandbox.gpu_library_count = request->n_gpu_libraries;
     config.is_set = true;
 }
 

@@ -68,6 +68,36 @@ static void add_bind_layer(const char *path, const char *source, unsigned attrib
     add_layer(path, mount);
 }
 
+/*
+ * Adds a bind mount of one of this node's files. The mount keeps the file's owner, mode and ACL, so the
+ * user's permissions on this node apply. `parent` is the tmpfs that will be attached at the first component
+ * of `path`, and at most one directory may lie between the two.
+ */
+static void add_file_layer(int parent, const char *path, const char *source, unsigned attributes) {
+    char name[256];
+    snprintf(name, sizeof name, "%s", strchrnul(path + 1, '/'));
+    char *slash = strrchr(name, '/');
+    if (slash != NULL && slash != name) {
+        *slash = '\0';
+        mkdirat(parent, name + 1, 0755); /* may exist */
+        *slash = '/';
+    }
+    if (slash == NULL || mknodat(parent, name + 1, S_IFREG, 0) != 0)
+        die(EXIT_REFUSED, "cannot create %s in the sandbox: %m", path);
+    add_bind_layer(path, source, attributes);
+}
+
+/* The agent puts GPU_LIBRARY_DIRECTORY first in the job's LD_LIBRARY_PATH. */
+static void add_gpu_libraries(const struct sandbox_config *sandbox) {
+    static const char GPU_LIBRARY_DIRECTORY[] = "/run/krg-gpu";
+    for (size_t i = 0; i < sandbox->gpu_library_count; i++) {
+        char path[256];
+        const char *source = sandbox->gpu_libraries[i], *name = strrchr(source, '/');
+        snprintf(path, sizeof path, "%s%s", GPU_LIBRARY_DIRECTORY, name == NULL ? "" : name);
+        add_file_layer(run_mount, path, source, NOSUID_NODEV | MOUNT_ATTR_RDONLY);
+    }
+}
+
 static void add_devices(const struct sandbox_config *sandbox) {
     static const struct {
         const char *name;
@@ -89,6 +119,9 @@ static void add_devices(const struct sandbox_config *sandbox) {
         ok = symlinkat(LINKS[i][0], mount, LINKS[i][1]) == 0;
     ok = ok && mkdirat(mount, "pts", 0755) == 0 && mkdirat(mount, "shm", 0755) == 0;
     add_layer("/dev", ok ? mount : -1);
+    for (size_t i = 0; i < sandbox->gpu_device_count; i++)
+        add_file_layer(mount, sandbox->gpu_devices[i], sandbox->gpu_devices[i],
+                       MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC);
     /* The node's /dev/pts would let a tainted tree read and write the user's other terminals. */
     if (sandbox->is_confined)
         add_layer("/dev/pts", make_mount("devpts", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC,
@@ -132,6 +165,7 @@ static void collect_layers(const struct sandbox_config *sandbox) {
     add_layer("/sys", system);
     add_devices(sandbox);
     add_run(sandbox);
+    add_gpu_libraries(sandbox);
 }
 
 /*

@@ -14,6 +14,9 @@ struct sandbox_config {
     const char *name;    /* the home node's host name */
     char *const *shared; /* file systems that both nodes mount from the same server */
     size_t shared_count;
+    /* For a job with GPUs: the paths of this node's devices and of its driver's libraries. */
+    char *const *gpu_devices, *const *gpu_libraries;
+    size_t gpu_device_count, gpu_library_count;
     bool has_network; /* the caller has created a network namespace, for krg-netproxy */
     /*
      * For a tainted tree: share no network, System V IPC or ptys with this node, and omit the agent's

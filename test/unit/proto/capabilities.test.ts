@@ -57,6 +57,7 @@ test("uses the bit numbers of Kerrighed 3.x, followed by krg's own", () => {
     '12 SURVIVE',
     '13 HOLD_OUTPUT',
     '14 ALLOW_UNTRUSTED',
+    '15 NO_GPU',
   ]);
   expect(SUPPORTED).toBe(0o51067);
 });
@@ -136,7 +137,7 @@ test.each([
     ),
   ],
   ['effective', '089', refusalLike('invalid-capability-mask', '"089"')],
-  ['effective', '0100000', refusalLike('capability-mask-too-large', '0100000', '077777')],
+  ['effective', '0200000', refusalLike('capability-mask-too-large', '0200000', '0177777')],
   [
     'permitted',
     '-CAN_MIGRATE',

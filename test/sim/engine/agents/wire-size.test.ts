@@ -54,6 +54,7 @@ function windowOf(sent: readonly WireEntry[]): LoadWindow {
       usedPercent: 70,
       guestPercent: 20,
       unusedPercent: 50,
+      gpusInUse: 0,
     };
     reports.updateSelf(
       nodeId,
@@ -67,6 +68,8 @@ function windowOf(sent: readonly WireEntry[]): LoadWindow {
         agentVersion: '1.2.3',
         mac: Buffer.of(2, 0, 0, 0, 0, 1),
         cpuFeatures: [],
+        labels: [],
+        gpus: 0,
       },
     );
   }

@@ -61,6 +61,9 @@ export function sampleNode(fields: Partial<NodeStatus__Output> = {}): NodeStatus
     certificateExpiresMs: 0,
     uid: 0,
     mac: '',
+    labels: [],
+    gpus: 0,
+    gpusInUse: 0,
     ...fields,
   };
 }

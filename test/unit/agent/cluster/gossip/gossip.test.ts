@@ -166,6 +166,7 @@ describe('load reports', () => {
           usedPercent: 99,
           guestPercent: 80,
           unusedPercent: 12,
+          gpusInUse: 0,
         },
         freeMemoryBytes: 0,
         sampledAtMs: 0,
@@ -178,6 +179,8 @@ describe('load reports', () => {
         bootId: encodeBootId(BOOT_ID),
         agentVersion: '1.2.3',
         mac: Buffer.of(2, 0, 0, 0, 0, 1),
+        labels: [],
+        gpus: 0,
         cpuFeatures: ['avx2', 'sse4_2'],
       },
     );
@@ -202,6 +205,7 @@ describe('load reports', () => {
         usedPercent: 99,
         guestPercent: 80,
         unusedPercent: 12,
+        gpusInUse: 0,
       },
       sampledAtMs: 679,
     });
@@ -245,6 +249,7 @@ describe('load reports', () => {
           usedPercent: 0,
           guestPercent: 0,
           unusedPercent: 0,
+          gpusInUse: 0,
         },
         freeMemoryBytes: 0,
         sampledAtMs: 0,
@@ -257,6 +262,8 @@ describe('load reports', () => {
         bootId: encodeBootId(BOOT_ID),
         agentVersion: '1.2.3',
         mac: Buffer.of(2, 0, 0, 0, 0, 1),
+        labels: [],
+        gpus: 0,
         cpuFeatures: ['avx2', 'sse4_2'],
       },
     );

@@ -40,6 +40,7 @@ const report = (node: number, epoch = EPOCH): LoadReport__Output => ({
   guestPercent: 80,
   usedPercent: 99,
   unusedPercent: 12,
+  gpusInUse: 2,
 });
 
 describe('packed rows', () => {

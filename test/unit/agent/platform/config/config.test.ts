@@ -30,6 +30,11 @@ test('uses defaults for omitted keys', () => {
       idle_time_s: 900,
       busy_cpus: 0.5,
     },
+    resources: {
+      labels: [],
+      gpus: 'auto',
+      gpu_library_dirs: expect.arrayContaining(['/usr/lib64']) as unknown,
+    },
     node: { id: 1, name: 'n1', address: '10.77.0.1', port: 7700 },
     tls: { ca: '/tls/ca.pem', cert: '/tls/cert.pem', key: '/tls/key.pem' },
     peers: [],

@@ -94,6 +94,7 @@ export class FakeNode {
         () => this.schedulerState(),
       ),
       capabilities: {
+        mightUseHomeGpu: () => false,
         nodeSets: () => ({}),
         sets: ({ pid }: { pid: number }) => ({
           effective: this.guests.get(pid)?.isJob ? maskOf(['SURVIVE']) : 0,

@@ -67,7 +67,11 @@ async function sendRunRequest(
       all: () => [{ ...process, pid: PID + 1, outerPid: 1 }],
     },
   };
-  const capabilities = { nodeSets: () => ANYWHERE, makeMigratable: () => ({ ok: true }) };
+  const capabilities = {
+    nodeSets: () => ANYWHERE,
+    mightUseHomeGpu: () => false,
+    makeMigratable: () => ({ ok: true }),
+  };
   const migrateAs = (_actor: object, _pid: number, target: string): Promise<undefined> => (
     targets.push(target),
     Promise.resolve(undefined)
