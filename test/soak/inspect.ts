@@ -3,12 +3,12 @@
 import { spawnSync } from 'node:child_process';
 import { readdirSync, type Dirent } from 'node:fs';
 import { join } from 'node:path';
-import { labCgroup } from '../../lab/layout';
+import { labCgroup, nodePersistentDir } from '../../lab/layout';
 import { openLab } from '../../lab/state';
 import type { Lab } from '../helpers/lab';
 import { readFileOrEmpty } from '../helpers/migration';
 import type { Usage } from './checks';
-import { NODES } from './plan';
+import { HOME, NODES } from './plan';
 
 export interface NodeProcess {
   /** The PID in the machine's namespace. */
@@ -102,7 +102,10 @@ export class Inspector {
   // A directory counts only if its name contains a number, such as a PID. Other directories are permanent.
   #files(node: string, directory: string): string[] {
     if (directory === '/run/krg/proc') return [];
-    return entriesOf(this.pathOn(node, directory)).flatMap((entry) => {
+    // A remote node's /var/tmp also shows the machine's files, so only the overlay's upper layer counts.
+    const isOverlaid = node !== HOME && directory.startsWith('/var/tmp');
+    const upperLayer = join(nodePersistentDir(this.lab.name, node), 'disk', directory);
+    return entriesOf(isOverlaid ? upperLayer : this.pathOn(node, directory)).flatMap((entry) => {
       const path = `${directory}/${entry.name}`;
       if (!entry.isDirectory())
         return [`file ${path.replace(/(?<=\/(endpoints|stand-ins)\/)[0-9a-f.]+$/, '*')}`];

@@ -12,12 +12,14 @@ const COMMAND_TIMEOUT_MS = 90_000;
 /** The `ending` of a workload that exits on request. */
 export const REQUESTED_EXIT = 'status 42';
 
-// The job's parent, which gives the job pipes and a process group, prints its PID, and waits for it.
+// The job's parent, which gives the job pipes and a process group, prints its PID, and waits for it. With
+// job control, the wait would need `-f`, which sometimes loops forever in bash 5.2 after the job has exited.
 const PARENT = `exec 3< <(exec cat) 4> >(exec cat) 5> >(exec cat >&2)
   set -m
   (echo "PID $BASHPID"; exec "$@") <&3 >&4 2>&5 3<&- 4>&- 5>&- &
   exec 3<&- 4>&- 5>&- 2>/dev/null
-  wait -f $!`;
+  set +m
+  wait $!`;
 
 // A workload that forks short-lived programs. Its log is in /tmp, which never fills.
 const SHELL_WORKLOAD = `trap 'end=1' TERM; i=0; exec 3>>"/tmp/$1.log"

@@ -9,6 +9,7 @@ import { pollUntil, Round } from './round';
 
 /** The time that krg gets to release the resources of jobs that have ended. */
 const CLEANUP_TIMEOUT_MS = 100_000;
+const MIGRATIONS = 'migrations: all';
 
 interface Baseline {
   readonly objects: readonly string[];
@@ -20,6 +21,10 @@ const formatAgents = (usage: readonly Usage[]): string =>
     .filter(({ name }) => name.endsWith(' agent'))
     .map(({ name, descriptors, memoryMib }) => `${name} ${descriptors} descriptors, ${memoryMib} MiB`)
     .join('; ');
+
+// The home node logs every migration, including those of the balancer and of a drain.
+const countMigrations = (cluster: SoakCluster): number =>
+  readFileSync(cluster.logPath(HOME), 'utf8').match(/"kind":"migration"/g)?.length ?? 0;
 
 class Soak {
   readonly failures: string[] = [];
@@ -58,12 +63,14 @@ class Soak {
     try {
       const baseline = { objects: cluster.inspector.objects(), usage: cluster.inspector.usage() };
       this.#log(`new lab: ${formatAgents(baseline.usage)}`);
+      const earlierMigrations = this.#counts.get(MIGRATIONS) ?? 0;
       for (let hasPassed = true; hasPassed && !this.isOver;) {
         this.#rounds += 1;
         const plan = this.options.plan ?? randomPlan(seed, this.#rounds, faults);
         hasPassed = await this.#playRound(cluster, baseline, plan);
+        this.#counts.set(MIGRATIONS, earlierMigrations + countMigrations(cluster));
+        this.#log(`so far: ${this.#formatTotals()}`);
       }
-      this.#countMigrations(readFileSync(cluster.logPath(HOME), 'utf8'));
     } finally {
       await cluster.stop();
     }
@@ -120,18 +127,16 @@ class Soak {
     this.print(report);
   }
 
-  // The home node logs every migration, including those of the balancer and of a drain.
-  #countMigrations(log: string): void {
-    this.#count('migrations: all', log.match(/"kind":"migration"/g)?.length ?? 0);
+  #formatTotals(): string {
+    const total = (group: string): number =>
+      [...this.#counts].reduce((sum, [event, times]) => sum + (event.startsWith(group) ? times : 0), 0);
+    return ['migrations', 'faults', 'violations'].map((group) => `${total(group)} ${group}`).join(', ');
   }
 
   printTotals(): void {
     const counts = [...this.#counts].sort(([one], [other]) => one.localeCompare(other));
-    const total = (group: string): string =>
-      `${counts.reduce((sum, [event, times]) => sum + (event.startsWith(group) ? times : 0), 0)} ${group}`;
     for (const [event, times] of counts) this.print(`${String(times).padStart(8)}  ${event}`);
-    const totals = ['migrations', 'faults', 'violations'].map(total).join(', ');
-    this.print(`${this.#minutes.toFixed(1)} minutes, ${this.#rounds} rounds, ${totals}`);
+    this.print(`${this.#minutes.toFixed(1)} minutes, ${this.#rounds} rounds, ${this.#formatTotals()}`);
   }
 }
 
