@@ -274,8 +274,8 @@ test("does not mistake the concurrent writes of a job's threads for changes by o
 
 test.each([
   { deed: 'echo more >>new; echo more >>old', outcome: 'ROLLED_BACK' },
-  // The second sandbox's server recreates `old` as a new inode, so the first server no longer finds the file
-  // that the job overwrote.
+  // The second sandbox's server recreates `old` as a new inode. Without the forecast, the first server no longer
+  // finds the file that the job overwrote.
   { deed: 'echo other >other; mv other old', outcome: 'CONFLICT' },
 ])('rolls back changes made in two consecutive sandboxes ($deed)', async ({ deed, outcome }) => {
   const directory = createUserDirectory();
@@ -300,7 +300,15 @@ test.each([
 test.each([
   { second: 'echo more | tee -a new old >> dir/file; mkdir dir/sub; mv new newer; touch gone', other: ':' },
   { second: 'echo more >> old; mv old older', other: ':' },
-  { second: 'echo other > other; mv other old', other: ':', obstacle: 'old' },
+  { second: 'echo other > other; mv other old', other: ':' },
+  {
+    second: 'echo more | tee -a old >> new; mv new moved; rm moved old dir/file; echo other > new',
+    other: ':',
+  },
+  { second: 'mv new old; echo next > new; mv new old', other: ':' },
+  { second: 'rm -r dir', other: ':', obstacle: 'dir (deleted)/file' },
+  { second: 'ln old link; rm old link', other: ':' },
+  { second: 'mv new newer', other: 'echo other >> newer', obstacle: 'new' },
   { second: 'echo more >> old', other: 'echo other >> new', obstacle: 'new' },
 ])(
   'rolls back two sandboxes completely or not at all ($second; $other)',

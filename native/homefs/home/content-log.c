@@ -365,10 +365,10 @@ static bool is_in_place(const struct change *change, const struct stat *file) {
     if (directory == 0) return true;
     int fd = pin_node(directory);
     if (fd < 0) return false;
-    bool same = stat_as_forecast(fd, name, &found) == 0 && found.st_ino == file->st_ino &&
-                found.st_dev == file->st_dev;
+    bool exists = stat_as_forecast(fd, name, &found) == 0;
     unpin_node(directory);
-    return same;
+    if (exists) identify_copy(&found, file->st_ino);
+    return exists && found.st_ino == file->st_ino && found.st_dev == file->st_dev;
 }
 
 /*
@@ -397,13 +397,37 @@ bool has_foreign_changes(const struct rollback *rollback, const struct stat *fil
     return has_changes;
 }
 
-/* Opens the record's file for writing. Returns -1 on failure. */
+/* Returns an O_PATH descriptor of the copy with which a later server has replaced the record's file, or -1.
+ */
+static int open_copy(const struct change *change) {
+    struct stat file;
+    char name[NAME_MAX + 1];
+    uint32_t parent = name_of_node(change->node, name);
+    int directory = parent == 0 ? -1 : pin_node(parent);
+    if (directory < 0) return -1;
+    int fd = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    unpin_node(parent);
+    if (fd < 0 || (fstat(fd, &file) == 0 && S_ISREG(file.st_mode) && identify_copy(&file, change->ino)))
+        return fd;
+    close(fd);
+    return -1;
+}
+
+/* Opens the record's file or its copy for writing. Returns -1 on failure. */
 static int open_changed_file(const struct change *change) {
     int fd = pin_node(change->node);
     if (fd < 0) return -1;
-    int writer = reopen(fd, O_WRONLY);
+    int copy = open_copy(change), writer = reopen(copy >= 0 ? copy : fd, O_WRONLY);
+    if (copy >= 0) close(copy);
     unpin_node(change->node);
     return writer;
+}
+
+/* Like fstat(2) on the result of open_changed_file(), but gives a copy the inode number of the original. */
+static bool stat_changed_file(const struct change *change, int writer, struct stat *file) {
+    if (fstat(writer, file) != 0) return false;
+    identify_copy(file, change->ino);
+    return true;
 }
 
 /* A lock means that another process is in the middle of a transaction on the current contents. */
@@ -413,7 +437,7 @@ static bool check_file(struct rollback *rollback, const struct change *change) {
     int writer = open_changed_file(change);
     if (writer < 0) return stop_rollback(rollback, ROLLBACK_OUTCOME__NOT_WRITABLE, change->node, "");
     bool is_locked = fcntl(writer, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
-    bool is_untouched = !is_locked && fstat(writer, &now) == 0 && is_change_of(change, &now) &&
+    bool is_untouched = !is_locked && stat_changed_file(change, writer, &now) && is_change_of(change, &now) &&
                         is_in_place(change, &now) && !has_foreign_changes_locked(rollback, &now);
     close(writer);
     return is_untouched || stop_rollback(rollback, ROLLBACK_OUTCOME__CONFLICT, change->node, "");
@@ -434,7 +458,8 @@ static bool roll_back_change(struct rollback *rollback, const struct change *cha
                pwrite(writer, block, change->size, (off_t)change->offset) == size;
     }
     /* If the rollback has to be continued later, this step must not pass for a foreign change. */
-    struct change *latest = fstat(writer, &now) == 0 ? find_change(change->tree_pid, &now, WHOLE_FILE) : NULL;
+    struct change *latest =
+        stat_changed_file(change, writer, &now) ? find_change(change->tree_pid, &now, WHOLE_FILE) : NULL;
     if (latest != NULL) record_result(latest, &now);
     /* The copy of a removed file (name-log.c) does not get the restored contents. */
     if (latest != NULL && now.st_nlink == 0) mark_store_incomplete(change->savepoint);

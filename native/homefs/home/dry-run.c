@@ -7,11 +7,14 @@
 #include <fcntl.h>
 #include <string.h>
 
-enum { MAX_ENTRIES = 3 * 4096 }; /* one per record of the content log, and two per record of the name log */
+enum { MAX_ENTRIES = 4 * 4096 }; /* one per record of the content log, and three per record of the name log */
+
+/* The keys of an inode's own entries use names that no file can have. */
+static const char CONTENTS[] = "", UNCHANGED[] = ".", COPY[] = "..";
 
 struct entry {
     uint64_t key;
-    uint64_t value; /* a name's inode number, or a file's size */
+    uint64_t value; /* a name's inode number, a file's size, or a copy's original */
     struct timespec modified;
 };
 
@@ -20,7 +23,7 @@ static ProtobufCBinaryData received;
 static struct entry entries[MAX_ENTRIES];
 static size_t count;
 
-/* Hashes (FNV-1a) a name in the directory `ino`. An empty name stands for the contents of the file `ino`. */
+/* Hashes (FNV-1a) a name in the directory `ino`. */
 static uint64_t key_of(uint64_t ino, const char *name) {
     uint64_t hash = ino * 0x9E3779B97F4A7C15ULL;
     while (*name != '\0') hash = (hash ^ (unsigned char)*name++) * 0x100000001B3ULL;
@@ -44,7 +47,17 @@ void forecast_name(uint32_t directory, const char *name, uint64_t ino) {
 }
 
 void forecast_contents(uint64_t ino, uint64_t size, struct timespec modified) {
-    if (count < MAX_ENTRIES) entries[count++] = (struct entry){key_of(ino, ""), size, modified};
+    if (count < MAX_ENTRIES) entries[count++] = (struct entry){key_of(ino, CONTENTS), size, modified};
+}
+
+void forecast_unchanged(const struct stat *file) {
+    if (count < MAX_ENTRIES)
+        entries[count++] =
+            (struct entry){key_of(file->st_ino, UNCHANGED), (uint64_t)file->st_size, file->st_mtim};
+}
+
+void report_copy(uint64_t copy, uint64_t original) {
+    if (count < MAX_ENTRIES) entries[count++] = (struct entry){.key = key_of(copy, COPY), .value = original};
 }
 
 static bool find_forecast(uint64_t key, struct entry *entry) {
@@ -65,9 +78,18 @@ int stat_as_forecast(int directory, const char *name, struct stat *file) {
     return 0;
 }
 
+bool identify_copy(struct stat *file, uint64_t logged) {
+    struct entry entry;
+    if (!find_forecast(key_of(file->st_ino, COPY), &entry) || entry.value != logged) return false;
+    file->st_ino = logged;
+    return true;
+}
+
 bool apply_forecast(struct stat *file) {
     struct entry entry;
-    if (!find_forecast(key_of(file->st_ino, ""), &entry)) return false;
+    if (!find_forecast(key_of(file->st_ino, CONTENTS), &entry) &&
+        !find_forecast(key_of(file->st_ino, UNCHANGED), &entry))
+        return false;
     file->st_size = (off_t)entry.value;
     file->st_mtim = entry.modified;
     return true;

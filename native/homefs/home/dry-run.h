@@ -4,7 +4,8 @@
  * has all servers check their parts before any file changes. An earlier server then finds files that a later
  * server has yet to restore, so each dry run passes a forecast of its results on to the next dry run.
  *
- * A forecast affects only the checks of a dry run, and never a rollback.
+ * A removed file comes back as a copy with a new inode number. The forecast of a real rollback lists only
+ * these copies, so that an earlier server recognizes the file that it has logged.
  */
 #pragma once
 #include "lib/control.h"
@@ -13,7 +14,7 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-/* The forecast inode number of a removed file that the rollback recreates. */
+/* The forecast inode number of a recreated file that an earlier server must not take for the original. */
 static const uint64_t RECREATED_INODE = UINT64_MAX;
 
 /* Starts a rollback or a dry run, with the forecasts of the preceding dry runs. */
@@ -29,6 +30,16 @@ void forecast_name(uint32_t directory, const char *name, uint64_t ino);
 
 /* Adds that the inode `ino` will have this size and mtime. */
 void forecast_contents(uint64_t ino, uint64_t size, struct timespec modified);
+
+/* Adds the size and mtime of a file that changes its name. Any forecast_contents() takes precedence. */
+void forecast_unchanged(const struct stat *file);
+
+/* Adds that the rollback has recreated the removed inode `original` as the inode `copy`. */
+void report_copy(uint64_t copy, uint64_t original);
+
+/* Gives `file` the inode number `logged` and returns true, if a later server has recreated that inode as
+ * `file`. */
+bool identify_copy(struct stat *file, uint64_t logged);
 
 /*
  * Like fstatat(2) without following links, but applies the received forecasts. If another file will get the

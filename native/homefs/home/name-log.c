@@ -40,9 +40,10 @@ struct change {
     enum { CHANGE_NONE, CHANGE_CREATED, CHANGE_REMOVED, CHANGE_RENAMED } kind;
     uint32_t tree_pid;
     uint64_t savepoint, ino;
-    uint64_t size;    /* of the removed file */
-    uint32_t pinned;  /* node ID of the removed file, which stays open */
-    int64_t btime_ns; /* birth time of the created file; 0: unknown */
+    uint64_t size;        /* of the removed file */
+    uint64_t removed_ino; /* as other servers know the removed file; `ino` follows the file's copies */
+    uint32_t pinned;      /* node ID of the removed file, which stays open */
+    int64_t btime_ns;     /* birth time of the created file; 0: unknown */
     struct location location, to;
     bool is_monitored; /* fanotify reports other processes' changes to the created file */
     bool is_link;      /* the created name belongs to a file that existed before */
@@ -232,6 +233,7 @@ static bool log_removal_locked(uint32_t tree_pid, uint32_t parent, const char *n
                                .tree_pid = tree_pid,
                                .ino = file->st_ino,
                                .size = size,
+                               .removed_ino = file->st_ino,
                                .pinned = id,
                                .location = make_location(parent, name)});
     return true;
@@ -314,6 +316,7 @@ static bool roll_back_creation(const struct change *change, int directory) {
     struct stat file;
     const char *name = change->location.name;
     if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return errno == ENOENT;
+    identify_copy(&file, change->ino);
     return file.st_ino == change->ino &&
            remove_at(directory, name, S_ISDIR(file.st_mode) ? AT_REMOVEDIR : 0) == 0;
 }
@@ -407,6 +410,7 @@ static void retarget_changes(const struct change *removed, const struct stat *fi
     int fd = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &now) != 0) return;
     uint32_t new = add_node(fd, &now, removed->location.directory, name);
+    if (!S_ISDIR(now.st_mode)) report_copy(now.st_ino, removed->removed_ino);
     replace_inode(file->st_ino, now.st_ino);
     for (struct change *change = name_log->records; change < name_log->records + MAX_CHANGES; change++) {
         if (change->kind == CHANGE_NONE) continue;
@@ -436,7 +440,9 @@ static bool roll_back_removal(const struct change *change, int directory) {
 static bool roll_back_rename(const struct change *change, int directory) {
     struct stat file;
     int to = descriptor_of(change->to.directory);
-    if (fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) != 0 || file.st_ino != change->ino ||
+    if (fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) != 0) return false;
+    identify_copy(&file, change->ino);
+    if (file.st_ino != change->ino ||
         rename_at(to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) != 0)
         return false;
     rename_node(find_node(&file), change->location.directory, change->location.name);
@@ -507,9 +513,10 @@ static bool is_as_left(const struct rollback *rollback, uint64_t distance, const
     if (find_next_use(rollback, distance, location->directory, name, &ino))
         return ino == wanted || (is_created && ino == 0);
     if (stat_as_forecast(directory, name, &file) != 0) return errno == ENOENT && (wanted == 0 || is_created);
+    bool is_copy = identify_copy(&file, wanted);
     if (file.st_ino != wanted || has_foreign_changes(rollback, &file)) return false;
     if (!is_created || file.st_mode == 0) return true;
-    if (change->btime_ns != 0 && file_btime_ns(directory, name) != change->btime_ns) return false;
+    if (!is_copy && change->btime_ns != 0 && file_btime_ns(directory, name) != change->btime_ns) return false;
     if (S_ISDIR(file.st_mode)) return has_only_own_entries(rollback, distance, directory, name, &file);
     return change->is_monitored || change->is_link || !S_ISREG(file.st_mode) || file.st_size == 0;
 }
@@ -540,18 +547,40 @@ bool check_names(struct rollback *rollback) {
     return ok;
 }
 
-/* Forecasts the result of rolling back the record from_end(`distance`). */
-static void forecast_change(const struct rollback *rollback, uint64_t distance) {
-    const struct change *change = from_end(distance);
-    uint64_t ino = change->kind == CHANGE_CREATED ? 0 : change->ino;
-    for (; distance > 0 && ino == change->ino; distance--) {
-        const struct change *later = from_end(distance);
-        if (later->kind == CHANGE_REMOVED && later->ino == ino && needs_rollback(rollback, later) &&
-            !has_other_link(later))
-            ino = RECREATED_INODE;
+/*
+ * Returns the inode number by which an earlier server will know the file that the rollback of `change` gives
+ * its old name. A copy counts as the original, unless the earlier server could not follow: its records refer
+ * to the removed directories themselves, and it would restore only one of the copies of a hard-linked file.
+ */
+static uint64_t forecast_inode(const struct rollback *rollback, const struct change *change) {
+    struct stat file, directory;
+    const struct change *removal = NULL;
+    for (const struct change *at = name_log->records; at < name_log->records + MAX_CHANGES; at++) {
+        if (at->kind != CHANGE_REMOVED || at->ino != change->ino || !needs_rollback(rollback, at) ||
+            has_other_link(at))
+            continue;
+        if (removal != NULL) return RECREATED_INODE;
+        removal = at;
     }
-    if (change->kind == CHANGE_RENAMED) forecast_name(change->to.directory, change->to.name, 0);
-    forecast_name(change->location.directory, change->location.name, ino);
+    if (removal == NULL) return change->ino;
+    uint32_t parent = change->location.directory;
+    bool can_follow = fstat(descriptor_of(removal->pinned), &file) == 0 && !S_ISDIR(file.st_mode) &&
+                      fstat(descriptor_of(parent), &directory) == 0 && directory.st_nlink > 0 &&
+                      !is_saved_copy(parent);
+    return can_follow ? removal->removed_ino : RECREATED_INODE;
+}
+
+/* Forecasts the result of rolling back a record. */
+static void forecast_change(const struct rollback *rollback, const struct change *change) {
+    struct stat file;
+    const struct location *from = &change->location, *to = &change->to;
+    if (change->kind == CHANGE_CREATED) return forecast_name(from->directory, from->name, 0);
+    bool is_found = change->kind == CHANGE_REMOVED
+                        ? fstat(descriptor_of(change->pinned), &file) == 0
+                        : fstatat(descriptor_of(to->directory), to->name, &file, AT_SYMLINK_NOFOLLOW) == 0;
+    if (is_found && file.st_ino == change->ino) forecast_unchanged(&file);
+    if (change->kind == CHANGE_RENAMED) forecast_name(to->directory, to->name, 0);
+    forecast_name(from->directory, from->name, forecast_inode(rollback, change));
 }
 
 bool roll_back_names(struct rollback *rollback) {
@@ -559,7 +588,7 @@ bool roll_back_names(struct rollback *rollback) {
     pthread_mutex_lock(&state_lock);
     for (uint64_t i = 1; ok && i <= record_count(); i++) {
         if (!needs_rollback(rollback, from_end(i))) continue;
-        if (rollback->is_dry_run) forecast_change(rollback, i);
+        if (rollback->is_dry_run) forecast_change(rollback, from_end(i));
         else if ((ok = roll_back_change(rollback, from_end(i)))) release_change(from_end(i));
     }
     pthread_mutex_unlock(&state_lock);

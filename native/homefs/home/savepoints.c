@@ -178,10 +178,10 @@ RollbackResult run_rollback(const Rollback *request) {
                                  .savepoint = request->tree->savepoint,
                                  .is_dry_run = request->is_dry_run,
                                  .departed_ms = request->has_left_at_ms ? request->left_at_ms : UINT64_MAX};
-    begin_forecast(request->is_dry_run ? request->forecast : (ProtobufCBinaryData){0});
+    begin_forecast(request->forecast);
     roll_back_tree(&rollback);
-    result.has_forecast = request->is_dry_run;
     result.forecast = own_forecast();
+    result.has_forecast = request->is_dry_run || result.forecast.len > 0;
     result.outcome = rollback.outcome;
     result.path = rollback.path;
     return result;
