@@ -41,7 +41,8 @@ import { readHardLimits } from '../platform/linux/proc/hard-limits';
 import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { backUpOpenFiles } from '../migration/home/open-file-backups';
-import { dumpOwnerReason, runDump, stopDumpWithGuest } from '../migration/source/dump';
+import { dumpOwnerReason, runDump } from '../migration/source/dump';
+import { superviseDump } from '../migration/source/supervise-dump';
 import type { SourceOutcome } from '../migration/source/source-outcome';
 import {
   beginFreezing,
@@ -83,6 +84,7 @@ type Dependencies = Pick<
   | 'homeLocks'
   | 'nativeDirectory'
   | 'peers'
+  | 'remoteTrees'
   | 'sleepTimes'
   | 'table'
 >;
@@ -403,7 +405,7 @@ export class CheckpointWriter {
     };
     await copied;
     const dumping = runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer);
-    const refusal = await stopDumpWithGuest(agent.guests, pid, criu, dumping);
+    const refusal = await superviseDump(agent, tree, criu, dumping);
     if (refusal !== undefined) return { ok: false, error: refusal };
     const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
     const guestManifest = tree.record.isOriginal

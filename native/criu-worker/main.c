@@ -113,9 +113,20 @@ static void confine(struct worker *worker, struct criu_context *criu) {
     putenv((char *)"KRG_SKIP=" SKIP_LIST);
 }
 
+/*
+ * The agent thaws the tree when this program has exited. A CRIU that outlived this program would freeze the
+ * tree again at the end of the dump. Call after the change of credentials, which clears the setting.
+ */
+static void die_with_parent(int parent_pidfd) {
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 ||
+        poll(&(struct pollfd){.fd = parent_pidfd, .events = POLLIN}, 1, 0) != 0)
+        _exit(EXIT_REFUSED);
+}
+
 static void start_worker(struct worker *worker, const struct criu_context *criu, char **command) {
     int child_end;
     if (!swrk_pair(&worker->socket, &child_end)) die(EXIT_REFUSED, "cannot create a socket: %m");
+    int own_pidfd = pidfd_open(getpid());
     worker->pid = fork();
     if (worker->pid < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (worker->pid == 0) {
@@ -127,10 +138,12 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
         if (criu->images_dir == NULL) join_time_namespace(criu);
         const char *problem = criu->images_dir == NULL ? NULL : enter_criu_context(criu);
         if (problem != NULL) die(EXIT_REFUSED, "%s: %m", problem);
+        die_with_parent(own_pidfd);
         swrk_exec(command, child_end);
         die(EXIT_NOT_FOUND, "%s: %m", command[0]);
     }
     close(child_end);
+    close(own_pidfd);
     worker->pidfd = pidfd_open(worker->pid);
 }
 

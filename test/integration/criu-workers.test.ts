@@ -65,6 +65,19 @@ function startWorker(name: string, script: string): CriuWorker {
 
 const TIMEOUT_MS = 60_000;
 
+test('CRIU dies with krg-criu-worker, so that it cannot freeze a tree that the agent has thawed', async () => {
+  const criuWorker = startWorker(
+    'orphan',
+    'hear > /dev/null; echo $$ > orphan.pid; kill -9 $PPID; exec sleep 60',
+  );
+  expect(await criuWorker.request(Buffer.from('0801', 'hex'), TIMEOUT_MS)).toBeNull();
+  expect(criuWorker.hasDiedDuringRequest).toBe(true);
+  await eventually(
+    () => Promise.resolve(readStat(Number(read('orphan.pid')))?.state ?? 'Z'),
+    (state) => state === 'Z',
+  );
+});
+
 test('passes the request and environment to CRIU unchanged, and returns the response before CRIU exits', async () => {
   const criuWorker = startWorker(
     'good',

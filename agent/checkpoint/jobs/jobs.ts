@@ -171,6 +171,8 @@ export class Jobs {
     };
     agent.remoteTrees.beforeTaint = (record) => this.store.recordTaint(record);
     agent.remoteTrees.beforeLoss = (tree, reason) => this.onTreeLost(tree, reason);
+    agent.remoteTrees.onLostAtHome = (pids, reason) =>
+      void this.markAllLost(pids, agent.peers.self.id, reason);
     agent.remoteTrees.hasJobCheckpoint = (pid) => (this.jobs.get(pid)?.lastCheckpointMs ?? 0) > 0;
     // Load the jobs now, because a tree can be found lost as soon as the agent reconnects to the remote
     // nodes.
@@ -178,18 +180,23 @@ export class Jobs {
   }
 
   private onTreeLost(tree: RemoteTree, reason: string): void {
-    const { fileServers, log, peers, remoteTrees } = this.agent;
+    const { fileServers, log, remoteTrees } = this.agent;
     const { pid, pids, node, fileServer } = tree.record;
-    const jobs = pids
-      .flatMap((member) => this.jobs.get(member) ?? [])
-      .filter(({ state }) => state !== 'pending');
-    for (const job of jobs) this.markLost(job, { node: peers.name(node), reason, timeMs: Date.now() });
+    const jobs = this.markAllLost(pids, node, reason);
     // A running neighbor shows that the remote node has killed the tree.
     if (jobs.length === 0 || fileServer === undefined || remoteTrees.neighborsOf(tree).length > 0) return;
     const fencing = fileServers
       .fence(fileServer)
       .catch((error: unknown) => log.error({ error: String(error), pid }, 'cannot fence a file server'));
     for (const job of jobs) job.fencing = fencing;
+  }
+
+  // Returns the jobs among the processes.
+  private markAllLost(pids: readonly number[], node: number, reason: string): Job[] {
+    const jobs = pids.flatMap((pid) => this.jobs.get(pid) ?? []).filter(({ state }) => state !== 'pending');
+    const loss = { node: this.agent.peers.name(node), reason, timeMs: Date.now() };
+    for (const job of jobs) this.markLost(job, loss);
+    return jobs;
   }
 
   private markLost(job: Job, loss: LossRecord): void {
@@ -381,11 +388,7 @@ export class Jobs {
     const hasExited = !isAlive && job.wasMissing && job.state !== 'checkpointing';
     job.wasMissing = !isAlive;
     if (hasExited && takeKilledStreamHolder(this.agent, record.pid) && job.loss === undefined)
-      this.markLost(job, {
-        node: this.agent.peers.self.name,
-        reason: 'krg-job-streams was killed',
-        timeMs: Date.now(),
-      });
+      this.markAllLost([record.pid], this.agent.peers.self.id, 'krg-job-streams was killed');
     if (hasExited && job.loss !== undefined) return markPending(job);
     if (!hasExited || (job.lastCheckpointMs > 0 && (await this.uptimeHistory.isShuttingDown()))) return;
     this.jobs.delete(record.pid);

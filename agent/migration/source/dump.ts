@@ -29,7 +29,6 @@ import { readZombies } from '../../platform/linux/proc/zombies';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { StepTimer } from '../../platform/daemon/step-timer';
-import type { Guests } from '../trees/guests';
 import { patchWaitsInImages, type ThreadWait } from './thread-waits';
 import { uncheckedChildReason } from './unchecked-children';
 
@@ -139,21 +138,6 @@ export async function runDump(
   for (const { outerPid } of processes)
     rearmDueTimers(tree.directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
   return rejection ?? imagesReason(tree, owner);
-}
-
-/**
- * Awaits a dump, and stops CRIU if the guest `pid` ends meanwhile. CRIU may be blocked on the files of a home node
- * that has failed, and would keep the killed guest's PIDs in use.
- */
-export function stopDumpWithGuest<T>(
-  guests: Guests,
-  pid: number,
-  criu: CriuWorker,
-  dumping: Promise<T>,
-): Promise<T> {
-  const onEnded = (endedPid: number): void => void (endedPid === pid && criu.stop());
-  guests.on('ended', onEnded);
-  return dumping.finally(() => guests.off('ended', onEnded));
 }
 
 // Only kcmp(2) reveals a shared address space, and the case is too rare to check for each migration.

@@ -27,7 +27,8 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
 import { connectSender } from '../common/data-link';
-import { dumpOwnerReason, runDump, stopDumpWithGuest } from './dump';
+import { dumpOwnerReason, runDump } from './dump';
+import { superviseDump } from './supervise-dump';
 import type { SourceOutcome } from './source-outcome';
 import { markInDoubt, refOfFrozen, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { beginFreezing, freezeTree, describeFrozenProcesses, checkCanFreeze } from './freeze-tree';
@@ -398,12 +399,7 @@ export class OutgoingMigrations {
     };
     await skippingCopiedPages;
     const dumping = this.warmWorkers.withSkippedRanges(ref.pid, lazy, () =>
-      stopDumpWithGuest(
-        this.agent.guests,
-        ref.pid,
-        criu,
-        runDump(this.frozen, tree, root, criu, dumpInputs, stepTimer),
-      ),
+      superviseDump(this.agent, tree, criu, runDump(this.frozen, tree, root, criu, dumpInputs, stepTimer)),
     );
     dumping.catch(() => undefined); // awaited below, unless building the description fails first
     const description = {

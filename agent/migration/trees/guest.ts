@@ -35,7 +35,7 @@ export class Guest extends EventEmitter<GuestEvents> {
   private relay: RelaySocket | undefined;
   private isClosing = false;
   /** True once the home node has offered a lease, which shows that the tree can restart from a checkpoint. */
-  private isRestartable = false;
+  isRestartable = false;
   /** True if the shim's frames are being dropped until post-copy has succeeded. */
   private isWithholding = false;
   /** The user controls the deputies, so their flow control does not limit the frames for the shim. */

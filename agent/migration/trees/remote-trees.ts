@@ -72,6 +72,8 @@ export class RemoteTrees {
    * guest, if those are known. Set by the job accounting.
    */
   onRootEnded: (record: HomeRecord, usage: TreeUsage__Output | null) => void = () => undefined;
+  /** Called when krg has lost processes that never left this node. Must not throw. Set by the checkpoint module. */
+  onLostAtHome: (pids: readonly number[], reason: string) => void = () => undefined;
   /** Returns whether a process is a job with a checkpoint. Set by the checkpoint module. */
   hasJobCheckpoint: (pid: number) => boolean = () => false;
   /** Returns the barriers for a tree's relay. Set by the root agent. */

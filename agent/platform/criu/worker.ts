@@ -52,6 +52,8 @@ export class CriuWorker {
   private resolveReply: (status: number) => void = () => undefined;
   private hasEnded = false;
   private hasSucceeded = false;
+  /** True if CRIU has exited without a reply to the request, and may thus have left its parasite code behind. */
+  hasDiedDuringRequest = false;
   readonly sandbox: SandboxDumpOptions | undefined;
 
   constructor({
@@ -107,6 +109,7 @@ export class CriuWorker {
     this.writeMessage(encoded);
     try {
       const status = await Promise.race([reply, this.ended]);
+      this.hasDiedDuringRequest = this.hasEnded && this.received.length === 0;
       return status === DONE && !this.hasSucceeded ? null : status;
     } finally {
       clearTimeout(timer);

@@ -118,6 +118,51 @@ test("a job stays at home if its images would exceed the user's quota", async ()
   expect((await job.result()).code).toBe(0);
 });
 
+// Kills CRIU while the job executes the first system call that CRIU has injected. strace stops CRIU at each
+// wait4(2), and the first PTRACE_CONT precedes that call. Returns false if the idle CRIU has timed out before.
+async function killCriuInParasite(node: string, pid: number): Promise<boolean> {
+  const failpoint = '/run/krg/failpoints/source-frozen';
+  await run(node, `echo pause > ${failpoint}`);
+  const checkpoint = lab.exec('n1', ['checkpoint', String(pid)], { timeoutMs: 90_000 });
+  const trace = `until [ -e ${failpoint}.reached ]; do sleep 0.1; done
+    criu=$(pgrep -nf '[s]wrk [0-9]') signal=CONT
+    strace -e trace=ptrace,wait4 -e inject=wait4:signal=STOP -p "$criu" 2>&1 | while read -r line; do
+      rm -f ${failpoint}
+      case $line in
+        *PTRACE_CONT*) signal=KILL ;;
+        *'stopped by SIGSTOP'*) kill -$signal $criu ;;
+        *'killed by'*) echo "$line" ;;
+      esac
+    done`;
+  const calls = await lab.output(node, ['sh', '-c', trace], { cwd: '/', timeoutMs: 90_000 });
+  await checkpoint;
+  return calls.includes('killed by SIGKILL');
+}
+
+test('a remote job that crashes because CRIU is killed keeps its parent, streams and files', async () => {
+  const { job, pid } = await startJob('plain');
+  await migrateTo(lab, pid, 'n2');
+  await waitUntilImagesRemoved();
+  await echo(job, 'remote');
+  await eventually(() => killCriuInParasite('n2', pid), Boolean, 90_000);
+  await echo(job, 'restarted');
+  job.stdin.end();
+  expect(await job.result()).toMatchObject({ code: 0, stdout: `${pid}\nremote\nrestarted\n`, stderr: '' });
+  expect(await run('n2', 'krgadm log')).toMatch(new RegExp(`${pid} \\S+ was killed: CRIU died`));
+});
+
+test('a job at home that crashes because CRIU is killed restarts from its checkpoint', async () => {
+  const { pid } = await startJob('plain');
+  await eventually(() => killCriuInParasite('n1', pid), Boolean, 90_000);
+  const log = await eventually(
+    () => run('n1', 'krgadm log'),
+    (text) => new RegExp(`${pid} .*(and restarted|checkpoints removed)`).test(text),
+    90_000,
+  );
+  expect(log).toMatch(new RegExp(`${pid} \\S+ was lost on n1 .CRIU died.* and restarted`));
+  await run('n1', `kill -9 ${pid}`);
+});
+
 test('a job restarts if its home node reboots while the remote node is stuck in a dump', async () => {
   const { pid } = await startJob('plain');
   await migrateTo(lab, pid, 'n2');

@@ -1,0 +1,77 @@
+// Supervises the CRIU process that dumps a frozen tree, for a migration or a checkpoint.
+//
+// CRIU runs its parasite code inside the dumped processes. If CRIU dies at that moment, the kernel resumes a
+// process with CRIU's registers, and the process dies of SIGTRAP or SIGSEGV. That death is krg's failure, and
+// must not count as the exit of a job. See docs/design/fault-tolerance.md.
+import { setTimeout as pause } from 'node:timers/promises';
+import type { AgentContext } from '../../context';
+import type { CriuWorker } from '../../platform/criu/worker';
+import { Cgroups } from '../../platform/linux/cgroups';
+import { listTasks, PF_EXITING, readStat } from '../../platform/linux/proc/proc';
+import type { FrozenProcess, FrozenTree } from './frozen-trees';
+
+type Dependencies = Pick<AgentContext, 'guests' | 'remoteTrees'>;
+
+const LOSS_REASON = 'CRIU died during a dump, and a process of the job crashed';
+/** A damaged process crashes as soon as it gets a CPU. A process that runs for this long is intact. */
+const CRASH_TIMEOUT_MS = 2000;
+const POLL_INTERVAL_MS = 50;
+/** The bit of `ProcStat.flags` that marks a thread with a fatal signal, even during the core dump. */
+const PF_SIGNALED = 0x00000400;
+
+/**
+ * Awaits `dumping`, the dump of `tree` by `criu`. A job that CRIU's death has damaged is killed and reported as
+ * lost, so that the job restarts from its checkpoint.
+ *
+ * Stops CRIU if the guest ends meanwhile. CRIU may be blocked on the files of a home node that has failed, and
+ * would keep the killed guest's PIDs in use.
+ */
+export async function superviseDump<T>(
+  agent: Dependencies,
+  tree: FrozenTree,
+  criu: CriuWorker,
+  dumping: Promise<T>,
+): Promise<T> {
+  const onEnded = (pid: number): void => void (pid === tree.record.pid && criu.stop());
+  agent.guests.on('ended', onEnded);
+  try {
+    return await dumping;
+  } finally {
+    agent.guests.off('ended', onEnded);
+    if (criu.hasDiedDuringRequest) await loseDamagedJob(agent, tree);
+  }
+}
+
+// The home node has not seen a guest's crash, because the guest's streams are detached until the rollback.
+async function loseDamagedJob({ guests, remoteTrees }: Dependencies, tree: FrozenTree): Promise<void> {
+  const { pid, isOriginal, processes } = tree.record;
+  const guest = isOriginal ? undefined : guests.get(pid);
+  const pids = processes.map((process) => process.pid);
+  const isJob = guest?.isRestartable === true || pids.some(remoteTrees.hasJobCheckpoint);
+  if (!isJob || !(await awaitCrash(processes))) return;
+  if (isOriginal) {
+    remoteTrees.onLostAtHome(pids, LOSS_REASON);
+    await Cgroups.kill(tree.freezeCgroup);
+  } else if (guest !== undefined && guests.get(pid) === guest) await guests.kill(guest, LOSS_REASON);
+}
+
+// Resolves with true if one of the processes dies before it has shown that it is intact. A process is intact
+// once all its threads sleep, because a damaged thread crashes before it reaches another system call.
+async function awaitCrash(processes: readonly FrozenProcess[]): Promise<boolean> {
+  const deadlineMs = performance.now() + CRASH_TIMEOUT_MS;
+  for (let suspects = processes; ; await pause(POLL_INTERVAL_MS)) {
+    const awake = suspects.filter((process) => !isAsleep(process));
+    if (suspects.some(isDying)) return true;
+    if (awake.length === 0 || performance.now() > deadlineMs) return false;
+    suspects = awake;
+  }
+}
+
+function isAsleep({ outerPid }: FrozenProcess): boolean {
+  return listTasks(outerPid).every((tid) => /[ST]/.test(readStat(tid)?.state ?? 'S'));
+}
+
+function isDying({ outerPid, startTicks }: FrozenProcess): boolean {
+  const stat = readStat(outerPid);
+  return stat?.startTicks !== startTicks || (stat.flags & (PF_EXITING | PF_SIGNALED)) !== 0;
+}
