@@ -50,12 +50,16 @@ test('refuses to start a second agent on a node', async () => {
 
 test("keeps both copies waiting while partitioned from the home node, and then follows the home node's decision", async () => {
   const running = lab.exec('n1', ['bash', '-c', 'sleep 4322 & wait $!; echo status $?'], {
-    timeoutMs: 90_000,
+    timeoutMs: 240_000,
   });
   const pid = await pidOf(lab, 'sleep');
   await migrateTo(lab, pid, 'n2');
   writeFileSync(failpoint('n3', 'target-paused'), 'pause');
-  const migration = lab.exec('n1', ['migrate', String(pid), 'n3'], { timeoutMs: 60_000 });
+  writeFileSync(failpoint('n1', 'home-dumped'), 'pause');
+  const migration = lab.exec('n1', ['migrate', String(pid), 'n3'], { timeoutMs: 120_000 });
+  // The target can pause before the source's reply has arrived. A lost reply would make the refusal name n2.
+  await waitForFailpoint('n1', 'home-dumped');
+  rmSync(failpoint('n1', 'home-dumped'));
   await waitForFailpoint('n3', 'target-paused');
   await lab.partition('n1', 'n2');
   await lab.partition('n1', 'n3');
@@ -70,7 +74,7 @@ test("keeps both copies waiting while partitioned from the home node, and then f
     code: 1,
     stderr: expect.stringMatching(refusalStderr('migrate', 'peer-unreachable', 'n3')) as string,
   });
-  expect(await listProcess()).toMatch(waiting);
+  await eventually(listProcess, (text) => waiting.test(text), 40_000); // a listing omits a node that is slow
   await lab.heal();
   await eventually(
     listProcess,
@@ -80,7 +84,7 @@ test("keeps both copies waiting while partitioned from the home node, and then f
   await lab.exec('n1', ['kill', '-INT', String(pid)]);
   await lab.exec('n1', ['kill', String(pid)]);
   expect((await running).stdout).toBe('status 143\n');
-}, 120_000);
+}, 240_000);
 
 test('finishes the migration after the agent crashes after the commit and again while creating the deputy', async () => {
   const running = lab.exec(
@@ -100,6 +104,7 @@ test('finishes the migration after the agent crashes after the commit and again 
   await eventually(
     async () => pids.add(await agentPid('n1')).size,
     (agents) => agents >= 4,
+    60_000,
   ); // The four values are the PIDs of three agents, and the empty string seen while no agent is running.
   for (const name of ['home-committed', 'source-injecting']) rmSync(failpoint('n1', name));
   await eventually(
