@@ -173,7 +173,8 @@ static bool has_pending_output(void) {
 _Noreturn static void finish(const char *path) {
     fcntl(holder.client, F_SETFL, 0);
     if (holder.client >= 0) send_packet(PACKET_STATUS, &holder.status, sizeof holder.status);
-    unlink(path);
+    /* A remaining socket tells the agent that the job has lost its streams through no fault of its own. */
+    if (WIFEXITED(holder.status)) unlink(path);
     exit(WIFEXITED(holder.status) ? WEXITSTATUS(holder.status) : 128 + WTERMSIG(holder.status));
 }
 

@@ -521,6 +521,12 @@ static void end_report(const struct plan *plan) {
     error_fd = STDERR_FILENO;
 }
 
+/* A job's parent never dies of the job's signal, so that krg-job-streams can tell when the parent was killed.
+ */
+static void exit_like_shell(int status) {
+    exit(WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));
+}
+
 int main(int argc, char **argv) {
     static struct plan plan;
     program_name = "restart";
@@ -554,5 +560,5 @@ int main(int argc, char **argv) {
     /* A filter would keep the process tree of root's own `restart` command from migrating. */
     if (plan.caller > 0 || plan.report > 0) confine_proxy();
     if (plan.caller > 0) proxy_for_caller((pid_t)plan.pid, (int)plan.caller);
-    proxy_child((pid_t)plan.pid);
+    proxy_child_as_reaper((pid_t)plan.pid, plan.report > 0 ? exit_like_shell : NULL);
 }

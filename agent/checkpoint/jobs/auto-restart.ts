@@ -125,7 +125,8 @@ export function isRestartInProgress(
 
 /**
  * Returns whether the krg-job-streams of a restarted job was killed, which the job sees as EOF or SIGPIPE.
- * Only a killed holder leaves its socket behind. Removes that socket, and so returns true only once.
+ * The holder leaves its socket behind only if the holder or the job's parent, krg-restart, was killed. Removes
+ * that socket, and so returns true only once.
  */
 export function takeKilledStreamHolder(agent: Pick<AgentContext, 'config' | 'table'>, pid: number): boolean {
   const socket = streamSocketPath(agent.config.paths.run, pid);

@@ -388,7 +388,7 @@ export class Jobs {
     const hasExited = !isAlive && job.wasMissing && job.state !== 'checkpointing';
     job.wasMissing = !isAlive;
     if (hasExited && takeKilledStreamHolder(this.agent, record.pid) && job.loss === undefined)
-      this.markAllLost([record.pid], this.agent.peers.self.id, 'krg-job-streams was killed');
+      this.markAllLost([record.pid], this.agent.peers.self.id, 'krg-job-streams or krg-restart was killed');
     if (hasExited && job.loss !== undefined) return markPending(job);
     if (!hasExited || (job.lastCheckpointMs > 0 && (await this.uptimeHistory.isShuttingDown()))) return;
     this.jobs.delete(record.pid);

@@ -115,7 +115,7 @@ test('keeps the checkpoints of a job that is lost after its return home', async 
   await eventually(jobs, (all) => all.length === 0);
 }, 180_000);
 
-test("restarts a user's job in its cgroup when it is lost at home, and again when its stream holder is killed", async () => {
+test("restarts a user's job in its cgroup when it is lost at home, and again when its stream holder or parent is killed", async () => {
   const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
   const script = 'echo $$; exec krgrun --home --survive perl -e "sysread STDIN, \\$_, 1" > /dev/null 2>&1';
   const enterCgroup = `limited=$(findmnt -nt cgroup2 -o TARGET | tail -1)/limited
@@ -151,6 +151,8 @@ test("restarts a user's job in its cgroup when it is lost at home, and again whe
   await waitForRestart('n1');
   await runInNode("kill -9 $(pgrep -of 'krg-job-stream[s] socket=')"); // the job reads EOF and exits
   await waitForRestart('n1 .krg-job-streams');
+  await runInNode(`kill -9 $(ps -o ppid= -p ${pid})`);
+  await waitForRestart('n1 .krg-job-streams[^]*was lost on n1 .krg-job-streams');
   expect(await runInNode(`grep ^0:: /proc/${pid}/cgroup`)).toContain('/limited/');
   await runInNode(`krgkill -9 ${pid}`);
   await eventually(jobs, (all) => all.length === 0);
