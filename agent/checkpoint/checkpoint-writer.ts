@@ -347,7 +347,7 @@ export class CheckpointWriter {
       await (tree === undefined ? resuming : sourceOutcome.rollBack(tree));
       this.active.delete(pid);
       this.warmWorkers.drop(pid);
-      if (memory !== undefined) memory.stop();
+      await memory?.stop();
       await removeUnfinished(paths);
     }
   }
@@ -392,6 +392,7 @@ export class CheckpointWriter {
     frozenTrees.update(tree, { processes, channels: facts.channels });
     await agent.failpoints.trigger('source-frozen');
     const criu = this.warmWorkers.take(pid, root.kind === 'guest');
+    tree.criu = criu;
     tree.waits = { threads, atMs: performance.now() };
     const dumpFacts = {
       owner: toOwner(facts.user),

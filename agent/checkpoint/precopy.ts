@@ -28,7 +28,7 @@ export async function precopyMemory(
     if (memory.processes.some(({ thread }) => thread !== undefined)) await runRounds(agent, memory);
     return memory;
   } catch (error) {
-    memory.stop();
+    await memory.stop();
     throw error;
   }
 }

@@ -6,6 +6,7 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { CriuWorker } from '../../agent/platform/criu/worker';
 import {
   decodeControl,
@@ -76,6 +77,21 @@ test('CRIU dies with krg-criu-worker, so that it cannot freeze a tree that the a
     () => Promise.resolve(readStat(Number(read('orphan.pid')))?.state ?? 'Z'),
     (state) => state === 'Z',
   );
+});
+
+// The subshell outlives the kill, like a helper whose SIGKILL is still on its way.
+test('removes a skip file that krg-precopy writes just before it is killed', async () => {
+  const skipFile = join(scratch.path, 'late.skip');
+  const script = '#!/bin/sh\n(: > "$2.started"; sleep 0.2; : > "$2"; : > "$2.written") & wait\n';
+  writeFileSync(join(scratch.path, 'krg-precopy'), script, { mode: 0o755 });
+  const helper = await PrecopyHelper.start({ nativeDirectory: scratch.path }, [], {
+    directory: scratch.path,
+    skipFile,
+  });
+  await eventually(() => Promise.resolve(existsSync(`${skipFile}.started`)), Boolean);
+  const request = helper.notifyFrozen({ wipes: false }).catch(() => undefined);
+  await Promise.all([helper.stop(), request]);
+  expect([existsSync(`${skipFile}.written`), existsSync(skipFile)]).toEqual([true, false]);
 });
 
 test('passes the request and environment to CRIU unchanged, and returns the response before CRIU exits', async () => {

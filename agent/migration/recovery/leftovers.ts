@@ -143,7 +143,7 @@ function removeImages({ guests, config }: Dependencies, { frozen }: AdoptedState
 function imagesIn(images: string): string[] {
   try {
     return readdirSync(images)
-      .filter((name) => /\.(in|out)$|^\.removed-/.test(name))
+      .filter((name) => /\.(in|out|skip(\.\d+)?)$|^\.removed-/.test(name))
       .map((name) => join(images, name));
   } catch {
     return []; // The directory does not exist until the node's first migration.

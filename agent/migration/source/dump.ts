@@ -92,10 +92,7 @@ export async function runDump(
   const { isOriginal, channels, processes, pid } = tree.record;
   const isGuest = root.kind === 'guest';
   const obstacle = workerReason(tree, owner, criu) ?? uncheckedChildReason(pid, tree.freezeCgroup, processes);
-  if (obstacle !== undefined) {
-    criu.stop();
-    return obstacle;
-  }
+  if (obstacle !== undefined) return obstacle;
   const dumping = requestDump(frozen, criu, tree, {
     pid: isGuest ? root.pid : root.outerPid,
     threadCount: waits.size,

@@ -9,6 +9,7 @@ import type { DataLink } from '../common/data-link';
 import type { ChannelPlan } from '../../platform/native/channel';
 import type { PrivateResource } from './private-resources';
 import type { PrecopyHelper } from '../../platform/criu/precopy-helper';
+import type { CriuWorker } from '../../platform/criu/worker';
 import type { PagesLink } from '../../platform/native/pages-link';
 import { isDeputy, readStat } from '../../platform/linux/proc/proc';
 import { RecordStore } from '../../platform/daemon/record-store';
@@ -140,6 +141,8 @@ export interface FrozenTree {
   needsSafePoint?: boolean;
   /** The threads' blocked system calls. Set when the dump starts. */
   waits: DumpedWaits | undefined;
+  /** The worker that was taken for the dump. Stopped with the tree if a failure precedes the dump. */
+  criu?: CriuWorker;
   /** Resolves when CRIU has detached from the processes. */
   dumped: Promise<unknown> | undefined;
   /** Settles when the tree's connections and ports have been handed to the home node's network proxy. */
@@ -303,6 +306,7 @@ export class FrozenTrees {
     if (this.trees.get(tree.record.pid) !== tree) return;
     this.trees.delete(tree.record.pid);
     for (const release of tree.appendReleases) release();
+    tree.criu?.stopIfUnused();
     tree.pages?.end();
     this.recordStore.remove(tree.record.pid);
     removePrivateDirectory(tree.directory);

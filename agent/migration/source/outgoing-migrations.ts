@@ -247,7 +247,7 @@ export class OutgoingMigrations {
       // Finish passing the tree's sockets to the network proxy before replying. Sockets that arrive after the
       // home node has committed or aborted the migration would stay in transit forever.
       await tree?.socketHandover?.catch(() => undefined);
-      stopPrecopy(tree);
+      await stopPrecopy(tree);
     }
   }
 
@@ -381,6 +381,7 @@ export class OutgoingMigrations {
     if (!tree.record.isOriginal) stepTimer.end('streams');
     await this.agent.failpoints.trigger('source-frozen');
     const criu = this.takeCriuWorker(tree, root, hasRestrictedFiles ? facts.user : 'root');
+    tree.criu = criu;
     await beginSending(tree);
     tree.waits = { threads: waits, atMs: performance.now() };
     const areSameFiles = files !== null || sandboxOf(this.agent, root) !== undefined;

@@ -104,7 +104,7 @@ export async function runPrecopy(
   if (rate !== undefined) agent.dirtyRates.record(root, rate);
   tree.precopyRounds = outcome.isWorthwhile ? outcome.rounds.length : 0;
   if (!outcome.isWorthwhile) {
-    stopPrecopy(tree);
+    await stopPrecopy(tree);
     removeRounds(tree.directory);
     stepTimer.end('abort precopy');
   }
@@ -128,7 +128,7 @@ export async function prescanMappings(
     tree.precopyTracker = await trackMemory(agent, context, { directory: tree.directory, skipFile }, false);
     await tree.precopyTracker.prepareFreeze();
   } catch {
-    stopPrecopy(tree);
+    await stopPrecopy(tree);
   }
   stepTimer.end('prescan');
 }
@@ -141,7 +141,7 @@ export async function skipCopiedPages(tree: FrozenTree): Promise<void> {
   try {
     await tree.precopyTracker?.notifyFrozen({ wipes: false });
   } catch {
-    stopPrecopy(tree);
+    await stopPrecopy(tree);
     tree.precopyRounds = 0;
   }
 }
@@ -152,10 +152,11 @@ export async function linkImagesToRounds({ precopyRounds, precopyTracker }: Froz
 }
 
 /** Stops the tree's krg-precopy helper, if any. */
-export function stopPrecopy(tree: FrozenTree | undefined): void {
+export async function stopPrecopy(tree: FrozenTree | undefined): Promise<void> {
   if (tree?.precopyTracker === undefined) return;
-  tree.precopyTracker.stop();
+  const tracker = tree.precopyTracker;
   tree.precopyTracker = undefined;
+  await tracker.stop();
 }
 
 async function runRounds(

@@ -3,11 +3,13 @@
 // frozen. Migrations and checkpoints both use the helper. See docs/design/memory-transfer.md.
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { settlesWithin } from '../daemon/bounded-wait';
 import { startProgram, type Program } from '../linux/child-process';
 import { decodeControl, encodeControl } from '../native/control';
 import { encodeFrame, FRAME, FrameReader, type Frame } from '../native/frames';
 import type { ProcessRef } from '../linux/proc/process-ref';
 
+const EXIT_TIMEOUT_MS = 5000;
 const REPLY_TIMEOUT_MS = 600_000; // generous: the disk may be slow, and the processes keep running
 
 /**
@@ -86,7 +88,7 @@ export class PrecopyHelper {
         );
       return helper;
     } catch (error) {
-      helper.stop();
+      await helper.stop();
       throw error;
     }
   }
@@ -136,12 +138,15 @@ export class PrecopyHelper {
 
   /**
    * Ends the helper, after success or failure. Tracking ends shortly afterward. The skip files are removed,
-   * so a later dump contains all memory.
+   * so a later dump contains all memory. Await the result before the tree's next dump.
    */
-  stop(): void {
+  async stop(): Promise<void> {
     // At end of input, the helper ends the tracking piece by piece, so that the processes do not stall.
     this.program.stdin.end();
-    if (this.isBusy) this.program.kill('SIGKILL');
+    if (this.isBusy) {
+      this.program.kill('SIGKILL');
+      await settlesWithin(this.ended, EXIT_TIMEOUT_MS); // the helper can write a skip file until the signal arrives
+    }
     for (const file of [this.skipFile, ...this.processes.map(({ pid }) => `${this.skipFile}.${pid}`)])
       rmSync(file, { force: true });
   }

@@ -50,6 +50,7 @@ export class CriuWorker {
   private readonly ended: Promise<number | null>;
   private received: Buffer = Buffer.alloc(0);
   private resolveReply: (status: number) => void = () => undefined;
+  private hasRequest = false;
   private hasEnded = false;
   private hasSucceeded = false;
   /** True if CRIU has exited without a reply to the request, and may thus have left its parasite code behind. */
@@ -106,6 +107,7 @@ export class CriuWorker {
   async request(encoded: Buffer, timeoutMs: number): Promise<number | null> {
     const reply = new Promise<number>((resolve) => (this.resolveReply = resolve));
     const timer = setTimeout(() => this.stop(), timeoutMs);
+    this.hasRequest = true;
     this.writeMessage(encoded);
     try {
       const status = await Promise.race([reply, this.ended]);
@@ -142,6 +144,11 @@ export class CriuWorker {
   // A failure to start is ignored here, because `ended` reports that failure.
   private write(bytes: Buffer): void {
     this.program.then(({ stdin }) => stdin.write(bytes)).catch(() => undefined);
+  }
+
+  /** Kills CRIU unless it has received its request. */
+  stopIfUnused(): void {
+    if (!this.hasRequest) this.stop();
   }
 
   /** Kills CRIU, even during a request. krg-criu-worker treats a request of length 0 as the kill command. */

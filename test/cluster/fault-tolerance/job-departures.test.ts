@@ -118,6 +118,29 @@ test("a job stays at home if its images would exceed the user's quota", async ()
   expect((await job.result()).code).toBe(0);
 });
 
+test('a migration that fails just before the dump leaves no CRIU behind', async () => {
+  const sleeper = lab.spawn('n1', ['perl', '-e', '$| = 1; $m = "m" x (16 << 20); print "$$\\n"; <STDIN>']);
+  const pid = Number((await sleeper.waitForOutput(/^(\d+)\n/))[1]);
+  const failpoint = '/run/krg/failpoints/source-frozen';
+  await run('n1', `echo pause > ${failpoint}`);
+  const migration = lab.exec('n1', ['migrate', '--mode', 'postcopy', String(pid), 'n2'], {
+    timeoutMs: 90_000,
+  });
+  const skipFile = `/run/krg/images/${pid}.skip`; // the dump cannot write a directory
+  await run(
+    'n1',
+    `until [ -e ${failpoint}.reached ]; do sleep 0.1; done; mkdir ${skipFile}; rm ${failpoint}`,
+  );
+  expect((await migration).stderr).toContain('EISDIR');
+  await run('n1', `rmdir ${skipFile}`);
+  await eventually(
+    () => run('n1', 'pgrep -x krg-criu-worker || :'),
+    (pids) => pids === '',
+    60_000,
+  );
+  sleeper.stdin.end();
+});
+
 // Kills CRIU while the job executes the first system call that CRIU has injected. strace stops CRIU at each
 // wait4(2), and the first PTRACE_CONT precedes that call. Returns false if the idle CRIU has timed out before.
 async function killCriuInParasite(node: string, pid: number): Promise<boolean> {
