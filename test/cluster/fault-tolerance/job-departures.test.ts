@@ -126,13 +126,12 @@ test('a migration that fails just before the dump leaves no CRIU behind', async 
   const migration = lab.exec('n1', ['migrate', '--mode', 'postcopy', String(pid), 'n2'], {
     timeoutMs: 90_000,
   });
-  const skipFile = `/run/krg/images/${pid}.skip`; // the dump cannot write a directory
+  // The source takes its CRIU worker, and then has krg-pages open the memory.
   await run(
     'n1',
-    `until [ -e ${failpoint}.reached ]; do sleep 0.1; done; mkdir ${skipFile}; rm ${failpoint}`,
+    `until [ -e ${failpoint}.reached ]; do sleep 0.1; done; pkill -KILL -x krg-pages; rm ${failpoint}`,
   );
-  expect((await migration).stderr).toContain('EISDIR');
-  await run('n1', `rmdir ${skipFile}`);
+  expect((await migration).code).toBe(1);
   await eventually(
     () => run('n1', 'pgrep -x krg-criu-worker || :'),
     (pids) => pids === '',
