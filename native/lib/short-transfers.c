@@ -27,6 +27,7 @@ enum {
     MAX_PROGRAM_HEADERS = 64,
     MAX_VECTORS = 1024,      /* IOV_MAX */
     MAX_COPIED_VECTORS = 64, /* a thread's stack may be small */
+    PARTIAL_SEND_FLAGS = MSG_DONTWAIT | MSG_FASTOPEN | MSG_OOB | MSG_ZEROCOPY, /* unsafe to repeat */
     RED_ZONE_BYTES = 128,
     SYSCALL_BYTES = 2,
 };
@@ -127,7 +128,10 @@ static bool is_complete_transfer(pid_t tid, const struct user_regs_struct *call)
     case SYS_write:
     case SYS_writev: break;
     case SYS_sendto:
-        if ((call->r10 & (MSG_DONTWAIT | MSG_FASTOPEN | MSG_OOB | MSG_ZEROCOPY)) != 0) return false;
+        if ((call->r10 & PARTIAL_SEND_FLAGS) != 0) return false;
+        break;
+    case SYS_sendmsg:
+        if ((call->rdx & PARTIAL_SEND_FLAGS) != 0) return false;
         break;
     case SYS_recvfrom:
         if ((call->r10 & ~(unsigned long)MSG_NOSIGNAL) != MSG_WAITALL || !is_stream_socket(path))
@@ -162,7 +166,21 @@ static bool advance_vectors(int memory, struct user_regs_struct *call) {
     return write_memory(memory, call->rsi, next, count * sizeof *next);
 }
 
+/* Copies the header of sendmsg(2) too. The control messages have left with the first byte. */
+static bool advance_message(int memory, struct user_regs_struct *call) {
+    struct msghdr message;
+    struct user_regs_struct vectors = *call;
+    if (!read_memory(memory, call->rsi, &message, sizeof message)) return false;
+    vectors.rsi = (uintptr_t)message.msg_iov;
+    vectors.rdx = message.msg_iovlen;
+    if (!advance_vectors(memory, &vectors)) return false;
+    message = (struct msghdr){.msg_iov = (struct iovec *)(uintptr_t)vectors.rsi, .msg_iovlen = vectors.rdx};
+    call->rsi = call->rsp = vectors.rsp - sizeof message;
+    return write_memory(memory, call->rsi, &message, sizeof message);
+}
+
 static bool advance_arguments(int memory, struct user_regs_struct *call) {
+    if (call->orig_rax == SYS_sendmsg) return advance_message(memory, call);
     if (call->orig_rax == SYS_writev) return advance_vectors(memory, call);
     return call->orig_rax == SYS_getrandom ? advance_buffer(&call->rdi, &call->rsi, call->rax)
                                            : advance_buffer(&call->rsi, &call->rdx, call->rax);

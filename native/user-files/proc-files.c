@@ -6,6 +6,7 @@
 #include "lib/mappings.h"
 #include "user-files/user-files.h"
 
+#include <elf.h>
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -168,19 +169,58 @@ static void print_directory_pair(struct output *output, int syscall_fd, int memo
     }
 }
 
+/* Whether the start of a file's first mapping, which holds the names of the dynamic symbols, names semop. */
+static bool names_semaphore_call(int memory, const struct mapping *mapping) {
+    enum { OVERLAP_BYTES = 16, MAX_SEARCHED_BYTES = 16 << 20 };
+    static char bytes[65536];
+    for (unsigned long at = mapping->start; at < mapping->end && at - mapping->start < MAX_SEARCHED_BYTES;
+         at += sizeof bytes - OVERLAP_BYTES) {
+        const size_t left = mapping->end - at;
+        const ssize_t size = pread(memory, bytes, left < sizeof bytes ? left : sizeof bytes, (off_t)at);
+        if (size < SELFMAG || (at == mapping->start && memcmp(bytes, ELFMAG, SELFMAG) != 0)) return false;
+        if (memmem(bytes, (size_t)size, "\0semop", sizeof "\0semop") != NULL ||
+            memmem(bytes, (size_t)size, "\0semtimedop", sizeof "\0semtimedop") != NULL)
+            return true;
+    }
+    return false;
+}
+
+/* Prints the path of a program or library that imports semop(2). The C library only defines the function. */
+static void print_semaphore_importer(struct output *output, int maps_fd, int memory) {
+    static char *line;
+    static size_t size;
+    struct mapping mapping;
+    unsigned long previous_inode = 0;
+    FILE *file = maps_fd < 0 ? NULL : fdopen(maps_fd, "r");
+    while (file != NULL && getline(&line, &size, file) > 0) {
+        if (!parse_mapping(line, &mapping) || mapping.inode == 0 || mapping.inode == previous_inode) continue;
+        previous_inode = mapping.inode;
+        if (mapping.permissions[3] != 'p' || strstr(line, "/libc.so") != NULL || strstr(line, "/libc-") != NULL ||
+            strstr(line, "/ld-musl") != NULL || !names_semaphore_call(memory, &mapping))
+            continue;
+        append_output(output, mapping.name, strlen(mapping.name));
+        break;
+    }
+    if (file != NULL) fclose(file);
+    else if (maps_fd >= 0) close(maps_fd);
+    if (memory >= 0) close(memory);
+}
+
 void query_proc_files(const ProcFilesQuery *query) {
     static struct output output;
     bool shared = strcmp(query->name, "shared") == 0;
     bool wants_setting = strcmp(query->name, "memory-setting") == 0;
     bool wants_pair = strcmp(query->name, "directory-pair") == 0;
+    bool wants_importer = strcmp(query->name, "semop-importer") == 0;
     bool wants_all_maps = strcmp(query->name, "all-maps") == 0; /* unfiltered, unlike "maps" */
-    const char *name = shared || wants_all_maps ? "maps"
+    const char *name = shared || wants_all_maps || wants_importer ? "maps"
                        : wants_setting          ? "smaps"
                        : wants_pair             ? "syscall"
                                                 : query->name;
     for (output.index = 0; output.index < query->n_outer_pids; output.index++) {
         int fd = open_proc_file(query, output.index, name);
-        if (strcmp(name, "maps") == 0 && !wants_all_maps)
+        if (wants_importer) print_semaphore_importer(&output, fd, open_proc_file(query, output.index, "mem"));
+        else if (strcmp(name, "maps") == 0 && !wants_all_maps)
             print_mappings(&output, fd, query->max_bytes, shared);
         else if (wants_setting) print_memory_setting(&output, fd);
         else if (wants_pair) print_directory_pair(&output, fd, open_proc_file(query, output.index, "mem"));

@@ -4,13 +4,15 @@
 import type { UserCredentials } from '../../../proto';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
-import { readProcLink, type ProcMap } from '../../platform/linux/proc/proc';
-import { readIpcUsers, readSemaphoreSets } from '../../platform/linux/proc/sysvipc';
+import { readProcLink, readUptimeMs, TICK_MS, type ProcMap } from '../../platform/linux/proc/proc';
+import { readIpcUsers, readSemaphoreSets, type SemaphoreSet } from '../../platform/linux/proc/sysvipc';
 import type { UserFiles } from '../../platform/native/user-files';
 import { waitsForSemaphore } from './blocked-calls';
 
 // Any user can create thousands of sets. The sets of the tree's own user come first.
 const MAX_SETS_CHECKED = 256;
+const CHANGE_TIME_ERROR_MS = 1100; // The kernel records whole seconds of a coarse clock.
+const MAX_PATH_BYTES = 256;
 
 interface TreeIpc {
   readonly processes: readonly NodeProcess[];
@@ -26,7 +28,7 @@ interface TreeIpc {
  */
 export async function ipcReason(
   tree: TreeIpc,
-  { table, files }: { readonly table: ProcessTable; readonly files: Pick<UserFiles, 'run'> },
+  { table, files }: { readonly table: ProcessTable; readonly files: Pick<UserFiles, 'procMemory' | 'run'> },
   reference: number | 'self',
 ): Promise<Refusal | undefined> {
   const namespaces = new Set(
@@ -52,9 +54,9 @@ function nodeIpcReason({ processes, maps }: TreeIpc): Refusal | undefined {
   return used === undefined ? undefined : refusal('uses-sysv-ipc', { object: used });
 }
 
-// Finds a process that waits for a semaphore, or was the last to change one.
+// Finds a process that waits for a semaphore, or was the last to change one, or is likely to use one later.
 async function semaphoreReason(
-  files: Pick<UserFiles, 'run'>,
+  files: Pick<UserFiles, 'procMemory' | 'run'>,
   { processes, user }: TreeIpc,
 ): Promise<Refusal | undefined> {
   const sets = readSemaphoreSets();
@@ -66,7 +68,30 @@ async function semaphoreReason(
     .map(({ id }) => id);
   const pids = `,${processes.map(({ outerPid }) => outerPid).join(',')},`;
   const isUsed = waitsForSemaphore(processes) || (await files.run(['semaphore-user', pids, ...ids])) !== '';
-  return isUsed ? refusal('uses-sysv-ipc', { object: 'a System V semaphore' }) : undefined;
+  return isUsed ? refusal('uses-sysv-ipc', { object: 'a System V semaphore' }) : await likelyUserReason(files, processes, sets.filter(({ creator }) => creator === uid));
+}
+
+// The kernel does not record who knows a set's ID. A process counts as a user of its user's `sets` if one has
+// changed during the process's life, and the process imports semop(2). A guest's sets would be the remote node's,
+// so a guess must not keep a guest there.
+async function likelyUserReason(
+  files: Pick<UserFiles, 'procMemory'>,
+  processes: readonly NodeProcess[],
+  sets: readonly SemaphoreSet[],
+): Promise<Refusal | undefined> {
+  const latest = sets.reduce<SemaphoreSet | undefined>(
+    (found, set) => (found === undefined || set.changedS > found.changedS ? set : found),
+    undefined,
+  );
+  if (latest === undefined) return undefined;
+  const bootMs = Date.now() - readUptimeMs();
+  const candidates = processes.filter(
+    ({ kind, stat }) =>
+      kind === 'local' && bootMs + stat.startTicks * TICK_MS < latest.changedS * 1000 + CHANGE_TIME_ERROR_MS,
+  );
+  const importers = await files.procMemory.read('semop-importer', candidates, MAX_PATH_BYTES);
+  const user = candidates.find((_, index) => importers[index]?.length !== 0);
+  return user && refusal('may-use-semaphore', { pid: user.pid, id: latest.id });
 }
 
 function sharedNamespaceReason(

@@ -5,6 +5,7 @@ import { decideGuest } from '../protocol/in-doubt';
 import type { AgentContext } from '../../context';
 import type { Guest } from '../trees/guest';
 import { queryLocation } from '../common/query-location';
+import { continueCutCalls } from '../source/cut-calls';
 import type { FrozenTrees } from '../source/frozen-trees';
 
 const QUERY_HOME_AFTER_MS = 2000; // A home node whose agent restarts normally reconnects within this time.
@@ -13,13 +14,23 @@ const RPC_TIMEOUT_MS = 1000;
 /** Polls the home nodes of disconnected guests and applies the verdict of `decideGuest`. */
 export class OrphanedGuests {
   constructor(
-    private readonly agent: Pick<AgentContext, 'guests' | 'peers' | 'remoteTrees' | 'config'>,
+    private readonly agent: Pick<AgentContext, 'cgroups' | 'config' | 'guests' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'>,
     private readonly frozen: Pick<FrozenTrees, 'get'>,
   ) {}
 
   /** Checks all guests once. Called periodically; the caller must not overlap calls. */
   async check(nowMs: number): Promise<void> {
     await Promise.all(this.agent.guests.all().map((guest) => this.checkGuest(guest, nowMs)));
+  }
+
+  // The suspension has cut blocked transfers short. The repair reads the program's files, and so needs the home node.
+  private async resume(guest: Guest): Promise<void> {
+    const { guests, table } = this.agent;
+    if (!guest.isSuspended) return;
+    table.refreshAfterFreeze();
+    const root = table.byPid(guest.record.pid);
+    if (root !== undefined) await continueCutCalls(this.agent, table.treeOf(root));
+    if (guests.get(guest.record.pid) === guest) guests.resume(guest);
   }
 
   private async checkGuest(guest: Guest, nowMs: number): Promise<void> {
@@ -32,7 +43,7 @@ export class OrphanedGuests {
     // The guest has reconnected or exited during the query.
     if (guests.get(pid) !== guest || (guest.detachedSinceMs === undefined && !guest.isSuspended)) return;
     const verdict = decideGuest(this.describeCopy(guest), answer, detachedMs, 1000 * timeoutS);
-    if (verdict === 'run') guests.resume(guest);
+    if (verdict === 'run') await this.resume(guest);
     else if (verdict === 'suspend')
       await guests.suspend(guest, `home node ${peers.name(home)} has been unreachable for ${timeoutS} s`);
     else if (verdict === 'end-silent')

@@ -16,7 +16,7 @@ import { sandboxOf } from '../trees/tree-sandbox';
 
 // open, connect, sendto, sendmsg, bind, creat, openat, sendmmsg and openat2 on x86-64
 const HELD_SYSCALLS: ReadonlySet<number> = new Set([2, 42, 44, 46, 49, 85, 257, 307, 437]);
-const SYSCALL = { read: 0, write: 1, writev: 20, sendto: 44, recvfrom: 45, getrandom: 318 } as const;
+const SYSCALL = { read: 0, write: 1, writev: 20, sendto: 44, recvfrom: 45, sendmsg: 46, getrandom: 318 } as const;
 const MSG_WAITALL = 0x100n;
 const PIPE_BUF = 4096n; // A write to a pipe is atomic up to this size.
 const ENDLESS_DEVICE = /^\/dev\/(zero|u?random)$/;
@@ -77,7 +77,12 @@ function mayBeShort(outerPid: number, { number, args }: ThreadSyscall): boolean 
       return size > PIPE_BUF || SOCKET_OR_TERMINAL.test(link());
     case SYSCALL.recvfrom:
       return (flags & MSG_WAITALL) !== 0n;
+    case SYSCALL.writev:
+    case SYSCALL.sendto:
+    case SYSCALL.sendmsg:
+    case SYSCALL.getrandom:
+      return true;
     default:
-      return number === SYSCALL.writev || number === SYSCALL.sendto || number === SYSCALL.getrandom;
+      return false;
   }
 }

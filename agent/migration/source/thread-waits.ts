@@ -6,13 +6,14 @@ import { execFileSync } from '../../platform/linux/child-process';
 import { rewriteRegisters } from '../../platform/criu/image-registers';
 import { coreOf, interruptionOf, replaceCore, withSignalsAssigned } from '../../platform/criu/image-signals';
 import {
+  hasSocketTimeout,
   registersToResumeSyscall,
   syscallToReissue,
   withRestartMark,
   type FrozenThread,
 } from '../../platform/criu/syscall-restart';
 import { TimeSlice } from '../../platform/daemon/time-slice';
-import { listTasks } from '../../platform/linux/proc/proc';
+import { listTasks, readProcLink } from '../../platform/linux/proc/proc';
 import {
   readThreadSyscall,
   readSignals,
@@ -210,7 +211,7 @@ export function resumeWaitsLocally(
   for (const thread of threads.values()) {
     const { outerPid, tid, call } = thread;
     const restartedCall =
-      call === undefined
+      call === undefined || isRestartedByKernel(outerPid, call)
         ? undefined
         : syscallToReissue(call, { ...thread, asleepMs: thread.asleepMs + elapsedMs });
     if (restartedCall !== undefined)
@@ -225,4 +226,10 @@ export function resumeWaitsLocally(
       timeout: RESUME_WAITS_TIMEOUT_MS,
       stdio: ['pipe', 'ignore', 'pipe'],
     });
+}
+
+// Spares the helper for the many threads that read or write something other than a socket.
+function isRestartedByKernel(outerPid: number, call: ThreadSyscall): boolean {
+  if (!hasSocketTimeout(call)) return false;
+  return readProcLink(outerPid, `fd/${BigInt.asIntN(32, call.args[0] ?? 0n)}`)?.startsWith('socket:') !== true;
 }

@@ -169,6 +169,15 @@ const ERESTARTSYS_SYSCALLS: ReadonlySet<bigint> = new Set([
   ...[SYSCALL.wait4, SYSCALL.waitid, SYSCALL.futex, SYSCALL.flock, SYSCALL.fcntl],
 ]);
 
+/**
+ * Calls that a freeze ends with EINTR if the socket has a timeout (SO_RCVTIMEO or SO_SNDTIMEO). Such a call has
+ * transferred nothing, and is repeated with its whole timeout.
+ */
+const SOCKET_TIMEOUT_SYSCALLS: ReadonlySet<bigint> = new Set([
+  ...[SYSCALL.read, SYSCALL.readv, SYSCALL.recvfrom, SYSCALL.recvmsg, SYSCALL.accept, SYSCALL.accept4],
+  ...[SYSCALL.write, SYSCALL.writev, SYSCALL.sendto, SYSCALL.sendmsg],
+]);
+
 /** Calls that take a pointer to their timeout, and the register that holds the pointer. */
 const TIMEOUT_POINTER_REGISTERS: Readonly<Record<string, 'dx' | 'r10'>> = {
   [String(SYSCALL.sigtimedwait)]: 'dx',
@@ -186,6 +195,11 @@ export function wouldFailWithEintr(call: Syscall | undefined): boolean {
     RESTART_BLOCK_SYSCALLS.has(BigInt(call.number)) ||
     (BigInt(call.number) === SYSCALL.futex && call.args[FUTEX_TIMEOUT_ARG] !== 0n)
   );
+}
+
+/** Whether the call fails with EINTR after a freeze if its descriptor is a socket with a timeout. */
+export function hasSocketTimeout({ number }: Syscall): boolean {
+  return SOCKET_TIMEOUT_SYSCALLS.has(BigInt(number));
 }
 
 /**
@@ -294,7 +308,7 @@ function remainingWaitArguments(registers: Registers, thread: FrozenThread): Par
     case SYSCALL.clockNanosleep:
       return (si & TIMER_ABSTIME) !== 0n ? {} : remainingSleepArguments(r10, { dx: r10 }, thread);
     default:
-      return undefined;
+      return SOCKET_TIMEOUT_SYSCALLS.has(origAx) ? {} : undefined;
   }
 }
 

@@ -4,8 +4,9 @@
 import type { ProcessRef } from '../linux/proc/process-ref';
 
 /**
- * The files in /proc/PID whose reads can block on the process. Three are not real files: `shared` selects the
- * mappings that other processes may share, `memory-setting` names a setting in smaps that CRIU drops, and
+ * The files in /proc/PID whose reads can block on the process. Four are not real files: `shared` selects the
+ * mappings that other processes may share, `memory-setting` names a setting in smaps that CRIU drops,
+ * `semop-importer` names a mapped file that can use System V semaphores, and
  * `directory-pair` is empty unless the main thread's stack holds the `struct stat` of two directories.
  */
 export type MemoryFile =
@@ -17,6 +18,7 @@ export type MemoryFile =
   | 'maps'
   | 'memory-setting'
   | 'numa_maps'
+  | 'semop-importer'
   | 'shared'
   | 'smaps';
 

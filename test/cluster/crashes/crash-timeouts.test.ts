@@ -77,6 +77,29 @@ describe.each(sample(LASTING_PARTITION, 2))(
   },
 );
 
+test('completes a write that was blocked while the guest was suspended', async () => {
+  await crashLab.ensureReady();
+  const script = `import os, sys, threading
+reader, writer = os.pipe(); print(os.getpid(), flush=True); sys.stdin.readline()
+threading.Thread(target=lambda: (print(os.write(writer, bytes(999_999))), os.close(writer))).start()
+os.read(reader, 1); print('blocked', flush=True); sys.stdin.readline()
+while os.read(reader, 65536): pass`;
+  const running = crashLab.lab.spawn('n1', ['python3', '-c', script]);
+  const pid = Number((await running.waitForOutput(/^(\d+)\n/))[1]);
+  await migrateTo(crashLab.lab, pid, 'n2');
+  running.stdin.write('\n');
+  await running.waitForOutput(/blocked/);
+  const homeAgentPid = await crashLab.shell('n1').run("pgrep -o -f '^krgd --config'");
+  await crashLab.shell('n1').run(`kill -STOP ${homeAgentPid}`);
+  await eventually(
+    () => crashLab.shell('n2').run(`krgps --no-headers -o stat -p ${pid}`),
+    (state) => state.startsWith('F'),
+    EXIT_TIMEOUT_MS,
+  ).finally(() => crashLab.shell('n1').run(`kill -CONT ${homeAgentPid}`));
+  running.stdin.end('\n');
+  expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nblocked\n999999\n` });
+}, 120_000);
+
 test('freezes a guest while its home agent is silent, even across an agent restart, but tolerates a silent remote agent', async () => {
   await crashLab.ensureReady();
   const file = `${scratch.path}/ticks`;

@@ -225,6 +225,16 @@ assert libc.mmap(None, 2 << 20, 1, 0x4001, fd, 0) != -1; os.close(fd); step('rea
     await finish(program);
   });
 
+  test('refuses a program that has yet to use its semaphore, but not the other programs of the user', async () => {
+    const bystander = await start(python(`step('ready')`));
+    const script = '$| = 1; $id = semget(0, 1, 0600); print "ready\\n"; <STDIN>; semctl($id, 0, 0, 0) or die';
+    const program = await start(['perl', '-e', script]);
+    expect(await refusalOf(program, 'n2')).toMatch(refusalStderr('migrate', 'may-use-semaphore'));
+    await migrateTo(lab, bystander.pid, 'n2');
+    await finish(program);
+    await finish(bystander);
+  });
+
   test('does not take the restore of the previous migration for a debugger', async () => {
     const program = await start(python(`step('ready')`));
     writeFileSync(failpoint('target-resuming', 'n2'), 'pause');

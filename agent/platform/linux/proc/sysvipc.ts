@@ -23,9 +23,21 @@ export function readIpcUsers(): Map<number, string> {
   return users;
 }
 
-/** Returns the ID of each semaphore set, and the UID of the set's creator. */
-export function readSemaphoreSets(): { readonly id: string; readonly creator: number }[] {
-  return readTable('sem').map((row) => ({ id: row[1] ?? '', creator: Number(row[6]) }));
+/** A set of System V semaphores. */
+export interface SemaphoreSet {
+  readonly id: string;
+  /** The UID of the set's creator. */
+  readonly creator: number;
+  /** The time of the creation or of the last change, in seconds since the epoch. */
+  readonly changedS: number;
+}
+
+export function readSemaphoreSets(): SemaphoreSet[] {
+  return readTable('sem').map((row) => ({
+    id: row[1] ?? '',
+    creator: Number(row[6]),
+    changedS: Math.max(Number(row[8]), Number(row[9])),
+  }));
 }
 
 function readTable(table: string): string[][] {
