@@ -14,7 +14,7 @@
  * transfers the rest and returns the total. The caller must set the registers. The thread then needs no
  * tracer, and can be dumped or resumed. A signal handler still ends the call early.
  *
- * Covers write, writev, sendto, sendmsg, recvfrom with MSG_WAITALL, getrandom, and a read of /dev/zero or of a random
- * device. Leaves `registers` unchanged if the process's memory cannot be changed.
+ * Covers write, writev, sendto, sendmsg, recvfrom with MSG_WAITALL, getrandom, and a read of /dev/zero or of
+ * a random device. Leaves `registers` unchanged if the process's memory cannot be changed.
  */
 void continue_short_transfer(pid_t tid, struct user_regs_struct *registers);

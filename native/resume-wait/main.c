@@ -11,8 +11,9 @@
  * not changed, and the process stays frozen.
  *
  * The agent uses the options just after a freeze. With --held, each thread that is about to return EREMOTE
- * repeats its call instead. homefs ends the calls that it holds with that error (homefs/remote/held-calls.h).
- * With --short, each thread that is about to return a short count continues (lib/short-transfers.h).
+ * repeats its call instead, and is printed. homefs ends the calls that it holds with that error
+ * (homefs/remote/held-calls.h). With --short, each thread that is about to return a short count continues
+ * (lib/short-transfers.h).
  */
 #include "lib/errors.h"
 #include "lib/short-transfers.h"
@@ -69,8 +70,9 @@ static void read_requests(struct tracee *tracee) {
 static void restart_held_calls(struct tracee *tracee) {
     for (int i = 0; i < tracee->count; i++) {
         struct user_regs_struct *registers = &tracee->threads[i].registers;
-        if ((long long)registers->orig_rax >= 0 && (long long)registers->rax == -EREMOTE)
-            registers->rax = (unsigned long long)-ERESTARTNOINTR_;
+        if ((long long)registers->orig_rax < 0 || (long long)registers->rax != -EREMOTE) continue;
+        registers->rax = (unsigned long long)-ERESTARTNOINTR_;
+        printf("%d\n", tracee->threads[i].tid);
     }
 }
 

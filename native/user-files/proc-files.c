@@ -195,8 +195,9 @@ static void print_semaphore_importer(struct output *output, int maps_fd, int mem
     while (file != NULL && getline(&line, &size, file) > 0) {
         if (!parse_mapping(line, &mapping) || mapping.inode == 0 || mapping.inode == previous_inode) continue;
         previous_inode = mapping.inode;
-        if (mapping.permissions[3] != 'p' || strstr(line, "/libc.so") != NULL || strstr(line, "/libc-") != NULL ||
-            strstr(line, "/ld-musl") != NULL || !names_semaphore_call(memory, &mapping))
+        if (mapping.permissions[3] != 'p' || strstr(line, "/libc.so") != NULL ||
+            strstr(line, "/libc-") != NULL || strstr(line, "/ld-musl") != NULL ||
+            !names_semaphore_call(memory, &mapping))
             continue;
         append_output(output, mapping.name, strlen(mapping.name));
         break;
@@ -214,9 +215,9 @@ void query_proc_files(const ProcFilesQuery *query) {
     bool wants_importer = strcmp(query->name, "semop-importer") == 0;
     bool wants_all_maps = strcmp(query->name, "all-maps") == 0; /* unfiltered, unlike "maps" */
     const char *name = shared || wants_all_maps || wants_importer ? "maps"
-                       : wants_setting          ? "smaps"
-                       : wants_pair             ? "syscall"
-                                                : query->name;
+                       : wants_setting                            ? "smaps"
+                       : wants_pair                               ? "syscall"
+                                                                  : query->name;
     for (output.index = 0; output.index < query->n_outer_pids; output.index++) {
         int fd = open_proc_file(query, output.index, name);
         if (wants_importer) print_semaphore_importer(&output, fd, open_proc_file(query, output.index, "mem"));

@@ -470,7 +470,8 @@ export const PROCESS_STATE_REFUSALS = {
       `process ${pid} can use System V semaphores, and its user's set ${id}, which exists only on this node, ` +
       'has changed since the process started',
     summary: "The program can use System V semaphores, and one of its user's sets is active.",
-    remedy: 'Run the program on this node. If `ipcs -s` lists a set that nobody needs, remove the set with `ipcrm`.',
+    remedy:
+      'Run the program on this node. If `ipcs -s` lists a set that nobody needs, remove the set with `ipcrm`.',
   },
   'shared-ipc-namespace': {
     kind: 'cannot-move',

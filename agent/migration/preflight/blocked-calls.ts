@@ -9,6 +9,7 @@ const MAX_THREADS_CHECKED = 128;
 // System call numbers from the kernel's arch/x86/entry/syscalls/syscall_64.tbl.
 const SEMAPHORE_CALLS = new Set([65, 220]); // semop, semtimedop
 const STAT_CALLS = new Set([4, 5, 6, 262, 332]); // stat, fstat, lstat, newfstatat, statx
+const OPEN_CALLS = new Set([2, 257, 437]); // open, openat, openat2
 // epoll_wait, epoll_pwait, epoll_pwait2 and rt_sigtimedwait
 const FAIL_AFTER_THAW = new Set([232, 281, 441, 128, ...SEMAPHORE_CALLS]);
 
@@ -28,12 +29,16 @@ export function waitsForSemaphore(processes: readonly NodeProcess[]): boolean {
 }
 
 /**
- * Returns whether a frozen tree should run a little further, because a thread has just asked for a file's
- * status. Programs often open the file next and compare the device numbers, which a migration would change.
+ * Returns whether a frozen tree should run a little further, because a thread is opening a file or has just asked
+ * for a file's status. Programs often call stat, open and fstat in turn, and compare the device numbers, which a
+ * migration would change.
  * False if the thaw would make another thread's wait fail with EINTR.
  */
-export function isReturningFromStat(processes: readonly NodeProcess[]): boolean {
+export function mayCompareDevices(processes: readonly NodeProcess[]): boolean {
   if (processes.reduce((sum, { stat }) => sum + stat.threads, 0) > MAX_THREADS_CHECKED) return false;
   const calls = blockedThreads(processes).map(({ number }) => number);
-  return calls.some((call) => STAT_CALLS.has(call)) && !calls.some((call) => FAIL_AFTER_THAW.has(call));
+  return (
+    calls.some((call) => STAT_CALLS.has(call) || OPEN_CALLS.has(call)) &&
+    !calls.some((call) => FAIL_AFTER_THAW.has(call))
+  );
 }

@@ -68,7 +68,13 @@ async function semaphoreReason(
     .map(({ id }) => id);
   const pids = `,${processes.map(({ outerPid }) => outerPid).join(',')},`;
   const isUsed = waitsForSemaphore(processes) || (await files.run(['semaphore-user', pids, ...ids])) !== '';
-  return isUsed ? refusal('uses-sysv-ipc', { object: 'a System V semaphore' }) : await likelyUserReason(files, processes, sets.filter(({ creator }) => creator === uid));
+  return isUsed
+    ? refusal('uses-sysv-ipc', { object: 'a System V semaphore' })
+    : await likelyUserReason(
+        files,
+        processes,
+        sets.filter(({ creator }) => creator === uid),
+      );
 }
 
 // The kernel does not record who knows a set's ID. A process counts as a user of its user's `sets` if one has

@@ -14,7 +14,10 @@ const RPC_TIMEOUT_MS = 1000;
 /** Polls the home nodes of disconnected guests and applies the verdict of `decideGuest`. */
 export class OrphanedGuests {
   constructor(
-    private readonly agent: Pick<AgentContext, 'cgroups' | 'config' | 'guests' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'>,
+    private readonly agent: Pick<
+      AgentContext,
+      'cgroups' | 'config' | 'guests' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+    >,
     private readonly frozen: Pick<FrozenTrees, 'get'>,
   ) {}
 

@@ -16,7 +16,15 @@ import { sandboxOf } from '../trees/tree-sandbox';
 
 // open, connect, sendto, sendmsg, bind, creat, openat, sendmmsg and openat2 on x86-64
 const HELD_SYSCALLS: ReadonlySet<number> = new Set([2, 42, 44, 46, 49, 85, 257, 307, 437]);
-const SYSCALL = { read: 0, write: 1, writev: 20, sendto: 44, recvfrom: 45, sendmsg: 46, getrandom: 318 } as const;
+const SYSCALL = {
+  read: 0,
+  write: 1,
+  writev: 20,
+  sendto: 44,
+  recvfrom: 45,
+  sendmsg: 46,
+  getrandom: 318,
+} as const;
 const MSG_WAITALL = 0x100n;
 const PIPE_BUF = 4096n; // A write to a pipe is atomic up to this size.
 const ENDLESS_DEVICE = /^\/dev\/(zero|u?random)$/;
@@ -31,24 +39,27 @@ const THREADS_PER_STEP = 128; // read without yielding to the event loop
 export async function continueCutCalls(
   agent: Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory'>,
   processes: readonly NodeProcess[],
-): Promise<void> {
+): Promise<{ readonly hasHeldCall: boolean }> {
   const sandbox = sandboxOf(agent, processes[0]);
   const deadlineMs = performance.now() + TIMEOUT_MS;
-  const repair = async (ref: ProcessRef, option: string): Promise<void> => {
+  const repair = async (ref: ProcessRef, option: string): Promise<string> => {
     const timeout = Math.floor(deadlineMs - performance.now());
+    if (timeout <= 0) return '';
     const args = [`${ref.outerPid}${refSuffix(ref)}`, option];
-    if (timeout > 0)
-      await execFile(join(agent.nativeDirectory, 'krg-resume-wait'), args, { timeout }).catch(
-        () => undefined,
-      );
+    return execFile(join(agent.nativeDirectory, 'krg-resume-wait'), args, { timeout }).then(
+      ({ stdout }) => stdout,
+      () => '',
+    );
   };
+  let heldThreads = '';
   for (const [process, calls] of await readCalls(processes)) {
     const { outerPid, uid, stat } = process;
     if (sandbox?.hasFiles === true && calls.some(({ number }) => HELD_SYSCALLS.has(number)))
-      await repair(processRef(process, sandbox.owner), '--held');
+      heldThreads += await repair(processRef(process, sandbox.owner), '--held');
     if (calls.some((call) => mayBeShort(outerPid, call)))
       await repair({ outerPid, startTicks: stat.startTicks, uid }, '--short');
   }
+  return { hasHeldCall: heldThreads !== '' };
 }
 
 async function readCalls(processes: readonly NodeProcess[]): Promise<Map<NodeProcess, ThreadSyscall[]>> {

@@ -23,7 +23,7 @@ import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { confirmSleeps, recordInterruptedWaits } from './thread-waits';
-import { isReturningFromStat } from '../preflight/blocked-calls';
+import { mayCompareDevices } from '../preflight/blocked-calls';
 import { hasEnded, type TreeFacts } from '../preflight/tree-facts';
 
 type Dependencies = Pick<
@@ -37,7 +37,7 @@ const ROUNDS_WITHOUT_DELAY = 3; // Later rounds sleep first, so that other proce
 const POLL_DELAY_MS = 1;
 const MAX_STATE_POLLS = 50;
 const MAX_FREEZE_ROUNDS = 50;
-const MAX_ROUNDS_AFTER_STAT = 4; // A program that does nothing but call stat(2) must migrate too.
+const MAX_ROUNDS_AFTER_STAT = 10; // A program that does nothing but call stat(2) must migrate too.
 // A vfork child usually calls exec within a fraction of this delay. The delay grows with each round, for
 // slower children.
 const RETRY_DELAY_MS = 4;
@@ -224,10 +224,11 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
       await Cgroups.freeze(cgroup);
       table.refreshAfterFreeze();
       const processes = table.treeOf(root);
-      await continueCutCalls(agent, processes);
+      const { hasHeldCall } = await continueCutCalls(agent, processes);
+      // A held call cannot return on this node, so running further would be in vain.
+      const mayRunFurther = needsSafePoint === true && !hasHeldCall && round <= MAX_ROUNDS_AFTER_STAT;
       const isTooEarly =
-        (await findVforkParent(processes)) !== undefined ||
-        (needsSafePoint === true && round <= MAX_ROUNDS_AFTER_STAT && isReturningFromStat(processes));
+        (await findVforkParent(processes)) !== undefined || (mayRunFurther && mayCompareDevices(processes));
       if (!isTooEarly && !(await hasUnacceptedConnection(agent, processes))) return;
       thawBriefly(agent, cgroup, root);
     }

@@ -231,5 +231,7 @@ export function resumeWaitsLocally(
 // Spares the helper for the many threads that read or write something other than a socket.
 function isRestartedByKernel(outerPid: number, call: ThreadSyscall): boolean {
   if (!hasSocketTimeout(call)) return false;
-  return readProcLink(outerPid, `fd/${BigInt.asIntN(32, call.args[0] ?? 0n)}`)?.startsWith('socket:') !== true;
+  return (
+    readProcLink(outerPid, `fd/${BigInt.asIntN(32, call.args[0] ?? 0n)}`)?.startsWith('socket:') !== true
+  );
 }
