@@ -101,6 +101,19 @@ def report_result(test, node, outcome, detail):
     report("result", test=name_of(test), outcome=outcome, detail=detail[-MAX_DETAIL:].strip(), node=node)
 
 
+def probe_extended_attributes():
+    """Runs CPython's cached probe, and closes the descriptor that the probe leaks.
+
+    The descriptor's file is deleted and has an extended attribute, which would prevent every migration.
+    """
+    from test.support import os_helper
+
+    leaked = os.dup(0)  # the lowest free number, which the probe gets next
+    os.close(leaked)
+    os_helper.can_xattr()
+    os.closerange(leaked, leaked + 1)
+
+
 def main():
     name, first, pause_every = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
     report("pid", pid=PID)
@@ -115,6 +128,8 @@ def main():
     support.use_resources = ["subprocess", "walltime"]  # no Internet, audio or huge files
     if name.startswith("test_socketserver"):  # asks for the Internet, but uses only the loopback interface
         support.use_resources.append("network")
+    if name.startswith(("test_os", "test_shutil")):
+        probe_extended_attributes()
     loader = unittest.TestLoader()
     try:
         tests = list(flatten(loader.loadTestsFromName(f"test.{name}" if name.startswith("test_") else name)))
