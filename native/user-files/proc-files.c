@@ -178,8 +178,9 @@ static bool names_semaphore_call(int memory, const struct mapping *mapping) {
         const size_t left = mapping->end - at;
         const ssize_t size = pread(memory, bytes, left < sizeof bytes ? left : sizeof bytes, (off_t)at);
         if (size < SELFMAG || (at == mapping->start && memcmp(bytes, ELFMAG, SELFMAG) != 0)) return false;
-        if (memmem(bytes, (size_t)size, "\0semop", sizeof "\0semop") != NULL ||
-            memmem(bytes, (size_t)size, "\0semtimedop", sizeof "\0semtimedop") != NULL)
+        /* The linker stores a name as the end of a longer name if it can. */
+        if (memmem(bytes, (size_t)size, "semop", sizeof "semop") != NULL ||
+            memmem(bytes, (size_t)size, "semtimedop", sizeof "semtimedop") != NULL)
             return true;
     }
     return false;
