@@ -3,7 +3,7 @@
 // only root can take a guest out. If a controller is on cgroup v1, the same processes also join a cgroup of
 // that name in the controller's hierarchy.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { homeOf } from '../../../proto/pid';
 import type { Config } from '../config/config';
@@ -70,8 +70,12 @@ export class IdlePriority {
    */
   prepare(): boolean {
     mkdirSync(this.path, { recursive: true });
-    for (const controller of ['cpu', 'io'])
-      attempt(() => writeFileSync(join(this.path, '../cgroup.subtree_control'), `+${controller}`));
+    const root = dirname(this.path);
+    // In a container, the root is an ordinary cgroup. If such a cgroup has processes, the cpu controller would
+    // make the cgroup threaded, and no guest could join its children.
+    const mayEnable = !existsSync(join(root, 'cgroup.type')) || Cgroups.pidsIn(root).length === 0;
+    for (const controller of mayEnable ? ['cpu', 'io'] : [])
+      attempt(() => writeFileSync(join(root, 'cgroup.subtree_control'), `+${controller}`));
     this.configure(this.path);
     return existsSync(join(this.path, 'cpu.idle')) || findV1Paths(['cpu']).length > 0;
   }

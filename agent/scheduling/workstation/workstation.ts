@@ -229,7 +229,9 @@ export class Workstation {
     const cgroup = cgroups.nameOf(pid);
     const guest = guests.ofCgroup(cgroup)?.record;
     const isGuest =
-      cgroup === 'tasks' || (guest !== undefined && (guest.filesNode ?? guest.home) !== peers.self.id);
+      cgroup === 'tasks' ||
+      cgroups.isIdle(pid) ||
+      (guest !== undefined && (guest.filesNode ?? guest.home) !== peers.self.id);
     if (uid === 0 && !isGuest) return undefined;
     if (isGuest || cgroups.pathOf(pid) === undefined) return refusal('reclaim-by-guest', { node });
     return (await isUserListed(config.workstation.owners, uid))

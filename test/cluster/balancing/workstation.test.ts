@@ -1,7 +1,8 @@
 // Tests a workstation, whose owner has priority over the guests: idle priority, the memory cap, and the policy
 // "leave". test/security/reclaim.test.ts covers `krgadm reclaim`.
+import { join } from 'node:path';
 import { migrateTo, PRINT_NODE } from '../../helpers/migration';
-import { V1_CPU_MOUNT, WorkstationLab, type Program } from '../../helpers/workstation';
+import { TIMEOUT_MS, V1_CPU_MOUNT, WorkstationLab, type Program } from '../../helpers/workstation';
 
 if (V1_CPU_MOUNT === undefined)
   console.warn('krg-skip-ok: a lab node has a cpu controller only with cgroup v1');
@@ -82,6 +83,18 @@ test("does not change a guest's own priorities, and spares a process that has re
   await migrateTo(ws.lab, own.pid, 'n2');
   expect(await own.ask('cat /proc/self/cgroup | xargs')).not.toContain('krg-idle');
   await own.finish();
+});
+
+test("gives idle priority to another node's task, and to a task that a guest starts", async () => {
+  const task = `--task ${join(__dirname, '../../fixtures/busy-task.mjs')} /tmp/end-of-task`;
+  for (const launcher of ['krgrun --node n2', 'krgrun --node n2 --files node krgrun --home']) {
+    const run = ws.spawn('n1', 'bert', `${launcher} ${task}`);
+    await run.waitForOutput(/started/, TIMEOUT_MS);
+    await ws.waitFor('n2', "grep -h '^0::' /proc/[0-9]*/cgroup", '0::/krg-idle/krg/tasks');
+    await ws.output('n2', 'root', 'touch /tmp/end-of-task');
+    expect((await run.result()).code).toBe(0);
+    await ws.output('n2', 'root', 'rm /tmp/end-of-task');
+  }
 });
 
 test('refuses a real-time program, which idle priority cannot restrain', async () => {
