@@ -137,6 +137,7 @@ export type * from './generated/krg/Job';
 export type * from './generated/krg/JobList';
 export type * from './generated/krg/JoinReply';
 export type * from './generated/krg/JoinRequest';
+export type * from './generated/krg/AttachReply';
 export type * from './generated/krg/KeepFilesReply';
 export type * from './generated/krg/ListRequest';
 export type * from './generated/krg/LoadReport';

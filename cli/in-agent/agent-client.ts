@@ -27,6 +27,7 @@ import type {
   FinishedJobsRequest,
   InventoryList__Output,
   JobList__Output,
+  AttachReply__Output,
   KeepFilesReply__Output,
   ListRequest,
   LocalClient,
@@ -85,6 +86,7 @@ export interface LocalAgent {
    */
   jobs(): Promise<Result<JobList__Output>>;
   keepFiles(pid: number): Promise<Result<unknown>>;
+  attach(pid: number): Promise<Result<AttachReply__Output>>;
   restart(request: RestartRequest): Promise<Result<RestartReply__Output>>;
   capabilities(request: CapabilityRequest): Promise<Result<CapabilityReply__Output>>;
   nodes(): Promise<Result<NodeList__Output>>;
@@ -225,6 +227,8 @@ export function createAgentClient(
           client.keepFiles({ pid }, options, callback),
         ),
       ),
+    attach: async (pid) =>
+      unwrapRefusal(await call(otherMs, (options, callback) => client.attach({ pid }, options, callback))),
     restart: async (request) =>
       unwrapRefusal(await call(migrateMs, (options, callback) => client.restart(request, options, callback))),
     capabilities: async (request) =>

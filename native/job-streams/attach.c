@@ -34,7 +34,6 @@ static int connect_to_job(const char *path) {
     if (strlen(path) >= sizeof address.sun_path) die(EXIT_USAGE, "%s is too long", path);
     strcpy(address.sun_path, path);
     if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) == 0) return fd;
-    if (errno == EACCES) die(EXIT_REFUSED, "permission denied: the job belongs to another user");
     if (errno == ENOENT || errno == ECONNREFUSED)
         die(EXIT_REFUSED,
             "the job has no streams to attach to: you can attach only to a running job that was restarted after a reboot");

@@ -6,7 +6,7 @@
  * sees EOF on its input nor loses its output.
  *
  *   krg-job-streams socket=PATH uid=UID streams=KIND,KIND,KIND -- COMMAND [ARGS...]
- *   krg-job-streams attach PATH
+ *   KRG_JOB_SOCKET=PATH krg-job-streams attach
  *
  * The first form runs COMMAND with new standard streams. KIND is tty, pipe, sock or none. COMMAND also
  * inherits descriptor 3, on which it reports to the agent. The second form connects the caller's streams to
@@ -55,7 +55,10 @@ static void read_plan(struct plan *plan, char **next) {
     plan->command = next + 1;
 }
 
-/* Listens on a socket with mode 0600, so that only the job's user and root can connect. */
+/*
+ * Listens on a socket with mode 0600, so that only the job's user and root can connect. The user also needs a
+ * link from the agent (agent/checkpoint/jobs/stream-access.ts).
+ */
 static int listen_for_user(const struct plan *plan) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     if (strlen(plan->socket) >= sizeof address.sun_path) die(EXIT_USAGE, "%s is too long", plan->socket);
@@ -108,7 +111,7 @@ int main(int argc, char **argv) {
     static struct plan plan;
     int holder_ends[STREAM_COUNT], child_ends[STREAM_COUNT], master = -1, slave = -1;
     program_name = "krgadm";
-    if (argc == 3 && strcmp(argv[1], "attach") == 0) attach_to_job(argv[2]);
+    if (argc == 2 && strcmp(argv[1], "attach") == 0) attach_to_job(getenv("KRG_JOB_SOCKET") ?: "");
     program_name = "krg-job-streams";
     read_plan(&plan, argv + 1);
     error_fd = REPORT_FD;

@@ -52,6 +52,19 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'A file that the process has open could not be added to the checkpoint.',
     remedy: 'Retry the checkpoint.',
   },
+  'job-has-no-streams': {
+    kind: 'not-found',
+    message: () =>
+      'the job has no streams to attach to: you can attach only to a running job that was restarted after a reboot',
+    summary: 'The PID is not that of a job that this node has restarted after a reboot.',
+    remedy: "Run `krgadm attach` on the job's home node, with a PID from `krgadm jobs`.",
+  },
+  'job-of-other-user': {
+    kind: 'not-permitted',
+    message: () => 'permission denied: the job belongs to another user',
+    summary: "Only a job's user and root may attach to the job.",
+    remedy: "Run `krgadm attach` as the job's user.",
+  },
   'job-account-removed': {
     kind: 'not-permitted',
     message: ({ name }: { name: string }) => `the account ${name} no longer exists`,

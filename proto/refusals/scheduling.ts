@@ -140,7 +140,7 @@ export const SCHEDULING_REFUSALS = {
   'invalid-boot-image-spec': {
     kind: 'bad-input',
     message: ({ image }: { image: string }) =>
-      `invalid boot image ${JSON.stringify(image)}: expected "HOST:PORT VERSION SHA256"`,
+      `invalid boot image ${JSON.stringify(image)}: expected "HOST:PORT VERSION SHA256 BYTES BYTES"`,
     summary: 'The request to boot another image is malformed.',
     remedy: 'Update nodes with `krgadm netboot update`.',
   },

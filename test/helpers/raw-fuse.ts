@@ -34,6 +34,7 @@ export const FUSE = {
   setlk: 32,
   create: 35,
   readdirplus: 44,
+  applied: 240, // OPCODE_APPLIED in native/homefs/protocol.h
 } as const;
 
 /**

@@ -645,6 +645,35 @@ describe('the server, facing a malicious client,', () => {
     fuse.socket.destroy();
   });
 
+  test('sends a limited number of invalidations to a client that confirms none', async () => {
+    const { home: server, port: at, token: serverToken } = await startHome({ uid: UID });
+    const fuse = await RawFuse.connect(at, serverToken);
+    const directory = createUserDirectory();
+    await fuse.request(FUSE.lookup, await fuse.lookupPath(directory), name('absent'));
+    const countReceived = async (): Promise<number> => {
+      await fuse.request(FUSE.getattr, 1, number(0, 0));
+      return fuse.invalidations.length;
+    };
+    writeFileSync(join(directory, 'file'), '');
+    // Each name causes three invalidations. The kernel's queue holds 16,384 events.
+    for (let index = 0; index < 50_000; index++) {
+      linkSync(join(directory, 'file'), join(directory, String(index)));
+      if (index % 1000 === 0) await countReceived();
+    }
+    const count = await eventually(countReceived, (received) => received >= 32_768);
+    const confirm = (): Promise<number> => {
+      fuse.send(FUSE.applied, fuse.invalidations.length, Buffer.alloc(0));
+      return countReceived();
+    };
+    try {
+      expect(count).toBeLessThan(100_000);
+      await eventually(confirm, (received) => received > count);
+    } finally {
+      fuse.socket.destroy();
+      await server.end();
+    }
+  }, 120_000);
+
   test('denies access to a file that replaces a hidden file', async () => {
     const [before, after] = ['1', '2'].map((version) => join(scratch.path, version)) as [string, string];
     writeFileSync(before, 'one\n');

@@ -1,6 +1,7 @@
 // Tests the scripts that assemble the netboot image for diskless machines, above all which files the image
 // may contain. test/machines/image.test.ts builds and boots a complete image.
 import { spawn, spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { chmodSync, existsSync, mkdirSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -82,7 +83,7 @@ test('removes the download from /run when an update is interrupted', async () =>
   );
   const update = spawn(
     join(SCRIPTS, 'image/root/usr/local/sbin/krg-next'),
-    ['127.0.0.1:69', '1', 'a'.repeat(64)],
+    ['127.0.0.1:69', '1', 'a'.repeat(64), '4', '4'],
     { env: { PATH: `${folder.path}:${process.env['PATH']}` }, stdio: ['ignore', 'pipe', 'inherit'] },
   );
   const [fetched] = (await once(update.stdout, 'data')) as [Buffer];
@@ -93,6 +94,22 @@ test('removes the download from /run when an update is interrupted', async () =>
   const stillExists = existsSync(directory);
   rmSync(directory, { recursive: true, force: true });
   expect([directory, stillExists]).toEqual([expect.stringMatching(/^\/run\/krg-next\./), false]);
+});
+
+test.each([
+  ['an endless download', 'exec cat /dev/zero'],
+  ['files whose boundary has moved', 'case $1 in *vmlinuz) printf abc ;; *) printf defgh ;; esac'],
+])('an update rejects %s', (_label, serve) => {
+  // The check protects the machine's memory if krg-next sets no limit.
+  const server = `#!/bin/sh\nshift $(($# - 2))\n[ "$(ulimit -f)" != unlimited ] || exit 9\nexec >"$1"\n${serve}\n`;
+  writeFileSync(join(folder.path, 'busybox'), server, { mode: 0o755 });
+  const sum = createHash('sha256').update('abcdefgh').digest('hex');
+  const { status, stderr } = spawnSync(
+    join(SCRIPTS, 'image/root/usr/local/sbin/krg-next'),
+    ['127.0.0.1:69', '1', sum, '4', '4'],
+    { env: { PATH: `${folder.path}:${process.env['PATH']}` }, encoding: 'utf8' },
+  );
+  expect([status, stderr]).toEqual([1, expect.stringContaining('does not serve a vmlinuz of 4 bytes')]);
 });
 
 test('packs identical files into identical bytes, regardless of timestamps and creation order', () => {

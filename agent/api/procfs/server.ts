@@ -3,8 +3,11 @@
 // (proto/native/control.proto), because starting gRPC would take longer than a whole run of ps.
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { ProcFileReply } from '../../../proto';
 import { formatRefusal } from '../../../proto/errors';
+import { runCharged } from '../../cluster/rpc/async-charges';
+import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import type { CallerCheck } from '../../migration/trees/caller-check';
 import {
   decodeControl,
@@ -45,7 +48,7 @@ export class ViewServer {
       unansweredBytes += chunk.length;
       if (unansweredBytes > MAX_REQUEST_BYTES) throw new Error('the request is too large');
       for (const request of reader.push(chunk)) {
-        await send(socket, await this.answer(request, caller));
+        await send(socket, await withinBudget(caller, () => this.answer(request, caller)));
         unansweredBytes -= HEADER_BYTES + request.payload.length;
       }
     }
@@ -93,6 +96,16 @@ export class ViewServer {
       (access === 'list' || (await isSameUser()))
     );
   }
+}
+
+// Waits until the user has CPU time left, and charges the user for `work` and its asynchronous steps.
+async function withinBudget({ limitsUid }: LocalCaller, work: () => Promise<Frame>): Promise<Frame> {
+  const budget = budgetOfUser(limitsUid);
+  if (budget === undefined) return work();
+  while (budget.delayMs() > 0) await delay(Math.ceil(budget.delayMs()));
+  return new Promise((resolve, reject) =>
+    runCharged(budget, (finish) => void work().then(resolve, reject).finally(finish)),
+  );
 }
 
 function encodeFile({ error = 0, uid = 0, gid = 0, text }: ProcFileReply): Buffer {

@@ -27,6 +27,7 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMeth
   Nodes: undefined,
   Jobs: undefined,
   KeepFiles: undefined,
+  Attach: undefined,
   Inventories: undefined,
   Log: undefined,
   FinishedJobs: undefined,

@@ -131,6 +131,7 @@ function handlers(
     Restart: unary((request) => restarts.plan(request, actor)),
     Jobs: unary(() => jobs.listCluster()),
     KeepFiles: unary(({ pid }) => jobs.keepFiles(pid, actor)),
+    Attach: unary(({ pid }) => jobs.attach(pid, actor)),
     Netboot: unary((request) => netboot.handleRequest(request)),
     Watch: (stream) => clusterWatch.serve(stream, viewerOf(actor)),
     Progress: unary(({ pid }) => progress.query({ pid, localOnly: false })),

@@ -146,7 +146,7 @@ async function spawnRestart(
   args: readonly string[],
 ): Promise<string | undefined> {
   const socket = streamSocketPath(config.paths.run, pid);
-  mkdirSync(join(config.paths.run, 'jobs'), { recursive: true, mode: 0o711 });
+  mkdirSync(join(config.paths.run, 'jobs'), { recursive: true, mode: 0o700 }); // see stream-access.ts
   const child = spawn(
     join(nativeDirectory, STREAM_HOLDER_PROGRAM),
     [

@@ -6,7 +6,15 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseDuration } from '../../../cli/format/time';
 import { hasCapability } from '../../../proto/capabilities';
-import type { Actor__Output, Job as ShownJob, JobList, KeepFilesReply, Result } from '../../../proto';
+import { grantStreamAccess } from './stream-access';
+import type {
+  Actor__Output,
+  AttachReply,
+  Job as ShownJob,
+  JobList,
+  KeepFilesReply,
+  Result,
+} from '../../../proto';
 import { formatRefusal, refusal, refuse, RefusalError, type Refusal } from '../../../proto/errors';
 import { checkpointIntervalMs } from '../policy/checkpoint-interval';
 import {
@@ -314,6 +322,11 @@ export class Jobs {
     else if (tree?.problem !== undefined && !tree.isJoined) tree.keepsFiles = true;
     else return { refusal: refusal('job-not-waiting', { pid }) };
     return {};
+  }
+
+  /** Admits a caller to the streams of a restarted job. */
+  attach(pid: number, { uid }: Pick<Actor__Output, 'uid'>): AttachReply {
+    return grantStreamAccess(this.agent.config.paths.run, pid, uid);
   }
 
   // Schedules an immediate checkpoint after a migration to a remote node. That checkpoint replaces the job's

@@ -28,6 +28,8 @@ const RESTRICTED: BudgetLimits = {
   maxPartialBytes: 96 << 20,
   measuresFrames: true,
 };
+// For a user's requests on view.sock, and the messages of the user's deputies and task runners.
+const LOCAL_USER: BudgetLimits = { cpuShare: 0.5, burstMs: 5000, maxWaitingBytes: 0, maxPartialBytes: 0 };
 // The cost of receiving any message, most of which is spent in grpc-js before the gate can measure.
 const MESSAGE_OVERHEAD = { ms: 0.05, bytes: 1024 };
 const MAX_IDLE_BUDGETS = 1024;
@@ -163,6 +165,20 @@ export function budgetOf(sender: Sender): PeerBudget {
     for (const [other, budget] of budgets) if (budget.isIdle) budgets.delete(other);
   const budget = new PeerBudget(isRestricted(sender) ? RESTRICTED : TRUSTED);
   budgets.set(key, budget);
+  return budget;
+}
+
+const userBudgets = new Map<number, PeerBudget>(); // never forgotten, because throttles keep their budgets
+
+/**
+ * Returns the budget of CPU time that all of a local user's connections share, or undefined for root.
+ *
+ * @param uid the owner's UID, in the case of a subordinate UID
+ */
+export function budgetOfUser(uid: number): PeerBudget | undefined {
+  if (uid === 0) return undefined;
+  const budget = userBudgets.get(uid) ?? new PeerBudget(LOCAL_USER);
+  userBudgets.set(uid, budget);
   return budget;
 }
 

@@ -180,11 +180,12 @@ async function runInjector(
   // or could be, the deputy starts in a temporary cgroup.
   const transitCgroups =
     cgroups.isUserControlled(origin) || cgroups.isFrozenOrUnderFrozen(origin) ? [`${freezeCgroup}-out`] : [];
-  const args = argumentsFor(agent, tree, process, [...transitCgroups, origin], needsMemoryHolder);
   const environment = secretVariables(agent, record, process);
   const [program = '', ...rest] = failpoints.command('krg-inject', join(nativeDirectory, 'krg-inject'));
   try {
-    for (const path of [origin, ...transitCgroups]) Cgroups.ensure(path);
+    for (const path of transitCgroups) Cgroups.ensure(path);
+    const paths = [...transitCgroups, cgroups.restoreOrigin(origin)];
+    const args = argumentsFor(agent, tree, process, paths, needsMemoryHolder);
     const { stdout } = await execFile(program, [...rest, ...args], {
       timeout: INJECT_TIMEOUT_MS,
       environment,

@@ -84,8 +84,7 @@ export class SourceOutcome {
     if (isOriginal) {
       for (const member of Cgroups.membersOf(tree.freezeCgroup)) {
         const origin = origins[member.outerPid] ?? Object.values(origins)[0] ?? this.agent.cgroups.path('');
-        Cgroups.ensure(origin);
-        Cgroups.tryAdd(origin, member);
+        Cgroups.tryAdd(this.agent.cgroups.restoreOrigin(origin), member);
       }
     }
     Cgroups.thaw(tree.freezeCgroup);

@@ -6,6 +6,8 @@ import { getPriority, setPriority } from 'node:os';
 import { isDelta } from '../../../task/delta';
 import { TaskRunner } from '../../../task/runner';
 import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
+import { budgetOfUser } from '../../cluster/rpc/peer-budget';
+import { Throttle } from '../../platform/daemon/throttle';
 import { attempt } from '../../platform/linux/proc/proc';
 import { failure } from '../../../proto/errors';
 import { QUEUED_MESSAGE_BYTES } from './task-memory';
@@ -20,6 +22,9 @@ const EMPTY = Buffer.alloc(0);
 const MAX_FIRST_MESSAGE_BYTES = 1 << 20; // the first message identifies the user whose quota applies
 const UNKNOWN_UID = -1;
 const MAX_STARTUP_ERROR_CHARS = 500;
+
+/** Who wants no more output: the home node, the connection to the home node, or the user's budget of time. */
+type PauseReason = 'home' | 'line' | 'budget';
 
 /** This node's cache of bundled task programs, by SHA-256 hash. */
 export interface BundleCache {
@@ -84,7 +89,7 @@ export class HostedTask {
     (message) => this.receive(message),
     () => (this.start === undefined ? MAX_FIRST_MESSAGE_BYTES : this.environment.freeBytesFor(this.uid)),
   );
-  private readonly pauseReasons = new Set<'home' | 'line'>();
+  private readonly pauseReasons = new Set<PauseReason>();
   private finalMessage: TaskMessage | undefined;
   private readonly commandHandlers: Partial<Record<TaskMessage['kind'], (message: TaskMessage) => void>> = {
     prepare: ({ start }) => this.prepare(start),
@@ -180,7 +185,9 @@ export class HostedTask {
 
   private spawnRunner(start: TaskStart__Output): TaskRunner {
     const { runAsCommand } = this.environment;
+    const handle = this.chargedHandler(start.uid);
     const runner = new TaskRunner({
+      handle,
       commandPrefix: runAsCommand?.(start) ?? [],
       variablePrefix: runAsCommand === undefined ? '' : RUN_AS_VARIABLE_PREFIX,
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -211,13 +218,21 @@ export class HostedTask {
       else this.send({ kind: 'refused', text: message });
     });
     runner.on('exit', (code, signal) => this.reportExit(code, signal)); // the runner emits `exit` after all output was read
-    runner.process.stdout?.on('data', (data: Buffer) => this.send({ kind: 'output', data }));
+    runner.process.stdout?.on('data', (data: Buffer) => handle(() => this.send({ kind: 'output', data })));
     runner.process.stderr?.on('data', (data: Buffer) => {
       if (this.startupError.length < MAX_STARTUP_ERROR_CHARS)
         this.startupError += data.toString('utf8', 0, MAX_STARTUP_ERROR_CHARS);
-      this.send({ kind: 'log', data });
+      handle(() => this.send({ kind: 'log', data }));
     });
     return runner;
+  }
+
+  // A rootless agent serves only one user, and so needs no budget.
+  private chargedHandler(uid: number): (work: () => void) => void {
+    const budget = this.environment.runAsCommand === undefined ? undefined : budgetOfUser(uid);
+    if (budget === undefined) return (work) => work();
+    const throttle: Throttle = new Throttle(budget, () => this.setOutputPaused('budget', throttle.isPaused));
+    return (work) => throttle.run(work);
   }
 
   // Until the task has started, the home node waits for a reply, so an exit is reported as a refusal.
@@ -244,14 +259,14 @@ export class HostedTask {
     this.setOutputPaused('line', false);
   }
 
-  private setOutputPaused(reason: 'home' | 'line', isPaused: boolean): void {
+  private setOutputPaused(reason: PauseReason, isPaused: boolean): void {
     if (isPaused) this.pauseReasons.add(reason);
     else this.pauseReasons.delete(reason);
     const { stdout, stderr } = this.runner?.process ?? {};
     for (const stream of [stdout, stderr])
       if (this.pauseReasons.size > 0) stream?.pause();
       else stream?.resume();
-    this.runner?.setReading(!this.pauseReasons.has('line'));
+    this.runner?.setReading(!this.pauseReasons.has('line') && !this.pauseReasons.has('budget'));
   }
 
   /** Kills the task, because the home node has ended this run or has disconnected. */

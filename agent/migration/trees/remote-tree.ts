@@ -26,6 +26,7 @@ import type { Logger } from '../../platform/daemon/log';
 import type { NativeLink } from '../../platform/native/native-link';
 import { deputyId, type NativeSockets } from '../../platform/native/native-sockets';
 import type { AppendedFiles, RemoteWriter } from '../../platform/native/open-files';
+import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import type { Peers } from '../../cluster/rpc/peers';
 import {
   attempt,
@@ -244,6 +245,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     const cgroup = readCgroupPath(this.outerPid(pid));
     const user = readStatus(this.outerPid(pid))?.uid;
     if (cgroup !== undefined && user !== undefined) this.deputyCgroups.set(pid, { cgroup, user });
+    const budget = user === undefined ? undefined : budgetOfUser(user);
+    if (budget !== undefined) deputyLink.chargeTo(budget);
     deputyLink.on('frame', (frame) => this.onDeputyFrame(pid, frame));
     deputyLink.on('close', () => {
       if (this.deputies.get(pid) !== deputyLink) return;

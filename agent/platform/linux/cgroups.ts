@@ -412,6 +412,16 @@ export class Cgroups {
     if (uid !== 0) chownSync(cgroupFile(path), uid, gid);
   }
 
+  /**
+   * Returns the cgroup to which a process returns after a freeze: `origin`, which is recreated if necessary. Of a
+   * removed origin that a user has nested deeply, only the outer levels are recreated.
+   */
+  restoreOrigin(origin: string): string {
+    const path = existsSync(cgroupFile(origin)) ? origin : (this.outerLevelsOf(origin)[0] ?? origin);
+    Cgroups.ensure(path);
+    return path;
+  }
+
   static add(path: string, pid: number): void {
     writeFileSync(cgroupFile(path, 'cgroup.procs'), String(pid));
   }

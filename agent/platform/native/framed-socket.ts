@@ -4,6 +4,7 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { encodeFrame, FRAME, FrameReader, type ReceivedFrame } from './frames';
 import { collectGarbage } from '../daemon/garbage-collector';
+import { Throttle, type TimeBudget } from '../daemon/throttle';
 
 // `send` signals backpressure above this many buffered bytes. The value is far above the socket's own
 // high-water mark, so that a sender is not paused and resumed for every frame.
@@ -24,10 +25,14 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   private readonly reader = new FrameReader();
   private batchEnd: NodeJS.Immediate | undefined;
   private unsentBytes = 0;
+  private isPausedByOwner = false;
+  private throttle: Throttle | undefined;
 
   constructor(protected readonly socket: Socket) {
     super();
-    socket.on('data', (chunk) => this.receive(chunk));
+    socket.on('data', (chunk) =>
+      this.throttle === undefined ? this.receive(chunk) : this.throttle.run(() => this.receive(chunk)),
+    );
     socket.on('close', () => this.emit('close'));
     socket.on('drain', () => this.emit('drain'));
     socket.on('error', () => socket.destroy()); // owners act on the 'close' event that follows
@@ -95,12 +100,24 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     return this.socket.destroyed;
   }
 
+  /** Charges the handling of all further frames to `budget`, and stops reading while the budget is overdrawn. */
+  chargeTo(budget: TimeBudget): void {
+    this.throttle = new Throttle(budget, () => this.updateReading());
+  }
+
   pause(): void {
-    this.socket.pause();
+    this.isPausedByOwner = true;
+    this.updateReading();
   }
 
   resume(): void {
-    this.socket.resume();
+    this.isPausedByOwner = false;
+    this.updateReading();
+  }
+
+  private updateReading(): void {
+    if (this.isPausedByOwner || this.throttle?.isPaused === true) this.socket.pause();
+    else this.socket.resume();
   }
 
   close(): void {

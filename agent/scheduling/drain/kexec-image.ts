@@ -7,15 +7,15 @@ import { execFile } from '../../platform/linux/child-process';
 
 const LOADER_PATH = '/usr/local/sbin/krg-next'; // source in scripts/image/root
 const VERSION_FILE = '/usr/local/lib/krg-image/version';
-const IMAGE_SPEC_PATTERN = /^[\w.-]+:\d{1,5} [\w.-]+ [0-9a-f]{64}$/;
+const IMAGE_SPEC_PATTERN = /^[\w.-]+:\d{1,5} [\w.-]+ [0-9a-f]{64} [1-9]\d{0,11} [1-9]\d{0,11}$/;
 const LOAD_TIMEOUT_MS = 600_000; // A whole classroom of PCs may be downloading the image from one machine.
 
 /**
  * Returns a refusal if the image specification is malformed, this node is not diskless, or the node already
  * runs that version.
  *
- * @param image `HOST:PORT VERSION SHA256`: the file server, the image version, and the checksum of the kernel
- *   and initramfs
+ * @param image `HOST:PORT VERSION SHA256 BYTES BYTES`: the file server, the image version, and the checksum and
+ *   sizes of the kernel and initramfs
  */
 export function checkBootImage(image: string, nodeName: string): Refusal | undefined {
   if (!IMAGE_SPEC_PATTERN.test(image)) return refusal('invalid-boot-image-spec', { image });

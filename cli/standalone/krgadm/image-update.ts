@@ -2,7 +2,7 @@
 // image`, draining each node first. A node downloads the image from the netboot server, and receives the
 // image's checksum over the authenticated connection between agents.
 import { createHash } from 'node:crypto';
-import { createReadStream, existsSync, readFileSync } from 'node:fs';
+import { createReadStream, existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
@@ -83,7 +83,7 @@ async function findOutdatedNodes(
   return peers.filter((_, index) => replies[index]?.ok === true);
 }
 
-// Returns the image reference that a node expects: server address, version and SHA-256 checksum (see
+// Returns the image reference that a node expects: server address, version, SHA-256 checksum and sizes (see
 // agent/scheduling/drain/kexec-image.ts).
 async function findImage(agent: LocalAgent): Promise<Result<string>> {
   if (!existsSync(join(IMAGE, 'version'))) return refuse('no-update-image');
@@ -92,7 +92,8 @@ async function findImage(agent: LocalAgent): Promise<Result<string>> {
   if (!netboot.ok) return netboot;
   if (netboot.value.filesAddress === '') return refuse('netboot-not-running');
   const hash = createHash('sha256');
-  for (const name of ['vmlinuz', 'initrd.img'])
-    for await (const part of createReadStream(join(IMAGE, name))) hash.update(part as Buffer);
-  return ok(`${netboot.value.filesAddress} ${version} ${hash.digest('hex')}`);
+  const paths = ['vmlinuz', 'initrd.img'].map((name) => join(IMAGE, name));
+  for (const path of paths) for await (const part of createReadStream(path)) hash.update(part as Buffer);
+  const sizes = paths.map((path) => statSync(path).size);
+  return ok([netboot.value.filesAddress, version, hash.digest('hex'), ...sizes].join(' '));
 }

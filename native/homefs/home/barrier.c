@@ -112,7 +112,6 @@ static bool advance_barrier(int slot) {
 
 static void *serve_barriers(void *unused) {
     struct pollfd slots[SLOT_COUNT] = {[SLOT_LISTENER] = {.fd = listener, .events = POLLIN},
-                                       [SLOT_EVENTS] = {.fd = fanotify_descriptor(), .events = POLLIN},
                                        [SLOT_MOUNTS] = {.fd = mount_table, .events = POLLPRI},
                                        [SLOT_PROGRESS] = {.fd = progress, .events = POLLIN}};
     for (;;) {
@@ -123,6 +122,9 @@ static void *serve_barriers(void *unused) {
             slots[i] = (struct pollfd){.fd = clients[i] ?: -1, .events = barriers[i].is_waiting ? 0 : POLLIN};
         }
         settle_invalidations();
+        bool is_behind = has_backlog();
+        is_waiting |= is_behind; /* the end of the connection ends the backlog, and wakes nobody */
+        slots[SLOT_EVENTS] = (struct pollfd){.fd = is_behind ? -1 : fanotify_descriptor(), .events = POLLIN};
         if (poll(slots, SLOT_COUNT, is_waiting ? RECHECK_INTERVAL_MS : -1) <= 0) continue;
         if (slots[SLOT_PROGRESS].revents != 0) eventfd_read(progress, &count);
         if (slots[SLOT_EVENTS].revents != 0 || slots[SLOT_MOUNTS].revents != 0) read_changes();

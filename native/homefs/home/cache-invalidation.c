@@ -31,6 +31,7 @@
 enum {
     /* Size of the replay buffer. This many invalidations may be in transit when a connection breaks. */
     MAX_INVALIDATIONS = 1 << 14,
+    MAX_BACKLOG = 1 << 15, /* see has_backlog() */
     MAX_NEGATIVE_ENTRIES = 1 << 16,
     MAX_FORMER_FILES = 16, /* per name and event */
 };
@@ -383,6 +384,11 @@ bool check_applied(uint64_t number) {
     if (marked_count < number) send_marker_locked();
     pthread_mutex_unlock(&event_lock);
     return false;
+}
+
+bool has_backlog(void) {
+    uint64_t applied = state->applied_count; /* first, because both counts grow */
+    return state->invalidation_count - applied >= MAX_BACKLOG && has_reply_link();
 }
 
 void settle_invalidations(void) {

@@ -47,6 +47,13 @@ bool check_applied(uint64_t number);
  */
 void settle_invalidations(void);
 
+/*
+ * Whether the remote node is connected and far behind. Only a caller that waits for the remote node may then
+ * read further changes, because the remote end cannot refuse invalidations and would queue them without
+ * limit. The kernel's queue of events has a limit, and an overflow leads to one invalidate_all().
+ */
+bool has_backlog(void);
+
 /* Handles OPCODE_APPLIED. */
 void record_applied(uint64_t number);
 

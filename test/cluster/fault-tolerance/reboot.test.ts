@@ -110,6 +110,12 @@ test('makes a job that read from a pipe wait for new input, which only its user 
     code: 1,
     stderr: expect.stringContaining('the job belongs to another user') as string,
   });
+  // A confined process of the job's user passes neither the agent nor the socket's directory.
+  const connect = `import socket; socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET).connect("/run/krg/jobs/${job?.pid ?? 0}")`;
+  const whenConfined = async (script: string): Promise<string> =>
+    (await lab.exec('n1', ['unshare', '--net', 'su', 'anna', '-c', script], { cwd: '/' })).stderr;
+  expect(await whenConfined(`python3 -c '${connect}'`)).toContain('Permission denied');
+  expect(await whenConfined(attach)).toContain('its own net namespace');
   await lab.output('n1', ['su', 'anna', '-c', attach], { cwd: '/', stdin: 'fig\n' });
   expect(await runInNode('cat /srv/jobs/fruit')).toBe('apple\nfig\npear\nsorted');
 }, 90_000);

@@ -120,6 +120,7 @@ export async function startFakeAgent(stubs: AgentStubs): Promise<FakeAgent> {
     Checkpoint: unaryHandler(stubs.checkpoint),
     Checkpoints: unaryHandler(stubs.checkpoints),
     RemoveCheckpoints: unaryHandler(undefined),
+    Attach: unaryHandler(undefined),
     KeepFiles: unaryHandler(undefined),
     Restart: unaryHandler(stubs.restart),
     Jobs: unaryHandler(stubs.jobs),

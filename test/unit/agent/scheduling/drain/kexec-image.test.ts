@@ -2,7 +2,7 @@
 import { checkBootImage } from '../../../../../agent/scheduling/drain/kexec-image';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
-const CHECKSUM = 'a'.repeat(64);
+const CHECKSUM = `${'a'.repeat(64)} 8000000 300000000`; // with the sizes of the two files
 
 test('refuses on a node that is not diskless, and rejects command injection in the image specification', () => {
   expect(checkBootImage(`10.0.0.1:69 0.1.0-3e2832ee3c42 ${CHECKSUM}`, 'n2')).toEqual(

@@ -3,7 +3,14 @@
 import { clocksOf, laterOffsets, offsetsFrom } from '../../../../../../agent/platform/linux/proc/clocks';
 
 test("computes offsets near zero for a process with the node's clocks, without setting a clock back", () => {
-  const { monotonicUs, boottimeUs } = offsetsFrom(clocksOf(process.pid));
+  // The offsets fall by the time between the two calls, in which a busy machine can preempt the test.
+  const samples = Array.from({ length: 20 }, () => {
+    const startMs = performance.now();
+    return { ...offsetsFrom(clocksOf(process.pid)), elapsedMs: performance.now() - startMs };
+  });
+  const { monotonicUs, boottimeUs } = samples.reduce((one, other) =>
+    other.elapsedMs < one.elapsedMs ? other : one,
+  );
   for (const offset of [monotonicUs, boottimeUs]) expect(Math.abs(offset)).toBeLessThan(1e6);
   expect(boottimeUs).toBeGreaterThanOrEqual(0);
 });

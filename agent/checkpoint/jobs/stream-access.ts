@@ -1,0 +1,37 @@
+// Admits `krgadm attach` to the streams of a restarted job. krg-job-streams cannot tell whether its client is
+// confined, so only root can reach its socket. A caller that has passed the agent's check of local callers gets
+// a hard link to the socket, which has a secret name and expires.
+import { randomUUID } from 'node:crypto';
+import { linkSync, mkdirSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import type { AttachReply } from '../../../proto';
+import { refusal } from '../../../proto/errors';
+import { streamSocketPath } from './auto-restart';
+
+const LINK_LIFETIME_MS = 30_000;
+
+/** The latest link to each socket, by the socket's path. */
+const links = new Map<string, { readonly path: string; readonly timer: NodeJS.Timeout }>();
+
+/** Serves the Attach RPC for the user `uid`. Revokes the job's previous link. */
+export function grantStreamAccess(runDirectory: string, pid: number, uid: number): AttachReply {
+  const socket = streamSocketPath(runDirectory, pid);
+  const owner = statSync(socket, { throwIfNoEntry: false })?.uid;
+  if (owner === undefined) return { refusal: refusal('job-has-no-streams') };
+  if (uid !== 0 && uid !== owner) return { refusal: refusal('job-of-other-user') };
+  revoke(socket);
+  const directory = join(runDirectory, 'attach');
+  const path = join(directory, randomUUID());
+  mkdirSync(directory, { recursive: true, mode: 0o711 }); // users can neither list nor watch the directory
+  linkSync(socket, path);
+  links.set(socket, { path, timer: setTimeout(() => revoke(socket), LINK_LIFETIME_MS).unref() });
+  return { socket: path };
+}
+
+function revoke(socket: string): void {
+  const link = links.get(socket);
+  if (link === undefined) return;
+  links.delete(socket);
+  clearTimeout(link.timer);
+  rmSync(link.path, { force: true });
+}

@@ -1,0 +1,151 @@
+// Tests the limits on the time that a local user or an untrusted node can take from the agent through view.sock,
+// deputies, task runners, removed cgroups and post-copy. The tests call the modules directly, and need no lab.
+import { spawn } from 'node:child_process';
+import { EventEmitter, once } from 'node:events';
+import { existsSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { Duplex } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { ViewServer } from '../../agent/api/procfs/server';
+import { budgetOfUser, type PeerBudget } from '../../agent/cluster/rpc/peer-budget';
+import { PostcopyClient } from '../../agent/migration/target/postcopy-client';
+import { HostedTask } from '../../agent/migration/tasks/hosted-task';
+import { RemoteTree } from '../../agent/migration/trees/remote-tree';
+import { awakeMs } from '../../agent/platform/daemon/awake-clock';
+import { Cgroups } from '../../agent/platform/linux/cgroups';
+import { encodeControl } from '../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+import { NativeLink } from '../../agent/platform/native/native-link';
+import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';
+import { eventually } from '../helpers/eventually';
+import { scratchDirectory } from '../helpers/scratch';
+
+jest.setTimeout(60_000);
+
+const scratch = scratchDirectory();
+afterAll(() => scratch.remove());
+
+/** Makes a user's budget overdrawn until the returned function is called. */
+function overdraw(uid: number): () => void {
+  const spy = jest.spyOn(budgetOfUser(uid) as PeerBudget, 'delayMs').mockReturnValue(20);
+  return () => spy.mockRestore();
+}
+
+function fakeSocket(written: Buffer[] = []): Duplex {
+  return new Duplex({
+    read: () => undefined,
+    write: (chunk: Buffer, _encoding, done) => (written.push(chunk), done()),
+  });
+}
+
+const until = (condition: () => boolean): Promise<boolean> =>
+  eventually(() => Promise.resolve(condition()), Boolean);
+
+describe('view.sock', () => {
+  const COST_MS = 30;
+  const snapshot = async (): Promise<Buffer> => {
+    await nextTurn();
+    const start = process.cpuUsage();
+    while (process.cpuUsage(start).user < 1000 * COST_MS);
+    return Buffer.alloc(0);
+  };
+  function request(uid: number): Buffer[] {
+    const replies: Buffer[] = [];
+    const socket = fakeSocket(replies);
+    const caller = uncheckedCaller({ uid, gid: uid, pid: 0 });
+    new ViewServer({ snapshot } as never, {} as never).serve(socket as never, caller);
+    socket.push(encodeFrame(FRAME.view, encodeControl('ViewRequest', { kinds: ['stat'] })));
+    return replies;
+  }
+
+  test('charges the asynchronous steps of a request to the user', async () => {
+    const charge = jest.spyOn(budgetOfUser(51_201) as PeerBudget, 'charge');
+    const replies = request(51_201);
+    await until(() => replies.length > 0);
+    expect(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0)).toBeGreaterThanOrEqual(COST_MS);
+  });
+
+  test('delays only the requests of a user whose budget is overdrawn', async () => {
+    const refill = overdraw(51_202);
+    const [delayed, other] = [request(51_202), request(51_203)];
+    await until(() => other.length > 0);
+    expect(delayed).toEqual([]);
+    refill();
+    await until(() => delayed.length > 0);
+  });
+});
+
+test("stops reading a deputy's frames while the user's budget is overdrawn", async () => {
+  const deputy = spawn('sleep', ['600'], { uid: 51_204 });
+  try {
+    await once(deputy, 'spawn');
+    const socket = fakeSocket();
+    const link = new NativeLink(socket as never);
+    const record = { pid: deputy.pid, pids: [deputy.pid], channels: [], generation: 1, migrationId: 1 };
+    const [sockets, unused] = [{ open: () => Promise.resolve(link) }, {} as never];
+    await new RemoteTree(record as never, sockets as never, unused, unused, unused, unused).connectDeputies(
+      () => false,
+    );
+    const refill = overdraw(51_204);
+    const isPausedAfterFrame = new Promise((resolve) =>
+      socket.once('data', () => {
+        link.resume(); // the end of the relay's backpressure must not end the pause
+        resolve(socket.isPaused());
+      }),
+    );
+    socket.push(encodeFrame(FRAME.ping));
+    expect(await isPausedAfterFrame).toBe(true);
+    refill();
+    await until(() => !socket.isPaused());
+  } finally {
+    deputy.kill();
+  }
+});
+
+test("stops reading a task's output while the user's budget is overdrawn", async () => {
+  const runAsCommand = (): string[] => ['/bin/sh', '-c', 'exec yes'];
+  const environment = { runAsCommand, checkAdmission: () => undefined, freeBytesFor: () => 1 << 20 };
+  const task = new HostedTask({ get: () => undefined } as never, () => true, environment as never);
+  const refill = overdraw(51_205);
+  try {
+    task.receive({ kind: 'prepare', start: { uid: 51_205, environment: { PATH: '/usr/bin' } } as never });
+    const output = task['runner']?.process.stdout;
+    const isPausedAfterChunk = (): Promise<unknown> =>
+      new Promise((resolve) => output?.once('data', () => resolve(output.isPaused())));
+    expect(await isPausedAfterChunk()).toBe(true);
+    refill();
+    expect(await isPausedAfterChunk()).toBe(false);
+  } finally {
+    task.close();
+  }
+});
+
+test('recreates only the outer levels of a removed cgroup', () => {
+  const cgroups = Object.assign(new Cgroups(), { mount: scratch.path }) as unknown as Cgroups;
+  const nested = (name: string, depth: number): string => join(scratch.path, `${name}/`.repeat(depth), '.');
+  mkdirSync(nested('kept', 40), { recursive: true });
+  expect(cgroups.restoreOrigin(nested('kept', 40))).toBe(nested('kept', 40));
+  expect(cgroups.restoreOrigin(nested('flat', 3))).toBe(nested('flat', 3));
+  expect(cgroups.restoreOrigin(nested('d', 1500))).toBe(nested('d', 16));
+  expect([nested('flat', 3), nested('d', 16), nested('d', 17)].map(existsSync)).toEqual([true, true, false]);
+});
+
+test.each([
+  ['kills a guest whose untrusted source sends nothing', false, 0, true],
+  ['waits for an untrusted source that makes progress', false, 1 << 30, false],
+  ['waits for a trusted source', true, 0, false],
+])('post-copy %s', async (_label, isTrusted, installedBytes, isKilled) => {
+  const record = { pid: 65_700, generation: 2, comm: 'job', postcopySource: 2 };
+  const kill = jest.fn(() => Promise.resolve());
+  const client = new PostcopyClient({
+    guests: { get: () => ({ record }), kill },
+    config: { limits: { remote_timeout_s: 60 } },
+    peers: { isTrusted: () => isTrusted, name: () => 'n2' },
+  } as never);
+  const pages = { isConnected: true, installedBytes, missingBytes: 1 << 30, end: () => undefined };
+  client.takeOver(record as never, Object.assign(new EventEmitter(), pages) as never);
+  await client.check(awakeMs() + 61_000);
+  expect(kill).not.toHaveBeenCalled();
+  await client.check(awakeMs() + 600_000);
+  expect([kill.mock.calls.length, client.missingBytes]).toEqual(isKilled ? [1, 0] : [0, 1 << 30]);
+});
