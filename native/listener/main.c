@@ -9,18 +9,22 @@
  */
 #include "lib/errors.h"
 #include "lib/node-ipc.h"
+#include "lib/privileges.h"
 #include "lib/proc.h"
 #include "lib/root-socket.h"
 #include "lib/shared-descriptor.h"
+#include "lib/syscall-filter.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <poll.h>
 #include <sched.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -154,6 +158,25 @@ _Noreturn static void serve(struct listener *listener) {
     }
 }
 
+/*
+ * Every user can make this program read /proc/PID/stat of a process with a chosen name. The capabilities
+ * serve to open and enter a sandbox's network namespace, and to connect with CONTROL_GID.
+ */
+static void confine(void) {
+    /* clang-format off */
+    static const struct syscall_rule RULES[] = {
+        ALLOW(accept4), ALLOW(getsockopt), ALLOW(setsockopt), ALLOW(sendmsg),
+        ALLOW_IF(socket, 0, AF_UNIX), ALLOW(connect), ALLOW(setresgid), ALLOW_IF(setns, 1, CLONE_NEWNET),
+        ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY),
+        ALLOW_IF(prctl, 0, PR_GET_DUMPABLE), ALLOW_IF(prctl, 0, PR_SET_DUMPABLE),
+        ALLOW_IF(prctl, 0, PR_GET_PDEATHSIG), ALLOW_IF(prctl, 0, PR_SET_PDEATHSIG),
+    };
+    /* clang-format on */
+    if (!keep_capabilities(1 << CAP_SETGID | 1 << CAP_SYS_PTRACE | 1 << CAP_SYS_ADMIN))
+        die(EXIT_REFUSED, "cannot drop capabilities: %m");
+    if (!ALLOW_ONLY_SYSCALLS(RULES)) die(EXIT_REFUSED, "%s", failure());
+}
+
 int main(int argc, char **argv) {
     static struct listener listener;
     program_name = "krg-listener";
@@ -164,6 +187,7 @@ int main(int argc, char **argv) {
     for (int i = 1; i < argc; i++)
         listener.pollfds[i] = (struct pollfd){.fd = listen_public(argv[i]), .events = POLLIN};
     listener.count = (nfds_t)argc;
+    confine();
     if (argc > 1) send_ipc_frame(listener.pollfds[0].fd, FRAME_IPC_READY, NULL, -1);
     serve(&listener);
 }

@@ -86,10 +86,11 @@ static bool copy_round(uint64_t *bytes) {
     return true;
 }
 
-/* Copies the smaps file of each process, just before the freeze. */
+/* Copies the smaps files just before the freeze. CRIU reads the files that exceed the limit itself. */
 static bool snapshot_all_smaps(void) {
+    size_t free_bytes = MAX_PROC_FILE_BYTES;
     for (int i = 0; i < process_count;)
-        if (skipped_snapshot_smaps(&processes[i], skip_file)) i++;
+        if (skipped_snapshot_smaps(&processes[i], skip_file, &free_bytes)) i++;
         else if (!drop_if_exited(i)) return false;
     return true;
 }

@@ -38,8 +38,9 @@ static char *read_and_close(int fd, const char *path) {
         if (text == NULL) kill_self();
         count = fd < 0 ? -1 : read(fd, text + size, capacity - size - 1);
         if (count > 0) size += (size_t)count;
-    } while (count > 0 || (count < 0 && errno == EINTR));
+    } while ((count > 0 && size <= MAX_PROC_FILE_BYTES) || (count < 0 && errno == EINTR));
     text[size] = '\0';
+    if (count > 0) fail("%s has more than %d MiB", path, MAX_PROC_FILE_BYTES >> 20);
     if (count < 0) fail("cannot read %s: %m", path);
     if (fd >= 0) close(fd);
     if (count == 0) return text;

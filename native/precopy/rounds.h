@@ -11,6 +11,12 @@
 #include <sys/types.h>
 
 /*
+ * Limits each maps or smaps file, and the copies of all smaps files together. Enough for the 65,530 mappings
+ * that the kernel allows a process by default, unless the mapped files have very long paths.
+ */
+enum { MAX_PROC_FILE_BYTES = 64 << 20 };
+
+/*
  * Replaces a file offset for a page that was not copied, because the page is unchanged since the previous
  * checkpoint.
  */

@@ -21,16 +21,28 @@ static void smaps_copy_path(char *path, const struct tracked_process *process, c
     snprintf(path, PATH_MAX, "%s.%u", file, process->pid);
 }
 
-bool skipped_snapshot_smaps(struct tracked_process *process, const char *file) {
+static void forget_smaps(struct tracked_process *process) {
+    free(process->smaps);
+    process->smaps = NULL;
+}
+
+bool skipped_snapshot_smaps(struct tracked_process *process, const char *file, size_t *free_bytes) {
     char path[PATH_MAX];
     smaps_copy_path(path, process, file);
-    free(process->smaps);
+    forget_smaps(process);
+    unlink(path);
+    if (*free_bytes == 0) return true;
     process->smaps = read_proc_file(process->outer_pid, "smaps");
     if (process->smaps == NULL) return false;
-    unlink(path);
+    size_t size = strlen(process->smaps);
+    if (size > *free_bytes) {
+        forget_smaps(process);
+        *free_bytes = 0;
+        return true;
+    }
+    *free_bytes -= size;
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    ssize_t size = (ssize_t)strlen(process->smaps);
-    bool ok = fd >= 0 && write(fd, process->smaps, (size_t)size) == size;
+    bool ok = fd >= 0 && write(fd, process->smaps, size) == (ssize_t)size;
     if (!ok) fail("cannot write %s: %m", path);
     if (fd >= 0) close(fd);
     return ok;
@@ -81,6 +93,7 @@ bool skipped_write(struct tracked_process *process, const char *file, FILE *to, 
     if (process->precopied.count > MAX_RANGES)
         ranges_remove(&process->precopied, process->precopied.items[MAX_RANGES].start, UINT64_MAX);
     if (wipe_on_fork) find_wiped(process->smaps, &wiped);
+    forget_smaps(process);
     for (size_t i = 0; i < wiped.count; i++)
         ranges_remove(&process->precopied, wiped.items[i].start, wiped.items[i].end);
     ranges_copy(&hidden, &process->precopied);

@@ -11,8 +11,10 @@
  * Copies the process's smaps to `file`.PID, which krg-skip.so gives to CRIU instead of the original. Call
  * shortly before the freeze. The kernel visits every page to generate smaps, although CRIU needs only the
  * flags of the mappings. Returns false on error, with the reason in failure().
+ *
+ * Subtracts the size from `*free_bytes`, and makes no copy if the size exceeds that value.
  */
-bool skipped_snapshot_smaps(struct tracked_process *process, const char *file);
+bool skipped_snapshot_smaps(struct tracked_process *process, const char *file, size_t *free_bytes);
 
 /*
  * Writes the ranges to hide from CRIU to `to`, and deletes the smaps copy if the mappings have changed since

@@ -86,6 +86,21 @@ test.each([
   expect(readFileSync('/proc/self/status', 'utf8')).toContain(readFileSync(file, 'utf8'));
 });
 
+test('krg-listener is confined before it accepts a connection', async () => {
+  const listener = spawn(join(NATIVE_DIRECTORY, 'krg-listener'), [`${directory}/public`], {
+    stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+  });
+  try {
+    await once(listener, 'message');
+    const status = readFileSync(`/proc/${listener.pid}/status`, 'utf8');
+    const filtersIn = (text: string): number => Number(/^Seccomp_filters:\t(\d+)/m.exec(text)?.[1]);
+    expect(status).toContain('CapPrm:\t0000000000280040'); // SYS_ADMIN, SYS_PTRACE, SETGID
+    expect(filtersIn(status)).toBe(filtersIn(readFileSync('/proc/self/status', 'utf8')) + 1);
+  } finally {
+    listener.kill();
+  }
+});
+
 test("krgrun's filter and the filter for tainted processes deny exactly their calls in each ABI", () => {
   const program = join(directory, 'denied-calls');
   const sources = [join(__dirname, '../fixtures/denied-calls.c'), '-I', NATIVE_DIRECTORY];

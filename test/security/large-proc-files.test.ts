@@ -3,13 +3,14 @@
 // cannot fill the agent's memory with such files. Needs no lab.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { ViewSource } from '../../agent/api/procfs/node-view';
 import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
+import { anyFileDeniedToRoot } from '../../agent/migration/preflight/restricted-files';
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
 import { readMaps } from '../../agent/migration/preflight/tree-facts';
 import { killUnreachablePages } from '../../agent/migration/recovery/leftovers';
@@ -19,6 +20,8 @@ import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
 import { readLazyProcesses } from '../../agent/platform/criu/lazy-pages';
 import { readOtherSockets } from '../../agent/platform/linux/sockets';
 import type { ProcessFd } from '../../agent/platform/native/channel';
+import { encodeControl } from '../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { scratchDirectory } from '../helpers/scratch';
 
@@ -158,6 +161,39 @@ file = os.open('file', os.O_RDONLY | os.O_CREAT)`;
     expect((await read(2)).isComplete).toBe(true);
     const { isComplete, maps } = await read(40);
     expect([isComplete, maps.length]).toEqual([false, 0]);
+  });
+
+  test('the check for files that root cannot open looks up a limited number of files at a time', async () => {
+    const sizes: number[] = [];
+    const follow = (names: readonly string[]): Promise<never[]> => {
+      sizes.push(names.length);
+      return Promise.resolve(names.map(() => ({}) as never));
+    };
+    expect(await anyFileDeniedToRoot({ follow }, entriesOf(await start(DESCRIPTORS), 0, 11))).toBe(false);
+    expect(Math.max(...sizes)).toBeLessThan(2048);
+    expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(11 * 900);
+  });
+
+  test.each([
+    ['copies the smaps of only the first forks', 9000, 0, ['skip.1']],
+    ['refuses a huge smaps file', 18_000, 1, []],
+  ])('krg-precopy %s', async (_label, count, code, copies) => {
+    const outerPid = await start(`${LONG_PATH}\nfor _ in range(${count}): libc.mmap(0, 4096, 1, 1, file, 0)`);
+    const untracked = { outerPid, tid: 0, asleepMs: 0, startTicks: 0, uid: 0 };
+    const directory = scratchDirectory();
+    try {
+      const program = join(__dirname, '../../native/build/krg-precopy');
+      const precopy = spawn(program, [directory.path, join(directory.path, 'skip')]);
+      for (const pid of [1, 2, 3])
+        precopy.stdin.write(
+          encodeFrame(FRAME.precopyProcess, encodeControl('PrecopyProcess', { pid, ...untracked })),
+        );
+      precopy.stdin.end(encodeFrame(FRAME.precopySmaps));
+      expect(await once(precopy, 'exit')).toEqual([code, null]);
+      expect(readdirSync(directory.path)).toEqual(copies);
+    } finally {
+      directory.remove();
+    }
   });
 
   test('concurrent listings do not each keep a scan', async () => {

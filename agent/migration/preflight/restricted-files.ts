@@ -4,6 +4,7 @@
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { hasLink, readFdLinks } from '../../platform/linux/proc/proc';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { ProcessFd } from '../../platform/native/channel';
@@ -12,6 +13,7 @@ import { descriptorKey, directionOf, isRegular, LAST_STDIO_FD } from './plan-des
 import { openDirectories } from './safe-points';
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
+const NAMES_PER_LOOKUP = 1024; // a user chooses the total
 const O_PATH = 0o10000000; // missing from Node's fs.constants
 
 /**
@@ -22,16 +24,21 @@ export async function anyFileDeniedToRoot(
   files: Pick<UserFiles, 'follow'>,
   processes: readonly NodeProcess[],
 ): Promise<boolean> {
-  const names = processes.flatMap(({ outerPid }) => [
-    `/proc/${outerPid}/cwd`,
-    `/proc/${outerPid}/exe`,
-    ...readFdLinks(outerPid)
-      .filter(({ link }) => REGULAR_PATH_PATTERN.test(link))
-      .map(({ fd }) => `/proc/${outerPid}/fd/${fd}`),
-  ]);
-  const found = await files.follow(names);
-  // Lookups also fail for a child that has just exited, but then the /proc link is gone too.
-  return names.some((name, index) => found[index] === undefined && hasLink(name));
+  const timeSlice = new TimeSlice();
+  let names: string[] = [];
+  for (const [position, { outerPid }] of processes.entries()) {
+    await timeSlice.yieldIfExpired();
+    const open = readFdLinks(outerPid).filter(({ link }) => REGULAR_PATH_PATTERN.test(link));
+    names.push(
+      ...['cwd', 'exe', ...open.map(({ fd }) => `fd/${fd}`)].map((name) => `/proc/${outerPid}/${name}`),
+    );
+    if (names.length < NAMES_PER_LOOKUP && position < processes.length - 1) continue;
+    const found = await files.follow(names);
+    // Lookups also fail for a child that has just exited, but then the /proc link is gone too.
+    if (names.some((name, index) => found[index] === undefined && hasLink(name))) return true;
+    names = [];
+  }
+  return false;
 }
 
 /**
