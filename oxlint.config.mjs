@@ -156,6 +156,7 @@ const userFacingFolders = [
   ),
   ...[
     'scheduling/balancing',
+    'scheduling/memory',
     'scheduling/queue',
     'scheduling/remote-exec',
     'api/processes',
@@ -167,7 +168,11 @@ const onRootsOwnFiles = [
   // These access CRIU images in the agent's own directories.
   'migration/common/departure-images',
   'migration/common/round-transfer',
+  'migration/common/suspended-images',
   'migration/common/tree-manifest',
+  'migration/home/suspended-files',
+  'migration/home/tree-suspension',
+  'migration/source/suspension-dump',
   'migration/source/precopy',
   'migration/source/freezer-link',
   'migration/recovery/leftovers',

@@ -103,6 +103,10 @@ import { Restarts } from './checkpoint/restarts';
 import { PreExecMigrations } from './scheduling/remote-exec/pre-exec-migrations';
 import { HistoryRequests } from './scheduling/history/history-requests';
 import { JobAccounting } from './scheduling/history/job-accounting';
+import { MemoryHolds } from './migration/source/memory-holds';
+import { JobWatch } from './scheduling/memory/job-watch';
+import { MemoryGuard, WAKE_INTERVAL_MS } from './scheduling/memory/memory-guard';
+import { Resumer } from './scheduling/memory/resumer';
 import { QueueService } from './scheduling/queue/queue-service';
 import { RunServer } from './scheduling/remote-exec/run-server';
 import { Sampler } from './scheduling/balancing/sampler';
@@ -307,7 +311,15 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
 
   const accounting = new JobAccounting(agent);
   capabilities.on('changed', (process) => accounting.onCgroupChanged(process));
-  const queue = new QueueService(agent, balancer);
+  const migrator: Pick<MigrationRequests, 'migrateAsSystem'> = {
+    migrateAsSystem: (...request) => migrations.migrateAsSystem(...request),
+  };
+  const holds = new MemoryHolds(agent, frozenTrees, sourceOutcome);
+  const memoryGuard = new MemoryGuard(agent, balancer, new JobWatch(agent, capabilities), holds, migrator);
+  agent.guests.on('changed', () => memoryGuard.onJobStarted());
+  capabilities.on('changed', () => memoryGuard.onJobStarted());
+  const resumer = new Resumer(agent, balancer, frozenTrees, migrator);
+  const queue = new QueueService(agent, balancer, () => resumer.nodesForNewJobs());
   const listing = new ProcessListing(
     agent,
     treeInspector,
@@ -318,7 +330,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
       incomingMigrations,
       postcopyClient,
     },
-    (process) => queue.waitReasonOf(process),
+    (process) => queue.waitReasonOf(process) ?? memoryGuard.holdReasonOf(process.pid),
   );
   const callers = new CallerCheck(agent);
   const execPlacement = new ExecPlacement(agent, balancer, capabilities, callers);
@@ -356,6 +368,8 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     agent,
     accounting,
     queue,
+    memoryGuard,
+    resumer,
     callers,
     frozenTrees,
     capabilities,
@@ -492,8 +506,12 @@ async function serve(
     workstation,
     priorities,
     homeLimits,
-    scheduler: new SchedulerRequests(agent, balancer, capabilities, workstation, (process) =>
-      components.queue.waitReasonOf(process),
+    scheduler: new SchedulerRequests(
+      agent,
+      balancer,
+      capabilities,
+      workstation,
+      (process) => components.queue.waitReasonOf(process) ?? components.memoryGuard.holdReasonOf(process.pid),
     ),
     membership: membership.requests,
     signals: new Signals(agent, priorities),
@@ -608,6 +626,8 @@ function periodicWork(
     agent,
     queue,
     accounting,
+    memoryGuard,
+    resumer,
     balancer,
     frozenTrees,
     inDoubtResolver,
@@ -663,6 +683,9 @@ function periodicWork(
       work: () => fileServers.stopIdle(performance.now()),
       isActive: () => fileServers.hasCleanupWork,
     },
+    { intervalMs: WAKE_INTERVAL_MS, work: () => memoryGuard.wake() },
+    { intervalMs: 250, work: () => resumer.resumeNext(), isActive: () => resumer.hasSuspendedJobs },
+    { intervalMs: 5000, work: () => resumer.removeUnusedImages() },
     { intervalMs: 50, work: () => queue.dispatch(), isActive: () => queue.hasWaitingJobs },
     { intervalMs: 250, work: () => queue.measure(), isActive: () => queue.hasJobs },
     { intervalMs: 2000, work: () => superviseGuestNamespace(agent) },

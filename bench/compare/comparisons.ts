@@ -4,6 +4,7 @@ import type { Row } from '../report/rows';
 import { compareCrowd, compareShortJobs } from './batches';
 import { compareBuild } from './build';
 import { compareDowntime, compareDrain } from './downtime';
+import { compareEqualMemory, compareMixedMemory } from './memory';
 import { compareCommands, compareFileCreation } from './overhead';
 import { compareOwner } from './owner';
 import { countRoundTrips } from './round-trips';
@@ -22,6 +23,8 @@ const MEASUREMENTS: readonly (readonly [string, number, (budgetMs: number) => Pr
   ['short-jobs', 130, compareShortJobs],
   ['crowd', 200, compareCrowd],
   ['owner', 40, compareOwner],
+  ['memory-equal', 100, compareEqualMemory],
+  ['memory-mixed', 100, compareMixedMemory],
 ];
 
 export const COMPARISONS = Object.fromEntries(

@@ -5,16 +5,17 @@ import { USER, type UserLab } from './user-lab';
 
 const ARCHIVES = join(process.env['KRG_PREFIX'] ?? '/opt/krg', 'compare');
 /** The memory of each node, as Slurm is told. */
-const NODE_MEMORY_MIB = 1000;
+export const NODE_MEMORY_MIB = 1000;
 
-const SLURM_CONF = `ClusterName=lab
+const slurmConf = (slots: number): string => `ClusterName=lab
 SlurmctldHost=n1
 ProctrackType=proctrack/linuxproc
 SelectType=select/cons_tres
 SelectTypeParameters=CR_CPU_Memory
 DefMemPerCPU=200
 StateSaveLocation=/var/spool/slurmctld
-NodeName=n[1-2] CPUs=1 RealMemory=${NODE_MEMORY_MIB}
+SlurmdParameters=config_overrides
+NodeName=n[1-2] CPUs=${slots} RealMemory=${NODE_MEMORY_MIB}
 PartitionName=all Nodes=ALL Default=YES`;
 
 const daemon = (command: string): string => `setsid -f ${command} </dev/null >>/var/log/rivals 2>&1`;
@@ -46,13 +47,17 @@ export async function startSsh(lab: UserLab): Promise<void> {
   await lab.shell(retry('ssh n2 true'));
 }
 
-/** Starts Slurm with its controller on n1. Returns a directory for the jobs' files, which both nodes share. */
-export async function startSlurm(lab: UserLab): Promise<string> {
+/**
+ * Starts Slurm with its controller on n1. Returns a directory for the jobs' files, which both nodes share.
+ *
+ * @param slots the number of CPUs that Slurm assumes for each node
+ */
+export async function startSlurm(lab: UserLab, slots = 1): Promise<string> {
   const shared = join(lab.root.directory, 'slurm');
   const key = (await lab.root.shell('n1', 'head -c 48 /dev/urandom | base64')).trim();
   await lab.onAllNodes(`
     mkdir -p /var/spool/slurmctld /var/spool/slurmd; install -d -o ${USER.name} ${shared}
-    echo '${SLURM_CONF}' >/etc/slurm/slurm.conf; echo CgroupPlugin=cgroup/v1 >/etc/slurm/cgroup.conf
+    echo '${slurmConf(slots)}' >/etc/slurm/slurm.conf; echo CgroupPlugin=cgroup/v1 >/etc/slurm/cgroup.conf
     echo ${key} >/etc/munge/munge.key; install -d -o munge -g munge /run/munge
     ${daemon('setpriv --reuid munge --regid munge --clear-groups munged -F --force')}
     ${retry('munge -n')}`);

@@ -61,6 +61,7 @@ export function shortStayReason({ cantmove, noAutoReason, state }: Process): str
   if (cantmove === '') return noAutoReason === '' ? '' : 'manual-only';
   if (state.startsWith('F')) return 'node-unreachable';
   if (state.startsWith('Q')) return 'queued';
+  if (state.startsWith('W')) return 'suspended';
   return /\[([a-z0-9-]+)\]$/.exec(cantmove)?.[1] ?? (state.endsWith('m') ? 'post-copy' : 'not-ready');
 }
 

@@ -84,7 +84,7 @@ static void read_signals(struct deputy *deputy) {
 static void die_if_terminated(const struct deputy *deputy) {
     if (deputy->is_node_silent && !deputy->relay.streams.linked && !deputy->guest_exited &&
         !deputy->is_stream_holder)
-        signals_die_if_terminated(&deputy->signals);
+        signals_die_if_terminated(&deputy->signals, deputy->handled_signals);
 }
 
 static void handle_events(struct relay *relay, const struct pollfd *pollfds, int count) {
@@ -178,6 +178,8 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
         break;
     case FRAME_NODE_SILENT:
         deputy->is_node_silent = true;
+        deputy->handled_signals = 0;
+        if (frame->size == sizeof(uint32_t)) memcpy(&deputy->handled_signals, frame->payload, frame->size);
         die_if_terminated(deputy);
         break;
     case FRAME_TAINTED: handle_tainted(deputy); break;

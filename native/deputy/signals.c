@@ -244,11 +244,12 @@ static bool is_ignored(int signal_number) {
     return action.handler == SIG_IGN;
 }
 
-void signals_die_if_terminated(const struct signal_queue *queue) {
+void signals_die_if_terminated(const struct signal_queue *queue, uint32_t spared) {
     for (const struct relayed_signal *at = queue->entries; at < queue->entries + queue->count; at++) {
         int number = (int)at->info.ssi_signo;
         bool is_pending = at->seq > queue->delivered_seq && !at->to_group;
-        if (is_pending && (number == SIGINT || number == SIGTERM) && !is_ignored(number))
+        if (is_pending && (number == SIGINT || number == SIGTERM) && !is_ignored(number) &&
+            (spared >> (number - 1) & 1) == 0)
             raise_default(number);
     }
 }

@@ -118,9 +118,9 @@ bool signals_has_pending_continue(const struct signal_queue *queue);
 
 /*
  * Ends the deputy with a queued SIGINT or SIGTERM that has not reached the guest. Spares a signal that the
- * program ignored when the deputy replaced the program.
+ * program ignored when the deputy replaced the program, and the signals in the mask `spared`.
  */
-void signals_die_if_terminated(const struct signal_queue *queue);
+void signals_die_if_terminated(const struct signal_queue *queue, uint32_t spared);
 
 /*
  * Stops the deputy with the given stop signal and returns when the deputy is continued. Returns false if the

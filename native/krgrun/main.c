@@ -316,7 +316,7 @@ static enum launch_outcome wait_for_migration(int agent) {
 
 /* The signals with which the agent reports events. They are blocked during a request. */
 static uint64_t agent_signals(void) {
-    return 1ULL << (SIGUSR1 - 1) | 1ULL << (SIGUSR2 - 1) | (options.queue ? QUEUE_SIGNAL_MASK : 0);
+    return 1ULL << (SIGUSR1 - 1) | 1ULL << (SIGUSR2 - 1) | QUEUE_SIGNAL_MASK;
 }
 
 static enum launch_outcome start_here(const struct frame *reply) {

@@ -179,6 +179,11 @@ static void handle_memory(struct broker *broker, const struct frame *frame) {
     PagesMemory *request = UNPACK(pages_memory, frame);
     if (request == NULL) exit_with_error(broker);
     for (size_t i = 0; i < request->n_processes; i++) pass_memory(broker, request->processes[i]);
+    for (size_t i = 0; i < request->n_saved; i++) {
+        const SavedMemory *saved = request->saved[i];
+        pass_file(broker, (struct order){.kind = ORDER_SAVED_MEMORY, .number = saved->pid},
+                  open(saved->path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), saved->path);
+    }
     send_order(broker, (struct order){.kind = ORDER_OPENED}, -1);
     free_control(request);
 }

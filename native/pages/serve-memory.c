@@ -74,10 +74,39 @@ static int read_entries(const struct memory *memory, uint64_t address, int pages
     return count;
 }
 
+bool memory_use_file(struct memory *memory, int file) {
+    memory->mem_fd = file;
+    memory->pagemap = dup(file);
+    return (memory->saved = saved_memory_load(file)) != NULL;
+}
+
+static uint64_t next_saved(const struct memory *memory, uint64_t address, uint64_t end) {
+    const struct saved_extent *extent = saved_extent_after(memory->saved, address);
+    if (extent == NULL || extent->range.start >= end) return end;
+    return extent->range.start > address ? extent->range.start : address;
+}
+
+static int find_saved(const struct memory *memory, uint64_t address, int pages, bool *present) {
+    int count = 0;
+    for (int i = 0; i < pages; i++, address += KRG_PAGE_BYTES)
+        count += present[i] = next_saved(memory, address, UINT64_MAX) == address;
+    return count;
+}
+
+/* Like pread(2) on /proc/PID/mem, for a present page. */
+static ssize_t read_some(const struct memory *memory, uint64_t address, void *into, size_t size) {
+    if (memory->saved == NULL) return pread(memory->mem_fd, into, size, (off_t)address);
+    const struct saved_extent *extent = saved_extent_after(memory->saved, address);
+    size_t available = extent->range.end - address;
+    return pread(memory->mem_fd, into, size < available ? size : available,
+                 (off_t)(extent->offset + address - extent->range.start));
+}
+
 int memory_present(struct memory *memory, uint64_t address, int pages, bool *present) {
     struct krg_page_region regions[ENTRIES];
     uint64_t end = address + (uint64_t)pages * KRG_PAGE_BYTES, walk_end;
     errno = 0;
+    if (memory->saved != NULL) return find_saved(memory, address, pages, present);
     if (!can_scan) return read_entries(memory, address, pages, present);
     long found = scan(memory, address, end, regions, ENTRIES, 0, &walk_end);
     if (found < 0 && (errno == ENOTTY || errno == EINVAL)) {
@@ -113,11 +142,13 @@ uint64_t memory_next_present(struct memory *memory, uint64_t address, uint64_t e
     struct krg_page_region region;
     uint64_t walk_end;
     errno = 0;
+    if (memory->saved != NULL) return next_saved(memory, address, end);
     if (!can_scan) return next_in_entries(memory, address, end);
     for (uint64_t at = address; at < end; at = walk_end) {
         long found = scan(memory, at, end, &region, 1, 1, &walk_end);
         if (found > 0) return region.start;
         if (found == 0 && walk_end > at) continue;
+        if (found < 0 && (errno == ENOTTY || errno == EINVAL)) return next_in_entries(memory, at, end);
         fail("cannot scan the memory of %u: %m", memory->image_pid);
         return UINT64_MAX;
     }
@@ -127,7 +158,7 @@ uint64_t memory_next_present(struct memory *memory, uint64_t address, uint64_t e
 bool memory_read(struct memory *memory, uint64_t address, void *into, size_t size) {
     for (size_t done = 0; done < size;) {
         errno = 0;
-        ssize_t count = pread(memory->mem_fd, (char *)into + done, size - done, (off_t)(address + done));
+        ssize_t count = read_some(memory, address + done, (char *)into + done, size - done);
         if (count > 0) done += (size_t)count;
         else if (count == 0 || errno != EINTR)
             return fail("cannot read the memory of %u at %llx: %s", memory->image_pid,

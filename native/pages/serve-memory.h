@@ -8,6 +8,7 @@
 #include "lib/ranges.h"
 #include "pages/link.h"
 #include "pages/page-window.h"
+#include "pages/saved-memory.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -18,7 +19,12 @@ struct memory {
     int mem_fd, pagemap;     /* /proc/PID/mem and /proc/PID/pagemap; -1: not open yet */
     struct ranges requested; /* requested by the target and not yet queued */
     bool has_requests;       /* a range was requested on this connection */
+    /* Not NULL if the process is suspended to disk. Both descriptors then refer to its memory file. */
+    struct saved_memory *saved;
 };
+
+/* Takes the pages from a suspended process's memory file. Returns false with the reason in failure(). */
+bool memory_use_file(struct memory *memory, int file);
 
 /* Forces the fallback for older kernels, which does not use PAGEMAP_SCAN. */
 void memory_disable_scan(void);

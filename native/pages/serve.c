@@ -98,6 +98,9 @@ static void follow_order(struct serve *serve, const struct order *order, int fd)
     case ORDER_END_IMAGES: serve->images.dump_finished = true; break;
     case ORDER_PAGEMAP: replace_descriptor(&source_memory(&serve->source, order->number)->pagemap, fd); break;
     case ORDER_MEMORY: replace_descriptor(&source_memory(&serve->source, order->number)->mem_fd, fd); break;
+    case ORDER_SAVED_MEMORY:
+        if (!memory_use_file(source_memory(&serve->source, order->number), fd)) exit_with_error(serve);
+        break;
     case ORDER_OPENED:
         serve->opened = true;
         agent_queue(&serve->agent, FRAME_OPENED, NULL);

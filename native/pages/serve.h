@@ -14,11 +14,12 @@ enum order_kind {
     ORDER_BEGIN_IMAGES, /* forget all images */
     /* Image `number` has the name `text` and `size` bytes. With the file, unless the sender has that file. */
     ORDER_IMAGE,
-    ORDER_END_IMAGES, /* all images are final */
-    ORDER_PAGEMAP,    /* with /proc/PID/pagemap of the process that has the PID `number` in the images */
-    ORDER_MEMORY,     /* with /proc/PID/mem of that process */
-    ORDER_OPENED,     /* the memory of all processes is open */
-    ORDER_FAIL,       /* report the error `text` and exit */
+    ORDER_END_IMAGES,   /* all images are final */
+    ORDER_PAGEMAP,      /* with /proc/PID/pagemap of the process that has the PID `number` in the images */
+    ORDER_MEMORY,       /* with /proc/PID/mem of that process */
+    ORDER_SAVED_MEMORY, /* with the memory file of that process, instead of both /proc files */
+    ORDER_OPENED,       /* the memory of all processes is open */
+    ORDER_FAIL,         /* report the error `text` and exit */
 };
 
 struct order {

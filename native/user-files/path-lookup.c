@@ -70,22 +70,26 @@ static bool has_access(int path_fd, int access_mode) {
 
 static void print_file(int path_fd, bool wants_head, bool is_root_controlled) {
     struct statx file_stat;
-    char name[32], changed[32], path[PATH_MAX + 16] = "";
+    char name[32], changed[32], created[32], path[PATH_MAX + 16] = "";
     snprintf(name, sizeof name, "/proc/self/fd/%d", path_fd);
-    if (syscall(SYS_statx, path_fd, "", AT_EMPTY_PATH, STATX_BASIC_STATS | STATX_MNT_ID, &file_stat) != 0 ||
+    if (syscall(SYS_statx, path_fd, "", AT_EMPTY_PATH, STATX_BASIC_STATS | STATX_MNT_ID | STATX_BTIME,
+                &file_stat) != 0 ||
         readlink(name, path, sizeof path - 1) < 0)
         return print_result(CONTROL(path_result));
     bool is_regular = S_ISREG(file_stat.stx_mode);
     snprintf(changed, sizeof changed, "%lld.%09u", (long long)file_stat.stx_mtime.tv_sec,
              file_stat.stx_mtime.tv_nsec);
-    FoundFile *file = CONTROL(
-        found_file, .mount_id = file_stat.stx_mnt_id,
-        .dev = makedev(file_stat.stx_dev_major, file_stat.stx_dev_minor), .inode = file_stat.stx_ino,
-        .mode = file_stat.stx_mode, .uid = file_stat.stx_uid, .gid = file_stat.stx_gid,
-        .size_bytes = file_stat.stx_size, .changed = changed, .path = path, .has_is_deleted = true,
-        .is_deleted = file_stat.stx_nlink == 0, .is_executable = is_regular && has_access(path_fd, X_OK),
-        .may_read = is_root_controlled && has_access(path_fd, R_OK),
-        .may_write = is_root_controlled && has_access(path_fd, W_OK));
+    snprintf(created, sizeof created, "%lld.%09u", (long long)file_stat.stx_btime.tv_sec,
+             file_stat.stx_btime.tv_nsec);
+    FoundFile *file =
+        CONTROL(found_file, .mount_id = file_stat.stx_mnt_id,
+                .dev = makedev(file_stat.stx_dev_major, file_stat.stx_dev_minor), .inode = file_stat.stx_ino,
+                .mode = file_stat.stx_mode, .uid = file_stat.stx_uid, .gid = file_stat.stx_gid,
+                .size_bytes = file_stat.stx_size, .changed = changed, .created = created, .path = path,
+                .has_is_deleted = true, .is_deleted = file_stat.stx_nlink == 0,
+                .is_executable = is_regular && has_access(path_fd, X_OK),
+                .may_read = is_root_controlled && has_access(path_fd, R_OK),
+                .may_write = is_root_controlled && has_access(path_fd, W_OK));
     if (wants_head && is_regular) file->head = read_head(name);
     print_result(CONTROL(path_result, .file = file));
 }

@@ -3,6 +3,20 @@
 import type { RefusalDefinitions } from './definition';
 
 export const SCHEDULING_REFUSALS = {
+  'not-suspendable': {
+    kind: 'cannot-move',
+    message: ({ pid, cause }: { pid: number; cause: string }) =>
+      `${pid} cannot be suspended to disk: ${cause}`,
+    summary: 'A node was running out of memory, but could not suspend this job. The job stays in memory.',
+    remedy: 'Start memory-hungry jobs with `krgrun --memory SIZE`, so that they wait until they fit.',
+  },
+  'file-replaced-while-suspended': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `${path} was replaced or deleted while the process was suspended`,
+    summary: 'A suspended job would resume with another file than the one that it had open or mapped.',
+    remedy: 'Move the original file back, or kill the job and start it again.',
+  },
   'unknown-scheduler-setting': {
     kind: 'bad-input',
     message: ({ name }: { name: string }) => `unknown scheduler setting ${JSON.stringify(name)}`,

@@ -66,10 +66,11 @@ export class Capacity {
    * Returns the nodes on which the job may start now, or what the job waits for.
    *
    * @param reserved a node whose memory is being freed for another job
+   * @param isOverdue whether the job has lacked memory for so long that the job settles for an idle node
    */
-  admit(job: QueuedJob, reserved?: ReservedNode): Admission | Obstacle {
-    const allowed = this.nodes.filter(({ id }) => mayRunOn(job.nodes, id));
-    const idle = allowed.filter(({ hasFreeCpu }) => hasFreeCpu);
+  admit(job: QueuedJob, reserved?: ReservedNode, isOverdue = false): Admission | Obstacle {
+    const allowed = this.nodes.filter((node) => mayUse(job, node));
+    const idle = allowed.filter(({ hasFreeCpu }) => hasFreeCpu || job.ignoresCpu === true);
     if (idle.length === 0) return { kind: allowed.length === 0 ? 'node' : 'cpu' };
     const requiredBytes = this.requiredBytes(job);
     const roomy = idle.filter(
@@ -77,6 +78,8 @@ export class Capacity {
         requiredBytes <= this.unclaimedBytes(node) &&
         (node.id !== reserved?.id || requiredBytes < reserved.spareBytes),
     );
+    const lastResort = roomy.length === 0 && isOverdue ? this.lastResortFor(job) : undefined;
+    if (lastResort !== undefined) return { job, nodes: [lastResort.id], requiredBytes: 0 };
     if (roomy.length === 0)
       return mayBeDeadlocked(job, this.running, this.now)
         ? { job, nodes: [maxBy(idle, (node) => this.unclaimedBytes(node)).id], requiredBytes: 0 }
@@ -85,14 +88,21 @@ export class Capacity {
     return nodes.length === 0 ? { kind: 'siblings' } : { job, nodes, requiredBytes };
   }
 
-  /** Returns a node on which the job fits once the jobs from before `sinceMs` have ended, if there is such a node. */
-  nodeToReserveFor(job: QueuedJob, sinceMs: number): ReservedNode | undefined {
+  // The system and other programs use part of a node's memory, so a job may never get all that the job lacks.
+  // Waiting is pointless once the largest node is idle and runs no job of this queue.
+  private lastResortFor(job: QueuedJob): QueueNode | undefined {
+    const node = this.largestNodeFor(job);
+    return node.isIdle === true && !this.usedBytes.has(node.id) ? node : undefined;
+  }
+
+  /** Returns the node that offers the job the most memory once the jobs from before `sinceMs` have ended. */
+  nodeToReserveFor(job: QueuedJob, sinceMs: number): ReservedNode {
     const node = this.largestNodeFor(job);
     const surplusBytes = this.emptyBytes(node) - this.requiredBytes(job);
     const laterBytes = this.running
       .filter((run) => run.node === node.id && run.startedAtMs > sinceMs)
       .reduce((sum, run) => sum + this.expectedBytes(run.job), 0);
-    return surplusBytes < 0 ? undefined : { id: node.id, spareBytes: surplusBytes - laterBytes };
+    return { id: node.id, spareBytes: surplusBytes - laterBytes };
   }
 
   private expectedBytes(job: QueuedJob): number {
@@ -111,7 +121,7 @@ export class Capacity {
 
   private largestNodeFor(job: QueuedJob): QueueNode {
     return maxBy(
-      this.nodes.filter(({ id }) => mayRunOn(job.nodes, id)),
+      this.nodes.filter((node) => mayUse(job, node)),
       (node) => this.emptyBytes(node),
     );
   }
@@ -132,6 +142,11 @@ export class Capacity {
     const doublings = Math.floor((this.now - siblings.firstStartMs) / SLOW_START_MS);
     return (siblings.countByNode.get(node) ?? 0) >= 2 ** doublings;
   }
+}
+
+// A blocked home node may be about to go offline, and so gets only the jobs that name no other node.
+function mayUse({ nodes, ignoresCpu }: QueuedJob, { id, isBlocked }: QueueNode): boolean {
+  return mayRunOn(nodes, id) && (isBlocked !== true || ignoresCpu === true || nodes.allow?.length === 1);
 }
 
 function add(totals: Map<number, number>, key: number, amount: number): void {

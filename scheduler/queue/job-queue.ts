@@ -71,7 +71,10 @@ export class JobQueue {
     this.heads ??= findHeads(this.waiting.values());
     for (const head of [...this.heads].sort((left, right) => usageOf(left) - usageOf(right))) {
       const job = gpus.restrict(head.job);
-      const verdict = job === undefined ? ({ kind: 'gpus' } as const) : capacity.admit(job, reservedNode);
+      const verdict =
+        job === undefined
+          ? ({ kind: 'gpus' } as const)
+          : capacity.admit(job, reservedNode, isOverdue(head, now));
       if ('job' in verdict) return verdict;
       head.obstacle = verdict;
       if (verdict.kind !== 'memory') continue;
@@ -139,6 +142,10 @@ export class JobQueue {
     const waiting = this.waiting.get(pid);
     return waiting && (waiting.obstacle ?? { kind: 'turn' });
   }
+}
+
+function isOverdue({ backfillEndMs = Infinity }: WaitingJob, now: number): boolean {
+  return now > backfillEndMs;
 }
 
 // Nested jobs come first, because their parents already hold memory.

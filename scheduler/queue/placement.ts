@@ -11,6 +11,10 @@ import type { ClusterView } from '../policies/view';
 import type { PlacementSpec } from '../state/requests';
 import type { QueueNode } from './types';
 
+const MAX_IDLE_RUNNABLE = 0.5;
+/** A load that no node reaches. */
+const ANY_RUNNABLE = 65_536;
+
 /** A CPU counts as free if half of it is, so that daemons and file servers do not keep jobs waiting. */
 function maxRunnable({ cpus }: Capacity): number {
   return cpus - Math.min(cpus, 1) / 2;
@@ -25,6 +29,7 @@ export function listQueueNodes(view: ClusterView, now: number, config: PolicyCon
   ): QueueNode => ({
     id,
     hasFreeCpu: runnable <= maxRunnable(node),
+    isIdle: runnable < MAX_IDLE_RUNNABLE,
     availableBytes: node.freeMemoryBytes - memoryReserveBytes(node.totalMemoryBytes, config),
   });
   return [
@@ -50,11 +55,12 @@ export function chooseQueueNode(
   rng: Rng,
 ): PlacementChoice | undefined {
   const reason = 'a CPU and enough memory became free for the queued job';
-  if (mayRunOn(spec, view.nodeId) && view.projectedRunnable <= maxRunnable(view.node))
+  const limitOf = (node: Capacity): number => (spec.ignoresCpu === true ? ANY_RUNNABLE : maxRunnable(node));
+  if (mayRunOn(spec, view.nodeId) && view.projectedRunnable <= limitOf(view.node))
     return { kind: 'home', reason };
   const idle = balanceTargets(view, now, config).filter(
     ({ entry }) => mayRunOn(spec, entry.nodeId) && !triedNodes.includes(entry.nodeId),
   );
   const { entry } = (triedNodes.length < config.placementAttempts && leastLoaded(idle, config, rng)) || {};
-  return entry && { kind: 'remote', target: entry.nodeId, limitRunnable: maxRunnable(entry), reason };
+  return entry && { kind: 'remote', target: entry.nodeId, limitRunnable: limitOf(entry), reason };
 }

@@ -14,6 +14,8 @@ export interface QueuedJob {
   readonly nodes: NodeSets;
   /** The value of `--gpus`. */
   readonly gpus?: number | undefined;
+  /** True for a plain `krgrun`, which is queued only because memory is short. */
+  readonly ignoresCpu?: boolean | undefined;
   /** The PID of the running job from which this job descends. */
   readonly parent?: number | undefined;
   /** Identify the anonymous pipes at stdin and stdout. Undefined for other kinds of file. */
@@ -45,6 +47,10 @@ export interface RunningJob {
 export interface QueueNode {
   readonly id: number;
   readonly hasFreeCpu: boolean;
+  /** True if nothing computes on the node, so that no memory is likely to become free. */
+  readonly isIdle?: boolean;
+  /** True for a home node with the `block` switch, which stays on after a drain. */
+  readonly isBlocked?: boolean;
   /** The free memory above the node's reserve. Negative during a shortage. */
   readonly availableBytes: number;
   /** The node's GPUs, and those that jobs from any home node hold according to the node's last report. */

@@ -146,10 +146,19 @@ function chooseNode(
 /** Returns the nodes that the queue may use. Like `--best`, `--queue` is explicit, and works without balancing. */
 export function queueNodesOf(state: SchedulerState, now: number): QueueNode[] {
   const view = buildClusterView(state);
-  return view === undefined ? [] : listQueueNodes(view, now, state.config.policy);
+  const nodes = view === undefined ? [] : listQueueNodes(view, now, state.config.policy);
+  return nodes.flatMap((node) => {
+    if (node.id !== state.config.nodeId) return [node];
+    return state.admission === 'draining' ? [] : [{ ...node, isBlocked: state.switches.block }];
+  });
 }
 
-function localOnlyReason({ balance, switches, config: { nodeName } }: SchedulerState): string | undefined {
+/** Returns why programs start only on this node unless the user asks otherwise, or undefined. */
+export function localOnlyReason({
+  balance,
+  switches,
+  config: { nodeName },
+}: SchedulerState): string | undefined {
   if (!balance) return `balancing is off on ${nodeName}`;
   return switches.stay || switches.lstay
     ? `${nodeName} pins its processes (${switches.stay ? 'stay' : 'lstay'})`

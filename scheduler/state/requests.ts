@@ -30,6 +30,8 @@ export interface PlacementSpec {
    * the program wherever it would run fastest. Under every policy, `queue` starts the program only on a free CPU.
    */
   readonly mode: 'best' | 'auto' | 'queue';
+  /** With `queue`: the program needs only memory, and no free CPU. */
+  readonly ignoresCpu?: boolean;
   readonly rssBytes: number;
   /** The program's future PID, if known. */
   readonly pid?: number | undefined;

@@ -17,7 +17,7 @@ const LAYERS = {
     'home',
     'recovery',
   ],
-  'agent/scheduling': ['balancing', 'history', 'queue', 'remote-exec', 'drain', 'workstation'],
+  'agent/scheduling': ['balancing', 'history', 'memory', 'queue', 'remote-exec', 'drain', 'workstation'],
   'agent/checkpoint': ['policy', 'jobs'],
   'agent/api': ['inventory', 'doctor', 'processes', 'procfs', 'watch', 'services'],
   scheduler: ['config', 'load', 'load-exchange', 'state', 'policies', 'queue', 'rules'],

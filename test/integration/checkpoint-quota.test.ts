@@ -44,12 +44,14 @@ test.each([{ uid: USER }, null])(
     const agent = {
       config: { paths: { lib }, limits },
       departureImages: new DepartureImages({ lib }),
+      remoteTrees: { suspendedBytesOf: (uid: number): number => (uid === USER + 2 ? CHECKPOINT_BYTES : 0) },
     } as Parameters<typeof ensureQuota>[0];
     const store = writeCheckpoint(user);
     expect(await ensureQuota(agent, store, { uid: USER }, 1)).toMatchObject({
       ok: false,
       error: { kind: 'no-room' },
     });
+    expect(await ensureQuota(agent, store, { uid: USER + 2 }, 1)).toMatchObject({ ok: false }); // a suspended job
     expect(await ensureQuota(agent, store, { uid: USER + 1 }, 1)).toMatchObject({
       ok: true,
       // the size limit for the new checkpoint

@@ -36,6 +36,7 @@ const MAX_CHILDREN = 100; // listed with `withRelatives`
 // The process waits for its home node, or the home node cannot reach the node that runs the process.
 const STATE_WAITING_FOR_NODE = 'F';
 const STATE_QUEUED = 'Q'; // krgrun waits for capacity
+const STATE_SUSPENDED = 'W'; // suspended to disk; ps(1) once used the letter for paging
 const STATE_POSTCOPY = 'm'; // part of the memory is still on the source node
 
 /**
@@ -287,8 +288,9 @@ export class ProcessListing {
     const tree =
       process.kind === 'deputy' ? this.agent.remoteTrees.findByProcess(this.clusterPid(process)) : undefined;
     if (tree === undefined) return {};
-    const { node, nmigs } = tree.record;
-    return { node, nmigs, state: STATE_WAITING_FOR_NODE, cantmove: tree.describeOutage() ?? '' };
+    const { node, nmigs, suspension } = tree.record;
+    const state = suspension === undefined ? STATE_WAITING_FOR_NODE : STATE_SUSPENDED;
+    return { node, nmigs, state, cantmove: tree.describeOutage() ?? '' };
   }
 
   // Returns the root of the tree with which a guest migrates, or 0 for a local process. A process that a

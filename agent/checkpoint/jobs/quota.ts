@@ -23,7 +23,7 @@ export interface JobCapacity {
  * quota.
  */
 export async function ensureQuota(
-  { config, departureImages }: Pick<AgentContext, 'config' | 'departureImages'>,
+  { config, departureImages, remoteTrees }: Pick<AgentContext, 'config' | 'departureImages' | 'remoteTrees'>,
   store: JobStore,
   { uid }: Pick<JobRecord, 'uid'>,
   neededBytes: number,
@@ -32,7 +32,8 @@ export async function ensureQuota(
   const manualBytes = await userCheckpointBytes(defaultCheckpointDirectory({ config }), uid);
   const percent = config.limits.checkpoint_disk_percent;
   for (;;) {
-    const jobBytes = (await store.bytesUsedBy(uid)) + departureImages.bytesUsedBy(uid);
+    const jobBytes =
+      (await store.bytesUsedBy(uid)) + departureImages.bytesUsedBy(uid) + remoteTrees.suspendedBytesOf(uid);
     const capacity = await readDiskCapacity(config.paths.lib, { usedBytes: manualBytes + jobBytes, percent });
     const { maxBytes, limitReason } = capacity;
     const quotaBytes = manualBytes + jobBytes + maxBytes;

@@ -29,6 +29,8 @@ export interface MigrationCandidate {
   readonly hasRestrictedFiles: boolean;
   /** Whether the images must contain all memory, because they become a checkpoint (departure-images.ts). */
   readonly isJobLeavingHome: boolean;
+  /** Whether the tree is already frozen, because the node is short of memory. */
+  readonly isHeld?: boolean;
 }
 
 const DEPARTURE_REASON = 'a job that leaves its home node is checkpointed in the same freeze';
@@ -44,8 +46,9 @@ export function whyNoPostcopy({
 
 function whyNoPrecopy(
   agent: Dependencies,
-  { root, hasRestrictedFiles, isJobLeavingHome }: MigrationCandidate,
+  { root, hasRestrictedFiles, isJobLeavingHome, isHeld }: MigrationCandidate,
 ): string | undefined {
+  if (isHeld === true) return 'the process is frozen, because its node is short of memory';
   if (!agent.criuFeatures.canPrecopy)
     return 'the kernel of the source node has no dirty page tracking (available in Linux 6.7 and later)';
   if (isJobLeavingHome) return DEPARTURE_REASON;

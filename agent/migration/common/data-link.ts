@@ -68,13 +68,16 @@ export async function connectSender(agent: Dependencies, link: DataLink): Promis
  * Has krg-pages open the memory of the processes whose pages the target will request. The target names a
  * process by `pid`, the PID in the images. krg-pages reads the pages from this node's process `outerPid`, a
  * PID in the agent's own namespace.
+ *
+ * @param saved the memory files of the processes that are suspended to disk
  */
 export async function openMemory(
   pages: PagesLink,
   processes: readonly (ProcessRef & { readonly pid: number })[],
+  saved: readonly { readonly pid: number; readonly path: string }[] = [],
 ): Promise<void> {
   pages.isOpened = false;
-  pages.send(FRAME.memory, encodeControl('PagesMemory', { processes }));
+  pages.send(FRAME.memory, encodeControl('PagesMemory', { processes, saved }));
   await pages.until(
     () => pages.isOpened,
     OPEN_MEMORY_TIMEOUT_MS,

@@ -178,6 +178,7 @@ export class CheckpointSource implements MigrationSource {
   }
 }
 
-function rejectOnTransferFailure(pages: PagesLink): Promise<never> {
+/** Rejects when krg-pages fails, and never resolves. */
+export function rejectOnTransferFailure(pages: PagesLink): Promise<never> {
   return new Promise((_, reject) => pages.onFailure((message) => reject(new Error(message))));
 }

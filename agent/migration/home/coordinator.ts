@@ -12,8 +12,10 @@ import { StepTimer } from '../../platform/daemon/step-timer';
 import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
 import type { AgentContext } from '../../context';
 import { formatJournalLine, alreadyThereResult, type MigrationResult } from '../trees/migration-metrics';
-import { RunningTreeSource } from './migration-source';
+import { RunningTreeSource, type MigrationSource } from './migration-source';
 import { CheckpointSource } from './checkpoint-source';
+import { SuspendedSource } from './suspended-source';
+import { SUSPENSION_TARGET, TreeSuspension } from './tree-suspension';
 import { TreeMigration, type FrozenOriginals } from './tree-migration';
 
 type Dependencies = Pick<
@@ -65,7 +67,13 @@ export type TargetChooser = (pid: number) => Promise<ClusterNode | undefined>;
 interface MigrationInProgress {
   readonly source: number;
   readonly target: number;
+  readonly isSuspension: boolean;
   readonly result: Promise<Result<MigrationResult>>;
+}
+
+// Only krg itself and root may suspend a tree.
+function isSuspension({ target, actor }: MigrateRequest__Output): boolean {
+  return target === SUSPENSION_TARGET && actor?.uid === 0;
 }
 
 /** The entry point for migrations on the home node. */
@@ -104,7 +112,10 @@ export class Coordinator {
     target: ClusterNode,
   ): Promise<Result<MigrationResult>> {
     const active = this.activeMigrations.get(request.pid);
-    const shared = active?.target === target.id ? await active.result : undefined;
+    const shared =
+      active?.target === target.id && active.isSuspension === isSuspension(request)
+        ? await active.result
+        : undefined;
     return shared?.ok === true ? shared : this.migrateExclusively(request, target);
   }
 
@@ -130,7 +141,12 @@ export class Coordinator {
       this.activeMigrations.delete(pid);
       remoteTrees.unlock(pid);
     });
-    this.activeMigrations.set(pid, { source, target: target.id, result });
+    this.activeMigrations.set(pid, {
+      source,
+      target: target.id,
+      isSuspension: isSuspension(request),
+      result,
+    });
     return result;
   }
 
@@ -146,7 +162,7 @@ export class Coordinator {
   async resolveTarget(request: MigrateRequest__Output): Promise<Result<ClusterNode>> {
     if (homeNode(request.pid) !== this.agent.peers.self.id)
       return refuse('wrong-home-node', { pid: request.pid, node: this.agent.peers.self.name });
-    if (request.target === 'home') return ok(this.agent.peers.self);
+    if (request.target === 'home' || isSuspension(request)) return ok(this.agent.peers.self);
     if (request.target !== 'balance') return this.agent.peers.find(request.target);
     const chosen = await this.chooseTarget(request.pid);
     return chosen === undefined ? refuse('no-better-node', { pid: request.pid }) : ok(chosen);
@@ -192,8 +208,10 @@ export class Coordinator {
       target: target.id,
       migrationId: this.lastMigrationId,
     });
+    const isOnDisk = previousRecord?.suspension !== undefined;
+    const isThere = isSuspension(request) ? isOnDisk : !isOnDisk && plan.source === target.id;
     const result =
-      plan.source === target.id && checkpoint === undefined
+      isThere && checkpoint === undefined
         ? this.skipMigration(pid, target)
         : await this.runMigration(request, plan, target, previousRecord, checkpoint);
     return { plan, result };
@@ -207,13 +225,12 @@ export class Coordinator {
     checkpoint: CheckpointRecord | undefined,
   ): Promise<Result<MigrationResult>> {
     const { pid, migrationId } = plan.before;
-    const source =
-      checkpoint === undefined
-        ? new RunningTreeSource(this.agent, plan, request.force)
-        : new CheckpointSource(this.agent, plan, checkpoint);
-    const text = `migrating ${pid} to ${target.name} (${request.reason})`;
+    const source = this.sourceOf(plan, previousRecord, checkpoint, request.force);
+    const text = `migrating ${pid} to ${this.describeTarget(request, target)} (${request.reason})`;
     this.agent.log.info({ pid, migration: formatMigrationId(migrationId), target: target.name }, text);
     try {
+      if (isSuspension(request))
+        return ok(await new TreeSuspension(this.agent, this.originals, plan, previousRecord).run());
       return ok(
         await new TreeMigration(
           this.agent,
@@ -230,6 +247,22 @@ export class Coordinator {
     }
   }
 
+  private sourceOf(
+    plan: MigrationPlan,
+    record: HomeRecord | undefined,
+    checkpoint: CheckpointRecord | undefined,
+    force: boolean,
+  ): MigrationSource {
+    if (checkpoint !== undefined) return new CheckpointSource(this.agent, plan, checkpoint);
+    return record?.suspension === undefined
+      ? new RunningTreeSource(this.agent, plan, force)
+      : new SuspendedSource(this.agent, plan, record.suspension);
+  }
+
+  private describeTarget(request: MigrateRequest__Output, { name }: ClusterNode): string {
+    return isSuspension(request) ? `the disk of ${name}` : name;
+  }
+
   // Handles a request for the node on which the tree already runs. Nothing migrates, so the preflight checks
   // and migration restrictions do not apply.
   private skipMigration(pid: number, target: ClusterNode): Result<MigrationResult> {
@@ -241,16 +274,23 @@ export class Coordinator {
   }
 
   private recordInJournal(
-    { pid, reason }: MigrateRequest__Output,
+    request: MigrateRequest__Output,
     { source, before }: MigrationPlan,
     target: ClusterNode,
     result: Result<MigrationResult>,
   ): void {
     const { remoteTrees, journal } = this.agent;
+    const { pid, reason } = request;
     const comm = remoteTrees.get(pid)?.record.comm ?? 'process';
     if (!result.ok) {
       const why = `(${reason}): ${formatRefusal(result.error)}`;
-      journal.add('refused', `${pid} was not migrated to ${target.name} ${why}`, before);
+      journal.add(
+        'refused',
+        `${pid} was not migrated to ${this.describeTarget(request, target)} ${why}`,
+        before,
+      );
+    } else if (isSuspension(request)) {
+      journal.add('note', `${pid} (${comm}) was suspended to the disk of ${target.name} (${reason})`, before);
     } else if (result.value.totalMs > 0) {
       const event = { pid, comm, source, target: target.id, reason, downtimeMs: result.value.downtimeMs };
       journal.add(

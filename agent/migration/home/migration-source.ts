@@ -130,8 +130,9 @@ export class RunningTreeSource implements MigrationSource {
 
   async dump(
     target: number,
-    { data, files, homeNetwork }: PrepareReply__Output,
+    { data, files, homeNetwork }: Pick<PrepareReply__Output, 'data' | 'files' | 'homeNetwork'>,
     mode: string,
+    isSuspension = false,
   ): Promise<DumpReply__Output> {
     const { before, after } = this.plan;
     const request = { tree: before, target, generation: after.generation, mode, data, files, homeNetwork };
@@ -140,7 +141,7 @@ export class RunningTreeSource implements MigrationSource {
       await this.agent.peers.call(
         this.node,
         'Dump',
-        { ...request, ...owner, force: this.force },
+        { ...request, ...owner, force: this.force, isSuspension },
         DUMP_TIMEOUT_MS,
       ),
     );

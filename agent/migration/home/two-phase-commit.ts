@@ -47,6 +47,8 @@ export interface Transaction {
   readonly sourceNode: number;
   /** How long the target may take to create its paused copy. */
   readonly restoreTimeoutMs: number;
+  /** True if the target only stores the images. The participants then cast the target's vote. */
+  readonly isRestoreDeferred?: boolean;
   readonly participants: readonly Participant[];
   /** Inspects the tree without touching it. */
   describe(): Promise<void>;
@@ -129,7 +131,8 @@ export class TwoPhaseCommit {
 
   // The reply to AwaitPaused is the target's vote: its copy of the tree exists and is paused.
   private async awaitVote(): Promise<void> {
-    const { target, plan, restoreTimeoutMs } = this.transaction;
+    const { target, plan, restoreTimeoutMs, isRestoreDeferred } = this.transaction;
+    if (isRestoreDeferred === true) return;
     const reply = await this.agent.peers.call(target.id, 'AwaitPaused', plan.after, restoreTimeoutMs);
     this.votedAtMs = performance.now();
     this.stepTimer.addRemoteSteps(unwrapReply(reply).steps);
@@ -140,7 +143,8 @@ export class TwoPhaseCommit {
   }
 
   private async recheckPaused(): Promise<void> {
-    const { target, plan } = this.transaction;
+    const { target, plan, isRestoreDeferred } = this.transaction;
+    if (isRestoreDeferred === true) return;
     unwrapReply(await this.agent.peers.call(target.id, 'StillPaused', plan.after, RPC_TIMEOUT_MS));
     this.stepTimer.end('recheck', target.id);
   }
@@ -169,7 +173,8 @@ export class TwoPhaseCommit {
 
   private async sendResume(): Promise<CommitResult> {
     const { peers, log } = this.agent;
-    const { target, plan } = this.transaction;
+    const { target, plan, isRestoreDeferred } = this.transaction;
+    if (isRestoreDeferred === true) return { resumedAtMs: performance.now(), isResumeConfirmed: true };
     for (const deadlineMs = performance.now() + RESUME_TIMEOUT_MS; performance.now() < deadlineMs;) {
       const reply = await peers.call(target.id, 'Resume', plan.after, deadlineMs - performance.now());
       const refusal = refusalOfResult(reply);

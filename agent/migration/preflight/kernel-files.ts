@@ -119,7 +119,7 @@ function watchReason(
   descriptors: readonly ProcessFd[],
   mounts: ReadonlyMap<number, Mount>,
 ): Refusal | undefined {
-  const watchers = descriptors.filter(({ fd }) => INOTIFY_LINK.test(fd.link));
+  const watchers = descriptors.filter(isInotifyInstance);
   if (watchers.length === 0) return undefined;
   const unwatchable = [...mounts.values()].filter(({ type }) => UNWATCHABLE_TYPE.test(type));
   const byDevice = new Map(unwatchable.reverse().map((mount) => [kernelDevice(mount), mount]));
@@ -155,4 +155,9 @@ function nodeFileReason(
     return subject !== undefined && !byPid.has(Number(subject));
   });
   return found && refusal('kernel-file-open', { pid: found.pid, fd: found.fd.fd, path: found.fd.link });
+}
+
+/** Returns whether the descriptor was created by inotify_init(2). */
+export function isInotifyInstance({ fd }: ProcessFd): boolean {
+  return INOTIFY_LINK.test(fd.link);
 }

@@ -27,7 +27,7 @@ import type { OwnedProcess } from '../../platform/native/proc-memory-reader';
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findListeners, findPrivateListeners } from './private-listeners';
 import { limitDescriptors, limitProcesses, maxMapsBytes } from './inline-limits';
-import { kernelFilesReason } from './kernel-files';
+import { isInotifyInstance, kernelFilesReason } from './kernel-files';
 import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeReason } from './process-limits';
 import { socketQueueReason } from './socket-queues';
 import { openDirectories, type DirectoryPair } from './safe-points';
@@ -103,6 +103,8 @@ export interface TreeFacts {
   readonly socketBytes: number;
   /** True if the tree is connected to an X11 or Wayland display server. */
   readonly hasWindow: boolean;
+  /** True if the tree has an inotify instance. */
+  readonly hasFileWatches?: boolean;
   /**
    * Files that were opened in another mount namespace but also exist in the tree's namespace. Maps CRIU's
    * name for each file to the path.
@@ -364,6 +366,7 @@ async function gatherFacts(
     syslogSockets: descriptors.filter(({ fd }) => outside.logSockets.has(fd.inode)),
     socketBytes: homeSockets.bytes,
     hasWindow: hasWindow(descriptors, homeSockets, sockets),
+    hasFileWatches: descriptors.some(isInotifyInstance),
     foreignMountFiles: new Map([...foreignMountFiles].map(([key, { path }]) => [key, path])),
     terminals: describeTerminals(processes, descriptors, plan.channels),
     directories: openDirectories(all),

@@ -45,21 +45,28 @@ const RETRY_DELAY_MS = 4;
 /**
  * Returns why the tree must not be frozen now: the request names another generation, the tree or an
  * overlapping tree is already frozen, or the disk is full. Returns undefined if the freeze may proceed.
+ *
+ * @param held the tree itself, if the caller will take over the tree's hold (memory-holds.ts)
  */
 export function checkCanFreeze(
   agent: Dependencies,
   frozen: FrozenTrees,
   ref: TreeRef__Output,
   root: NodeProcess,
+  held?: FrozenTree,
 ): Refusal | undefined {
-  const earlier = frozen.get(ref.pid);
+  const earlier = held === undefined ? frozen.get(ref.pid) : undefined;
   const running = isAtOrigin(agent, root) ? 0 : agent.guests.get(ref.pid)?.record.generation;
   const verdict = decideDump(running, earlier === undefined ? undefined : toFrozenRef(earlier), ref);
   const node = agent.peers.self.name;
   if (verdict === 'not-found')
     return refusal('stale-generation', { node, pid: ref.pid, generation: ref.generation });
   if (verdict === 'busy') return refusal('still-frozen', { pid: ref.pid, node });
-  const overlappingTree = findOverlappingTree(agent, frozen.all(), root);
+  const overlappingTree = findOverlappingTree(
+    agent,
+    frozen.all().filter((tree) => tree !== held),
+    root,
+  );
   if (overlappingTree !== undefined)
     return refusal('relative-migrating', {
       pid: overlappingTree.record.pid,
@@ -106,6 +113,16 @@ export function beginFreezing(
   directory?: string,
 ): FrozenTree {
   const { pid, generation, migrationId } = ref;
+  const held = frozen.get(pid);
+  if (held?.hold === 'held') {
+    frozen.takeOver(held, {
+      migrationId,
+      target: data.target,
+      data,
+      ...(directory === undefined ? {} : { directory }),
+    });
+    return held;
+  }
   const isOriginal = isAtOrigin(agent, root);
   const enclosingGuest = isOriginal ? enclosingGuestOf(agent, root)?.record : undefined;
   const enclosingCgroup = isOriginal ? agent.cgroups.freezerParentOf(root.outerPid) : undefined;
@@ -153,6 +170,8 @@ export async function freezeTree(
     await gatherInFreezeCgroup(agent, frozen, tree, root);
     stepTimer?.end('cgroup');
   }
+  // A tree that was held must run for the probe, and so that its threads are frozen at a known time.
+  if (tree.hold === 'taken-over') Cgroups.thaw(tree.freezeCgroup);
   const recheckLandlock = await checkForLandlock(agent, root);
   const freeze = (): Promise<void> => freezeWhenDumpable(agent, tree, root);
   const thaw = (): void => thawBriefly(agent, tree.freezeCgroup, root);

@@ -119,7 +119,7 @@ export type FrozenPhase = 'dumping' | 'in-doubt' | 'ending';
 export interface FrozenTree {
   record: FrozenRecord;
   freezeCgroup: string;
-  readonly directory: string;
+  directory: string;
   /**
    * Callbacks that each release a shared output file that was switched to O_APPEND. They run when the tree is
    * forgotten, because by then either a deputy holds the file or the flag is no longer needed.
@@ -139,6 +139,8 @@ export interface FrozenTree {
   problem: string | undefined;
   /** Whether the freeze must wait for a safe point. False for a checkpoint and for a forced migration. */
   needsSafePoint?: boolean;
+  /** Set if the tree was first frozen only to keep the tree from allocating memory (memory-holds.ts). */
+  hold?: 'freezing' | 'held' | 'taken-over';
   /** The threads' blocked system calls. Set when the dump starts. */
   waits: DumpedWaits | undefined;
   /** The worker that was taken for the dump. Stopped with the tree if a failure precedes the dump. */
@@ -194,6 +196,23 @@ export class FrozenTrees {
     const record = { ...tree.record, ...change };
     this.recordStore.write(record.pid, record);
     tree.record = record;
+  }
+
+  /**
+   * Lets a migration continue with a held tree, which stays frozen.
+   *
+   * @throws if a write fails; the tree is then still held
+   */
+  takeOver(
+    tree: FrozenTree,
+    change: Pick<FrozenRecord, 'migrationId' | 'target' | 'data' | 'directory'>,
+  ): void {
+    const { directory = tree.directory } = change;
+    makePrivateDirectory(directory);
+    this.update(tree, change);
+    if (directory !== tree.directory) removePrivateDirectory(tree.directory);
+    tree.directory = directory;
+    tree.hold = 'taken-over';
   }
 
   /** Loads the trees that the previous agent left frozen, and marks them as in doubt. */

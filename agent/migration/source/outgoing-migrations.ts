@@ -67,6 +67,9 @@ import { toOwner } from '../../platform/linux/proc/credentials';
 import { WarmWorkers } from '../../platform/criu/warm-workers';
 import { readWaits } from './thread-waits';
 import { Cgroups } from '../../platform/linux/cgroups';
+import { suspensionDirectory } from '../common/suspended-images';
+import { heldTree } from './memory-holds';
+import { assertSuspendable, saveForSuspension } from './suspension-dump';
 import type { OwnedTree } from './track-memory';
 
 type Dependencies = Pick<
@@ -127,9 +130,13 @@ export interface OutgoingMigration extends OwnerFields {
   readonly isUserListed: boolean;
   /** Whether to migrate the tree even if it is not at a safe point. */
   readonly force: boolean;
+  /** Whether the target is the home node's disk. */
+  readonly isSuspension: boolean;
 }
 
-type OwnedCandidate = MigrationCandidate & OwnedTree & Pick<OutgoingMigration, 'isUserListed' | 'force'>;
+type OwnedCandidate = MigrationCandidate &
+  OwnedTree &
+  Pick<OutgoingMigration, 'isUserListed' | 'force' | 'isSuspension'>;
 
 /** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
@@ -179,14 +186,15 @@ export class OutgoingMigrations {
   }
 
   private async freezeAndSend(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
-    const { target, generation, mode, data, files, homeNetwork, isUserListed, force } = request;
+    const { target, generation, mode, data, files, homeNetwork, isUserListed, force, isSuspension } = request;
     const owner = ownerOf(request);
     const hasRestrictedFiles = await this.checkRestrictedFiles(ref.pid);
     const stepTimer = new StepTimer(this.agent.peers.self.id);
     this.agent.table.refreshChanged();
     const root = this.agent.table.byPid(ref.pid);
     if (root === undefined) return refuse('process-exited', { pid: ref.pid });
-    const blocker = checkCanFreeze(this.agent, this.frozen, ref, root);
+    const held = heldTree(this.frozen, ref.pid);
+    const blocker = checkCanFreeze(this.agent, this.frozen, ref, root, held);
     if (blocker !== undefined) return { ok: false, error: blocker };
     const wanted = parseRequestedMode(mode);
     if (!wanted.ok) return wanted;
@@ -202,8 +210,10 @@ export class OutgoingMigrations {
         : data.noPostcopyReason,
       hasRestrictedFiles,
       isJobLeavingHome: this.isJobLeavingHome(root, processes),
+      isHeld: held !== undefined,
       isUserListed,
       force,
+      isSuspension,
     };
     const chosen = chooseModeFor(this.agent, candidate);
     if (!chosen.ok) return chosen;
@@ -272,7 +282,11 @@ export class OutgoingMigrations {
   }
 
   // Undefined selects the default directory.
-  private dumpDirectory(ref: TreeRef__Output, { isJobLeavingHome }: OwnedCandidate): string | undefined {
+  private dumpDirectory(
+    ref: TreeRef__Output,
+    { isJobLeavingHome, isSuspension }: OwnedCandidate,
+  ): string | undefined {
+    if (isSuspension) return `${suspensionDirectory(this.agent.config.paths, ref)}.dump`;
     return isJobLeavingHome ? this.agent.departureImages.dumpDirectory(ref) : undefined;
   }
 
@@ -315,7 +329,7 @@ export class OutgoingMigrations {
       if (precopy.isWorthwhile) return { ...chosen, reason: `${chosen.reason}; ${precopy.reason}` };
       choice = chooseFallbackMode(this.agent, candidate, precopy.reason);
     }
-    await prescanMappings(this.agent, context, stepTimer);
+    if (candidate.isHeld !== true) await prescanMappings(this.agent, context, stepTimer);
     return choice;
   }
 
@@ -346,6 +360,7 @@ export class OutgoingMigrations {
     });
     const obstacle = this.findObstacle(tree, candidate, facts);
     if (obstacle !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, obstacle));
+    await assertSuspendable(this.agent, candidate, facts, homeLockQuery);
     await disconnectSyslog(this.agent, facts);
     const locks = await handOverLocks(
       this.agent,
@@ -417,13 +432,19 @@ export class OutgoingMigrations {
     await socketHandover;
     await moveSocketFilesAside(this.agent, this.frozen, tree, facts.listening);
     const scheduling = readPrivilegedScheduling(facts, root.kind === 'guest', tree.directory);
-    const manifest = { description: { ...description, scheduling }, mode, lazy, streams };
+    const additions = await saveForSuspension(this.agent, candidate, tree, facts, lazy);
+    const manifest = { description: { ...description, scheduling, ...additions }, mode, lazy, streams };
     await this.keepDepartureImages(ref, candidate, facts, manifest);
     stepTimer.end('images');
-    const sendRefusal = await finishSending(this.agent, tree, {
-      ...manifest,
-      precopyRounds: tree.precopyRounds,
-    });
+    const sendRefusal = await finishSending(
+      this.agent,
+      tree,
+      {
+        ...manifest,
+        precopyRounds: tree.precopyRounds,
+      },
+      candidate.isSuspension,
+    );
     stepTimer.end('send');
     return sendRefusal === undefined ? ok(description) : { ok: false, error: sendRefusal };
   }

@@ -111,12 +111,14 @@ export async function restartSender(
  */
 export async function finishSending(
   agent: Dependencies,
-  { record: { pid, generation, migrationId, target }, pages, directory }: FrozenTree,
+  { record: { pid, generation, migrationId, target, data }, pages, directory }: FrozenTree,
   manifest: TreeManifest<TreeDescription>,
+  isSuspension = false,
 ): Promise<Refusal | undefined> {
   await agent.failpoints.trigger('source-dumped');
   pages?.sendImages(directory, true);
-  const targetRef = { pid, generation: generation + 1, migrationId };
+  const checkpointToken = isSuspension ? data.token : '';
+  const targetRef = { pid, generation: generation + 1, migrationId, checkpointToken };
   const finished = sendManifest(agent.peers, target, targetRef, manifest, IMAGES_TIMEOUT_MS);
   const refusal = await Promise.race([finished, refusalOnTransferFailure(pages)]);
   if (refusal === undefined) await agent.failpoints.trigger('source-sent');

@@ -43,7 +43,7 @@ import { mayRestart, msUntilRestart, type LeaseView } from '../protocol/lease';
 import type { RelayBarriers } from '../sandbox/tree-barriers';
 import { BarrierQueue } from './barrier-queue';
 import { isAllowedFromShim, RelayWindow } from './relay-window';
-import { formatMs } from '../../../scheduler/state/format';
+import { formatBytes, formatMs } from '../../../scheduler/state/format';
 
 const INITIAL_RETRY_DELAY_MS = 100;
 const SILENCE_REPORT_AFTER_MS = 3000; // a quick reconnection is not worth reporting
@@ -255,6 +255,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       if (!this.closed && !isDeputy(this.outerPid(pid))) void this.onDeputyExit(pid);
     });
     if (this.joined) this.linkDeputy(deputyLink);
+    else if (this.record.suspension !== undefined) this.warnDeputies();
   }
 
   // A deputy has missed frames. After a reconnection, the shim retransmits what is missing.
@@ -423,6 +424,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    */
   resume(): void {
     if (this.closed || !this.suspended) return;
+    if (this.record.suspension !== undefined) return this.warnDeputies();
     this.suspended = false;
     this.retryMs = INITIAL_RETRY_DELAY_MS;
     this.disconnectedSinceMs ??= awakeMs();
@@ -496,10 +498,14 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   // The guest is frozen or dead by now, and cannot handle signals. The deputies therefore stop queuing the
-  // signals with which a user ends a program, and die of them.
+  // signals with which a user ends a program, and die of them. A tree that is suspended to disk is certain to
+  // continue, so its own signal handlers are respected.
   private warnDeputies(): void {
-    for (const deputyLink of this.readingDeputies) {
-      if (!this.warnedDeputies.has(deputyLink)) deputyLink.send(FRAME.nodeSilent);
+    const reading = new Set(this.readingDeputies);
+    for (const [pid, deputyLink] of this.deputies) {
+      if (!reading.has(deputyLink) || this.warnedDeputies.has(deputyLink)) continue;
+      const handled = this.record.suspension?.handledSignals[pid];
+      deputyLink.send(FRAME.nodeSilent, handled === undefined ? undefined : packNumbers([handled]));
       this.warnedDeputies.add(deputyLink);
     }
   }
@@ -542,6 +548,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    */
   describeOutage(nowMs = awakeMs()): string | undefined {
     if (this.joined || this.isLost) return undefined;
+    const { suspension } = this.record;
+    if (suspension !== undefined)
+      return `suspended to disk: ${this.problem ?? `waits for ${formatBytes(suspension.rssBytes)} of memory`}`;
     if (this.record.checkpoint?.survives !== true) return this.describePartition(nowMs);
     const silentMs = nowMs - (this.disconnectedSinceMs ?? nowMs);
     if (this.problem !== undefined || silentMs < SILENCE_REPORT_AFTER_MS) return this.problem;

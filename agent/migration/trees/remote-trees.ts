@@ -159,6 +159,13 @@ export class RemoteTrees {
     return locate(this.trees.get(pid)?.record, this.lockedPids.has(pid));
   }
 
+  /** Returns the disk space of a user's suspended trees, which counts against the user's checkpoint quota. */
+  suspendedBytesOf(uid: number): number {
+    return this.all()
+      .filter(({ record: { owner } }) => owner?.kind === 'user' && owner.credentials.uid === uid)
+      .reduce((sum, { record }) => sum + (record.suspension?.diskBytes ?? 0), 0);
+  }
+
   /** True if any tree of this home node is migrating. */
   get hasActiveMigration(): boolean {
     return this.lockedPids.size > 0;
@@ -186,7 +193,7 @@ export class RemoteTrees {
       throw new Error(`the record of ${record.pid} changed during the migration`);
     if (record.taint !== undefined && previous?.taint === undefined) this.beforeTaint(record);
     const tree = this.commit({ ...record, startTicks: previous?.startTicks ?? readStartTicks(record) });
-    this.onMigrated(tree.record);
+    if (record.suspension === undefined) this.onMigrated(tree.record);
     return tree;
   }
 
@@ -346,9 +353,15 @@ export class RemoteTrees {
       this.journal.add('note', `${pid} (${record.comm}) on ${this.peers.name(record.node)} ${outcome}`);
     const remaining = withoutProcess(record, pid, status, withGroup);
     this.commit(remaining);
+    if (pid === record.pid && record.suspension !== undefined) this.endSuspended(tree);
     await this.reportExits(tree);
     const isBySignal = withGroup || isSignalExit(status);
     if (isBySignal && remaining.pids.length === 0) await this.endCgroupDescendants(tree, record, pid);
+  }
+
+  // The images cannot be restored without the root process, so the root's death ends the whole tree.
+  private endSuspended(tree: RemoteTree): void {
+    for (const pid of tree.record.pids) killDeputy(tree, pid);
   }
 
   // Stopping a service, a session or a batch job kills everything in its cgroup. If the deputy's cgroup
@@ -384,7 +397,7 @@ export class RemoteTrees {
   // has ended, the record is removed, and a remote node that missed the report kills the whole tree when it
   // next queries this node.
   private async reportExits(tree: RemoteTree): Promise<void> {
-    for (const processPid of tree.record.unreportedKills ?? []) {
+    for (const processPid of killsToReport(tree.record)) {
       const { node, pid, generation, killedGroups } = tree.record;
       const request = {
         tree: { pid, generation },
@@ -463,6 +476,11 @@ function killDeputy(tree: RemoteTree, pid: number): void {
   } catch {
     // The deputy has already exited.
   }
+}
+
+// A process of a suspended tree is killed when the tree has resumed.
+function killsToReport({ suspension, unreportedKills = [] }: HomeRecord): readonly number[] {
+  return suspension === undefined ? unreportedKills : [];
 }
 
 function readStartTicks({ pids, outerPids }: HomeRecord): Record<number, number> {

@@ -165,6 +165,22 @@ export interface Taint {
   readonly capabilities?: Readonly<Record<number, string>>;
 }
 
+/** A tree that runs nowhere, because the tree is suspended to the home node's disk. */
+export interface SuspensionRecord {
+  readonly directory: string;
+  readonly diskBytes: number;
+  /** The resident memory at the dump. */
+  readonly rssBytes: number;
+  /** When the tree's root started, in milliseconds since the epoch. */
+  readonly startTimeMs: number;
+  /** The home node's uptime at the suspension. */
+  readonly sinceUptimeMs: number;
+  /** The nodes on which the tree's user allows the tree to run. */
+  readonly nodes: NodeSets;
+  /** By PID, the mask of the signals that must wait for the program, with signal 1 as the lowest bit. */
+  readonly handledSignals: Readonly<Record<number, number>>;
+}
+
 /**
  * The home node's record of a tree that runs or ran remotely. Writing this record is the commit of a
  * migration.
@@ -212,6 +228,8 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   /** For a nested tree: the node that serves the files of the tree and of its deputies. */
   readonly filesHome?: number | undefined;
   readonly checkpoint?: CheckpointRecord;
+  /** Set while this generation exists only as images. `node` is then the home node. */
+  readonly suspension?: SuspensionRecord;
   /** Set by the commit that first places the tree on an untrusted node, and never removed. */
   readonly taint?: Taint;
   /**

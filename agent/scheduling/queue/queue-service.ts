@@ -7,8 +7,7 @@ import { ok, refuse, type Result } from '../../../proto';
 import { intersectNodeSets, mayRunOn, type NodeSets } from '../../../proto/node-sets';
 import { memoryReserveBytes } from '../../../scheduler/load/memory';
 import { JobQueue } from '../../../scheduler/queue/job-queue';
-import type { QueuedJob } from '../../../scheduler/queue/types';
-import { queueNodesOf } from '../../../scheduler/rules/placement';
+import type { QueuedJob, QueueNode } from '../../../scheduler/queue/types';
 import { NO_NODE, type PlacedDecision } from '../../../scheduler/state/decisions';
 import { formatBytes } from '../../../scheduler/state/format';
 import type { AgentContext } from '../../context';
@@ -42,7 +41,10 @@ const WAIT_REASONS = {
 };
 
 /** The queue's part of krgrun's request. */
-export type Submission = Pick<QueuedJob, 'uid' | 'command' | 'declaredBytes' | 'gpus' | 'nodes'>;
+export type Submission = Pick<
+  QueuedJob,
+  'uid' | 'command' | 'declaredBytes' | 'gpus' | 'nodes' | 'ignoresCpu'
+>;
 
 interface TrackedJob extends StartedProcess {
   job: QueuedJob;
@@ -67,6 +69,8 @@ export class QueueService {
       Balancer,
       'featuresOf' | 'nodes' | 'onProcessExited' | 'place' | 'resourcesOf' | 'schedulerState'
     >,
+    /** Returns the nodes, without the memory that suspended jobs need. */
+    private readonly listNodes: () => readonly QueueNode[],
   ) {
     this.queue = new JobQueue(() => 1000 * agent.config.balance.fair_share_half_life_s);
     this.runningRecords = new RecordStore(join(agent.config.paths.state, 'queue'), 'agent');
@@ -96,6 +100,19 @@ export class QueueService {
       .filter(({ stat }) => stat.comm.startsWith('krgrun'))
       .map(({ outerPid, stat: { startTicks } }) => ({ outerPid, startTicks }))
       .sort((left, right) => left.startTicks - right.startTicks);
+  }
+
+  /**
+   * Returns whether a plain `krgrun` must go through the queue: the process is already waiting, or this node, on
+   * which the program would start by default, is short of memory.
+   */
+  lacksMemory({ pid, stat }: NodeProcess, sets: NodeSets): boolean {
+    const known = this.jobs.get(pid);
+    const isWaiting = known?.grant !== undefined || !this.queue.running.has(pid);
+    if (known?.startTicks === stat.startTicks && isWaiting) return true;
+    const { id: self } = this.agent.peers.self;
+    const home = this.listNodes().find(({ id }) => id === self);
+    return mayRunOn(sets, self) && home !== undefined && home.availableBytes < 0;
   }
 
   /**
@@ -133,6 +150,7 @@ export class QueueService {
     const job = {
       ...{ pid, uid, declaredBytes, gpus, nodes, parent, position: stat.startTicks },
       command: Buffer.from(submission.command).toString('utf8', 0, MAX_COMMAND_LENGTH),
+      ignoresCpu: submission.ignoresCpu,
       inputPipe: readPipe(outerPid, 0),
       outputPipe: readPipe(outerPid, 1),
     };
@@ -216,7 +234,7 @@ export class QueueService {
   // Returns false if no further job can start now.
   private async startNext(): Promise<boolean> {
     const state = this.balancer.schedulerState;
-    const nodes = queueNodesOf(state, performance.now()).map((node) => ({
+    const nodes = this.listNodes().map((node) => ({
       ...node,
       ...this.balancer.resourcesOf(node.id),
     }));
@@ -230,7 +248,8 @@ export class QueueService {
       return true;
     }
     const rssBytes = Math.floor(requiredBytes / state.config.policy.memoryMargin); // the target adds the margin
-    const placement = await this.balancer.place({ mode: 'queue', pid: job.pid, rssBytes, allow });
+    const { pid, ignoresCpu = false } = job;
+    const placement = await this.balancer.place({ mode: 'queue', pid, rssBytes, allow, ignoresCpu });
     if (placement.nodeId === NO_NODE || this.jobs.get(job.pid) !== tracked) return false;
     this.queue.start(job, placement.nodeId, performance.now());
     attempt(() => this.runningRecords.write(job.pid, tracked)); // a full disk must not stop the queue
@@ -302,6 +321,8 @@ export class QueueService {
     const obstacle =
       this.jobs.get(pid)?.startTicks === stat.startTicks ? this.queue.obstacleOf(pid) : undefined;
     if (obstacle === undefined) return undefined;
+    if (obstacle.kind === 'memory' && this.jobs.get(pid)?.job.ignoresCpu === true)
+      return 'queued: waits for free memory';
     return obstacle.kind === 'memory'
       ? `queued: waits for ${formatBytes(obstacle.requiredBytes)} of memory on a node with a free CPU`
       : `queued: waits for ${WAIT_REASONS[obstacle.kind]}`;

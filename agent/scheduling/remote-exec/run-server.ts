@@ -12,6 +12,7 @@ import { requireResources } from '../../../proto/node-resources';
 import { exitCodeOf, ok, refuse, refused, type Refusal, type Result } from '../../../proto';
 import type { PlacedDecision } from '../../../scheduler/state/decisions';
 import { isLauncher } from '../../../scheduler/load/program-lifetimes';
+import { localOnlyReason } from '../../../scheduler/rules/placement';
 import { homeNode } from '../../../proto/pid';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
@@ -113,11 +114,14 @@ export class RunServer {
     >,
     private readonly remoteExec: RemoteExec,
     private readonly execPlacement: ExecPlacement,
-    private readonly balancer: Pick<Balancer, 'placeProgram' | 'nodes' | 'acceptsProcesses' | 'resourcesOf'>,
+    private readonly balancer: Pick<
+      Balancer,
+      'placeProgram' | 'nodes' | 'acceptsProcesses' | 'resourcesOf' | 'schedulerState'
+    >,
     private readonly preExecMigrations: PreExecMigrations,
     private readonly restarts: Restarter,
     private readonly callers: Pick<CallerCheck, 'whyConfined'>,
-    private readonly queue: Pick<QueueService, 'request' | 'requeue'>,
+    private readonly queue: Pick<QueueService, 'lacksMemory' | 'request' | 'requeue'>,
     private readonly accounting: Pick<JobAccounting, 'start' | 'takeTotals'>,
   ) {}
 
@@ -410,6 +414,7 @@ export class RunServer {
     runRequest: CallerRunRequest,
     userSets: NodeSets,
     process: NodeProcess,
+    ignoresCpu = false,
   ): Result<Placement | undefined> {
     const { caller, placement, queuedCommand: command = '', memoryBytes: declaredBytes = 0 } = runRequest;
     const named =
@@ -427,6 +432,7 @@ export class RunServer {
       declaredBytes,
       gpus: runRequest.gpus,
       nodes,
+      ignoresCpu,
     });
     return granted.ok
       ? ok(granted.value && { ...this.toPlacement(granted.value), isFromQueue: true })
@@ -449,7 +455,7 @@ export class RunServer {
     runRequest: CallerRunRequest,
     sets: NodeSets,
     process: NodeProcess,
-  ): Promise<Result<Placement>> {
+  ): Promise<Result<Placement | undefined>> {
     const source = choosePlacementSource(runRequest.placement, {
       mayRunHere: mayRunOn(sets, this.agent.peers.self.id),
       isInGuest: process.kind !== 'local',
@@ -468,8 +474,22 @@ export class RunServer {
         return ok(this.toPlacement(this.execPlacement.reservedPlacement(runRequest.pid)));
       case 'best':
       case 'auto':
-        return this.scheduledPlacement(runRequest, sets, source, process);
+        return process.kind === 'local' && this.queue.lacksMemory(process, sets)
+          ? this.awaitMemory({ ...runRequest, queuedCommand: runRequest.command }, sets, process)
+          : this.scheduledPlacement(runRequest, sets, source, process);
     }
+  }
+
+  // Queues a plain krgrun. With balancing off, such a program starts on no other node.
+  private awaitMemory(
+    runRequest: CallerRunRequest,
+    sets: NodeSets,
+    process: NodeProcess,
+  ): Result<Placement | undefined> {
+    const isPinned =
+      runRequest.placement === 'auto' && localOnlyReason(this.balancer.schedulerState) !== undefined;
+    const nodes = isPinned ? { allow: [this.agent.peers.self.id] } : sets;
+    return this.queuedPlacement(runRequest, nodes, process, true);
   }
 
   // Returns the nodes among which the scheduler or the queue may choose.

@@ -113,3 +113,11 @@ test('krgadm nproc counts the CPUs of all nodes', async () => {
   const cpus = Number(await asRoot('n1', 'nproc')) + Number(await asRoot('n2', 'nproc'));
   expect(await asAnna('krgadm nproc')).toBe(String(cpus));
 });
+
+test('a drained home node starts its queued jobs elsewhere', async () => {
+  await asRoot('n1', 'krgadm nodes drain');
+  const job = await submit('krgrun --queue');
+  expect(await waitForStart(job)).toBe('n2');
+  await finish(job);
+  expect(await asAnna(`krgrun --queue --home ${PRINT_NODE}`)).toBe('n1');
+});

@@ -83,6 +83,24 @@ describe('order', () => {
   });
 });
 
+describe('a job that may never fit', () => {
+  const IDLE = { ...NODE, isIdle: true };
+
+  test('starts on the idle node after a while, and is not overtaken meanwhile', () => {
+    const [running, large] = [300, 1100, 300].map((declaredBytes) => submit({ declaredBytes }));
+    expect(startNext()).toBe(running);
+    expect(startNext(0, { ...IDLE, availableBytes: 500 })).toBeUndefined();
+    expect(startNext(31_000, IDLE)).toBeUndefined();
+    queue.remove(running ?? 0);
+    expect([startNext(31_000), startNext(31_000, IDLE)]).toEqual([undefined, large]);
+  });
+
+  test('a plain krgrun needs memory, but no CPU', () => {
+    const [busy, pid] = [{ ...NODE, hasFreeCpu: false }, submit({ ignoresCpu: true })];
+    expect([startNext(0, { ...busy, availableBytes: -1 }), startNext(0, busy)]).toEqual([undefined, pid]);
+  });
+});
+
 describe('memory', () => {
   const submitMany = (): void => {
     for (let count = 0; count < 20; count++) submit();

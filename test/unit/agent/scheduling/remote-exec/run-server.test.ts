@@ -85,7 +85,7 @@ async function sendRunRequest(
     new PreExecMigrations(agent as unknown as RootAgentContext, { migrateAs }, {} as never, () => false),
     {} as never,
     {} as never,
-    {} as never,
+    { lacksMemory: () => false } as never,
     { start: () => Promise.resolve() } as never,
   );
   let closed: Promise<unknown> | undefined;

@@ -1,0 +1,117 @@
+// Tracks the size of the jobs on this node while the node is low on memory, for the memory guard. A job is a
+// guest, or the tree below a local process that has CAN_MIGRATE and uses a noticeable amount of memory. Programs
+// that migrate only under the administrator's automatic rule, such as a desktop's, are never frozen at home.
+import { hasCapability } from '../../../proto/capabilities';
+import type { NodeSets } from '../../../proto/node-sets';
+import type { AgentContext } from '../../context';
+import type { CapabilityStore } from '../../migration/trees/capability-store';
+import { findEnclosingJob } from '../../migration/trees/enclosing-job';
+import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
+import type { NodeProcess } from '../../platform/linux/process-table';
+
+/** A shell or make stays below this size, so that each of its large children is a job of its own. */
+const MIN_JOB_BYTES = 8 << 20;
+const MIN_GROWTH_BYTES = 1 << 20;
+/** Bounds the work of one scan. */
+const MAX_JOBS = 256;
+/** A job that is found at a lower age has just grown. */
+const NEW_JOB_MS = 2000;
+
+/** Times are `performance.now()` times. */
+export interface WatchedJob {
+  readonly root: NodeProcess;
+  readonly startedAtMs: number;
+  readonly nodes: NodeSets;
+  /** True if the job must not leave this node automatically. */
+  readonly isLocked: boolean;
+  readonly rssBytes: number;
+  /** The size at `grewAtMs`, or a later and smaller size. */
+  readonly baseBytes: number;
+  readonly grewAtMs: number;
+  readonly cpuTicks: number;
+  readonly activeAtMs: number;
+}
+
+export class JobWatch {
+  /** By root PID. */
+  jobs = new Map<number, WatchedJob>();
+
+  constructor(
+    private readonly agent: Pick<AgentContext, 'guests' | 'table'>,
+    private readonly capabilities: Pick<
+      CapabilityStore,
+      'sets' | 'nodeSets' | 'isLocked' | 'mightUseHomeGpu'
+    >,
+  ) {}
+
+  /** @param isFrozen returns whether a tree is frozen, and so is outside the cgroup that names its capabilities */
+  scan(nowMs: number, isFrozen: (pid: number) => boolean): void {
+    const { table } = this.agent;
+    table.refreshChanged();
+    const isKnown = ({ pid, stat }: NodeProcess): boolean =>
+      this.jobs.get(pid)?.root.stat.startTicks === stat.startTicks;
+    const roots = table
+      .all()
+      .filter((process) =>
+        isFrozen(process.pid) && isKnown(process) ? isAlive(process) : this.isJob(process),
+      )
+      .sort((left, right) => right.stat.rssBytes - left.stat.rssBytes)
+      .slice(0, MAX_JOBS)
+      .sort((left, right) => left.stat.startTicks - right.stat.startTicks);
+    const [jobs, covered] = [new Map<number, WatchedJob>(), new Set<NodeProcess>()];
+    for (const root of roots) {
+      if (covered.has(root)) continue;
+      const tree = table.treeOf(root);
+      for (const process of tree) covered.add(process);
+      const earlier = isKnown(root) ? this.jobs.get(root.pid) : undefined;
+      const settings = earlier !== undefined && isFrozen(root.pid) ? earlier : this.readSettings(root, nowMs);
+      jobs.set(root.pid, { ...settings, root, ...measure(tree, earlier, settings.startedAtMs, nowMs) });
+    }
+    this.jobs = jobs;
+  }
+
+  private isJob(process: NodeProcess): boolean {
+    if (!isAlive(process)) return false;
+    if (process.kind === 'guest') return this.agent.guests.get(process.pid) !== undefined;
+    if (process.stat.rssBytes < MIN_JOB_BYTES) return false;
+    return (
+      hasCapability(this.capabilities.sets(process).effective, 'CAN_MIGRATE') &&
+      findEnclosingJob(this.agent.table, this.capabilities, process) === undefined
+    );
+  }
+
+  private readSettings(
+    root: NodeProcess,
+    nowMs: number,
+  ): Pick<WatchedJob, 'startedAtMs' | 'nodes' | 'isLocked'> {
+    const guest = root.kind === 'guest' ? this.agent.guests.get(root.pid)?.record : undefined;
+    const ageMs = guest ? Date.now() - guest.startTimeMs : readUptimeMs() - root.stat.startTicks * TICK_MS;
+    const nodes = this.capabilities.nodeSets(root);
+    const isLocked = this.capabilities.isLocked(root) || this.capabilities.mightUseHomeGpu([root]);
+    return { startedAtMs: nowMs - ageMs, nodes, isLocked };
+  }
+}
+
+function isAlive({ kind, stat }: NodeProcess): boolean {
+  return (kind === 'local' || kind === 'guest') && stat.state !== 'Z';
+}
+
+function measure(
+  tree: readonly NodeProcess[],
+  earlier: WatchedJob | undefined,
+  startedAtMs: number,
+  nowMs: number,
+): Pick<WatchedJob, 'rssBytes' | 'baseBytes' | 'grewAtMs' | 'cpuTicks' | 'activeAtMs'> {
+  const rssBytes = tree.reduce((sum, { stat }) => sum + stat.rssBytes, 0);
+  const cpuTicks = tree.reduce((sum, { stat }) => sum + stat.cpuTicks, 0);
+  const { baseBytes = rssBytes, grewAtMs = nowMs - startedAtMs < NEW_JOB_MS ? nowMs : -Infinity } =
+    earlier ?? {};
+  const hasGrown = rssBytes >= baseBytes + MIN_GROWTH_BYTES;
+  return {
+    rssBytes,
+    baseBytes: hasGrown ? rssBytes : Math.min(baseBytes, rssBytes),
+    grewAtMs: hasGrown ? nowMs : grewAtMs,
+    cpuTicks,
+    activeAtMs: earlier?.cpuTicks === cpuTicks ? earlier.activeAtMs : nowMs,
+  };
+}
