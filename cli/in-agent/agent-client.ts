@@ -290,8 +290,12 @@ export function createAgentClient(
     destinations: (pid) =>
       call(controlMs, (options, callback) => client.destinations({ pid }, options, callback)),
     progress: (pid) => call(otherMs, (options, callback) => client.progress({ pid }, options, callback)),
-    finishedJobs: (request) =>
-      call(otherMs, (options, callback) => client.finishedJobs(request, options, callback)),
+    finishedJobs: async (request) =>
+      unwrapRefusal(
+        await call<FinishedJobsReply__Output>(otherMs, (options, callback) =>
+          client.finishedJobs(request, options, callback),
+        ),
+      ),
     history: (request) => call(otherMs, (options, callback) => client.history(request, options, callback)),
     close: () => client.close(),
   };
