@@ -7,6 +7,7 @@ import { compareDowntime, compareDrain } from './downtime';
 import { compareEqualMemory, compareMixedMemory } from './memory';
 import { compareCommands, compareFileCreation } from './overhead';
 import { compareOwner } from './owner';
+import { measureOverload } from './overload';
 import { countRoundTrips } from './round-trips';
 import { LAN_LATENCY_MS } from './user-lab';
 
@@ -22,6 +23,7 @@ const MEASUREMENTS: readonly (readonly [string, number, (budgetMs: number) => Pr
   ['build', 240, compareBuild],
   ['short-jobs', 130, compareShortJobs],
   ['crowd', 200, compareCrowd],
+  ['overload', 35, measureOverload],
   ['owner', 40, compareOwner],
   ['memory-equal', 100, compareEqualMemory],
   ['memory-mixed', 100, compareMixedMemory],

@@ -8,6 +8,8 @@ const TIMER_SLACK_MS = 1; // how early a timer may fire
 
 interface Loop {
   dueMs: number;
+  /** The period from which `dueMs` was computed. */
+  scheduledPeriodMs: number;
   readonly periodMs: () => number;
   readonly tick: () => Promise<void>;
 }
@@ -28,7 +30,7 @@ export function msUntilNextTick(nowMs: number, intervalMs: number, phaseMs: numb
 /**
  * Runs `work` every `intervalMs`, skips a tick while the previous run is unfinished, and logs exceptions.
  * While `isActive` returns false, the task runs at most once a second, which is enough to notice renewed
- * activity.
+ * activity. If the task itself notices the activity, the next tick already follows the short interval.
  *
  * @returns a function that stops the task
  */
@@ -49,9 +51,11 @@ export function every(
     } finally {
       busy = false;
     }
+    if (loops.has(loop)) hasten(loop, performance.now());
   };
   const loop: Loop = {
     dueMs: 0,
+    scheduledPeriodMs: intervalMs,
     tick,
     periodMs: () => (isActive() ? intervalMs : Math.max(intervalMs, IDLE_INTERVAL_MS)),
   };
@@ -65,7 +69,15 @@ export function every(
 }
 
 function schedule(loop: Loop, nowMs: number): void {
-  loop.dueMs = nowMs + msUntilNextTick(nowMs, loop.periodMs(), PHASE_MS);
+  loop.scheduledPeriodMs = loop.periodMs();
+  loop.dueMs = nowMs + msUntilNextTick(nowMs, loop.scheduledPeriodMs, PHASE_MS);
+}
+
+function hasten(loop: Loop, nowMs: number): void {
+  const periodMs = loop.periodMs();
+  if (periodMs >= loop.scheduledPeriodMs) return;
+  schedule(loop, nowMs);
+  armTimer();
 }
 
 function armTimer(): void {

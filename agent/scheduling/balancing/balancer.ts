@@ -15,6 +15,7 @@ import type { Decision, MigrateDecision, PlacedDecision } from '../../../schedul
 import type { PlacementSpec } from '../../../scheduler/state/requests';
 import { findUnnoticedExits } from '../../../scheduler/rules/exited-processes';
 import { isClusterIdle } from '../../../scheduler/state/idle-cluster';
+import { INITIAL_PACE, paceAfter, samplesQuickly } from '../../../scheduler/load/sampling-pace';
 import { step } from '../../../scheduler/scheduler';
 import { advertisedAdmission, createScheduler, type SchedulerState } from '../../../scheduler/state/state';
 import { explainPlacement } from '../../../scheduler/explain';
@@ -50,11 +51,7 @@ export class Balancer {
   /** Returns the memory that arriving guests may still take, if a cap applies. Set by the workstation. */
   admissibleGuestBytes = (): number | undefined => undefined;
   private stopSampling: () => void = () => undefined;
-  /**
-   * True if the node has so many processes that a sample exceeds the CPU budget. Sampling then slows to once
-   * a second.
-   */
-  private isSamplingExpensive = false;
+  private pace = INITIAL_PACE;
   private loads = new Map<number, number>();
   readonly userPresence: UserPresence;
   private readonly pendingPlacements = new Map<number, (placement: PlacedDecision) => void>();
@@ -147,7 +144,7 @@ export class Balancer {
       this.agent.config.balance.interval_ms,
       this.agent.log,
       () => this.agent.failpoints.trigger('sample-due').then(() => this.sample()),
-      () => !isIdle() && !this.isSamplingExpensive,
+      () => samplesQuickly(this.pace, isIdle()),
     );
     this.sample();
     gossip.start(isIdle);
@@ -162,8 +159,9 @@ export class Balancer {
     const usedBefore = process.cpuUsage();
     const { load, processes } = this.workload.sample(nowMs);
     const { user, system } = process.cpuUsage(usedBefore);
-    this.isSamplingExpensive =
+    const isExpensive =
       (user + system) / 1000 > MAX_SAMPLING_CPU_SHARE * this.agent.config.balance.interval_ms;
+    this.pace = paceAfter(this.pace, { isExpensive, unmeasured: load.unmeasured ?? 0, cpus: load.cpus });
     this.loads = new Map(processes.map((process) => [process.pid, process.load]));
     this.history.record(load.runnable, () => this.workload.activeProcesses(), Date.now());
     const memory = readMemory();

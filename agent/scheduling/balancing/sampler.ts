@@ -19,6 +19,8 @@ export interface LoadSample {
   /** The average number of busy CPUs, out of `cpus`. */
   readonly usedCpus: number;
   readonly cpus: number;
+  /** The number of runnable processes that are new, and that only the next sample can measure. */
+  readonly unmeasured?: number;
   /**
    * Usage by outer PID (the PID in the agent's namespace), for processes that have run since they were first
    * seen. The next sample mutates this map.
@@ -52,7 +54,7 @@ export class Sampler {
   sample(nowMs: number): LoadSample {
     this.table.refreshChanged();
     const periodNs = this.lastMs === undefined ? 0 : (nowMs - this.lastMs) * NS_PER_MS;
-    const load = { runnable: 0, guestRunnable: 0, usedCpus: 0 };
+    const load = { runnable: 0, guestRunnable: 0, usedCpus: 0, unmeasured: 0 };
     let seen = 0;
     for (const process of this.table.all()) {
       const counters = isMeasured(process) ? this.updateCounters(process, periodNs) : undefined;
@@ -60,6 +62,7 @@ export class Sampler {
       seen++;
       this.sleepTimes.record(counters.threads, nowMs);
       const used = this.usage.get(process.outerPid);
+      if (used === undefined && process.stat.state === 'R') load.unmeasured++;
       if (used === undefined) continue;
       load.runnable += used.runnable;
       load.usedCpus += used.cpus;

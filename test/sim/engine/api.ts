@@ -131,6 +131,11 @@ export interface SimulationOptions {
   readonly gossipEveryMs?: number;
   readonly sampleEveryMs?: number;
   /**
+   * Whether a sample decides the time of the next sample, as in the agent (scheduler/load/sampling-pace.ts). Off by
+   * default, because the published experiments ran without. An idle cluster then reacts later than a real one.
+   */
+  readonly pacesBursts?: boolean;
+  /**
    * Whether to run the SWIM failure detector. Default: true. Without the detector, all nodes always count as
    * alive.
    */

@@ -11,6 +11,7 @@ import type {
   PlacedDecision,
 } from '../../../../scheduler/state/decisions';
 import { findUnnoticedExits } from '../../../../scheduler/rules/exited-processes';
+import { INITIAL_PACE, paceAfter, samplesQuickly } from '../../../../scheduler/load/sampling-pace';
 import { isClusterIdle } from '../../../../scheduler/state/idle-cluster';
 import { step } from '../../../../scheduler/scheduler';
 import { Agent } from './agent';
@@ -163,25 +164,26 @@ export class Agents {
     world.after(Math.floor(timers() * this.gossipUs), GOSSIP_DUE, agent.id, agent.generation);
   }
 
+  // Samples less often while the cluster is idle, as agent/scheduling/balancing/balancer.ts does.
   private sample(agent: Agent): void {
     const { world } = this;
-    // Sample less often while the cluster is idle, as agent/scheduling/balancing/balancer.ts does.
-    const isSlow =
-      this.sampleUs < IDLE_SAMPLE_INTERVAL_US &&
-      isClusterIdle(agent.scheduler, agent.clock.nowMs(world.nowUs));
-    world.after(isSlow ? IDLE_SAMPLE_INTERVAL_US : this.sampleUs, SAMPLE, agent.id, agent.generation);
+    const isIdle = (): boolean => isClusterIdle(agent.scheduler, agent.clock.nowMs(world.nowUs));
+    const scheduleNext = (isQuick: boolean): void => {
+      const delayUs = isQuick ? this.sampleUs : Math.max(this.sampleUs, IDLE_SAMPLE_INTERVAL_US);
+      world.after(delayUs, SAMPLE, agent.id, agent.generation);
+    };
+    if (world.options.pacesBursts !== true) scheduleNext(!isIdle());
     for (const pid of findUnnoticedExits(agent.scheduler, (trackedPid) => this.has(agent.id, trackedPid)))
       this.stepScheduler(agent.id, { kind: 'ended', pid });
-    this.stepScheduler(
-      agent.id,
-      takeSample(
-        agent.id,
-        world.machine(agent.id),
-        agent.clock,
-        world.nowUs,
-        world.options.migration?.freezeMs ?? FREEZE_MS,
-      ),
-    );
+    const freezeMs = world.options.migration?.freezeMs ?? FREEZE_MS;
+    const event = takeSample(agent.id, world.machine(agent.id), agent.clock, world.nowUs, freezeMs);
+    this.stepScheduler(agent.id, event);
+    if (world.options.pacesBursts !== true) return;
+    const unmeasured = event.processes.filter(
+      ({ pid, runnable }) => runnable === 0 && world.processes.get(pid)?.state === 'running',
+    ).length;
+    const pace = paceAfter(INITIAL_PACE, { isExpensive: false, unmeasured, cpus: event.node.cpus });
+    scheduleNext(samplesQuickly(pace, isIdle()));
   }
 
   // Whether the PID exists on the node, either as the process itself or as its deputy (the stand-in that a

@@ -53,6 +53,20 @@ describe('periodic loops', () => {
     expect(ticks).toBeGreaterThan(35);
     stop();
   });
+
+  test('use the normal interval right after the tick that has noticed the need', async () => {
+    const timesMs: number[] = [];
+    const stop = every(
+      100,
+      log,
+      () => void timesMs.push(performance.now()),
+      () => timesMs.length > 0,
+    );
+    await jest.advanceTimersByTimeAsync(3_000);
+    stop();
+    const [firstMs = NaN, secondMs = NaN] = timesMs;
+    expect(secondMs - firstMs).toBeLessThan(200);
+  });
 });
 
 test('starts krgd with the same Node.js flags as the agents in a lab', () => {

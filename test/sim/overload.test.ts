@@ -1,0 +1,34 @@
+// Tests how soon an idle node has work after many plain `&` jobs have started on one home node of an idle cluster.
+import { simulate } from './engine/simulate';
+import { awk } from './workloads/catalog';
+
+/** Close to the downtime that an overloaded lab node has shown. */
+const FREEZE_MS = 500;
+
+// Returns the longest time until the first migration has finished. The start times cover all phases of the idle
+// cluster's one sample per second.
+function worstDelayMs(count: number, pacesBursts: boolean): number {
+  const delaysMs = Array.from({ length: 10 }, (_none, seed) => {
+    const startMs = 5000 + 100 * seed;
+    const { migrations } = simulate({
+      nodes: 2,
+      seed,
+      seconds: 11,
+      policy: 'balance',
+      pacesBursts,
+      migration: { freezeMs: FREEZE_MS },
+      workload: awk({ count, startMs }),
+    });
+    const moved = migrations.filter(({ outcome }) => outcome === 'moved');
+    return Math.min(...moved.map(({ atMs }) => atMs)) - startMs;
+  });
+  return Math.max(...delaysMs);
+}
+
+test.each([10, 60, 300])('an idle node has work within 3 s of the start of %i jobs', (count) => {
+  expect(worstDelayMs(count, true)).toBeLessThanOrEqual(3000);
+});
+
+test('a node that ignores the burst reacts at least half a second later', () => {
+  expect(worstDelayMs(60, false)).toBeGreaterThan(worstDelayMs(60, true) + 500);
+});
