@@ -247,7 +247,13 @@ test.each([
 test("accepts only so many CPU features from a node that a trusted node can pass on all nodes' lists", () => {
   const gossip = (nodes: number, count: number, length: number, sender: Sender): object => {
     const cpuFeatures = new Array<string>(count).fill('x'.repeat(length));
-    const facts = new Array<object>(nodes).fill({ node: 255, agentVersion: 'x'.repeat(128), cpuFeatures });
+    const labels = new Array<string>(16).fill('x'.repeat(32));
+    const facts = new Array<object>(nodes).fill({
+      node: 255,
+      agentVersion: 'x'.repeat(128),
+      cpuFeatures,
+      labels,
+    });
     const bytes = packageDefinition['krg.Peer']?.['Gossip']?.responseSerialize({ facts }) ?? Buffer.alloc(0);
     return decodeMessage('/krg.Peer/Gossip', 'response', bytes, sender);
   };
@@ -255,6 +261,19 @@ test("accepts only so many CPU features from a node that a trusted node can pass
   expect(gossip(1, 257, 24, untrusted)).toHaveProperty('problem');
   expect(gossip(1, 256, 25, untrusted)).toHaveProperty('problem');
   expect(Object.keys(gossip(255, 256, 24, { id: 17 }))).toEqual(['message']);
+});
+
+test.each([
+  [{ labels: ['\u001b[2J'] }],
+  [{ labels: ['a,b'] }],
+  [{ labels: ['x'.repeat(33)] }],
+  [{ labels: new Array<string>(17).fill('x') }],
+  [{ gpus: 65 }],
+])('rejects the gossiped facts %j', (facts) => {
+  const bytes = packageDefinition['krg.Peer']?.['Gossip']?.responseSerialize({ facts: [facts] });
+  expect(decodeMessage('/krg.Peer/Gossip', 'response', bytes ?? Buffer.alloc(0), { id: 17 })).toEqual({
+    problem: expect.stringMatching(/labels|gpus/),
+  });
 });
 
 test("does not fill the file system with the copy of a deleted file's image", async () => {

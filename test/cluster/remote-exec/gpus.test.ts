@@ -50,10 +50,10 @@ interface Job {
   readonly pid: number;
 }
 
-// The job prints its node, its variable and the GPUs that it can read. `body` runs next.
-async function submit(options: string, home = 'n1', body = 'read -r line'): Promise<Job> {
+// The job prints its node, its variable and the GPUs that it can read. `action` runs next.
+async function submit(options: string, home = 'n1', action = 'read -r line'): Promise<Job> {
   const readable = 'for gpu in /dev/gpu0 /dev/dri/gpu1; do head -c1 $gpu >/dev/null 2>&1 && echo $gpu; done';
-  const job = `echo started $(${PRINT_NODE}) [$CUDA_VISIBLE_DEVICES] $(${readable}); ${body}; exit 7`;
+  const job = `echo started $(${PRINT_NODE}) [$CUDA_VISIBLE_DEVICES] $(${readable}); ${action}; exit 7`;
   const script = `krgrun ${options} sh -c '${job}' <&0 & echo "pid $!"; wait $!; echo "status $?"`;
   const shell = lab.spawn(home, [...AS_ANNA, script], { cwd: '/' });
   return { shell, pid: Number((await shell.waitForOutput(/^pid (\d+)\n/m, TIMEOUT_MS))[1]) };
