@@ -91,6 +91,7 @@ test('records the memory holder of a process so that a restarted agent finds the
     const cgroups = {
       path: (name: string) => join(scratch, name),
       make: () => undefined,
+      restoreOrigin: (path: string) => path,
       isUserControlled: () => false,
       isFrozenOrUnderFrozen: () => false,
     } as unknown as Cgroups;
