@@ -4,10 +4,9 @@
 # then without the guard.
 set -u
 useradd -m anna && gcc -O1 -o /usr/bin/hog test/fixtures/hog.c || exit
+# A lab keeps its nodes' disks under /run, and the checkpoint quota is a share of that file system.
+mkdir /var/tmp/run && mount --bind /var/tmp/run /run || exit
 bin/krglab start --nodes 1 --disks shared >/dev/null || exit
-# The lab's own directories are in memory.
-bin/krglab exec n1 -- sh -c 'mkdir -p /var/tmp/images /run/krg/lib/suspended &&
-  mount --bind /var/tmp/images /run/krg/lib/suspended' || exit
 
 run_jobs() {
   local mib=$(($(awk '/^MemAvailable/ { print $2 }' /proc/meminfo) * 6 / 10240))
@@ -37,4 +36,5 @@ for balancing in on off; do
   bin/krglab exec n1 -- timeout 300 setpriv --reuid=anna --regid=anna --init-groups \
     bash -c "$(declare -f run_jobs); run_jobs" 2>/dev/null
   grep oom_kill /proc/vmstat
+  bin/krglab exec n1 -- krgadm log | grep 'disk of'
 done
