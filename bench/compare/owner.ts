@@ -9,7 +9,7 @@ const JOB_COUNT = 6;
 // Starts the jobs on n1, and returns once the scheduler has had 3 s to settle. Fails unless n2 has a guest.
 const START_JOBS = `for _ in $(seq ${JOB_COUNT}); do krgrun compute 600000 >/dev/null 2>&1 & echo $! >>jobs; done
   sleep 3; krgps -o node,comm | grep -E '^ *(n2|2) +compute' >/dev/null`;
-const STOP_JOBS = 'kill $(cat jobs); krgwait $(cat jobs) >/dev/null 2>&1 || true; rm jobs; sleep 1.5';
+const STOP_JOBS = 'kill -KILL $(cat jobs); rm jobs; sleep 3';
 
 /** Times a job of 3 s on n2, first on the empty machine, and then while a user of n1 has six endless jobs. */
 export function compareOwner(budgetMs: number): Promise<Row[]> {
