@@ -105,7 +105,7 @@ void report_process_exit(uint32_t index);
 
 /* inspect.c: reads the arguments and environment of a process that is blocked in execve(2). */
 
-enum file_kind { KIND_PROGRAM, KIND_SCRIPT, KIND_OTHER };
+enum file_kind { KIND_UNKNOWN, KIND_PROGRAM, KIND_SCRIPT, KIND_OTHER };
 
 /*
  * Returns whether the program may run on another node, judging by the arguments, the environment and
@@ -125,7 +125,7 @@ bool is_interpreter(const char *name);
 /* Starts the helper process, without waiting for the helper to become ready. */
 void start_memory_reader(void);
 
-/* Runs classify_executable() in the helper process. Returns KIND_OTHER if the result is not available in
+/* Runs classify_executable() in the helper process. Returns KIND_UNKNOWN if the result is not available in
  * time. */
 enum file_kind classify_user_executable(uid_t user, int fd);
 

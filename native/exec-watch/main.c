@@ -79,7 +79,7 @@ static void handle_exec_from_krgrun(pid_t pid, const char *name) {
  * memory reader, the helper process that reads the execve arguments from the calling process's memory.
  */
 static bool can_run_remotely(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
-    if (kind == KIND_OTHER || !is_single_threaded(pid)) return false;
+    if ((kind != KIND_PROGRAM && kind != KIND_SCRIPT) || !is_single_threaded(pid)) return false;
     if (user == 0) return inspect_execve(pid, kind, name);
     return (is_interpreter(name) || should_query_agent(name)) && inspect_user_execve(user, pid, kind, name);
 }
@@ -94,7 +94,8 @@ static bool handle_exec_event(pid_t pid, int event) {
     if (pid <= 0 || !has_distant_fork(pid) || !read_process_uid(pid, &user)) return false;
     enum file_kind kind = user == 0 ? classify_executable(event) : classify_user_executable(user, event);
     bool is_script_interpreter = is_interpreter_of_script(pid);
-    if (kind == KIND_SCRIPT) scripts[next_script++ % MAX_SCRIPTS] = pid;
+    /* An unknown file may be a script, whose interpreter must not be taken for the program. */
+    if (kind == KIND_SCRIPT || kind == KIND_UNKNOWN) scripts[next_script++ % MAX_SCRIPTS] = pid;
     if (is_script_interpreter) return false;
     read_file_name(event, exec.name);
     if (strcmp(exec.name, "krgrun") == 0) return false; /* krgrun decides the placement itself */

@@ -23,8 +23,11 @@ static const int READ_TIMEOUT_MS = 100;
 /* How long a timeout excludes a user. A busy disk can delay the read of a file without anybody's fault. */
 static const long long MEMORY_BLOCK_MS = 60000, FILE_BLOCK_MS = 2000;
 enum { MAX_BLOCKED_USERS = 32, BUDGET_SLOTS = 256 };
-/* A user's queries may take a quarter of the time, after a burst of one second. */
-static const long long COST_FACTOR = 4, BURST_US = 1000000;
+/*
+ * A user's queries may take a quarter of the time, after a burst of one second. All queries together may take
+ * half of the time, because a user may have many subordinate UIDs.
+ */
+static const long long USER_COST_FACTOR = 4, TOTAL_COST_FACTOR = 2, MAX_DEBT_US = 4000000;
 
 struct inspection {
     pid_t pid;
@@ -51,7 +54,7 @@ static struct blocked_user {
  * By UID modulo BUDGET_SLOTS, the time at which a user's past queries are paid off (generic cell rate
  * algorithm). Every execve on the node waits during a query, and a user chooses what a query costs.
  */
-static long long paid_off_us[BUDGET_SLOTS];
+static long long paid_off_us[BUDGET_SLOTS], total_paid_off_us;
 
 static _Noreturn void run_reader(int socket) {
     struct inspection inspection = {0};
@@ -119,24 +122,30 @@ static void abandon_reader(uid_t user, long long block_ms) {
     }
 }
 
+static void charge(long long *paid_off, long long start_us, long long cost_us) {
+    *paid_off = (*paid_off > start_us ? *paid_off : start_us) + cost_us;
+}
+
 /* Classifies `file`, or inspects the process if `file` is -1. Returns false if no result is available. */
 static bool query_reader(uid_t user, struct inspection *inspection, int file) {
     long long start_us = now_us(), *paid_off = &paid_off_us[user % BUDGET_SLOTS];
-    if (*paid_off - start_us > BURST_US * COST_FACTOR || is_user_blocked(user) || !ensure_reader())
-        return false;
+    if (*paid_off - start_us > MAX_DEBT_US || total_paid_off_us - start_us > MAX_DEBT_US) return false;
+    if (is_user_blocked(user) || !ensure_reader()) return false;
     struct pollfd answer = {.fd = reader, .events = POLLIN};
     bool is_answered =
         send_with_fd(reader, inspection, sizeof *inspection, file) == 0 &&
         poll(&answer, 1, READ_TIMEOUT_MS) == 1 &&
         recv(reader, inspection, sizeof *inspection, MSG_DONTWAIT) == (ssize_t)sizeof *inspection;
-    *paid_off = (*paid_off > start_us ? *paid_off : start_us) + (now_us() - start_us) * COST_FACTOR;
+    long long elapsed_us = now_us() - start_us;
+    charge(paid_off, start_us, elapsed_us * USER_COST_FACTOR);
+    charge(&total_paid_off_us, start_us, elapsed_us * TOTAL_COST_FACTOR);
     if (!is_answered) abandon_reader(user, file >= 0 ? FILE_BLOCK_MS : MEMORY_BLOCK_MS);
     return is_answered;
 }
 
 enum file_kind classify_user_executable(uid_t user, int fd) {
-    struct inspection inspection = {.kind = KIND_OTHER};
-    return query_reader(user, &inspection, fd) ? inspection.kind : KIND_OTHER;
+    struct inspection inspection = {.kind = KIND_UNKNOWN};
+    return query_reader(user, &inspection, fd) ? inspection.kind : KIND_UNKNOWN;
 }
 
 bool inspect_user_execve(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
