@@ -110,9 +110,10 @@ static inline int opens_program(uint32_t flags) {
 enum { MAPPING_CONFLICT = EBUSY };
 
 /*
- * Flags that the remote end sets in the unused field of a FUSE_GETATTR or FUSE_MKNOD for a named pipe or a
- * socket (remote/held-calls.h). With CONNECTS_PROCESSES, the calling process is about to open the pipe, or to
- * bind or connect to the socket. Such a request carries the PID of the process tree.
+ * Flags that the remote end sets in the unused field of a FUSE_GETATTR or FUSE_MKNOD for a named pipe, a
+ * socket or a directory (remote/held-calls.h). With CONNECTS_PROCESSES, the calling process is about to open
+ * the pipe, to bind or connect to the socket, or to lock the directory. Such a request carries the PID of the
+ * process tree.
  */
 enum { CALL_INSPECTED = 1, CONNECTS_PROCESSES = 2 };
 
@@ -121,6 +122,9 @@ enum { CALL_INSPECTED = 1, CONNECTS_PROCESSES = 2 };
  * node. native/resume-wait/main.c recognizes WRONG_NODE.
  */
 enum { RECALL_PENDING = EINPROGRESS, WRONG_NODE = EREMOTE };
+
+/* The attribute that the remote node's kernel reads before it locks a directory (init/flock-hook.h). */
+#define DIRECTORY_LOCK_ATTRIBUTE "user.krg.flock"
 
 static inline uint32_t call_flags(uint32_t opcode, const void *argument) {
     if (opcode == FUSE_MKNOD) return ((const struct fuse_mknod_in *)argument)->padding;

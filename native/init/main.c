@@ -7,8 +7,9 @@
  * no ordering and no logging.
  *
  *   krg-init [--pids LOW:HIGH] [--first-pid N] [--pid-max N] [--pid-file FILE]
- *            [--mount-proc] [--ready FD] [--respawn] [-- COMMAND [ARGS...]]
+ *            [--mount-proc] [--flock-hook FILE] [--ready FD] [--respawn] [-- COMMAND [ARGS...]]
  */
+#include "init/flock-hook.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/text-files.h"
@@ -38,6 +39,7 @@ struct init_options {
     const char *pid_file; /* NULL: none */
     int ready_fd;         /* -1: none */
     bool mount_proc;
+    const char *flock_hook_file; /* created if the hook of flock-hook.h is attached; NULL: no hook */
     bool respawn;
     char **command; /* NULL-terminated argv; NULL: no command */
 };
@@ -63,10 +65,15 @@ static void parse_range(char *text, struct init_options *options) {
 /* Parses argv. On invalid usage, prints a message and exits with status 2. */
 static void parse_options(int argc, char **argv, struct init_options *options) {
     static const struct option long_options[] = {
-        {"pids", required_argument, NULL, 'p'},    {"first-pid", required_argument, NULL, 'F'},
-        {"pid-max", required_argument, NULL, 'm'}, {"pid-file", required_argument, NULL, 'f'},
-        {"ready", required_argument, NULL, 'r'},   {"mount-proc", no_argument, NULL, 'M'},
-        {"respawn", no_argument, NULL, 'R'},       {0},
+        {"pids", required_argument, NULL, 'p'},
+        {"first-pid", required_argument, NULL, 'F'},
+        {"pid-max", required_argument, NULL, 'm'},
+        {"pid-file", required_argument, NULL, 'f'},
+        {"ready", required_argument, NULL, 'r'},
+        {"mount-proc", no_argument, NULL, 'M'},
+        {"respawn", no_argument, NULL, 'R'},
+        {"flock-hook", required_argument, NULL, 'L'},
+        {0},
     };
     long number;
     *options = (struct init_options){.ready_fd = -1};
@@ -88,6 +95,7 @@ static void parse_options(int argc, char **argv, struct init_options *options) {
             options->ready_fd = (int)number;
             break;
         case 'M': options->mount_proc = true; break;
+        case 'L': options->flock_hook_file = optarg; break;
         case 'R': options->respawn = true; break;
         default: exit(EXIT_USAGE);
         }
@@ -146,6 +154,12 @@ static void mount_private_proc(void) {
         die(EXIT_REFUSED, "cannot disable mount propagation to the parent namespace: %m");
     if (mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) != 0)
         die(EXIT_REFUSED, "cannot mount /proc: %m");
+}
+
+/* Records the result for `krgadm doctor`. Most of krg works without the hook, so a failure is not fatal. */
+static void start_flock_hook(const char *status_file) {
+    if (attach_flock_hook()) replace_file(status_file, "");
+    else unlink(status_file);
 }
 
 static void raise_pid_max(long pid_max) {
@@ -298,6 +312,8 @@ int main(int argc, char **argv) {
     open_signalfd(&init);
     if (init.options.ready_fd > 2 && fcntl(init.options.ready_fd, F_SETFD, FD_CLOEXEC) != 0)
         die(EXIT_USAGE, "--ready %d: no such descriptor", init.options.ready_fd);
+    /* Before the PID file, which admits guests. */
+    if (init.options.flock_hook_file != NULL) start_flock_hook(init.options.flock_hook_file);
     if (init.options.pid_file != NULL) write_pid_file(init.options.pid_file);
     if (init.options.mount_proc) mount_private_proc();
     if (init.options.pid_max != 0) raise_pid_max(init.options.pid_max);

@@ -54,6 +54,8 @@ export interface MachineFacts extends DoctorRequest {
     readonly release: string;
     readonly canCheckpoint: boolean;
     readonly missingDevices: readonly string[];
+    /** Whether krg-init has attached the hook that reports guests' locks on directories. */
+    readonly hasFlockHook: boolean;
   };
   readonly criu: {
     readonly command: string;

@@ -21,6 +21,8 @@ const NODE_WARNING_MS = 30 * DAY_MS;
 const AUTHORITY_WARNING_MS = 180 * DAY_MS;
 const MIN_FREE_BYTES = 8 << 20;
 const LOW_FREE_BYTES = 64 << 20;
+const NO_FLOCK_HOOK =
+  "; guests' directory locks do not exclude other nodes (needs Linux 6.8 and the security module bpf)";
 const NOT_FOR_ROOTLESS = skipped('not needed by a rootless agent');
 
 /** The fix for every problem with a clock. */
@@ -28,7 +30,8 @@ export const CLOCK_FIX =
   'Compare `date -u` with the real time, and synchronize the machine whose clock is wrong:\ntimedatectl set-ntp true';
 
 /** Checks the kernel's version, build options and devices, and lists the features that it lacks. */
-export const checkKernel: Check = ({ kernel: { release, canCheckpoint, missingDevices }, isRootless }) => {
+export const checkKernel: Check = ({ kernel, isRootless, agent }) => {
+  const { release, canCheckpoint, missingDevices, hasFlockHook } = kernel;
   if (isRootless) return [NOT_FOR_ROOTLESS];
   if (!isKernelAtLeast(release, MIN_KERNEL))
     return [failed(`Linux ${release} is too old`, `Boot Linux ${MIN_KERNEL} or later.`)];
@@ -49,7 +52,8 @@ export const checkKernel: Check = ({ kernel: { release, canCheckpoint, missingDe
     ({ since, feature }) => `${feature} (${since})`,
   );
   const note = absent.length === 0 ? '' : `; a newer kernel adds ${absent.join(', ')}`;
-  return problems.length > 0 ? problems : [passed(`Linux ${release}${note}`)];
+  const lockNote = hasFlockHook || !agent.ok ? '' : NO_FLOCK_HOOK;
+  return problems.length > 0 ? problems : [passed(`Linux ${release}${note}${lockNote}`)];
 };
 
 /** Checks that CRIU runs, has a tested version, may trace processes and passes the self-test. */

@@ -1,6 +1,6 @@
 // Brings a process tree back to its home node at the request of the tree's file server. The server asks when a
 // local process opens a file that the tree has mapped writable (native/homefs/home/recalls.h), and when the
-// tree is about to use a named pipe or a Unix socket (native/homefs/home/special-files.h).
+// tree is about to use a named pipe, a Unix socket or a directory lock (native/homefs/home/special-files.h).
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Refusal } from '../../../proto';
 import type { AgentContext } from '../../context';
@@ -8,7 +8,7 @@ import { decodeControl, encodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 
 const MAPPING_REASON = 'a process on the home node has opened a file that the process has mapped writable';
-const SPECIAL_FILE_REASON = 'the process uses a named pipe or a Unix socket';
+const SPECIAL_FILE_REASON = 'the process uses a named pipe or a Unix socket, or locks a directory';
 // Transient refusals. The server keeps the tree waiting, and asks again.
 const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
   'exited-during-preflight',

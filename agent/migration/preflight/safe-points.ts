@@ -56,6 +56,24 @@ export function unsafePointReason(
   return pair && refusal('directory-walk', { pid: pair.pid });
 }
 
+/**
+ * Like {@link unsafePointReason}, for a tree that may be blocked in flock(2) on the `locking` paths. Only the home
+ * node's kernel can lock a directory for all nodes. A tree that waits there must stay, and a tree that homefs
+ * holds in the call (`isServed`) must be able to return.
+ */
+export function unsafePointWhileLocking(
+  signs: WalkSigns,
+  carried: readonly string[] | undefined,
+  locking: ReadonlySet<string>,
+  isServed: boolean,
+): Refusal | undefined {
+  const awaited = signs.directories.find(({ fd }) => locking.has(fd.link));
+  if (awaited !== undefined && !isServed)
+    return refusal('directory-open', { pid: awaited.pid, fd: awaited.fd.fd, path: awaited.fd.link });
+  const directories = signs.directories.filter(({ fd }) => fd.pos !== 0 || !locking.has(fd.link));
+  return unsafePointReason({ ...signs, directories }, carried);
+}
+
 // Recognizes a directory that has never been read, and is open only to be locked or to be passed to other
 // programs, as by `flock DIRECTORY COMMAND` or `exec 9<DIRECTORY`. The libraries that walk directories open
 // them close-on-exec. An offset of 0 alone proves nothing, because fts(3) reopens each parent through "..".

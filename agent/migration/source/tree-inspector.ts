@@ -22,6 +22,7 @@ import {
   type Refusal,
 } from '../../../proto/errors';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
+import { sandboxOf } from '../trees/tree-sandbox';
 import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
@@ -48,9 +49,10 @@ import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../pla
 import { isNonCanonical } from '../../platform/linux/terminal';
 import { mappedFileLockerReason, sharedWritableMaps } from '../preflight/shared-resources';
 import { DescriptorIndex } from '../preflight/descriptor-index';
+import { pathsBeingLocked } from '../preflight/blocked-calls';
 import { gatherTreeFacts } from '../preflight/large-trees';
 import { memoryPolicyReason } from '../preflight/memory-policies';
-import { directoryFingerprints, unsafePointReason } from '../preflight/safe-points';
+import { directoryFingerprints, unsafePointReason, unsafePointWhileLocking } from '../preflight/safe-points';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 
 import {
@@ -151,7 +153,10 @@ export class TreeInspector {
 
   /** Returns why the tree is not at a safe point (preflight/safe-points.ts), or undefined if it is. */
   whyUnsafe(root: NodeProcess, facts: TreeFacts): Refusal | undefined {
-    return unsafePointReason(facts, this.agent.guests.get(root.pid)?.record.openDirectories);
+    const carried = this.agent.guests.get(root.pid)?.record.openDirectories;
+    if (facts.directories.length === 0) return unsafePointReason(facts, carried);
+    const isServed = sandboxOf(this.agent, root)?.hasFiles === true;
+    return unsafePointWhileLocking(facts, carried, pathsBeingLocked(facts.processes), isServed);
   }
 
   private whyFrozenOrInJob(root: NodeProcess): Refusal | undefined {

@@ -2,7 +2,7 @@
 // is a process that migrated to this node. krg-init is PID 1 of the namespace, and the namespace outlives the
 // agent.
 import { openSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { guestRange, pidMax } from '../../../proto/pid';
 import { spawn } from './child-process';
@@ -64,6 +64,11 @@ export class SupervisedNamespace implements GuestNamespace {
   }
 }
 
+/** Returns the file that exists if guests' locks on directories reach homefs (native/init/flock-hook.h). */
+export function flockHookFile(runDirectory: string): string {
+  return join(runDirectory, 'flock-hook');
+}
+
 async function openGuestNamespace(
   runDirectory: string,
   nativeDirectory: string,
@@ -90,6 +95,8 @@ function startInit(pidFile: string, init: string, node: number): void {
   const unshare = ['--pid', '--mount', '--propagation', 'slave', '--fork', '--'];
   const options = [
     '--mount-proc',
+    '--flock-hook',
+    flockHookFile(dirname(pidFile)),
     '--pid-max',
     String(pidMax()),
     '--pids',

@@ -1,4 +1,4 @@
-/* Recalls the process trees that use named pipes or Unix sockets. See special-files.h. */
+/* Recalls the process trees that use named pipes, Unix sockets or directory locks. See special-files.h. */
 #include "homefs/home/special-files.h"
 
 #include "homefs/home/exports.h"
@@ -114,6 +114,8 @@ static bool holds_credentials(uint32_t node) {
 int admit_special_file_use(const struct request *request) {
     uint64_t node = request->in.nodeid;
     uint32_t type = type_of_node(node);
+    if (type == S_IFDIR && request->in.opcode == FUSE_GETATTR) /* a lock; bind(2) sends FUSE_MKNOD */
+        return !is_server_restricted() && recall_tree(request->in.pid) ? -RECALL_PENDING : -WRONG_NODE;
     if (is_server_restricted()) return type == S_IFIFO && !is_private(node) ? -WRONG_NODE : 0;
     /* An outside client of a private socket gets an error, but the peer of a named pipe would hang. */
     if (type == 0 || (type != S_IFIFO && is_private(node))) return 0;

@@ -1,8 +1,9 @@
 /*
- * Named pipes and Unix sockets, in the homefs file server on the home node. A kernel connects only its own
- * processes through such a file, and FUSE carries none of the data. A process tree that is about to use such
- * a file is therefore recalled: the agent migrates the tree to the home node, where the system call starts
- * again. remote/held-calls.h describes the other end. Thread-safe.
+ * Named pipes, Unix sockets and directory locks, in the homefs file server on the home node. A kernel
+ * connects only its own processes through such a file, and FUSE carries neither the data nor a directory's
+ * locks. A process tree that is about to use such a file or lock is therefore recalled: the agent migrates
+ * the tree to the home node, where the system call starts again. remote/held-calls.h describes the other end.
+ * Thread-safe.
  */
 #pragma once
 #include "homefs/home/replies.h"

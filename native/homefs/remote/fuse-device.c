@@ -212,7 +212,7 @@ static bool is_observable(const struct fuse_in_header *in) {
 static void handle_request(struct fuse_in_header *in) {
     static _Alignas(8) char body[MAX_MESSAGE_BYTES]; /* only one thread reads requests */
     uint64_t kernel_unique = in->unique;
-    if (answer_dry_run(in)) return;
+    if (answer_dry_run(in) || hold_directory_lock(in)) return;
     int cached_result = serve_from_cache(in, sequence, body);
     if (cached_result != CACHE_MISS) {
         reply_to_kernel(kernel_unique, cached_result < 0 ? cached_result : 0, body,

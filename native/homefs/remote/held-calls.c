@@ -1,4 +1,4 @@
-/* Holds the system calls that would use a named pipe or a Unix socket. See held-calls.h. */
+/* Holds the system calls that would use a named pipe, a Unix socket or a directory lock. See held-calls.h. */
 #include "homefs/remote/held-calls.h"
 
 #include "homefs/mapping-helper.h"
@@ -24,7 +24,7 @@ enum { REPEAT_INTERVAL_MS = 20, INSPECTION_RETRY_MS = 1, INSPECTION_TIMEOUT_MS =
 static struct held_call {
     struct held_call *next;
     uint64_t kernel_unique;
-    uint32_t type; /* S_IFIFO or S_IFSOCK; 0 once the call has been inspected */
+    uint32_t type; /* S_IFIFO, S_IFSOCK or S_IFDIR; 0 once the call has been inspected */
     long long since_ms, due_ms;
     struct fuse_in_header in; /* `pid` is the thread; the request's body follows */
 } *first, **last = &first;
@@ -51,6 +51,21 @@ static void hold(const struct fuse_in_header *in, uint64_t kernel_unique, uint32
     append_call(call, type == 0 ? REPEAT_INTERVAL_MS : 0);
 }
 
+bool hold_directory_lock(const struct fuse_in_header *in) {
+    const char *name = (const char *)(in + 1) + sizeof(struct fuse_getxattr_in);
+    if (in->opcode != FUSE_GETXATTR || strcmp(name, DIRECTORY_LOCK_ATTRIBUTE) != 0) return false;
+    /* The home decides on a FUSE_GETATTR, as for a named pipe, and always replies with an error. */
+    struct {
+        struct fuse_in_header in;
+        struct fuse_getattr_in getattr;
+    } request = {.in = *in};
+    request.in.opcode = FUSE_GETATTR;
+    request.in.len = sizeof request;
+    request.in.unique &= ~RESEND_BIT;
+    hold(&request.in, in->unique, in->pid, S_IFDIR);
+    return true;
+}
+
 bool hold_request(const struct fuse_in_header *in, uint64_t kernel_unique) {
     if (in->opcode != FUSE_MKNOD || !S_ISSOCK(((const struct fuse_mknod_in *)(const void *)(in + 1))->mode))
         return false;
@@ -74,6 +89,7 @@ bool hold_after_reply(const struct fuse_in_header *in, uint64_t kernel_unique, u
 /* agent/migration/source/cut-calls.ts has the same list of calls. */
 static bool connects_processes(const struct held_call *call, int number) {
     if (call->in.opcode == FUSE_MKNOD) return number == SYS_bind;
+    if (call->type == S_IFDIR) return number == SYS_flock; /* fcntl(2) takes only read locks on a directory */
     if (call->type == S_IFIFO)
         return number == SYS_open || number == SYS_creat || number == SYS_openat || number == SYS_openat2;
     return number == SYS_connect || number == SYS_sendto || number == SYS_sendmsg || number == SYS_sendmmsg;
@@ -112,6 +128,7 @@ static void continue_call(struct held_call *call) {
     bool needs_tree = thread != 0 && (call->in.opcode == FUSE_MKNOD ||
                                       (call_flags(call->in.opcode, &call->in + 1) & CONNECTS_PROCESSES) != 0);
     if (must_fail) reply_to_kernel(call->kernel_unique, -WRONG_NODE, NULL, 0);
+    else if (call->type == S_IFDIR && !needs_tree) reply_to_kernel(call->kernel_unique, -ENODATA, NULL, 0);
     else forward(&call->in, call->kernel_unique, needs_tree ? find_tree_pid(thread) : NO_TREE);
     free(call);
 }

@@ -1,11 +1,13 @@
 /*
- * Holds the system calls that would use a named pipe or a Unix socket of the home's files, in `krg-homefs
- * remote`, while the home node recalls the process tree (home/special-files.h).
+ * Holds the system calls that would use a named pipe or a Unix socket of the home's files, or lock one of the
+ * home's directories, in `krg-homefs remote`, while the home node recalls the process tree
+ * (home/special-files.h).
  *
  * FUSE does not report such a call. The kernel does check the file's permissions first, with a FUSE_GETATTR,
- * and bind(2) causes a FUSE_MKNOD. This module finds out which call has caused the request, and repeats the
- * request until the home has decided. A thread cannot be frozen while it waits for a reply. When the tree is
- * being frozen, the call therefore fails with WRONG_NODE, which the agent turns into a restart of the call.
+ * bind(2) causes a FUSE_MKNOD, and flock(2) causes a FUSE_GETXATTR through init/flock-hook.h. This module
+ * finds out which call has caused the request, and repeats the request until the home has decided. A thread
+ * cannot be frozen while it waits for a reply. When the tree is being frozen, the call therefore fails with
+ * WRONG_NODE, which the agent turns into a restart of the call.
  */
 #pragma once
 #include <linux/fuse.h>
@@ -17,6 +19,9 @@ typedef void request_forwarder(struct fuse_in_header *in, uint64_t kernel_unique
 
 /* Starts the thread that inspects and repeats the held requests. */
 void start_held_calls(request_forwarder *forward);
+
+/* Takes over a new request of the kernel that announces a lock. Returns false for every other request. */
+bool hold_directory_lock(const struct fuse_in_header *in);
 
 /* Takes over a new request of the kernel that creates a socket. Returns false for every other request. */
 bool hold_request(const struct fuse_in_header *in, uint64_t kernel_unique);
