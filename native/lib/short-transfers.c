@@ -11,9 +11,11 @@
 
 #include <elf.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ptrace.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
@@ -56,12 +58,6 @@ static bool read_memory(int memory, uint64_t address, void *data, size_t size) {
 
 static bool write_memory(int memory, uint64_t address, const void *data, size_t size) {
     return pwrite(memory, data, size, (off_t)address) == (ssize_t)size;
-}
-
-/* Unlike /proc/PID/mem, obeys the page protections. The thread chooses its stack pointer and the data. */
-static bool write_stack(pid_t tid, uint64_t address, void *data, size_t size) {
-    struct iovec local = {data, size}, remote = {(void *)address, size};
-    return process_vm_writev(tid, &local, 1, &remote, 1, 0) == (ssize_t)size;
 }
 
 static bool has_code(int memory, uint64_t address, size_t size) {
@@ -158,7 +154,7 @@ static bool advance_buffer(unsigned long long *address, unsigned long long *size
 }
 
 /* Copies the remaining vectors of writev(2) to the stack. Returns false if no bytes remain, or on failure. */
-static bool advance_vectors(int memory, pid_t tid, struct user_regs_struct *call) {
+static bool advance_vectors(int memory, struct user_regs_struct *call) {
     static struct iovec vectors[MAX_VECTORS];
     uint64_t count = call->rdx, skipped = call->rax;
     if (count > MAX_VECTORS || !read_memory(memory, call->rsi, vectors, count * sizeof *vectors))
@@ -169,25 +165,25 @@ static bool advance_vectors(int memory, pid_t tid, struct user_regs_struct *call
     *next = (struct iovec){(char *)next->iov_base + skipped, next->iov_len - skipped};
     call->rdx = count;
     call->rsi = call->rsp -= count * sizeof *next;
-    return write_stack(tid, call->rsi, next, count * sizeof *next);
+    return write_memory(memory, call->rsi, next, count * sizeof *next);
 }
 
 /* Copies the header of sendmsg(2) too. The control messages have left with the first byte. */
-static bool advance_message(int memory, pid_t tid, struct user_regs_struct *call) {
+static bool advance_message(int memory, struct user_regs_struct *call) {
     struct msghdr message;
     struct user_regs_struct vectors = *call;
     if (!read_memory(memory, call->rsi, &message, sizeof message)) return false;
     vectors.rsi = (uintptr_t)message.msg_iov;
     vectors.rdx = message.msg_iovlen;
-    if (!advance_vectors(memory, tid, &vectors)) return false;
+    if (!advance_vectors(memory, &vectors)) return false;
     message = (struct msghdr){.msg_iov = (struct iovec *)(uintptr_t)vectors.rsi, .msg_iovlen = vectors.rdx};
     call->rsi = call->rsp = vectors.rsp - sizeof message;
-    return write_stack(tid, call->rsi, &message, sizeof message);
+    return write_memory(memory, call->rsi, &message, sizeof message);
 }
 
-static bool advance_arguments(int memory, pid_t tid, struct user_regs_struct *call) {
-    if (call->orig_rax == SYS_sendmsg) return advance_message(memory, tid, call);
-    if (call->orig_rax == SYS_writev) return advance_vectors(memory, tid, call);
+static bool advance_arguments(int memory, struct user_regs_struct *call) {
+    if (call->orig_rax == SYS_sendmsg) return advance_message(memory, call);
+    if (call->orig_rax == SYS_writev) return advance_vectors(memory, call);
     return call->orig_rax == SYS_getrandom ? advance_buffer(&call->rdi, &call->rsi, call->rax)
                                            : advance_buffer(&call->rsi, &call->rdx, call->rax);
 }
@@ -201,12 +197,19 @@ static bool enter_stub(int memory, pid_t tid, struct user_regs_struct *call) {
     if (is_in_stub && !read_memory(memory, call->rsp, &frame, sizeof frame)) return false;
     frame.transferred += call->rax;
     call->rsp = (frame.rsp - RED_ZONE_BYTES) & ~15ULL;
-    if (!advance_arguments(memory, tid, call) || (!is_in_stub && (stub = place_stub(memory, tid)) == 0))
+    if (!advance_arguments(memory, call) || (!is_in_stub && (stub = place_stub(memory, tid)) == 0))
         return false;
     call->rsp -= sizeof frame;
     call->rip = stub + SYSCALL_BYTES;
     call->rax = -(unsigned long long)ERESTARTNOHAND;
-    return write_stack(tid, call->rsp, &frame, sizeof frame);
+    return write_memory(memory, call->rsp, &frame, sizeof frame);
+}
+
+/* Another thread's execve(2) kills a traced leader, and gives the leader's ID to the new program. */
+static bool is_still_traced(pid_t tid) {
+    siginfo_t stop;
+    return ptrace(PTRACE_GETSIGINFO, tid, NULL, &stop) == 0 &&
+           stop.si_code != (SIGTRAP | PTRACE_EVENT_EXEC << 8);
 }
 
 void continue_short_transfer(pid_t tid, struct user_regs_struct *registers) {
@@ -216,6 +219,6 @@ void continue_short_transfer(pid_t tid, struct user_regs_struct *registers) {
     snprintf(path, sizeof path, "/proc/%d/mem", tid);
     const int memory = open(path, O_RDWR | O_CLOEXEC);
     if (memory < 0) return;
-    if (enter_stub(memory, tid, &call)) *registers = call;
+    if (is_still_traced(tid) && enter_stub(memory, tid, &call)) *registers = call;
     close(memory);
 }
