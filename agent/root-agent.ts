@@ -320,6 +320,8 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   capabilities.on('changed', () => memoryGuard.onJobStarted());
   const resumer = new Resumer(agent, balancer, frozenTrees, migrator);
   const queue = new QueueService(agent, balancer, () => resumer.nodesForNewJobs());
+  queue.learnFrom(accounting);
+  balancer.countQueuedJobs = () => queue.waitingCount;
   const listing = new ProcessListing(
     agent,
     treeInspector,
@@ -687,6 +689,7 @@ function periodicWork(
     { intervalMs: 250, work: () => resumer.resumeNext(), isActive: () => resumer.hasSuspendedJobs },
     { intervalMs: 5000, work: () => resumer.removeUnusedImages() },
     { intervalMs: 50, work: () => queue.dispatch(), isActive: () => queue.hasWaitingJobs },
+    { intervalMs: 1000, work: () => queue.exchange.exchangeReports() },
     { intervalMs: 250, work: () => queue.measure(), isActive: () => queue.hasJobs },
     { intervalMs: 2000, work: () => superviseGuestNamespace(agent) },
     {

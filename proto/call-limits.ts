@@ -122,6 +122,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   ExportFiles: limits(SMALL, MEDIUM),
   FileBarrier: limits(SMALL),
   JobUsage: limits(SMALL),
+  ExchangeQueues: limits(SMALL),
   SandboxUsage: limits(SMALL),
   EndSandbox: limits(SMALL),
 };

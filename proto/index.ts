@@ -225,6 +225,8 @@ export type * from './generated/krg/FinishedJob';
 export type * from './generated/krg/FinishedJobsReply';
 export type * from './generated/krg/FinishedJobsRequest';
 export type * from './generated/krg/TreeUsage';
+export type * from './generated/krg/QueueExchangeReply';
+export type * from './generated/krg/QueueExchangeRequest';
 export type * from './generated/krg/RefusedCall';
 export type * from './generated/krg/Viewer';
 export type * from './generated/krg/WatchRequest';

@@ -25,6 +25,8 @@ export interface NodeRow {
   readonly silentS: number;
   /** The number of idle processes, which the feed does not list individually. */
   readonly idle: number;
+  /** The number of jobs that wait in the node's queue. */
+  readonly queued: number;
 }
 
 /** A process. The feed lists only processes that are active, run on a remote node, or are migrating. */

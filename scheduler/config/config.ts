@@ -305,3 +305,9 @@ export const DEFAULT_GOSSIP: GossipConfig = {
   urgentSpacingMs: 100,
   entryTtlMs: 60_000,
 };
+
+/**
+ * The settings of a real agent, whose table has space for every node. The queue needs the report of a node on
+ * which a job has just ended, however large the cluster is.
+ */
+export const AGENT_GOSSIP: GossipConfig = { ...DEFAULT_GOSSIP, tableSize: 256 };

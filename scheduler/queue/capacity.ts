@@ -3,7 +3,7 @@
 import { mayRunOn } from '../../proto/node-sets';
 import { mayBeDeadlocked } from './deadlock';
 import type { MemoryHistory } from './memory-history';
-import type { Admission, Obstacle, QueuedJob, QueueNode, RunningJob } from './types';
+import type { Admission, Obstacle, QueuedJob, QueueNode, QueueReport, RunningJob } from './types';
 
 /** Multiplies a measured peak, because the next run may need a little more. */
 const PEAK_MARGIN = 1.1;
@@ -13,7 +13,7 @@ const SLOW_START_MS = 1000;
 const PROMISE_TIMEOUT_MS = 60_000;
 
 /** Returns the key under which siblings share a memory estimate. */
-export function programOf({ uid, command }: QueuedJob): string {
+export function programOf({ uid, command }: Pick<QueuedJob, 'uid' | 'command'>): string {
   return `${uid} ${command}`;
 }
 
@@ -36,12 +36,15 @@ export class Capacity {
   private readonly usedBytes = new Map<number, number>();
   private readonly promisedBytes = new Map<number, number>();
 
+  /** @param foreignMemory the memory that the queued jobs of other homes use */
   constructor(
     private readonly nodes: readonly QueueNode[],
     private readonly running: readonly RunningJob[],
     private readonly history: MemoryHistory,
     private readonly now: number,
+    foreignMemory: QueueReport['usedMemory'],
   ) {
+    for (const { node, bytes } of foreignMemory) add(this.usedBytes, node, bytes);
     for (const run of running) this.count(run);
     for (const { job, node, reportedBytes, activeAtMs } of running) {
       add(this.usedBytes, node, reportedBytes);
@@ -65,10 +68,10 @@ export class Capacity {
   /**
    * Returns the nodes on which the job may start now, or what the job waits for.
    *
-   * @param reserved a node whose memory is being freed for another job
+   * @param reserved the nodes whose memory is being freed for other jobs
    * @param isOverdue whether the job has lacked memory for so long that the job settles for an idle node
    */
-  admit(job: QueuedJob, reserved?: ReservedNode, isOverdue = false): Admission | Obstacle {
+  admit(job: QueuedJob, reserved: readonly ReservedNode[], isOverdue = false): Admission | Obstacle {
     const allowed = this.nodes.filter((node) => mayUse(job, node));
     const idle = allowed.filter(({ hasFreeCpu }) => hasFreeCpu || job.ignoresCpu === true);
     if (idle.length === 0) return { kind: allowed.length === 0 ? 'node' : 'cpu' };
@@ -76,7 +79,7 @@ export class Capacity {
     const roomy = idle.filter(
       (node) =>
         requiredBytes <= this.unclaimedBytes(node) &&
-        (node.id !== reserved?.id || requiredBytes < reserved.spareBytes),
+        reserved.every(({ id, spareBytes }) => id !== node.id || requiredBytes < spareBytes),
     );
     const lastResort = roomy.length === 0 && isOverdue ? this.lastResortFor(job) : undefined;
     if (lastResort !== undefined) return { job, nodes: [lastResort.id], requiredBytes: 0 };
@@ -95,14 +98,24 @@ export class Capacity {
     return node.isIdle === true && !this.usedBytes.has(node.id) ? node : undefined;
   }
 
-  /** Returns the node that offers the job the most memory once the jobs from before `sinceMs` have ended. */
-  nodeToReserveFor(job: QueuedJob, sinceMs: number): ReservedNode {
-    const node = this.largestNodeFor(job);
-    const surplusBytes = this.emptyBytes(node) - this.requiredBytes(job);
+  /** Returns the nodes on which the job fits once the queued jobs there have ended, the emptiest node first. If there is no such node, returns the largest node. */
+  nodesToReserveFor(job: QueuedJob): number[] {
+    const requiredBytes = this.requiredBytes(job);
+    const ids = this.nodes
+      .filter((node) => mayUse(job, node) && this.emptyBytes(node) >= requiredBytes)
+      .sort((left, right) => this.unclaimedBytes(right) - this.unclaimedBytes(left))
+      .map(({ id }) => id);
+    return ids.length > 0 ? ids : [this.largestNodeFor(job).id];
+  }
+
+  /** Returns the memory that stays spare beside the job on a node, once the jobs from before `sinceMs` have ended. */
+  reserve(job: QueuedJob, id: number, sinceMs: number): ReservedNode | undefined {
+    const node = this.nodes.find((other) => other.id === id);
+    const surplusBytes = node === undefined ? -1 : this.emptyBytes(node) - this.requiredBytes(job);
     const laterBytes = this.running
-      .filter((run) => run.node === node.id && run.startedAtMs > sinceMs)
+      .filter((run) => run.node === id && run.startedAtMs > sinceMs)
       .reduce((sum, run) => sum + this.expectedBytes(run.job), 0);
-    return { id: node.id, spareBytes: surplusBytes - laterBytes };
+    return surplusBytes < 0 ? undefined : { id, spareBytes: surplusBytes - laterBytes };
   }
 
   private expectedBytes(job: QueuedJob): number {

@@ -5,40 +5,66 @@ import { Capacity, programOf, type ReservedNode } from './capacity';
 import { FairShare } from './fair-share';
 import { GpuCapacity } from './gpus';
 import { MemoryHistory } from './memory-history';
-import type { Admission, JobUsage, Obstacle, QueuedJob, QueueNode, RunningJob } from './types';
+import { OtherHomes } from './other-homes';
+import type {
+  Admission,
+  CpuOffer,
+  JobOutcome,
+  JobUsage,
+  Obstacle,
+  QueuedJob,
+  QueueNode,
+  QueueReport,
+  RunningJob,
+} from './types';
+import { compareJobs, WaitingJobs, type WaitingJob } from './waiting-jobs';
 
 /** Charged at each start, so that users with equal usage alternate when many CPUs become free at once. */
 const START_CHARGE_MS = 100;
 /** Smaller jobs may overtake a job that lacks memory for this long. After that, a node is emptied for the job. */
 const MAX_BACKFILL_MS = 30_000;
-/** Bounds the work of one decision. A user's further kinds of jobs wait for the earlier kinds. */
-const MAX_KINDS_PER_USER = 64;
+/** A user with less than this share of the large job's user's CPU use may still start jobs on that node. */
+const LIGHT_USER_SHARE = 0.5;
+/** A node's memory can seem too small for this long after an exit, because the reports differ in age. */
+const RESERVATION_GRACE_MS = 10_000;
+/** After another home has taken a CPU, this home leaves the node alone, so that the other home can reserve it. */
+const YIELD_MS = 500;
+/** The limit on each list of users in a report. */
+const MAX_REPORTED_USERS = 256;
 /** A job that uses less of a CPU is only polling. */
 const MIN_ACTIVE_SHARE = 0.05;
 /** A job is measured again after a quarter of its age, because young jobs grow fastest, and at least this often. */
 const MAX_MEASUREMENT_INTERVAL_MS = 2000;
 
-interface WaitingJob {
+/** A node that is being emptied for a waiting job. */
+interface Reservation {
   readonly job: QueuedJob;
-  /** Equal for jobs that fit on the same nodes, so that only the first of those jobs needs a check. */
-  readonly kind: string;
-  backfillEndMs?: number;
-  obstacle?: Obstacle;
+  readonly node: number;
+  readonly sinceMs: number;
+  /** When the job last seemed to fit on the empty node. */
+  fitsAtMs: number;
 }
 
 export class JobQueue {
-  private readonly waiting = new Map<number, WaitingJob>();
+  readonly otherHomes: OtherHomes;
+  private readonly waiting = new WaitingJobs();
   private readonly started = new Map<number, RunningJob>();
   private readonly history = new MemoryHistory();
   private readonly fairShare: FairShare;
-  /** The first waiting jobs of each user. Undefined after a change. */
-  private heads: WaitingJob[] | undefined;
-  /** The nodes on which a job has just exited. Each is tried once without waiting for its next load report. */
-  private readonly vacatedNodes: number[] = [];
+  /** By PID, the measured CPU time that has been charged, until `settle` charges the rest. */
+  private readonly chargedMs = new Map<number, number>();
+  /**
+   * The CPUs that a job has just left (`belowMs` is Infinity), or that another home has offered. Each is tried
+   * once, without waiting for its node's next load report.
+   */
+  private vacancies: CpuOffer[] = [];
+  private readonly yieldedUntilMs = new Map<number, number>();
+  private reservation: Reservation | undefined;
 
   /** @param halfLifeMs returns the half-life of a user's past CPU use */
   constructor(halfLifeMs: () => number) {
     this.fairShare = new FairShare(halfLifeMs);
+    this.otherHomes = new OtherHomes(halfLifeMs);
   }
 
   get waitingCount(): number {
@@ -50,39 +76,134 @@ export class JobQueue {
     return this.started;
   }
 
-  /** Adds a waiting job. Also takes back a job whose start has failed. */
-  submit(job: QueuedJob): void {
+  /**
+   * Adds a waiting job. Also takes back a job whose start has failed. Returns true if no other job of the user
+   * waits, in which case the other homes should get a report.
+   */
+  submit(job: QueuedJob): boolean {
     this.started.delete(job.pid);
-    this.waiting.set(job.pid, {
-      job,
-      kind: JSON.stringify({ ...job, pid: 0, position: 0 }),
-    });
-    this.heads = undefined;
+    if (this.reservation?.job.pid === job.pid) this.reservation = undefined;
+    return this.waiting.add(job) === 1;
   }
 
   /** Returns the next job that may start, or undefined if all jobs must wait. The job waits until `start`. */
   next(reported: readonly QueueNode[], now: number): Admission | undefined {
-    const vacated = this.vacatedNodes.shift();
-    const nodes = reported.map((node) => (node.id === vacated ? { ...node, hasFreeCpu: true } : node));
-    const capacity = new Capacity(nodes, [...this.started.values()], this.history, now);
+    for (let vacancy; (vacancy = this.vacancies.shift()) !== undefined;) {
+      const admission = this.admitTo(vacancy, reported, now);
+      // An offered CPU is not passed on, because homes with slightly different figures could pass it forever.
+      if (admission !== undefined)
+        return vacancy.belowMs < Infinity ? admission : this.withOffer(admission, now);
+    }
+    const nodes = reported.map((node) =>
+      now < (this.yieldedUntilMs.get(node.id) ?? now) ? { ...node, hasFreeCpu: false } : node,
+    );
+    const admission = this.admit(nodes, Infinity, now);
+    // All homes learn of other nodes' free CPUs in the same way, but this home would always win its own CPUs.
+    const home = nodes.find(({ isHome }) => isHome === true);
+    return admission !== undefined && admission.nodes[0] === home?.id
+      ? this.withOffer(admission, now)
+      : admission;
+  }
+
+  /** Returns whether a job can use another home's offer. If so, `next` returns that job. */
+  accept(offer: CpuOffer, reported: readonly QueueNode[], now: number): boolean {
+    const isUseful = this.admitTo(offer, reported, now) !== undefined;
+    if (isUseful) this.vacancies = [offer, ...this.vacancies].slice(0, reported.length);
+    return isUseful;
+  }
+
+  /** Records that another home has accepted the offer of a CPU on `node`. */
+  yieldNode(node: number, now: number): void {
+    this.yieldedUntilMs.set(node, now + YIELD_MS);
+  }
+
+  /** Returns the message for the other homes. */
+  report(now: number): QueueReport {
+    const usedBytes = new Map<number, number>();
+    for (const { node, reportedBytes } of this.started.values())
+      usedBytes.set(node, (usedBytes.get(node) ?? 0) + reportedBytes);
+    const ready = this.orderedHeads(now).filter(({ obstacle }) => obstacle?.kind !== 'node');
+    return {
+      usage: this.fairShare.heaviest(MAX_REPORTED_USERS, now),
+      waitingUids: [...new Set(ready.map(({ job }) => job.uid))].slice(0, MAX_REPORTED_USERS),
+      usedMemory: [...usedBytes].map(([node, bytes]) => ({ node, bytes })),
+      reservedNode: this.reservation?.node ?? 0,
+      reservedUid: this.reservation?.job.uid ?? 0,
+    };
+  }
+
+  // Returns the user's decayed CPU time on all homes.
+  private usageOf(uid: number, now: number): number {
+    return this.fairShare.usageOf(uid, now) + this.otherHomes.usageOf(uid, now);
+  }
+
+  private orderedHeads(now: number): WaitingJob[] {
+    return this.waiting
+      .heads()
+      .map((head) => ({ head, usageMs: this.usageOf(head.job.uid, now) }))
+      .sort((left, right) => left.usageMs - right.usageMs || compareJobs(left.head, right.head))
+      .map(({ head }) => head);
+  }
+
+  private withOffer(admission: Admission, now: number): Admission {
+    const belowMs = this.usageOf(admission.job.uid, now);
+    const homes = this.otherHomes.rivals(belowMs, (uid) => this.usageOf(uid, now), now);
+    const [node = 0] = admission.nodes;
+    const isExempt = this.reservation?.job.pid === admission.job.pid || admission.job.ignoresCpu === true;
+    return homes.length === 0 || isExempt ? admission : { ...admission, offer: { node, belowMs, homes } };
+  }
+
+  private admitTo(
+    { node, belowMs }: CpuOffer,
+    reported: readonly QueueNode[],
+    now: number,
+  ): Admission | undefined {
+    const nodes = reported.map((other) =>
+      other.hasFreeCpu === (other.id === node) ? other : { ...other, hasFreeCpu: !other.hasFreeCpu },
+    );
+    return this.admit(nodes, belowMs, now);
+  }
+
+  // Returns the first job that fits, among the jobs of the users whose CPU use is below `belowMs`.
+  private admit(nodes: readonly QueueNode[], belowMs: number, now: number): Admission | undefined {
+    const reports = this.otherHomes.current(now).map(([, report]) => report);
+    const foreignMemory = reports.flatMap(({ usedMemory }) => usedMemory);
+    const capacity = new Capacity(nodes, [...this.started.values()], this.history, now, foreignMemory);
+    const foreign = reports
+      .filter(({ reservedNode }) => reservedNode !== 0)
+      .map(({ reservedNode, reservedUid }) => ({ id: reservedNode, spareBytes: 0, uid: reservedUid }));
     const gpus = new GpuCapacity(nodes, this.started.values(), now);
-    const usageOf = ({ job }: WaitingJob): number => this.fairShare.usageOf(job.uid, now);
-    let reservedNode: ReservedNode | undefined;
-    this.heads ??= findHeads(this.waiting.values());
-    for (const head of [...this.heads].sort((left, right) => usageOf(left) - usageOf(right))) {
+    let own = this.checkReservation(capacity, now);
+    for (const head of this.orderedHeads(now)) {
+      const usageMs = this.usageOf(head.job.uid, now);
+      if (usageMs >= belowMs) break;
+      const others =
+        this.reservation?.job.pid === head.job.pid
+          ? foreign.filter(({ id }) => id !== this.reservation?.node)
+          : [...foreign, ...own];
+      const reserved = others.filter(({ uid }) => usageMs >= LIGHT_USER_SHARE * this.usageOf(uid, now));
       const job = gpus.restrict(head.job);
       const verdict =
-        job === undefined
-          ? ({ kind: 'gpus' } as const)
-          : capacity.admit(job, reservedNode, isOverdue(head, now));
+        job === undefined ? ({ kind: 'gpus' } as const) : capacity.admit(job, reserved, isOverdue(head, now));
       if ('job' in verdict) return verdict;
       head.obstacle = verdict;
-      if (verdict.kind !== 'memory') continue;
+      if (job === undefined || verdict.kind !== 'memory') continue;
       head.backfillEndMs ??= now + MAX_BACKFILL_MS;
-      if (now > head.backfillEndMs)
-        reservedNode ??= capacity.nodeToReserveFor(job ?? head.job, head.backfillEndMs);
+      if (now <= head.backfillEndMs || this.reservation !== undefined) continue;
+      this.reservation = chooseReservation(capacity, job, head.backfillEndMs, foreign, now);
+      own = this.checkReservation(capacity, now);
     }
     return undefined;
+  }
+
+  // Ends the reservation if its job no longer fits on the node. Returns the remaining reservation, if any.
+  private checkReservation(capacity: Capacity, now: number): (ReservedNode & { uid: number })[] {
+    if (this.reservation === undefined) return [];
+    const { job, node, sinceMs } = this.reservation;
+    const reserved = capacity.reserve(job, node, sinceMs);
+    if (reserved !== undefined) this.reservation.fitsAtMs = now;
+    else if (now - this.reservation.fitsAtMs > RESERVATION_GRACE_MS) this.reservation = undefined;
+    return this.reservation === undefined ? [] : [{ id: node, spareBytes: 0, ...reserved, uid: job.uid }];
   }
 
   /** Records that a waiting job starts on `node`. */
@@ -98,6 +219,7 @@ export class JobQueue {
       activeAtMs: now,
       measuredAtMs: now,
     });
+    this.chargedMs.delete(job.pid);
     this.fairShare.charge(job.uid, START_CHARGE_MS, now);
   }
 
@@ -114,7 +236,9 @@ export class JobQueue {
     if (run === undefined) return;
     if (Math.abs(usage.cpuMs - run.usage.cpuMs) > MIN_ACTIVE_SHARE * (now - run.measuredAtMs))
       run.activeAtMs = now;
-    this.fairShare.charge(run.job.uid, Math.max(0, usage.cpuMs - run.usage.cpuMs), now);
+    const usedMs = Math.max(0, usage.cpuMs - run.usage.cpuMs);
+    this.fairShare.charge(run.job.uid, usedMs, now);
+    this.chargedMs.set(pid, (this.chargedMs.get(pid) ?? 0) + usedMs);
     run.node = node;
     run.measuredAtMs = now;
     run.reportedBytes = Math.min(run.usage.rssBytes, usage.rssBytes);
@@ -132,9 +256,26 @@ export class JobQueue {
     const run = this.started.get(pid);
     if (run !== undefined && run.usage.peakBytes > 0)
       this.history.record(programOf(run.job), run.usage.peakBytes);
-    if (run !== undefined && this.waiting.size > 0) this.vacatedNodes.push(run.node);
+    if (run !== undefined && this.waiting.size > 0)
+      this.vacancies.push({ node: run.node, belowMs: Infinity });
     this.started.delete(pid);
-    if (this.waiting.delete(pid)) this.heads = undefined;
+    this.waiting.delete(pid);
+    if (this.waiting.size === 0) this.vacancies = [];
+    if (this.reservation?.job.pid === pid) this.reservation = undefined;
+  }
+
+  /** Learns from a job's final totals what the measurements have missed, which for a short job is everything. */
+  settle({ pid, ...outcome }: JobOutcome, now: number): void {
+    this.fairShare.charge(outcome.uid, Math.max(0, outcome.cpuMs - (this.chargedMs.get(pid) ?? 0)), now);
+    this.chargedMs.delete(pid);
+    if (outcome.peakBytes > (this.history.peakOf(programOf(outcome)) ?? 0))
+      this.history.record(programOf(outcome), outcome.peakBytes);
+  }
+
+  /** Learns from a job that ended at `endedAtMs`, before this queue existed. Call for the oldest job first. */
+  recall(outcome: JobOutcome, endedAtMs: number, now: number): void {
+    this.fairShare.charge(outcome.uid, outcome.cpuMs, now, endedAtMs);
+    if (outcome.peakBytes > 0) this.history.record(programOf(outcome), outcome.peakBytes);
   }
 
   /** Returns what a job waits for: `turn` if earlier jobs come first, and undefined if the job does not wait. */
@@ -144,30 +285,19 @@ export class JobQueue {
   }
 }
 
+// Prefers a node that no other home is emptying.
+function chooseReservation(
+  capacity: Capacity,
+  job: QueuedJob,
+  sinceMs: number,
+  foreign: readonly ReservedNode[],
+  now: number,
+): Reservation | undefined {
+  const nodes = capacity.nodesToReserveFor(job);
+  const node = nodes.find((candidate) => foreign.every(({ id }) => id !== candidate)) ?? nodes[0];
+  return node === undefined ? undefined : { job, node, sinceMs, fitsAtMs: now };
+}
+
 function isOverdue({ backfillEndMs = Infinity }: WaitingJob, now: number): boolean {
   return now > backfillEndMs;
-}
-
-// Nested jobs come first, because their parents already hold memory.
-function compareJobs({ job: left }: WaitingJob, { job: right }: WaitingJob): number {
-  return (
-    Number(right.parent !== undefined) - Number(left.parent !== undefined) ||
-    left.position - right.position ||
-    left.pid - right.pid
-  );
-}
-
-// Returns the first job of each kind, in order.
-function findHeads(waiting: Iterable<WaitingJob>): WaitingJob[] {
-  const firstByKind = new Map<string, WaitingJob>();
-  for (const entry of waiting) {
-    const first = firstByKind.get(entry.kind);
-    if (first === undefined || compareJobs(entry, first) < 0) firstByKind.set(entry.kind, entry);
-  }
-  const countByUser = new Map<number, number>();
-  return [...firstByKind.values()].sort(compareJobs).filter(({ job: { uid } }) => {
-    const count = countByUser.get(uid) ?? 0;
-    countByUser.set(uid, count + 1);
-    return count < MAX_KINDS_PER_USER;
-  });
 }

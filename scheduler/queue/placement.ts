@@ -7,6 +7,7 @@ import type { Capacity, NodeSample } from '../load/samples';
 import type { Rng } from '../load-exchange/gossip-peers';
 import { balanceTargets, leastLoaded } from '../policies/balance-targets';
 import type { PlacementChoice } from '../policies/policy';
+import type { Target } from '../policies/targets';
 import type { ClusterView } from '../policies/view';
 import type { PlacementSpec } from '../state/requests';
 import type { QueueNode } from './types';
@@ -14,6 +15,16 @@ import type { QueueNode } from './types';
 const MAX_IDLE_RUNNABLE = 0.5;
 /** A load that no node reaches. */
 const ANY_RUNNABLE = 65_536;
+
+/**
+ * In a large cluster, most load reports are too old to show a free CPU. The queue still needs those nodes, for
+ * the CPUs that its own jobs leave, and to empty a node for a large job.
+ */
+const MAX_REPORT_AGE_MS = 30_000;
+
+function queueTargets(view: ClusterView, now: number, config: PolicyConfig): readonly Target[] {
+  return balanceTargets(view, now, { ...config, maxReportAgeMs: MAX_REPORT_AGE_MS });
+}
 
 /** A CPU counts as free if half of it is, so that daemons and file servers do not keep jobs waiting. */
 function maxRunnable({ cpus }: Capacity): number {
@@ -26,16 +37,18 @@ export function listQueueNodes(view: ClusterView, now: number, config: PolicyCon
     id: number,
     node: Capacity & Pick<NodeSample, 'freeMemoryBytes' | 'totalMemoryBytes'>,
     runnable: number,
+    ageMs: number,
   ): QueueNode => ({
     id,
-    hasFreeCpu: runnable <= maxRunnable(node),
-    isIdle: runnable < MAX_IDLE_RUNNABLE,
+    isHome: id === view.nodeId,
+    hasFreeCpu: ageMs <= config.maxReportAgeMs && runnable <= maxRunnable(node),
+    isIdle: ageMs <= config.maxReportAgeMs && runnable < MAX_IDLE_RUNNABLE,
     availableBytes: node.freeMemoryBytes - memoryReserveBytes(node.totalMemoryBytes, config),
   });
   return [
-    describe(view.nodeId, view.node, view.projectedRunnable),
-    ...balanceTargets(view, now, config).map(({ entry, runnable }) =>
-      describe(entry.nodeId, entry, runnable),
+    describe(view.nodeId, view.node, view.projectedRunnable, 0),
+    ...queueTargets(view, now, config).map(({ entry, runnable }) =>
+      describe(entry.nodeId, entry, runnable, now - entry.sampledAtMs),
     ),
   ];
 }
@@ -58,7 +71,7 @@ export function chooseQueueNode(
   const limitOf = (node: Capacity): number => (spec.ignoresCpu === true ? ANY_RUNNABLE : maxRunnable(node));
   if (mayRunOn(spec, view.nodeId) && view.projectedRunnable <= limitOf(view.node))
     return { kind: 'home', reason };
-  const idle = balanceTargets(view, now, config).filter(
+  const idle = queueTargets(view, now, config).filter(
     ({ entry }) => mayRunOn(spec, entry.nodeId) && !triedNodes.includes(entry.nodeId),
   );
   const { entry } = (triedNodes.length < config.placementAttempts && leastLoaded(idle, config, rng)) || {};

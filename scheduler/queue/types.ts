@@ -51,6 +51,8 @@ export interface QueueNode {
   readonly isIdle?: boolean;
   /** True for a home node with the `block` switch, which stays on after a drain. */
   readonly isBlocked?: boolean;
+  /** Set for the queue's own node, which is the first in a list. */
+  readonly isHome?: boolean;
   /** The free memory above the node's reserve. Negative during a shortage. */
   readonly availableBytes: number;
   /** The node's GPUs, and those that jobs from any home node hold according to the node's last report. */
@@ -63,7 +65,30 @@ export interface Admission {
   readonly job: QueuedJob;
   readonly nodes: readonly number[];
   readonly requiredBytes: number;
+  /** Set if more deserving users wait at `homes`. The job starts only if none of those homes takes the CPU. */
+  readonly offer?: CpuOffer & { readonly homes: readonly number[] };
 }
+
+/** A free CPU on `node`, for a user whose decayed CPU time is below `belowMs`. */
+export interface CpuOffer {
+  readonly node: number;
+  readonly belowMs: number;
+}
+
+/** A home node's message to the other homes. */
+export interface QueueReport {
+  /** The decayed CPU time of the jobs that started on this home. */
+  readonly usage: { readonly uid: number; readonly cpuMs: number }[];
+  readonly waitingUids: number[];
+  /** The memory that the home's running jobs use on each node. */
+  readonly usedMemory: { readonly node: number; readonly bytes: number }[];
+  /** The node that is being emptied for a large job, or 0, and the user of that job. */
+  readonly reservedNode: number;
+  readonly reservedUid: number;
+}
+
+/** The totals of a job that has exited, whether or not the job was queued. A peak of 0 is unknown. */
+export type JobOutcome = Pick<QueuedJob, 'pid' | 'uid' | 'command'> & Pick<JobUsage, 'cpuMs' | 'peakBytes'>;
 
 /** What a job waits for. `siblings` means that earlier runs must first show how much memory the program needs. */
 export type Obstacle =

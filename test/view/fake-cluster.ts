@@ -454,6 +454,7 @@ function fakeNode(index: number, nodes: number): NodeStatus__Output {
       load: 0,
       guests: 0,
       remoteCount: 0,
+      queuedJobs: 0,
       usedCpus: 0,
       guestLoad: 0,
       uid: 0,

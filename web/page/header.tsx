@@ -94,12 +94,17 @@ function Summary({
   onSearch,
 }: Pick<HeaderProps, 'nodes' | 'processes' | 'onSearch'>): JSX.Element {
   if (nodes.length === 0) return <p class="summary" />;
-  const { activeCount, usedCpus, cpus, remoteCount, balanced } = computeTotals(nodes, processes);
+  const { activeCount, queuedCount, usedCpus, cpus, remoteCount, balanced } = computeTotals(nodes, processes);
   return (
     <p class="summary">
       <button title="List active processes, busiest first" onClick={() => onSearch('')}>
         <b>{activeCount}</b> active
       </button>
+      {queuedCount > 0 && (
+        <span title="Jobs of krgrun --queue that wait for a CPU or for memory">
+          <b>{queuedCount}</b> queued
+        </span>
+      )}
       <span>
         <b>{usedCpus}</b> of {cpus} CPUs
       </span>

@@ -20,6 +20,7 @@ export function nodeRow(node: NodeStatus__Output, idle: number): NodeRow {
     speed: round(node.speed, 100),
     memTotal: Math.round(memTotalBytes / MIB),
     memUsed: Math.round((memTotalBytes - memFreeBytes) / MIB),
+    queued: node.queuedJobs,
     isBalancing: node.balance,
     silentS: state === 'online' ? 0 : Math.round(node.ageMs / 1000),
   };

@@ -13,6 +13,7 @@ import {
   type TaskPackage,
   type Refusal,
   type RefusalMessage,
+  type QueueExchangeRequest__Output,
   type RenewRequest__Output,
   type SandboxRef__Output,
   type Result,
@@ -33,6 +34,7 @@ import type { LimitSync } from '../../migration/trees/limit-sync';
 import type { PrioritySync } from '../../migration/trees/priority-sync';
 import type { Inventory } from '../inventory/inventory';
 import type { HistoryRequests } from '../../scheduling/history/history-requests';
+import type { QueueService } from '../../scheduling/queue/queue-service';
 import type { Identity } from '../../cluster/rpc/identity';
 import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
@@ -87,6 +89,7 @@ export interface PeerServiceDeps {
   readonly progress: ProgressRequests;
   readonly inventory: Inventory;
   readonly history: HistoryRequests;
+  readonly queue: Pick<QueueService, 'serveExchange'>;
   readonly scheduler: SchedulerRequests;
   readonly treeInspector: TreeInspector;
   readonly outgoingMigrations: OutgoingMigrations;
@@ -167,6 +170,7 @@ function createPeerHandlers({
   progress,
   viewSource,
   history,
+  queue,
   signals,
   waits,
   priorities,
@@ -308,6 +312,11 @@ function createPeerHandlers({
       return undefined;
     }),
     JobUsage: unary(({ pids }) => measureJobs(agent.table, pids)),
+    ExchangeQueues: (call, answer) =>
+      unary((request: QueueExchangeRequest__Output) => queue.serveExchange(callerNodeId(call), request))(
+        call,
+        answer,
+      ),
     SandboxUsage: unary(({ id }) => ({ used: agent.sandboxes.isUsed(id) || incomingMigrations.hasIncoming })),
     EndSandbox: (call, answer) =>
       unary(async ({ id }: SandboxRef__Output) => {

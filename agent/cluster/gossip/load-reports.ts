@@ -35,6 +35,7 @@ export interface NodeMetrics {
   readonly runnable: number;
   readonly guests: number;
   readonly remoteCount: number;
+  readonly queuedJobs: number;
   readonly balance: boolean;
   /**
    * `usedPercent` is the CPU utilization. `guestPercent` is the share of `runnable` caused by guests, the
@@ -66,6 +67,7 @@ const EMPTY_METRICS: NodeMetrics = {
   runnable: 0,
   guests: 0,
   remoteCount: 0,
+  queuedJobs: 0,
   balance: false,
   usedPercent: 0,
   guestPercent: 0,
@@ -194,7 +196,16 @@ function versionKeyOf({ epoch, version }: NodeFacts__Output): number {
 
 function toReport(
   entry: WireEntry,
-  { guests, remoteCount, balance, usedPercent, guestPercent, unusedPercent, gpusInUse }: NodeMetrics,
+  {
+    guests,
+    remoteCount,
+    queuedJobs,
+    balance,
+    usedPercent,
+    guestPercent,
+    unusedPercent,
+    gpusInUse,
+  }: NodeMetrics,
 ): LoadReport {
   return {
     node: entry.nodeId,
@@ -204,6 +215,7 @@ function toReport(
     guests,
     remoteCount,
     gpusInUse: gpusInUse === 0 ? undefined : gpusInUse,
+    queuedJobs: queuedJobs === 0 ? undefined : queuedJobs,
     flags: flagsOf(entry, balance),
     upperCenti: toHundredths(entry.upperRunnable),
     runnableCenti: toHundredths(entry.runnable),
@@ -245,6 +257,7 @@ function parseReport(
     runnableCenti,
     guests,
     remoteCount,
+    queuedJobs,
     flags,
     memFreeMib,
     usedPercent,
@@ -258,6 +271,7 @@ function parseReport(
     runnable: runnableCenti / 100,
     guests,
     remoteCount,
+    queuedJobs,
     balance: (flags & FLAG.balance) !== 0,
     usedPercent,
     guestPercent,

@@ -33,6 +33,7 @@ const COLUMNS = [
   'usedPercent',
   'unusedPercent',
   'gpusInUse',
+  'queuedJobs',
 ] as const satisfies readonly (keyof LoadReport)[];
 const MAX_ROWS = 1024; // more than any peer sends
 
@@ -49,8 +50,10 @@ export function packRows(
 ): LoadWindow {
   const matchesSentEpoch = ({ node, epoch }: LoadReport): boolean =>
     node !== undefined && epochOf(node) === epoch;
-  // Omit the last column unless a node has a GPU in use.
-  const columns = reports.some(({ gpusInUse = 0 }) => gpusInUse > 0) ? COLUMNS : COLUMNS.slice(0, -1);
+  // Omit the last columns while no job waits and no GPU is in use.
+  const isUsed = (column: (typeof COLUMNS)[number]): boolean =>
+    reports.some((report) => (report[column] ?? 0) > 0);
+  const columns = COLUMNS.slice(0, isUsed('queuedJobs') ? undefined : isUsed('gpusInUse') ? -1 : -2);
   const rows = reports
     .filter(matchesSentEpoch)
     .flatMap((report) => columns.map((column) => report[column] ?? 0));

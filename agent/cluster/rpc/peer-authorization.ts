@@ -39,6 +39,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   TransferSockets: 'any', // the home node has already chosen the destination
   CreateSavepoint: 'any', // requires the secret token of a checkpoint in progress
   JobUsage: 'any',
+  ExchangeQueues: 'any',
   SandboxUsage: 'any',
   EndSandbox: 'any', // the handler accepts only the node that serves the sandbox
   ExportFiles: 'any', // only for a node to which the caller could also migrate the program

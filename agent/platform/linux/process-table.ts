@@ -65,6 +65,7 @@ const CRIU = /\/criu( \(deleted\))?$/;
 const RECHECK_PERIOD_MS = 5000;
 const MAX_HELPER_DEPTH = 16;
 const MAX_ANCESTRY_READS = 32;
+const PROCESSES_PER_TURN = 1000;
 const MAX_SKIPPED_LISTINGS = 5; // /proc is listed at least once in this many refreshes
 
 // The name of a remotely launched process that is paused before its execve (native/shim/launch.c). Such a
@@ -88,6 +89,7 @@ export class ProcessTable {
   private listed: readonly number[] = [];
   private lastPid: number | undefined;
   private skippedListings = 0;
+  private sampleCount = 0;
   private memoryHolders: ReadonlySet<number> = new Set();
 
   /**
@@ -139,8 +141,27 @@ export class ProcessTable {
    * the kernel change them. Use `refresh` before displaying those fields.
    */
   refreshChanged(): void {
+    this.refreshUnless((old) => this.hasNotRun(old));
+  }
+
+  /**
+   * Refreshes as `refreshChanged` does, except that the jobs which sleep in the queue take turns if there are
+   * thousands. Only for load samples: any process can take the name of such a job, and then run unnoticed for
+   * some seconds.
+   */
+  refreshForSample(): void {
+    const turns = Math.ceil(this.processes.size / PROCESSES_PER_TURN);
+    const turn = ++this.sampleCount % turns;
+    this.refreshUnless(
+      (old) =>
+        (old.stat.comm === QUEUED_COMM && old.stat.state === 'S' && old.outerPid % turns !== turn) ||
+        this.hasNotRun(old),
+    );
+  }
+
+  private refreshUnless(isUnchanged: (old: NodeProcess) => boolean): void {
     const listed = this.listIfChanged();
-    if (!this.matchesListing(listed) || !this.rereadActive()) this.read(listed, (old) => this.hasNotRun(old));
+    if (!this.matchesListing(listed) || !this.rereadActive(isUnchanged)) this.read(listed, isUnchanged);
   }
 
   /**
@@ -175,9 +196,9 @@ export class ProcessTable {
 
   // The fast path: rereads the active processes in place, and leaves the sleeping majority untouched. Returns
   // false if a process has exited or was reparented, because its descendants must then be checked too.
-  private rereadActive(): boolean {
+  private rereadActive(isUnchanged: (old: NodeProcess) => boolean): boolean {
     for (const old of this.processes.values()) {
-      if (this.hasNotRun(old)) continue;
+      if (isUnchanged(old)) continue;
       const now = this.readOne(old.outerPid, this.factsByPid.get(old.outerPid));
       this.children = undefined;
       if (now !== undefined && isSameProcess(old, now)) continue;

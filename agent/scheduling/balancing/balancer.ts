@@ -9,7 +9,7 @@ import type { GossipMessage__Output, NodeStatus, Refusal, TaskStart__Output } fr
 import type { NodeResources } from '../../../proto/node-resources';
 import { acceptArrival } from '../../../scheduler/rules/admission';
 import type { Admission } from '../../../scheduler/load-exchange/types';
-import { DEFAULT_GOSSIP } from '../../../scheduler/config/config';
+import { AGENT_GOSSIP } from '../../../scheduler/config/config';
 import type { SchedulerEvent } from '../../../scheduler/state/events';
 import type { Decision, MigrateDecision, PlacedDecision } from '../../../scheduler/state/decisions';
 import type { PlacementSpec } from '../../../scheduler/state/requests';
@@ -57,6 +57,8 @@ export class Balancer {
   private readonly pendingPlacements = new Map<number, (placement: PlacedDecision) => void>();
   private lastPlacementId = 0;
   private isWaitingForMinNodes: boolean; // balancing starts once `balance.nbmin` nodes are online
+  /** Returns the number of jobs that wait in this node's queue. Set by the root agent. */
+  countQueuedJobs = (): number => 0;
 
   constructor(
     private readonly agent: Dependencies,
@@ -79,7 +81,7 @@ export class Balancer {
       policyName,
       policy,
       switches,
-      gossip: DEFAULT_GOSSIP,
+      gossip: AGENT_GOSSIP,
     });
   }
 
@@ -188,6 +190,7 @@ export class Balancer {
         balance: this.state.balance,
         remoteCount: this.workload.remoteCount,
         ...(this.workload.countGpus?.() ?? { gpus: 0, gpusInUse: 0 }),
+        queuedJobs: this.countQueuedJobs(),
       },
       nowMs,
     );

@@ -30,6 +30,8 @@ export interface DisplayMetrics {
   readonly guestLoad: number;
   /** The number of programs that started on this node and now run on other nodes. */
   readonly remoteCount: number;
+  /** The number of jobs that wait in this node's queue. */
+  readonly queuedJobs: number;
   /** Memory that not even the page cache uses. */
   readonly unusedBytes: number;
 }
@@ -67,7 +69,16 @@ export class ClusterLoad {
   /** Stores this node's load sample, taken at `nowMs`. */
   updateSelf(
     sample: NodeSample,
-    { balance, usedCpus, guestLoad, unusedBytes, remoteCount, gpus, gpusInUse }: DisplayMetrics & GpuCounts,
+    {
+      balance,
+      usedCpus,
+      guestLoad,
+      unusedBytes,
+      remoteCount,
+      queuedJobs,
+      gpus,
+      gpusInUse,
+    }: DisplayMetrics & GpuCounts,
     nowMs: number,
   ): void {
     const { agent, bootId, mac, version } = this;
@@ -76,6 +87,7 @@ export class ClusterLoad {
       guests: sample.guests,
       remoteCount,
       gpusInUse,
+      queuedJobs,
       balance,
       usedPercent: percent(usedCpus, sample.cpus),
       guestPercent: percent(guestLoad, sample.runnable),
@@ -220,6 +232,7 @@ function toNodeStatus(record: NodeLoadRecord, nowMs: number): NodeStatus {
     memFreeBytes: freeMemoryBytes,
     guests: metrics.guests,
     remoteCount: metrics.remoteCount,
+    queuedJobs: metrics.queuedJobs,
     bootId: bootIdOf(record),
     ageMs: Math.max(0, Math.round(nowMs - sampledAtMs)),
     balance: metrics.balance,

@@ -52,7 +52,7 @@ export class Sampler {
    * baseline. `nowMs` is a monotonic time.
    */
   sample(nowMs: number): LoadSample {
-    this.table.refreshChanged();
+    this.table.refreshForSample();
     const periodNs = this.lastMs === undefined ? 0 : (nowMs - this.lastMs) * NS_PER_MS;
     const load = { runnable: 0, guestRunnable: 0, usedCpus: 0, unmeasured: 0 };
     let seen = 0;

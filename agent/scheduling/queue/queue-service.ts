@@ -3,11 +3,17 @@
 // A new agent reads the records of the running jobs, and wakes the waiting jobs, which submit themselves again.
 // See docs/design/queue.md.
 import { join } from 'node:path';
-import { ok, refuse, type Result } from '../../../proto';
+import {
+  ok,
+  refuse,
+  type QueueExchangeReply,
+  type QueueExchangeRequest__Output,
+  type Result,
+} from '../../../proto';
 import { intersectNodeSets, mayRunOn, type NodeSets } from '../../../proto/node-sets';
 import { memoryReserveBytes } from '../../../scheduler/load/memory';
 import { JobQueue } from '../../../scheduler/queue/job-queue';
-import type { QueuedJob, QueueNode } from '../../../scheduler/queue/types';
+import type { JobOutcome, QueuedJob, QueueNode } from '../../../scheduler/queue/types';
 import { NO_NODE, type PlacedDecision } from '../../../scheduler/state/decisions';
 import { formatBytes } from '../../../scheduler/state/format';
 import type { AgentContext } from '../../context';
@@ -17,7 +23,10 @@ import { attempt, isKrgrun, readProcLink, readStat } from '../../platform/linux/
 import type { StartedProcess } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { Balancer } from '../balancing/balancer';
+import type { JobAccounting } from '../history/job-accounting';
+import type { JobRecord } from '../history/job-history';
 import { MAX_MEASURED_JOBS } from './job-usage';
+import { QueueExchange } from './queue-exchange';
 
 type Dependencies = Pick<AgentContext, 'config' | 'log' | 'peers' | 'remoteTrees' | 'table'>;
 
@@ -53,6 +62,7 @@ interface TrackedJob extends StartedProcess {
 }
 
 export class QueueService {
+  readonly exchange: QueueExchange;
   private readonly queue: JobQueue;
   private readonly runningRecords: RecordStore<TrackedJob>;
   /** The waiting and the running jobs, by PID. */
@@ -73,7 +83,12 @@ export class QueueService {
     private readonly listNodes: () => readonly QueueNode[],
   ) {
     this.queue = new JobQueue(() => 1000 * agent.config.balance.fair_share_half_life_s);
+    this.exchange = new QueueExchange(agent.peers, balancer, this.queue, () => this.describeNodes());
     this.runningRecords = new RecordStore(join(agent.config.paths.state, 'queue'), 'agent');
+  }
+
+  get waitingCount(): number {
+    return this.queue.waitingCount;
   }
 
   /** True while `dispatch` should be called frequently. */
@@ -84,6 +99,25 @@ export class QueueService {
   /** True while `measure` has work. */
   get hasJobs(): boolean {
     return this.jobs.size > 0;
+  }
+
+  /** Restores the users' CPU use and the programs' peaks from the history, and follows the jobs that finish. */
+  learnFrom(accounting: JobAccounting): void {
+    const [nowMs, dateMs] = [performance.now(), Date.now()];
+    for (const job of accounting.history.all())
+      this.queue.recall(outcomeOf(job), nowMs - (dateMs - job.endedMs), nowMs);
+    accounting.on('finished', (job) => {
+      if (this.jobs.has(job.pid) && !isAlive(this.jobs.get(job.pid))) this.forgetEnded(job.pid);
+      this.queue.settle(outcomeOf(job), performance.now());
+      this.dispatchSoon();
+    });
+  }
+
+  /** Handles the call `ExchangeQueues` from another home. */
+  serveExchange(home: number, request: QueueExchangeRequest__Output): QueueExchangeReply {
+    const reply = this.exchange.serve(home, request);
+    if (reply.isAccepted === true) this.dispatchSoon();
+    return reply;
   }
 
   /** Finds the jobs of the previous agent. Call once run.sock accepts requests. */
@@ -155,13 +189,16 @@ export class QueueService {
       outputPipe: readPipe(outerPid, 1),
     };
     this.track({ outerPid, startTicks: stat.startTicks, job });
-    this.queue.submit(job);
+    if (this.queue.submit(job)) this.exchange.announce();
     // The periodic call is up to a second away while the queue is empty.
-    if (this.queue.waitingCount <= MAX_WAKEUPS)
-      this.dispatch().catch((error: unknown) =>
-        this.agent.log.error({ error: String(error) }, 'cannot start a queued job'),
-      );
+    if (this.queue.waitingCount <= MAX_WAKEUPS) this.dispatchSoon();
     return ok(undefined);
+  }
+
+  private dispatchSoon(): void {
+    this.dispatch().catch((error: unknown) =>
+      this.agent.log.error({ error: String(error) }, 'cannot start a queued job'),
+    );
   }
 
   // Excludes the nodes from which a program could not return, unless the user has excluded the home node.
@@ -222,25 +259,32 @@ export class QueueService {
 
   // The scheduler would notice an exit only in the next sample or load report, and the CPU would be idle until then.
   private noticeExits(): void {
-    const { peers, remoteTrees } = this.agent;
+    const { remoteTrees } = this.agent;
     const unwatched = [...this.queue.running].filter(([pid]) => remoteTrees.get(pid) === undefined);
-    for (const [pid, { node }] of unwatched.slice(0, MAX_EXIT_CHECKS)) {
-      if (isAlive(this.jobs.get(pid))) continue;
-      this.forget(pid);
-      if (node === peers.self.id) this.balancer.onProcessExited(pid);
-    }
+    for (const [pid] of unwatched.slice(0, MAX_EXIT_CHECKS))
+      if (!isAlive(this.jobs.get(pid))) this.forgetEnded(pid);
+  }
+
+  private forgetEnded(pid: number): void {
+    const node = this.queue.running.get(pid)?.node;
+    this.forget(pid);
+    if (node === this.agent.peers.self.id) this.balancer.onProcessExited(pid);
+  }
+
+  private describeNodes(): QueueNode[] {
+    return this.listNodes().map((node) => ({
+      ...node,
+      ...this.balancer.resourcesOf(node.id),
+    }));
   }
 
   // Returns false if no further job can start now.
   private async startNext(): Promise<boolean> {
     const state = this.balancer.schedulerState;
-    const nodes = this.listNodes().map((node) => ({
-      ...node,
-      ...this.balancer.resourcesOf(node.id),
-    }));
-    const admission = this.queue.next(nodes, performance.now());
+    const admission = this.queue.next(this.describeNodes(), performance.now());
     if (admission === undefined) return false;
-    const { job, nodes: allow, requiredBytes } = admission;
+    const { job, nodes: allow, requiredBytes, offer } = admission;
+    if (offer !== undefined && (await this.exchange.offer(offer))) return true;
     const tracked = this.jobs.get(job.pid);
     if (tracked === undefined || !isAlive(tracked) || readStat(tracked.outerPid)?.state === 'T') {
       if (tracked !== undefined) wake(tracked); // a stopped job submits itself again when it continues
@@ -327,6 +371,10 @@ export class QueueService {
       ? `queued: waits for ${formatBytes(obstacle.requiredBytes)} of memory on a node with a free CPU`
       : `queued: waits for ${WAIT_REASONS[obstacle.kind]}`;
   }
+}
+
+function outcomeOf({ pid, uid, command, usage }: Omit<JobRecord, 'serial'>): JobOutcome {
+  return { pid, uid, command, cpuMs: usage.userMs + usage.systemMs, peakBytes: usage.peakBytes };
 }
 
 function readPipe(outerPid: number, fd: number): string | undefined {

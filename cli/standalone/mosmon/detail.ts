@@ -73,7 +73,7 @@ function describe(node: NodeStatus): Line[] {
       },
     ],
     line(
-      `memory ${used(node.memFreeBytes)} of ${formatBytes(node.memTotalBytes)}, ${used(node.memUnusedBytes)} with caches; guests ${node.guests}, remote ${node.remoteCount}`,
+      `memory ${used(node.memFreeBytes)} of ${formatBytes(node.memTotalBytes)}, ${used(node.memUnusedBytes)} with caches; guests ${node.guests}, remote ${node.remoteCount}${node.queuedJobs > 0 ? `, queued ${node.queuedJobs}` : ''}`,
     ),
     line(
       `${age}automatic migration ${node.balance ? 'on' : 'off'}; krg ${printable(node.version)}, boot ${printable(node.bootId.slice(0, 8))}`,

@@ -56,9 +56,12 @@ function draw(state: State, size: Size, nowMs: number): Line[] {
   return [withCorner(title(state), corner(state, layout, nowMs), columns), ...picture, ...below];
 }
 
-function title({ view }: State): Line {
+function title({ view, nodes }: State): Line {
+  const queued = nodes.filter(isOnline).reduce((sum, { queuedJobs }) => sum + queuedJobs, 0);
   return line(
-    TITLES[view.metric] + (view.metric === 'load' && view.logarithmic ? ', logarithmic' : ''),
+    TITLES[view.metric] +
+      (view.metric === 'load' && view.logarithmic ? ', logarithmic' : '') +
+      (queued === 0 ? '' : `; ${queued} job${queued === 1 ? '' : 's'} queued`),
     'title',
   );
 }
@@ -165,7 +168,7 @@ function summary(node: NodeStatus): string {
   const memory = `${formatBytes(Math.max(0, node.memTotalBytes - node.memFreeBytes))}/${formatBytes(node.memTotalBytes)}`;
   const load = `load ${standardLoad(node).toFixed(2)}`;
   return printable(
-    `${node.name} (${node.id}) ${node.state}, ${load}, ${node.cpus}x${node.speed.toFixed(2)}, memory ${memory}, guests ${node.guests}, remote ${node.remoteCount}`,
+    `${node.name} (${node.id}) ${node.state}, ${load}, ${node.cpus}x${node.speed.toFixed(2)}, memory ${memory}, guests ${node.guests}, remote ${node.remoteCount}${node.queuedJobs > 0 ? `, queued ${node.queuedJobs}` : ''}`,
   );
 }
 

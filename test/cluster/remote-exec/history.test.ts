@@ -1,9 +1,11 @@
-// Tests `krgadm history` and `krgrun --time` as ordinary users.
+// Tests `krgadm history` and `krgrun --time` as ordinary users, and the fair share that the history feeds.
 import type { JobSummary, UserTotals } from '../../../cli/format/history-table';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
+import type { TestProcess } from '../../helpers/running';
 
 const TIMEOUT_MS = 60_000;
+const AGENT = "$(pgrep -o -f '^krgd --config')";
 /** Uses one second of CPU time, however busy the machine is. */
 const BURN = `perl -e 'until ((times)[0] + (times)[1] >= 1) { 1 for 1..100000 }'`;
 
@@ -35,6 +37,14 @@ async function history(filter: string, count = 1, user = 'anna'): Promise<JobSum
 // Runs a script that prints a PID first, and returns the record of that PID.
 async function recordOf(script: string): Promise<JobSummary | undefined> {
   return (await history((await run('anna', `${script}; true`)).split('\n')[0] ?? ''))[0];
+}
+
+async function awaitOnDisk(text: string): Promise<void> {
+  await eventually(
+    () => run('root', 'cat /run/krg/lib/job-history.jsonl'),
+    (lines) => lines.includes(text),
+    TIMEOUT_MS,
+  );
 }
 
 function expectCpuSeconds(cpuMs: number | null | undefined, seconds: number): void {
@@ -106,28 +116,52 @@ test('records a tree that was migrated without krgrun, with its peak memory at h
 });
 
 test('marks the status as unknown if a job ends while no agent runs', async () => {
-  const agent = "$(pgrep -o -f '^krgd --config')";
   const job = lab.spawn('n1', [...asUser('anna'), `krgrun --home sh -c 'echo $$; read -r line'; exit`], {
     cwd: '/',
   });
   const [, pid = ''] = await job.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
-  await run('root', `kill -STOP ${agent}`);
+  await run('root', `kill -STOP ${AGENT}`);
   job.stdin.write('\n');
   await job.result();
-  await run('root', `kill -9 ${agent}`);
+  await run('root', `kill -9 ${AGENT}`);
   expect(await history(pid)).toMatchObject([{ exitCode: null, signal: null, endedMs: null }]);
 });
 
 test('survives a power loss', async () => {
   const record = await recordOf(`krgrun --home sh -c 'echo $$; exit 9'`);
-  await eventually(
-    () => run('root', 'cat /run/krg/lib/job-history.jsonl'),
-    (text) => text.includes('exit 9'),
-    TIMEOUT_MS,
-  );
+  await awaitOnDisk('exit 9');
   await lab.kill('n1');
   await lab.boot('n1');
   expect(await history(String(record?.pid))).toEqual([record]);
+});
+
+test("a user's backlog yields the next free CPU to a user of another home, also after an agent restart", async () => {
+  const { pid: burner = 0 } = (await recordOf(`krgrun --home bash -c "echo \\$\\$; ${BURN}"`)) ?? {};
+  await awaitOnDisk(`"pid":${burner},`);
+  await run('root', `kill -9 ${AGENT}`);
+  const start = (user: string, node: string, script: string): TestProcess =>
+    lab.spawn(node, [...asUser(user), script], { cwd: '/' });
+  const holder = start('root', 'n1', `krgrun --queue --home sh -c 'echo $$; while :; do :; done'`);
+  const [, holderPid = ''] = await holder.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
+  const backlog = start('anna', 'n1', 'for i in $(seq 20); do krgrun --queue --home true & done; wait');
+  const single = start('bert', 'n2', 'krgrun --queue --node n1 uname & echo $!; wait');
+  const [, singlePid = ''] = await single.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
+  await eventually(
+    () => run('bert', `krgadm why ${singlePid}; true`, 'n2'),
+    (text) => text.includes('waits for a free CPU') || single.stdout.includes('Linux'),
+    TIMEOUT_MS,
+  );
+  await eventually(
+    async () => JSON.parse(await run('anna', 'krgadm nodes --json')) as { queuedJobs: number }[],
+    (nodes) => nodes.every(({ queuedJobs }) => queuedJobs > 0) || single.stdout.includes('Linux'),
+    TIMEOUT_MS,
+  );
+  const freedMs = Date.now();
+  await run('root', `kill ${holderPid}`);
+  await Promise.all([holder, backlog, single].map((shell) => shell.result()));
+  const [{ startedMs: singleMs = Infinity } = {}] = await history(singlePid);
+  const others = await history('--user anna --command true', 20);
+  expect(others.filter(({ startedMs }) => startedMs > freedMs && startedMs < singleMs)).toEqual([]);
 });
 
 test.each(['--since soon', '--node n9', '--user nobody-at-all', '-n 0', 'x'])(

@@ -116,6 +116,7 @@ export class Cluster {
 /** The cluster-wide metrics that the header shows. */
 export interface ClusterTotals {
   readonly activeCount: number;
+  readonly queuedCount: number;
   readonly remoteCount: number;
   readonly usedCpus: number;
   readonly cpus: number;
@@ -135,6 +136,7 @@ export function computeTotals(nodes: readonly NodeRow[], processes: Iterable<Pro
   const deviation = sum(loads.map((load) => Math.abs(load - mean)));
   return {
     activeCount: busy.length,
+    queuedCount: sum(reachable.map(({ queued }) => queued)),
     remoteCount: busy.filter(({ home, node }) => home !== node).length,
     usedCpus: Math.round(sum(reachable.map(({ load, cpus }) => Math.min(load, cpus)))),
     cpus: sum(reachable.map(({ cpus }) => cpus)),

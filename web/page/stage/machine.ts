@@ -140,13 +140,17 @@ function loadText({ cpus }: NodeRow, { load }: MachineStats, isLarge: boolean): 
   return isLarge ? `${load.toFixed(1)} / ${cpus}` : load.toFixed(load >= 10 ? 0 : 1);
 }
 
-function detailsText({ memUsed, memTotal, idle }: NodeRow, { guests, remoteCount }: MachineStats): string {
+function detailsText(
+  { memUsed, memTotal, idle, queued }: NodeRow,
+  { guests, remoteCount }: MachineStats,
+): string {
   const gib = (mib: number): string => (mib / 1024).toFixed(mib < 10_240 ? 1 : 0);
   return [
     memTotal > 0 ? `${gib(memUsed)} of ${gib(memTotal)} GB` : '',
     guests > 0 ? pluralize(guests, 'guest') : '',
     remoteCount > 0 ? `${remoteCount} remote` : '',
-    idle > 0 ? `${idle} idle` : '',
+    queued > 0 ? `${queued} queued` : '',
+    idle > queued ? `${idle - queued} idle` : '', // a queued job is an idle process
   ]
     .filter((part) => part !== '')
     .join('  ·  ');

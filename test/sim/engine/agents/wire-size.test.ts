@@ -50,6 +50,7 @@ function windowOf(sent: readonly WireEntry[]): LoadWindow {
       runnable: 4.5,
       guests: nodeId % 3,
       remoteCount: nodeId % 2,
+      queuedJobs: 0,
       balance: true,
       usedPercent: 70,
       guestPercent: 20,

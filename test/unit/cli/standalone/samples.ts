@@ -49,6 +49,7 @@ export function sampleNode(fields: Partial<NodeStatus__Output> = {}): NodeStatus
     memFreeBytes: 6 * 2 ** 30,
     guests: 0,
     remoteCount: 0,
+    queuedJobs: 0,
     bootId: 'b',
     ageMs: 10,
     balance: true,

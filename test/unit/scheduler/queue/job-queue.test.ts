@@ -59,6 +59,36 @@ describe('order', () => {
     expect(queue.next([NODE], now)?.job.uid).toBe(uid);
   });
 
+  test('a job that ends before its first measurement is charged, and a measured job only once', () => {
+    const outcome = { command: 'job', peakBytes: 0 };
+    runToEnd({ uid: 1 }, 1, 500);
+    queue.settle({ ...outcome, pid: lastPid, uid: 1, cpuMs: 500 }, 0);
+    runToEnd({ uid: 2 }, 0);
+    queue.settle({ ...outcome, pid: lastPid, uid: 2, cpuMs: 700 }, 0);
+    submit({ uid: 2 });
+    submit({ uid: 1 });
+    expect(queue.next([NODE], 0)?.job.uid).toBe(1);
+  });
+
+  test('a new queue recalls the decayed CPU use and the peaks of earlier jobs', () => {
+    queue.recall({ pid: 7, uid: 1, command: 'job', cpuMs: 4000, peakBytes: 100 }, -3 * HALF_LIFE_MS, 0);
+    queue.recall({ pid: 8, uid: 2, command: 'job', cpuMs: 1000, peakBytes: 0 }, 0, 0);
+    submit({ uid: 2 });
+    submit({ uid: 1 });
+    expect(queue.next([NODE], 0)).toMatchObject({ job: { uid: 1 }, requiredBytes: 1.1 * 100 });
+  });
+
+  test("another home's report replaces its previous report, and a silent home gets no offers", () => {
+    const report = { waitingUids: [2], usedMemory: [], reservedNode: 0, reservedUid: 0 };
+    const home = { ...NODE, isHome: true };
+    queue.recall({ pid: 7, uid: 1, command: 'job', cpuMs: 1000, peakBytes: 0 }, 0, 0);
+    submit();
+    for (const cpuMs of [600, 900]) queue.otherHomes.receive(5, { ...report, usage: [{ uid: 2, cpuMs }] }, 0);
+    expect(queue.next([home], 0)?.offer).toEqual({ node: 1, belowMs: 1000, homes: [5] });
+    queue.otherHomes.markSilent(5);
+    expect(queue.next([home], 0)?.offer).toBeUndefined();
+  });
+
   test('a job for an absent node does not block later jobs', () => {
     const [blocked, free] = [submit({ nodes: { allow: [2] } }), submit()];
     expect(startNext()).toBe(free);

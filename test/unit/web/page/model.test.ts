@@ -9,7 +9,16 @@ import { Hysteresis } from '../../../../web/page/stage/hysteresis';
 import type { EntryRow, FeedMessage, NodeRow, ProcessRow, SpanRow } from '../../../../web/wire';
 
 const node = (id: number, overrides: Partial<NodeRow> = {}): NodeRow =>
-  ({ id, name: `n${id}`, state: 'online', admission: 'open', load: 0, cpus: 4, ...overrides }) as NodeRow;
+  ({
+    id,
+    name: `n${id}`,
+    state: 'online',
+    admission: 'open',
+    load: 0,
+    cpus: 4,
+    queued: 0,
+    ...overrides,
+  }) as NodeRow;
 const process = (pid: number, overrides: Partial<ProcessRow> = {}): ProcessRow =>
   ({ pid, comm: 'awk', node: 1, home: 1, demand: 1, nmigs: 0, ...overrides }) as ProcessRow;
 const message = (overrides: Partial<FeedMessage>): FeedMessage => ({
@@ -62,10 +71,11 @@ describe('the cluster model', () => {
   });
 
   test('computes the totals for the summary line', () => {
-    const nodes = [node(1, { load: 8 }), node(2), node(3, { state: 'dead' })];
+    const nodes = [node(1, { load: 8, queued: 5 }), node(2), node(3, { state: 'dead', queued: 9 })];
     const processes = [process(1), process(2, { node: 2 }), process(3, { demand: 0 })];
     expect(computeTotals(nodes, processes)).toEqual({
       activeCount: 2,
+      queuedCount: 5,
       remoteCount: 1,
       usedCpus: 4,
       cpus: 8,

@@ -36,6 +36,7 @@ const report = (node: number, epoch = EPOCH): LoadReport__Output => ({
   memFreeMib: 21_345,
   guests: 3,
   remoteCount: 4,
+  queuedJobs: 7,
   flags: 5,
   guestPercent: 80,
   usedPercent: 99,

@@ -37,6 +37,13 @@ test('draws one bar of normalized load per online node, with guests stacked abov
   ]);
 });
 
+test('shows the waiting jobs of all online nodes in the title, and those of the selected node below', () => {
+  const nodes = NODES.map((node) => ({ ...node, queuedJobs: 10 * node.id }));
+  const lines = frame({ selected: 2 }, 14, 100, nodes);
+  expect(lines[0]).toBe('LOAD  runnable threads per standard processor; 60 jobs queued');
+  expect(lines.at(-2)).toMatch(/remote 0, queued 20$/);
+});
+
 test('uses eighth-height block characters when the terminal supports them', () => {
   const lines = frame({ smooth: true }, 14, 60, [sampleNode({ load: 2.5 })]);
   expect(lines.slice(2, 5)).toEqual(['  3.00 |     2.50', '       |   ▄▄▄▄▄▄▄▄', '       |   ████████']);
