@@ -115,10 +115,10 @@ function findSuspension(
   { freeBytes, totalBytes }: MemoryReading,
   config: PolicyConfig,
 ): Relief | undefined {
-  const emptyBytes = youngestFirst.reduce(
-    (sum, { rssBytes }) => sum + rssBytes,
-    Math.min(0, freeBytes - memoryReserveBytes(totalBytes, config)),
-  );
+  const reserveBytes = memoryReserveBytes(totalBytes, config);
+  const jobBytes = youngestFirst.reduce((sum, { rssBytes }) => sum + rssBytes, 0);
+  // The sum can exceed the node's memory, because a page that forked processes share counts once for each.
+  const emptyBytes = Math.min(totalBytes - reserveBytes, jobBytes + Math.min(0, freeBytes - reserveBytes));
   const job = youngestFirst.find(
     ({ rssBytes, maySuspend }) =>
       maySuspend && rssBytes >= MIN_RELIEF_BYTES && resumeBytes(rssBytes, config) <= emptyBytes,

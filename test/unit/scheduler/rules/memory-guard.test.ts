@@ -63,6 +63,10 @@ describe('relief', () => {
     expect(decide(jobs).relief).toEqual({ kind: 'suspend', pid: 1 });
   });
 
+  test('does not suspend a job whose shared pages add up to more than the node has', () => {
+    expect(decide([job(1, 2000), job(2, 2000)]).relief).toBeUndefined();
+  });
+
   test('only holds a fast job while enough memory is free, and during an earlier relief', () => {
     const jobs = [job(1, 300), job(2, 300, GROWING)];
     expect(decide(jobs, { memory: memory(400, 2) })).toEqual({ held: [2] });
