@@ -80,12 +80,11 @@ test('balances two loops automatically, leaves the locked loop in place, and log
     ({ stdout }) => migrationLogPattern.test(stdout),
   );
   expect((await shell(`migrate ${unlocked} home`)).code).toBe(0);
-  // Retry, because the request is refused until both nodes have reported their current load.
+  // Retry, because n1 appears to be the least loaded node until both nodes have reported their current load.
   await eventually(
-    () => shell(`migrate ${unlocked} balance`),
-    ({ code }) => code === 0,
+    () => shell(`migrate ${unlocked} balance`).then(() => locateProcess(lab, unlocked)),
+    (node) => node === 'n2',
   );
-  expect(await locateProcess(lab, unlocked)).toBe('n2');
   await shell(`kill ${locked} ${unlocked}`);
   await loops.result();
 });
