@@ -93,6 +93,9 @@ export class JobQueue {
       // An offered CPU is not passed on, because homes with slightly different figures could pass it forever.
       if (admission !== undefined)
         return vacancy.belowMs < Infinity ? admission : this.withOffer(admission, now);
+      // Thousands of jobs can exit at once, and the same vacancy would fail in the same way each time.
+      const { node, belowMs } = vacancy;
+      this.vacancies = this.vacancies.filter((other) => other.node !== node || other.belowMs !== belowMs);
     }
     const nodes = reported.map((node) =>
       now < (this.yieldedUntilMs.get(node.id) ?? now) ? { ...node, hasFreeCpu: false } : node,
