@@ -523,7 +523,11 @@ export class TreeInspector {
       ),
       code,
       criuVersion: this.agent.criuHealth.status?.version ?? '',
-      rssBytes: facts.processes.reduce((sum, process) => sum + process.stat.rssBytes, 0),
+      // The process table rereads only processes that have run, but post-copy also fills a sleeping process.
+      rssBytes: facts.processes.reduce(
+        (sum, { outerPid, stat }) => sum + (readStat(outerPid) ?? stat).rssBytes,
+        0,
+      ),
       hugePagesBytes: facts.processes.reduce(
         (sum, process) => sum + (readStatus(process.outerPid)?.hugePagesBytes ?? 0),
         0,

@@ -1,6 +1,7 @@
 // Tests a workstation, whose owner has priority over the guests: idle priority, the memory cap, and the policy
 // "leave". test/security/reclaim.test.ts covers `krgadm reclaim`.
 import { join } from 'node:path';
+import { eventually } from '../../helpers/eventually';
 import { migrateTo, PRINT_NODE } from '../../helpers/migration';
 import { TIMEOUT_MS, V1_CPU_MOUNT, WorkstationLab, type Program } from '../../helpers/workstation';
 
@@ -109,8 +110,12 @@ test('sends a guest away that outgrows the memory cap, and does not let the gues
   await ws.configure({ guest_memory_percent: 3 });
   const [small, large] = [await startGuest(), await startGuest()];
   await grow(large, 32);
-  await large.waitForNode('n1');
-  await expect(migrateTo(ws.lab, large.pid, 'n2')).rejects.toThrow('guest-memory-cap');
+  // Retry, because admission learns of the new cap only with n2's next load sample.
+  const sendBack = async (): Promise<string> => {
+    await ws.waitFor('n1', `krgps -p ${large.pid} -o node=`, 'n1');
+    return migrateTo(ws.lab, large.pid, 'n2').then(() => 'migrated', String);
+  };
+  await eventually(sendBack, (outcome) => outcome.includes('guest-memory-cap'), 60_000);
   expect(await large.ask('echo ${#ballast}')).toBe(String(32 << 20));
   expect(await small.ask(PRINT_NODE)).toBe('n2');
   await Promise.all([small.finish(), large.finish()]);
