@@ -46,7 +46,7 @@ test('gives each node a log in /run/krg, and a configuration and keys that only 
       'stat -c "%a %n" /run/krg /run/krg/krg.toml /run/krg/tls /run/krg/tls/*; grep ^name /run/krg/krg.toml; grep -c . /run/krg/krgd.log',
     ]),
   ).toMatch(
-    /^755 \/run\/krg\n600 .*krg.toml\n700 .*tls\n600 .*ca.pem\n600 .*cert.pem\n600 .*key.pem\nname = "n2"\nname = "n1"\nname = "n3"\n[1-9]/,
+    /^711 \/run\/krg\n600 .*krg.toml\n700 .*tls\n600 .*ca.pem\n600 .*cert.pem\n600 .*key.pem\nname = "n2"\nname = "n1"\nname = "n3"\n[1-9]/,
   );
 });
 

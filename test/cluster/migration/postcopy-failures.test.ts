@@ -205,7 +205,12 @@ test('kills the program when the page fetcher is killed, before the program can 
 test('restarts a job from its checkpoint when post-copy fails', async () => {
   const window = await enterPostCopyWindow(false, 'check', async (pid) => {
     await crashLab.lab.output('n1', ['krgcapset', '-k', String(pid), '-e', '+SURVIVE']);
-    await crashLab.lab.output('n1', ['checkpoint', String(pid)]);
+    // The migration to n2 may have used post-copy too, and a checkpoint is refused until the memory has arrived.
+    const { code, stderr } = await eventually(
+      () => crashLab.lab.exec('n1', ['checkpoint', String(pid)]),
+      (result) => !result.stderr.includes('memory-incomplete'),
+    );
+    expect([code, stderr]).toEqual([0, '']);
   });
   await crashLab.shell(window.target).run(`kill -9 $(pgrep -n -f '${FETCHER}')`);
   await window.resumeSender();
