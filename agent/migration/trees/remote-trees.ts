@@ -74,6 +74,11 @@ export class RemoteTrees {
   onRootEnded: (record: HomeRecord, usage: TreeUsage__Output | null) => void = () => undefined;
   /** Called when krg has lost processes that never left this node. Must not throw. Set by the checkpoint module. */
   onLostAtHome: (pids: readonly number[], reason: string) => void = () => undefined;
+  /**
+   * The trees of which a whole process group was killed. Only one deputy of a group has a sentinel, and that
+   * deputy's death is not always the last to be noticed.
+   */
+  private readonly groupKilledTrees = new WeakSet<RemoteTree>();
   /** Returns whether a process is a job with a checkpoint. Set by the checkpoint module. */
   hasJobCheckpoint: (pid: number) => boolean = () => false;
   /** Returns the barriers for a tree's relay. Set by the root agent. */
@@ -351,12 +356,18 @@ export class RemoteTrees {
       status === undefined ? 'was killed on its home node' : `ended with ${describeStatus(status)}`;
     if (!tree.isLost && (pid === record.pid || status === undefined))
       this.journal.add('note', `${pid} (${record.comm}) on ${this.peers.name(record.node)} ${outcome}`);
+    if (withGroup) this.groupKilledTrees.add(tree);
     const remaining = withoutProcess(record, pid, status, withGroup);
     this.commit(remaining);
     if (pid === record.pid && record.suspension !== undefined) this.endSuspended(tree);
     await this.reportExits(tree);
-    const isBySignal = withGroup || isSignalExit(status);
-    if (isBySignal && remaining.pids.length === 0) await this.endCgroupDescendants(tree, record, pid);
+    if (remaining.pids.length === 0 && this.hasEndedBySignal(tree, status))
+      await this.endCgroupDescendants(tree, record, pid);
+  }
+
+  // `status` is undefined for a deputy that was killed.
+  private hasEndedBySignal(tree: RemoteTree, status: number | undefined): boolean {
+    return status === undefined ? this.groupKilledTrees.has(tree) : isSignalExit(status);
   }
 
   // The images cannot be restored without the root process, so the root's death ends the whole tree.
