@@ -14,6 +14,7 @@ type Dependencies = Pick<
   'config' | 'guestNamespace' | 'journal' | 'peers' | 'pidCursor' | 'remoteTrees'
 >;
 
+const CURSOR_FILE = '/proc/sys/kernel/ns_last_pid';
 const STARTUP_QUERY_TIMEOUT_MS = 300; // short, because the agent serves no requests meanwhile
 const QUERY_TIMEOUT_MS = 2_000;
 const SET_CURSOR_TIMEOUT_MS = 5_000;
@@ -104,9 +105,11 @@ export class ReservedPids {
     const freeRange = largestFreeRange(range, this.reserved);
     if (freeRange.low === range.low) return;
     const [program = '', ...rest] = this.agent.guestNamespace.commandPrefix;
-    await execFile(program, [...rest, 'sh', '-c', `echo ${freeRange.low} >/proc/sys/kernel/ns_last_pid`], {
-      timeout: SET_CURSOR_TIMEOUT_MS,
-    });
+    // After a mere restart of the agent, the cursor is already past the reserved PIDs. Moving the cursor back
+    // would reuse the thread IDs of the trees that have left, which could then not return.
+    const highest = this.reserved.reduce((max, pid) => Math.max(max, pid), 0);
+    const script = `[ "$(cat ${CURSOR_FILE})" -ge ${highest} ] || echo ${freeRange.low} >${CURSOR_FILE}`;
+    await execFile(program, [...rest, 'sh', '-c', script], { timeout: SET_CURSOR_TIMEOUT_MS });
   }
 
   private releaseAll(): void {
