@@ -42,11 +42,13 @@ test('treats a listener as private only in a private directory that is newer tha
     (listed) => [...listed.values()].some((socket) => socket.path === path),
   );
   expect(pathsInTestDir(findListeners(openFds(), sockets))).toEqual([path]);
-  const found = async (sinceMs: number): Promise<string[]> => {
+  const found = async (sinceMs: number, startTimeMs?: number): Promise<string[]> => {
     const since = { privateSince: (): Promise<number[]> => Promise.resolve([sinceMs]) };
-    return pathsInTestDir(await findPrivateListeners(since, root, 'root', openFds(), sockets));
+    return pathsInTestDir(await findPrivateListeners(since, root, 'root', openFds(), sockets, startTimeMs));
   };
   expect(await found(Date.now())).toEqual([path]);
   expect(await found(Date.now() - 1000 * process.uptime() - 60_000)).toEqual([]);
   expect(await found(0)).toEqual([]); // 0 means that other users can access the directory
+  expect(await found(1020, 1000)).toEqual([path]); // Python starts this fast
+  expect(await found(1010, 1000)).toEqual([]); // within the clock tick of the start
 });

@@ -225,7 +225,9 @@ test('lets an untrusted node plant no code for a tree that then stays at home, u
 }, 90_000);
 
 test('restores deleted files and a listening socket on the first untrusted node', async () => {
-  const script = `import mmap, os, socket, sys, tempfile
+  // The sleep makes the socket's directory newer than the process by more than the resolution of the clocks.
+  const script = `import mmap, os, socket, sys, tempfile, time
+time.sleep(0.1)
 files = [tempfile.TemporaryFile(dir=path) for path in ('.', '/tmp', '/dev/shm')]
 for file in files: file.write(b'kept'); file.flush()
 shared = mmap.mmap(files[2].fileno(), 4)

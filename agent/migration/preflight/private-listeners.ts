@@ -9,9 +9,9 @@ import type { ProcessFd } from '../../platform/native/channel';
 import type { UserFiles } from '../../platform/native/user-files';
 import { isSocket } from './plan-descriptors';
 
-// A process may create a directory and then daemonize. A directory that appeared within this time after the
-// start of the tree's root process therefore does not count as created by the tree.
-const DAEMONIZE_WINDOW_MS = 50;
+// A process may create a directory and then daemonize, so the directory must be provably newer than the tree's
+// root process. The kernel rounds the start time down to a clock tick, and Date.now() to a millisecond.
+const START_TIME_ERROR_MS = TICK_MS + 1;
 
 /**
  * Returns the paths of the tree's private listeners, by inode. A listener is private if only the tree's user
@@ -33,8 +33,9 @@ export async function findPrivateListeners(
   const { uid, gid } = idsOf(user);
   const process = { outerPid: root.outerPid, startTicks: root.stat.startTicks, uid };
   const privateSinceMs = await files.privateSince({ process, gid }, [...all.values()]);
-  const sinceMs = startTimeMs ?? Date.now() - readUptimeMs() + root.stat.startTicks * TICK_MS;
-  return new Map([...all].filter((_, index) => (privateSinceMs[index] ?? 0) > sinceMs + DAEMONIZE_WINDOW_MS));
+  const uptimeMs = readUptimeMs(); // read first, so that a delay can only make the start time later
+  const sinceMs = startTimeMs ?? Date.now() - uptimeMs + root.stat.startTicks * TICK_MS;
+  return new Map([...all].filter((_, index) => (privateSinceMs[index] ?? 0) > sinceMs + START_TIME_ERROR_MS));
 }
 
 /**
