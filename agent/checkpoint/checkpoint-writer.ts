@@ -387,6 +387,7 @@ export class CheckpointWriter {
     const threads = await readWaits(
       agent,
       facts.processes.map(({ outerPid }) => outerPid),
+      tree.sleepStartsMs,
     );
     const processes = await describeFrozenProcesses(agent, facts, []);
     frozenTrees.update(tree, { processes, channels: facts.channels });

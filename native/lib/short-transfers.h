@@ -11,10 +11,9 @@
 
 /*
  * If the stopped, traced thread is about to return a short count, changes `registers` so that the thread
- * transfers the rest and returns the total. The caller must set the registers. The thread then needs no
- * tracer, and can be dumped or resumed. A signal handler still ends the call early.
+ * transfers the rest and returns the total, as call-stub.h describes.
  *
- * Covers write, writev, sendto, sendmsg, recvfrom with MSG_WAITALL, getrandom, and a read of /dev/zero or of
- * a random device. Leaves `registers` unchanged if the process's memory cannot be changed.
+ * Covers write, writev, sendto, sendmsg, sendfile to a stream socket, recvfrom with MSG_WAITALL, getrandom,
+ * and a read of /dev/zero or of a random device.
  */
 void continue_short_transfer(pid_t tid, struct user_regs_struct *registers);

@@ -4,7 +4,8 @@
  * calls about to return EINTR.
  *
  *   krg-resume-wait PID@START_TICKS/UID < LINES
- *   krg-resume-wait PID@START_TICKS/UID --held | --short
+ *   krg-resume-wait PID@START_TICKS/UID --held
+ *   krg-resume-wait PID@START_TICKS/UID --cut [TID:WAITED_MS]...
  *
  * Each line is "TID CALL NEWCALL ARG1 ARG2 ARG3 ARG4", in decimal. If thread TID is about to return EINTR
  * from system call CALL, the thread will instead execute NEWCALL with the given arguments. Other threads are
@@ -12,11 +13,13 @@
  *
  * The agent uses the options just after a freeze. With --held, each thread that is about to return EREMOTE
  * repeats its call instead, and is printed. homefs ends the calls that it holds with that error
- * (homefs/remote/held-calls.h). With --short, each thread that is about to return a short count continues
- * (lib/short-transfers.h).
+ * (homefs/remote/held-calls.h). With --cut, each thread continues a transfer that is about to return a short
+ * count (lib/short-transfers.h), or a wait with a timeout in memory (lib/timed-waits.h). WAITED_MS is 0 for a
+ * thread that is not listed.
  */
 #include "lib/errors.h"
 #include "lib/short-transfers.h"
+#include "lib/timed-waits.h"
 #include "lib/traced-process.h"
 
 #include <errno.h>
@@ -76,9 +79,21 @@ static void restart_held_calls(struct tracee *tracee) {
     }
 }
 
-static void continue_short_transfers(struct tracee *tracee) {
-    for (int i = 0; i < tracee->count; i++)
-        continue_short_transfer(tracee->threads[i].tid, &tracee->threads[i].registers);
+/* `times` is a NULL-terminated list of "TID:WAITED_MS". */
+static long waited_ms_of(pid_t tid, char *const *times) {
+    int listed_tid;
+    long waited_ms;
+    for (; *times != NULL; times++)
+        if (sscanf(*times, "%d:%ld", &listed_tid, &waited_ms) == 2 && listed_tid == tid && waited_ms > 0)
+            return waited_ms;
+    return 0;
+}
+
+static void continue_cut_calls(struct tracee *tracee, char *const *times) {
+    for (struct thread *thread = tracee->threads; thread < tracee->threads + tracee->count; thread++) {
+        continue_short_transfer(thread->tid, &thread->registers);
+        continue_timed_wait(thread->tid, &thread->registers, waited_ms_of(thread->tid, times));
+    }
 }
 
 int main(int argc, char **argv) {
@@ -87,13 +102,14 @@ int main(int argc, char **argv) {
     struct process_ref ref;
     program_name = "krg-resume-wait";
     bool is_held = argc == 3 && strcmp(argv[2], "--held") == 0;
-    bool is_short = argc == 3 && strcmp(argv[2], "--short") == 0;
-    if (argc != 2 + is_held + is_short || !parse_process_ref(atoi(argv[1]), argv[1], &ref))
-        die(EXIT_USAGE, "usage: krg-resume-wait PID@START_TICKS/UID {--held | --short | < LINES}");
+    bool is_cut = argc >= 3 && strcmp(argv[2], "--cut") == 0;
+    if ((argc != 2 && !is_held && !is_cut) || !parse_process_ref(atoi(argv[1]), argv[1], &ref))
+        die(EXIT_USAGE, "usage: krg-resume-wait PID@START_TICKS/UID {--held | --cut [TID:MS]... | < LINES}");
     sigaction(SIGALRM, &alarm_action, NULL);
     alarm(TIMEOUT_S);
     bool ok = seize_verified(&tracee, ref);
-    if (ok) (is_held ? restart_held_calls : is_short ? continue_short_transfers : read_requests)(&tracee);
+    if (ok && is_cut) continue_cut_calls(&tracee, argv + 3);
+    else if (ok) (is_held ? restart_held_calls : read_requests)(&tracee);
     ok = restore_threads(&tracee) && ok;
     detach_all(&tracee);
     if (!ok) die(EXIT_REFUSED, "%s", failure());

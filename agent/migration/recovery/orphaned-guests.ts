@@ -16,7 +16,7 @@ export class OrphanedGuests {
   constructor(
     private readonly agent: Pick<
       AgentContext,
-      'cgroups' | 'config' | 'guests' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+      'cgroups' | 'config' | 'guests' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'sleepTimes' | 'table'
     >,
     private readonly frozen: Pick<FrozenTrees, 'get'>,
   ) {}

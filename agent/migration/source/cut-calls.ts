@@ -1,16 +1,22 @@
 // Repairs the system calls that a freeze has cut short, on the source node, before the program can see their
-// results. The calls then continue wherever the tree resumes. There are two kinds:
+// results. The calls then continue wherever the tree resumes. There are three kinds:
 //
 // - A blocked transfer returns a short count; see native/lib/short-transfers.h.
+// - A wait whose timeout is in memory fails with EINTR; see native/lib/timed-waits.h.
 // - A guest's call that would use a named pipe, a Unix socket or a directory lock waits until the tree is
 //   frozen for the recall, and then fails with EREMOTE; see native/homefs/remote/held-calls.h.
 import { join } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
+import { hasTimeoutInMemory } from '../../platform/criu/syscall-restart';
 import { execFile } from '../../platform/linux/child-process';
 import { listTasks, readProcLink } from '../../platform/linux/proc/proc';
 import { processRef, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
-import { readThreadSyscall, type ThreadSyscall } from '../../platform/linux/proc/threads';
+import {
+  readThreadSyscall,
+  readVoluntarySwitches,
+  type ThreadSyscall,
+} from '../../platform/linux/proc/threads';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { sandboxOf } from '../trees/tree-sandbox';
 
@@ -20,6 +26,7 @@ const SYSCALL = {
   read: 0,
   write: 1,
   writev: 20,
+  sendfile: 40,
   sendto: 44,
   recvfrom: 45,
   sendmsg: 46,
@@ -31,50 +38,95 @@ const ENDLESS_DEVICE = /^\/dev\/(zero|u?random)$/;
 const SOCKET_OR_TERMINAL = /^(socket:|\/dev\/(pts\/|ptmx|tty))/;
 const TIMEOUT_MS = 3000; // for all processes together
 const THREADS_PER_STEP = 128; // read without yielding to the event loop
+const MAX_TIMED_WAITS = 256; // per process; further waits continue with their whole timeout
+
+interface BlockedThread extends ThreadSyscall {
+  readonly tid: number;
+}
+
+export interface RepairedCalls {
+  readonly hasHeldCall: boolean;
+  /**
+   * The `performance.now()` at which each thread of a repaired process began to wait, by thread ID. The helper
+   * wakes all threads of the process, so `SleepTimes` no longer knows these times.
+   */
+  readonly sleepStartsMs: ReadonlyMap<number, number>;
+}
 
 /**
  * Makes the calls of a frozen tree continue. `processes` starts with the root. Never rejects: a call that cannot
- * be repaired keeps its short count or EREMOTE.
+ * be repaired keeps its short count, EINTR or EREMOTE.
  */
 export async function continueCutCalls(
-  agent: Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory'>,
+  agent: Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory' | 'sleepTimes'>,
   processes: readonly NodeProcess[],
-): Promise<{ readonly hasHeldCall: boolean }> {
+): Promise<RepairedCalls> {
   const sandbox = sandboxOf(agent, processes[0]);
   const deadlineMs = performance.now() + TIMEOUT_MS;
-  const repair = async (ref: ProcessRef, option: string): Promise<string> => {
+  const repair = async (ref: ProcessRef, options: readonly string[]): Promise<string> => {
     const timeout = Math.floor(deadlineMs - performance.now());
     if (timeout <= 0) return '';
-    const args = [`${ref.outerPid}${refSuffix(ref)}`, option];
+    const args = [`${ref.outerPid}${refSuffix(ref)}`, ...options];
     return execFile(join(agent.nativeDirectory, 'krg-resume-wait'), args, { timeout }).then(
       ({ stdout }) => stdout,
       () => '',
     );
   };
+  const sleepStartsMs = new Map<number, number>();
   let heldThreads = '';
-  for (const [process, calls] of await readCalls(processes)) {
+  for (const [process, threads] of await readBlockedThreads(processes)) {
     const { outerPid, uid, stat } = process;
-    if (sandbox?.hasFiles === true && calls.some(({ number }) => HELD_SYSCALLS.has(number)))
-      heldThreads += await repair(processRef(process, sandbox.owner), '--held');
-    if (calls.some((call) => mayBeShort(outerPid, call)))
-      await repair({ outerPid, startTicks: stat.startTicks, uid }, '--short');
+    const mayBeHeld = sandbox?.hasFiles === true && threads.some(({ number }) => HELD_SYSCALLS.has(number));
+    const mayBeCut = threads.some((call) => hasTimeoutInMemory(call) || mayBeShort(outerPid, call));
+    if (!mayBeHeld && !mayBeCut) continue;
+    await recordSleepStarts(agent.sleepTimes, outerPid, threads, sleepStartsMs);
+    if (mayBeHeld) heldThreads += await repair(processRef(process, sandbox.owner), ['--held']);
+    if (mayBeCut)
+      await repair({ outerPid, startTicks: stat.startTicks, uid }, [
+        '--cut',
+        ...waitedTimes(threads, sleepStartsMs),
+      ]);
   }
-  return { hasHeldCall: heldThreads !== '' };
+  return { hasHeldCall: heldThreads !== '', sleepStartsMs };
 }
 
-async function readCalls(processes: readonly NodeProcess[]): Promise<Map<NodeProcess, ThreadSyscall[]>> {
-  const found = new Map<NodeProcess, ThreadSyscall[]>();
+async function readBlockedThreads(
+  processes: readonly NodeProcess[],
+): Promise<Map<NodeProcess, BlockedThread[]>> {
+  const found = new Map<NodeProcess, BlockedThread[]>();
   let count = 0;
   for (const process of processes) {
-    const calls: ThreadSyscall[] = [];
+    const threads: BlockedThread[] = [];
     for (const tid of listTasks(process.outerPid)) {
       if (++count % THREADS_PER_STEP === 0) await yieldToEventLoop();
       const call = readThreadSyscall(process.outerPid, tid);
-      if (call !== undefined) calls.push(call);
+      if (call !== undefined) threads.push({ ...call, tid });
     }
-    found.set(process, calls);
+    found.set(process, threads);
   }
   return found;
+}
+
+async function recordSleepStarts(
+  sleepTimes: AgentContext['sleepTimes'],
+  outerPid: number,
+  threads: readonly BlockedThread[],
+  startsMs: Map<number, number>,
+): Promise<void> {
+  for (const { tid } of threads) {
+    const nowMs = performance.now();
+    startsMs.set(tid, nowMs - sleepTimes.asleepMs(tid, readVoluntarySwitches(outerPid, tid), nowMs));
+    if (startsMs.size % THREADS_PER_STEP === 0) await yieldToEventLoop();
+  }
+}
+
+// Returns the helper's arguments TID:WAITED_MS.
+function waitedTimes(threads: readonly BlockedThread[], startsMs: ReadonlyMap<number, number>): string[] {
+  const nowMs = performance.now();
+  return threads
+    .filter(hasTimeoutInMemory)
+    .slice(0, MAX_TIMED_WAITS)
+    .map(({ tid }) => `${tid}:${Math.floor(nowMs - (startsMs.get(tid) ?? nowMs))}`);
 }
 
 // /proc does not show a call's result, so this filter only spares most processes the helper.
@@ -89,6 +141,7 @@ function mayBeShort(outerPid: number, { number, args }: ThreadSyscall): boolean 
     case SYSCALL.recvfrom:
       return (flags & MSG_WAITALL) !== 0n;
     case SYSCALL.writev:
+    case SYSCALL.sendfile:
     case SYSCALL.sendto:
     case SYSCALL.sendmsg:
     case SYSCALL.getrandom:

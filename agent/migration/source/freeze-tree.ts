@@ -243,7 +243,8 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
       await Cgroups.freeze(cgroup);
       table.refreshAfterFreeze();
       const processes = table.treeOf(root);
-      const { hasHeldCall } = await continueCutCalls(agent, processes);
+      const { hasHeldCall, sleepStartsMs } = await continueCutCalls(agent, processes);
+      tree.sleepStartsMs = sleepStartsMs;
       // A held call cannot return on this node, so running further would be in vain.
       const mayRunFurther = needsSafePoint === true && !hasHeldCall && round <= MAX_ROUNDS_AFTER_STAT;
       const isTooEarly =
@@ -255,7 +256,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
   }
   await Cgroups.freeze(cgroup);
   table.refreshAfterFreeze();
-  await continueCutCalls(agent, table.treeOf(root));
+  tree.sleepStartsMs = (await continueCutCalls(agent, table.treeOf(root))).sleepStartsMs;
   const vforkParent = await findVforkParent(table.treeOf(root));
   if (isRestorerStillRunning(agent, root))
     throw new Error(`the CRIU that restored ${root.pid} has not exited`);

@@ -141,6 +141,8 @@ export interface FrozenTree {
   needsSafePoint?: boolean;
   /** Set if the tree was first frozen only to keep the tree from allocating memory (memory-holds.ts). */
   hold?: 'freezing' | 'held' | 'taken-over';
+  /** See `RepairedCalls.sleepStartsMs`. Set by each freeze. */
+  sleepStartsMs?: ReadonlyMap<number, number>;
   /** The threads' blocked system calls. Set when the dump starts. */
   waits: DumpedWaits | undefined;
   /** The worker that was taken for the dump. Stopped with the tree if a failure precedes the dump. */

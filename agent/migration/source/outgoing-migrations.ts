@@ -376,6 +376,7 @@ export class OutgoingMigrations {
     const waits = await readWaits(
       this.agent,
       facts.processes.map((process) => process.outerPid),
+      tree.sleepStartsMs,
     );
     const lazy =
       whyNoPostcopy(candidate) === undefined ? await selectLazyProcesses(this.agent, facts, mode) : [];

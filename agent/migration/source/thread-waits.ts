@@ -119,6 +119,7 @@ function readWait(
  * Reads the system call of every thread of the frozen processes. The result is keyed by the thread ID that
  * CRIU uses, which is the ID in the tree's own PID namespace.
  *
+ * @param sleepStartsMs the `performance.now()` at which threads began to wait, where `sleepTimes` does not know
  * @throws if a sleep's timespec is in memory mapped from a file system that does not respond
  */
 export async function readWaits(
@@ -127,6 +128,7 @@ export async function readWaits(
     sleepTimes,
   }: { readonly files: Pick<UserFiles, 'readTimespecs'>; readonly sleepTimes: SleepTimes },
   outerPids: readonly number[],
+  sleepStartsMs?: ReadonlyMap<number, number>,
 ): Promise<Map<number, ThreadWait>> {
   const nowMs = performance.now();
   const waits = new Map<number, ThreadWait>();
@@ -137,6 +139,7 @@ export async function readWaits(
       const wait = readWait(sleepTimes, outerPid, tid, nowMs);
       waits.set(signals.innerTid, {
         ...wait,
+        asleepMs: Math.max(wait.asleepMs, nowMs - (sleepStartsMs?.get(tid) ?? nowMs)),
         outerPid,
         tid,
         ip: wait.call?.args.at(-1),

@@ -119,7 +119,10 @@ const RESTART_BLOCK_SYSCALLS: ReadonlySet<bigint> = new Set([
   SYSCALL.restartSyscall,
 ]);
 
-/** Calls that CRIU itself rewinds for a restart, and that any signal handler interrupts (ERESTARTNOHAND). */
+/**
+ * Calls that CRIU itself rewinds for a restart, and that any signal handler interrupts (ERESTARTNOHAND). The
+ * last three get this code from native/lib/timed-waits.c.
+ */
 const ERESTARTNOHAND_SYSCALLS: ReadonlySet<bigint> = new Set([
   SYSCALL.pause,
   SYSCALL.select,
@@ -129,6 +132,7 @@ const ERESTARTNOHAND_SYSCALLS: ReadonlySet<bigint> = new Set([
   SYSCALL.msgsnd,
   SYSCALL.msgrcv,
   SYSCALL.sigsuspend,
+  ...[SYSCALL.sigtimedwait, SYSCALL.semtimedop, SYSCALL.epollPwait2],
 ]);
 
 /**
@@ -195,6 +199,12 @@ export function wouldFailWithEintr(call: Syscall | undefined): boolean {
     RESTART_BLOCK_SYSCALLS.has(BigInt(call.number)) ||
     (BigInt(call.number) === SYSCALL.futex && call.args[FUTEX_TIMEOUT_ARG] !== 0n)
   );
+}
+
+/** Whether the call is one of the waits that native/lib/timed-waits.c continues. */
+export function hasTimeoutInMemory({ number, args }: Syscall): boolean {
+  const register = TIMEOUT_POINTER_REGISTERS[String(number)];
+  return register !== undefined && args[register === 'dx' ? 2 : 3] !== 0n;
 }
 
 /** Whether the call fails with EINTR after a freeze if its descriptor is a socket with a timeout. */
@@ -289,8 +299,8 @@ function withOriginalSyscall(registers: Registers, { restartedSyscall }: FrozenT
 }
 
 // Returns the argument changes with which a wait continues, or undefined to leave the EINTR. A call in
-// `TIMEOUT_POINTER_REGISTERS` that has a timeout keeps the EINTR, because its timeout would start again from
-// the beginning.
+// `TIMEOUT_POINTER_REGISTERS` that has a timeout has EINTR only if krg-resume-wait could not continue the call.
+// The EINTR stays, because the timeout would start again from the beginning.
 function remainingWaitArguments(registers: Registers, thread: FrozenThread): Partial<Registers> | undefined {
   const { origAx, si, dx, r10 } = registers;
   const timePointer = TIMEOUT_POINTER_REGISTERS[String(origAx)];

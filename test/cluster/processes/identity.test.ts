@@ -278,6 +278,44 @@ print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()
   expect(lines).toEqual(['True True', 'True']);
 }, 120_000);
 
+test('shortens the timeouts that are in memory, leaves the originals alone, and lets a signal end the wait', async () => {
+  const lines = await drive(`
+began = time.monotonic()
+child = start("""
+import ctypes, errno, select, threading
+libc, results = ctypes.CDLL(None, use_errno=True), {}
+def longs(*values): return (ctypes.c_long * len(values))(*values)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR2]); signal.signal(signal.SIGUSR1, lambda *_: None)
+timeout, signals, epoll = longs(1000, 0), longs(1 << signal.SIGUSR2 - 1), select.epoll()
+def wait(name, *call):
+    def run(): result = libc.syscall(*call); results[name] = errno.errorcode[ctypes.get_errno()] if result < 0 else result
+    thread = threading.Thread(target=run, daemon=True); thread.start(); return thread
+def remaining_ms(thread, number, argument):
+    while (call := open(f"/proc/self/task/{thread.native_id}/syscall").read().split())[0] != number: time.sleep(0.01)
+    value = int(call[argument], 16)
+    if number == "7": return value
+    seconds, nanoseconds = (ctypes.c_long * 2).from_address(value); return seconds * 1000 + nanoseconds // 10**6
+waits = [(wait("sigtimedwait", 128, signals, None, timeout, 8), "128", 3),
+         (wait("epoll_pwait2", 441, epoll.fileno(), longs(0, 0), 1, timeout, None, 8), "441", 4),
+         (wait("poll", 7, None, 0, 1000000), "7", 3)]
+expiring = wait("expiring", 128, longs(0), None, longs(3, 0), 8)
+while input() == "": print(*(remaining_ms(*each) for each in waits))
+signal.pthread_kill(waits[0][0].ident, signal.SIGUSR2); signal.pthread_kill(waits[1][0].ident, signal.SIGUSR1)
+for thread in (waits[0][0], waits[1][0], expiring): thread.join()
+print(sorted(results.items()), *timeout)""")
+history = [ask(child).split()]
+def counts(): return [len(set(times)) for times in zip(*history)]
+for node in ("n2", "n3") * 12:
+    time.sleep(0.5); move(child, node); history.append(ask(child).split())
+    if min(counts()) > 2: break
+print(min(counts()) > 2, all(1000000 - int(ms) <= 1000 * (time.monotonic() - began) for ms in history[-1]))
+child.stdin.write("end\\n"); print(read(child))`);
+  expect(lines).toEqual([
+    'True True',
+    "[('epoll_pwait2', 'EINTR'), ('expiring', 'EAGAIN'), ('sigtimedwait', 12)] 1000 0",
+  ]);
+}, 120_000);
+
 test('removes the socket of a killed stand-in when the next stand-in starts', async () => {
   const directory = '/run/krg/state/stand-ins';
   const leaveSocket = `import os, socket
