@@ -32,6 +32,14 @@ const SYSCALL = {
   sendmsg: 46,
   getrandom: 318,
 } as const;
+// The arguments of these calls do not show whether the transfer can be short.
+const ALWAYS_CHECKED_TRANSFERS: readonly number[] = [
+  SYSCALL.writev,
+  SYSCALL.sendfile,
+  SYSCALL.sendto,
+  SYSCALL.sendmsg,
+  SYSCALL.getrandom,
+];
 const MSG_WAITALL = 0x100n;
 const PIPE_BUF = 4096n; // A write to a pipe is atomic up to this size.
 const ENDLESS_DEVICE = /^\/dev\/(zero|u?random)$/;
@@ -140,13 +148,7 @@ function mayBeShort(outerPid: number, { number, args }: ThreadSyscall): boolean 
       return size > PIPE_BUF || SOCKET_OR_TERMINAL.test(link());
     case SYSCALL.recvfrom:
       return (flags & MSG_WAITALL) !== 0n;
-    case SYSCALL.writev:
-    case SYSCALL.sendfile:
-    case SYSCALL.sendto:
-    case SYSCALL.sendmsg:
-    case SYSCALL.getrandom:
-      return true;
     default:
-      return false;
+      return ALWAYS_CHECKED_TRANSFERS.includes(number);
   }
 }
