@@ -2,11 +2,21 @@
 // See docs/design/queue.md for the reasons behind each rule.
 import { mayRunOn } from '../../proto/node-sets';
 import { mayBeDeadlocked } from './deadlock';
-import type { MemoryHistory } from './memory-history';
-import type { Admission, Obstacle, QueuedJob, QueueNode, QueueReport, RunningJob } from './types';
+import { worstOf, type MemoryHistory } from './memory-history';
+import type {
+  Admission,
+  MemoryProfile,
+  Obstacle,
+  QueuedJob,
+  QueueNode,
+  QueueReport,
+  RunningJob,
+} from './types';
 
 /** Multiplies a measured peak, because the next run may need a little more. */
 const PEAK_MARGIN = 1.1;
+/** Multiplies the longest plateau of earlier runs, because the next run may be slower. */
+const PLATEAU_MARGIN = 1.5;
 /** Until a run has finished, the number of a program's jobs on one node may double once in this time. */
 const SLOW_START_MS = 1000;
 /** A job that has been idle for this long counts only with the memory that the job uses. */
@@ -24,7 +34,7 @@ export interface ReservedNode {
 }
 
 interface Siblings {
-  peakBytes: number;
+  worst: MemoryProfile;
   firstStartMs: number;
   readonly countByNode: Map<number, number>;
 }
@@ -46,20 +56,21 @@ export class Capacity {
   ) {
     for (const { node, bytes } of foreignMemory) add(this.usedBytes, node, bytes);
     for (const run of running) this.count(run);
-    for (const { job, node, reportedBytes, activeAtMs } of running) {
+    for (const run of running) {
+      const { node, reportedBytes, activeAtMs } = run;
       add(this.usedBytes, node, reportedBytes);
       if (now - activeAtMs < PROMISE_TIMEOUT_MS)
-        add(this.promisedBytes, node, Math.max(0, this.expectedBytes(job) - reportedBytes));
+        add(this.promisedBytes, node, Math.max(0, this.finalBytes(run) - reportedBytes));
     }
   }
 
-  private count({ job, node, usage, startedAtMs }: RunningJob): void {
+  private count({ job, node, usage, plateauMs, startedAtMs }: RunningJob): void {
     const siblings = this.siblings.get(programOf(job)) ?? {
-      peakBytes: 0,
+      worst: worstOf([]),
       firstStartMs: startedAtMs,
       countByNode: new Map<number, number>(),
     };
-    siblings.peakBytes = Math.max(siblings.peakBytes, usage.peakBytes);
+    siblings.worst = worstOf([siblings.worst, { plateauMs, peakBytes: usage.peakBytes }]);
     siblings.firstStartMs = Math.min(siblings.firstStartMs, startedAtMs);
     add(siblings.countByNode, node, 1);
     this.siblings.set(programOf(job), siblings);
@@ -114,16 +125,28 @@ export class Capacity {
     const surplusBytes = node === undefined ? -1 : this.emptyBytes(node) - this.requiredBytes(job);
     const laterBytes = this.running
       .filter((run) => run.node === id && run.startedAtMs > sinceMs)
-      .reduce((sum, run) => sum + this.expectedBytes(run.job), 0);
+      .reduce((sum, run) => sum + this.finalBytes(run), 0);
     return surplusBytes < 0 ? undefined : { id, spareBytes: surplusBytes - laterBytes };
   }
 
-  private expectedBytes(job: QueuedJob): number {
-    if (job.declaredBytes > 0) return job.declaredBytes;
+  private profileOf(job: QueuedJob): MemoryProfile {
     const program = programOf(job);
-    return (
-      PEAK_MARGIN * Math.max(this.history.peakOf(program) ?? 0, this.siblings.get(program)?.peakBytes ?? 0)
-    );
+    const known = [this.history.profileOf(program), this.siblings.get(program)?.worst];
+    return worstOf(known.filter((profile) => profile !== undefined));
+  }
+
+  private expectedBytes(job: QueuedJob): number {
+    return job.declaredBytes > 0 ? job.declaredBytes : PEAK_MARGIN * this.profileOf(job).peakBytes;
+  }
+
+  // A job whose peak has been level for longer than any run of its program has paused has shown its own size.
+  // The worst case would otherwise keep most of a node unused if the program's runs differ in size.
+  private finalBytes({ job, usage, level, measuredAtMs }: RunningJob): number {
+    const hasSettled =
+      job.declaredBytes === 0 &&
+      this.history.profileOf(programOf(job)) !== undefined &&
+      measuredAtMs - level.sinceMs > PLATEAU_MARGIN * this.profileOf(job).plateauMs;
+    return hasSettled ? PEAK_MARGIN * usage.peakBytes : this.expectedBytes(job);
   }
 
   // An estimate must not make a job wait forever, so at worst the job gets the largest node to itself.
@@ -150,7 +173,11 @@ export class Capacity {
 
   private isInSlowStart(job: QueuedJob, node: number): boolean {
     const siblings = this.siblings.get(programOf(job));
-    if (siblings === undefined || job.declaredBytes > 0 || this.history.peakOf(programOf(job)) !== undefined)
+    if (
+      siblings === undefined ||
+      job.declaredBytes > 0 ||
+      this.history.profileOf(programOf(job)) !== undefined
+    )
       return false;
     const doublings = Math.floor((this.now - siblings.firstStartMs) / SLOW_START_MS);
     return (siblings.countByNode.get(node) ?? 0) >= 2 ** doublings;

@@ -33,6 +33,8 @@ const YIELD_MS = 500;
 const MAX_REPORTED_USERS = 256;
 /** A job that uses less of a CPU is only polling. */
 const MIN_ACTIVE_SHARE = 0.05;
+/** A job counts as growing whenever its peak has risen by this factor. Smaller than the margin of an estimate. */
+const SIGNIFICANT_GROWTH = 1.05;
 /** A job is measured again after a quarter of its age, because young jobs grow fastest, and at least this often. */
 const MAX_MEASUREMENT_INTERVAL_MS = 2000;
 
@@ -51,8 +53,8 @@ export class JobQueue {
   private readonly started = new Map<number, RunningJob>();
   private readonly history = new MemoryHistory();
   private readonly fairShare: FairShare;
-  /** By PID, the measured CPU time that has been charged, until `settle` charges the rest. */
-  private readonly chargedMs = new Map<number, number>();
+  /** By PID, the CPU time that has been charged and the measured peak, until `settle` learns the rest. */
+  private readonly measured = new Map<number, Pick<JobUsage, 'cpuMs' | 'peakBytes'>>();
   /**
    * The CPUs that a job has just left (`belowMs` is Infinity), or that another home has offered. Each is tried
    * once, without waiting for its node's next load report.
@@ -217,12 +219,14 @@ export class JobQueue {
       job,
       node,
       usage,
+      level: { bytes: 0, sinceMs: now },
+      plateauMs: 0,
       reportedBytes: 0,
       startedAtMs: now,
       activeAtMs: now,
       measuredAtMs: now,
     });
-    this.chargedMs.delete(job.pid);
+    this.measured.delete(job.pid);
     this.fairShare.charge(job.uid, START_CHARGE_MS, now);
   }
 
@@ -241,11 +245,16 @@ export class JobQueue {
       run.activeAtMs = now;
     const usedMs = Math.max(0, usage.cpuMs - run.usage.cpuMs);
     this.fairShare.charge(run.job.uid, usedMs, now);
-    this.chargedMs.set(pid, (this.chargedMs.get(pid) ?? 0) + usedMs);
     run.node = node;
-    run.measuredAtMs = now;
     run.reportedBytes = Math.min(run.usage.rssBytes, usage.rssBytes);
     run.usage = { ...usage, peakBytes: Math.max(run.usage.peakBytes, usage.peakBytes) };
+    const { peakBytes } = run.usage;
+    if (peakBytes > SIGNIFICANT_GROWTH * run.level.bytes) {
+      run.plateauMs = Math.max(run.plateauMs, run.measuredAtMs - run.level.sinceMs);
+      run.level = { bytes: peakBytes, sinceMs: now };
+    }
+    run.measuredAtMs = now;
+    this.measured.set(pid, { cpuMs: (this.measured.get(pid)?.cpuMs ?? 0) + usedMs, peakBytes });
   }
 
   /** Charges the user of a job that has not used its turn for the time in which a CPU was reserved. */
@@ -258,7 +267,7 @@ export class JobQueue {
   remove(pid: number): void {
     const run = this.started.get(pid);
     if (run !== undefined && run.usage.peakBytes > 0)
-      this.history.record(programOf(run.job), run.usage.peakBytes);
+      this.history.record(programOf(run.job), { plateauMs: run.plateauMs, peakBytes: run.usage.peakBytes });
     if (run !== undefined && this.waiting.size > 0)
       this.vacancies.push({ node: run.node, belowMs: Infinity });
     this.started.delete(pid);
@@ -269,16 +278,21 @@ export class JobQueue {
 
   /** Learns from a job's final totals what the measurements have missed, which for a short job is everything. */
   settle({ pid, ...outcome }: JobOutcome, now: number): void {
-    this.fairShare.charge(outcome.uid, Math.max(0, outcome.cpuMs - (this.chargedMs.get(pid) ?? 0)), now);
-    this.chargedMs.delete(pid);
-    if (outcome.peakBytes > (this.history.peakOf(programOf(outcome)) ?? 0))
-      this.history.record(programOf(outcome), outcome.peakBytes);
+    const { cpuMs = 0, peakBytes = 0 } = this.measured.get(pid) ?? {};
+    this.measured.delete(pid);
+    this.fairShare.charge(outcome.uid, Math.max(0, outcome.cpuMs - cpuMs), now);
+    if (outcome.peakBytes > SIGNIFICANT_GROWTH * peakBytes) this.learnTotals(outcome);
   }
 
   /** Learns from a job that ended at `endedAtMs`, before this queue existed. Call for the oldest job first. */
   recall(outcome: JobOutcome, endedAtMs: number, now: number): void {
     this.fairShare.charge(outcome.uid, outcome.cpuMs, now, endedAtMs);
-    if (outcome.peakBytes > 0) this.history.record(programOf(outcome), outcome.peakBytes);
+    if (outcome.peakBytes > 0) this.learnTotals(outcome);
+  }
+
+  // The totals do not show when the job reached its peak.
+  private learnTotals({ peakBytes, runMs, ...job }: Omit<JobOutcome, 'pid'>): void {
+    this.history.record(programOf(job), { peakBytes, plateauMs: runMs });
   }
 
   /** Returns what a job waits for: `turn` if earlier jobs come first, and undefined if the job does not wait. */

@@ -31,12 +31,23 @@ export interface JobUsage {
   readonly cpuMs: number;
 }
 
+/** How much memory a job took, and how long the job can pause before it takes more. */
+export interface MemoryProfile {
+  readonly peakBytes: number;
+  /** The longest time for which the peak stayed level before it rose again. */
+  readonly plateauMs: number;
+}
+
 export interface RunningJob {
   readonly job: QueuedJob;
   readonly startedAtMs: number;
   node: number;
   usage: JobUsage;
   measuredAtMs: number;
+  /** The peak after the job's last significant growth, and the time at which that growth was measured. */
+  level: { readonly bytes: number; readonly sinceMs: number };
+  /** See `MemoryProfile`. */
+  plateauMs: number;
   /** The smaller of the last two measurements of `rssBytes`. The node's load report includes this much. */
   reportedBytes: number;
   /** When the job started, or last used more CPU time than polling takes. */
@@ -88,7 +99,8 @@ export interface QueueReport {
 }
 
 /** The totals of a job that has exited, whether or not the job was queued. A peak of 0 is unknown. */
-export type JobOutcome = Pick<QueuedJob, 'pid' | 'uid' | 'command'> & Pick<JobUsage, 'cpuMs' | 'peakBytes'>;
+export type JobOutcome = Pick<QueuedJob, 'pid' | 'uid' | 'command'> &
+  Pick<JobUsage, 'cpuMs' | 'peakBytes'> & { readonly runMs: number };
 
 /** What a job waits for. `siblings` means that earlier runs must first show how much memory the program needs. */
 export type Obstacle =

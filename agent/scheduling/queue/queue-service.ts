@@ -373,8 +373,9 @@ export class QueueService {
   }
 }
 
-function outcomeOf({ pid, uid, command, usage }: Omit<JobRecord, 'serial'>): JobOutcome {
-  return { pid, uid, command, cpuMs: usage.userMs + usage.systemMs, peakBytes: usage.peakBytes };
+function outcomeOf({ pid, uid, command, usage, startedMs, endedMs }: Omit<JobRecord, 'serial'>): JobOutcome {
+  const cpuMs = usage.userMs + usage.systemMs;
+  return { pid, uid, command, cpuMs, peakBytes: usage.peakBytes, runMs: endedMs - startedMs };
 }
 
 function readPipe(outerPid: number, fd: number): string | undefined {

@@ -235,7 +235,7 @@ export class QueueCluster {
       this.send(node, { kind: 'ended', pid });
       const home = this.node(job.home);
       home.queue.remove(pid);
-      home.queue.settle({ pid, uid, command, cpuMs: workMs, peakBytes: bytes }, this.nowMs);
+      home.queue.settle({ pid, uid, command, cpuMs: workMs, peakBytes: bytes, runMs: workMs }, this.nowMs);
       this.dispatch(home);
     });
   }

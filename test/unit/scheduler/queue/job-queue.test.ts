@@ -60,7 +60,7 @@ describe('order', () => {
   });
 
   test('a job that ends before its first measurement is charged, and a measured job only once', () => {
-    const outcome = { command: 'job', peakBytes: 0 };
+    const outcome = { command: 'job', peakBytes: 0, runMs: 1 };
     runToEnd({ uid: 1 }, 1, 500);
     queue.settle({ ...outcome, pid: lastPid, uid: 1, cpuMs: 500 }, 0);
     runToEnd({ uid: 2 }, 0);
@@ -71,8 +71,12 @@ describe('order', () => {
   });
 
   test('a new queue recalls the decayed CPU use and the peaks of earlier jobs', () => {
-    queue.recall({ pid: 7, uid: 1, command: 'job', cpuMs: 4000, peakBytes: 100 }, -3 * HALF_LIFE_MS, 0);
-    queue.recall({ pid: 8, uid: 2, command: 'job', cpuMs: 1000, peakBytes: 0 }, 0, 0);
+    queue.recall(
+      { pid: 7, uid: 1, command: 'job', cpuMs: 4000, peakBytes: 100, runMs: 1 },
+      -3 * HALF_LIFE_MS,
+      0,
+    );
+    queue.recall({ pid: 8, uid: 2, command: 'job', cpuMs: 1000, peakBytes: 0, runMs: 1 }, 0, 0);
     submit({ uid: 2 });
     submit({ uid: 1 });
     expect(queue.next([NODE], 0)).toMatchObject({ job: { uid: 1 }, requiredBytes: 1.1 * 100 });
@@ -81,7 +85,7 @@ describe('order', () => {
   test("another home's report replaces its previous report, and a silent home gets no offers", () => {
     const report = { waitingUids: [2], usedMemory: [], reservedNode: 0, reservedUid: 0 };
     const home = { ...NODE, isHome: true };
-    queue.recall({ pid: 7, uid: 1, command: 'job', cpuMs: 1000, peakBytes: 0 }, 0, 0);
+    queue.recall({ pid: 7, uid: 1, command: 'job', cpuMs: 1000, peakBytes: 0, runMs: 1 }, 0, 0);
     submit();
     for (const cpuMs of [600, 900]) queue.otherHomes.receive(5, { ...report, usage: [{ uid: 2, cpuMs }] }, 0);
     expect(queue.next([home], 0)?.offer).toEqual({ node: 1, belowMs: 1000, homes: [5] });
@@ -141,6 +145,44 @@ describe('memory', () => {
     runToEnd({}, 30);
     submitMany();
     expect(startAll()).toBe(3);
+  });
+
+  describe('after a run that paused for a second before it grew to 500 bytes', () => {
+    const observe = (pid: number, bytes: number, now: number): void =>
+      queue.observe(pid, 1, { rssBytes: 0, peakBytes: bytes, cpuMs: now }, now);
+
+    beforeEach(() => {
+      const pid = submit();
+      startNext(-9000);
+      observe(pid, 50, -8500);
+      observe(pid, 50, -7500);
+      observe(pid, 500, -7000);
+      observe(pid, 510, -1000);
+      queue.remove(pid);
+      submitMany();
+      startAll();
+    });
+
+    test('a small job releases the rest of its estimate after a longer pause', () => {
+      observe(2, 50, 500);
+      observe(2, 50, 1900);
+      expect(startAll(2100)).toBe(0);
+      observe(2, 50, 2100);
+      expect(startAll(2100)).toBe(1);
+    });
+
+    test('a job that still grows keeps its estimate', () => {
+      observe(2, 50, 1000);
+      observe(2, 60, 5000);
+      expect(startAll(5000)).toBe(0);
+    });
+
+    test('a peak that only the totals show counts as a pause until the exit', () => {
+      queue.settle({ pid: 1, uid: 1, command: 'job', cpuMs: 0, peakBytes: 600, runMs: 9000 }, 0);
+      observe(2, 50, 500);
+      observe(2, 50, 5000);
+      expect(startAll(5000)).toBe(0);
+    });
   });
 
   test("another user's runs do not count", () => {
