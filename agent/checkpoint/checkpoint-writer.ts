@@ -71,6 +71,7 @@ import { WarmWorkers } from '../platform/criu/warm-workers';
 import { assertTreeOwner } from '../platform/native/may-signal';
 import { readTreeUser } from '../migration/preflight/confinement';
 import type { OwnedTree } from '../migration/source/track-memory';
+import { isMappedId, withHomeIds } from '../platform/linux/mapped-users';
 
 type Dependencies = Pick<
   AgentContext,
@@ -164,7 +165,7 @@ export class CheckpointWriter {
    * @returns the reason why the tree cannot be checkpointed, or undefined
    */
   async findObstacle(
-    { pid, generation, actor }: CheckpointRequest__Output,
+    { pid, generation, actor, token }: CheckpointRequest__Output,
     root: NodeProcess,
   ): Promise<Refusal | undefined> {
     const {
@@ -190,12 +191,20 @@ export class CheckpointWriter {
       ignoresLock: (kind) => kind === 'POSIX',
     });
     if (facts.reason === undefined) assertTreeOwner(actor, pid, facts.user);
-    if (foreignSandboxOf(agent, root) !== null)
-      return withContext(`${label} cannot be checkpointed`, refusal('checkpoint-foreign-files'));
+    const sandboxReason = this.whyBoundToSandbox(root, token !== '');
+    if (sandboxReason !== undefined) return withContext(`${label} cannot be checkpointed`, sandboxReason);
     return (
       checkCanFreeze(agent, frozenTrees, { pid, generation, migrationId: 0 }, root) ??
       checkCheckpointable(pid, root, facts, await treeInspector.checkLocalFiles(root, facts))
     );
+  }
+
+  // A mapped user's local IDs mean nothing at a restart, so only the home node can write the manifest.
+  private whyBoundToSandbox(root: NodeProcess, isSentHome: boolean): Refusal | undefined {
+    if (foreignSandboxOf(this.agent, root) !== null) return refusal('checkpoint-foreign-files');
+    return isMappedId(root.uid) && !isSentHome
+      ? refusal('mapped-guest', { node: this.agent.peers.self.name })
+      : undefined;
   }
 
   /** Returns the progress of a tree's checkpoint, or undefined if this node is not writing one. */
@@ -397,6 +406,7 @@ export class CheckpointWriter {
     tree.waits = { threads, atMs: performance.now() };
     const dumpFacts = {
       owner: toOwner(facts.user),
+      imageUser: withHomeIds(agent.config, facts.user),
       waits: threads,
       isLazy: false,
       areSameFiles: false,

@@ -30,17 +30,26 @@ static int close_failed(int fd) {
     return -1;
 }
 
-int make_mount(const char *type, unsigned attributes, const char *const *options) {
+int create_file_system(const char *type, const char *const *options) {
     int context = fsopen(type, FSOPEN_CLOEXEC);
     if (context < 0) return -1;
     for (; options != NULL && *options != NULL; options += 2)
         if (fsconfig(context, FSCONFIG_SET_STRING, options[0], options[1], 0) != 0)
             return close_failed(context);
     if (fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) return close_failed(context);
+    return context;
+}
+
+int mount_context(int context, unsigned attributes) {
+    if (context < 0) return -1;
     int mount = fsmount(context, FSMOUNT_CLOEXEC, attributes);
     if (mount < 0) return close_failed(context);
     close(context);
     return mount;
+}
+
+int make_mount(const char *type, unsigned attributes, const char *const *options) {
+    return mount_context(create_file_system(type, options), attributes);
 }
 
 int clone_mount(int directory, const char *path, bool recursive) {

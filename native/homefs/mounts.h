@@ -11,6 +11,12 @@
  */
 int make_mount(const char *type, unsigned attributes, const char *const *options);
 
+/* The first half of make_mount(). Returns the descriptor of a file system context, or -1 with errno. */
+int create_file_system(const char *type, const char *const *options);
+
+/* The second half of make_mount(). Closes `context`, and keeps errno if `context` is -1. */
+int mount_context(int context, unsigned attributes);
+
 /*
  * Creates a detached bind mount of `path`, including submounts if `recursive`. An empty `path` means the
  * file `directory` itself. Returns the mount's descriptor, or -1 with errno.

@@ -73,7 +73,11 @@ static const struct syscall_rule MOUNTER_RULES[] = {
     ALLOW(recvmsg), ALLOW(sendmsg), ALLOW(dup), ALLOW(dup2), ALLOW(setresuid), ALLOW_IF(setns, 1, CLONE_NEWNS),
     ALLOW(openat), ALLOW(openat2), ALLOW(open_by_handle_at), ALLOW(statx), ALLOW(readlinkat), ALLOW(mkdirat),
     ALLOW(fchdir), ALLOW(fsopen), ALLOW(fspick), ALLOW(fsconfig), ALLOW(fsmount), ALLOW(open_tree), ALLOW(move_mount),
+    /* The last MAPPED_MOUNTER_RULE_COUNT rules are for remote/user-namespace.c. */
+    ALLOW_IF(clone, 0, CLONE_FILES), ALLOW_IF(setns, 1, CLONE_NEWUSER), ALLOW_IF(unshare, 0, CLONE_NEWNS),
+    ALLOW(dup3), ALLOW(wait4),
 };
+enum { MAPPED_MOUNTER_RULE_COUNT = 5 };
 /* clang-format on */
 
 bool allow_shield_helper_syscalls(void) {
@@ -92,8 +96,9 @@ bool allow_replayer_syscalls(void) {
     return ALLOW_ONLY_SYSCALLS(REPLAYER_RULES);
 }
 
-bool allow_mounter_syscalls(void) {
-    return ALLOW_ONLY_SYSCALLS(MOUNTER_RULES);
+bool allow_mounter_syscalls(bool is_mapped) {
+    size_t count = sizeof MOUNTER_RULES / sizeof *MOUNTER_RULES;
+    return allow_only_syscalls(MOUNTER_RULES, is_mapped ? count : count - MAPPED_MOUNTER_RULE_COUNT);
 }
 
 /* clang-format off */

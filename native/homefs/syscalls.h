@@ -25,7 +25,7 @@ bool allow_temp_broker_syscalls(void);
 bool allow_shield_helper_syscalls(void);
 
 /* For the mounter (remote/mounter.h). */
-bool allow_mounter_syscalls(void);
+bool allow_mounter_syscalls(bool is_mapped);
 
 /* For krg-mappings (mapping-helper.h), of the home end or of the remote end. */
 bool allow_mapping_helper_syscalls(bool is_home);

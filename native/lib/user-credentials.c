@@ -21,6 +21,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -254,6 +255,17 @@ static bool export_sandbox_fds(const char *holder) {
     return setenv("KRG_SANDBOX", fd_list, 1) == 0;
 }
 
+/* Like export_sandbox_fds(), for the user namespace, if the sandbox belongs to a mapped user. */
+static bool export_user_namespace(const char *holder) {
+    char number[12];
+    struct stat own, sandbox;
+    int fd = open_holder_file(holder, "ns/user", O_RDONLY);
+    if (fd < 0 || fstat(fd, &sandbox) != 0 || stat("/proc/self/ns/user", &own) != 0) return false;
+    if (sandbox.st_ino == own.st_ino) return close(fd) == 0;
+    snprintf(number, sizeof number, "%d", fd);
+    return fcntl(fd, F_SETFD, 0) == 0 && setenv("KRG_USER_NAMESPACE", number, 1) == 0;
+}
+
 void join_time_namespace(const struct criu_context *criu) {
     char path[64];
     if (criu->clocks_of == NULL) return;
@@ -307,7 +319,8 @@ const char *enter_criu_context(const struct criu_context *criu) {
     if (criu->is_confined && (criu->user == NULL || criu->sandbox_holder == NULL))
         return "a confined process needs a user and a sandbox";
     if (criu->is_confined && !detach_working_directory()) return "cannot isolate the image directory";
-    if (criu->sandbox_holder != NULL && !export_sandbox_fds(criu->sandbox_holder))
+    if (criu->sandbox_holder != NULL &&
+        !(export_sandbox_fds(criu->sandbox_holder) && export_user_namespace(criu->sandbox_holder)))
         return "cannot find the sandbox";
     join_time_namespace(criu); /* only now, because the holder's start time differs in there */
     if (criu->is_root) return NULL;

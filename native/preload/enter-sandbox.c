@@ -12,6 +12,7 @@
 #include <linux/capability.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/types.h>
 
@@ -49,12 +50,33 @@ static bool drop_setns_capabilities(void) {
     return preload_syscall(SYS_capset, (long)&head, (long)sets, 0, 0) == 0;
 }
 
+/*
+ * Enters the user namespace of a mapped user's sandbox, if there is one, so that the images get the IDs of
+ * the home node. Entering grants every capability in a namespace that maps root, so the previous capabilities
+ * are restored immediately.
+ */
+static bool enter_user_namespace(const char *number) {
+    struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[2];
+    long fd;
+    if (number == NULL) return true;
+    read_numbers(number, &fd, 1);
+    return preload_syscall(SYS_capget, (long)&head, (long)sets, 0, 0) == 0 &&
+           preload_syscall(SYS_setns, fd, 0, 0, 0) == 0 &&
+           preload_syscall(SYS_capset, (long)&head, (long)sets, 0, 0) == 0 &&
+           preload_syscall(SYS_close, fd, 0, 0, 0) == 0;
+}
+
 static bool enter_sandbox(const char *fd_list) {
     long numbers[FD_COUNT];
+    const char *user_namespace = preload_getenv("KRG_USER_NAMESPACE=");
     bool ok = true;
     read_numbers(fd_list, numbers, FD_COUNT);
     for (int i = 0; i < NAMESPACE_COUNT; i++) ok = ok && preload_syscall(SYS_setns, numbers[i], 0, 0, 0) == 0;
-    ok = ok && preload_syscall(SYS_fchdir, numbers[IMAGES_INDEX], 0, 0, 0) == 0 && drop_setns_capabilities();
+    ok = ok && preload_syscall(SYS_fchdir, numbers[IMAGES_INDEX], 0, 0, 0) == 0 &&
+         enter_user_namespace(user_namespace) && drop_setns_capabilities();
+    /* Entering a user namespace has made CRIU non-dumpable, and so unable to read its own files in /proc. */
+    if (ok && user_namespace != NULL) ok = preload_syscall(SYS_prctl, PR_SET_DUMPABLE, 1, 0, 0) == 0;
     for (int i = 0; i < FD_COUNT; i++) preload_syscall(SYS_close, numbers[i], 0, 0, 0);
     return ok;
 }

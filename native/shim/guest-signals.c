@@ -82,6 +82,7 @@ static uid_t authority_for(const struct plan *plan, const struct delivered_signa
     bool is_hangup = delivered->code == SI_KERNEL && delivered->number == SIGHUP;
     if (plan->criu.is_root || delivered->number == SIGCONT) return 0;
     if ((is_keyboard_signal(delivered) || is_hangup) && has_terminal(plan)) return 0;
+    if (plan->mapped_uid != 0) return plan->mapped_uid;
     return plan->is_launch ? plan->privileged->credentials->uids->real
                            : (uid_t)strtoul(plan->criu.user, NULL, 10);
 }
@@ -97,7 +98,17 @@ static void deliver_to_pidfd(int pidfd, const struct user_signal *signal,
         signal_pidfd(pidfd, signal->number, false);
 }
 
-bool deliver_signal(const struct plan *plan, uint32_t pid, const struct delivered_signal *delivered) {
+/*
+ * Translates the sender's UID at home into a UID of this node. A mapped user can forge any sender, and must
+ * not make a helper assume the UID of a local account, so every sender but root counts as that user.
+ */
+static struct delivered_signal with_local_sender(const struct plan *plan, struct delivered_signal delivered) {
+    if (plan->mapped_uid != 0 && delivered.user != 0) delivered.user = plan->mapped_uid;
+    return delivered;
+}
+
+bool deliver_signal(const struct plan *plan, uint32_t pid, const struct delivered_signal *from_home) {
+    const struct delivered_signal local = with_local_sender(plan, *from_home), *delivered = &local;
     const struct user_signal signal = {.pid = (pid_t)pid,
                                        .number = (int)delivered->number,
                                        .to_thread = delivered->code == SI_TKILL,

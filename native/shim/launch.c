@@ -79,12 +79,17 @@ static void close_shim_descriptors(const struct ends *ends, int socket) {
     close_all_except(0, kept, (size_t)count);
 }
 
+static bool enter_planned_sandbox(const struct plan *plan) {
+    const char *holder = plan->criu.sandbox_holder;
+    if (holder == NULL) return true;
+    return plan->mapped_uid != 0 ? enter_mapped_sandbox(holder) : enter_sandbox(holder);
+}
+
 /* Performs the steps that need root. Afterwards the child has no privilege that the program will not have. */
 static bool become_user(const struct plan *plan, const struct ends *ends, int socket) {
     close_shim_descriptors(ends, socket);
     return enter_cgroup(plan) && apply_leadership(plan->privileged->role, ends) &&
-           apply_privileged_resources(plan->privileged->resources) &&
-           (plan->criu.sandbox_holder == NULL || enter_sandbox(plan->criu.sandbox_holder)) &&
+           apply_privileged_resources(plan->privileged->resources) && enter_planned_sandbox(plan) &&
            apply_credentials(plan->privileged->credentials);
 }
 

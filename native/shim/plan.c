@@ -93,6 +93,9 @@ bool read_plan(const struct frame *frame, struct plan *plan) {
     plan->criu.sandbox_holder = from->sandbox_holder;
     plan->criu.is_confined = from->is_confined;
     plan->is_launch = from->criu == NULL;
+    plan->mapped_uid = from->mapped_uid;
+    if (plan->mapped_uid != 0 && (!plan->is_launch || from->sandbox_holder == NULL))
+        return fail("PLAN: a mapped user needs a remote exec in a sandbox");
     plan->cgroup = from->cgroup;
     plan->detached = from->detached;
     plan->directory = from->directory_fd;

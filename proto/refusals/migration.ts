@@ -316,7 +316,28 @@ export const MIGRATION_REFUSALS = {
     message: ({ uid, name, homeName }: { uid: number; name: string; homeName: string }) =>
       `UID ${uid} is ${name} on this node but ${homeName} on the home node`,
     summary: 'The UID belongs to different users on the two nodes.',
-    remedy: 'Use the same UIDs on all nodes.',
+    remedy: 'Use the same UIDs on all nodes, or list the user in access.mapped_users on the target.',
+  },
+  'cannot-map-user': {
+    kind: 'cannot-move',
+    message: ({ name, cause }: { name: string; cause: string }) =>
+      `the UID of ${name} belongs to another user on this node, and ${cause}`,
+    summary: 'The UID belongs to different users on the two nodes, and mapping the user is not possible.',
+    remedy: 'Start the program there with krgrun, or use the same UIDs on all nodes.',
+  },
+  'id-reserved': {
+    kind: 'cannot-move',
+    message: ({ id }: { id: number }) => `the user or group ID ${id} is reserved for mapped users`,
+    summary: 'An ID of the process is between 2013265920 and 2013331455.',
+    remedy: 'Give the account or group another ID.',
+  },
+  'mapped-guest': {
+    kind: 'cannot-move',
+    message: ({ node }: { node: string }) =>
+      `the process belongs to a job that runs as a mapped user on ${node}`,
+    summary:
+      "A mapped user's job migrates only as a whole, has its checkpoints at home, and cannot control krg.",
+    remedy: 'Migrate the whole job, use the default checkpoint directory, or run the command at home.',
   },
   'pid-held-by-deputy': {
     kind: 'cannot-move',

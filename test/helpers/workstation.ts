@@ -17,7 +17,8 @@ const AGENT_PID = "$(pgrep -of '^krgd --config')";
 const REMOVE_CGROUPS = `cat; for path; do for _ in $(seq 100); do
   rmdir "$path/krg-idle"; rmdir "$path" && break; sleep 0.2; done; done`;
 
-type User = 'root' | 'anna' | 'bert';
+/** A test may create further users. */
+type User = 'root' | 'anna' | 'bert' | (string & {});
 
 export interface Program {
   readonly pid: number;
@@ -89,14 +90,14 @@ export class WorkstationLab {
     await this.waitFor('n1', "krgadm nodes | tr -s ' '", `n2 ${state} `);
   }
 
-  /** Changes keys of [workstation] on n2, and waits for the reload. */
-  async configure(values: Readonly<Record<string, unknown>>): Promise<void> {
+  /** Changes reloadable keys of krg.toml on a node, and waits for the reload. */
+  async configure(values: Readonly<Record<string, unknown>>, node = 'n2'): Promise<void> {
     const edits = Object.entries(values).map(
       ([key, value]) => `-e 's/^${key} = .*/${key} = ${JSON.stringify(value)}/'`,
     );
     const count = "$(grep -c 'reloaded /run' /run/krg/krgd.log)";
     await this.output(
-      'n2',
+      node,
       'root',
       `before=${count}; sed -i ${edits.join(' ')} /run/krg/krg.toml; kill -HUP ${AGENT_PID}
       until [ ${count} != $before ]; do sleep 0.1; done`,

@@ -26,10 +26,20 @@ import type { IncomingMigrations } from '../../migration/target/incoming-migrati
 import { guestTaskRow } from '../../migration/tasks/task-sample';
 import { terminalName } from '../../platform/linux/terminal';
 import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
+import { homeUidOf } from '../../platform/linux/mapped-users';
 
 type Dependencies = Pick<
   RootAgentContext,
-  'cgroups' | 'files' | 'guestNamespace' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
+  | 'cgroups'
+  | 'config'
+  | 'files'
+  | 'guestNamespace'
+  | 'guests'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+  | 'taskHost'
+  | 'tasks'
 >;
 
 const MAX_CHILDREN = 100; // listed with `withRelatives`
@@ -216,7 +226,7 @@ export class ProcessListing {
       state: formatState(letters, waitReason !== undefined, postcopyStatus !== undefined),
       cpuMs: stat.cpuTicks * TICK_MS + (isRoot ? guest.record.cpuMsBefore : 0),
       comm: stat.comm,
-      uid: process.uid,
+      uid: homeUidOf(this.agent.config, process.uid),
       rssBytes: stat.rssBytes,
       load: this.loadOf(process.pid),
       ...this.migrationPermissions(process),

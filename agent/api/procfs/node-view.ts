@@ -34,10 +34,11 @@ import { RowDeltaEncoder } from './row-deltas';
 import { hasSingleOwner, includesPrivateFiles, isPrivateKind, RESTRICTED_KIND } from './access';
 import { encodeRow, partNumberOf, type ViewRow } from './row-format';
 import { ownerOf, rewriteStatus, splitStat, type Relations } from './rewrite';
+import { homeGidOf, homeUidOf, isMappedId } from '../../platform/linux/mapped-users';
 
 type Dependencies = Pick<
   RootAgentContext,
-  'cgroups' | 'epoch' | 'files' | 'guests' | 'peers' | 'table' | 'tasks'
+  'cgroups' | 'config' | 'epoch' | 'files' | 'guests' | 'peers' | 'table' | 'tasks'
 >;
 
 const BATCH_SIZE = 200; // processes per event loop iteration: about 10 ms
@@ -152,9 +153,27 @@ export class ViewSource {
     }
     const files = kinds.includes('machine') ? [...MACHINE_FILES, ...EXTRA_MACHINE_FILES] : MACHINE_FILES;
     return {
-      rows: rows.map(encodeRow),
+      rows: rows.map((row) => encodeRow(this.withHomeOwner(row))),
       uptimeMs,
       machine: new Map(files.map((name) => [name, readMachineText(name)])),
+    };
+  }
+
+  // Shows a mapped user's process under the user's own IDs. These IDs denote somebody else here, who must not
+  // get the private files.
+  private withHomeOwner(row: ViewRow): ViewRow {
+    if (!isMappedId(row.uid)) return row;
+    const { config } = this.agent;
+    const status = row.status.replace(/^(?:Uid|Gid|Groups):.*/gm, (line) =>
+      line.replace(/\d+/g, (id) =>
+        String((line.startsWith('Uid') ? homeUidOf : homeGidOf)(config, Number(id))),
+      ),
+    );
+    return {
+      ...withoutPrivateFiles(row),
+      uid: homeUidOf(config, row.uid),
+      gid: homeGidOf(config, row.gid),
+      status,
     };
   }
 
@@ -418,9 +437,11 @@ function permittedFileNames(
 
 // Drops the private files from a row if the process or its owner has changed since `stamp` was read.
 function withoutStaleFiles(row: ViewRow, outerPid: number, stamp: string | undefined): ViewRow {
-  return stamp === undefined || stamp === readOwnerStamp(outerPid)
-    ? row
-    : { ...row, files: new Map([...row.files].filter(([name]) => !PRIVATE_FILES.includes(name))) };
+  return stamp === undefined || stamp === readOwnerStamp(outerPid) ? row : withoutPrivateFiles(row);
+}
+
+function withoutPrivateFiles(row: ViewRow): ViewRow {
+  return { ...row, files: new Map([...row.files].filter(([name]) => !PRIVATE_FILES.includes(name))) };
 }
 
 // Rewrites the status file for the cluster. For a sleeping process, the previous result is reused unless its

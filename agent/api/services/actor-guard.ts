@@ -2,25 +2,29 @@
 // by UID, so the UID must denote the same user here as on the user's own node.
 import { status, type handleUnaryCall } from '@grpc/grpc-js';
 import type { Actor__Output, PeerHandlers } from '../../../proto';
-import { failure, formatRefusal, withContext, type Refusal } from '../../../proto/errors';
+import { failure, formatRefusal, refusal, withContext, type Refusal } from '../../../proto/errors';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 import type { AgentContext } from '../../context';
 import { whyOtherUser } from '../../platform/linux/visiting-users';
+import { findMappedUid, isMappedId } from '../../platform/linux/mapped-users';
 
 interface ActorRequest {
-  readonly actor?: Actor__Output | null;
+  actor?: Actor__Output | null;
   readonly targets?: readonly unknown[];
 }
 
 type Handler = handleUnaryCall<ActorRequest | undefined, object>;
 
-/** Wraps every handler, so that a request with an actor is refused if the actor is another user here. */
+/**
+ * Wraps every handler, so that a request with an actor is refused if the actor is another user here. A mapped
+ * user acts with the local IDs instead, except in the call that asks whether the UIDs are interchangeable.
+ */
 export function guardActors(
   handlers: PeerHandlers,
   agent: Pick<AgentContext, 'config' | 'peers'>,
 ): PeerHandlers {
   const guard =
-    (handle: Handler): Handler =>
+    (method: string, handle: Handler): Handler =>
     (call, respond) => {
       const { request } = call; // undefined for a streaming call
       const { uid = 0, userName = '' } = request?.actor ?? {};
@@ -33,11 +37,21 @@ export function guardActors(
       // The gate counts a handler as running until the handler responds, even for a canceled call.
       const proceed = (): void =>
         call.cancelled ? respond({ code: status.CANCELLED }) : handle(call, respond);
+      if (isMappedId(uid)) return refuse(refusal('id-reserved', { id: uid }));
+      const proceedAsMapped = (reason: Refusal): void => {
+        const mappedUid = method === 'CheckActor' ? undefined : findMappedUid(agent.config, uid, userName);
+        if (mappedUid === undefined) return refuse(reason);
+        request.actor = { pid: 0, ...request.actor, uid: mappedUid, gid: mappedUid };
+        proceed();
+      };
       whyOtherUser(agent.config, uid, userName)
-        .then((reason) => (reason === undefined ? proceed() : refuse(reason)))
+        .then((reason) => (reason === undefined ? proceed() : proceedAsMapped(reason)))
         .catch((error: unknown) => refuse(failure(`cannot handle a request of user ${uid}`, error)));
     };
-  const guarded = Object.entries(handlers).map(([method, handle]) => [method, guard(handle as Handler)]);
+  const guarded = Object.entries(handlers).map(([method, handle]) => [
+    method,
+    guard(method, handle as Handler),
+  ]);
   return Object.fromEntries(guarded) as PeerHandlers;
 }
 

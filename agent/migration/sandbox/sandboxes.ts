@@ -21,6 +21,7 @@ import { sandboxIdFromToken } from './file-servers';
 import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
 import { holderArgument, isSandboxAlive, readLiveHelper } from './holder';
 import { idsOf } from '../../platform/linux/proc/credentials';
+import { userNamespaceFor } from '../../platform/linux/mapped-users';
 
 interface Sandbox {
   readonly record: SandboxRecord;
@@ -128,6 +129,7 @@ export class Sandboxes {
   ): Promise<Sandbox> {
     const { commandPrefix } = this.context.guestNamespace;
     const hasNetwork = files.hasNetwork && this.tunError === undefined;
+    const userNamespace = userNamespaceFor(this.context.config, idsOf(user));
     const { link, payload } = await startEndpoint(this.context, 'homefs-remote', id, {
       type: FRAME.connect,
       payload: encodeControl('HomefsConnect', {
@@ -139,6 +141,7 @@ export class Sandboxes {
         isConfined: files.confined,
         gpuDevices: gpuFiles?.devices,
         gpuLibraries: gpuFiles?.libraries,
+        userNamespace,
       }),
       answer: FRAME.sandbox,
       route,
@@ -153,6 +156,7 @@ export class Sandboxes {
       hasFiles: true,
       hasNetwork,
       isConfined: files.confined,
+      ...(userNamespace && { mappedUid: idsOf(user).uid }),
     };
     const sandbox = { record, link, silentSinceMs: undefined };
     try {
@@ -172,7 +176,7 @@ export class Sandboxes {
       const running = await previous;
       if (running?.closed === false) return running;
       const { id, holderPid } = record;
-      const { link: network, payload } = await this.startNetwork(id, route, files, holderArgument(record));
+      const { link: network, payload } = await this.startNetwork(id, route, files, record);
       const { proxyPid: pid = 0 } = decodeControl('SandboxReady', payload);
       const proxy = { id, holderPid, pid, token: files.token, addresses: files.addresses };
       this.proxies.set(id, proxy);
@@ -247,13 +251,12 @@ export class Sandboxes {
     return { record, link, silentSinceMs: undefined };
   }
 
-  // `holder` names the process that keeps an existing sandbox's namespaces alive. Without `holder`,
-  // krg-netproxy creates its own sandbox.
+  // Without an `existing` sandbox, krg-netproxy creates its own.
   private async startNetwork(
     id: string,
     route: DataRoute,
     { addresses, token }: ProxySettings,
-    holder?: string,
+    existing?: SandboxRecord,
   ): Promise<{ readonly link: NativeLink; readonly payload: Buffer }> {
     const { guestNamespace, nativeSockets } = this.context;
     const started = await startEndpoint(this.context, 'netproxy-remote', id, {
@@ -261,7 +264,8 @@ export class Sandboxes {
       payload: encodeControl('NetproxyConnect', {
         transport: await transportTo(route, token),
         sockets: nativeSockets.address('netproxy-leaving', id),
-        sandboxHolder: holder,
+        sandboxHolder: existing && holderArgument(existing),
+        mappedUid: existing?.mappedUid,
         homeAddresses: addresses,
         isRestart: this.proxies.has(id),
       }),

@@ -22,6 +22,7 @@ import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worke
 import { withFreezerLink } from './freezer-link';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 import { Cgroups } from '../../platform/linux/cgroups';
+import type { FileUser } from '../../platform/linux/proc/credentials';
 import { readDescriptorPosixLocks } from '../../platform/linux/proc/lock-table';
 import { listTasks } from '../../platform/linux/proc/proc';
 import { readSignals } from '../../platform/linux/proc/threads';
@@ -43,6 +44,8 @@ const MAX_POSIX_LOCKS = 65_536;
 export interface DumpInputs {
   /** The frozen tree's credentials. */
   readonly owner: Owner;
+  /** The IDs that CRIU sees, which differ from the owner's for a mapped user. */
+  readonly imageUser: FileUser | 'root';
   /** The system call in which each thread was blocked at the freeze, keyed by the thread ID in the images. */
   readonly waits: ReadonlyMap<number, ThreadWait>;
   /** Whether the images omit some memory, which krg-pages transfers separately. */
@@ -79,6 +82,7 @@ export async function runDump(
   criu: CriuWorker,
   {
     owner,
+    imageUser,
     waits,
     isLazy,
     areSameFiles,
@@ -134,7 +138,7 @@ export async function runDump(
   recordProcessFlags(tree, isGuest);
   for (const { outerPid } of processes)
     rearmDueTimers(tree.directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
-  return rejection ?? imagesReason(tree, owner);
+  return rejection ?? imagesReason(tree, imageUser);
 }
 
 // Only kcmp(2) reveals a shared address space, and the case is too rare to check for each migration.
@@ -157,10 +161,13 @@ function recordProcessFlags({ record, directory }: FrozenTree, isGuest: boolean)
     setProcessFlags(directory, isGuest ? pid : outerPid, readProcessFlags(outerPid));
 }
 
-async function imagesReason({ record, directory }: FrozenTree, owner: Owner): Promise<Refusal | undefined> {
+async function imagesReason(
+  { record, directory }: FrozenTree,
+  user: FileUser | 'root',
+): Promise<Refusal | undefined> {
   return (
     incompleteDumpRefusal(record.pid, directory) ??
-    (owner.kind === 'user' ? unreadableGhostReason(directory, owner.credentials) : undefined)
+    (user === 'root' ? undefined : unreadableGhostReason(directory, user))
   );
 }
 

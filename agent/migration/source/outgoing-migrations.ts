@@ -71,6 +71,7 @@ import { suspensionDirectory } from '../common/suspended-images';
 import { heldTree } from './memory-holds';
 import { assertSuspendable, saveForSuspension } from './suspension-dump';
 import type { OwnedTree } from './track-memory';
+import { withHomeIds } from '../../platform/linux/mapped-users';
 
 type Dependencies = Pick<
   AgentContext,
@@ -406,6 +407,7 @@ export class OutgoingMigrations {
     const { toAcquire } = locks;
     const dumpInputs = {
       owner: toOwner(facts.user),
+      imageUser: withHomeIds(this.agent.config, facts.user),
       waits,
       isLazy: lazy.length > 0,
       areSameFiles,
@@ -473,7 +475,7 @@ export class OutgoingMigrations {
     const reason =
       facts.reason ??
       (candidate.force ? undefined : this.treeInspector.whyUnsafe(candidate.root, facts)) ??
-      dumpOwnerReason(frozen, toOwner(facts.user), candidate.owner) ??
+      dumpOwnerReason(frozen, toOwner(withHomeIds(this.agent.config, facts.user)), candidate.owner) ??
       this.whyWithheld(candidate, facts.processes);
     if (reason !== undefined || !this.wouldTaint(candidate)) return reason;
     const tree = { channels: [...facts.channels], sockets: [...facts.sockets] };

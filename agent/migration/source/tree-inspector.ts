@@ -62,6 +62,7 @@ import {
   type TreeFacts,
 } from '../preflight/tree-facts';
 import { toOwner } from '../../platform/linux/proc/credentials';
+import { homeUidOf, isMappedId, withHomeIds } from '../../platform/linux/mapped-users';
 
 type Dependencies = Pick<
   AgentContext,
@@ -353,9 +354,13 @@ export class TreeInspector {
 
   // Keeps the descendants of a tainted tree in the tree's sandbox, including those that the tree has left
   // behind. A descendant that migrated or was checkpointed on its own would get a record without the taint.
+  // The home of a mapped user's descendant is this node, on which the user's own IDs denote somebody else.
   private whyConfinedToTree(root: NodeProcess): Refusal | undefined {
     const guest = root.kind === 'guest' ? enclosingGuestOf(this.agent, root)?.record : undefined;
-    return guest?.sandbox?.isConfined === true && (guest.pid !== root.pid || guest.generation < 0)
+    if (guest?.pid === root.pid && guest.generation >= 0) return undefined;
+    if (isMappedId(root.uid) && root.kind === 'guest')
+      return refusal('mapped-guest', { node: this.agent.peers.self.name });
+    return guest?.sandbox?.isConfined === true
       ? refusal('tainted-descendant', { pid: root.pid, root: guest.pid })
       : undefined;
   }
@@ -439,7 +444,7 @@ export class TreeInspector {
    * @throws if a file system does not respond
    */
   async description(ref: TreeRef__Output, root: NodeProcess, facts: TreeFacts): Promise<TreeDescription> {
-    const { table } = this.agent;
+    const { config, table } = this.agent;
     const guest = this.agent.guests.get(root.pid)?.record;
     const args = await this.agent.files.procMemory.arguments(facts.processes);
     const migratesAutomatically = this.migratesAutomatically(root);
@@ -456,7 +461,7 @@ export class TreeInspector {
       comm: process.stat.comm,
       args: args[index] ?? [],
       capabilities: effectiveCapabilityName(process),
-      uid: readStatus(process.outerPid)?.uid ?? NOBODY_UID,
+      uid: homeUidOf(config, readStatus(process.outerPid)?.uid ?? NOBODY_UID),
     }));
     return {
       tree: ref,
@@ -473,7 +478,7 @@ export class TreeInspector {
         guest?.startTimeMs ?? Math.round(Date.now() - readUptimeMs() + root.stat.startTicks * TICK_MS),
       ppid: guest?.ppid ?? table.byOuterPid(root.parentOuterPid)?.pid ?? 0,
       relations: processRelationsOf(this.agent, root),
-      ...toOwnerFields(facts.user),
+      ...toOwnerFields(withHomeIds(config, facts.user)),
       hardLimits: readHardLimits(facts.processes, toOwner(facts.user)),
       homefsObstacle: whyRootCannotUseHomefs(
         facts.processes.map(({ outerPid }) => outerPid),

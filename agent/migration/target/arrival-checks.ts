@@ -32,6 +32,7 @@ import { STAND_IN_COMM, type NodeProcess, type ProcessTable } from '../../platfo
 import { whyAccountRefused } from '../../platform/native/account-check';
 import { userMismatchReason } from '../../platform/linux/user-names';
 import { claimUid } from '../../platform/linux/visiting-users';
+import { isMappedId } from '../../platform/linux/mapped-users';
 
 const STAND_IN_POLL_INTERVAL_MS = 10;
 const MAX_STAND_IN_POLLS = 200;
@@ -103,12 +104,14 @@ function cpuMismatchReason({ cpuFeatures }: TreeDescription__Output): Refusal | 
 }
 
 // A tree may always return to its home node, where the tree would still run without krg. A guest's
-// child may likewise go to the guest's home node, which serves the child's files.
+// child may likewise go to the guest's home node, which serves the child's files. A mapped user has no account.
 async function accountRefusal(
   agent: Pick<AgentContext, 'config' | 'nativeDirectory' | 'peers' | 'table'>,
   { tree, user, groupNames, sandbox, processes }: TreeDescription__Output,
 ): Promise<Refusal | undefined> {
-  return user === null || [homeNode(tree?.pid ?? 0), sandbox?.home].includes(agent.peers.self.id)
+  return user === null ||
+    isMappedId(user.uid) ||
+    [homeNode(tree?.pid ?? 0), sandbox?.home].includes(agent.peers.self.id)
     ? undefined
     : ((await whyAccountRefused(agent, user, groupNames)) ??
         claimUid(agent, user.uid, processes[0]?.userName ?? ''));

@@ -23,6 +23,7 @@ import { findSharedMounts, visibleMounts } from '../sandbox/shared-mounts';
 import type { AgentContext } from '../../context';
 import type { GpuAllocation } from '../trees/gpu-allocations';
 import { checkArrival, checkLocalFiles } from './arrival-checks';
+import { isMappedId } from '../../platform/linux/mapped-users';
 
 type Dependencies = Pick<
   AgentContext,
@@ -67,7 +68,7 @@ export async function resolveArrivalFiles(
   const refusal =
     whyUnconfined(agent, offered, source) ?? (await checkArrival(agent, tree)) ?? whyCannotConfine(offered);
   if (refusal !== undefined) return { ok: false, error: refusal };
-  const shared = offered === null ? 'everything' : await findMountsSharedWith(agent, offered);
+  const shared = await findMountsSharedWith(agent, tree, offered);
   if (shared !== 'everything' && offered !== null)
     return offered.token === ''
       ? ok('needs-home-files')
@@ -150,8 +151,11 @@ async function openSandboxWith(
 
 async function findMountsSharedWith(
   { files }: Pick<AgentContext, 'files'>,
-  home: HomeFiles__Output,
+  { user }: TreeDescription__Output,
+  home: HomeFiles__Output | null,
 ): Promise<'everything' | readonly string[]> {
+  if (home === null) return 'everything';
+  if (user !== null && isMappedId(user.uid)) return []; // the local IDs have no rights on a shared mount
   if (home.confined) return []; // a shared mount would bypass the export list
   return findSharedMounts(home, {
     kernelId: await files.kernel(),

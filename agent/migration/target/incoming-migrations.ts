@@ -63,6 +63,7 @@ import { waitForImages, listenForData } from './receive-images';
 import { restorePaused, startShimEarly, checkStillPaused } from './restore';
 import { rollBackArrival } from './roll-back-arrival';
 import { arrivalProgress } from './arrival-progress';
+import { withLocalIds } from './map-user';
 
 type Dependencies = Pick<
   AgentContext,
@@ -128,17 +129,20 @@ export class IncomingMigrations {
    * needs.
    */
   async prepare(request: PrepareRequest__Output): Promise<Result<PrepareReply>> {
-    const { description } = request;
-    const ref = description?.tree ?? null;
-    if (description === null || ref === null) return refuse('request-without-tree');
+    const { description: announced } = request;
+    const ref = announced?.tree ?? null;
+    if (announced === null || ref === null) return refuse('request-without-tree');
     const { pid } = ref;
     // Any delay before this line puts the tree's clocks behind, which can force `restore` to start a new shim.
-    const clockOffsets = offsetsFrom(description.clocks ?? NO_CLOCKS);
-    const capacityError = this.checkMemory('claim', pid, description.rssBytes);
+    const clockOffsets = offsetsFrom(announced.clocks ?? NO_CLOCKS);
+    const capacityError = this.checkMemory('claim', pid, announced.rssBytes);
     if (capacityError !== undefined) return { ok: false, error: capacityError };
     // Serialize by PID, because a home node that timed out may send Prepare again.
     const prepared: Result<PrepareReply> = await this.prepareMutex
       .runExclusive(pid, async (): Promise<Result<PrepareReply>> => {
+        const local = await this.withLocalIds(request, announced, pid);
+        if (!local.ok) return local;
+        const description = local.value;
         const arrivalFiles = await this.admitAndResolveFiles(request, description, ref);
         if (!arrivalFiles.ok) return arrivalFiles;
         if (arrivalFiles.value === 'needs-home-files') return ok({ needsHomeFiles: true });
@@ -174,8 +178,20 @@ export class IncomingMigrations {
     if (capacityError !== undefined) return { ok: false, error: capacityError };
     const admission = this.checkAdmission(request, description, pid);
     if (!admission.ok) return admission;
-    const arrivalFiles = await this.resolveFiles(pid, description, files && { ...files, token: '' }, source);
+    const local = await this.withLocalIds(request, description, pid);
+    if (!local.ok) return local;
+    const arrivalFiles = await this.resolveFiles(pid, local.value, files && { ...files, token: '' }, source);
     return arrivalFiles.ok ? ok({ needsHomeFiles: arrivalFiles.value === 'needs-home-files' }) : arrivalFiles;
+  }
+
+  private async withLocalIds(
+    request: PrepareRequest__Output,
+    description: TreeDescription__Output,
+    pid: number,
+  ): Promise<Result<TreeDescription__Output>> {
+    const { config, peers } = this.agent;
+    const local = await withLocalIds(config, request, description);
+    return local.ok ? local : refused(cannotAccept(peers.self.name, pid, local.error));
   }
 
   private checkMemory(method: 'claim' | 'whyFull', pid: number, rssBytes: number): Refusal | undefined {

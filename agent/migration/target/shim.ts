@@ -191,6 +191,7 @@ function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffe
     cgroup,
     sandboxHolder: sandbox && holderArgument(sandbox),
     isConfined: sandbox?.isConfined,
+    mappedUid: sandbox?.mappedUid,
     channels: channels.filter(({ fd }) => fd >= 0).map(planChannel),
     ...(terminals && {
       ptys: terminals.internal,

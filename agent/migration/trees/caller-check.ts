@@ -21,6 +21,7 @@ import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';
 import { namespaceReferenceOf } from './tree-sandbox';
 import { reportedUserName } from '../../platform/linux/user-names';
 import { guestUserName } from '../../platform/linux/visiting-users';
+import { homeIdentityOf, isMappedId } from '../../platform/linux/mapped-users';
 
 type Dependencies = Pick<
   AgentContext,
@@ -42,7 +43,7 @@ export class CallerCheck {
   identify(peer: Peer): LocalCaller {
     const verdicts = new Map<Access, Promise<Refusal | undefined>>();
     const whyDenied = async (access: Access): Promise<Refusal | undefined> => {
-      const unlisted = await whyNotListed(this.agent.config, peer.uid);
+      const unlisted = await this.whyNotListed(peer.uid);
       if (unlisted !== undefined) return unlisted;
       const verdict = verdicts.get(access) ?? this.whyConfined(peer, access);
       verdicts.set(access, verdict);
@@ -60,6 +61,12 @@ export class CallerCheck {
     return readProcLink(pid, 'ns/pid') === guestNamespace.pidNamespace
       ? guestUserName(config, uid)
       : reportedUserName(uid);
+  }
+
+  // `access.mapped_users` has admitted a mapped user.
+  private async whyNotListed(uid: number): Promise<Refusal | undefined> {
+    const { config } = this.agent;
+    return homeIdentityOf(config, uid) === undefined ? whyNotListed(config, uid) : undefined;
   }
 
   // Only the real root is exempt from the limits per user.
@@ -99,7 +106,7 @@ export class CallerCheck {
 
   /** Decides for a thread that is accessing /run/krg/proc. `tid` is 0 outside the agent's PID namespace. */
   async mayRead(tid: number, uid: number, access: Access): Promise<boolean> {
-    if ((await whyNotListed(this.agent.config, uid)) !== undefined) return false;
+    if ((await this.whyNotListed(uid)) !== undefined) return false;
     return tid === 0
       ? admitsOutsideCallers(this.agent.config.paths.run)
       : !this.mayBeConfined(tid, uid, access);
@@ -112,6 +119,8 @@ export class CallerCheck {
   ): Refusal | undefined {
     if (access !== 'list' && subordinateOwnerOf(uid) !== undefined)
       return refusal('subordinate-uid', { uid });
+    if (access !== 'list' && isMappedId(uid))
+      return refusal('mapped-guest', { node: this.agent.peers.self.name });
     const confinement = describeConfinement(
       access,
       { ...context, uid },

@@ -99,7 +99,10 @@ const configSchema = v.strictObject({
   ),
   // The users who may use krg on this node, and whose processes this node accepts.
   access: v.optional(
-    v.strictObject({ users: v.optional(accountListSchema, [...defaults.access.users]) }),
+    v.strictObject({
+      users: v.optional(accountListSchema, [...defaults.access.users]),
+      mapped_users: v.optional(accountListSchema, [...defaults.access.mapped_users]),
+    }),
     {},
   ),
   criu: v.optional(

@@ -30,6 +30,10 @@ const DEFAULTS_TABLE = {
       ['*'],
       'who may use krg on this node and run processes here, such as ["alice", "@staff"]; "*" is everybody, and root always may',
     ),
+    mapped_users: withReason(
+      [] as string[],
+      'the users of other nodes who may start programs here under unused IDs if their own UID belongs to somebody else here; nobody by default',
+    ),
   },
   criu: {
     command: withReason(

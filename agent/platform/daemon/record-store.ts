@@ -265,6 +265,8 @@ export interface SandboxRecord {
   readonly hasNetwork: boolean;
   /** True if the sandbox isolates one tainted tree from this node (native/lib/confine-guest.h). */
   readonly isConfined?: boolean;
+  /** The local UID of the sandbox's user, if that user is mapped (agent/platform/linux/mapped-users.ts). */
+  readonly mappedUid?: number;
 }
 
 /** A node's record of a guest that it runs. */

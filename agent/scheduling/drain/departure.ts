@@ -18,6 +18,7 @@ import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { TICK_MS } from '../../platform/linux/proc/proc';
 import type { RootAgentContext } from '../../root-context';
 import { Drain, POLL_INTERVAL_MS, RETRY_TIMEOUT_MS, type DrainDeps, type ReportEvent } from './drain';
+import { homeIdentityOf } from '../../platform/linux/mapped-users';
 
 const TIGHT_CONCURRENCY = 2; // one tree can transfer while another is dumped or restored
 const CHECKPOINT_CONCURRENCY = 2;
@@ -25,7 +26,7 @@ const NO_GROUP = 65_534; // the permission to checkpoint a process depends only 
 
 /** The services of a drain, and those of the checkpoint layer, which this layer may not import. */
 export interface DepartureDeps extends DrainDeps {
-  readonly agent: DrainDeps['agent'] & Pick<RootAgentContext, 'bandwidth' | 'cgroups'>;
+  readonly agent: DrainDeps['agent'] & Pick<RootAgentContext, 'bandwidth' | 'cgroups' | 'config'>;
   readonly outgoingMigrations: Pick<OutgoingMigrations, 'isNodeDeparting'>;
   readonly checkpoints: { checkpointAnywhere(request: CheckpointRequest__Output): Promise<CheckpointReply> };
   readonly jobs: { checkpointAll(): Promise<void>; listLocal(): JobList };
@@ -145,10 +146,10 @@ export class Departure {
   // Requests the checkpoint in the name of the tree's user, as `checkpoint PID` does. The checkpoint is thus
   // stored on the home node and counts against the user's quota.
   private async checkpoint(pid: number): Promise<CheckpointReply> {
-    const { table, taskHost } = this.deps.agent;
+    const { config, table, taskHost } = this.deps.agent;
     const root = taskHost.isRunning(pid) ? undefined : table.byPid(pid);
     if (root === undefined) return { refusal: { message: 'only a running process can be checkpointed' } };
-    const actor = { uid: root.uid, gid: NO_GROUP, pid };
+    const actor = { uid: root.uid, gid: NO_GROUP, pid, ...homeIdentityOf(config, root.uid) };
     const request = { pid, actor, directory: '', kill: false, generation: 0, token: '', previousToken: '' };
     return this.deps.checkpoints.checkpointAnywhere(request);
   }

@@ -239,12 +239,14 @@ export class RunServer {
     const runRequest = readRunRequest(frame);
     const { self, nodes } = this.agent.peers;
     const sets = requestedNodeSets(runRequest, ANYWHERE, nodes);
+    // Inside any remote job, `--queue` starts the command immediately.
+    const isInMappedJob = denial.code === 'mapped-guest' && runRequest.gpus === undefined;
     const mayRunHere =
       denial.code !== 'user-not-listed' &&
       runRequest.placement !== 'node' &&
       runRequest.capabilities.every((name) => name === 'NO_GPU') &&
       runRequest.labels.length === 0 &&
-      runRequest.queuedCommand === undefined &&
+      (runRequest.queuedCommand === undefined || isInMappedJob) &&
       sets.ok &&
       mayRunOn(sets.value, self.id);
     return mayRunHere ? RUN_HERE : answerOf(denial);

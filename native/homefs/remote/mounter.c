@@ -12,6 +12,7 @@
 
 #include "homefs/mounts.h"
 #include "homefs/remote/replayer.h"
+#include "homefs/remote/user-namespace.h"
 #include "homefs/syscalls.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
@@ -79,16 +80,18 @@ struct fuse_mount create_fuse_mount(const struct sandbox_config *config, int dev
     struct statx file;
     struct fuse_mount result = {-1, -1, -1};
     snprintf(fd, sizeof fd, "%d", device);
-    snprintf(uid, sizeof uid, "%u", config->user->uid);
-    snprintf(gid, sizeof gid, "%u", config->user->gid);
+    const bool is_mapped = config->home_user != NULL;
+    const struct user *user = is_mapped ? config->home_user : config->user;
+    snprintf(uid, sizeof uid, "%u", user->uid);
+    snprintf(gid, sizeof gid, "%u", user->gid);
     /*
      * No allow_other: root's file searches and backups cannot enter the mount, and the home node cannot block
      * root's processes.
      */
-    result.mount =
-        make_mount("fuse", NOSUID_NODEV,
-                   (const char *const[]){"source", config->name, "subtype", "krg", "fd", fd, "rootmode",
-                                         "40755", "user_id", uid, "group_id", gid, NULL});
+    const char *const options[] = {"source", config->name, "subtype", "krg",      "fd", fd,  "rootmode",
+                                   "40755",  "user_id",    uid,       "group_id", gid,  NULL};
+    result.mount = mount_context(
+        is_mapped ? create_mapped_fuse(options) : create_file_system("fuse", options), NOSUID_NODEV);
     if (result.mount < 0 || statx(result.mount, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &file) != 0)
         return result;
     snprintf(path, sizeof path, "class/bdi/%u:%u/read_ahead_kb", file.stx_dev_major, file.stx_dev_minor);
@@ -132,6 +135,11 @@ static int connect_device(uint64_t device) {
     snprintf(path, sizeof path, "self/fd/%d", fuse_path);
     int fuse = openat(setup.proc, path, O_RDWR | O_CLOEXEC | O_NONBLOCK);
     if (fuse < 0) return -errno;
+    if (sandbox->home_user != NULL && !reopen_fuse_device(setup.proc, fuse)) {
+        int error = errno;
+        close(fuse);
+        return -error;
+    }
     struct fuse_mount created = create_fuse_mount(sandbox, fuse, sys);
     bool is_added = created.mount >= 0 && add_connection(device, created.mount, created.read_ahead);
     int result = is_added ? (int)message.connection : -errno;
@@ -283,19 +291,20 @@ static void init_mounter(void) {
     static const uint64_t CAPABILITIES = 1ULL << CAP_SYS_ADMIN | 1ULL << CAP_SYS_CHROOT | 1ULL << CAP_SETUID |
                                          1ULL << CAP_DAC_READ_SEARCH | 1ULL << CAP_DAC_OVERRIDE;
     const struct user root = {.gid = sandbox->user->gid};
-    int kept[] = {setup.holder, setup.proc, setup.fuse_root, sandbox->mounter, sandbox->replayer};
+    int kept[] = {setup.holder,     setup.proc,        setup.fuse_root,
+                  sandbox->mounter, sandbox->replayer, user_namespace_fd()};
     char byte = 0;
     sigset_t signals;
     sigfillset(&signals);
     sigprocmask(SIG_BLOCK, &signals, NULL);
-    close_all_except(STDERR_FILENO + 1, kept, sizeof kept / sizeof *kept);
+    close_all_except(STDERR_FILENO + 1, kept, sizeof kept / sizeof *kept - (sandbox->home_user == NULL));
     sys = open("/sys", O_PATH | O_CLOEXEC);
     fuse_path = open("/dev/fuse", O_PATH | O_CLOEXEC);
     if (!create_private_namespace() || !add_connection(ROOT_DEVICE, setup.fuse_root, -1) ||
         !start_replayer(sandbox->user, sandbox->replayer, sandbox->replayer_pid) ||
         prctl(PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP) != 0 || !switch_credentials(&root, CAPABILITIES))
         die(EXIT_REFUSED, "cannot start the process that mounts the home node's file systems: %m");
-    if (!allow_mounter_syscalls()) die(EXIT_REFUSED, "%s", failure());
+    if (!allow_mounter_syscalls(sandbox->home_user != NULL)) die(EXIT_REFUSED, "%s", failure());
     dup2(fuse_path, STDERR_FILENO); /* the FUSE client reads the holder's status until the pipe is closed */
     if (send_with_fd(setup.holder, &byte, 1, -1) != 0) _exit(1);
     mounts[0] = (struct mount){.is_used = true, .fd = receive(setup.holder, &byte, 1)};

@@ -15,6 +15,7 @@
 #include "homefs/remote/mapped-reads.h"
 #include "homefs/remote/mounter.h"
 #include "homefs/remote/sandbox.h"
+#include "homefs/remote/user-namespace.h"
 #include "homefs/remote/watch-scanner.h"
 #include "homefs/syscalls.h"
 #include "lib/agent-link.h"
@@ -42,7 +43,8 @@
 static struct config {
     bool is_set;
     const Transport *transport;
-    struct user user;
+    struct user user, home_user;
+    const UserNamespace *user_namespace; /* NULL unless the user is mapped */
     struct sandbox_config sandbox;
 } config;
 
@@ -58,6 +60,7 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     HomefsConnect *request = UNPACK_OR_EXIT(homefs_connect, frame); /* never freed: `config` points into it */
     if (!read_user(request->user, &config.user)) report_fatal(failure());
     config.transport = request->transport;
+    config.user_namespace = request->user_namespace;
     config.sandbox.name = request->name;
     config.sandbox.has_network = request->has_network;
     config.sandbox.is_confined = request->is_confined;
@@ -120,6 +123,18 @@ static int open_helper_socket(int *other_end) {
     return ends[0];
 }
 
+/* Call once /dev/fuse is open. */
+static void map_user(const UserNamespace *namespace) {
+    if (!read_user(namespace->home_user, &config.home_user) ||
+        !create_user_namespace(namespace->uid_map, namespace->gid_map))
+        report_fatal(failure());
+    config.sandbox.home_user = &config.home_user;
+    int proc = open("/proc", O_PATH | O_CLOEXEC);
+    if (!reopen_fuse_device(proc, config.sandbox.device))
+        report_fatal("cannot open /dev/fuse in the user namespace");
+    close(proc);
+}
+
 /*
  * Performs the setup that needs root, and then drops all privileges except CAP_IPC_LOCK, which mlockall()
  * needs. Runs once, before any worker starts.
@@ -132,6 +147,7 @@ static void init_remote(void) {
     config.sandbox.user = &config.user;
     config.sandbox.device = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
     if (config.sandbox.device < 0) report_fatal("this node has no /dev/fuse");
+    if (config.user_namespace != NULL) map_user(config.user_namespace);
     init_fuse_device(config.sandbox.device, open_helper_socket(&config.sandbox.mounter));
     config.sandbox.replayer_pid = init_dry_runs(open_helper_socket(&config.sandbox.replayer));
     init_attr_cache();
@@ -142,6 +158,7 @@ static void init_remote(void) {
     if (holder < 0) report_fatal("cannot fork");
     close(config.sandbox.mounter);
     close(config.sandbox.replayer);
+    if (config.user_namespace != NULL) close(user_namespace_fd());
     holder_start_ticks = read_start_ticks(holder);
     protect_from_reclaim();
     limit_memory();

@@ -9,6 +9,7 @@
 #include "homefs/mounts.h"
 #include "homefs/protocol.h"
 #include "homefs/remote/mounter.h"
+#include "homefs/remote/user-namespace.h"
 #include "homefs/run-paths.h"
 #include "homefs/syscalls.h"
 #include "lib/errors.h"
@@ -264,6 +265,14 @@ static void pivot_to_home(int root) {
         die(EXIT_REFUSED, "cannot make the home node's file system the root directory: %m");
 }
 
+/* Also joins a mapped user's namespace, which root may do without capabilities because root owns it. */
+static bool become_powerless_root(void) {
+    static const struct user ROOT_USER = {0};
+    return switch_credentials(&ROOT_USER, 0) &&
+           (user_namespace_fd() < 0 ||
+            (setns(user_namespace_fd(), CLONE_NEWUSER) == 0 && keep_capabilities(0)));
+}
+
 /*
  * Keeps the namespaces alive for as long as the FUSE server runs. Runs as root without capabilities, out of
  * reach of the user's `kill -9 -1`.
@@ -274,14 +283,13 @@ static void pivot_to_home(int root) {
  * the FUSE connections before exiting.
  */
 static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort, int mounter) {
-    static const struct user ROOT_USER = {0};
     enum { MOUNTER_FD = HOLDER_RUN_FD + 1 };
     struct pollfd polled[] = {
         {.fd = 0, .events = POLLIN}, {.fd = 1, .events = POLLIN}, {.fd = MOUNTER_FD, .events = POLLIN}};
     int aborts[MAX_CONNECTIONS] = {2};
     size_t count = 1;
     char byte;
-    if (!switch_credentials(&ROOT_USER, 0)) die(EXIT_REFUSED, "cannot drop privileges: %m");
+    if (!become_powerless_root()) die(EXIT_REFUSED, "cannot drop privileges: %m");
     mounter = fcntl(mounter, F_DUPFD, MOUNTER_FD + 1);
     if (!allow_holder_syscalls()) die(EXIT_REFUSED, "%s", failure());
     if (write(2, "", 1) != 1) _exit(1); /* reports success; the user can no longer kill this process */
@@ -309,6 +317,7 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
     umask(0);
     int namespace_flags = CLONE_NEWNS | CLONE_NEWUTS;
     if (sandbox->is_confined) namespace_flags |= CLONE_NEWIPC | (sandbox->has_network ? 0 : CLONE_NEWNET);
+    if (sandbox->home_user != NULL) namespace_flags |= CLONE_NEWIPC;
     if (unshare(namespace_flags) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         sethostname(sandbox->name, strlen(sandbox->name)) != 0)
         die(EXIT_REFUSED, "cannot create namespaces: %m");

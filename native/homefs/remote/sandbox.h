@@ -10,7 +10,9 @@
 #include <stddef.h>
 
 struct sandbox_config {
-    const struct user *user;
+    const struct user *user; /* with the IDs that this node's kernel checks */
+    /* The IDs inside the user namespace (user-namespace.h), or NULL if the sandbox has no such namespace. */
+    const struct user *home_user;
     const char *name;    /* the home node's host name */
     char *const *shared; /* file systems that both nodes mount from the same server */
     size_t shared_count;

@@ -92,7 +92,7 @@ static size_t update_reservations(struct reservation *reserved, size_t count, st
     return count;
 }
 
-_Noreturn static void run_port_holder(int list_socket) {
+_Noreturn static void run_port_holder(int list_socket, uint32_t mapped_uid) {
     static struct port_list_chunk chunk;
     static struct port wanted[MAX_USED_PORTS];
     static struct reservation reserved[MAX_USED_PORTS];
@@ -104,7 +104,7 @@ _Noreturn static void run_port_holder(int list_socket) {
             if (write(list_socket, &chunk, sizeof(uint32_t)) < 0) break;
             continue;
         }
-        const struct user user = {.uid = chunk.user, .gid = UNPRIVILEGED_UID};
+        const struct user user = {.uid = mapped_uid != 0 ? mapped_uid : chunk.user, .gid = UNPRIVILEGED_UID};
         size_t chunk_count = ((size_t)size - offsetof(struct port_list_chunk, ports)) / sizeof *wanted;
         if (!has_switched_user && !switch_credentials(&user, 1ULL << CAP_NET_BIND_SERVICE)) break;
         has_switched_user = true;
@@ -118,14 +118,14 @@ _Noreturn static void run_port_holder(int list_socket) {
     _exit(0);
 }
 
-bool start_port_holder(void) {
+bool start_port_holder(uint32_t mapped_uid) {
     int pair[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return false;
     pid_t child = fork();
     if (child == 0) {
         dup2(pair[0], 0);
         close_range(1, ~0U, 0);
-        run_port_holder(0);
+        run_port_holder(0, mapped_uid);
     }
     close(pair[0]);
     holder_socket = pair[1];

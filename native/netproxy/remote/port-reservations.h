@@ -7,8 +7,10 @@
 
 /*
  * Starts the process that holds the reservations, in the current network namespace. Returns false on failure.
+ *
+ * @param mapped_uid the guests' UID on this node, or 0 for the UID that the home endpoint reports
  */
-bool start_port_holder(void);
+bool start_port_holder(uint32_t mapped_uid);
 
 /* Requests the list of used ports from the home endpoint, at most every 2 s. */
 void request_used_ports(void);

@@ -433,7 +433,7 @@ static void init_remote(void) {
     if (!open_reconnect_listener() || !open_barrier_socket())
         report_fatal("the socket name krg-netproxy is already in use in the sandbox");
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
-    if (!start_port_holder()) report_fatal("cannot fork");
+    if (!start_port_holder(config->mapped_uid)) report_fatal("cannot fork");
     int holder = config->sandbox_holder == NULL ? start_namespace_holder() : atoi(config->sandbox_holder);
     long long start_ticks = read_start_ticks(holder);
     if (holder < 0 || !open_guest_network(&guest_network, config->home_addresses, address_count) ||
