@@ -7,6 +7,7 @@ import { createPublicKey, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
 import type { ClusterSize } from '../../../proto/pid';
+import { hasP256Key } from './key-check';
 import { commonNameOf, clusterSizeLabel, type MemberKind } from './member-names';
 
 /** A certificate and its private key, both PEM; the key is PKCS#8 and must be stored with mode 0600. */
@@ -128,7 +129,8 @@ export async function certifyNode(
 export async function parseSigningRequest(
   requestPem: string,
 ): Promise<{ readonly key: webcrypto.CryptoKey; readonly spki: Buffer } | undefined> {
-  if (!SIGNING_REQUEST_PEM.test(requestPem)) return undefined;
+  if (!SIGNING_REQUEST_PEM.test(requestPem) || !hasP256Key(requestPem, 'CERTIFICATE REQUEST'))
+    return undefined;
   try {
     const request = new x509.Pkcs10CertificateRequest(requestPem);
     if (!(await request.verify(webcrypto))) return undefined;

@@ -2,6 +2,7 @@
 // the node's ID, name and port, under the signature of the cluster's certificate authority (CA). The address in
 // the certificate applies until the node announces another address, and plays no part in authentication.
 import { createHash, X509Certificate } from 'node:crypto';
+import { hasP256Key } from './key-check';
 import { commonNameIn, memberOf } from './member-names';
 import type { ClusterNode } from './member-names';
 
@@ -89,7 +90,9 @@ export function keyIdOf({ subject, publicKey }: X509Certificate): string {
 
 function tryParseCertificate(pem: string): X509Certificate | undefined {
   try {
-    return pem.length > MAX_PEM_LENGTH ? undefined : new X509Certificate(pem);
+    return pem.length <= MAX_PEM_LENGTH && hasP256Key(pem, 'CERTIFICATE')
+      ? new X509Certificate(pem)
+      : undefined;
   } catch {
     return undefined; // peers can send arbitrary input
   }
