@@ -4,6 +4,7 @@ import type { Row } from '../report/rows';
 import { compareCrowd, compareShortJobs } from './batches';
 import { compareBuild } from './build';
 import { compareDowntime, compareDrain } from './downtime';
+import { measureLongQueue } from './long-queue';
 import { compareEqualMemory, compareMixedMemory } from './memory';
 import { compareCommands, compareFileCreation } from './overhead';
 import { compareOwner } from './owner';
@@ -23,8 +24,9 @@ const MEASUREMENTS: readonly (readonly [string, number, (budgetMs: number) => Pr
   ['build', 240, compareBuild],
   ['short-jobs', 130, compareShortJobs],
   ['crowd', 200, compareCrowd],
+  ['long-queue', 120, measureLongQueue],
   ['overload', 35, measureOverload],
-  ['owner', 40, compareOwner],
+  ['owner', 150, compareOwner],
   ['memory-equal', 100, compareEqualMemory],
   ['memory-mixed', 100, compareMixedMemory],
 ];

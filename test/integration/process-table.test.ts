@@ -87,7 +87,10 @@ test('rereads an invalidated process although no process has started', async () 
   expect(table.byOuterPid(pid)).not.toBe(before);
 });
 
-test('updates the parent of a sleeping child whose parent exits', async () => {
+test.each([
+  ['the same refresh', () => undefined],
+  ['an earlier, partial refresh', (table: ProcessTable, pid: number) => table.refreshAncestry(pid)],
+])("updates the parent of a sleeping child if %s notices the parent's exit", async (_name, notice) => {
   const table = new ProcessTable('/krg', 1);
   const parent = await spawnSleeper('sleep 1000 & echo $!; read line');
   table.refreshChanged();
@@ -99,6 +102,7 @@ test('updates the parent of a sleeping child whose parent exits', async () => {
     refreshAndFind(table, outerPid);
     parent.kill('SIGKILL');
     await once(parent, 'exit');
+    notice(table, parent.pid);
     expect(refreshAndFind(table, outerPid)?.parentOuterPid).not.toBe(parent.pid);
   } finally {
     process.kill(outerPid, 'SIGKILL');
@@ -183,7 +187,7 @@ test('closes the schedstat files of processes that are no longer tracked', async
   const activity = new SchedstatReader();
   const { pid } = await spawnSleeper();
   activity.read(pid);
-  activity.closeAllExcept(new Map());
+  activity.close(pid);
   expect(activity.size).toBe(0);
 });
 

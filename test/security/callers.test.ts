@@ -59,6 +59,7 @@ describe('a confined process', () => {
     const { pid } = bystander;
     const commands = [
       'krgrun --node n2 echo escaped',
+      'krgrun --queue --node n2 echo escaped',
       `migrate ${pid} n2`,
       `krgkill -CONT ${pid}`,
       `krgcapset -l -k ${pid}`,

@@ -5,7 +5,7 @@ import { refusal, type Refusal } from '../../../proto/errors';
 import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
 import { assertScanned, ScanCache } from './scan-cache';
 import { type ProcessFd } from '../../platform/native/channel';
-import type { NodeProcess } from '../../platform/linux/process-table';
+import { isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
 import type { UserFiles } from '../../platform/native/user-files';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import {
@@ -61,7 +61,7 @@ export class SharedResources {
 
   /** Returns the traced processes, by the ID of the tracing thread. */
   traceesByTracer(): Promise<ReadonlyMap<number, NodeProcess>> {
-    return (this.tracees ??= this.mapProcesses(({ outerPid }) => readTracer(outerPid)).then(
+    return (this.tracees ??= this.mapProcesses(tracerOf).then(
       (all) => new Map(all.filter(([, tracer]) => tracer !== 0).map(([tracee, tracer]) => [tracer, tracee])),
     ));
   }
@@ -110,6 +110,15 @@ export class SharedResources {
       yield* fds.filter(({ link }) => UNLINKED_PATTERN.test(link)).map((fd) => [holder, fd] as const);
     }
   }
+}
+
+const tracersOfWaitingJobs = new WeakMap<NodeProcess, number>();
+
+// Thousands of jobs may wait in the queue. A debugger that attaches wakes the job, which replaces its entry.
+function tracerOf(other: NodeProcess): number {
+  const tracer = tracersOfWaitingJobs.get(other) ?? readTracer(other.outerPid);
+  if (isWaitingJob(other)) tracersOfWaitingJobs.set(other, tracer);
+  return tracer;
 }
 
 // Skips kernel threads and the agent. The agent has very many mappings, and none is shared.

@@ -141,14 +141,14 @@ export class CallerCheck {
   }
 
   // A privileged process can enter a Landlock domain without no_new_privs, so every caller is probed, unless
-  // the request is only for public data. Seccomp cannot hide data by its name, so it matters only for control.
+  // the request is only for public data or for a place in the queue. Seccomp cannot hide data by its name, so it matters only for control.
   private async probe(
     { pid, startTicks }: Peer,
     context: SecurityContext,
     access: Access,
   ): Promise<Refusal | undefined> {
-    if ((access === 'list' && !context.hasNoNewPrivs) || this.hasVerifiedFilter(pid, context))
-      return undefined;
+    const isHarmless = access === 'list' || access === 'submit';
+    if ((isHarmless && !context.hasNoNewPrivs) || this.hasVerifiedFilter(pid, context)) return undefined;
     const scope = access === 'control' && this.hasAddedFilter(context) ? 'all' : 'landlock';
     const results = await Promise.all([
       probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks }, scope),

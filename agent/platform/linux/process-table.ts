@@ -1,7 +1,7 @@
 // The agent's cached table of all processes on this node. Classifies each process and maps it to its
 // cluster-wide PID. The agent refreshes the table frequently, so unchanging facts are read only once, and
 // idle processes are not reread.
-import { findOutdatedChildren, orderParentsFirst } from './ancestry';
+import { findOutdatedChildren } from './ancestry';
 import { isClusterPid, localPid } from '../../../proto/pid';
 import { attempt, listPids, readProcLink, readStat, readStatus, type ProcStat } from './proc/proc';
 import { SchedstatReader } from './proc/schedstat';
@@ -81,9 +81,12 @@ const DEPUTY_HELPER_COMMS: ReadonlySet<string> = new Set([SENTINEL_COMM, 'krg-lo
 
 /** A snapshot of the node's processes, which `refresh` and `refreshChanged` update. Parent links form no cycle. */
 export class ProcessTable {
-  private factsByPid = new Map<number, ProcessFacts>();
-  private processes = new Map<number, NodeProcess>();
+  private readonly factsByPid = new Map<number, ProcessFacts>();
+  private readonly processes = new Map<number, NodeProcess>();
   private children: ReadonlyMap<number, NodeProcess[]> | undefined;
+  /** Since the last repair of the parent links: the PIDs whose process has exited, and those that were read. */
+  private readonly endedPids = new Set<number>();
+  private readonly rereadPids = new Set<number>();
   private guestNamespace: string | undefined;
   private readonly schedstats = new SchedstatReader();
   private listed: readonly number[] = [];
@@ -129,7 +132,8 @@ export class ProcessTable {
    * cached.
    */
   refresh(): void {
-    this.read(this.list(), () => false);
+    this.list();
+    this.read(() => false);
   }
 
   /**
@@ -139,46 +143,38 @@ export class ProcessTable {
    * An idle entry is correct in every field that only the process itself can change, and in its parent. The
    * priority, the terminal's foreground group and the resident size can be stale, because other processes or
    * the kernel change them. Use `refresh` before displaying those fields.
+   *
+   * Among thousands of processes, the jobs that sleep in the queue take turns, which `refreshForSample` advances.
+   * Any process can take the name of such a job, and then have a stale entry for some seconds.
    */
   refreshChanged(): void {
-    this.refreshUnless((old) => this.hasNotRun(old));
-  }
-
-  /**
-   * Refreshes as `refreshChanged` does, except that the jobs which sleep in the queue take turns if there are
-   * thousands. Only for load samples: any process can take the name of such a job, and then run unnoticed for
-   * some seconds.
-   */
-  refreshForSample(): void {
     const turns = Math.ceil(this.processes.size / PROCESSES_PER_TURN);
-    const turn = ++this.sampleCount % turns;
-    this.refreshUnless(
-      (old) =>
-        (old.stat.comm === QUEUED_COMM && old.stat.state === 'S' && old.outerPid % turns !== turn) ||
-        this.hasNotRun(old),
-    );
+    const turn = this.sampleCount % turns;
+    this.listIfChanged();
+    this.read((old) => (isWaitingJob(old) && old.outerPid % turns !== turn) || this.hasNotRun(old));
   }
 
-  private refreshUnless(isUnchanged: (old: NodeProcess) => boolean): void {
-    const listed = this.listIfChanged();
-    if (!this.matchesListing(listed) || !this.rereadActive(isUnchanged)) this.read(listed, isUnchanged);
+  /** Refreshes as `refreshChanged` does, for the periodic load sample. */
+  refreshForSample(): void {
+    this.sampleCount++;
+    this.refreshChanged();
   }
 
   /**
-   * Refreshes as `refreshChanged` does, but always lists /proc again. Use after a freeze: fork(2) assigns a PID
-   * before the child appears in /proc, so an earlier listing can lack a child although no PID is new.
+   * Refreshes as `refreshChanged` does, but always lists /proc again and checks every process. Use after a
+   * freeze: fork(2) assigns a PID before the child appears in /proc, so an earlier listing can lack a child
+   * although no PID is new.
    */
   refreshAfterFreeze(): void {
-    this.lastPid = undefined;
-    this.refreshChanged();
+    this.list();
+    this.read((old) => this.hasNotRun(old));
   }
 
   /** Rereads only one process and its ancestors, so that the cost does not grow with the number of processes. */
   refreshAncestry(outerPid: number): void {
-    this.children = undefined;
     let next: number | undefined = outerPid;
     for (let count = 0; next !== undefined && next !== 0 && count < MAX_ANCESTRY_READS; count++)
-      next = this.readOne(next, this.factsByPid.get(next))?.parentOuterPid;
+      next = this.readOne(next)?.parentOuterPid;
     if (next !== 0) this.refreshAfterFreeze();
   }
 
@@ -188,92 +184,82 @@ export class ProcessTable {
       : hasReliableSchedstat(old) && old.schedstat === this.schedstats.read(old.outerPid);
   }
 
-  private matchesListing(listed: readonly number[]): boolean {
-    const { factsByPid, processes } = this;
-    if (factsByPid.size !== listed.length || processes.size !== listed.length) return false;
-    return listed === this.listed || listed.every((outerPid) => factsByPid.has(outerPid));
-  }
-
-  // The fast path: rereads the active processes in place, and leaves the sleeping majority untouched. Returns
-  // false if a process has exited or was reparented, because its descendants must then be checked too.
-  private rereadActive(isUnchanged: (old: NodeProcess) => boolean): boolean {
-    for (const old of this.processes.values()) {
-      if (isUnchanged(old)) continue;
-      const now = this.readOne(old.outerPid, this.factsByPid.get(old.outerPid));
-      this.children = undefined;
-      if (now !== undefined && isSameProcess(old, now)) continue;
-      this.processes.set(old.outerPid, old);
-      return false;
-    }
-    return true;
-  }
-
-  private list(): readonly number[] {
+  private list(): void {
     // Read before the listing, so that the next refresh notices a process that is forked in between.
     this.lastPid = attempt(readLastPid);
     this.skippedListings = 0;
-    return listPids();
+    this.listed = listPids();
   }
 
-  // Reuses the previous listing if the kernel has assigned no new PID. The reuse is bounded, because CRIU can
+  // Keeps the previous listing if the kernel has assigned no new PID. The reuse is bounded, because CRIU can
   // create processes with chosen PIDs without changing ns_last_pid.
-  private listIfChanged(): readonly number[] {
+  private listIfChanged(): void {
     const isQuiet =
       this.lastPid !== undefined &&
       this.lastPid === attempt(readLastPid) &&
       ++this.skippedListings < MAX_SKIPPED_LISTINGS;
-    return isQuiet ? this.listed : this.list();
+    if (!isQuiet) this.list();
   }
 
-  private read(listed: readonly number[], isUnchanged: (old: NodeProcess) => boolean): void {
-    const before = { factsByPid: this.factsByPid, processes: this.processes };
-    this.factsByPid = new Map();
-    this.processes = new Map();
-    this.children = undefined;
-    // Visit parents first, because a child is reparented when its parent exits.
-    for (const outerPid of orderParentsFirst(listed, before.processes)) {
-      const old = before.processes.get(outerPid);
-      const facts = before.factsByPid.get(outerPid);
-      if (
-        old === undefined ||
-        facts === undefined ||
-        !isUnchanged(old) ||
-        (old.parentOuterPid !== 0 &&
-          !isStillAlive(before.processes.get(old.parentOuterPid), this.processes.get(old.parentOuterPid)))
-      )
-        this.readOne(outerPid, facts);
-      else this.store(old, facts);
+  // Updates the entries in place, so that the sleeping majority causes no garbage.
+  private read(isUnchanged: (old: NodeProcess) => boolean): void {
+    let listedCount = 0;
+    for (const outerPid of this.listed) {
+      const old = this.processes.get(outerPid);
+      const isCurrent = old !== undefined && this.factsByPid.has(outerPid) && isUnchanged(old);
+      if (isCurrent || this.readOne(outerPid) !== undefined) listedCount++;
     }
+    if (listedCount < this.processes.size) this.removeUnlisted();
+    this.repairParentLinks();
+  }
+
+  private removeUnlisted(): void {
+    const listed = new Set(this.listed);
+    for (const outerPid of this.processes.keys()) if (!listed.has(outerPid)) this.remove(outerPid);
+  }
+
+  // A child is reparented without running when its parent exits.
+  private repairParentLinks(): void {
+    if (this.endedPids.size > 0)
+      for (const { outerPid, parentOuterPid } of this.processes.values())
+        if (this.endedPids.has(parentOuterPid)) this.readOne(outerPid);
     // The empty schedstat makes the next refresh read the true parent.
-    for (const process of findOutdatedChildren(this.processes))
+    for (const process of findOutdatedChildren(this.rereadPids, this.processes))
       this.processes.set(process.outerPid, { ...process, parentOuterPid: 0, schedstat: '' });
-    this.schedstats.closeAllExcept(this.factsByPid);
-    this.listed = [...this.factsByPid.keys()];
+    this.endedPids.clear();
+    this.rereadPids.clear();
   }
 
-  private store(process: NodeProcess, facts: ProcessFacts): NodeProcess {
-    this.factsByPid.set(process.outerPid, facts);
-    this.processes.set(process.outerPid, process);
-    return process;
+  private remove(outerPid: number): void {
+    this.children = undefined;
+    this.factsByPid.delete(outerPid);
+    this.processes.delete(outerPid);
+    this.schedstats.close(outerPid);
+    this.endedPids.add(outerPid);
   }
 
-  private readOne(outerPid: number, old: ProcessFacts | undefined): NodeProcess | undefined {
+  private readOne(outerPid: number): NodeProcess | undefined {
     const schedstat = this.schedstats.read(outerPid) ?? '';
     const stat = readStat(outerPid);
-    const facts = stat === undefined ? undefined : this.factsOf(outerPid, stat, old);
-    if (stat === undefined || facts === undefined) return undefined;
-    return this.store(
-      {
-        pid: facts.pid,
-        outerPid,
-        parentOuterPid: stat.ppid,
-        kind: this.memoryHolders.has(outerPid) ? 'krg' : facts.kind,
-        uid: facts.uid,
-        stat,
-        schedstat,
-      },
-      facts,
-    );
+    const facts = stat && this.factsOf(outerPid, stat, this.factsByPid.get(outerPid));
+    if (stat === undefined || facts === undefined) return void this.remove(outerPid);
+    const { startTicks } = this.processes.get(outerPid)?.stat ?? stat;
+    if (stat.state === 'Z' || stat.startTicks !== startTicks) this.endedPids.add(outerPid);
+    const kind = this.memoryHolders.has(outerPid) ? 'krg' : facts.kind;
+    const entry = {
+      pid: facts.pid,
+      outerPid,
+      parentOuterPid: stat.ppid,
+      kind,
+      uid: facts.uid,
+      stat,
+      schedstat,
+    };
+    this.children = undefined;
+    this.factsByPid.set(outerPid, facts);
+    this.processes.set(outerPid, entry);
+    this.rereadPids.add(outerPid);
+    return entry;
   }
 
   private factsOf(outerPid: number, stat: ProcStat, old: ProcessFacts | undefined): ProcessFacts | undefined {
@@ -423,16 +409,9 @@ function isPermanentKrgProcess({ outerPid, kind, stat }: NodeProcess): boolean {
   return outerPid === process.pid || (kind === 'krg' && stat.comm === 'krg-init');
 }
 
-function isSameProcess(before: NodeProcess, now: NodeProcess): boolean {
-  return (
-    before.stat.startTicks === now.stat.startTicks &&
-    before.parentOuterPid === now.parentOuterPid &&
-    (before.stat.state === 'Z') === (now.stat.state === 'Z')
-  );
-}
-
-function isStillAlive(before: NodeProcess | undefined, now: NodeProcess | undefined): boolean {
-  return before !== undefined && before.stat.startTicks === now?.stat.startTicks && now.stat.state !== 'Z';
+/** Whether a process is a krgrun that sleeps in the queue, or claims to be. */
+export function isWaitingJob({ kind, stat }: NodeProcess): boolean {
+  return stat.comm === QUEUED_COMM && stat.state === 'S' && kind === 'local';
 }
 
 /** Whether a process is internal to krg and is omitted from process listings. */

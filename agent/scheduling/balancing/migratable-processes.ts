@@ -18,7 +18,7 @@ import type { RootAgentContext } from '../../root-context';
 import type { CapabilityStore, MigrationPermissions } from '../../migration/trees/capability-store';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
 import { HOME_GPU_REASON } from '../../migration/trees/home-gpu';
-import type { NodeProcess } from '../../platform/linux/process-table';
+import { isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import { findLocalPosixLock } from '../../migration/source/file-locks';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
@@ -104,7 +104,7 @@ export class MigratableProcesses {
    */
   samples(load: LoadSample, nowMs: number): ProcessSample[] {
     this.incompatibleNodes.clear();
-    const all = this.agent.table.all();
+    const all = this.agent.table.all().filter((process) => !isWaitingJob(process));
     const tooTall = findTallTrees(all);
     const trees = all
       .filter((process) => this.isRoot(process) && !tooTall.has(process))

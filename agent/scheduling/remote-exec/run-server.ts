@@ -148,11 +148,13 @@ export class RunServer {
   private async handleRequest(client: RunClient, caller: LocalCaller): Promise<void> {
     const frame = await client.readFrame(REQUEST_TIMEOUT_MS);
     if (frame === undefined) return client.end(answerOf(refuse('invalid-krgrun-request').error, true));
-    const warmedUp = this.warmUpCgroups(frame);
-    const denial = await caller.whyDenied('control');
+    // Thousands of jobs may be submitted, so the costly steps wait until a job's turn has come.
+    const isQueued = frame.type === FRAME.run && readRunRequest(frame).queuedCommand !== undefined;
+    const warmedUp = isQueued ? undefined : this.warmUpCgroups(frame);
+    const denial = await caller.whyDenied(isQueued ? 'submit' : 'control');
     if (denial !== undefined) return client.end(this.answerDenied(frame, denial));
     if (frame.type === FRAME.runTimes) return client.end(await this.totalsFor(caller));
-    const process = this.findCaller(caller, frame);
+    const process = this.findCaller(caller, isQueued);
     if (process === undefined || isHidden(process))
       return client.end(answerOf(refuse('caller-not-on-node').error));
     if (!isOwnedByCaller(process, caller))
@@ -217,11 +219,10 @@ export class RunServer {
   }
 
   // Thousands of jobs may be submitted to the queue, so a submission must not scan all processes.
-  private findCaller({ pid }: LocalCaller, frame: Frame): NodeProcess | undefined {
+  private findCaller({ pid }: LocalCaller, isQueued: boolean): NodeProcess | undefined {
     const { table } = this.agent;
     if (pid <= 0) return undefined;
-    if (frame.type === FRAME.run && readRunRequest(frame).queuedCommand !== undefined)
-      table.refreshAncestry(pid);
+    if (isQueued) table.refreshAncestry(pid);
     else table.refreshChanged();
     return table.byOuterPid(pid);
   }
@@ -288,8 +289,8 @@ export class RunServer {
     if (placement.value === undefined) return client.end(RUN_QUEUED);
     const isHere = placement.value.node.id === self.id;
     if (!isHere) this.agent.peers.dialRelayEarly(placement.value.node.id, process.pid);
-    await cgroupsWarmedUp;
-    if (isPidReused(process)) return client.end(answerOf(refuse('caller-not-on-node').error));
+    const denial = await this.whyNotStartable(runRequest, process, cgroupsWarmedUp);
+    if (denial !== undefined) return client.end(answerOf(denial));
     if (isHere && runRequest.gpus !== undefined) return this.runWithGpus(client, runRequest, process);
     const allowed = this.grantCapabilities(runRequest, process, runRequest.locked && isHere, sets.value);
     if (!allowed.ok) return client.end(answerOf(allowed.error));
@@ -298,6 +299,18 @@ export class RunServer {
     if (!isHere) return this.launchRemotely(client, runRequest, process, sets.value, placement.value);
     await this.execPlacement.ensureMonitoring(); // so that the command's execs are intercepted
     client.end(RUN_HERE);
+  }
+
+  // Completes the check of a queued job's caller. For any other caller, the verdict is known already.
+  private async whyNotStartable(
+    { caller, queuedCommand }: CallerRunRequest,
+    process: NodeProcess,
+    cgroupsWarmedUp: Promise<void> | undefined,
+  ): Promise<Refusal | undefined> {
+    const warmedUp = queuedCommand === undefined ? cgroupsWarmedUp : this.agent.cgroups.warmUp();
+    const denial = await caller.whyDenied('control');
+    await warmedUp;
+    return denial ?? (isPidReused(process) ? refuse('caller-not-on-node').error : undefined);
   }
 
   // Labels and GPUs become an allow list, which the command's descendants inherit and every migration obeys.

@@ -13,9 +13,10 @@ import { readProcFile } from './read-text';
  * What a local caller requests from the agent:
  * - `list`: data about all processes and nodes that every user may read
  * - `inspect`: data that only a process's owner may read, such as its environment
+ * - `submit`: a place in the queue; the start of the job needs `control`
  * - `control`: anything that starts, changes or signals a process, or administers the cluster
  */
-export type Access = 'list' | 'inspect' | 'control';
+export type Access = 'list' | 'inspect' | 'submit' | 'control';
 
 // The time namespace is left out, because it hides nothing and every guest may have its own.
 const NAMESPACES = ['user', 'pid', 'mnt', 'net', 'ipc', 'uts', 'cgroup'] as const;
@@ -25,6 +26,7 @@ type Namespace = (typeof NAMESPACES)[number];
 const RELEVANT_NAMESPACES: Readonly<Record<Access, readonly Namespace[]>> = {
   list: ['pid', 'mnt'],
   inspect: ['user', 'pid', 'mnt'],
+  submit: NAMESPACES,
   control: NAMESPACES,
 };
 

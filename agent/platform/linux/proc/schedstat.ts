@@ -33,17 +33,13 @@ export class SchedstatReader {
     return attempt(() => readOpenFile(file));
   }
 
-  /** Closes the files of all processes that are not keys of `outerPids`. */
-  closeAllExcept(outerPids: ReadonlyMap<number, unknown>): void {
-    for (const outerPid of this.files.keys()) if (!outerPids.has(outerPid)) this.close(outerPid);
-  }
-
   /** The number of open files. */
   get size(): number {
     return this.files.size;
   }
 
-  private close(outerPid: number): void {
+  /** Closes the file of a process, if the file is open. */
+  close(outerPid: number): void {
     const file = this.files.get(outerPid);
     this.files.delete(outerPid);
     if (file !== undefined) closeSync(file);
