@@ -62,7 +62,7 @@ bool enter_sandbox_ipc(const char *holder) {
 
 bool enter_mapped_sandbox(const char *holder) {
     int fd = open_holder_file(holder, "ns/user", O_RDONLY);
-    if (fd < 0 || !enter_sandbox_ipc(holder)) return fail("cannot enter the sandbox: %s", strerror(errno));
+    if (fd < 0) return fail("cannot enter the sandbox: %s", strerror(errno));
     /* The user namespace comes last, because it takes away the capabilities for joining the others. */
     return enter_sandbox(holder) && ((setns(fd, CLONE_NEWUSER) == 0 && close(fd) == 0) ||
                                      fail("cannot enter the user namespace: %s", strerror(errno)));

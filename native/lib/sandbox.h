@@ -32,12 +32,12 @@ bool enter_sandbox(const char *holder);
 
 /*
  * Enters only the sandbox's System V IPC namespace, which is the node's unless the sandbox confines a tainted
- * tree or belongs to a mapped user. Returns false with errno.
+ * tree. Returns false with errno.
  */
 bool enter_sandbox_ipc(const char *holder);
 
 /*
- * Like enter_sandbox(), for a mapped user: also enters the IPC and user namespaces. The caller then has every
+ * Like enter_sandbox(), for a mapped user: also enters the user namespace. The caller then has every
  * capability in the user namespace, and must drop them.
  */
 bool enter_mapped_sandbox(const char *holder);

@@ -325,6 +325,14 @@ export const MIGRATION_REFUSALS = {
     summary: 'The UID belongs to different users on the two nodes, and mapping the user is not possible.',
     remedy: 'Start the program there with krgrun, or use the same UIDs on all nodes.',
   },
+  'mapped-guest-memory': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `the job runs as a mapped user, and has shared memory or a deleted file mapped (${path})`,
+    summary:
+      "A mapped user's job cannot migrate or be checkpointed with shared memory or a deleted file mapped.",
+    remedy: 'Let the job finish where it runs, or start such jobs on a node that has your account.',
+  },
   'id-reserved': {
     kind: 'cannot-move',
     message: ({ id }: { id: number }) => `the user or group ID ${id} is reserved for mapped users`,

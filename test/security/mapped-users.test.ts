@@ -3,7 +3,7 @@
 import { WorkstationLab, type Program } from '../helpers/workstation';
 
 const ID = 52_110;
-const SHARED_GID = 52_111; // lab on n1, docker on n2
+const SHARED_GID = 52_109; // lab on n1, docker on n2; below the primary group, as sudo usually is
 const MAPPED_ID = 0x7800_0000;
 const PRINT_IDS = 'echo $(id) $(stat -c %U:%G /home/alice/file /home/bert /etc/passwd)';
 const HOME_IDS = `uid=${ID}(alice) gid=${ID}(alice) groups=${ID}(alice),${SHARED_GID}(lab) alice:lab bert:bert root:root`;
@@ -61,7 +61,7 @@ test('a guest has its own IDs and files, and keeps them when the owner reclaims 
 test("the guest and krg's helpers have none of the owner's IDs", async () => {
   const guest = await startGuest();
   const status = await ws.output('n2', 'root', `cat /proc/${await outerPidOf(guest.pid)}/status`);
-  expect(status).toContain(`Uid:${`\t${MAPPED_ID}`.repeat(4)}\nGid:${`\t${MAPPED_ID}`.repeat(4)}\n`);
+  expect(status).toContain(`Uid:${`\t${MAPPED_ID}`.repeat(4)}\nGid:${`\t${MAPPED_ID + 1}`.repeat(4)}\n`);
   expect(status).toContain(`Groups:\t${MAPPED_ID} ${MAPPED_ID + 1} \n`);
   expect(status).toMatch(/^CapPrm:\t0+$/m);
   const listener = `import socket; s = socket.create_server(("127.0.0.1", 0)); print(s.getsockname()[1] > 0)`;
@@ -144,6 +144,36 @@ test("the user sees and controls the job from home, but not the owner's processe
     expect([attack, (await ws.exec('n1', 'alice', attack)).code]).not.toEqual([attack, 0]);
   await asAlice(`migrate ${guest.pid} n1`);
   await Promise.all([guest.finish(), owner.finish()]);
+});
+
+test.each([
+  ['shared anonymous memory', 'kept = mmap.mmap(-1, 4096)', 'mapped-guest-memory'],
+  [
+    'a memfd',
+    'fd = os.memfd_create("m"); os.write(fd, b"x"); kept = mmap.mmap(fd, 1)',
+    'mapped-guest-memory',
+  ],
+  ['a message queue', 'c = ctypes.CDLL(None); c.msgsnd(c.msgget(0, 0o600), b"x" * 9, 1, 0)', 'uses-sysv-ipc'],
+])('a guest with %s does not leave, because the state would change', async (_name, setup, code) => {
+  const script = `import ctypes, mmap, os; ${setup}; print(os.getpid(), flush=True); input()`;
+  const run = ws.spawn('n1', 'alice', `krgrun --node n2 python3 -c '${script}'`);
+  const [, pid] = await run.waitForOutput(/^(\d+)\n/);
+  for (const command of [`migrate ${pid} n1`, `checkpoint ${pid}`])
+    expect(await ws.exec('n1', 'alice', command)).toMatchObject(refusedWith(`[${code}]`));
+  run.stdin.end('\n');
+  expect((await run.result()).code).toBe(0);
+});
+
+test('a large guest with threads leaves intact', async () => {
+  const script = `import os, threading, time, zlib
+data = os.urandom(64 << 20); before = zlib.crc32(data)
+threading.Thread(target=time.sleep, args=(600,), daemon=True).start()
+print(os.getpid(), flush=True); input(); print(zlib.crc32(data) == before, os.getgroups())`;
+  const run = ws.spawn('n1', 'alice', `krgrun --node n2 python3 -c '${script}'`);
+  const [, pid] = await run.waitForOutput(/^(\d+)\n/);
+  await ws.output('n1', 'alice', `migrate ${pid} n1`);
+  run.stdin.end('\n');
+  expect((await run.result()).stdout).toBe(`${pid}\nTrue [${SHARED_GID}, ${ID}]\n`);
 });
 
 test('a checkpoint restarts at home with the own IDs', async () => {

@@ -1,16 +1,19 @@
 // Tests that a user cannot crash the agent through the shape of the process tree. The tests replace the reading
 // of /proc, because a real cycle needs a race with 16,000 forks, and a real chain thousands of processes.
-import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
+import * as proc from '../../agent/platform/linux/proc/proc';
+import { ProcessTable } from '../../agent/platform/linux/process-table';
+
+jest.mock('../../agent/platform/linux/proc/proc'); // every read that is not set up below returns undefined
 
 // In this fake /proc, a process with a higher PID has started later.
 function tableOf(parents: ReadonlyMap<number, number>): ProcessTable {
+  const { listPids, readStat, readStatus } = jest.mocked(proc);
+  listPids.mockReturnValue([...parents.keys()]);
+  readStat.mockImplementation(
+    (pid) => ({ startTicks: pid, state: 'S', ppid: parents.get(pid) }) as proc.ProcStat,
+  );
+  readStatus.mockReturnValue({ uid: 1000 } as proc.ProcStatus);
   const table = new ProcessTable('/nonexistent', 1);
-  table['list'] = () => [...parents.keys()];
-  table['readOne'] = (outerPid) => {
-    const stat = { startTicks: outerPid, state: 'S' };
-    const process = { outerPid, parentOuterPid: parents.get(outerPid), kind: 'local', stat };
-    return table['store'](process as NodeProcess, {} as never);
-  };
   table.refresh();
   return table;
 }

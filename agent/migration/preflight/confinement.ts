@@ -3,8 +3,14 @@
 // UIDs, which belong to other users on other nodes. tree-facts.ts checks namespaces and seccomp.
 import { refusal, type Refusal } from '../../../proto/errors';
 import { isConfiningLabel, readLabel } from '../../platform/linux/proc/confinement';
-import { isNonDumpable, readProcLink, readThreadStatuses } from '../../platform/linux/proc/proc';
+import {
+  isNonDumpable,
+  readProcLink,
+  readThreadStatuses,
+  type ProcMap,
+} from '../../platform/linux/proc/proc';
 import { treeUser, type TreeUser } from '../../platform/linux/proc/credentials';
+import { isMappedId } from '../../platform/linux/mapped-users';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { subordinateGroupReason, subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { isKnownLandlocked, LANDLOCK } from '../../platform/native/confinement-probe';
@@ -26,6 +32,15 @@ export function confinementReason({ pid, outerPid, uid, kind, stat }: NodeProces
   return kind === 'local' && subordinateOwnerOf(uid) !== undefined
     ? refusal('subordinate-uid', { uid })
     : undefined;
+}
+
+/**
+ * Returns a refusal if a mapped user's tree has a mapping without a path, which includes shared anonymous memory.
+ * In a user namespace, CRIU may not open /proc/PID/map_files, and its fallback restores such mappings wrongly.
+ */
+export function namelessMappingReason({ uid }: NodeProcess, maps: readonly ProcMap[]): Refusal | undefined {
+  const nameless = isMappedId(uid) ? maps.find(({ path }) => path.endsWith(' (deleted)')) : undefined;
+  return nameless && refusal('mapped-guest-memory', { path: nameless.path });
 }
 
 /** Determines the user of a tree from all threads, because each thread has its own credentials. */

@@ -48,6 +48,7 @@ import { clocksOf } from '../../platform/linux/proc/clocks';
 import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { isNonCanonical } from '../../platform/linux/terminal';
 import { mappedFileLockerReason, sharedWritableMaps } from '../preflight/shared-resources';
+import { namelessMappingReason } from '../preflight/confinement';
 import { DescriptorIndex } from '../preflight/descriptor-index';
 import { pathsBeingLocked } from '../preflight/blocked-calls';
 import { gatherTreeFacts } from '../preflight/large-trees';
@@ -276,7 +277,7 @@ export class TreeInspector {
     const blockingReason =
       this.whyConfinedToTree(root) ??
       (await this.preflightOrUserReason(root, facts)) ??
-      this.whyGuestStays(root);
+      this.whyGuestStays(root, facts);
     if (blockingReason !== undefined) return { ...facts, reason: blockingReason };
     if (root.kind !== 'guest' || nested) return facts;
     return this.withKnownChannels(root.pid, facts);
@@ -298,8 +299,8 @@ export class TreeInspector {
     return hasReturned ? this.agent.guests.get(root.pid)?.record.startTimeMs : undefined;
   }
 
-  private whyGuestStays(root: NodeProcess): Refusal | undefined {
-    return this.incompleteMemory(root) ?? this.whyAtFileServerNode(root);
+  private whyGuestStays(root: NodeProcess, { maps }: TreeFacts): Refusal | undefined {
+    return namelessMappingReason(root, maps) ?? this.incompleteMemory(root) ?? this.whyAtFileServerNode(root);
   }
 
   // Adds the check of `access.users` to the preflight.

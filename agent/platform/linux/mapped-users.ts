@@ -3,6 +3,7 @@
 // allocations are a file in the state directory, and so outlive the agent but not a reboot, like the guests.
 // See docs/design/mapped-users.md.
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { ok, refuse, type Result } from '../../../proto/errors';
 import type { Config } from '../config/config';
 import { replaceFile, tryReadFile } from '../daemon/replace-file';
@@ -12,19 +13,25 @@ import { subordinateOwnerOf } from './subordinate-ids';
 
 /** Above the ranges of SSSD and FreeIPA, and below those of systemd (https://systemd.io/UIDS-GIDS/). */
 const FIRST_MAPPED_ID = 0x7800_0000;
-/** The group IDs of one user. A gid_map with this many groups fits the kernel's limit of one page. */
-const IDS_PER_USER = 64;
-const MAX_MAPPED_USERS = 1024;
-const MAPPED_ID_COUNT = IDS_PER_USER * MAX_MAPPED_USERS;
+/** The size of a block of IDs. A gid_map with this many groups fits the kernel's limit of one page. */
+const BLOCK_SIZE = 64;
+const MAX_BLOCKS = 1024;
+const MAPPED_ID_COUNT = BLOCK_SIZE * MAX_BLOCKS;
 const ID_LIMIT = 2 ** 32 - 1;
 
 type Paths = Pick<Config, 'paths'>;
 
-/** A user's identity at home. The user at index N has the Nth block of local IDs, and its first ID as UID. */
+/**
+ * A user's identity at home, with one set of groups. The entry at index N has the Nth block of local IDs. The
+ * first ID of a user's first block is the local UID.
+ */
 interface MappedUser {
   readonly uid: number;
   readonly name: string;
-  /** The home group IDs, in the order of the block's local IDs. */
+  /**
+   * The home group IDs, in ascending order, like the block's local IDs. The kernel sorts a process's groups by
+   * their local IDs, and an unprivileged CRIU cannot restore groups that were dumped in another order.
+   */
   readonly gids: readonly number[];
 }
 
@@ -43,7 +50,7 @@ function readUsers(config: Paths): readonly MappedUser[] {
 
 function userAt(config: Paths, localId: number): MappedUser | undefined {
   return isMappedId(localId)
-    ? readUsers(config)[Math.floor((localId - FIRST_MAPPED_ID) / IDS_PER_USER)]
+    ? readUsers(config)[Math.floor((localId - FIRST_MAPPED_ID) / BLOCK_SIZE)]
     : undefined;
 }
 
@@ -65,20 +72,20 @@ export function homeUidOf(config: Paths, uid: number): number {
 
 /** Like `homeUidOf`, for a group ID. */
 export function homeGidOf(config: Paths, gid: number): number {
-  return userAt(config, gid)?.gids[gid % IDS_PER_USER] ?? gid;
+  return userAt(config, gid)?.gids[gid % BLOCK_SIZE] ?? gid;
 }
 
-/** Like `homeUidOf`, for all IDs of a process. The groups are in ascending order, as in /proc. */
+/** Like `homeUidOf`, for all IDs of a process. */
 export function withHomeIds<User extends FileUser>(config: Paths, user: User | 'root'): User | 'root' {
   if (user === 'root' || !isMappedId(user.uid)) return user;
-  const groups = user.groups.map((gid) => homeGidOf(config, gid)).sort((left, right) => left - right);
+  const groups = user.groups.map((gid) => homeGidOf(config, gid));
   return { ...user, uid: homeUidOf(config, user.uid), gid: homeGidOf(config, user.gid), groups };
 }
 
 /** Returns the local UID of a user of another node, or undefined if the user has never been mapped here. */
 export function findMappedUid(config: Paths, uid: number, name: string): number | undefined {
   const index = readUsers(config).findIndex((user) => user.uid === uid && user.name === name);
-  return index < 0 ? undefined : FIRST_MAPPED_ID + index * IDS_PER_USER;
+  return index < 0 ? undefined : FIRST_MAPPED_ID + index * BLOCK_SIZE;
 }
 
 /**
@@ -88,21 +95,27 @@ export function findMappedUid(config: Paths, uid: number, name: string): number 
  * @throws if the state directory is full, or if the name service fails
  */
 export async function allocateIds(config: Paths, home: FileUser, name: string): Promise<Result<FileUser>> {
-  const users = [...readUsers(config)];
-  const uid = findMappedUid(config, home.uid, name) ?? FIRST_MAPPED_ID + users.length * IDS_PER_USER;
-  const gids = [...new Set([...(userAt(config, uid)?.gids ?? []), home.gid, ...home.groups])];
+  const gids = [...new Set([home.gid, ...home.groups])].sort((left, right) => left - right);
   const refuseBecause = (cause: string): Result<FileUser> => refuse('cannot-map-user', { name, cause });
-  if (!isMappedId(uid)) return refuseBecause(`${MAX_MAPPED_USERS} other users have been mapped`);
-  if (gids.length > IDS_PER_USER) return refuseBecause(`the user has more than ${IDS_PER_USER} groups`);
-  if (gids.length !== userAt(config, uid)?.gids.length) {
-    users[(uid - FIRST_MAPPED_ID) / IDS_PER_USER] = { uid: home.uid, name, gids };
-    replaceFile(fileOf(config), JSON.stringify(users));
-    usersByFile.set(fileOf(config), users);
-  }
+  if (gids.length > BLOCK_SIZE) return refuseBecause(`the user has more than ${BLOCK_SIZE} groups`);
+  const firstGid = allocateBlock(config, { uid: home.uid, name, gids });
+  if (firstGid === undefined) return refuseBecause(`all ${MAX_BLOCKS} blocks of IDs are in use`);
+  const uid = findMappedUid(config, home.uid, name) ?? firstGid;
   if (subordinateOwnerOf(uid) !== undefined || (await lookUpAccountNames(uid)).name !== undefined)
     return refuseBecause(`the reserved UID ${uid} belongs to an account`);
-  const localGid = (gid: number): number => uid + gids.indexOf(gid);
+  const localGid = (gid: number): number => firstGid + gids.indexOf(gid);
   return ok({ uid, gid: localGid(home.gid), groups: home.groups.map(localGid) });
+}
+
+// Returns the first ID of the entry's block, or undefined if the entry is new and no block is left.
+function allocateBlock(config: Paths, entry: MappedUser): number | undefined {
+  const users = readUsers(config);
+  const index = users.findIndex((user) => isDeepStrictEqual(user, entry));
+  if (index >= 0) return FIRST_MAPPED_ID + index * BLOCK_SIZE;
+  if (users.length === MAX_BLOCKS) return undefined;
+  replaceFile(fileOf(config), JSON.stringify([...users, entry]));
+  usersByFile.set(fileOf(config), [...users, entry]);
+  return FIRST_MAPPED_ID + users.length * BLOCK_SIZE;
 }
 
 /**

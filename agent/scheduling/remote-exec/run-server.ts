@@ -48,6 +48,7 @@ import {
   requestedNodeSets,
   type RunRequest as RunRequest,
 } from './run-request';
+import type { Access } from '../../platform/linux/proc/confinement';
 
 type Dependencies = Pick<
   AgentContext,
@@ -148,13 +149,12 @@ export class RunServer {
   private async handleRequest(client: RunClient, caller: LocalCaller): Promise<void> {
     const frame = await client.readFrame(REQUEST_TIMEOUT_MS);
     if (frame === undefined) return client.end(answerOf(refuse('invalid-krgrun-request').error, true));
-    // Thousands of jobs may be submitted, so the costly steps wait until a job's turn has come.
-    const isQueued = frame.type === FRAME.run && readRunRequest(frame).queuedCommand !== undefined;
-    const warmedUp = isQueued ? undefined : this.warmUpCgroups(frame);
-    const denial = await caller.whyDenied(isQueued ? 'submit' : 'control');
+    const access = accessNeededFor(frame);
+    const warmedUp = this.warmUpCgroups(frame, access);
+    const denial = await caller.whyDenied(access);
     if (denial !== undefined) return client.end(this.answerDenied(frame, denial));
     if (frame.type === FRAME.runTimes) return client.end(await this.totalsFor(caller));
-    const process = this.findCaller(caller, isQueued);
+    const process = this.findCaller(caller, access === 'submit');
     if (process === undefined || isHidden(process))
       return client.end(answerOf(refuse('caller-not-on-node').error));
     if (!isOwnedByCaller(process, caller))
@@ -228,8 +228,9 @@ export class RunServer {
   }
 
   // `grantCapabilities` will move the caller to another cgroup, except for `DISTANT_FORK`.
-  private warmUpCgroups(frame: Frame): Promise<void> | undefined {
-    const isMoving = frame.type === FRAME.run && readRunRequest(frame).placement !== 'distant';
+  private warmUpCgroups(frame: Frame, access: Access): Promise<void> | undefined {
+    const isMoving =
+      access === 'control' && frame.type === FRAME.run && readRunRequest(frame).placement !== 'distant';
     return isMoving ? this.agent.cgroups.warmUp() : undefined;
   }
 
@@ -692,4 +693,9 @@ function isLauncherCommand(args: readonly string[]): boolean {
 
 function needsMigrationFailure(cause: Refusal): LaunchFailure {
   return { needsMigration: true, refusal: { ...cause, kind: 'cannot-move' } };
+}
+
+// Thousands of jobs may be submitted to the queue, so the costly checks wait until a job's turn has come.
+function accessNeededFor(frame: Frame): Access {
+  return frame.type === FRAME.run && readRunRequest(frame).queuedCommand !== undefined ? 'submit' : 'control';
 }

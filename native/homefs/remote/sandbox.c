@@ -317,7 +317,6 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
     umask(0);
     int namespace_flags = CLONE_NEWNS | CLONE_NEWUTS;
     if (sandbox->is_confined) namespace_flags |= CLONE_NEWIPC | (sandbox->has_network ? 0 : CLONE_NEWNET);
-    if (sandbox->home_user != NULL) namespace_flags |= CLONE_NEWIPC;
     if (unshare(namespace_flags) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         sethostname(sandbox->name, strlen(sandbox->name)) != 0)
         die(EXIT_REFUSED, "cannot create namespaces: %m");

@@ -15,14 +15,15 @@ const config = { paths: { state } } as Pick<Config, 'paths'>;
 
 afterAll(() => rmSync(state, { recursive: true }));
 
-test('users with the same UID get separate blocks, and keep their IDs when their groups change', async () => {
+test('users with the same UID get separate IDs, and groups keep their order whichever set came first', async () => {
   const home = { uid: 1000, gid: 1000, groups: [27, 1000] };
-  const first = { uid: FIRST, gid: FIRST, groups: [FIRST + 1, FIRST] };
+  const first = { uid: FIRST, gid: FIRST + 1, groups: [FIRST, FIRST + 1] };
   expect(await allocateIds(config, home, 'alice')).toEqual({ ok: true, value: first });
   expect(await allocateIds(config, home, 'carol')).toMatchObject({ value: { uid: FIRST + 64 } });
-  expect(await allocateIds(config, { uid: 1000, gid: 0, groups: [27] }, 'alice')).toMatchObject({
-    value: { uid: FIRST, gid: FIRST + 2, groups: [FIRST + 1] },
+  expect(await allocateIds(config, { ...home, groups: [0, 27] }, 'alice')).toMatchObject({
+    value: { uid: FIRST, gid: FIRST + 130, groups: [FIRST + 128, FIRST + 129] },
   });
+  expect(await allocateIds(config, home, 'alice')).toEqual({ ok: true, value: first });
   expect(withHomeIds(config, first)).toEqual(home);
 });
 
