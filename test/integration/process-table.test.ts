@@ -205,6 +205,19 @@ test('prefers the process in the guest namespace if two processes have the same 
   expect(table.byPid(1)).toMatchObject({ kind: 'guest', outerPid: first?.outerPid });
 });
 
+test('frees the PID of a memory holder that exits before the next refresh', async () => {
+  const table = new ProcessTable('/krg', 1);
+  const holder = await spawnSleeper();
+  table.setGuestNamespace(readProcLink(holder.pid, 'ns/pid') ?? '');
+  const { pid = 0 } = refreshAndFind(table, holder.pid) ?? {};
+  expect(table.isGuestPidTaken(pid)).toBe(true);
+  table.setMemoryHolders(new Set([holder.pid]));
+  holder.kill('SIGKILL');
+  await once(holder, 'exit');
+  table.refresh();
+  expect(table.isGuestPidTaken(pid)).toBe(false);
+});
+
 test('detects a UID change soon after a process starts, even without a name change', async () => {
   const table = new ProcessTable('/krg', 1);
   const { pid, stdin, stdout } = await spawnSleeper(

@@ -209,13 +209,15 @@ export class ProcessTable {
       const isCurrent = old !== undefined && this.factsByPid.has(outerPid) && isUnchanged(old);
       if (isCurrent || this.readOne(outerPid) !== undefined) listedCount++;
     }
-    if (listedCount < this.processes.size) this.removeUnlisted();
+    if (listedCount < Math.max(this.processes.size, this.factsByPid.size)) this.removeUnlisted();
     this.repairParentLinks();
   }
 
   private removeUnlisted(): void {
     const listed = new Set(this.listed);
-    for (const outerPid of this.processes.keys()) if (!listed.has(outerPid)) this.remove(outerPid);
+    // To force a reread, an entry or its facts may have been dropped without the other.
+    for (const outerPids of [this.processes.keys(), this.factsByPid.keys()])
+      for (const outerPid of outerPids) if (!listed.has(outerPid)) this.remove(outerPid);
   }
 
   // A child is reparented without running when its parent exits.
