@@ -79,6 +79,7 @@ test('samples a chain of nested processes in linear time', () => {
     kind: 'local',
     outerPid: index + 1,
     parentOuterPid: index,
+    stat: { comm: 'sh' },
   }));
   const treeSizes: number[] = [];
   const treeOf = ({ outerPid }: { outerPid: number }): unknown[] => {
