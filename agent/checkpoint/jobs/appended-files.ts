@@ -51,7 +51,10 @@ export async function findAppendedFiles(
       .map((file) => [file.link, file]),
   );
   if (opened.size === 0) return [];
-  const otherProcesses = table.all().filter((process) => process.kind !== 'krg' && !tree.includes(process));
+  // The table may have been refreshed since `tree` was listed, and the job may have forked.
+  const root = table.byOuterPid(tree[0]?.outerPid ?? 0);
+  const members = new Set([...tree, ...(root ? table.treeOf(root) : [])].map(({ outerPid }) => outerPid));
+  const otherProcesses = table.all().filter(({ kind, outerPid }) => kind !== 'krg' && !members.has(outerPid));
   const shared = await findOpenForWriting(otherProcesses, opened);
   return [...opened].map(([path, { inode, size }]) => ({
     ...{ path, inode, sizeBytes: size },
