@@ -43,6 +43,7 @@ import { DepartureImages } from './migration/common/departure-images';
 import { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
 import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
+import { loadCertificateFilter } from './platform/native/certificate-filter';
 import { Dispatcher, endpointDirectory } from './platform/native/dispatcher';
 import { DialingHelpers } from './cluster/rpc/data-route';
 import { resolveAddress } from './cluster/rpc/numeric-address';
@@ -153,6 +154,7 @@ export async function startRootAgent(
   onRemoved: () => void,
   extendStopTimeout: (ms: number) => void,
 ): Promise<() => Promise<void>> {
+  loadCertificateFilter(nativeDirectory); // before the first TLS context
   const node = await openNode(liveConfig.config, nativeDirectory);
   const components = buildComponents(node);
   const reservedPids = await recover(components);

@@ -37,7 +37,7 @@ test('a package is refused for libraries and symbols that Ubuntu 22.04 lacks', (
 
 test('only the programs that run in place of or with user processes are static', () => {
   const isStatic = (file: string): boolean => !execFileSync('readelf', ['-l', file]).includes('INTERP');
-  const programs = BUILT_FILES.filter((file) => !file.endsWith('.so') && isStatic(file));
+  const programs = BUILT_FILES.filter((file) => !/\.(so|node)$/.test(file) && isStatic(file));
   const expected = process.env['KRG_SANITIZED'] === undefined ? ['krg-deputy'] : [];
   expect(programs.map((file) => basename(file))).toEqual([...expected, 'krg-parent', 'krgrun']);
 });

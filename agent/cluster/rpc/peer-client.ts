@@ -78,7 +78,7 @@ const contexts = new WeakMap<Buffer, SecureContext>();
  * a key, and a starting node dials all of its peers.
  */
 export function clientContext({ ca, cert, key }: TlsFiles): SecureContext {
-  const context = contexts.get(cert) ?? createSecureContext({ ca, cert, key });
+  const context = contexts.get(cert) ?? createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3' });
   contexts.set(cert, context);
   return context;
 }

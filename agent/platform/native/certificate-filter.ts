@@ -1,0 +1,12 @@
+// Loads the addon that rejects certificates whose decoding would stall the agent in a TLS handshake
+// (native/certificate-filter/addon.c).
+import { join } from 'node:path';
+
+/**
+ * Filters the certificates in all TLS contexts that this process creates afterwards.
+ *
+ * @throws if the addon cannot be loaded
+ */
+export function loadCertificateFilter(nativeDirectory: string): void {
+  process.dlopen({ exports: {} }, join(nativeDirectory, 'krg-certificate-filter.node'));
+}

@@ -1,0 +1,67 @@
+/*
+ * krg-certificate-filter.node is a Node.js addon that rejects expensive certificates in the agent's TLS
+ * handshakes.
+ *
+ * OpenSSL decodes the key of every certificate that a peer sends, before it verifies anything. A key with
+ * explicit curve parameters can take a large fraction of a second to decode, and one handshake can carry
+ * hundreds of such keys. Node.js has no option that limits the certificates, and no callback that runs before
+ * the decoding. This addon therefore registers an OpenSSL callback, which only searches and overwrites the
+ * message and parses nothing. See docs/design/transport.md.
+ *
+ * The addon links no OpenSSL library. It uses the one that Node.js has loaded.
+ */
+#include <openssl/ssl.h>
+#include <stdbool.h>
+#include <string.h>
+
+/* A node sends its own certificate and that of the CA. Both have P-256 keys and names of limited length. */
+#define MAX_MEMBER_CHAIN_BYTES 2048
+/* From RFC 8879 and OpenSSL 3.2. The headers of OpenSSL 3.0 define neither value. */
+#define COMPRESSED_CERTIFICATE 25
+#define NO_RX_CERTIFICATE_COMPRESSION (UINT64_C(1) << 34)
+
+/*
+ * The object identifier 1.2.840.10045.1 (id-fieldType, RFC 3279, section 2.3.5), which is the prefix of every
+ * field type. Only explicit curve parameters name a field type. Even BER has one encoding for an identifier.
+ */
+static const unsigned char FIELD_TYPE[] = {0x2a, 0x86, 0x48, 0xce, 0x3d, 0x01};
+
+static bool is_expensive(const SSL *connection, const unsigned char *message, size_t length) {
+    if (message[0] == COMPRESSED_CERTIFICATE) return true;
+    if (message[0] != SSL3_MT_CERTIFICATE) return false;
+    // The agent presents a certificate only to other nodes. The chain of a web server, such as the server of
+    // an eviction notice, may be longer.
+    if (SSL_get_certificate(connection) != NULL && length > MAX_MEMBER_CHAIN_BYTES) return true;
+    return memmem(message, length, FIELD_TYPE, sizeof FIELD_TYPE) != NULL;
+}
+
+/*
+ * OpenSSL calls this function with each complete handshake message, just before it processes the message. The
+ * function cannot return an error. It overwrites the message instead, so that the first length field is
+ * invalid and the handshake fails with a decode_error alert.
+ */
+static void filter_message(int is_sent, int version, int type, const void *message, size_t length,
+                           SSL *connection, void *unused) {
+    (void)version, (void)unused;
+    if (is_sent || type != SSL3_RT_HANDSHAKE || length <= SSL3_HM_HEADER_LENGTH) return;
+    if (is_expensive(connection, message, length))
+        memset((unsigned char *)message + SSL3_HM_HEADER_LENGTH, 0xff, length - SSL3_HM_HEADER_LENGTH);
+}
+
+/* OpenSSL calls this function for each new SSL_CTX, as the constructor of an application-specific data slot.
+ */
+static void filter_context(void *context, void *value, CRYPTO_EX_DATA *data, int index, long number,
+                           void *pointer) {
+    (void)value, (void)data, (void)index, (void)number, (void)pointer;
+    SSL_CTX_set_msg_callback(context, filter_message);
+    SSL_CTX_set_options(context, NO_RX_CERTIFICATE_COMPRESSION);
+}
+
+/* The entry point of a Node-API addon. The filter applies to every TLS context that the process creates
+ * later. */
+void *napi_register_module_v1(void *environment, void *exports);
+void *napi_register_module_v1(void *environment, void *exports) {
+    (void)environment;
+    CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL_CTX, 0, NULL, filter_context, NULL, NULL);
+    return exports;
+}
