@@ -81,17 +81,26 @@ static void read_signals(struct deputy *deputy) {
     if (signals_read(&deputy->signals, deputy->tty.channel != NULL)) deputy->tty.update_due = true;
 }
 
-static void die_if_terminated(const struct deputy *deputy) {
-    if (deputy->is_node_silent && !deputy->relay.streams.linked && !deputy->guest_exited &&
-        !deputy->is_stream_holder)
-        signals_die_if_terminated(&deputy->signals, deputy->handled_signals);
+_Noreturn static void exit_by_signal(int signal_number);
+
+/* Performs the default action of the signals that an unreachable or suspended guest cannot receive. */
+static void act_on_local_signals(struct deputy *deputy) {
+    if (deputy->relay.streams.linked || deputy->guest_exited || deputy->is_stream_holder) return;
+    for (int number; (number = signals_take_undelivered(&deputy->signals, deputy->local_signals)) != 0;) {
+        bool is_stop = number == SIGTSTP || number == SIGTTIN || number == SIGTTOU;
+        if (is_stop && signals_has_continue_after_taken(&deputy->signals)) continue;
+        home_tty_suspend(&deputy->tty);
+        if (!is_stop) exit_by_signal(number);
+        stop_self(number);
+        deputy->tty.update_due = true;
+    }
 }
 
 static void handle_events(struct relay *relay, const struct pollfd *pollfds, int count) {
     struct deputy *deputy = deputy_of(relay);
     (void)count;
     if (pollfds[0].revents != 0 || pollfds[1].revents != 0) read_signals(deputy);
-    die_if_terminated(deputy);
+    act_on_local_signals(deputy);
     sentinel_work(&deputy->sentinel, &deputy->signals, relay->listener);
     home_tty_work(&deputy->tty);
     exit_if_done(deputy);
@@ -177,10 +186,8 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
         deputy->signals.represents_group = !deputy->guest_exited && !deputy->is_stream_holder;
         break;
     case FRAME_NODE_SILENT:
-        deputy->is_node_silent = true;
-        deputy->handled_signals = 0;
-        if (frame->size == sizeof(uint32_t)) memcpy(&deputy->handled_signals, frame->payload, frame->size);
-        die_if_terminated(deputy);
+        if (frame->size == sizeof(uint32_t)) memcpy(&deputy->local_signals, frame->payload, frame->size);
+        act_on_local_signals(deputy);
         break;
     case FRAME_TAINTED: handle_tainted(deputy); break;
     case FRAME_CHECKPOINT: handle_checkpoint(deputy, frame); break;
@@ -192,7 +199,7 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
 static void handle_peer_hello(struct relay *relay, uint32_t last_signal_seq) {
     struct deputy *deputy = deputy_of(relay);
     signals_relink(&deputy->signals, last_signal_seq);
-    deputy->is_node_silent = false;
+    deputy->local_signals = 0;
     deputy->tty.update_due = true;
 }
 

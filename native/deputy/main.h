@@ -18,10 +18,9 @@ struct deputy {
     struct signal_queue signals;
     struct sentinel sentinel;
     struct home_tty tty;
-    bool is_node_silent;      /* the remote node has been unreachable for `limits.remote_timeout_s` */
-    uint32_t handled_signals; /* the signals that a suspended program handles when the program resumes */
-    bool guest_exited;        /* if true, `exit_status` is the guest's wait status */
-    bool status_sent;         /* STATUS was sent on the current connection */
+    uint32_t local_signals; /* the signals that act on the deputy, because the guest cannot receive them */
+    bool guest_exited;      /* if true, `exit_status` is the guest's wait status */
+    bool status_sent;       /* STATUS was sent on the current connection */
     uint32_t exit_status;
     /*
      * This process is a fork of the exited deputy. The fork relays the streams that the guest's children

@@ -244,14 +244,21 @@ static bool is_ignored(int signal_number) {
     return action.handler == SIG_IGN;
 }
 
-void signals_die_if_terminated(const struct signal_queue *queue, uint32_t spared) {
+int signals_take_undelivered(struct signal_queue *queue, uint32_t mask) {
     for (const struct relayed_signal *at = queue->entries; at < queue->entries + queue->count; at++) {
         int number = (int)at->info.ssi_signo;
-        bool is_pending = at->seq > queue->delivered_seq && !at->to_group;
-        if (is_pending && (number == SIGINT || number == SIGTERM) && !is_ignored(number) &&
-            (spared >> (number - 1) & 1) == 0)
-            raise_default(number);
+        bool is_pending = at->seq > queue->delivered_seq && at->seq > queue->taken_seq && !at->to_group;
+        if (!is_pending || (mask & signal_bit(number)) == 0 || is_ignored(number)) continue;
+        queue->taken_seq = at->seq;
+        return number;
     }
+    return 0;
+}
+
+bool signals_has_continue_after_taken(const struct signal_queue *queue) {
+    for (const struct relayed_signal *at = queue->entries; at < queue->entries + queue->count; at++)
+        if (at->seq > queue->taken_seq && !at->to_group && at->info.ssi_signo == SIGCONT) return true;
+    return is_continue_pending();
 }
 
 bool stop_self(int signal_number) {

@@ -34,6 +34,7 @@ struct signal_queue {
     /* This deputy's guest has exited, so signals go only to the rest of the process group. */
     bool group_only;
     uint32_t delivered_seq; /* the shim has delivered all signals up to this number */
+    uint32_t taken_seq;     /* see signals_take_undelivered() */
     /*
      * The value of `delivered_seq` when the current link was established. The link is down during a
      * checkpoint, so the checkpoint includes the signals up to this number.
@@ -117,10 +118,13 @@ void signals_unblock_all(void);
 bool signals_has_pending_continue(const struct signal_queue *queue);
 
 /*
- * Ends the deputy with a queued SIGINT or SIGTERM that has not reached the guest. Spares a signal that the
- * program ignored when the deputy replaced the program, and the signals in the mask `spared`.
+ * Returns the next signal in `mask` that has not reached the guest, or 0. The signal stays queued, but is
+ * returned only once. Skips a signal that the program ignored when the deputy replaced the program.
  */
-void signals_die_if_terminated(const struct signal_queue *queue, uint32_t spared);
+int signals_take_undelivered(struct signal_queue *queue, uint32_t mask);
+
+/* Returns whether a SIGCONT has arrived after the last result of signals_take_undelivered(). */
+bool signals_has_continue_after_taken(const struct signal_queue *queue);
 
 /*
  * Stops the deputy with the given stop signal and returns when the deputy is continued. Returns false if the

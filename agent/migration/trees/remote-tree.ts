@@ -6,7 +6,7 @@
 // The module also detects a dead remote node. For a job, a tree that restarts from a checkpoint after a
 // failure, the module renews the lease without which the remote node freezes the tree.
 import { EventEmitter } from 'node:events';
-import { getPriority } from 'node:os';
+import { constants, getPriority } from 'node:os';
 import type { UserCredentials__Output } from '../../../proto';
 import { formatAge } from '../../../cli/format/time';
 import { printable } from '../../../proto/printable';
@@ -51,6 +51,11 @@ const SILENCE_REPORT_AFTER_MS = 3000; // a quick reconnection is not worth repor
 const MAX_RETRY_DELAY_MS = 2000;
 const MAX_REASON_LENGTH = 200;
 const UNASSIGNABLE_PID = 2 ** 22; // the kernel's PID_MAX_LIMIT
+const maskOf = (...names: NodeJS.Signals[]): number =>
+  names.reduce((mask, name) => mask | (1 << (constants.signals[name] - 1)), 0);
+const ENDING_SIGNALS = maskOf('SIGINT', 'SIGTERM');
+/** By default, these signals neither end nor stop a process. */
+const HARMLESS_SIGNALS = maskOf('SIGCHLD', 'SIGCONT', 'SIGURG', 'SIGWINCH');
 const RETENTION_ACTIONS = { keep: 'RECORD', hold: 'HOLD_OUTPUT', done: 'TAKEN', discard: 'DISCARD' } as const;
 type RetentionMode = keyof typeof RETENTION_ACTIONS;
 
@@ -498,14 +503,15 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   // The guest is frozen or dead by now, and cannot handle signals. The deputies therefore stop queuing the
-  // signals with which a user ends a program, and die of them. A tree that is suspended to disk is certain to
-  // continue, so its own signal handlers are respected.
+  // signals with which a user ends a program, and die of them. The signal dispositions of a tree that is
+  // suspended to disk are known, so its deputies perform all default actions, and respect its handlers.
   private warnDeputies(): void {
     const reading = new Set(this.readingDeputies);
     for (const [pid, deputyLink] of this.deputies) {
       if (!reading.has(deputyLink) || this.warnedDeputies.has(deputyLink)) continue;
       const handled = this.record.suspension?.handledSignals[pid];
-      deputyLink.send(FRAME.nodeSilent, handled === undefined ? undefined : packNumbers([handled]));
+      const mask = handled === undefined ? ENDING_SIGNALS : ~(handled | HARMLESS_SIGNALS) >>> 0;
+      deputyLink.send(FRAME.nodeSilent, packNumbers([mask]));
       this.warnedDeputies.add(deputyLink);
     }
   }

@@ -134,6 +134,32 @@ test('a suspended job can be killed, and does not resume with a replaced file', 
   await untilNoImages();
 });
 
+test('a suspended job stops, continues and dies of the signals that the job does not handle', async () => {
+  const [older, younger] = await overfillHome();
+  await younger.untilSuspended();
+  const readState = (): Promise<string> => asAnna(`ps -o state= -p ${younger.pid}`);
+  await asAnna(`kill -TSTP ${younger.pid}`);
+  await until(readState, /^T/);
+  await asAnna(`kill -CONT ${younger.pid}`);
+  await until(readState, /^S/);
+  await asAnna(`kill -WINCH ${younger.pid}; kill -HUP ${younger.pid}`);
+  await younger.shell.waitForOutput(/^status 129$/m, TIMEOUT_MS);
+  await older.finish();
+  await untilNoImages();
+});
+
+test('a job that was stopped while suspended resumes intact', async () => {
+  const [older, younger] = await overfillHome();
+  await younger.untilSuspended();
+  await asAnna(`kill -TSTP ${younger.pid}`);
+  await until(() => asAnna(`ps -o state= -p ${younger.pid}`), /^T/);
+  await older.finish();
+  await untilNoImages();
+  await asAnna(`kill -CONT ${younger.pid}`);
+  await younger.grow(1).done();
+  await younger.finish();
+});
+
 // The disk has space, but too few inodes, so that the failure occurs in the middle of the dump.
 test('a job stays frozen in memory if the disk fills up, and continues when memory is free', async () => {
   await asRoot(
