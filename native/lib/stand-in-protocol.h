@@ -35,6 +35,7 @@ enum { PARENT_SIGNALED = 1 };
 /* From the stand-in, followed by SIGCHLD: a result of waitpid(2), or PARENT_SIGNALED. */
 struct child_event {
     int32_t pid, status;
+    uint32_t peak_kib; /* after an exit, ru_maxrss of wait4(2); 0 if unknown */
 };
 
 enum stand_in_operation {

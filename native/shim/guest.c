@@ -61,7 +61,7 @@ void guest_watch(struct guest *guest) {
     }
 }
 
-void guest_root_changed(struct guest *guest, int status) {
+void guest_root_changed(struct guest *guest, int status, uint32_t peak_kib) {
     /* the shim learns the wait status of the root only */
     struct guest_process *root = &guest->processes[0];
     if (WIFSTOPPED(status)) {
@@ -73,6 +73,7 @@ void guest_root_changed(struct guest *guest, int status) {
     } else if (WIFCONTINUED(status)) {
         guest->stop_due = false;
     } else {
+        root->peak_kib = peak_kib;
         mark_exited(guest, root, (uint32_t)status);
     }
 }
@@ -258,7 +259,8 @@ void guest_send_status(struct guest *guest, struct relay *relay) {
         struct guest_process *process = &guest->processes[i];
         if (process->exited && !process->status_sent)
             queue_control(&relay->connection, FRAME_STATUS,
-                          CONTROL(process_status, .pid = process->pid, .wait_status = process->status));
+                          CONTROL(process_status, .pid = process->pid, .wait_status = process->status,
+                                  .has_peak_kib = process->peak_kib > 0, .peak_kib = process->peak_kib));
         process->status_sent = process->exited;
     }
 }

@@ -30,9 +30,10 @@ struct guest_process {
     enum home_stop home_stop;
     uint32_t stop_number; /* identifies the deputy's current stop */
     bool exited;
-    bool status_sent; /* STATUS was sent on the current agent connection */
-    bool exit_sent;   /* EXIT was sent on the current link */
-    uint32_t status;  /* wait status; 0 except for the root, which the shim reaps */
+    bool status_sent;  /* STATUS was sent on the current agent connection */
+    bool exit_sent;    /* EXIT was sent on the current link */
+    uint32_t status;   /* wait status; 0 except for the root, which the shim reaps */
+    uint32_t peak_kib; /* ru_maxrss; 0 except for the root */
 };
 
 struct guest {
@@ -56,8 +57,8 @@ void guest_prepare(struct guest *guest, const struct plan *plan);
 /* Call when the guest starts running. Opens the pidfds and records each process's group and user. */
 void guest_watch(struct guest *guest);
 
-/* Records a state change of the root process. `status` comes from waitpid(2). */
-void guest_root_changed(struct guest *guest, int status);
+/* Records a state change of the root process. `status` and `peak_kib` come from wait4(2). */
+void guest_root_changed(struct guest *guest, int status, uint32_t peak_kib);
 
 /* Checks the pidfds for processes that have exited. */
 void guest_poll_exits(struct guest *guest);

@@ -530,12 +530,13 @@ static void handle_root_exit(struct shim *shim) {
 
 void reap_children(struct shim *shim) {
     int status;
+    uint32_t peak_kib;
     pid_t root = (pid_t)shim->plan.root;
     for (;;) {
-        pid_t pid = monitor_wait(&status);
+        pid_t pid = monitor_wait(&status, &peak_kib);
         if (pid <= 0) return;
         if (pid == PARENT_SIGNALED) guest_queue_parent_signal(&shim->relay.streams, (uint32_t)status);
-        if (pid == root && root != 0) guest_root_changed(&shim->guest, status);
+        if (pid == root && root != 0) guest_root_changed(&shim->guest, status, peak_kib);
         if (pid == root && root != 0 && shim->guest.processes[0].exited) handle_root_exit(shim);
         if (pid == shim->restore.criu && !WIFSTOPPED(status) && !WIFCONTINUED(status))
             handle_criu_exit(shim, status);

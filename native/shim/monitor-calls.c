@@ -56,9 +56,10 @@ void monitor_do(enum monitor_operation operation) {
     query(&(struct monitor_request){.operation = operation});
 }
 
-pid_t monitor_wait(int *status) {
+pid_t monitor_wait(int *status, uint32_t *peak_kib) {
     struct monitor_reply reply = query(&(struct monitor_request){.operation = MONITOR_WAIT});
     *status = reply.wait_status;
+    *peak_kib = reply.peak_kib;
     return reply.pid;
 }
 

@@ -29,9 +29,9 @@ void monitor_do(enum monitor_operation operation);
 
 /*
  * Like waitpid(2) for any state change of CRIU or the guest's root, without blocking. Can also return
- * PARENT_SIGNALED (lib/stand-in-protocol.h).
+ * PARENT_SIGNALED (lib/stand-in-protocol.h). `peak_kib` receives ru_maxrss, or 0 if that is unknown.
  */
-pid_t monitor_wait(int *status);
+pid_t monitor_wait(int *status, uint32_t *peak_kib);
 
 /* Returns the state of a process. If the process is not the guest's, all flags are false and the user is -1.
  */

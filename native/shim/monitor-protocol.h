@@ -54,6 +54,7 @@ struct monitor_reply {
     long long cpu_time_us; /* the CPU time that a scan has cost the monitor */
     pid_t pid;             /* the child for WAIT, and the last reader for the scans */
     int wait_status;
+    uint32_t peak_kib;
     struct process_facts facts;
     struct read_demand demand;
     struct cpu_usage cpu_usage;

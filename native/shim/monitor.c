@@ -27,6 +27,7 @@
 #include <sys/eventfd.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -55,9 +56,11 @@ static struct {
 } monitor;
 
 static void wait_for_child(struct shim *shim, struct monitor_reply *reply) {
+    struct rusage usage = {.ru_maxrss = 0};
     pid_t pid;
-    do pid = waitpid(-1, &reply->wait_status, WNOHANG | WUNTRACED | WCONTINUED | __WALL);
+    do pid = wait4(-1, &reply->wait_status, WNOHANG | WUNTRACED | WCONTINUED | __WALL, &usage);
     while (pid < 0 && errno == EINTR);
+    reply->peak_kib = (uint32_t)usage.ru_maxrss;
     if (pid <= 0) {
         struct child_event event = next_sibling_event();
         /* A stand-in that was stopped with its group reports the root's stop late, perhaps after SIGCONT. */
@@ -65,6 +68,7 @@ static void wait_for_child(struct shim *shim, struct monitor_reply *reply) {
             event = next_sibling_event();
         pid = event.pid;
         reply->wait_status = event.status;
+        reply->peak_kib = event.peak_kib;
     }
     reply->pid = pid;
     if (pid <= PARENT_SIGNALED || WIFSTOPPED(reply->wait_status) || WIFCONTINUED(reply->wait_status)) return;

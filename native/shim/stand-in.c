@@ -390,7 +390,7 @@ struct child_event next_sibling_event(void) {
     }
     for (int i = 0; i < SIBLING_COUNT; i++) {
         if (!is_orphaned(i) || !has_exited(i)) continue;
-        event.pid = stand_in.siblings[i].pid;
+        event = (struct child_event){.pid = stand_in.siblings[i].pid};
         /* An unknown status must not look like a success. */
         if (!read_exit_status(event.pid, stand_in.siblings[i].pidfd, &event.status)) event.status = SIGKILL;
         return record_event(event);

@@ -80,8 +80,7 @@ static void close_client(struct client *client) {
  * A guest can cause any number of stops and signals. Those events are dropped while the shim lags far behind,
  * so that the socket always has space for an exit.
  */
-static void report(const struct client *client, pid_t pid, int status, bool is_exit) {
-    const struct child_event event = {.pid = pid, .status = status};
+static void report(const struct client *client, struct child_event event, bool is_exit) {
     if (!is_exit && poll(&(struct pollfd){.fd = client->socket, .events = POLLOUT}, 1, 0) != 1) return;
     send(client->socket, &event, sizeof event, MSG_DONTWAIT | MSG_NOSIGNAL);
     kill(client->shim, SIGCHLD);
@@ -114,30 +113,33 @@ static void forward_signals(void) {
     for (ssize_t i = 0; i < size / (ssize_t)sizeof *infos; i++) {
         const struct client *client =
             infos[i].ssi_code <= 0 ? client_of_sender((pid_t)infos[i].ssi_pid) : NULL;
-        if (client != NULL) report(client, PARENT_SIGNALED, (int)infos[i].ssi_signo, false);
+        if (client != NULL)
+            report(client, (struct child_event){.pid = PARENT_SIGNALED, .status = (int)infos[i].ssi_signo},
+                   false);
     }
 }
 
-static void report_child(pid_t pid, int status) {
-    const bool is_exit = WIFEXITED(status) || WIFSIGNALED(status);
+static void report_child(struct child_event event) {
+    const pid_t pid = event.pid;
+    const bool is_exit = WIFEXITED(event.status) || WIFSIGNALED(event.status);
     bool is_claimed = false;
     for (struct client *client = clients; client < clients + client_count; client++) {
         if (client->shim == 0) continue;
         is_claimed = is_claimed || pid == client->shim || pid == client->root || pid == client->criu;
         if (pid == client->shim && is_exit) close_client(client);
-        else if (pid == client->root || (pid == client->criu && is_exit))
-            report(client, pid, status, is_exit);
+        else if (pid == client->root || (pid == client->criu && is_exit)) report(client, event, is_exit);
         if (pid == client->root && is_exit) client->root = 0;
         if (pid == client->criu && is_exit) client->criu = 0;
     }
-    if (is_exit && !is_claimed) unclaimed_exit = (struct child_event){.pid = pid, .status = status};
+    if (is_exit && !is_claimed) unclaimed_exit = event;
 }
 
 /* CRIU can exit before its shim's announcement is read. An unknown status must not look like a success. */
 static void watch_criu(struct client *client, pid_t criu) {
     siginfo_t info;
     if (waitid(P_PID, (id_t)criu, &info, WEXITED | WNOHANG | WNOWAIT | __WALL) == 0) client->criu = criu;
-    else report(client, criu, unclaimed_exit.pid == criu ? unclaimed_exit.status : SIGKILL, true);
+    else if (unclaimed_exit.pid == criu) report(client, unclaimed_exit, true);
+    else report(client, (struct child_event){.pid = criu, .status = SIGKILL}, true);
 }
 
 static bool is_member(pid_t pid) {
@@ -182,12 +184,13 @@ static void accept_signals_from(uid_t user) {
 /* Returns whether a child has changed its state. */
 static bool reap_child(void) {
     siginfo_t info = {.si_pid = 0};
+    struct rusage usage;
     int status;
     waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WCONTINUED | WNOHANG | WNOWAIT | __WALL);
     if (info.si_pid == 0) return false;
     forward_signals(); /* a signal precedes its sender's exit */
-    if (waitpid(info.si_pid, &status, WNOHANG | WUNTRACED | WCONTINUED | __WALL) > 0)
-        report_child(info.si_pid, status);
+    if (wait4(info.si_pid, &status, WNOHANG | WUNTRACED | WCONTINUED | __WALL, &usage) > 0)
+        report_child((struct child_event){info.si_pid, status, (uint32_t)usage.ru_maxrss});
     return true;
 }
 

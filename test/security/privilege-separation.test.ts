@@ -265,7 +265,7 @@ describe('a shim without an agent', () => {
       }
     const status = shim.link.expect([FRAME.status], REPLY_TIMEOUT_MS);
     shim.link.send(FRAME.signal, u32(1, GUEST_PID, SIGKILL, 0, 0, ATTACKER, 0, 0));
-    expect(decodeControl('ProcessStatus', (await status).payload)).toEqual({
+    expect(decodeControl('ProcessStatus', (await status).payload)).toMatchObject({
       pid: GUEST_PID,
       waitStatus: SIGKILL,
     });

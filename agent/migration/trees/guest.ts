@@ -3,6 +3,8 @@
 // connection to the tree's home node.
 import { EventEmitter } from 'node:events';
 import { awakeMs } from '../../platform/daemon/awake-clock';
+import { attempt } from '../../platform/linux/proc/proc';
+import { decodeControl } from '../../platform/native/control';
 import {
   encodeFrame,
   FRAME,
@@ -36,6 +38,8 @@ export class Guest extends EventEmitter<GuestEvents> {
   private isClosing = false;
   /** True once the home node has offered a lease, which shows that the tree can restart from a checkpoint. */
   isRestartable = false;
+  /** The peak memory that wait4(2) has reported for the root process. 0 until that process exits. */
+  exitPeakBytes = 0;
   /** True if the shim's frames are being dropped until post-copy has succeeded. */
   private isWithholding = false;
   /** The user controls the deputies, so their flow control does not limit the frames for the shim. */
@@ -56,11 +60,17 @@ export class Guest extends EventEmitter<GuestEvents> {
     this.toShim = new RelayWindow(shim, BUSY_CHANNELS, () => this.detachRelay());
     shim.on('frame', (frame) => {
       if (frame.type === FRAME.failed) this.emit('lost', 'CRIU failed to resume the process');
+      else if (frame.type === FRAME.status) this.recordPeak(frame);
       else this.onShimFrame(frame);
     });
     shim.on('close', () => {
       if (!this.isClosing) this.emit('lost', 'its shim exited');
     });
+  }
+
+  private recordPeak({ payload }: ReceivedFrame): void {
+    const peakKib = attempt(() => decodeControl('ProcessStatus', payload).peakKib) ?? 0;
+    this.exitPeakBytes = Math.max(this.exitPeakBytes, 1024 * peakKib);
   }
 
   /** Attaches a relay from the home node, and drops any previous relay. */

@@ -163,6 +163,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
       guest.record.usageBefore ?? NO_USAGE,
       readCgroupUsage(this.cgroupOf(guest.record)),
       sampled,
+      { ...NO_USAGE, peakBytes: guest.exitPeakBytes },
     );
   }
 

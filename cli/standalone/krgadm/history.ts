@@ -83,6 +83,7 @@ async function printHistory(
   }
   const count = Number(options.lines ?? Infinity);
   const homes = nodes.filter(({ untrusted }) => !untrusted);
+  const homeCount = homes.length;
   const pages: FinishedJob[][] = [];
   const fetchRemaining = async (): Promise<void> => {
     for (let home; (home = homes.shift()) !== undefined;) {
@@ -102,7 +103,7 @@ async function printHistory(
   if (options.json === true) printJson(totals ?? jobs, terminal);
   else
     terminal.print(`${(totals ? totalsLines(totals) : historyLines(jobs, terminal.columns)).join('\n')}\n`);
-  return pages.length === 0 ? 1 : 0;
+  return pages.length < homeCount ? 1 : 0;
 }
 
 // Fetches at least the newest `count` jobs of one home node.

@@ -137,6 +137,11 @@ test("a remote job loads the remote node's driver, and needs permission for the 
   }
 });
 
+test('a GPU job on its home node has totals and a record', async () => {
+  expect(await asAnna('krgrun --time --gpus 1 basename home-job 2>&1', 'n2')).toMatch(/^nodes n2$/m);
+  await awaitOutput('krgadm history --command basename', /basename home-job/, 'n2');
+});
+
 test('a process that outlives its job keeps the GPUs until it exits', async () => {
   for (const home of ['n1', 'n2']) {
     const job = await submit('--gpus 2', home, 'sleep 9999 </dev/null >/dev/null 2>&1 & read -r line');

@@ -115,6 +115,12 @@ test('records a tree that was migrated without krgrun, with its peak memory at h
   expectCpuSeconds(record?.cpuMs, 1);
 });
 
+test('reports a peak that a remote job reaches just before its exit', async () => {
+  const script = 'sleep 2; $_ = "x"; $_ x= 60e6; kill 9, $$';
+  const output = await run('anna', `krgrun --time --node n2 perl -e '${script}' 2>&1; true`);
+  expect(Number(/^peak +([\d.]+) MiB/m.exec(output)?.[1])).toBeGreaterThan(55);
+});
+
 test('marks the status as unknown if a job ends while no agent runs', async () => {
   const job = lab.spawn('n1', [...asUser('anna'), `krgrun --home sh -c 'echo $$; read -r line'; exit`], {
     cwd: '/',

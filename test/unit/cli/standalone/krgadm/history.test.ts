@@ -46,7 +46,7 @@ test('lists all pages, marks unknown values, and names a node that does not answ
     '30 root - - 0.25s - >0.50s - n1,n2 sim',
   ]);
   expect(err).toContain('the jobs of n2 are not listed: n2 is down');
-  expect(status).toBe(0);
+  expect(status).toBe(1);
 });
 
 test('a total that includes a lower bound is a lower bound', async () => {
