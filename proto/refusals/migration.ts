@@ -38,6 +38,12 @@ export const MIGRATION_REFUSALS = {
     summary: 'The request refers to another generation of the tree.',
     remedy: 'Retry the migration.',
   },
+  'memory-guard-active': {
+    kind: 'busy',
+    message: ({ node }: { node: string }) => `${node} is almost out of memory, and suspends load balancing`,
+    summary: 'During a memory shortage, the memory guard decides which jobs migrate.',
+    remedy: 'The scheduler tries again later.',
+  },
   'still-frozen': {
     kind: 'busy',
     message: ({ pid, node }: { pid: number; node: string }) =>

@@ -6,7 +6,7 @@ import type { MigrateDecision } from '../../../scheduler/state/decisions';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { Balancer } from './balancer';
 import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
-import { refusalIn } from '../../cluster/rpc/peer-client';
+import { refusalIn, toRefusalMessage } from '../../cluster/rpc/peer-client';
 
 /** The services that perform a migration and receive its outcome. */
 export interface MigrationExecutorDeps {
@@ -15,26 +15,32 @@ export interface MigrationExecutorDeps {
   readonly requests: { migrate(request: MigrateRequest__Output): Promise<MigrateReply> };
   /** Receives the downtime of each successful migration. */
   readonly recordDowntime: (downtimeMs: number) => void;
+  /** Returns why the scheduler must not migrate a process now. */
+  readonly whyDeferred?: (pid: number) => Refusal | undefined;
 }
 
 export async function executeMigrationDecision(
-  { context, balancer, requests, recordDowntime }: MigrationExecutorDeps,
+  { context, balancer, requests, recordDowntime, whyDeferred }: MigrationExecutorDeps,
   { pid, target, limitRunnable, forFiles = false }: MigrateDecision,
 ): Promise<void> {
-  const reply = await requests.migrate({
-    pid,
-    target: String(target),
-    reason: 'balancing',
-    automatic: true,
-    force: false,
-    limitRunnable,
-    mode: '',
-    awaitMemory: false,
-    nodeFiles: false,
-    nodeNetwork: false,
-    ioBound: forFiles,
-    actor: SYSTEM_ACTOR,
-  });
+  const deferral = whyDeferred?.(pid);
+  const reply: MigrateReply =
+    deferral !== undefined
+      ? { refusal: toRefusalMessage(deferral) }
+      : await requests.migrate({
+          pid,
+          target: String(target),
+          reason: 'balancing',
+          automatic: true,
+          force: false,
+          limitRunnable,
+          mode: '',
+          awaitMemory: false,
+          nodeFiles: false,
+          nodeNetwork: false,
+          ioBound: forFiles,
+          actor: SYSTEM_ACTOR,
+        });
   const refusal = refusalIn(reply);
   if (refusal === undefined) recordDowntime(Number(reply.downtimeMs ?? 0));
   balancer.onMigrationFinished({

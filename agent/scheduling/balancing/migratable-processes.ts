@@ -126,8 +126,10 @@ export class MigratableProcesses {
   // A guest tree migrates as a whole, so only its root is a candidate. Every local process is the root of a
   // candidate tree.
   private isRoot(process: NodeProcess): boolean {
-    // Skip a krgrun that waits for a JavaScript task, because the task migrates without the krgrun process.
-    if (process.kind === 'local') return this.agent.tasks.nodeOf(process.pid) === undefined;
+    // Skip a krgrun that is launching its command, perhaps because its node sets exclude this node. Also skip a
+    // krgrun that waits for a JavaScript task, because the task migrates without the krgrun process.
+    if (process.kind === 'local')
+      return process.stat.comm !== 'krgrun' && this.agent.tasks.nodeOf(process.pid) === undefined;
     return process.kind === 'guest' && this.agent.guests.get(process.pid) !== undefined;
   }
 

@@ -70,10 +70,16 @@ export class JobWatch {
     this.jobs = jobs;
   }
 
-  private isJob(process: NodeProcess): boolean {
+  /** Returns whether a process is the root of a job, or would be if it were larger. */
+  covers(pid: number): boolean {
+    const process = this.agent.table.byPid(pid);
+    return this.jobs.has(pid) || (process !== undefined && this.isJob(process, 0));
+  }
+
+  private isJob(process: NodeProcess, minBytes = MIN_JOB_BYTES): boolean {
     if (!isAlive(process)) return false;
     if (process.kind === 'guest') return this.agent.guests.get(process.pid) !== undefined;
-    if (process.stat.rssBytes < MIN_JOB_BYTES) return false;
+    if (process.stat.rssBytes < minBytes) return false;
     return (
       hasCapability(this.capabilities.sets(process).effective, 'CAN_MIGRATE') &&
       findEnclosingJob(this.agent.table, this.capabilities, process) === undefined

@@ -4,7 +4,7 @@
 import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { homeNode } from '../../../proto';
-import { formatRefusal } from '../../../proto/errors';
+import { formatRefusal, refusal, type Refusal } from '../../../proto/errors';
 import { intersectNodeSets } from '../../../proto/node-sets';
 import { pinningSwitch } from '../../../scheduler/config/node-switches';
 import {
@@ -183,15 +183,25 @@ export class MemoryGuard {
     const target = kind === 'migrate' ? String(relief.target) : SUSPENSION_TARGET;
     const reason = `${peers.self.name} is running out of memory, ${formatBytes(freeBytes)} free`;
     this.isRelieving = true;
-    const refusal = await this.migrations.migrateAsSystem(pid, target, reason, { mode: 'copy' });
+    const failure = await this.migrations.migrateAsSystem(pid, target, reason, { mode: 'copy' });
     this.isRelieving = false;
     this.lastScan.atMs = 0;
-    if (refusal === undefined) return;
+    if (failure === undefined) return;
     this.retryAtMs.set(
       `${kind} ${pid}`,
-      performance.now() + (refusal.kind === 'busy' ? BUSY_RETRY_MS : RETRY_MS),
+      performance.now() + (failure.kind === 'busy' ? BUSY_RETRY_MS : RETRY_MS),
     );
-    log.warn({ pid, reason: formatRefusal(refusal) }, `cannot ${kind} a job to free memory`);
+    log.warn({ pid, reason: formatRefusal(failure) }, `cannot ${kind} a job to free memory`);
+  }
+
+  /**
+   * Returns a refusal if only the guard may migrate the process now. The guard cannot hold a job that the
+   * scheduler is migrating, and the job would allocate memory until its freeze.
+   */
+  whyReserved(pid: number): Refusal | undefined {
+    return this.wasCritical && this.watch.covers(pid)
+      ? refusal('memory-guard-active', { node: this.agent.peers.self.name })
+      : undefined;
   }
 
   /** Returns why a process is frozen, or undefined if the process is not the root of a held job. */
