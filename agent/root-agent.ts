@@ -306,6 +306,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
         requests: migrations,
         balancer,
         recordDowntime: (downtimeMs) => costEstimator.recordMigration(downtimeMs),
+        whyDeferred: (pid) => memoryGuard.whyReserved(pid),
       },
       decision,
     );
@@ -317,7 +318,13 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     migrateAsSystem: (...request) => migrations.migrateAsSystem(...request),
   };
   const holds = new MemoryHolds(agent, frozenTrees, sourceOutcome);
-  const memoryGuard = new MemoryGuard(agent, balancer, new JobWatch(agent, capabilities), holds, migrator);
+  const memoryGuard: MemoryGuard = new MemoryGuard(
+    agent,
+    balancer,
+    new JobWatch(agent, capabilities),
+    holds,
+    migrator,
+  );
   agent.guests.on('changed', () => memoryGuard.onJobStarted());
   capabilities.on('changed', () => memoryGuard.onJobStarted());
   const resumer = new Resumer(agent, balancer, frozenTrees, migrator);
@@ -692,6 +699,7 @@ function periodicWork(
     { intervalMs: 5000, work: () => resumer.removeUnusedImages() },
     { intervalMs: 50, work: () => queue.dispatch(), isActive: () => queue.hasWaitingJobs },
     { intervalMs: 1000, work: () => queue.exchange.exchangeReports() },
+    { intervalMs: 1000, work: () => queue.adoptArrivals(), isActive: () => agent.guests.all().length > 0 },
     { intervalMs: 250, work: () => queue.measure(), isActive: () => queue.hasJobs },
     { intervalMs: 2000, work: () => superviseGuestNamespace(agent) },
     {

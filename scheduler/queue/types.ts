@@ -14,7 +14,7 @@ export interface QueuedJob {
   readonly nodes: NodeSets;
   /** The value of `--gpus`. */
   readonly gpus?: number | undefined;
-  /** True for a plain `krgrun`, which is queued only because memory is short. */
+  /** True for a job that waits only for memory: a plain `krgrun`, or a job inside a guest. */
   readonly ignoresCpu?: boolean | undefined;
   /** The PID of the running job from which this job descends. */
   readonly parent?: number | undefined;

@@ -4,11 +4,15 @@ import type { Obstacle, QueuedJob } from './types';
 
 /** Bounds the work of one decision. A user's further kinds of jobs wait for the earlier kinds. */
 const MAX_KINDS_PER_USER = 64;
+/** Bounds the further jobs of a user that are checked only because their `links` differ. */
+const MAX_LINKED_PER_USER = 64;
 
 export interface WaitingJob {
   readonly job: QueuedJob;
   /** Equal for jobs that fit on the same nodes, so that only the first of those jobs needs a check. */
   readonly kind: string;
+  /** The job's parent and pipes, which matter only for resolving a deadlock. */
+  readonly links: string;
   backfillEndMs?: number;
   obstacle?: Obstacle;
 }
@@ -34,7 +38,9 @@ export class WaitingJobs {
   /** Adds a job, or replaces the job with the same PID. Returns the number of the user's jobs. */
   add(job: QueuedJob): number {
     this.delete(job.pid);
-    const entry = { job, kind: JSON.stringify({ ...job, pid: 0, position: 0 }) };
+    const { parent, inputPipe, outputPipe, ...needs } = job;
+    const kind = JSON.stringify({ ...needs, pid: 0, position: 0 });
+    const entry = { job, kind, links: `${parent} ${inputPipe} ${outputPipe}` };
     const ordered = this.byUser.get(job.uid)?.ordered ?? [];
     ordered.splice(indexFor(ordered, entry), 0, entry);
     this.byUser.set(job.uid, { ordered });
@@ -53,7 +59,7 @@ export class WaitingJobs {
     this.byPid.delete(pid);
   }
 
-  /** Returns the first job of each kind of each user. */
+  /** Returns the first job of each kind of each user, and some later jobs with other `links`. */
   heads(): WaitingJob[] {
     return [...this.byUser.values()].flatMap((user) => (user.heads ??= findHeads(user.ordered)));
   }
@@ -80,10 +86,15 @@ function indexFor(ordered: readonly WaitingJob[], entry: WaitingJob): number {
 }
 
 function findHeads(ordered: readonly WaitingJob[]): WaitingJob[] {
-  const firstByKind = new Map<string, WaitingJob>();
+  const heads: WaitingJob[] = [];
+  const linksByKind = new Map<string, Set<string>>();
   for (const entry of ordered) {
-    if (!firstByKind.has(entry.kind)) firstByKind.set(entry.kind, entry);
-    if (firstByKind.size === MAX_KINDS_PER_USER) break;
+    const links = linksByKind.get(entry.kind);
+    const linkedCount = heads.length - linksByKind.size;
+    if (links !== undefined && (linkedCount === MAX_LINKED_PER_USER || links.has(entry.links))) continue;
+    heads.push(entry);
+    linksByKind.set(entry.kind, (links ?? new Set<string>()).add(entry.links));
+    if (linksByKind.size === MAX_KINDS_PER_USER) break;
   }
-  return [...firstByKind.values()];
+  return heads;
 }

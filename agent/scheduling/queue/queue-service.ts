@@ -18,17 +18,21 @@ import { NO_NODE, type PlacedDecision } from '../../../scheduler/state/decisions
 import { formatBytes } from '../../../scheduler/state/format';
 import type { AgentContext } from '../../context';
 import { findOneWayNodes } from '../../migration/source/required-cpu-features';
+import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 import { RecordStore } from '../../platform/daemon/record-store';
 import { attempt, isKrgrun, readProcLink, readStat } from '../../platform/linux/proc/proc';
 import type { StartedProcess } from '../../platform/linux/proc/process-ref';
-import type { NodeProcess } from '../../platform/linux/process-table';
+import { QUEUED_COMM, type NodeProcess } from '../../platform/linux/process-table';
 import type { Balancer } from '../balancing/balancer';
 import type { JobAccounting } from '../history/job-accounting';
 import type { JobRecord } from '../history/job-history';
 import { MAX_MEASURED_JOBS } from './job-usage';
 import { QueueExchange } from './queue-exchange';
 
-type Dependencies = Pick<AgentContext, 'config' | 'log' | 'peers' | 'remoteTrees' | 'table'>;
+type Dependencies = Pick<
+  AgentContext,
+  'cgroups' | 'config' | 'guests' | 'log' | 'peers' | 'remoteTrees' | 'table'
+>;
 
 /** Limits the agent's memory. Further jobs keep waiting, and repeat their requests. */
 const MAX_JOBS_PER_USER = 20_000;
@@ -40,6 +44,8 @@ const CLAIM_TIMEOUT_MS = 5000;
 const MAX_WAKEUPS = 8;
 const MAX_EXIT_CHECKS = 64;
 const RPC_TIMEOUT_MS = 1000;
+/** After a restart, no job starts for this long, so that the oldest jobs have submitted themselves again. */
+const RESUBMIT_MS = 500;
 
 const WAIT_REASONS = {
   turn: 'earlier jobs to start',
@@ -70,7 +76,8 @@ export class QueueService {
   private readonly countByUser = new Map<number, number>();
   /** The krgrun processes from before this agent's start that have not been woken yet, oldest first. */
   private inherited: StartedProcess[] = [];
-  private hasAdopted = false;
+  /** When `adopt` was called. */
+  private adoptedAtMs: number | undefined;
   private isDispatching = false;
 
   constructor(
@@ -127,13 +134,23 @@ export class QueueService {
       this.track(tracked);
       this.queue.start(tracked.job, this.nodeOf(tracked.job.pid), performance.now());
     }
-    this.hasAdopted = true;
+    this.adoptedAtMs = performance.now();
     this.agent.table.refreshChanged();
     this.inherited = this.agent.table
       .all()
       .filter(({ stat }) => stat.comm.startsWith('krgrun'))
       .map(({ outerPid, stat: { startTicks } }) => ({ outerPid, startTicks }))
       .sort((left, right) => left.startTicks - right.startTicks);
+  }
+
+  /** Wakes the waiting jobs that have arrived with a guest, which then submit themselves. Called periodically. */
+  adoptArrivals(): void {
+    if (this.inherited.length > 0) return;
+    this.inherited = this.agent.table
+      .all()
+      .filter(({ kind, pid, stat }) => kind === 'guest' && stat.comm === QUEUED_COMM && !this.jobs.has(pid))
+      .filter((process) => process.stat.state === 'S' && enclosingGuestOf(this.agent, process) !== undefined)
+      .map(({ outerPid, stat: { startTicks } }) => ({ outerPid, startTicks }));
   }
 
   /**
@@ -182,9 +199,13 @@ export class QueueService {
       });
     if ((this.countByUser.get(uid) ?? 0) >= MAX_JOBS_PER_USER) return ok(undefined);
     const job = {
-      ...{ pid, uid, declaredBytes, gpus, nodes, parent, position: stat.startTicks },
+      ...{ pid, uid, declaredBytes, gpus, parent, position: stat.startTicks },
+      // Remote exec does not work from inside a guest. Such a job waits only for this node's memory, because
+      // a long job could hold this node's CPUs while other nodes are idle.
+      ...(process.kind === 'local'
+        ? { nodes, ignoresCpu: submission.ignoresCpu }
+        : { nodes: { allow: [this.agent.peers.self.id] }, ignoresCpu: true }),
       command: Buffer.from(submission.command).toString('utf8', 0, MAX_COMMAND_LENGTH),
-      ignoresCpu: submission.ignoresCpu,
       inputPipe: readPipe(outerPid, 0),
       outputPipe: readPipe(outerPid, 1),
     };
@@ -246,10 +267,11 @@ export class QueueService {
 
   /** Starts the jobs for which there is capacity. Called periodically. */
   async dispatch(): Promise<void> {
-    if (!this.hasAdopted || this.isDispatching || !this.hasWaitingJobs) return;
+    if (this.adoptedAtMs === undefined || this.isDispatching || !this.hasWaitingJobs) return;
     this.isDispatching = true;
     try {
       this.inherited.splice(0, MAX_WAKEUPS).forEach(wake);
+      if (performance.now() < this.adoptedAtMs + RESUBMIT_MS) return;
       this.noticeExits();
       for (let count = 0; count < MAX_WAKEUPS && (await this.startNext()); count++) continue;
     } finally {
@@ -361,7 +383,15 @@ export class QueueService {
   }
 
   /** Returns what a queued process waits for, or undefined if the process is not waiting in the queue. */
-  waitReasonOf({ pid, stat }: NodeProcess): string | undefined {
+  waitReasonOf(process: NodeProcess): string | undefined {
+    // `krgrun --time` is the parent of its job.
+    const [child] = process.stat.comm === 'krgrun' ? this.agent.table.childrenOf(process.outerPid) : [];
+    return this.describeWait(child ?? process);
+  }
+
+  private describeWait({ pid, stat }: NodeProcess): string | undefined {
+    if (stat.comm === QUEUED_COMM && stat.state === 'T')
+      return 'queued: waits for SIGCONT, because it is stopped';
     const obstacle =
       this.jobs.get(pid)?.startTicks === stat.startTicks ? this.queue.obstacleOf(pid) : undefined;
     if (obstacle === undefined) return undefined;

@@ -241,7 +241,7 @@ export class RunServer {
     const runRequest = readRunRequest(frame);
     const { self, nodes } = this.agent.peers;
     const sets = requestedNodeSets(runRequest, ANYWHERE, nodes);
-    // Inside any remote job, `--queue` starts the command immediately.
+    // A mapped guest may not use the agent, so `--queue` starts the command immediately.
     const isInMappedJob = denial.code === 'mapped-guest' && runRequest.gpus === undefined;
     const mayRunHere =
       denial.code !== 'user-not-listed' &&
@@ -283,7 +283,7 @@ export class RunServer {
     const { self } = this.agent.peers;
     const sets = this.nodeSetsFor(runRequest, process);
     if (!sets.ok) return client.end(answerOf(sets.error));
-    const placement = this.usesQueue(runRequest, process)
+    const placement = this.usesQueue(runRequest, process, sets.value)
       ? this.queuedPlacement(runRequest, sets.value, process)
       : await this.resolvePlacement(runRequest, sets.value, process);
     if (!placement.ok) return client.end(answerOf(placement.error));
@@ -320,7 +320,8 @@ export class RunServer {
     const { labels, gpus = 0 } = runRequest;
     const sets = requestedNodeSets(runRequest, this.capabilities.nodeSets(process), nodes);
     if (!sets.ok || (labels.length === 0 && gpus === 0)) return sets;
-    if (gpus > 0 && !this.usesQueue(runRequest, process)) return refuse('gpus-in-job');
+    if (gpus > 0 && (process.kind !== 'local' || !this.usesQueue(runRequest, process, sets.value)))
+      return refuse('gpus-in-job');
     if (gpus > 0)
       this.agent.gpus.releaseUnused({ outerPid: process.outerPid, startTicks: process.stat.startTicks });
     const resources = nodes.map(({ id }) => ({ id, ...this.balancer.resourcesOf(id) }));
@@ -356,6 +357,7 @@ export class RunServer {
     const cgroup = cgroups.pathOf(outerPid);
     if (cgroup !== undefined && decodeSets(cgroups.recordAt(cgroup))?.ownerPid === pid)
       allocation.value.settle(relative(cgroups.path(''), cgroup));
+    await this.startAccounting(runRequest, process, true);
     const visibleGpus = formatVisibleGpus(allocation.value.gpus, allocation.value.accessible);
     client.end(encodeFrame(FRAME.runHere, encodeControl('RunHere', { visibleGpus })));
   }
@@ -416,12 +418,14 @@ export class RunServer {
     client.end(RUN_QUEUED);
   }
 
-  // A command inside a guest or inside a checkpointed job belongs to that tree, and starts immediately.
-  private usesQueue({ queuedCommand }: RunRequest, process: NodeProcess): boolean {
+  // A command inside a checkpointed job belongs to that tree, and starts immediately. A command inside a guest
+  // can start only on this node, so the command waits unless it must leave this node.
+  private usesQueue({ queuedCommand, placement }: RunRequest, process: NodeProcess, sets: NodeSets): boolean {
+    const { peers, table } = this.agent;
     return (
       queuedCommand !== undefined &&
-      process.kind === 'local' &&
-      findEnclosingJob(this.agent.table, this.capabilities, process) === undefined
+      (process.kind === 'local' || (placement !== 'node' && mayRunOn(sets, peers.self.id))) &&
+      findEnclosingJob(table, this.capabilities, process) === undefined
     );
   }
 

@@ -99,6 +99,37 @@ test('nested jobs and pipelines finish although their declared memory does not f
   expect(await asAnna(`${large} seq 100000 | ${large} wc -l`)).toBe('100000');
 });
 
+// The promise of a job on n2 counts only in the queue of n2.
+test('a job inside a guest waits for memory, also after the guest has migrated', async () => {
+  const [onHome, onRemote] = [await submit(`${LARGE} --home`), await submit(`krgrun --node n2 ${LARGE}`)];
+  await Promise.all([waitForStart(onHome), waitForStart(onRemote)]);
+  const body = `krgrun --memory 2G true; echo "refused $?"; ${LARGE} echo nested & echo "child $!"; wait; read -r line`;
+  const guest = await submit('krgrun --node n2', body);
+  const [, pid] = await guest.shell.waitForOutput(/^refused 2\nchild (\d+)\n/m, TIMEOUT_MS);
+  const nested = { shell: guest.shell, pid: Number(pid) };
+  await waitUntilQueued(nested, 'free memory');
+  await asAnna(`migrate ${guest.pid} n1`);
+  await waitUntilQueued(nested, 'free memory');
+  await finish(onHome);
+  await guest.shell.waitForOutput(/^nested$/m, TIMEOUT_MS);
+  await finish(guest);
+  await finish(onRemote);
+});
+
+test('krgadm why explains a timed job and a stopped job', async () => {
+  const holder = await submit(`${LARGE} --home`);
+  await waitForStart(holder);
+  const [timed, stopped] = [await submit(`${LARGE} --home --time`), await submit(`${LARGE} --home`)];
+  await waitUntilQueued(timed, '600 MiB of memory');
+  await waitUntilQueued(stopped, '');
+  await asAnna(`kill -STOP ${stopped.pid}`);
+  await waitUntilQueued(stopped, 'SIGCONT');
+  await asAnna(`kill -CONT ${stopped.pid}`);
+  await terminate(stopped);
+  await terminate(timed);
+  await finish(holder);
+});
+
 test.each([
   ['--memory 2G', 'no allowed node can provide more than'],
   ['--memory 500', 'requires a size with a unit'],

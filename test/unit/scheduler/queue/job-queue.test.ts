@@ -205,6 +205,14 @@ describe('memory', () => {
   });
 });
 
+test('many waiting jobs that differ only in their pipes do not block a job that fits', () => {
+  submit({ declaredBytes: 900 });
+  startAll();
+  for (let index = 0; index < 200; index++) submit({ declaredBytes: 900, outputPipe: `pipe ${index}` });
+  const small = submit({ declaredBytes: 1 });
+  expect(startNext(0)).toBe(small);
+});
+
 describe('a stalled job that holds the memory', () => {
   const BOTH_PIPES = { inputPipe: 'a', outputPipe: 'b' };
 
@@ -226,6 +234,34 @@ describe('a stalled job that holds the memory', () => {
     queue.observe(1, 1, { rssBytes: 0, peakBytes: 0, cpuMs: 4020 }, 9000); // polls
     queue.observe(unrelated, 1, { rssBytes: 0, peakBytes: 0, cpuMs: 9000 }, 9000);
     expect(startAll(10_000)).toBe(count);
+  });
+
+  test.each([
+    ['its reader behind a filter', { outputPipe: 'a' }, { inputPipe: 'b' }, 1],
+    ['its writer behind a filter', { inputPipe: 'b' }, { outputPipe: 'a' }, 1],
+    ['no job that only shares its pipes', BOTH_PIPES, BOTH_PIPES, 0],
+    ['no other writer', { outputPipe: 'a' }, { outputPipe: 'b' }, 0],
+  ])('gets %s after a minute', (_name, stalled, waiting, count) => {
+    const full = { ...NODE, availableBytes: 100 };
+    submit({ declaredBytes: 900, ...stalled });
+    startAll();
+    submit({ declaredBytes: 900, ...waiting });
+    submit({ declaredBytes: 900, ...waiting });
+    expect(startNext(59_000, full)).toBeUndefined();
+    const started = [startNext(61_000, full), startNext(61_000, full)];
+    expect(started.filter((pid) => pid !== undefined)).toHaveLength(count);
+  });
+
+  test('gets one more nested job for each minute in which all of its nested jobs are idle', () => {
+    const full = { ...NODE, availableBytes: 100 };
+    for (const parent of [undefined, 1]) {
+      submit({ declaredBytes: 400, parent });
+      startAll();
+    }
+    const [first, second] = [1, 1].map((parent) => submit({ declaredBytes: 900, parent }));
+    expect(startNext(59_000, full)).toBeUndefined();
+    expect([startNext(61_000, full), startNext(120_000, full)]).toEqual([first, undefined]);
+    expect(startNext(122_000, full)).toBe(second);
   });
 
   test('loses its unused memory to any other job after a minute, but keeps the used memory', () => {
