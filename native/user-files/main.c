@@ -8,6 +8,7 @@
  *   locks TO FROM [--writable PATH...] LOCK... hand over the file locks of migrating processes
  *   clear-robust-lists PID...                  clear the robust futex lists of frozen processes
  *   semaphore-user ,PID,..., SET...            print a PID that last changed a System V semaphore
+ *   ipc-objects PID                            print a kind of object in a process's IPC namespace
  *   hand-over-local TO TREE SOCKET...          hand a migrating tree's sockets to krg-netproxy at home
  *   hand-over-remote TO TREE SOCKET...         hand over the sockets of a tree that leaves a remote node
  *   forward FROM TO TREE                       move a tree's sockets from one krg-netproxy to the next
@@ -73,6 +74,8 @@ static void run_command(int argc, char **argv) {
         clear_robust_lists(argv + 2);
     } else if (argc > 3 && strcmp(argv[1], "semaphore-user") == 0) {
         find_semaphore_user(argv[2], argv + 3);
+    } else if (argc == 3 && strcmp(argv[1], "ipc-objects") == 0) {
+        print_ipc_object(argv[2]);
     } else if (argc > 4 && strcmp(argv[1], "hand-over-local") == 0) {
         hand_over_sockets(argv[2], parse_tree_pid(argv[3]), argv + 4, false);
     } else if (argc > 4 &&
@@ -98,7 +101,7 @@ static void run_command(int argc, char **argv) {
         run_prefetch(argv + 2);
     } else {
         die(EXIT_USAGE,
-            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate or prefetch");
+            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, ipc-objects, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate or prefetch");
     }
 }
 

@@ -69,6 +69,9 @@ void clear_robust_lists(char *const *processes);
  */
 void find_semaphore_user(const char *pids, char *const *sets);
 
+/* Prints to stderr which kind of object the IPC namespace of a process contains, unless it is empty. */
+void print_ipc_object(const char *pid);
+
 /*
  * Passes the sockets of a frozen process tree to the krg-netproxy at address `to`, so that the sockets stay
  * open on the home node. Each socket is PID:DESCRIPTOR. A connection to a service in /run adds ":INODE", the

@@ -417,6 +417,22 @@ describe('while an untrusted node delays a migration', () => {
   }, 90_000);
 });
 
+const callLibc = (call: string): string => `${PYTHON} -c 'import ctypes; ctypes.CDLL(None).${call}'`;
+
+test.each([
+  ['a System V message queue', 'ipcmk -Q', 'ipcrm --all=msg'],
+  ['a System V semaphore', 'ipcmk -S 1', 'ipcrm --all=sem'],
+  ['System V shared memory', 'ipcmk -M 4096', 'ipcrm --all=shm'],
+  ['a POSIX message queue', callLibc('mq_open(b"/q", 66, 0o600, None)'), callLibc('mq_unlink(b"/q")')],
+])('a tainted tree stays with %s until the tree has removed it', async (object, create, remove) => {
+  const shell = await startShell('krgrun --allow-untrusted --node n2');
+  await migrateTo(lab, shell.pid, 'n3');
+  await shell.run(create);
+  expect(await migrationOutcome(shell.pid, 'n1')).toMatch(refusalText('sandbox-has-ipc', object));
+  await shell.run(remove);
+  expect(await migrationOutcome(shell.pid, 'n1')).toBe('migrated');
+});
+
 test('exports an open directory as read-only, and keeps working directories below it writable', async () => {
   await onHome(`cd /srv; mkdir -m 700 data data/first data/second; echo DATA >data/input
     chmod 600 data/input; chown -R ${ANNA} data`);

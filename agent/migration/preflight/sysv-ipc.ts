@@ -39,10 +39,22 @@ export async function ipcReason(
   const nodeNamespace = readProcLink(reference, 'ns/ipc');
   const [namespace = nodeNamespace] = namespaces;
   if (namespaces.size > 1) return refusal('mixed-ipc-namespaces');
+  if (namespace === nodeNamespace && namespace !== readProcLink('self', 'ns/ipc'))
+    return sandboxIpcReason(files, reference);
   if (namespace === nodeNamespace) return nodeIpcReason(tree) ?? (await semaphoreReason(files, tree));
   return tree.user === 'root'
     ? sharedNamespaceReason(tree, namespace, table)
     : refusal('ipc-namespace-needs-root');
+}
+
+// The sandbox of a tainted tree has its own IPC namespace, which stays behind. Only that tree can have created the
+// objects there.
+async function sandboxIpcReason(
+  files: Pick<UserFiles, 'run'>,
+  member: number | 'self',
+): Promise<Refusal | undefined> {
+  const object = (await files.run(['ipc-objects', String(member)])).trim();
+  return object === '' ? undefined : refusal('sandbox-has-ipc', { object });
 }
 
 function nodeIpcReason({ processes, maps }: TreeIpc): Refusal | undefined {
