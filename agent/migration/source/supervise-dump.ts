@@ -7,7 +7,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
 import type { CriuWorker } from '../../platform/criu/worker';
 import { Cgroups } from '../../platform/linux/cgroups';
-import { listTasks, PF_EXITING, readStat } from '../../platform/linux/proc/proc';
+import { listTasks, readStat } from '../../platform/linux/proc/proc';
+import { isDying } from '../../platform/linux/proc/process-ref';
 import type { FrozenProcess, FrozenTree } from './frozen-trees';
 
 type Dependencies = Pick<AgentContext, 'guests' | 'remoteTrees'>;
@@ -16,8 +17,6 @@ const LOSS_REASON = 'CRIU died during a dump, and a process of the job crashed';
 /** A damaged process crashes as soon as it gets a CPU. A process that runs for this long is intact. */
 const CRASH_TIMEOUT_MS = 2000;
 const POLL_INTERVAL_MS = 50;
-/** The bit of `ProcStat.flags` that marks a thread with a fatal signal, even during the core dump. */
-const PF_SIGNALED = 0x00000400;
 
 /**
  * Awaits `dumping`, the dump of `tree` by `criu`. A job that CRIU's death has damaged is killed and reported as
@@ -69,9 +68,4 @@ async function awaitCrash(processes: readonly FrozenProcess[]): Promise<boolean>
 
 function isAsleep({ outerPid }: FrozenProcess): boolean {
   return listTasks(outerPid).every((tid) => /[ST]/.test(readStat(tid)?.state ?? 'S'));
-}
-
-function isDying({ outerPid, startTicks }: FrozenProcess): boolean {
-  const stat = readStat(outerPid);
-  return stat?.startTicks !== startTicks || (stat.flags & (PF_EXITING | PF_SIGNALED)) !== 0;
 }

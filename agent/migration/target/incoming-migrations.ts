@@ -40,6 +40,8 @@ import { sampleResumedWaits } from './resumed-waits';
 import type { PostcopyClient } from './postcopy-client';
 import { checkFrozenTree, confirmedRootOpened } from './arrival-checks';
 import { resolveArrivalFiles, type ArrivalFiles } from './arrival-files';
+import { readStatusText } from '../../platform/linux/proc/proc';
+import { isDying, type StartedProcess } from '../../platform/linux/proc/process-ref';
 import { withGpuEnvironment } from './gpu-program';
 import type { GpuAllocation } from '../trees/gpu-allocations';
 import { IncomingMemory } from './incoming-memory';
@@ -495,7 +497,7 @@ export class IncomingMigrations {
     const { pid, generation, migrationId, nmigs, pids: processes, postcopySource: source = 0 } = record;
     const pages = await PagesLink.find(this.agent, 'fetch', pagesId(record));
     const directory = this.directoryOf(pid, generation);
-    const phase: PausedPhase = { name: 'paused', shim, record, steps: [] };
+    const phase: PausedPhase = { name: 'paused', shim, record, members: [], steps: [] };
     const tree = this.add({
       pid,
       generation,
@@ -609,9 +611,9 @@ export class IncomingMigrations {
     const tree = this.find(ref);
     if (verdict === 'not-paused' || tree?.phase.name !== 'paused')
       return refusal('not-paused-on-target', { pid: ref.pid, node: this.agent.peers.self.name });
-    const { shim, record } = tree.phase;
+    const { shim, record, members } = tree.phase;
     clearTimeout(tree.inDoubtTimer);
-    this.agent.guests.add({ ...record, isPaused: false }, shim);
+    const guest = this.agent.guests.add({ ...record, isPaused: false }, shim);
     enterPhase(tree, { name: 'running' });
     this.trees.delete(ref.pid);
     this.postcopyClient.takeOver(record, tree.pages);
@@ -624,6 +626,11 @@ export class IncomingMigrations {
       sampleResumedWaits(this.agent, record);
       this.finishArrival(ref.pid, true);
       await this.agent.failpoints.trigger('target-running');
+    } catch (error) {
+      this.finishArrival(ref.pid, this.agent.guests.get(ref.pid) === guest);
+      if (isResumeStuck(members) && this.agent.guests.get(ref.pid) === guest)
+        await this.agent.guests.kill(guest, 'one of its processes died while the tree was being resumed');
+      throw error;
     } finally {
       removePrivateDirectory(tree.directory);
     }
@@ -675,4 +682,12 @@ export class IncomingMigrations {
     this.incomingGpus.get(pid)?.settle();
     this.incomingGpus.delete(pid);
   }
+}
+
+// CRIU waits forever for a process that has died after the commit. The other processes then stay in CRIU's
+// restorer code, which blocks all real-time signals, even those that the C library reserves.
+function isResumeStuck(members: readonly StartedProcess[]): boolean {
+  const isInRestorer = ({ outerPid }: StartedProcess): boolean =>
+    /^SigBlk:\tf{8}/m.test(readStatusText(outerPid) ?? '');
+  return members.some(isDying) && members.some(isInRestorer);
 }

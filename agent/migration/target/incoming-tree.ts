@@ -7,6 +7,7 @@ import type { PendingRef } from '../protocol/target-copy';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import type { ManifestReceiver, TreeManifest } from '../common/tree-manifest';
+import type { StartedProcess } from '../../platform/linux/proc/process-ref';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { PagesLink } from '../../platform/native/pages-link';
 import type { PlannedShim, ShimPlan } from './shim';
@@ -48,6 +49,8 @@ export interface PausedPhase {
   readonly name: 'paused';
   readonly shim: NativeLink;
   readonly record: GuestRecord;
+  /** The restored processes. Empty if the previous agent did the restore. */
+  readonly members: readonly StartedProcess[];
   /** The durations of the restore's steps. Empty if the previous agent did the restore. */
   readonly steps: Required<Step>[];
 }

@@ -6,6 +6,7 @@ import { cannotAccept, cannotMigrate, refusal, refused } from '../../../proto/er
 import type { AgentContext } from '../../context';
 import { explainFailure } from '../../platform/criu/criu';
 import type { Cgroups } from '../../platform/linux/cgroups';
+import { isDying } from '../../platform/linux/proc/process-ref';
 import type { InheritedFile } from '../../platform/criu/image-root-opened';
 import { prepareImages } from './prepare-images';
 import { announceLazyMemory, fetchLazyMemory } from './receive-images';
@@ -120,7 +121,8 @@ export async function restorePaused(
   const record = buildGuestRecord(tree, plan, channels);
   agent.guests.writePaused(record);
   stepTimer.end('record');
-  enterPhase(tree, { name: 'paused', shim, record, steps: stepTimer.steps });
+  const members = tree.processes.flatMap((pid) => restored.get(pid) ?? []);
+  enterPhase(tree, { name: 'paused', shim, record, members, steps: stepTimer.steps });
   return undefined;
 }
 
@@ -157,7 +159,9 @@ export async function checkStillPaused(node: string, tree: IncomingTree): Promis
     .expect([FRAME.paused, FRAME.failed], PAUSED_CHECK_TIMEOUT_MS)
     .catch(() => undefined);
   phase.shim.send(FRAME.paused);
-  const isPaused = (await answer)?.type === FRAME.paused && tree.phase === phase;
+  // The shim notices only the root's death. The OOM killer may have chosen any process of the tree.
+  const isPaused =
+    (await answer)?.type === FRAME.paused && tree.phase === phase && !phase.members.some(isDying);
   // The home node may commit on this answer, so restart the timeout for an unreachable home node.
   if (isPaused) tree.silentSinceMs = undefined;
   return isPaused ? undefined : notPausedRefusal(node, tree.pid);

@@ -5,6 +5,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, pidOf, PRINT_NODE, locateProcess } from '../../helpers/migration';
+import type { TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalStderr } from '../../helpers/refusal-matchers';
 import { waitUntilConnected } from '../../helpers/node-client';
@@ -225,3 +226,34 @@ test.each([
   },
   60_000,
 );
+
+describe('a child of the restored tree is killed on the target', () => {
+  // Kills the child at a failpoint of n2. Returns the shell at home, and the result of the migration.
+  async function killChildAt(name: string): Promise<[TestProcess, number | null]> {
+    const script = `sh -c 'echo "pid $$"; sleep 4323 & read -r line; kill $!; echo intact'; echo "status $?"`;
+    const shell = lab.spawn('n1', ['bash', '-c', script]);
+    const [, pid = ''] = await shell.waitForOutput(/^pid (\d+)\n/);
+    await pidOf(lab, 'sleep');
+    rmSync(failpoint('n2', `${name}.reached`), { force: true });
+    writeFileSync(failpoint('n2', name), 'pause');
+    const migration = lab.exec('n1', ['migrate', pid, 'n2'], { timeoutMs: 120_000 });
+    await waitForFailpoint('n2', name);
+    const kill = 'pid=$(pgrep -nx sleep); kill -9 $pid; while [ -e /proc/$pid/exe ]; do sleep 0.02; done';
+    await lab.output('n2', ['sh', '-c', kill]);
+    rmSync(failpoint('n2', name));
+    return [shell, (await migration).code];
+  }
+
+  test('before the commit: the tree continues on the source', async () => {
+    const [shell, code] = await killChildAt('target-paused');
+    expect(code).toBe(1);
+    shell.stdin.write('\n');
+    await shell.waitForOutput(/^intact\nstatus 0$/m);
+  }, 120_000);
+
+  test('after the commit: the tree ends, and does not hang', async () => {
+    const [shell] = await killChildAt('target-resuming');
+    shell.stdin.write('\n');
+    await shell.waitForOutput(/^status \d+$/m, 60_000);
+  }, 120_000);
+});

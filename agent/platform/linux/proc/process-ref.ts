@@ -5,7 +5,10 @@
 import { readFileSync } from 'node:fs';
 import { ownerUid, type Owner } from '../../../../proto';
 import { treeUser } from './credentials';
-import { attempt, isNonDumpable, readStat, readStatusText } from './proc';
+import { attempt, isNonDumpable, PF_EXITING, readStat, readStatusText } from './proc';
+
+/** The bit of `ProcStat.flags` that marks a thread with a fatal signal, even during the core dump. */
+const PF_SIGNALED = 0x00000400;
 
 /** A process, as opposed to a later holder of its PID. `outerPid` is the PID in the agent's namespace. */
 export interface StartedProcess {
@@ -51,6 +54,12 @@ export function identifyProcesses(outerPids: readonly number[]): StartedProcess[
     const stat = readStat(outerPid);
     return stat === undefined ? [] : [{ outerPid, startTicks: stat.startTicks }];
   });
+}
+
+/** Returns whether a process has exited, or has begun to exit. */
+export function isDying({ outerPid, startTicks }: StartedProcess): boolean {
+  const stat = readStat(outerPid);
+  return stat?.startTicks !== startTicks || (stat.flags & (PF_EXITING | PF_SIGNALED)) !== 0;
 }
 
 /** Returns the suffix of a helper's argument that makes the helper verify the process. */
