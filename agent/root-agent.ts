@@ -553,7 +553,10 @@ async function serve(
     agent.nativeDirectory,
     [
       { path: krgdSocket, service: localService },
-      { path: join(config.paths.run, 'command.sock'), service: new CommandServer(toolServices, krgdSocket) },
+      {
+        path: join(config.paths.run, 'command.sock'),
+        service: new CommandServer(toolServices, krgdSocket, () => components.agent.table.all().length),
+      },
       { path: join(config.paths.run, 'run.sock'), service: runServer },
       { path: join(config.paths.run, 'view.sock'), service: clusterProcfs.server },
     ],

@@ -13,6 +13,8 @@ import { NameReader, NameWriter } from './name-codec';
  */
 const FORMAT = { longs: Number, enums: String, defaults: true, oneofs: true };
 
+const PROCESSES_PER_BATCH = 64;
+
 /** The definitions of all of krg's messages and services. */
 export const protoSchema = Root.fromJSON(definitions as unknown as INamespace).get('krg') as Namespace;
 
@@ -59,10 +61,24 @@ function codecOf(type: Type | null): {
 } {
   if (type === null)
     throw new Error('an RPC method has no message type; regenerate krg.json with generate-proto.cjs');
+  const encode = (value: object): Buffer =>
+    type.encode(type.fromObject(value), new NameWriter()).finish() as Buffer;
   return {
-    serialize: (value) => type.encode(type.fromObject(value), new NameWriter()).finish() as Buffer,
+    serialize: type.name === 'ProcessList' ? (value) => encodeInBatches(value, encode) : encode,
     deserialize: (bytes) => type.toObject(type.decode(new NameReader(bytes)), FORMAT),
   };
+}
+
+// protobufjs keeps an object for each field until a message is complete. With thousands of processes, those
+// objects would make the agent collect its whole heap many times. Concatenated messages decode as one message.
+function encodeInBatches(
+  { processes = [], ...rest }: { processes?: object[] },
+  encode: (value: object) => Buffer,
+): Buffer {
+  const parts: Buffer[] = [];
+  for (let start = 0; start < processes.length; start += PROCESSES_PER_BATCH)
+    parts.push(encode({ processes: processes.slice(start, start + PROCESSES_PER_BATCH) }));
+  return Buffer.concat([...parts, encode(rest)]);
 }
 
 export type { ProtoGrpcType as LocalPackage } from './generated/local';

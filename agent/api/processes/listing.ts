@@ -19,7 +19,7 @@ import { processRelationsOf, clusterVisiblePid } from '../../migration/trees/pro
 import { isNestedRoot } from '../../migration/trees/nested-trees';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { NumberSet } from '../../../proto/number-set';
-import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
+import { isWaitingJob, isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
@@ -209,7 +209,11 @@ export class ProcessListing {
 
   /** Builds the row of one process from the last scan, without the command-line arguments. */
   toRow(process: NodeProcess): Process {
-    const guest = this.agent.guests.ofCgroup(this.agent.cgroups.nameOf(process.outerPid));
+    // Thousands of jobs may wait. Such a job has no cgroup of its own yet, so reading the cgroup is pointless.
+    const isWaiting = isWaitingJob(process) && this.queueReasonOf(process) !== undefined;
+    const guest = isWaiting
+      ? undefined
+      : this.agent.guests.ofCgroup(this.agent.cgroups.nameOf(process.outerPid));
     const isRoot = guest?.record.pid === process.pid;
     const self = this.agent.peers.self.id;
     const { stat } = process;
@@ -229,7 +233,7 @@ export class ProcessListing {
       uid: homeUidOf(this.agent.config, process.uid),
       rssBytes: stat.rssBytes,
       load: this.loadOf(process.pid),
-      ...this.migrationPermissions(process),
+      ...(isWaiting ? {} : this.migrationPermissions(process)),
       ageMs: isRoot ? Date.now() - guest.record.startTimeMs : readUptimeMs() - stat.startTicks * TICK_MS,
       treeRoot: this.treeRootOf(process, guest),
       tty: terminalName(relations.ttyNr),

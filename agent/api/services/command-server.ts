@@ -22,6 +22,7 @@ const HEARTBEAT_INTERVAL_MS = 1000; // krg-command gives up after 5 s of silence
 // run in its own Node.js process instead.
 const MAX_REQUEST_BYTES = 512; // enough for a long list of columns
 const MAX_REPLY_BYTES = 1 << 20; // about 5,000 processes
+const MAX_LISTED_PROCESSES = 5000;
 const LIST_METHODS = /^(ListProcesses|Log|Inventories)$/; // calls with large replies that are safe to repeat
 // Formatting a reply as a table takes eight times as long as reading the same number of bytes. With this
 // factor, a user's formatting budget (a rate limit on reply bytes) covers one or two large tables per second.
@@ -41,6 +42,7 @@ export class CommandServer {
   constructor(
     private readonly factories: ServiceFactory,
     private readonly socketPath: string,
+    private readonly countProcesses: () => number = () => 0,
   ) {}
 
   /** Rejects a connection from a user who has too many connections, by sending `reason` and exit status 1. */
@@ -82,7 +84,7 @@ export class CommandServer {
     const output: Buffer[] = [];
     const emit = (type: number, text: string): void => void output.push(encodeText(type, text));
     const command = loadCommands().get(name);
-    if (command === undefined || performance.now() < (this.backoffUntilMs.get(caller.limitsUid) ?? 0))
+    if (command === undefined || this.needsOwnProcess(name, caller))
       return [encodeFrame(FRAME.runStandalone)];
     let abort: (error: Error) => void = () => undefined;
     const aborted = new Promise<never>((_resolve, reject) => (abort = reject));
@@ -126,6 +128,12 @@ export class CommandServer {
       output.push(encodeExit(1));
       return output;
     }
+  }
+
+  // A listing that turns out to be too large would be made twice.
+  private needsOwnProcess(name: string, { limitsUid }: LocalCaller): boolean {
+    const isLargeListing = name === 'krgps' && this.countProcesses() > MAX_LISTED_PROCESSES;
+    return isLargeListing || performance.now() < (this.backoffUntilMs.get(limitsUid) ?? 0);
   }
 
   private connectInProcess(

@@ -129,11 +129,11 @@ export class ProcessTable {
 
   /**
    * Rereads all processes, at about 20 µs each. Facts that cannot change for a given PID and start time stay
-   * cached.
+   * cached, and so does a job that has kept sleeping in the queue, because thousands of jobs may wait.
    */
   refresh(): void {
     this.list();
-    this.read(() => false);
+    this.read((old) => isWaitingJob(old) && this.hasNotRun(old));
   }
 
   /**
