@@ -56,7 +56,7 @@ export function identifyProcesses(outerPids: readonly number[]): StartedProcess[
   });
 }
 
-/** Returns whether a process has exited, or has begun to exit. */
+/** Returns whether a process has exited, or is exiting. */
 export function isDying({ outerPid, startTicks }: StartedProcess): boolean {
   const stat = readStat(outerPid);
   return stat?.startTicks !== startTicks || (stat.flags & (PF_EXITING | PF_SIGNALED)) !== 0;
