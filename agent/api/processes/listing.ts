@@ -209,11 +209,7 @@ export class ProcessListing {
 
   /** Builds the row of one process from the last scan, without the command-line arguments. */
   toRow(process: NodeProcess): Process {
-    // Thousands of jobs may wait. Such a job has no cgroup of its own yet, so reading the cgroup is pointless.
-    const isWaiting = isWaitingJob(process) && this.queueReasonOf(process) !== undefined;
-    const guest = isWaiting
-      ? undefined
-      : this.agent.guests.ofCgroup(this.agent.cgroups.nameOf(process.outerPid));
+    const { guest, permissions } = this.readCgroupFacts(process);
     const isRoot = guest?.record.pid === process.pid;
     const self = this.agent.peers.self.id;
     const { stat } = process;
@@ -233,7 +229,7 @@ export class ProcessListing {
       uid: homeUidOf(this.agent.config, process.uid),
       rssBytes: stat.rssBytes,
       load: this.loadOf(process.pid),
-      ...(isWaiting ? {} : this.migrationPermissions(process)),
+      ...permissions,
       ageMs: isRoot ? Date.now() - guest.record.startTimeMs : readUptimeMs() - stat.startTicks * TICK_MS,
       treeRoot: this.treeRootOf(process, guest),
       tty: terminalName(relations.ttyNr),
@@ -241,6 +237,16 @@ export class ProcessListing {
       isKrg: this.isKrg(process),
       ...this.queueFields(process, letters),
     };
+  }
+
+  // Thousands of jobs may wait in the queue. Such a job has no cgroup of its own yet, so its cgroup is not read.
+  private readCgroupFacts(process: NodeProcess): {
+    guest?: EnclosingGuest | undefined;
+    permissions?: Partial<Process>;
+  } {
+    if (isWaitingJob(process) && this.queueReasonOf(process) !== undefined) return {};
+    const guest = this.agent.guests.ofCgroup(this.agent.cgroups.nameOf(process.outerPid));
+    return { guest, permissions: this.migrationPermissions(process) };
   }
 
   private queueFields(process: NodeProcess, letters: string): Partial<Process> {
