@@ -318,17 +318,19 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     migrateAsSystem: (...request) => migrations.migrateAsSystem(...request),
   };
   const holds = new MemoryHolds(agent, frozenTrees, sourceOutcome);
+  const jobWatch = new JobWatch(agent, capabilities, (pid) => queue.isRunning(pid));
   const memoryGuard: MemoryGuard = new MemoryGuard(
     agent,
     balancer,
-    new JobWatch(agent, capabilities),
+    jobWatch,
     holds,
     migrator,
+    incomingMigrations,
   );
   agent.guests.on('changed', () => memoryGuard.onJobStarted());
   capabilities.on('changed', () => memoryGuard.onJobStarted());
   const resumer = new Resumer(agent, balancer, frozenTrees, migrator);
-  const queue = new QueueService(agent, balancer, () => resumer.nodesForNewJobs());
+  const queue: QueueService = new QueueService(agent, balancer, () => resumer.nodesForNewJobs());
   queue.learnFrom(accounting);
   balancer.countQueuedJobs = () => queue.waitingCount;
   const listing = new ProcessListing(

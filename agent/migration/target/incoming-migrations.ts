@@ -654,6 +654,24 @@ export class IncomingMigrations {
     if (tree !== undefined) await this.rollBack(tree);
   }
 
+  /**
+   * Aborts the unfinished restores of the trees that are larger than `freeBytes`, because this node is about to
+   * run out of memory. Those trees continue on their sources.
+   */
+  abortRestoresAbove(freeBytes: number): void {
+    const { journal, log, peers } = this.agent;
+    for (const tree of this.trees.values()) {
+      if (tree.phase.name !== 'restoring' || tree.phase.plan.description.rssBytes <= freeBytes) continue;
+      journal.add(
+        'refused',
+        `the restore of ${tree.pid} was aborted: ${peers.self.name} is running out of memory`,
+      );
+      this.rollBack(tree).catch((error: unknown) =>
+        log.error({ pid: tree.pid, error: String(error) }, 'cleanup failed'),
+      );
+    }
+  }
+
   private async rollBack(tree: IncomingTree): Promise<void> {
     const { phase } = tree;
     if (phase.name === 'running') return;

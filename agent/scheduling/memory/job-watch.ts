@@ -6,6 +6,7 @@ import type { NodeSets } from '../../../proto/node-sets';
 import type { AgentContext } from '../../context';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
+import { isNestedRoot } from '../../migration/trees/nested-trees';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 
@@ -37,11 +38,12 @@ export class JobWatch {
   jobs = new Map<number, WatchedJob>();
 
   constructor(
-    private readonly agent: Pick<AgentContext, 'guests' | 'table'>,
+    private readonly agent: Pick<AgentContext, 'guests' | 'peers' | 'table'>,
     private readonly capabilities: Pick<
       CapabilityStore,
       'sets' | 'nodeSets' | 'isLocked' | 'mightUseHomeGpu'
     >,
+    private readonly isFromQueue: (pid: number) => boolean,
   ) {}
 
   /** @param isFrozen returns whether a tree is frozen, and so is outside the cgroup that names its capabilities */
@@ -78,12 +80,21 @@ export class JobWatch {
 
   private isJob(process: NodeProcess, minBytes = MIN_JOB_BYTES): boolean {
     if (!isAlive(process)) return false;
-    if (process.kind === 'guest') return this.agent.guests.get(process.pid) !== undefined;
+    if (process.kind === 'guest') return this.isGuestJob(process);
     if (process.stat.rssBytes < minBytes) return false;
     return (
       hasCapability(this.capabilities.sets(process).effective, 'CAN_MIGRATE') &&
       findEnclosingJob(this.agent.table, this.capabilities, process) === undefined
     );
+  }
+
+  // The queued jobs inside a guest count separately, so that some of them can be held while the others finish.
+  private isGuestJob(process: NodeProcess): boolean {
+    const isNestedJob = (member: NodeProcess): boolean =>
+      this.isFromQueue(member.pid) && isNestedRoot(this.agent, member);
+    return this.agent.guests.get(process.pid) === undefined
+      ? isNestedJob(process)
+      : !this.agent.table.treeOf(process).some(isNestedJob);
   }
 
   private readSettings(
@@ -93,7 +104,11 @@ export class JobWatch {
     const guest = root.kind === 'guest' ? this.agent.guests.get(root.pid)?.record : undefined;
     const ageMs = guest ? Date.now() - guest.startTimeMs : readUptimeMs() - root.stat.startTicks * TICK_MS;
     const nodes = this.capabilities.nodeSets(root);
-    const isLocked = this.capabilities.isLocked(root) || this.capabilities.mightUseHomeGpu([root]);
+    // A nested job could not return to its parent's node.
+    const isLocked =
+      isNestedRoot(this.agent, root) ||
+      this.capabilities.isLocked(root) ||
+      this.capabilities.mightUseHomeGpu([root]);
     return { startedAtMs: nowMs - ageMs, nodes, isLocked };
   }
 }

@@ -22,6 +22,7 @@ import type { Migrator } from '../../migration/common/operations';
 import { SUSPENSION_TARGET } from '../../migration/home/tree-suspension';
 import type { MemoryHolds } from '../../migration/source/memory-holds';
 import { findOneWayNodes } from '../../migration/source/required-cpu-features';
+import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { readMemory } from '../../platform/linux/proc/machine';
 import type { Balancer } from '../balancing/balancer';
@@ -59,6 +60,7 @@ export class MemoryGuard {
     private readonly watch: JobWatch,
     private readonly holds: MemoryHolds,
     private readonly migrations: Pick<Migrator, 'migrateAsSystem'>,
+    private readonly arrivals: Pick<IncomingMigrations, 'abortRestoresAbove'>,
   ) {}
 
   /** Starts checking the memory if there are jobs. Called periodically. */
@@ -104,6 +106,9 @@ export class MemoryGuard {
     const isShort = this.isEnabled && isCritical(memory, this.wasCritical, policy);
     const mustScan = isShort !== this.wasCritical || this.isScanDue(isShort, nowMs);
     this.wasCritical = isShort;
+    // A restore allocates memory too, and cannot be held.
+    if (isShort && memory.freeBytes < this.last.floorBytes)
+      this.arrivals.abortRestoresAbove(memory.freeBytes);
     if (!isShort) await this.holds.releaseExcept([]);
     if (!mustScan) return;
     this.lastScan = { freeBytes: memory.freeBytes, atMs: nowMs };

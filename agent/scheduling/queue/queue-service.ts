@@ -108,6 +108,11 @@ export class QueueService {
     return this.jobs.size > 0;
   }
 
+  /** Returns whether this queue has started the process, and has not seen it exit. */
+  isRunning(pid: number): boolean {
+    return this.queue.running.has(pid);
+  }
+
   /** Restores the users' CPU use and the programs' peaks from the history, and follows the jobs that finish. */
   learnFrom(accounting: JobAccounting): void {
     const [nowMs, dateMs] = [performance.now(), Date.now()];

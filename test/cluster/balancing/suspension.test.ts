@@ -27,7 +27,13 @@ beforeAll(async () => {
   const { path } = scratch;
   chmodSync(path, 0o755);
   const [hog, smallNode] = ['hog', 'small-node'].map((name) => compileFixture(name, path));
-  lab = await startLab({ balance: true, latencyMs: 0.2, disks: 'own', shares: [`n1=${path}`, `n2=${path}`] });
+  process.env['KRG_FAILPOINTS'] = '1'; // the lab passes KRG_* variables to its agents
+  lab = await startLab({
+    balance: true,
+    latencyMs: 0.2,
+    disks: 'own',
+    shares: [`n1=${path}`, `n2=${path}`],
+  });
   await asRoot('n1', `useradd -lm -u ${UID} anna; install ${hog} /usr/bin`);
   for (const node of ['n1', 'n2'])
     await asRoot(
@@ -178,6 +184,36 @@ test('a job stays frozen in memory if the disk fills up, and continues when memo
   await younger.grow(1).done();
   await younger.finish();
   await asRoot('n1', `umount -l ${IMAGES}`);
+});
+
+test('of the queued jobs inside a guest, the growing job is held until the other job has ended', async () => {
+  const script = `(echo 220; read -r line <&3; echo 0) | krgrun --memory 1M hog &
+    until [ -e go ]; do sleep 0.1; done
+    (echo 125; while [ -e go ]; do echo 1; sleep 0.2; done; echo 0) | krgrun --memory 1M hog &
+    echo "second $!"; wait; echo finished`;
+  const launch = 'cd ~anna; exec krgrun --allow n2 --node n2 bash -c "exec 3<&0; $0"';
+  const guest = lab.spawn('n1', [...AS_ANNA, launch, script], { cwd: '/' });
+  await guest.waitForOutput(/^holds 220$/m, TIMEOUT_MS);
+  await asAnna('touch ~anna/go');
+  const [, pid = ''] = await guest.waitForOutput(/^second (\d+)$/m, TIMEOUT_MS);
+  await until(() => asAnna(`krgadm why ${pid}; true`), /frozen until n2 has more free memory/);
+  guest.stdin.write('\n');
+  await asAnna('rm ~anna/go');
+  await guest.waitForOutput(/^intact [^]*^intact [^]*^finished$/m, TIMEOUT_MS);
+});
+
+test('a restore is aborted if its node runs out of memory, and the job continues on its source', async () => {
+  const [resident, job] = [await Job.start('--allow n2', 20), await Job.start('--home', 150)];
+  const failpoint = '/run/krg/failpoints/target-arrived';
+  await asRoot('n2', `mkdir -p /run/krg/failpoints; echo pause >${failpoint}`);
+  const migration = asAnna(`migrate --mode copy ${job.pid} n2 2>&1; echo "status $?"`);
+  await until(() => asRoot('n2', `ls ${failpoint}.reached; true`), /reached/);
+  await resident.grow(335).done();
+  await asRoot('n2', `rm ${failpoint}*`);
+  expect(await migration).toMatch(/status 1$/);
+  expect(await asRoot('n2', 'krgadm log')).toContain(`the restore of ${job.pid} was aborted`);
+  await job.finish();
+  await resident.finish();
 });
 
 test('a plain krgrun waits while memory is short', async () => {
