@@ -30,7 +30,7 @@ beforeAll(async () => {
 
 async function history(filter: string, count = 1, user = 'anna'): Promise<JobSummary[]> {
   const list = async (): Promise<JobSummary[]> =>
-    JSON.parse((await run(user, `krgadm history --json ${filter} || echo []`, 'n2')) || '[]') as JobSummary[];
+    JSON.parse((await run(user, `krgadm history --json ${filter}; true`, 'n2')) || '[]') as JobSummary[];
   return eventually(list, (jobs) => jobs.length >= count, TIMEOUT_MS);
 }
 
