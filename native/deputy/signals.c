@@ -245,11 +245,16 @@ static bool is_ignored(int signal_number) {
 }
 
 int signals_take_undelivered(struct signal_queue *queue, uint32_t mask) {
-    for (const struct relayed_signal *at = queue->entries; at < queue->entries + queue->count; at++) {
+    for (struct relayed_signal *at = queue->entries; at < queue->entries + queue->count; at++) {
         int number = (int)at->info.ssi_signo;
         bool is_pending = at->seq > queue->delivered_seq && at->seq > queue->taken_seq && !at->to_group;
         if (!is_pending || (mask & signal_bit(number)) == 0 || is_ignored(number)) continue;
         queue->taken_seq = at->seq;
+        /*
+         * The deputy sends nothing until it has been continued. A late stop of the guest would be reported
+         * back, and would stop the deputy again. The entry stays, so that the sequence numbers have no gap.
+         */
+        if (number == SIGTSTP || number == SIGTTIN || number == SIGTTOU) at->info.ssi_signo = SIGCONT;
         return number;
     }
     return 0;

@@ -118,8 +118,9 @@ void signals_unblock_all(void);
 bool signals_has_pending_continue(const struct signal_queue *queue);
 
 /*
- * Returns the next signal in `mask` that has not reached the guest, or 0. The signal stays queued, but is
- * returned only once. Skips a signal that the program ignored when the deputy replaced the program.
+ * Returns the next signal in `mask` that has not reached the guest, or 0. The signal is returned only
+ * once, and a stop signal is no longer forwarded. Skips a signal that the program ignored when the deputy
+ * replaced the program.
  */
 int signals_take_undelivered(struct signal_queue *queue, uint32_t mask);
 

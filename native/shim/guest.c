@@ -133,6 +133,8 @@ static void deliver_to_process(struct guest *guest, const struct pty *pty, uint3
                                const struct delivered_signal *delivered) {
     const struct guest_process *root = &guest->processes[0];
     if (delivered->number == SIGCONT) mark_home_running(guest, index_of(guest, pid));
+    /* An unsent STOPPED would follow the acknowledgment of this signal, and would stop the deputy again. */
+    if (delivered->number == SIGCONT && pid == root->pid) guest->stop_due = false;
     if (pid != root->pid || target_group(pty, root->group, delivered) == root->group)
         monitor_signal(pid, delivered);
 }
