@@ -655,8 +655,8 @@ export class IncomingMigrations {
   }
 
   /**
-   * Aborts the unfinished restores of the trees that are larger than `freeBytes`, because this node is about to
-   * run out of memory. Those trees continue on their sources.
+   * Aborts the unfinished restores of all trees larger than `freeBytes`. The memory guard calls this method
+   * during a shortage. Each aborted tree continues on the source node.
    */
   abortRestoresAbove(freeBytes: number): void {
     const { journal, log, peers } = this.agent;
@@ -702,8 +702,8 @@ export class IncomingMigrations {
   }
 }
 
-// CRIU waits forever for a process that has died after the commit. The other processes then stay in CRIU's
-// restorer code, which blocks all real-time signals, even those that the C library reserves.
+// If a restored process dies after the commit, CRIU waits forever, and the other processes stay in CRIU's restorer
+// code. The restorer blocks the signals 33 to 64. An ordinary program does not, because glibc reserves signal 33.
 function isResumeStuck(members: readonly StartedProcess[]): boolean {
   const isInRestorer = ({ outerPid }: StartedProcess): boolean =>
     /^SigBlk:\tf{8}/m.test(readStatusText(outerPid) ?? '');
