@@ -36,6 +36,10 @@ static bool is_stream_socket(const char *descriptor_path) {
     return strncmp(protocol, "TCP", 3) == 0 || strcmp(protocol, "UNIX-STREAM") == 0;
 }
 
+static bool waits_for_all(unsigned long long flags) {
+    return (flags & ~(unsigned long long)(MSG_NOSIGNAL | MSG_CMSG_CLOEXEC)) == MSG_WAITALL;
+}
+
 /* Whether the call normally transfers all requested bytes. */
 static bool is_complete_transfer(pid_t tid, const struct user_regs_struct *call) {
     char path[64];
@@ -56,7 +60,8 @@ static bool is_complete_transfer(pid_t tid, const struct user_regs_struct *call)
         if (!is_stream_socket(path)) return false;
         break;
     case SYS_recvfrom:
-        if ((call->r10 & ~(unsigned long)MSG_NOSIGNAL) != MSG_WAITALL || !is_stream_socket(path))
+    case SYS_recvmsg:
+        if (!waits_for_all(call->orig_rax == SYS_recvmsg ? call->rdx : call->r10) || !is_stream_socket(path))
             return false;
         break;
     default: return false;
@@ -88,11 +93,15 @@ static bool advance_vectors(int memory, struct user_regs_struct *call) {
     return write_tracee(memory, call->rsi, next, count * sizeof *next);
 }
 
-/* Copies the header of sendmsg(2) too. The control messages have left with the first byte. */
+/*
+ * Copies the header of sendmsg(2) or recvmsg(2) too. The control messages of a send have left with the first
+ * byte. A receive with a control buffer is not continued, because the copy would swallow later descriptors.
+ */
 static bool advance_message(int memory, struct user_regs_struct *call) {
     struct msghdr message;
     struct user_regs_struct vectors = *call;
     if (!read_tracee(memory, call->rsi, &message, sizeof message)) return false;
+    if (call->orig_rax == SYS_recvmsg && message.msg_control != NULL) return false;
     vectors.rsi = (uintptr_t)message.msg_iov;
     vectors.rdx = message.msg_iovlen;
     if (!advance_vectors(memory, &vectors)) return false;
@@ -110,7 +119,7 @@ static bool advance_sendfile(struct user_regs_struct *call) {
 static bool advance_arguments(int memory, struct user_regs_struct *call, const void *context) {
     (void)context;
     if (call->orig_rax == SYS_sendfile) return advance_sendfile(call);
-    if (call->orig_rax == SYS_sendmsg) return advance_message(memory, call);
+    if (call->orig_rax == SYS_sendmsg || call->orig_rax == SYS_recvmsg) return advance_message(memory, call);
     if (call->orig_rax == SYS_writev) return advance_vectors(memory, call);
     return call->orig_rax == SYS_getrandom ? advance_buffer(&call->rdi, &call->rsi, call->rax)
                                            : advance_buffer(&call->rsi, &call->rdx, call->rax);

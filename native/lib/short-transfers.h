@@ -13,7 +13,7 @@
  * If the stopped, traced thread is about to return a short count, changes `registers` so that the thread
  * transfers the rest and returns the total, as call-stub.h describes.
  *
- * Covers write, writev, sendto, sendmsg, sendfile to a stream socket, recvfrom with MSG_WAITALL, getrandom,
- * and a read of /dev/zero or of a random device.
+ * Covers write, writev, sendto, sendmsg, sendfile to a stream socket, recvfrom and recvmsg with MSG_WAITALL,
+ * getrandom, and a read of /dev/zero or of a random device.
  */
 void continue_short_transfer(pid_t tid, struct user_regs_struct *registers);

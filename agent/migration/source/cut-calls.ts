@@ -30,6 +30,7 @@ const SYSCALL = {
   sendto: 44,
   recvfrom: 45,
   sendmsg: 46,
+  recvmsg: 47,
   getrandom: 318,
 } as const;
 // The arguments of these calls do not show whether the transfer can be short.
@@ -148,6 +149,8 @@ function mayBeShort(outerPid: number, { number, args }: ThreadSyscall): boolean 
       return size > PIPE_BUF || SOCKET_OR_TERMINAL.test(link());
     case SYSCALL.recvfrom:
       return (flags & MSG_WAITALL) !== 0n;
+    case SYSCALL.recvmsg:
+      return ((args[2] ?? 0n) & MSG_WAITALL) !== 0n;
     default:
       return ALWAYS_CHECKED_TRANSFERS.includes(number);
   }
