@@ -91,6 +91,13 @@ static inline uint32_t node_of_stub(uint64_t stub) {
  */
 #define OPEN_GUARDED_PROGRAM (1U << 29)
 
+/*
+ * Flag in fuse_open_in.open_flags, set by the remote end for the first read-only open of a file. The home end
+ * may then append the whole file to the reply, behind the trailing attributes (remote/opened-contents.h).
+ */
+#define OPEN_WANTS_CONTENTS (1U << 30)
+enum { MAX_OPENED_CONTENT_BYTES = 128 << 10 };
+
 /* Flags in fuse_open_in.flags. execve(2) sets __FMODE_EXEC, and a restore marks the executable's open. */
 enum { OPEN_EXECUTED_PROGRAM = 040, OPEN_RESTORED_PROGRAM = O_ASYNC };
 

@@ -75,6 +75,8 @@ function createUserDirectory(): string {
 }
 
 let sandbox: Sandbox;
+const requestCount = async ({ remote } = sandbox): Promise<number> =>
+  decodeControl('HomefsStats', await remote.request(FRAME.stats)).waits;
 beforeAll(async () => (sandbox = await Sandbox.open({ uid: UID, hide: [hidden] })));
 afterAll(async () => {
   await sandbox.close();
@@ -196,13 +198,35 @@ test.each([
   const file = join(createUserDirectory(), 'one');
   writeFileSync(file, '');
   before(file);
-  await collectOutput(sandbox.start(['/bin/sh', '-c', `: <${file}`]));
+  // A used sandbox may remember a lock under the same node ID and owner ID, because both IDs are reused.
+  const fresh = await Sandbox.open({ uid: UID });
+  await collectOutput(fresh.start(['/bin/sh', '-c', `: <${file}`]));
   after(file);
-  const requestCount = async (): Promise<number> =>
-    decodeControl('HomefsStats', await sandbox.remote.request(FRAME.stats)).waits;
+  const requestsBefore = await requestCount(fresh);
+  const output = await collectOutput(fresh.start(['/usr/bin/python3', '-c', OPEN_LOOP_SCRIPT, file]));
+  const requests = (await requestCount(fresh)) - requestsBefore;
+  await fresh.close();
+  expect(output).toBe('');
+  expect(requests).toBeLessThan(3000);
+});
+
+test('opens and reads a small file with one request', async () => {
+  const directory = createUserDirectory();
+  const lines = Array.from({ length: 200 }, (_, index) => `${index + 100}\n`);
+  for (const line of lines) {
+    writeFileSync(join(directory, line.trim()), line);
+    utimesSync(join(directory, line.trim()), 0, 0);
+  }
+  const run = (script: string): Promise<string> =>
+    collectOutput(sandbox.start(['/bin/sh', '-c', `cd ${directory}; ${script}`]));
+  await run('ls -l | cat >/dev/null');
   const requestsBefore = await requestCount();
-  expect(await collectOutput(sandbox.start(['/usr/bin/python3', '-c', OPEN_LOOP_SCRIPT, file]))).toBe('');
-  expect((await requestCount()) - requestsBefore).toBeLessThan(3000);
+  expect(await run('cat *')).toBe(lines.join(''));
+  expect((await requestCount()) - requestsBefore).toBeLessThan(1.5 * lines.length);
+});
+
+test('reads the current contents of a file that has changed since it was opened', async () => {
+  expect(await sandbox.run('changed-after-open.py', createUserDirectory(), '/proc/self/fd/3')).toBe('done\n');
 });
 
 describe('executes every operation exactly once when', () => {

@@ -20,6 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 /* Omits O_APPEND, because writeback from memory mappings uses the same handle and needs explicit offsets. */
@@ -98,6 +99,27 @@ int do_open(struct request *request) {
     if (directory && is_watched((uint32_t)request->in.nodeid))
         out->open_flags |= FOPEN_KEEP_CACHE | FOPEN_CACHE_DIR;
     return (int)sizeof *out;
+}
+
+void append_contents(struct request *request) {
+    /* A file that has just changed may be mapped by a local writer, whose further changes cause no event. */
+    static const time_t MIN_AGE_S = 2;
+    const struct fuse_open_in *in = (const void *)request->argument;
+    struct {
+        struct fuse_open_out open;
+        struct fuse_attr_out trailing;
+        char contents[];
+    } *out = (void *)request->reply->body;
+    const struct fuse_attr *attributes = &out->trailing.attr;
+    if ((in->open_flags & OPEN_WANTS_CONTENTS) == 0 || attributes->size == 0 ||
+        attributes->size > MAX_OPENED_CONTENT_BYTES || (time_t)attributes->mtime > time(NULL) - MIN_AGE_S ||
+        has_twins(request->in.nodeid))
+        return;
+    int file = pin_handle(out->open.fh);
+    if (file < 0) return;
+    if (pread(file, out->contents, attributes->size + 1, 0) == (ssize_t)attributes->size)
+        request->content_bytes = (uint32_t)attributes->size;
+    unpin_handle(out->open.fh);
 }
 
 int do_read(struct request *request) {

@@ -15,6 +15,9 @@ int home_open_flags(uint32_t flags);
  */
 int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, int file, uint32_t flags);
 
+/* Call once the reply to a successful FUSE_OPEN has its trailing attributes. See OPEN_WANTS_CONTENTS. */
+void append_contents(struct request *request);
+
 int do_open(struct request *request);
 int do_read(struct request *request);
 int do_write(struct request *request);

@@ -87,7 +87,7 @@ static void store_page(uint64_t node, uint64_t index, const char *data, size_t s
     pthread_mutex_unlock(&state_lock);
 }
 
-static bool has_twins(uint64_t node) {
+bool has_twins(uint64_t node) {
     pthread_mutex_lock(&state_lock);
     bool result = node < MAX_NODES && is_tracked[node];
     pthread_mutex_unlock(&state_lock);

@@ -9,6 +9,7 @@
  * cannot resolve it. Every `node` is a FUSE node ID.
  */
 #pragma once
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -18,6 +19,8 @@ void start_twins(uint64_t node);
 
 /* Frees the file's twins, unless the file is still open with O_RDWR. */
 void release_twins(uint64_t node);
+
+bool has_twins(uint64_t node);
 
 /* Records the reply to a read that fills the remote page cache. */
 void record_read(uint64_t node, uint64_t offset, const char *data, size_t size);

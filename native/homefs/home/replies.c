@@ -151,6 +151,7 @@ void send_reply(struct request *request, int result) {
     if (request->change_count != current_change_count())
         clear_stale_ttls(request->in.opcode, head, request->change_count,
                          has_changed(request->change_count, (uint32_t)request->in.nodeid));
+    head->len += request->content_bytes;
     transmit(head);
     pthread_mutex_unlock(&send_lock);
 }
@@ -208,6 +209,7 @@ bool begin_request(struct request *request) {
     const struct cached_reply *cached = NULL;
     request->in.unique &= ~RESEND_BIT;
     request->is_in_doubt = false;
+    request->content_bytes = 0;
     request->change_count = current_change_count();
     if (!expects_reply(request->in.opcode)) return true;
     pthread_mutex_lock(&cache_lock);

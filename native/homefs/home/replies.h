@@ -32,6 +32,7 @@ struct request {
     struct in_flight_request *in_flight;
     bool is_in_doubt; /* a killed worker may already have executed the request */
     struct reply_buffer *reply;
+    uint32_t content_bytes; /* file contents behind the reply, which a repeated reply omits */
 };
 
 /*

@@ -228,5 +228,6 @@ void dispatch_request(struct request *request) {
     pthread_rwlock_unlock(&request_lock);
     send_checkpoint_requests();
     if (result >= 0 && has_trailing_attributes(opcode)) result = add_attributes(request, result);
+    if (result >= 0 && opcode == FUSE_OPEN) append_contents(request);
     if (result != REPLY_DEFERRED) send_reply(request, result);
 }

@@ -7,6 +7,7 @@
 #include "homefs/remote/attr-cache.h"
 
 #include "homefs/protocol.h"
+#include "homefs/remote/opened-contents.h"
 #include "lib/byte-queue.h"
 #include "lib/homefs-path.h"
 #include "lib/privileges.h"
@@ -50,6 +51,7 @@ struct cache_entry {
     uint64_t link_epoch; /* the global link_epoch when `attributes` were cached */
     struct shared_handle *shared_handle;
     bool is_guarded_program; /* see OPEN_GUARDED_PROGRAM */
+    bool was_opened;         /* the kernel may have cached the file's contents */
     bool can_share;          /* new opens may use `shared_handle` */
     struct {
         uint32_t uid, mask;
@@ -108,9 +110,10 @@ static void invalidate_locked(uint64_t node, uint64_t sequence, bool drops_grant
     struct cache_entry *cached = get_or_create_locked(node);
     cached->changed_sequence = sequence;
     cached->has_attributes = false;
+    drop_contents(node);
     if (!drops_grants) return;
     cached->grant_count = 0;
-    cached->can_share = cached->has_no_xattrs = false;
+    cached->can_share = cached->has_no_xattrs = cached->was_opened = false;
 }
 
 static int serve_access(const struct cache_entry *cached, const struct fuse_in_header *in) {
@@ -171,6 +174,19 @@ static int serve_xattrs(const struct cache_entry *cached, const struct fuse_in_h
     return ((const struct fuse_getxattr_in *)(const void *)(in + 1))->size == 0 ? (int)sizeof *out : 0;
 }
 
+static int serve_read(const struct fuse_in_header *in, void *body) {
+    int size = read_contents(in->nodeid, (const void *)(in + 1), body);
+    return size < 0 ? CACHE_MISS : size;
+}
+
+/* Asks for a file's contents along with its first open, unless the home would not report a change. */
+static void request_contents_locked(struct fuse_in_header *in) {
+    struct cache_entry *cached = find_locked(in->nodeid);
+    if (cached == NULL || !cached->has_attributes || cached->was_opened || !is_read_only(in)) return;
+    cached->was_opened = true;
+    ((struct fuse_open_in *)(void *)(in + 1))->open_flags |= OPEN_WANTS_CONTENTS;
+}
+
 static int serve_locked(struct fuse_in_header *in, void *body) {
     const struct cache_entry *cached = find_locked(in->nodeid);
     if (cached == NULL) return CACHE_MISS;
@@ -181,6 +197,7 @@ static int serve_locked(struct fuse_in_header *in, void *body) {
     case FUSE_ACCESS: return serve_access(cached, in);
     case FUSE_OPEN:
     case FUSE_OPENDIR: return serve_open(cached, in, body);
+    case FUSE_READ: return serve_read(in, body);
     case FUSE_RELEASE:
     case FUSE_RELEASEDIR: return serve_release(cached, in);
     default: return CACHE_MISS;
@@ -191,8 +208,8 @@ static int serve_locked(struct fuse_in_header *in, void *body) {
 static void invalidate_for_request_locked(const struct fuse_in_header *in, uint64_t sequence) {
     switch (in->opcode) {
     case FUSE_OPEN:
-        if ((((const struct fuse_open_in *)(const void *)(in + 1))->flags & O_TRUNC) != 0)
-            invalidate_locked(in->nodeid, sequence, false);
+        /* The home must see every read of a file that may be mapped writable (home/page-twins.h). */
+        if (!is_read_only(in)) invalidate_locked(in->nodeid, sequence, false);
         break;
     case FUSE_COPY_FILE_RANGE:
         invalidate_locked(((const struct fuse_copy_file_range_in *)(const void *)(in + 1))->nodeid_out,
@@ -251,6 +268,7 @@ int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body) {
         *lock_owner_slot(in->nodeid, ((const struct fuse_lk_in *)argument)->owner) = true;
     pthread_mutex_lock(&state_lock);
     int result = serve_locked(in, body);
+    if (result == CACHE_MISS && in->opcode == FUSE_OPEN) request_contents_locked(in);
     if (result == CACHE_MISS) invalidate_for_request_locked(in, sequence);
     pthread_mutex_unlock(&state_lock);
     return result;
@@ -315,6 +333,14 @@ static const struct fuse_attr_out *strip_trailing_attributes(uint32_t opcode,
     return (const void *)((const char *)response + response->len);
 }
 
+/* Removes the contents that the home appended to the reply to a FUSE_OPEN, and returns their size. */
+static size_t strip_contents(uint32_t opcode, struct fuse_out_header *response) {
+    const size_t fixed = sizeof *response + sizeof(struct fuse_open_out) + sizeof(struct fuse_attr_out);
+    size_t size = opcode == FUSE_OPEN && response->len > fixed ? response->len - fixed : 0;
+    response->len -= (uint32_t)size;
+    return size;
+}
+
 /* Returns how many bytes cache_reply() reads from the start of a successful reply's body. */
 static size_t cached_body_bytes(uint32_t opcode) {
     switch (opcode) {
@@ -341,6 +367,7 @@ void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t ne
     const void *body = response + 1;
     const struct fuse_entry_out *entry = body;
     const struct fuse_attr_out *attributes = body;
+    size_t content_bytes = strip_contents(in->opcode, response);
     if (response->error == 0 && !is_complete_reply(in->opcode, response))
         *response =
             (struct fuse_out_header){.len = sizeof *response, .error = -EIO, .unique = response->unique};
@@ -353,6 +380,8 @@ void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t ne
     invalidate_for_request_locked(in, next_sequence);
     if (trailing != NULL && changed_sequence <= sequence)
         cache_attributes(in->nodeid, &trailing->attr, trailing->attr_valid, next_sequence);
+    if (content_bytes > 0 && changed_sequence <= sequence && trailing->attr_valid >= MIN_TTL_S)
+        keep_contents(in->nodeid, ((const struct fuse_open_out *)body)->fh, trailing + 1, content_bytes);
     if (in->opcode == FUSE_LOOKUP && in->nodeid == FUSE_ROOT_ID &&
         strcmp((const char *)(in + 1), HOME_ROOT_NAME) == 0)
         persistent->home_root = entry->nodeid;
@@ -389,6 +418,7 @@ uint64_t evict_cached_node(uint64_t node) {
     struct cache_entry **at = &buckets[node % BUCKETS], *cached;
     while (*at != NULL && (*at)->node != node) at = &(*at)->next;
     cached = *at;
+    drop_contents(node);
     if (cached != NULL && cached->shared_handle != NULL && cached->shared_handle->users > 0) {
         /*
          * The handle still has users. Either the kernel has forgotten only some of its lookups, or a killed

@@ -26,9 +26,9 @@ enum { CACHE_MISS = INT32_MIN };
 int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body);
 
 /*
- * Caches the contents of a reply from the home, and strips the trailing attributes, which the kernel does not
- * expect. `sequence` is that of the request `in`, and `next_sequence` is that of the next request. Turns a
- * truncated reply into the error EIO.
+ * Caches the contents of a reply from the home, and strips the trailing attributes and file contents, which
+ * the kernel does not expect. `sequence` is that of the request `in`, and `next_sequence` is that of the next
+ * request. Turns a truncated reply into the error EIO.
  */
 void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t next_sequence,
                  struct fuse_out_header *response);

@@ -5,6 +5,7 @@
  * Links: homefs
  * Replaces: allocate_shared tls_link_send
  * Covers: homefs/remote/attr-cache.c homefs/remote/fuse-device.c homefs/remote/mapped-reads.c
+ * Covers: homefs/remote/opened-contents.c
  */
 #include "homefs/remote/fuse-device.c"
 
