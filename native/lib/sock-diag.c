@@ -95,7 +95,8 @@ static void handle_unix_socket(void *context, const struct nlmsghdr *response) {
     const struct unix_diag_msg *message = NLMSG_DATA(response);
     struct unix_socket found = {.inode = message->udiag_ino,
                                 .type = message->udiag_type,
-                                .is_listening = message->udiag_state == TCP_LISTEN};
+                                .is_listening = message->udiag_state == TCP_LISTEN,
+                                .is_connected = message->udiag_state == TCP_ESTABLISHED};
     size_t length;
     const uint32_t *peer = find_attribute(response, sizeof *message, UNIX_DIAG_PEER, &length);
     if (peer != NULL && length >= sizeof *peer) found.peer = *peer;

@@ -44,7 +44,7 @@ const void *find_attribute(const struct nlmsghdr *response, size_t size, uint16_
 struct unix_socket {
     uint32_t inode, peer; /* `peer` is the peer's inode, or 0 */
     int type;
-    bool is_listening;
+    bool is_listening, is_connected;
     uint32_t pending_connections; /* connections in the accept queue */
     size_t name_size;
     const char *name; /* an abstract name starts with NUL; a path ends with NUL */

@@ -117,7 +117,7 @@ void query_socket_files(const SocketFilesQuery *query) {
 static void print_socket(void *unused, const struct unix_socket *found) {
     (void)unused;
     print_result(CONTROL(unix_socket_info, .inode = found->inode, .peer = found->peer, .type = found->type,
-                         .is_listening = found->is_listening,
+                         .is_listening = found->is_listening, .is_connected = found->is_connected,
                          .pending_connections = found->pending_connections,
                          .name = control_bytes(found->name, found->name_size)));
 }

@@ -114,6 +114,7 @@ time.sleep(60)`;
     inode,
     peer,
     isListening: false,
+    isConnected: true,
     pendingConnections: 0,
     packetType: undefined,
     path: '',

@@ -101,6 +101,8 @@ export interface UnixSocket {
   /** The inode of the peer socket, or 0 if there is no peer. */
   readonly peer: number;
   readonly isListening: boolean;
+  /** Also true after the peer has closed its end. */
+  readonly isConnected: boolean;
   /** The number of connections that wait to be accepted. */
   readonly pendingConnections: number;
   /**
@@ -118,12 +120,20 @@ export type UnixSockets = ReadonlyMap<number, UnixSocket>;
 /** Indexes the Unix sockets that the helper krg-user-files has reported. */
 export function parseUnixSockets(sockets: readonly UnixSocketInfo[]): UnixSockets {
   return new Map(
-    sockets.map(({ inode, peer, type, isListening, pendingConnections, name }) => {
+    sockets.map(({ inode, peer, type, isListening, isConnected, pendingConnections, name }) => {
       const text = name.toString();
       const path = name[0] === 0 ? `@${text.slice(1)}` : text.replace(/\0$/, '');
       return [
         inode,
-        { inode, peer, isListening, pendingConnections, packetType: PACKET_TYPES.get(type), path },
+        {
+          inode,
+          peer,
+          isListening,
+          isConnected,
+          pendingConnections,
+          packetType: PACKET_TYPES.get(type),
+          path,
+        },
       ];
     }),
   );
@@ -135,11 +145,15 @@ export function parseUnixSockets(sockets: readonly UnixSocketInfo[]): UnixSocket
  */
 export function describeUnmigratableUnixSocket({
   isListening,
+  isConnected,
   packetType,
   path,
 }: UnixSocket): string | undefined {
   if (isListening) return `a Unix socket listening on ${path || 'an unnamed address'}`;
-  return packetType === 'datagram' && path !== '' ? `a Unix datagram socket (${path})` : undefined;
+  if (path === '') return undefined;
+  if (packetType === 'datagram') return `a Unix datagram socket (${path})`;
+  // A later listen(2) on another node would succeed, but no client on this node could connect.
+  return isConnected ? undefined : `a Unix socket bound to ${path}`;
 }
 
 // The addresses of krg-netproxy, the relay that connects a migrated process to its home node's network and

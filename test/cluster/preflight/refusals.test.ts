@@ -72,6 +72,15 @@ const cases: readonly Case[] = [
     message: refusalText('external-packet-socket', 'Unix seqpacket socket'),
   },
   {
+    name: 'a Unix socket that is bound but does not listen yet',
+    script: `cd ${scratch.path}; exec python3 -c "
+import socket, time
+server = socket.socket(socket.AF_UNIX); server.bind('bound')
+print('ready', flush=True)
+time.sleep(60)"`,
+    message: refusalText('socket-not-migratable', 'a Unix socket bound to bound'),
+  },
+  {
     name: 'two terminals',
     script: TERMINALS,
     message: refusalText('multiple-terminals', /\/dev\/pts\/\d+/, /\/dev\/pts\/\d+/),

@@ -31,7 +31,7 @@ test('describes a socket by protocol, state and addresses', () => {
 });
 
 test('decodes the names and states of Unix sockets', () => {
-  const idle = { isListening: false, pendingConnections: 0, name: Buffer.alloc(0) };
+  const idle = { isListening: false, isConnected: false, pendingConnections: 0, name: Buffer.alloc(0) };
   const records = [
     { ...idle, inode: 7, peer: 8, type: 1 },
     { ...idle, inode: 8, peer: 7, type: 1, name: Buffer.from('/run/é\n\0') },
