@@ -576,6 +576,16 @@ test('ends the sandbox when the server on the home node shuts down', async () =>
   await temporarySandbox.close();
 });
 
+test("starts more file servers than the kernel's default of 128 fanotify groups per user", async () => {
+  const servers: SandboxEndpoint[] = [];
+  try {
+    while (servers.length < 130) servers.push((await startHome({ uid: UID })).home);
+    expect(servers.filter(({ link }) => !link.closed)).toHaveLength(130);
+  } finally {
+    await Promise.all(servers.map((server) => server.end()));
+  }
+}, 120_000);
+
 test("answers every barrier of the agent on the agent's first connection", async () => {
   const sockets = new NativeSockets(NATIVE, mkdtempSync(join(scratch.path, 'state-')));
   const { home } = await startHome({ uid: UID, barrier: sockets.address('homefs-barrier', 'test') });

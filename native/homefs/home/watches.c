@@ -10,10 +10,13 @@
 #include "lib/supervisor.h"
 
 #include <fcntl.h>
+#include <linux/securebits.h>
 #include <pthread.h>
 #include <stddef.h>
 #include <string.h>
 #include <sys/fanotify.h>
+#include <sys/prctl.h>
+#include <unistd.h>
 
 enum {
     HANDLE_BYTES = 48, /* as of Linux 6.18, btrfs has the longest file handles: 40 bytes */
@@ -50,13 +53,24 @@ static int fanotify_fd;
 static uint32_t buckets[BUCKETS];
 static pthread_mutex_t watch_lock = PTHREAD_MUTEX_INITIALIZER;
 
+/*
+ * The kernel allows 128 fanotify groups per effective UID (fs.fanotify.max_user_groups), and a home node has
+ * a server for each user and remote node, and for each job. Every server therefore charges its group to an
+ * unused UID of its own, and keeps root's capabilities meanwhile.
+ */
 bool init_watches(void) {
+    static const uid_t FIRST_UNUSED_UID = 0xff000000;
     state = allocate_shared(sizeof *state, false);
+    int secure_bits = prctl(PR_GET_SECUREBITS);
+    bool is_switched = prctl(PR_SET_SECUREBITS, secure_bits | SECBIT_NO_SETUID_FIXUP) == 0 &&
+                       seteuid(FIRST_UNUSED_UID + (uid_t)getpid()) == 0;
     unsigned report_flags = FAN_REPORT_DFID_NAME | FAN_REPORT_FID;
     fanotify_fd =
         fanotify_init(FAN_CLASS_NOTIF | FAN_CLOEXEC | FAN_NONBLOCK | report_flags | FAN_UNLIMITED_MARKS,
                       O_RDONLY | O_CLOEXEC);
-    return fanotify_fd >= 0;
+    if (is_switched && seteuid(0) != 0) return false;
+    return (prctl(PR_GET_SECUREBITS) == secure_bits || prctl(PR_SET_SECUREBITS, secure_bits) == 0) &&
+           fanotify_fd >= 0;
 }
 
 static uint32_t *bucket_of(const unsigned char *handle, size_t length) {
