@@ -164,6 +164,10 @@ static int report_path(struct request *request, size_t capacity) {
     return (int)length;
 }
 
+static bool is_acl_name(const char *name) {
+    return strcmp(name, "system.posix_acl_access") == 0 || strcmp(name, "system.posix_acl_default") == 0;
+}
+
 /* Handles FUSE_GETXATTR and FUSE_LISTXATTR. A request with size 0 asks only for the length of the result. */
 int do_getxattr(struct request *request) {
     const struct fuse_getxattr_in *in = (const void *)request->argument;
@@ -178,6 +182,9 @@ int do_getxattr(struct request *request) {
                          : listxattr(proc_path(fd), body, capacity);
     int result = length < 0 ? -errno : (int)length;
     unpin_node(request->in.nodeid);
+    /* The remote kernel reads the ACL in each permission check, and would fail the check with this error. */
+    if (result == -EOPNOTSUPP && request->in.opcode == FUSE_GETXATTR && is_acl_name(request->name))
+        return -ENODATA;
     if (result < 0 || capacity > 0) return result;
     *(struct fuse_getxattr_out *)(void *)body = (struct fuse_getxattr_out){.size = (uint32_t)result};
     return (int)sizeof(struct fuse_getxattr_out);

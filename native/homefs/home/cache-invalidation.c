@@ -245,7 +245,7 @@ static uint32_t invalidate_child(uint32_t directory, const char *name, uint64_t 
     if (found && (event_mask & FAN_MODIFY) != 0) log_foreign_change(NO_TREE, &file);
     uint32_t id = found ? find_node(&file) : 0;
     for (size_t i = 0; i < named_count && (found || is_absent); i++)
-        if (named[i] != id && (changes_name || !is_watched(named[i]))) invalidate_former_file(named[i]);
+        if (named[i] != id && (changes_name || !has_watch(named[i]))) invalidate_former_file(named[i]);
     if (id != 0) {
         if ((event_mask & FAN_CLOSE_WRITE) != 0) note_foreign_close(pid, id);
         record_change(id);
@@ -409,7 +409,7 @@ void record_applied(uint64_t number) {
 void start_invalidation(bool is_restart) {
     set_unapplied(true); /* a killed worker may have left the eventfd in either state */
     for (uint32_t id = 1; id <= highest_node(); id++) recover_watch(id);
-    if (!is_watched(FUSE_ROOT_ID)) {
+    if (!has_watch(FUSE_ROOT_ID)) {
         int root = pin_node(FUSE_ROOT_ID);
         /* Remove any marks from before a reset_worker(), which cleared the table of watches. */
         fanotify_mark(fanotify_descriptor(), FAN_MARK_FLUSH, 0, AT_FDCWD, NULL);

@@ -86,7 +86,7 @@ static void ensure_watched(uint32_t id, struct stat *file) {
     uint64_t parent_dev, parent_ino;
     identify_node(parent_of_node(id), &parent_dev, &parent_ino);
     bool wanted =
-        (S_ISDIR(file->st_mode) || file->st_nlink > 1 || is_skeleton_device(parent_dev)) && !is_watched(id);
+        (S_ISDIR(file->st_mode) || file->st_nlink > 1 || is_skeleton_device(parent_dev)) && !has_watch(id);
     int fd = wanted ? pin_node(id) : -1;
     if (fd < 0) return;
     /* The stand-in for a temporary directory gets no events when the real directory changes. */

@@ -10,12 +10,14 @@
 #include "lib/supervisor.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <linux/securebits.h>
 #include <pthread.h>
 #include <stddef.h>
 #include <string.h>
 #include <sys/fanotify.h>
 #include <sys/prctl.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 enum {
@@ -33,7 +35,8 @@ static const uint64_t WATCHED_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM 
                                        FAN_CLOSE_WRITE | FAN_ATTRIB | FAN_EVENT_ON_CHILD | FAN_ONDIR;
 
 struct watch {
-    bool is_active; /* fanotify reports changes to this inode */
+    bool is_active; /* fanotify reports this machine's changes to the inode */
+    bool is_local;  /* no other machine or FUSE server can change the inode */
     uint32_t next, length;
     unsigned char handle[HANDLE_BYTES];
 };
@@ -108,11 +111,42 @@ static bool read_handle(struct watch *watch, int fd) {
     return true;
 }
 
+/* Lists the safe types, so that an unknown network or cluster file system is merely slow. */
+static bool is_on_local_file_system(int fd) {
+    /* The headers of older kernels lack the last four constants. */
+    enum { EXFAT = 0x2011bab0, NTFS3 = 0x7366746e, ZFS = 0x2fc12fc1 };
+    static const uint32_t BCACHEFS = 0xca451a4e;
+    const uint32_t types[] = {EXT4_SUPER_MAGIC,
+                              XFS_SUPER_MAGIC,
+                              BTRFS_SUPER_MAGIC,
+                              F2FS_SUPER_MAGIC,
+                              TMPFS_MAGIC,
+                              RAMFS_MAGIC,
+                              OVERLAYFS_SUPER_MAGIC,
+                              SQUASHFS_MAGIC,
+                              EROFS_SUPER_MAGIC_V1,
+                              ISOFS_SUPER_MAGIC,
+                              MSDOS_SUPER_MAGIC,
+                              AUTOFS_SUPER_MAGIC,
+                              EXFAT,
+                              NTFS3,
+                              ZFS,
+                              BCACHEFS};
+    struct statfs system;
+    if (fstatfs(fd, &system) != 0) return false;
+    for (size_t i = 0; i < sizeof types / sizeof *types; i++)
+        if ((uint32_t)system.f_type == types[i]) return true;
+    return false;
+}
+
 void watch_node(uint32_t id, int fd) {
     struct watch *watch = &state->watches[id];
+    if (watch->is_active) return;
+    bool is_local = is_on_local_file_system(fd); /* can wait for a server, so no lock is held */
     pthread_mutex_lock(&watch_lock);
     if (!watch->is_active && read_handle(watch, fd) && update_fanotify_mark(FAN_MARK_ADD, fd)) {
         index_watch(id);
+        watch->is_local = is_local;
         watch->is_active = true;
     }
     pthread_mutex_unlock(&watch_lock);
@@ -131,8 +165,12 @@ void unwatch_node(uint32_t id, int fd) {
     pthread_mutex_unlock(&watch_lock);
 }
 
-bool is_watched(uint32_t id) {
+bool has_watch(uint32_t id) {
     return id < MAX_NODES && state->watches[id].is_active;
+}
+
+bool is_watched(uint32_t id) {
+    return has_watch(id) && state->watches[id].is_local;
 }
 
 uint64_t current_change_count(void) {

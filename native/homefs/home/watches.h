@@ -38,8 +38,12 @@ void watch_node(uint32_t id, int fd);
 /* Stops watching an inode that is about to be freed. The caller holds the inode table's lock. */
 void unwatch_node(uint32_t id, int fd);
 
+/* Whether the changes of this machine's processes to this file, or within this directory, are reported. */
+bool has_watch(uint32_t id);
+
 /*
- * Whether changes to this file, or within this directory, are reported. If so, long cache timeouts are safe.
+ * Whether all changes are reported, so that long cache timeouts are safe. That excludes network and FUSE file
+ * systems, on which the changes of other clients cause no event.
  */
 bool is_watched(uint32_t id);
 

@@ -277,3 +277,17 @@ test('preserves the temporary files and shared memory of programs across migrati
   );
   expect(await lab.output('n1', ['ls', '/dev/shm'], { cwd: '/' })).toBe('');
 });
+
+// sysfs stands in for CIFS, Ceph or Lustre: fanotify accepts a watch, but entries also change without an event.
+test('does not cache the names of a file system that changes without fanotify events', async () => {
+  const mount = 'mkdir /devices; mount -t sysfs sysfs /devices';
+  await lab.output('n1', ['sh', '-ec', mount], { cwd: '/' });
+  const script = 'cd /devices/class/net; echo added*; test -e added0 || echo missing';
+  const look = async (): Promise<string> =>
+    (
+      await lab.output('n1', [...AS_ALICE, 'krgrun', '--node', 'n3', 'sh', '-c', script], { cwd: '/' })
+    ).trim();
+  expect(await look()).toBe('added*\nmissing');
+  await lab.output('n1', ['ip', 'tuntap', 'add', 'name', 'added0', 'mode', 'tun'], { cwd: '/' });
+  expect(await look()).toBe('added0');
+});
