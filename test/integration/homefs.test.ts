@@ -210,6 +210,21 @@ test.each([
   expect(requests).toBeLessThan(3000);
 });
 
+// The user may not read the working directory, so the server cannot watch the directory.
+const REPLACED_DIRECTORY_SCRIPT = `
+import os
+home = '/proc/self/fd/3'
+for round in range(10):
+    os.mkdir(f'{home}/out'); open('out/result', 'w').close(); os.rename(f'{home}/out', f'{home}/out{round}')
+print(sum(os.path.exists(f'{home}/out{round}/result') for round in range(10)))`;
+
+test('writes into the current directory of a name that a local process keeps replacing', async () => {
+  const directory = createUserDirectory();
+  chmodSync(directory, 0o300);
+  const script = `import os; os.chdir('${directory}')${REPLACED_DIRECTORY_SCRIPT}`;
+  expect(await collectOutput(sandbox.start(['/usr/bin/python3', '-c', script], { directory }))).toBe('10\n');
+});
+
 test('opens and reads a small file with one request', async () => {
   const directory = createUserDirectory();
   const lines = Array.from({ length: 200 }, (_, index) => `${index + 100}\n`);

@@ -5,9 +5,9 @@
 #include "homefs/home/barrier.h"
 
 #include "homefs/home/cache-invalidation.h"
+#include "homefs/home/fanotify-groups.h"
 #include "homefs/home/mount-table.h"
 #include "homefs/home/replies.h"
-#include "homefs/home/watches.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/file-barrier.h"
@@ -53,7 +53,7 @@ bool init_barriers(const char *address) {
     unapplied = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     progress = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     set_invalidation_eventfds(unapplied, progress);
-    return progress >= 0 && add_to_indicator(unapplied) && add_to_indicator(fanotify_descriptor()) &&
+    return progress >= 0 && add_to_indicator(unapplied) && add_to_indicator(fanotify_indicator()) &&
            (address == NULL || (listener = listen_abstract(address)) >= 0);
 }
 
@@ -124,7 +124,7 @@ static void *serve_barriers(void *unused) {
         settle_invalidations();
         bool is_behind = has_backlog();
         is_waiting |= is_behind; /* the end of the connection ends the backlog, and wakes nobody */
-        slots[SLOT_EVENTS] = (struct pollfd){.fd = is_behind ? -1 : fanotify_descriptor(), .events = POLLIN};
+        slots[SLOT_EVENTS] = (struct pollfd){.fd = is_behind ? -1 : fanotify_indicator(), .events = POLLIN};
         if (poll(slots, SLOT_COUNT, is_waiting ? RECHECK_INTERVAL_MS : -1) <= 0) continue;
         if (slots[SLOT_PROGRESS].revents != 0) eventfd_read(progress, &count);
         if (slots[SLOT_EVENTS].revents != 0 || slots[SLOT_MOUNTS].revents != 0) read_changes();

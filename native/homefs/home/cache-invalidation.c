@@ -8,6 +8,7 @@
 
 #include "homefs/home/change-reports.h"
 #include "homefs/home/content-log.h"
+#include "homefs/home/fanotify-groups.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/mount-points.h"
 #include "homefs/home/recalls.h"
@@ -18,6 +19,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stddef.h>
@@ -331,20 +333,25 @@ void invalidate_pages(uint32_t id) {
     eventfd_write(progress_fd, 1); /* the barrier thread asks for the confirmation */
 }
 
-/*
- * Handles the events that are queued now, and returns whether there were any. Reading until the queue is
- * empty would let a busy writer postpone every barrier. The caller holds `event_lock`.
- */
-static bool read_events_locked(void) {
+/* Handles the events that are queued now. Reading until the queue is empty would let a busy writer postpone
+ * every barrier. */
+static void read_group_locked(int group) {
     static char buffer[1 << 16];
     int queued = 0; /* FIONREAD counts FAN_EVENT_METADATA_LEN for each event */
+    ioctl(group, FIONREAD, &queued);
+    for (ssize_t length; queued > 0 && (length = read(group, buffer, sizeof buffer)) > 0;)
+        queued -= handle_events(buffer, buffer + length, getpid()) * (int)FAN_EVENT_METADATA_LEN;
+}
+
+/* Returns whether there were any events. The caller holds `event_lock`. */
+static bool read_events_locked(void) {
+    int groups[MAX_FANOTIFY_GROUPS];
     bool has_new_mounts = has_mount_table_changed();
-    if ((ioctl(fanotify_descriptor(), FIONREAD, &queued) != 0 || queued == 0) && !has_new_mounts)
+    if (poll(&(struct pollfd){.fd = fanotify_indicator(), .events = POLLIN}, 1, 0) == 0 && !has_new_mounts)
         return false;
     set_unapplied(true);
     if (has_new_mounts) invalidate_changed_mounts();
-    for (ssize_t length; queued > 0 && (length = read(fanotify_descriptor(), buffer, sizeof buffer)) > 0;)
-        queued -= handle_events(buffer, buffer + length, getpid()) * (int)FAN_EVENT_METADATA_LEN;
+    for (size_t i = 0, count = list_fanotify_groups(groups, 0); i < count; i++) read_group_locked(groups[i]);
     return true;
 }
 
@@ -412,7 +419,7 @@ void start_invalidation(bool is_restart) {
     if (!has_watch(FUSE_ROOT_ID)) {
         int root = pin_node(FUSE_ROOT_ID);
         /* Remove any marks from before a reset_worker(), which cleared the table of watches. */
-        fanotify_mark(fanotify_descriptor(), FAN_MARK_FLUSH, 0, AT_FDCWD, NULL);
+        remove_all_fanotify_marks();
         watch_node(FUSE_ROOT_ID, root);
         unpin_node(FUSE_ROOT_ID);
     }

@@ -57,13 +57,18 @@ static void fill_attributes(struct fuse_attr *attributes, const struct stat *fil
     };
 }
 
+/* The user's own programs must never wait for a timeout to see each other's changes. */
+static uint64_t short_ttl_s(uint32_t directory) {
+    return may_miss_user_changes(directory) ? 0 : SHORT_TTL_S;
+}
+
 /*
  * Returns the cache timeout for a file's attributes. A directory's attributes change with its contents, so
  * the directory itself must be watched. Changes to other files are reported through the parent's watch.
  */
 static uint64_t attr_ttl_s(const struct stat *file, uint32_t id, uint32_t directory) {
     if (S_ISDIR(file->st_mode))
-        return is_watched(id) && (id == FUSE_ROOT_ID || is_watched(directory)) ? LONG_TTL_S : SHORT_TTL_S;
+        return is_watched(id) && (id == FUSE_ROOT_ID || is_watched(directory)) ? LONG_TTL_S : short_ttl_s(id);
     /* The permission check is the only sign that a process opens such a file; see special-files.h. */
     if (S_ISFIFO(file->st_mode) || S_ISSOCK(file->st_mode) || !is_watched(directory)) return 0;
     return file->st_nlink > 1 && !is_watched(id) ? SHORT_TTL_S : LONG_TTL_S;
@@ -113,7 +118,9 @@ int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
     entry->generation = generation_of_node(id);
     fill_attributes(&entry->attr, &file);
     if (has_no_xattrs) entry->attr.flags |= ATTR_NO_XATTRS;
-    entry->entry_valid = is_watched(directory) ? LONG_TTL_S : S_ISDIR(file.st_mode) ? SHORT_TTL_S : 0;
+    entry->entry_valid = is_watched(directory)   ? LONG_TTL_S
+                         : S_ISDIR(file.st_mode) ? short_ttl_s(directory)
+                                                 : 0;
     entry->attr_valid = attr_ttl_s(&file, id, directory);
     return 0;
 }

@@ -12,6 +12,7 @@
 #include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/exports.h"
+#include "homefs/home/fanotify-groups.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
@@ -145,7 +146,8 @@ static void close_leaked_descriptors(void) {
     count = list_owner_descriptors(kept, count);
     count = list_barrier_descriptors(kept, count);
     kept[count++] = listener_descriptor();
-    kept[count++] = fanotify_descriptor();
+    count = list_fanotify_groups(kept, count);
+    kept[count++] = fanotify_indicator();
     kept[count++] = content_store_descriptor();
     kept[count++] = undo_directory();
     count = list_agent_link_descriptors(kept, count);

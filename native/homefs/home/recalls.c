@@ -1,10 +1,9 @@
 /* Recall of mapped files that a local process opens. See recalls.h. */
 #include "homefs/home/recalls.h"
 
+#include "homefs/home/fanotify-groups.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
-#include "homefs/home/proc-path.h"
-#include "homefs/home/watches.h"
 #include "homefs/mapping-helper.h"
 #include "lib/agent-link.h"
 #include "lib/errors.h"
@@ -42,10 +41,11 @@ static struct opener {
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t opened = PTHREAD_COND_INITIALIZER;
 
-static void change_mark(uint32_t node, unsigned operation) {
+static void change_mark(uint32_t node, bool is_wanted) {
     int fd = pin_node(node);
     if (fd < 0) return;
-    fanotify_mark(fanotify_descriptor(), operation, FAN_OPEN, AT_FDCWD, proc_path(fd));
+    if (is_wanted) add_fanotify_mark(fd, FAN_OPEN);
+    else remove_fanotify_mark(fd, FAN_OPEN);
     unpin_node(node);
 }
 
@@ -59,11 +59,11 @@ static void replace_entry(uint32_t node, struct owned_file replacement) {
 
 void watch_owned_file(uint32_t node, const void *marker) {
     replace_entry(0, (struct owned_file){node, marker});
-    change_mark(node, FAN_MARK_ADD);
+    change_mark(node, true);
 }
 
 void unwatch_owned_file(uint32_t node) {
-    change_mark(node, FAN_MARK_REMOVE);
+    change_mark(node, false);
     replace_entry(node, (struct owned_file){0});
 }
 

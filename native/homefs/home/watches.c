@@ -5,18 +5,16 @@
  */
 #include "homefs/home/watches.h"
 
-#include "homefs/home/proc-path.h"
+#include "homefs/home/fanotify-groups.h"
 #include "homefs/protocol.h"
 #include "lib/supervisor.h"
 
 #include <fcntl.h>
 #include <linux/magic.h>
-#include <linux/securebits.h>
 #include <pthread.h>
 #include <stddef.h>
 #include <string.h>
 #include <sys/fanotify.h>
-#include <sys/prctl.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -35,8 +33,9 @@ static const uint64_t WATCHED_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM 
                                        FAN_CLOSE_WRITE | FAN_ATTRIB | FAN_EVENT_ON_CHILD | FAN_ONDIR;
 
 struct watch {
-    bool is_active; /* fanotify reports this machine's changes to the inode */
-    bool is_local;  /* no other machine or FUSE server can change the inode */
+    bool is_active;   /* fanotify reports this machine's changes to the inode */
+    bool is_local;    /* no other machine or FUSE server can change the inode */
+    bool is_writable; /* by the server's user; valid after a failed attempt to watch the inode */
     uint32_t next, length;
     unsigned char handle[HANDLE_BYTES];
 };
@@ -52,28 +51,12 @@ struct watch_state {
 };
 
 static struct watch_state *state; /* shared memory; outlives a killed worker process */
-static int fanotify_fd;
 static uint32_t buckets[BUCKETS];
 static pthread_mutex_t watch_lock = PTHREAD_MUTEX_INITIALIZER;
 
-/*
- * The kernel allows 128 fanotify groups per effective UID (fs.fanotify.max_user_groups), and a home node has
- * a server for each user and remote node, and for each job. Every server therefore charges its group to an
- * unused UID of its own, and keeps root's capabilities meanwhile.
- */
 bool init_watches(void) {
-    static const uid_t FIRST_UNUSED_UID = 0xff000000;
     state = allocate_shared(sizeof *state, false);
-    int secure_bits = prctl(PR_GET_SECUREBITS);
-    bool is_switched = prctl(PR_SET_SECUREBITS, secure_bits | SECBIT_NO_SETUID_FIXUP) == 0 &&
-                       seteuid(FIRST_UNUSED_UID + (uid_t)getpid()) == 0;
-    unsigned report_flags = FAN_REPORT_DFID_NAME | FAN_REPORT_FID;
-    fanotify_fd =
-        fanotify_init(FAN_CLASS_NOTIF | FAN_CLOEXEC | FAN_NONBLOCK | report_flags | FAN_UNLIMITED_MARKS,
-                      O_RDONLY | O_CLOEXEC);
-    if (is_switched && seteuid(0) != 0) return false;
-    return (prctl(PR_GET_SECUREBITS) == secure_bits || prctl(PR_SET_SECUREBITS, secure_bits) == 0) &&
-           fanotify_fd >= 0;
+    return init_fanotify_groups();
 }
 
 static uint32_t *bucket_of(const unsigned char *handle, size_t length) {
@@ -91,10 +74,6 @@ static void index_watch(uint32_t id) {
 
 void recover_watch(uint32_t id) {
     if (state->watches[id].is_active) index_watch(id);
-}
-
-static bool update_fanotify_mark(int action, int fd) {
-    return fanotify_mark(fanotify_fd, (unsigned)action, WATCHED_EVENTS, AT_FDCWD, proc_path(fd)) == 0;
 }
 
 static bool read_handle(struct watch *watch, int fd) {
@@ -144,12 +123,13 @@ void watch_node(uint32_t id, int fd) {
     if (watch->is_active) return;
     bool is_local = is_on_local_file_system(fd); /* can wait for a server, so no lock is held */
     pthread_mutex_lock(&watch_lock);
-    if (!watch->is_active && read_handle(watch, fd) && update_fanotify_mark(FAN_MARK_ADD, fd)) {
+    if (!watch->is_active && read_handle(watch, fd) && add_fanotify_mark(fd, WATCHED_EVENTS)) {
         index_watch(id);
         watch->is_local = is_local;
         watch->is_active = true;
     }
     pthread_mutex_unlock(&watch_lock);
+    if (!watch->is_active) watch->is_writable = faccessat(fd, "", W_OK, AT_EMPTY_PATH | AT_EACCESS) == 0;
 }
 
 void unwatch_node(uint32_t id, int fd) {
@@ -159,14 +139,18 @@ void unwatch_node(uint32_t id, int fd) {
         uint32_t *at = bucket_of(watch->handle, watch->length);
         while (*at != id) at = &state->watches[*at].next;
         *at = watch->next;
-        if (fd >= 0) update_fanotify_mark(FAN_MARK_REMOVE, fd);
+        if (fd >= 0) remove_fanotify_mark(fd, WATCHED_EVENTS);
     }
-    watch->is_active = false;
+    watch->is_active = watch->is_writable = false;
     pthread_mutex_unlock(&watch_lock);
 }
 
 bool has_watch(uint32_t id) {
     return id < MAX_NODES && state->watches[id].is_active;
+}
+
+bool may_miss_user_changes(uint32_t id) {
+    return id < MAX_NODES && !state->watches[id].is_active && state->watches[id].is_writable;
 }
 
 bool is_watched(uint32_t id) {
@@ -195,10 +179,6 @@ void record_change(uint32_t id) {
     __atomic_store_n(&state->recent[count % MAX_RECENT], id, __ATOMIC_RELAXED);
     __atomic_store_n(&state->count, count, __ATOMIC_RELEASE);
     pthread_mutex_unlock(&count_lock);
-}
-
-int fanotify_descriptor(void) {
-    return fanotify_fd;
 }
 
 uint32_t find_watch(const struct file_handle *handle, uint32_t after) {

@@ -10,12 +10,10 @@
 struct file_handle;
 
 /*
- * Allocates the table and creates the fanotify group. Call as root, before supervise_worker(). Returns false
+ * Allocates the table and creates the fanotify groups. Call as root, before supervise_worker(). Returns false
  * with errno if this kernel cannot watch directories.
  */
 bool init_watches(void);
-
-int fanotify_descriptor(void);
 
 /*
  * Adds a watch that a killed worker process left, if any, to the index of find_watch(). Call once per node ID
@@ -40,6 +38,9 @@ void unwatch_node(uint32_t id, int fd);
 
 /* Whether the changes of this machine's processes to this file, or within this directory, are reported. */
 bool has_watch(uint32_t id);
+
+/* Whether a directory has no watch, although the user's programs at home may change the directory. */
+bool may_miss_user_changes(uint32_t id);
 
 /*
  * Whether all changes are reported, so that long cache timeouts are safe. That excludes network and FUSE file

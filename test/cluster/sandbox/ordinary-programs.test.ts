@@ -3,7 +3,9 @@
 // directory, and each node has its own disk.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
+import { release } from 'node:os';
 import { join } from 'node:path';
+import { isKernelAtLeast } from '../../../agent/platform/linux/kernel-features';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, migrateTo, scratchDirectory, tryMigrate } from '../../helpers/migration';
 import type { CommandResult, TestProcess } from '../../helpers/running';
@@ -291,3 +293,27 @@ test('does not cache the names of a file system that changes without fanotify ev
   await lab.output('n1', ['ip', 'tuntap', 'add', 'name', 'added0', 'mode', 'tun'], { cwd: '/' });
   expect(await look()).toBe('added0');
 });
+
+const INOTIFY = `
+import ctypes, os, select
+libc = ctypes.CDLL(None); events = libc.inotify_init(); libc.inotify_add_watch(events, b'.', 0x100)
+print('watching', flush=True)
+print(select.select([events], [], [], 30)[0] and os.read(events, 4096)[16:].strip(bytes(1)).decode())`;
+
+const hasWeakIds = isKernelAtLeast(release(), '6.8');
+if (!hasWeakIds) console.warn('krg-skip-ok: fanotify watches a FUSE file system only from Linux 6.8');
+const testOnLinux68 = hasWeakIds ? test : test['skip'];
+
+// As with a btrfs subvolume, the kernel refuses to watch this file system in a group with other file systems.
+testOnLinux68(
+  "reports a home process's change on a file system without an ID to a remote watcher",
+  async () => {
+    const command = [...AS_ALICE, 'env', '-C', HOME];
+    const watcher = lab.spawn('n1', [...command, 'krgrun', '--node', 'n3', 'python3', '-c', INOTIFY], {
+      cwd: '/',
+    });
+    await watcher.waitForOutput(/watching/);
+    await lab.output('n1', [...command, 'mkdir', 'announced'], { cwd: '/' });
+    expect((await watcher.result()).stdout).toBe('watching\nannounced\n');
+  },
+);
