@@ -60,9 +60,17 @@ export function applyReloadable(config: Config, changes: readonly ConfigChange[]
   }
 }
 
-/** Describes a change in a log message. */
+/** The values of these keys may contain access tokens. */
+const SECRET_KEYS: ReadonlySet<string> = new Set(['drain.notice_url', 'drain.notice_command']);
+
+/** Returns the value that every user may see. */
+export function redact(key: string, value: unknown): unknown {
+  return SECRET_KEYS.has(key) && value !== '' && value !== undefined ? '(hidden)' : value;
+}
+
+/** Describes a change in a log message, which every user can read. */
 export function describeChange({ key, before, after, isReloadable }: ConfigChange): string {
-  const summary = `${key} changed from ${formatValue(before)} to ${formatValue(after)}`;
+  const summary = `${key} changed from ${formatValue(redact(key, before))} to ${formatValue(redact(key, after))}`;
   return isReloadable ? summary : `${summary} (takes effect after krgd restarts)`;
 }
 

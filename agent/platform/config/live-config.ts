@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { ok, type ConfigReply, type ConfigValue, type Result } from '../../../proto';
 import { formatRefusal, refuse } from '../../../proto/errors';
 import { parseConfig, type Config } from './config';
-import { applyReloadable, changesBetween, flatten, describeChange, type ConfigChange } from './diff';
+import { applyReloadable, changesBetween, flatten, describeChange, redact, type ConfigChange } from './diff';
 import { keyLines } from './key-lines';
 import { defaultReason } from './defaults';
 import type { Journal } from '../daemon/log';
@@ -111,14 +111,14 @@ export class LiveConfig {
     line = 0,
     setBy: string | undefined = undefined,
   ): ConfigValue {
-    const entry = { key, value: JSON.stringify(value) };
+    const entry = { key, value: JSON.stringify(redact(key, value)) };
     const pendingChange = this.pendingChanges.find((change) => change.key === key);
     if (pendingChange !== undefined)
       return {
         ...entry,
         source: 'earlier',
         line,
-        pending: pendingChange.after === undefined ? '' : JSON.stringify(pendingChange.after),
+        pending: pendingChange.after === undefined ? '' : JSON.stringify(redact(key, pendingChange.after)),
       };
     if (setBy !== undefined) return { ...entry, source: 'set', reason: setBy };
     return line > 0

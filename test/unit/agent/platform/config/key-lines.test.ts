@@ -115,3 +115,10 @@ test('applies reloadable keys in place, and reports that the other keys need a r
   );
   expect(changes.map(describeChange)).toContain('balance.speed changed from 2 to unset');
 });
+
+test('keeps the token in an eviction notice setting out of the log', () => {
+  const next = parseOrThrow(`${NODE}${TLS}[drain]\nnotice_command = "check --token secret"\n`);
+  expect(changesBetween(parseOrThrow(`${NODE}${TLS}`), next).map(describeChange)).toEqual([
+    'drain.notice_command changed from "" to "(hidden)"',
+  ]);
+});
