@@ -126,6 +126,11 @@ export class Cgroups {
     return this.pathOf(pid)?.startsWith(`${this.idleRoot}/`) === true;
   }
 
+  /** Whether a process is a task that runs in krg's cgroup for tasks, or descends from such a task. */
+  isInTask(pid: number): boolean {
+    return /^tasks(\/|$)/.test(this.nameOf(pid) ?? '');
+  }
+
   make(name: string): string {
     const path = this.path(name);
     mkdirSync(cgroupFile(path), { recursive: true });
@@ -179,14 +184,15 @@ export class Cgroups {
    * Moves a process into the capability record cgroup `name`. The record is created below the process's
    * current cgroup, so that the process is still limited and killed with that cgroup. If the kernel refuses
    * (EBUSY, EOPNOTSUPP, or limits that a user has set), the next ancestor is tried. The last resort is a
-   * cgroup below MOUNT/krg.
+   * cgroup below MOUNT/krg. The descendants of a guest or of a task stay in that guest's or task's cgroup.
    */
   assignRecord(name: string, process: StartedProcess): void {
     const pid = process.outerPid;
     const guest = /^guests\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
-    const entered = this.foreignAncestorsOf(pid).find((parent) =>
-      createAndEnter(join(parent, name), process),
-    );
+    const parents = this.isInTask(pid)
+      ? [this.isIdle(pid) ? this.idlePath('tasks') : this.path('tasks')]
+      : this.foreignAncestorsOf(pid);
+    const entered = parents.find((parent) => createAndEnter(join(parent, name), process));
     if (entered !== undefined) return void this.externalRecordPaths.add(join(entered, name));
     const path = this.make(`${guest ?? 'cap'}/${name}`);
     const previousPath = this.pathOf(pid);

@@ -229,7 +229,7 @@ export class Workstation {
     const cgroup = cgroups.nameOf(pid);
     const guest = guests.ofCgroup(cgroup)?.record;
     const isGuest =
-      cgroup === 'tasks' ||
+      cgroups.isInTask(pid) ||
       cgroups.isIdle(pid) ||
       (guest !== undefined && (guest.filesNode ?? guest.home) !== peers.self.id);
     if (uid === 0 && !isGuest) return undefined;

@@ -98,6 +98,14 @@ test("gives idle priority to another node's task, and to a task that a guest sta
   }
 });
 
+test("keeps a task's child at idle priority when the child runs krgrun", async () => {
+  const task = `import { execSync } from 'node:child_process'; import { defineTask } from 'krg/task';
+    const run = async () => String(execSync('${join(__dirname, '../../../bin/krgrun')} --home grep ^0:: /proc/self/cgroup'));
+    export default defineTask({ init: () => ({}), run });`;
+  const script = `cat >/tmp/child.mjs <<'END'\n${task}\nEND\nkrgrun --node n2 --task /tmp/child.mjs`;
+  expect(await ws.output('n1', 'bert', script)).toMatch(/0::\/krg-idle\/krg\/tasks\/./);
+});
+
 test('refuses a real-time program, which idle priority cannot restrain', async () => {
   const launcher = 'chrt -r 1 setpriv --reuid=bert --regid=bert --init-groups krgrun';
   expect((await ws.exec('n1', 'root', `${launcher} --node n2 true`)).stderr).toContain('real-time-guest');
