@@ -121,7 +121,7 @@ export class Capacity {
 
   /** Returns the memory that stays spare beside the job on a node, once the jobs from before `sinceMs` have ended. */
   reserve(job: QueuedJob, id: number, sinceMs: number): ReservedNode | undefined {
-    const node = this.nodes.find((other) => other.id === id);
+    const node = this.nodes.find((other) => other.id === id && mayUse(job, other));
     const surplusBytes = node === undefined ? -1 : this.emptyBytes(node) - this.requiredBytes(job);
     const laterBytes = this.running
       .filter((run) => run.node === id && run.startedAtMs > sinceMs)

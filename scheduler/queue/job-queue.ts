@@ -38,6 +38,12 @@ const SIGNIFICANT_GROWTH = 1.05;
 /** A job is measured again after a quarter of its age, because young jobs grow fastest, and at least this often. */
 const MAX_MEASUREMENT_INTERVAL_MS = 2000;
 
+/** The delay after a refused placement doubles with each refusal, within these bounds. */
+const MIN_BACKOFF_MS = 25;
+const MAX_BACKOFF_MS = 4000;
+/** A slow refusal delays the job by this multiple of its duration, because no other job starts meanwhile. */
+const SLOW_REFUSAL_FACTOR = 20;
+
 /** A node that is being emptied for a waiting job. */
 interface Reservation {
   readonly job: QueuedJob;
@@ -45,6 +51,7 @@ interface Reservation {
   readonly sinceMs: number;
   /** When the job last seemed to fit on the empty node. */
   fitsAtMs: number;
+  chargedAtMs: number;
 }
 
 export class JobQueue {
@@ -117,6 +124,14 @@ export class JobQueue {
     return isUseful;
   }
 
+  /** Lets the other jobs go ahead of a job that no node has accepted. The attempt began at `sinceMs`. */
+  backOff(pid: number, sinceMs: number, now: number): void {
+    const waiting = this.waiting.get(pid);
+    if (waiting === undefined) return;
+    const delayMs = Math.min(MAX_BACKOFF_MS, Math.max(MIN_BACKOFF_MS, 2 * (waiting.backoff?.delayMs ?? 0)));
+    waiting.backoff = { delayMs, untilMs: now + Math.max(delayMs, SLOW_REFUSAL_FACTOR * (now - sinceMs)) };
+  }
+
   /** Records that another home has accepted the offer of a CPU on `node`. */
   yieldNode(node: number, now: number): void {
     this.yieldedUntilMs.set(node, now + YIELD_MS);
@@ -178,8 +193,9 @@ export class JobQueue {
       .filter(({ reservedNode }) => reservedNode !== 0)
       .map(({ reservedNode, reservedUid }) => ({ id: reservedNode, spareBytes: 0, uid: reservedUid }));
     const gpus = new GpuCapacity(nodes, this.started.values(), now);
+    this.chargeReservation(nodes, now);
     let own = this.checkReservation(capacity, now);
-    for (const head of this.orderedHeads(now)) {
+    for (const head of this.orderedHeads(now).filter((waiting) => !isInBackoff(waiting, now))) {
       const usageMs = this.usageOf(head.job.uid, now);
       if (usageMs >= belowMs) break;
       const others =
@@ -199,6 +215,16 @@ export class JobQueue {
       own = this.checkReservation(capacity, now);
     }
     return undefined;
+  }
+
+  // A CPU that stays free for a job counts as used by the job's user. A user who runs nothing could otherwise keep a
+  // node from everybody else, at no cost in fair share.
+  private chargeReservation(nodes: readonly QueueNode[], now: number): void {
+    if (this.reservation === undefined) return;
+    const { job, node, chargedAtMs } = this.reservation;
+    if (nodes.some(({ id, hasFreeCpu }) => id === node && hasFreeCpu))
+      this.fairShare.charge(job.uid, now - chargedAtMs, now);
+    this.reservation.chargedAtMs = now;
   }
 
   // Ends the reservation if its job no longer fits on the node. Returns the remaining reservation, if any.
@@ -312,7 +338,11 @@ function chooseReservation(
 ): Reservation | undefined {
   const nodes = capacity.nodesToReserveFor(job);
   const node = nodes.find((candidate) => foreign.every(({ id }) => id !== candidate)) ?? nodes[0];
-  return node === undefined ? undefined : { job, node, sinceMs, fitsAtMs: now };
+  return node === undefined ? undefined : { job, node, sinceMs, fitsAtMs: now, chargedAtMs: now };
+}
+
+function isInBackoff({ backoff }: WaitingJob, now: number): boolean {
+  return backoff !== undefined && now < backoff.untilMs;
 }
 
 function isOverdue({ backfillEndMs = Infinity }: WaitingJob, now: number): boolean {

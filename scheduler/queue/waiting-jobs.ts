@@ -15,6 +15,8 @@ export interface WaitingJob {
   readonly links: string;
   backfillEndMs?: number;
   obstacle?: Obstacle;
+  /** Set once every admitted node has refused the job. */
+  backoff?: { readonly delayMs: number; readonly untilMs: number };
 }
 
 interface UserJobs {

@@ -55,17 +55,21 @@ export function withoutPendingRequest(state: SchedulerState, request: PendingReq
 /**
  * Records a refused reservation. For `busy`, the target's reported load is recorded, raised to just above the
  * request's limit if necessary, until a newer report arrives. A target that is unreachable or lacks capacity
- * goes into backoff.
+ * goes into backoff. A target that is too small for a queued job counts as busy, because smaller jobs may fit.
  */
 export function withReservationRefused(
   state: SchedulerState,
-  { to, resources }: PendingRequest,
+  { to, resources, placement }: PendingRequest,
   reply: ReserveReplyEvent,
   now: number,
 ): SchedulerState {
   const { refusalKind = 'busy', runnable } = reply;
+  const mayFitOthers =
+    refusalKind === 'no-room' && placement?.spec.mode === 'queue' && resources.rssBytes > 0;
   const targetRunnable =
-    refusalKind === 'busy' ? Math.max(runnable, resources.limitRunnable + MIN_EXCESS) : undefined;
+    refusalKind === 'busy' || mayFitOthers
+      ? Math.max(runnable, resources.limitRunnable + MIN_EXCESS)
+      : undefined;
   const pid = resources.purpose === 'launch' ? 0 : resources.pid;
   return withRefusal(
     withChanges(state, { lastMigrationAtMs: -Infinity }),

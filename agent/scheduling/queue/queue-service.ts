@@ -270,6 +270,11 @@ export class QueueService {
     return true;
   }
 
+  /** Releases the CPU, memory and GPUs of a job whose start has been refused, even if its process lives on. */
+  abandon({ pid, stat }: NodeProcess): void {
+    if (this.jobs.get(pid)?.startTicks === stat.startTicks) this.forget(pid);
+  }
+
   /** Starts the jobs for which there is capacity. Called periodically. */
   async dispatch(): Promise<void> {
     if (this.adoptedAtMs === undefined || this.isDispatching || !this.hasWaitingJobs) return;
@@ -320,8 +325,13 @@ export class QueueService {
     }
     const rssBytes = Math.floor(requiredBytes / state.config.policy.memoryMargin); // the target adds the margin
     const { pid, ignoresCpu = false } = job;
+    const askedAtMs = performance.now();
     const placement = await this.balancer.place({ mode: 'queue', pid, rssBytes, allow, ignoresCpu });
-    if (placement.nodeId === NO_NODE || this.jobs.get(job.pid) !== tracked) return false;
+    if (this.jobs.get(job.pid) !== tracked) return false;
+    if (placement.nodeId === NO_NODE) {
+      this.queue.backOff(pid, askedAtMs, performance.now());
+      return true;
+    }
     this.queue.start(job, placement.nodeId, performance.now());
     attempt(() => this.runningRecords.write(job.pid, tracked)); // a full disk must not stop the queue
     tracked.grant = { placement, deadlineMs: performance.now() + CLAIM_TIMEOUT_MS };

@@ -122,7 +122,7 @@ export class RunServer {
     private readonly preExecMigrations: PreExecMigrations,
     private readonly restarts: Restarter,
     private readonly callers: Pick<CallerCheck, 'whyConfined'>,
-    private readonly queue: Pick<QueueService, 'lacksMemory' | 'request' | 'requeue'>,
+    private readonly queue: Pick<QueueService, 'abandon' | 'lacksMemory' | 'request' | 'requeue'>,
     private readonly accounting: Pick<JobAccounting, 'start' | 'takeTotals'>,
   ) {}
 
@@ -291,10 +291,10 @@ export class RunServer {
     const isHere = placement.value.node.id === self.id;
     if (!isHere) this.agent.peers.dialRelayEarly(placement.value.node.id, process.pid);
     const denial = await this.whyNotStartable(runRequest, process, cgroupsWarmedUp);
-    if (denial !== undefined) return client.end(answerOf(denial));
+    if (denial !== undefined) return this.refuseStart(client, process, denial);
     if (isHere && runRequest.gpus !== undefined) return this.runWithGpus(client, runRequest, process);
     const allowed = this.grantCapabilities(runRequest, process, runRequest.locked && isHere, sets.value);
-    if (!allowed.ok) return client.end(answerOf(allowed.error));
+    if (!allowed.ok) return this.refuseStart(client, process, allowed.error);
     await this.startAccounting(runRequest, process, isHere);
     await this.registerJobAtHome(runRequest, process);
     if (!isHere) return this.launchRemotely(client, runRequest, process, sets.value, placement.value);
@@ -353,7 +353,7 @@ export class RunServer {
       return this.requeue(client, process, peers.self, { needsMigration: false, refusal: allocation.error });
     allocation.value.settle(); // the process keeps the GPUs from now on, even if the next step throws
     const allowed = this.grantCapabilities(runRequest, process, true, { allow: [peers.self.id] });
-    if (!allowed.ok) return client.end(answerOf(allowed.error));
+    if (!allowed.ok) return this.refuseStart(client, process, allowed.error);
     const cgroup = cgroups.pathOf(outerPid);
     if (cgroup !== undefined && decodeSets(cgroups.recordAt(cgroup))?.ownerPid === pid)
       allocation.value.settle(relative(cgroups.path(''), cgroup));
@@ -401,19 +401,25 @@ export class RunServer {
         : this.runLocally(client, runRequest, process, placement.node.name, failure.refusal);
     if (failure.needsMigration)
       return this.preExecMigrations.start(client, runRequest, process, placement.node.name);
-    client.end(answerOf(failure.refusal));
+    this.refuseStart(client, process, failure.refusal);
+  }
+
+  private refuseStart(client: RunClient, process: NodeProcess, reason: Refusal): void {
+    this.queue.abandon(process);
+    client.end(answerOf(reason));
   }
 
   private requeue(
     client: RunClient,
-    { pid }: NodeProcess,
+    process: NodeProcess,
     node: ClusterNode,
     { needsMigration, refusal }: LaunchFailure,
   ): void {
+    const { pid } = process;
     const { journal, peers } = this.agent;
     const otherNodes = needsMigration ? { allow: [peers.self.id] } : { deny: [node.id] };
     if (!this.queue.requeue(pid, refusal.code === 'gpus-busy' ? ANYWHERE : otherNodes))
-      return client.end(answerOf(refusal));
+      return this.refuseStart(client, process, refusal);
     journal.add('note', `${pid} is queued again instead of starting on ${node.name}: ${refusal.message}`);
     client.end(RUN_QUEUED);
   }

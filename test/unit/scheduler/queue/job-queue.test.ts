@@ -99,6 +99,36 @@ describe('order', () => {
     expect(queue.obstacleOf(blocked)).toEqual({ kind: 'node' });
   });
 
+  test.each([
+    ['prompt', 0, 25],
+    ['slow', 900, 18_900],
+  ])('later jobs go ahead of a job after a %s refusal of its placement', (_, refusedAtMs, retryAtMs) => {
+    const [refused, other] = [submit(), submit({ uid: 2 })];
+    queue.backOff(refused, 0, refusedAtMs);
+    expect([refusedAtMs, retryAtMs - 1, retryAtMs].map((now) => startNext(now))).toEqual([
+      other,
+      undefined,
+      refused,
+    ]);
+  });
+
+  test('a user who keeps an idle node for an oversized job is overtaken by other users', () => {
+    runToEnd({ uid: 2 }, 1, 1000);
+    submit({ declaredBytes: 2000 });
+    for (const now of [0, 30_001]) expect(startNext(now)).toBeUndefined();
+    const victim = submit({ uid: 2, declaredBytes: 1 });
+    expect([startNext(30_002), startNext(35_000)]).toEqual([undefined, victim]);
+  });
+
+  test('a reservation survives while its job may use no node', () => {
+    runToEnd({}, 900);
+    submit({ uid: 2, declaredBytes: 800 });
+    expect(startNext()).toBe(2);
+    submit();
+    for (const now of [0, 30_001]) expect(startNext(now)).toBeUndefined();
+    expect(startNext(30_002, { ...NODE, isBlocked: true })).toBeUndefined();
+  });
+
   test('an exit frees one CPU before the next load report shows it', () => {
     const busy = { ...NODE, hasFreeCpu: false };
     for (let count = 0; count < 3; count++) submit({ declaredBytes: 1 });

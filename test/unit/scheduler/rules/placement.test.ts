@@ -198,3 +198,13 @@ test('places a program only on an allowed node, even if the denied home node has
     expect(findDecision(place(homeDriver(0), { ...AUTO, deny: [1, 2, 4] }), 'reserve').to).toBe(3);
   expect(findDecision(place(homeDriver(2), { ...AUTO, allow: [4] }), 'reserve').to).toBe(4);
 });
+
+test('asks a node again after the node was too small for a queued job', () => {
+  const driver = homeDriver(2, [2]);
+  const large = findDecision(place(driver, { mode: 'queue', rssBytes: GIB }), 'reserve');
+  respond(driver, large, { granted: false, refusalKind: 'no-room' });
+  driver.sampleSecond(busyProcesses(2));
+  driver.receiveLoad(2, 0);
+  expect(driver.state.nodeBackoffs).toEqual(homeDriver(2, [2]).state.nodeBackoffs);
+  expect(kindsOf(place(driver, { mode: 'queue', rssBytes: 0 }, 10))).toContain('reserve');
+});

@@ -16,6 +16,7 @@ import { choosePlacementSource } from '../../../../../agent/scheduling/remote-ex
 import { RunServer } from '../../../../../agent/scheduling/remote-exec/run-server';
 import { decodeControl, type RunOptions } from '../../../../../agent/platform/native/control';
 import { encodeFrame, FRAME, HEADER_BYTES } from '../../../../../agent/platform/native/frames';
+import { ok, refuse, type Result } from '../../../../../proto';
 import { ANYWHERE } from '../../../../../proto/node-sets';
 import { runFrame } from '../../../../helpers/run-options';
 
@@ -34,6 +35,8 @@ const balancer = {
   acceptsProcesses: (id: number) => id !== 5,
 };
 
+const abandon = jest.fn();
+
 afterAll(() => rmSync(state, { recursive: true }));
 
 /**
@@ -43,6 +46,7 @@ afterAll(() => rmSync(state, { recursive: true }));
  */
 async function sendRunRequest(
   sets: Partial<RunOptions>,
+  granted: Result<undefined> = ok(undefined),
 ): Promise<{ readonly reply: Buffer; readonly targets: readonly string[] }> {
   const targets: string[] = [];
   const process = {
@@ -70,7 +74,7 @@ async function sendRunRequest(
   const capabilities = {
     nodeSets: () => ANYWHERE,
     mightUseHomeGpu: () => false,
-    makeMigratable: () => ({ ok: true }),
+    makeMigratable: () => granted,
   };
   const migrateAs = (_actor: object, _pid: number, target: string): Promise<undefined> => (
     targets.push(target),
@@ -85,7 +89,7 @@ async function sendRunRequest(
     new PreExecMigrations(agent as unknown as RootAgentContext, { migrateAs }, {} as never, () => false),
     {} as never,
     {} as never,
-    { lacksMemory: () => false } as never,
+    { lacksMemory: () => false, abandon } as never,
     { start: () => Promise.resolve() } as never,
   );
   let closed: Promise<unknown> | undefined;
@@ -119,6 +123,11 @@ test('refuses when no allowed node accepts the program', async () => {
     /\[no-allowed-node-available\]/,
   );
   expect(targets).toEqual([]);
+});
+
+test('releases what the queue has reserved for a program whose start is refused', async () => {
+  await sendRunRequest({ deny: '1' }, refuse('caller-not-on-node'));
+  expect(abandon).toHaveBeenCalledWith(expect.objectContaining({ pid: PID }));
 });
 
 test('finds the least loaded node relative to CPU count and speed', () => {
