@@ -90,7 +90,6 @@ type Dependencies = Pick<
   | 'table'
 >;
 
-const DETACH_TIMEOUT_MS = 10_000;
 // Free disk space needed for pre-copy, as a multiple of the tree's memory. Pages that change during pre-copy
 // are written again.
 const SPACE_FACTOR_SPLIT = 2;
@@ -294,7 +293,6 @@ export class CheckpointWriter {
     } = this;
     const { pid, generation, kill } = request;
     let tree: FrozenTree | undefined;
-    let resuming: Promise<void> | undefined;
     let memory: PrecopyHelper | undefined;
     this.active.set(pid, { paths, root });
     try {
@@ -324,8 +322,8 @@ export class CheckpointWriter {
       const { manifest, guestManifest } = dumped.value;
       assertTreeOwner(request.actor, pid, userOf(manifest));
       let downtimeMs = 0;
-      await completeImages(paths, manifest, () => {
-        if (!kill && tree !== undefined) resuming = sourceOutcome.rollBack(tree);
+      await completeImages(paths, manifest, async () => {
+        if (!kill && tree !== undefined) await sourceOutcome.rollBack(tree);
         if (!kill) tree = undefined;
         downtimeMs = performance.now() - freezeStartMs;
       });
@@ -339,7 +337,7 @@ export class CheckpointWriter {
       await destination.commit(paths, guestManifest && { ...guestManifest, precopyRounds });
       if (tree !== undefined) {
         // lets the guest's shim report the exit to the home node
-        if (!tree.record.isOriginal) agent.guests.get(pid)?.resumeStreams();
+        if (!tree.record.isOriginal) await agent.guests.get(pid)?.resumeStreams();
         const members = tree.record.processes.map(({ outerPid }) => outerPid);
         // Processes in the guest's cgroup that were not checkpointed keep running.
         agent.guests.leaveBehind({ pid, generation }, members);
@@ -353,7 +351,7 @@ export class CheckpointWriter {
         noPrecopyReason,
       });
     } finally {
-      await (tree === undefined ? resuming : sourceOutcome.rollBack(tree));
+      if (tree !== undefined) await sourceOutcome.rollBack(tree);
       this.active.delete(pid);
       this.warmWorkers.drop(pid);
       await memory?.stop();
@@ -392,7 +390,7 @@ export class CheckpointWriter {
     await disconnectSyslog(agent, facts);
     const streams = tree.record.isOriginal
       ? undefined
-      : await agent.guests.get(pid)?.detachStreams(DETACH_TIMEOUT_MS);
+      : await agent.guests.get(pid)?.detachStreams();
     const threads = await readWaits(
       agent,
       facts.processes.map(({ outerPid }) => outerPid),

@@ -128,10 +128,10 @@ export function backupsPath({ complete }: Pick<CheckpointPaths, 'complete'>): st
 export async function completeImages(
   { images, complete }: CheckpointPaths,
   manifest: Manifest,
-  resumeProgram: () => void = () => undefined,
+  resumeProgram?: () => Promise<void>,
 ): Promise<void> {
   await rename(images, complete);
-  resumeProgram();
+  await resumeProgram?.();
   const stored = { ...manifest, command: manifest.command.slice(0, MAX_COMMAND_LENGTH) };
   await writeFile(join(complete, MANIFEST_FILE), `${JSON.stringify(stored, null, 1)}\n`, { mode: 0o600 });
 }

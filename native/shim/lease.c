@@ -63,6 +63,10 @@ void lease_enforce(struct lease *lease) {
     set_frozen(lease, true);
 }
 
+void lease_yield_to_dump(struct lease *lease) {
+    if (lease->frozen) set_frozen(lease, false);
+}
+
 bool lease_outlasts(const struct lease *lease, long long duration_ms) {
     return !lease->granted || boot_ms() + duration_ms < lease->expires_ms;
 }

@@ -26,6 +26,12 @@ void lease_handle(struct lease *lease, const struct frame *frame);
 /* Freezes the job if the lease has expired. */
 void lease_enforce(struct lease *lease);
 
+/*
+ * Lifts the lease's freeze, because CRIU would wait for the frozen cgroup. The agent must have frozen the parent
+ * cgroup, and must not thaw that cgroup before the next lease_enforce().
+ */
+void lease_yield_to_dump(struct lease *lease);
+
 /* Queues a renewal request if one is due. Call only while the link to the home node is up. */
 void lease_renew(struct lease *lease, struct connection *connection);
 

@@ -406,14 +406,19 @@ static void handle_detach(struct shim *shim) {
         relay->streams.ready = false;
         unlink_streams(&relay->streams);
         drain_streams(&shim->ends, &relay->streams);
+        lease_yield_to_dump(&shim->lease);
         shim->phase = PHASE_DETACHED;
     }
     send_state(relay);
 }
 
+/* The agent thaws the guest after the reply, RUNNING, so an expired lease must be in force by then. */
 static void handle_reattach(struct shim *shim) {
     struct relay *relay = &shim->relay;
-    if (shim->phase != PHASE_DETACHED) return;
+    if (shim->phase != PHASE_RUNNING && shim->phase != PHASE_DETACHED) return;
+    lease_enforce(&shim->lease);
+    shim->phase_sent = false;
+    if (shim->phase == PHASE_RUNNING) return;
     for (int i = 0; i < relay->streams.count; i++) relay->streams.channels[i].receiver.drained = 0;
     relay->paused = false;
     relay->streams.ready = true;

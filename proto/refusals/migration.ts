@@ -44,13 +44,6 @@ export const MIGRATION_REFUSALS = {
     summary: 'During a memory shortage, the memory guard decides which jobs migrate.',
     remedy: 'The scheduler tries again later.',
   },
-  'lease-expired': {
-    kind: 'busy',
-    message: ({ pid, node }: { pid: number; node: string }) =>
-      `process ${pid} is frozen on ${node} until its home node renews its lease`,
-    summary: 'A job has had no contact with its home node for 20 s.',
-    remedy: 'Retry in a moment.',
-  },
   'still-frozen': {
     kind: 'busy',
     message: ({ pid, node }: { pid: number; node: string }) =>

@@ -127,7 +127,6 @@ function thawUnrecordedCgroups(
     const path = guests.cgroupOf(guest.record);
     if (recordedPaths.has(path) || guest.isSuspended) continue;
     Cgroups.thaw(path);
-    guest.resumeStreams();
   }
 }
 

@@ -172,7 +172,6 @@ export async function freezeTree(
   }
   // A tree that was held must run for the probe, and so that its threads are frozen at a known time.
   if (tree.hold === 'taken-over') Cgroups.thaw(tree.freezeCgroup);
-  assertNoExpiredLease(agent, tree, root);
   const recheckLandlock = await checkForLandlock(agent, root);
   const freeze = (): Promise<void> => freezeWhenDumpable(agent, tree, root);
   const thaw = (): void => thawBriefly(agent, tree.freezeCgroup, root);
@@ -180,16 +179,7 @@ export async function freezeTree(
   if (findLock !== undefined) await freezeWithoutLocks(root, { freeze, thaw }, findLock);
   if (tree.record.isOriginal) inheritOrigins(agent.table, frozen, tree, root);
   recheckLandlock();
-  assertNoExpiredLease(agent, tree, root);
   stepTimer?.end('freeze');
-}
-
-// When a job's lease expires, the shim freezes the cgroup below the guest's. CRIU would wait for that cgroup, and
-// the home node cannot renew the lease during a dump.
-function assertNoExpiredLease({ cgroups, peers }: Dependencies, tree: FrozenTree, root: NodeProcess): void {
-  const path = tree.record.isOriginal ? undefined : cgroups.pathOf(root.outerPid);
-  if (path !== undefined && path !== tree.freezeCgroup && Cgroups.isFrozenItself(path))
-    throw new RefusalError(refusal('lease-expired', { pid: root.pid, node: peers.self.name }));
 }
 
 // Moves all processes of the tree into the freeze cgroup. New children inherit the cgroup of their parent, so

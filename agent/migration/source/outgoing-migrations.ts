@@ -99,7 +99,6 @@ type Dependencies = Pick<
   | 'table'
 >;
 
-const DETACH_TIMEOUT_MS = 10_000;
 const DUMP_WAIT_TIMEOUT_MS = 3000; // shorter than the home node's 5 s RPC timeout
 
 /**
@@ -347,6 +346,7 @@ export class OutgoingMigrations {
     const homeLockQuery = new HomeLockQuery(this.agent, root);
     const findLock = await createBlockingLockFinder(this.agent, root, lockServer, homeLockQuery);
     await freezeTree(this.agent, this.frozen, tree, root, stepTimer, findLock);
+    await this.agent.failpoints.trigger('source-detaching');
     // The latest time that the tree can have seen. A later reading could make the target replace its shim.
     const clocks = clocksOf(root.outerPid);
     homeLockQuery.prefetch(); // runs concurrently with the preflight checks
@@ -539,7 +539,7 @@ export class OutgoingMigrations {
   private drainStreams(tree: FrozenTree): Promise<Buffer> {
     const noState = Promise.resolve(Buffer.alloc(0));
     if (tree.record.isOriginal) return noState;
-    const draining = this.agent.guests.get(tree.record.pid)?.detachStreams(DETACH_TIMEOUT_MS) ?? noState;
+    const draining = this.agent.guests.get(tree.record.pid)?.detachStreams() ?? noState;
     draining.catch(() => undefined); // awaited after the preflight checks
     return draining;
   }

@@ -219,16 +219,27 @@ async function runPreDumpRound(
   mkdirSync(directory, { mode: 0o700 });
   // Started before the freeze, to keep the freeze short.
   const worker = startWorker(agent, context.root.kind === 'guest');
+  const guest = tree.record.isOriginal ? undefined : agent.guests.get(tree.record.pid);
+  const thaw = async (): Promise<number> => {
+    await guest?.resumeStreams();
+    Cgroups.thaw(tree.freezeCgroup);
+    return performance.now();
+  };
+  let thawing: Promise<number> | undefined;
   let releasedAtMs: number;
   try {
     await freezeOutsideTimedWait(agent, context);
     await assertMayPreDump(agent, context);
-    releasedAtMs = await preDump(context, worker, round, directory);
+    await guest?.detachStreams(); // keeps a job's lease from freezing the tree under CRIU
+    await preDump(context, worker, round, directory, () => {
+      thawing = thaw();
+      thawing.catch(() => undefined); // awaited below
+    });
   } catch (error) {
     worker.stop();
     throw error;
   } finally {
-    Cgroups.thaw(tree.freezeCgroup);
+    releasedAtMs = await (thawing ?? thaw());
   }
   const bytes = readDumpedBytes(directory);
   if (bytes === undefined) throw new Error('CRIU wrote no statistics for the round');
@@ -273,21 +284,18 @@ async function freezeOutsideTimedWait(
   throw new Error('the main thread is always in a timed wait, which a pre-copy round would interrupt');
 }
 
-// Runs CRIU's pre-dump, and resolves when the images are complete. Thaws the tree as soon as CRIU has
-// detached, which happens before CRIU reads the pages. Returns the time of the thaw.
+// Runs CRIU's pre-dump, and resolves when the images are complete. Calls `onDetached` as soon as CRIU has
+// detached, which happens before CRIU reads the pages.
 async function preDump(
   { frozen, tree, root, owner }: PrecopyContext,
   worker: CriuWorker,
   round: number,
   directory: string,
-): Promise<number> {
+  onDetached: () => void,
+): Promise<void> {
   const pid = root.kind === 'guest' ? root.pid : root.outerPid;
   const previous = previousRound(round);
-  let releasedAtMs: number | undefined;
-  const stop = onCriuDetached(directory, () => {
-    releasedAtMs = performance.now();
-    Cgroups.thaw(tree.freezeCgroup);
-  });
+  const stop = onCriuDetached(directory, onDetached);
   const status = await withFreezerLink(frozen, tree, (freezeCgroup) =>
     worker.request(preDumpRequest({ pid, directory, freezeCgroup, previous, owner }), ROUND_TIMEOUT_MS),
   ).finally(stop);
@@ -295,7 +303,6 @@ async function preDump(
     throw new Error(
       `CRIU: ${firstError(preDumpLog(directory)) ?? `criu pre-dump exited with status ${status ?? 'unknown'}`}`,
     );
-  return releasedAtMs ?? performance.now();
 }
 
 function startWorker(

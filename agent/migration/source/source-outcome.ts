@@ -58,18 +58,16 @@ export class SourceOutcome {
 
   /**
    * Resumes a frozen tree on this node. The caller must know that the migration is not committed and never
-   * will be. Resolves once the tree runs, so that a reply sent afterward lets the next migration start. A
-   * tree without socket files resumes before this method returns.
+   * will be. Resolves once the tree runs, so that a reply sent afterward lets the next migration start.
    *
    * Never rejects: after a failure, the in-doubt resolver retries.
    */
   async rollBack(tree: FrozenTree): Promise<void> {
-    const { pid, sockets } = tree.record;
+    const { isOriginal, pid, sockets } = tree.record;
+    tree.phase = 'ending';
     try {
-      if (sockets !== undefined) {
-        tree.phase = 'ending';
-        await settleSocketFiles(this.agent, tree, 'restore');
-      }
+      if (sockets !== undefined) await settleSocketFiles(this.agent, tree, 'restore');
+      if (!isOriginal) await this.agent.guests.get(pid)?.resumeStreams();
       this.resumeLocally(tree);
     } catch (error) {
       this.agent.log.error({ pid, error: String(error) }, 'cannot resume a process tree');
@@ -79,7 +77,7 @@ export class SourceOutcome {
   }
 
   private resumeLocally(tree: FrozenTree): void {
-    const { isOriginal, origins, pid } = tree.record;
+    const { isOriginal, origins } = tree.record;
     this.restoreInterruptedWaits(tree);
     if (isOriginal) {
       for (const member of Cgroups.membersOf(tree.freezeCgroup)) {
@@ -88,7 +86,6 @@ export class SourceOutcome {
       }
     }
     Cgroups.thaw(tree.freezeCgroup);
-    if (!isOriginal) this.agent.guests.get(pid)?.resumeStreams();
     this.frozen.forget(tree);
   }
 

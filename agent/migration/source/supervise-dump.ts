@@ -41,10 +41,12 @@ export async function superviseDump<T>(
   }
 }
 
-// The home node has not seen a guest's crash, because the guest's streams are detached until the rollback.
+// The home node has not seen a guest's crash, because no relay is attached until the rollback.
 async function loseDamagedJob({ guests, remoteTrees }: Dependencies, tree: FrozenTree): Promise<void> {
   const { pid, isOriginal, processes } = tree.record;
   const guest = isOriginal ? undefined : guests.get(pid);
+  // CRIU has left the guest thawed, so only the shim can keep a job without a lease from running.
+  await guest?.resumeStreams();
   const pids = processes.map((process) => process.pid);
   const isJob = guest?.isRestartable === true || pids.some(remoteTrees.hasJobCheckpoint);
   if (!isJob || !(await awaitCrash(processes))) return;

@@ -19,6 +19,7 @@ import { RelayWindow } from './relay-window';
 
 /** Sizes the queue for the shim. More channels with full windows only cause a retransmission. */
 const BUSY_CHANNELS = 4;
+const SHIM_TIMEOUT_MS = 10_000;
 /** The frames that the death of a tree causes. */
 const END_FRAMES: ReadonlySet<number> = new Set([FRAME.eof, FRAME.hup, FRAME.exit]);
 
@@ -147,25 +148,37 @@ export class Guest extends EventEmitter<GuestEvents> {
   /**
    * Stops the streams of the frozen tree and returns their state as STATE frames. The streams can then
    * continue on another node, or on this node after resumeStreams().
+   *
+   * Until resumeStreams(), the shim does not enforce a job's lease, so that CRIU can run code in the job. The
+   * caller must keep the tree frozen for that long.
    */
-  async detachStreams(timeoutMs: number): Promise<Buffer> {
+  async detachStreams(): Promise<Buffer> {
     this.detachRelay();
     const frames: Buffer[] = [];
     const answer = this.shim.until((frame) => {
       if (!isStateFrame(frame)) return false;
       frames.push(encodeFrame(frame.type, frame.payload));
       return frame.type === FRAME.stateEnd;
-    }, timeoutMs);
+    }, SHIM_TIMEOUT_MS);
     this.shim.send(FRAME.detach);
     await answer;
     return Buffer.concat(frames);
   }
 
   /**
-   * Lets the streams continue on this node after a failed migration, once the home node reattaches the relay.
+   * Lets the streams continue on this node after a dump, once the home node reattaches the relay. The tree may be
+   * thawed when the promise resolves, because the shim has then frozen a job whose lease has expired.
+   *
+   * @throws if the shim does not reply
    */
-  resumeStreams(): void {
+  async resumeStreams(): Promise<void> {
+    if (this.relay !== undefined) return; // The streams are not detached.
+    const running = this.shim.expect([FRAME.running], SHIM_TIMEOUT_MS);
     this.shim.send(FRAME.reattach);
+    // A tree whose shim has exited is killed.
+    await running.catch((error: unknown) => {
+      if (!this.shim.closed) throw error;
+    });
   }
 
   /** Tells the shim to exit silently, because no process of the tree is left on this node. */

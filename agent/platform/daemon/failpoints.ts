@@ -25,6 +25,7 @@ export type Failpoint =
   | 'launch-done'
   | 'requester-reserved'
   | 'source-round'
+  | 'source-detaching'
   | 'source-frozen'
   | 'source-dumped'
   | 'source-sent'

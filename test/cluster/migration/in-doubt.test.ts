@@ -257,27 +257,3 @@ describe('a child of the restored tree is killed on the target', () => {
     await shell.waitForOutput(/^status \d+$/m, 60_000);
   }, 120_000);
 });
-
-test('refuses to dump a guest that is frozen as after the expiry of its lease', async () => {
-  const shell = lab.spawn('n1', [
-    'krgrun',
-    '--node',
-    'n2',
-    'sh',
-    '-c',
-    'echo "pid $$"; read -r line; echo intact',
-  ]);
-  const [, pid = ''] = await shell.waitForOutput(/^pid (\d+)\n/);
-  const setFrozen = (value: number): Promise<string> =>
-    lab.output('n2', [
-      'sh',
-      '-c',
-      `echo ${value} | tee $(findmnt -nt cgroup2 -o target | head -1)/krg/guests/${pid}.*/*/cgroup.freeze`,
-    ]);
-  await setFrozen(1);
-  expect((await lab.exec('n1', ['migrate', pid, 'n3'])).stderr).toContain('[lease-expired]');
-  await setFrozen(0);
-  await migrateTo(lab, Number(pid), 'n3');
-  shell.stdin.write('\n');
-  await shell.waitForOutput(/^intact$/m);
-}, 120_000);
