@@ -262,6 +262,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
       (krgrun) => readTaskCredentials(cgroups, krgrun),
     ),
   };
+  agent.guests.nodeId = agent.peers.self.id;
   agent.guests.findHelperFailure = (sandbox, isRestartable) => sandboxes.findFailure(sandbox, isRestartable);
   sandboxes.onHelperExit = (id) => agent.guests.onHelperExit(id);
   agent.remoteTrees.barriersOf = (record) => relayBarriers(agent, record);

@@ -336,8 +336,9 @@ export class CheckpointWriter {
       if (noSpaceRefusal !== undefined) return { ok: false, error: noSpaceRefusal };
       await destination.commit(paths, guestManifest && { ...guestManifest, precopyRounds });
       if (tree !== undefined) {
-        // lets the guest's shim report the exit to the home node
-        if (!tree.record.isOriginal) await agent.guests.get(pid)?.resumeStreams();
+        const guest = tree.record.isOriginal ? undefined : agent.guests.get(pid);
+        if (guest !== undefined) guest.isKillRequested = true;
+        await guest?.resumeStreams(); // lets the guest's shim report the exit to the home node
         const members = tree.record.processes.map(({ outerPid }) => outerPid);
         // Processes in the guest's cgroup that were not checkpointed keep running.
         agent.guests.leaveBehind({ pid, generation }, members);
@@ -388,9 +389,7 @@ export class CheckpointWriter {
       checkCheckpointable(pid, root, facts, files) ?? dumpOwnerReason(tree, toOwner(facts.user), owner);
     if (preflightRefusal !== undefined) return { ok: false, error: preflightRefusal };
     await disconnectSyslog(agent, facts);
-    const streams = tree.record.isOriginal
-      ? undefined
-      : await agent.guests.get(pid)?.detachStreams();
+    const streams = tree.record.isOriginal ? undefined : await agent.guests.get(pid)?.detachStreams();
     const threads = await readWaits(
       agent,
       facts.processes.map(({ outerPid }) => outerPid),

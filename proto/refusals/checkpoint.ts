@@ -106,7 +106,8 @@ export const CHECKPOINT_REFUSALS = {
       `the job was lost on ${node} (${reason}), and its parent has seen it killed`,
     advice: ({ directory }: { directory: string }) =>
       `The checkpoints are kept. Check the job's files, which are not rolled back, and run \`restart ${directory}\` as root.`,
-    summary: "A lost job cannot restart under its parent, and is root's, has lost its cgroup or runs again.",
+    summary:
+      "A lost job cannot restart under its parent, and is root's, was killed, has lost its cgroup or runs again.",
     remedy: "Check the job's files, and restart the job as root with `restart`.",
   },
   'job-tainted': {

@@ -19,7 +19,7 @@ import { ThreadResolver } from '../../migration/trees/thread-resolver';
 
 type Dependencies = Pick<
   AgentContext,
-  'fileServers' | 'guestNamespace' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+  'fileServers' | 'guestNamespace' | 'guests' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
 >;
 
 const PROCESS_CONTROL_TIMEOUT_MS = 5_000;
@@ -132,6 +132,8 @@ export class Signals {
         if (kernelId !== undefined) kernelIds.set(target, kernelId);
       }
       if (kernelIds.size === 0) continue;
+      if (action === 'kill' && request.value === constants.signals.SIGKILL)
+        for (const { id } of kernelIds.keys()) this.announceKill(id, actor.uid);
       const helperResults = await this.runProcessControl(request, kind, [...kernelIds.values()]);
       for (const [target, result] of zipResults([...kernelIds.keys()], helperResults))
         results.set(target, result);
@@ -139,6 +141,13 @@ export class Signals {
     // Propagate the new priorities from the deputies to the migrated processes before reporting success.
     if (action === 'renice') await this.priorities.poll();
     return { results: targets.map((target) => resultOf(results, target)) };
+  }
+
+  // A process group that a guest has created has no deputy, so its SIGKILL does not come through the home node.
+  private announceKill(pid: number, actorUid: number): void {
+    const guest = this.agent.guests.get(pid);
+    if (guest !== undefined && (actorUid === 0 || actorUid === this.agent.table.byPid(pid)?.uid))
+      guest.isKillRequested = true;
   }
 
   private kernelIdOf({ kind, id }: ControlTarget__Output): number | undefined {

@@ -65,6 +65,8 @@ export interface LossRecord {
   readonly timeMs?: number;
   /** True if the user has started the job's command again, so that a restart would do the work twice. */
   readonly isRerun?: boolean;
+  /** True if the job was killed, as by the OOM killer. A restart at home would probably end in the same way. */
+  readonly wasKilled?: boolean;
 }
 
 export class JobStore {

@@ -34,6 +34,7 @@ import { readBootId } from '../../platform/linux/proc/machine';
 import { readStat, readStatus } from '../../platform/linux/proc/proc';
 import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import { MAX_RESTARTS_AFTER_KILLS } from '../../migration/recovery/failover';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { CapabilityChanger } from '../../migration/common/operations';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
@@ -190,7 +191,7 @@ export class Jobs {
   private onTreeLost(tree: RemoteTree, reason: string): void {
     const { fileServers, log, remoteTrees } = this.agent;
     const { pid, pids, node, fileServer } = tree.record;
-    const jobs = this.markAllLost(pids, node, reason);
+    const jobs = this.markAllLost(pids, node, reason, tree.wasKilled);
     // A running neighbor shows that the remote node has killed the tree.
     if (jobs.length === 0 || fileServer === undefined || remoteTrees.neighborsOf(tree).length > 0) return;
     const fencing = fileServers
@@ -200,9 +201,9 @@ export class Jobs {
   }
 
   // Returns the jobs among the processes.
-  private markAllLost(pids: readonly number[], node: number, reason: string): Job[] {
+  private markAllLost(pids: readonly number[], node: number, reason: string, wasKilled = false): Job[] {
     const jobs = pids.flatMap((pid) => this.jobs.get(pid) ?? []).filter(({ state }) => state !== 'pending');
-    const loss = { node: this.agent.peers.name(node), reason, timeMs: Date.now() };
+    const loss = { node: this.agent.peers.name(node), reason, timeMs: Date.now(), wasKilled };
     for (const job of jobs) this.markLost(job, loss);
     return jobs;
   }
@@ -529,8 +530,8 @@ export class Jobs {
     return bootId === this.bootId ? cgroup : undefined;
   }
 
-  // Reports a lost job that only a person may restart: a job of root's, a job whose cgroup is gone, or a job
-  // whose command runs again because the parent has seen the job die.
+  // Reports a lost job that only a person may restart: a job of root's, a job whose cgroup is gone, a killed
+  // job, or a job whose command runs again because the parent has seen the job die.
   private async needsDecision(job: Job, checkpoints: readonly StoredCheckpoint[]): Promise<boolean> {
     if (job.loss === undefined) return false;
     await job.fencing;
@@ -539,7 +540,7 @@ export class Jobs {
     const cgroup = this.restartCgroupOf(job.record);
     const mayRestart =
       checkpoints.at(-1)?.manifest.user !== null && (cgroup === undefined || existsSync(cgroup));
-    if (job.loss.isRerun !== true && mayRestart) return false;
+    if (job.loss.isRerun !== true && job.loss.wasKilled !== true && mayRestart) return false;
     const directory = join(this.store.directoryOf(job.record), String(job.record.pid));
     this.recordFailure(job, refusal('job-lost', { ...job.loss, directory }));
     return true;
@@ -619,7 +620,14 @@ export class Jobs {
       checkpointAgeMs: lastCheckpointMs === 0 ? 0 : Math.max(1, now.unixMs - lastCheckpointMs),
       nextCheckpointMs: Math.max(1, plan.dueMs - now.ms),
       state: waitReason === undefined ? job.state : 'waiting',
-      reason: waitReason ?? job.reason,
+      reason: waitReason ?? [this.describeKills(record), job.reason].filter(Boolean).join('; '),
     };
+  }
+
+  private describeKills({ pid }: JobRecord): string {
+    const kills = this.agent.remoteTrees.findByProcess(pid)?.record.kills;
+    if (kills === undefined || kills.count > MAX_RESTARTS_AFTER_KILLS) return '';
+    const node = this.agent.peers.name(kills.node);
+    return `killed on ${node} (${kills.reason}): restart ${kills.count} of at most ${MAX_RESTARTS_AFTER_KILLS}`;
   }
 }

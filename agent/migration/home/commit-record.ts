@@ -130,7 +130,7 @@ function restartFields(
 
 type CarriedFields = Pick<
   HomeRecord,
-  'migrationId' | 'pids' | 'unreportedKills' | 'channels' | 'outerPids' | 'killed'
+  'migrationId' | 'pids' | 'unreportedKills' | 'channels' | 'outerPids' | 'killed' | 'kills'
 >;
 
 function initialFields(
@@ -164,6 +164,7 @@ function carriedFields(agent: Dependencies, previousRecord: HomeRecord): Carried
     pids: processes,
     unreportedKills,
     killed = [],
+    kills,
     outerPids,
   } = agent.remoteTrees.get(previousRecord.pid)?.record ?? previousRecord;
   return {
@@ -171,6 +172,7 @@ function carriedFields(agent: Dependencies, previousRecord: HomeRecord): Carried
     pids: processes,
     unreportedKills: unreportedKills ?? [],
     ...(killed.length === 0 ? {} : { killed }),
+    ...(kills === undefined ? {} : { kills }),
     ...(outerPids === undefined ? {} : { outerPids }),
     channels: previousRecord.channels,
   };

@@ -13,6 +13,8 @@ import type { AgentContext } from '../../context';
 
 const INITIAL_BACKOFF_MS = 5000;
 const MAX_BACKOFF_MS = 600_000;
+/** A job that needs more memory than any node has, or that kills itself, would otherwise restart forever. */
+export const MAX_RESTARTS_AFTER_KILLS = 3;
 
 /** The backoff state of the restart attempts from one checkpoint. */
 interface RestartBackoff {
@@ -51,6 +53,7 @@ export class Failover {
   tryRestart(tree: RemoteTree, reason: string): boolean {
     const { pid, pids: processes, checkpoint } = tree.record;
     if (!allowsFailover(checkpoint) || !processes.includes(pid) || this.unrecoverable.has(tree)) return false;
+    if ((tree.record.kills?.count ?? 0) > MAX_RESTARTS_AFTER_KILLS) return false;
     // A checkpoint or migration was in progress and will fail soon. Try again afterward.
     if (this.agent.remoteTrees.locate(pid).migrating) return true;
     const earlier = this.backoffs.get(tree);

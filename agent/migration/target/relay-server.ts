@@ -70,12 +70,14 @@ async function attach(
   }
   const refusal = await incomingMigrations.resume(ref);
   const guest = agent.guests.get(pid);
+  const how = agent.guests.killOf(ref);
+  if (how !== undefined) return refuseRelay(relay, 'killed', how);
   if (verdict === 'gone' || refusal !== undefined || guest?.record.generation !== generation)
     return refuseRelay(relay, true, `${name} has no guest ${pid} of generation ${generation}`);
   if (!relay.closed) guest.attach(relay); // A closed relay must not replace a working relay.
 }
 
-function refuseRelay(relay: RelaySocket, isGone: boolean, message: string): void {
+function refuseRelay(relay: RelaySocket, isGone: boolean | 'killed', message: string): void {
   relay.send(FRAME.refused, encodeRefused(isGone, message));
   relay.finish();
 }

@@ -6,6 +6,7 @@ import { cannotAccept, cannotMigrate, refusal, refused } from '../../../proto/er
 import type { AgentContext } from '../../context';
 import { explainFailure } from '../../platform/criu/criu';
 import type { Cgroups } from '../../platform/linux/cgroups';
+import { readOomKills } from '../../platform/linux/proc/machine';
 import { isDying } from '../../platform/linux/proc/process-ref';
 import type { InheritedFile } from '../../platform/criu/image-root-opened';
 import { prepareImages } from './prepare-images';
@@ -228,6 +229,7 @@ function buildGuestRecord(
     usageBefore: description.guestUsage,
     startTimeMs: description.startTimeMs,
     arrivedMs: Date.now(),
+    oomKillsBefore: readOomKills(),
     pids: processes,
     channels,
   };

@@ -10,6 +10,7 @@ import {
   FRAME,
   isEndToEnd,
   isStateFrame,
+  readExit,
   type ReceivedFrame,
 } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
@@ -19,6 +20,8 @@ import { RelayWindow } from './relay-window';
 
 /** Sizes the queue for the shim. More channels with full windows only cause a retransmission. */
 const BUSY_CHANNELS = 4;
+/** More end frames than any tree has channels and processes. */
+const MAX_DEFERRED_FRAMES = 4096;
 const SHIM_TIMEOUT_MS = 10_000;
 /** The frames that the death of a tree causes. */
 const END_FRAMES: ReadonlySet<number> = new Set([FRAME.eof, FRAME.hup, FRAME.exit]);
@@ -26,11 +29,19 @@ const END_FRAMES: ReadonlySet<number> = new Set([FRAME.eof, FRAME.hup, FRAME.exi
 /** Returns which of a sandbox's helpers has died, if a guest cannot continue without that helper. */
 export type HelperCheck = (sandbox: SandboxRecord, isRestartable: boolean) => string | undefined;
 
+/** What a guest needs to tell a kill of a job from the job's exit; see job-kills.ts. */
+export interface KillCheck {
+  isRootRunning(record: GuestRecord): boolean;
+  describeKill(record: GuestRecord, status: number): string | undefined;
+}
+
 interface GuestEvents {
   /** The tree is lost, because the shim exited or CRIU failed while resuming the tree. */
   lost: [why: string];
   /** The tree must be killed, because a helper on which the tree depends has died. */
   broken: [why: string];
+  /** The root of a job was killed, as by the OOM killer. The rest of the tree must be killed too. */
+  killed: [how: string];
 }
 
 /** A migrated process tree that runs on this node. */
@@ -39,6 +50,12 @@ export class Guest extends EventEmitter<GuestEvents> {
   private isClosing = false;
   /** True once the home node has offered a lease, which shows that the tree can restart from a checkpoint. */
   isRestartable = false;
+  /** True if krg kills the root at its user's request, so that the death ends a job. */
+  isKillRequested = false;
+  /** The wait status of the root process, once the shim has reported the exit. */
+  private rootStatus: number | undefined;
+  /** The end frames that wait for `rootStatus`. */
+  private deferredFrames: ReceivedFrame[] = [];
   /** The peak memory that wait4(2) has reported for the root process. 0 until that process exits. */
   exitPeakBytes = 0;
   /** True if the shim's frames are being dropped until post-copy has succeeded. */
@@ -56,12 +73,13 @@ export class Guest extends EventEmitter<GuestEvents> {
     public record: GuestRecord,
     readonly shim: NativeLink,
     private readonly findHelperFailure: HelperCheck,
+    private readonly killCheck?: KillCheck,
   ) {
     super();
     this.toShim = new RelayWindow(shim, BUSY_CHANNELS, () => this.detachRelay());
     shim.on('frame', (frame) => {
       if (frame.type === FRAME.failed) this.emit('lost', 'CRIU failed to resume the process');
-      else if (frame.type === FRAME.status) this.recordPeak(frame);
+      else if (frame.type === FRAME.status) this.onStatus(frame);
       else this.onShimFrame(frame);
     });
     shim.on('close', () => {
@@ -69,9 +87,16 @@ export class Guest extends EventEmitter<GuestEvents> {
     });
   }
 
-  private recordPeak({ payload }: ReceivedFrame): void {
-    const peakKib = attempt(() => decodeControl('ProcessStatus', payload).peakKib) ?? 0;
-    this.exitPeakBytes = Math.max(this.exitPeakBytes, 1024 * peakKib);
+  private onStatus({ payload }: ReceivedFrame): void {
+    const status = attempt(() => decodeControl('ProcessStatus', payload));
+    this.exitPeakBytes = Math.max(this.exitPeakBytes, 1024 * (status?.peakKib ?? 0));
+    if (status !== undefined) this.onProcessExit(status.pid, status.waitStatus);
+  }
+
+  private onProcessExit(pid: number, status: number): void {
+    if (pid !== this.record.pid) return;
+    this.rootStatus = status;
+    for (const frame of this.deferredFrames.splice(0)) this.onShimFrame(frame);
   }
 
   /** Attaches a relay from the home node, and drops any previous relay. */
@@ -96,6 +121,7 @@ export class Guest extends EventEmitter<GuestEvents> {
     this.relay = undefined;
     this.detachedSinceMs = awakeMs();
     this.isWithholding = false;
+    this.deferredFrames = []; // the shim repeats these frames on the next relay
     this.shim.resume();
     this.shim.send(FRAME.unlink);
   }
@@ -105,6 +131,8 @@ export class Guest extends EventEmitter<GuestEvents> {
   }
 
   private onShimFrame(frame: ReceivedFrame): void {
+    const exit = frame.type === FRAME.exit ? attempt(() => readExit(frame)) : undefined;
+    if (exit !== undefined && this.rootStatus === undefined) this.onProcessExit(exit.pid, exit.status);
     if (this.relay === undefined || !isEndToEnd(frame)) return;
     // The tree can notice a helper's death before the agent does. The home node must not take the resulting
     // exit for the program's own, and a job's error messages must not reach the output that a restart
@@ -112,7 +140,27 @@ export class Guest extends EventEmitter<GuestEvents> {
     const mayShowFailure = END_FRAMES.has(frame.type) || (this.isRestartable && frame.type === FRAME.data);
     if (mayShowFailure && !this.checkHelpers()) return;
     if (this.awaitsPostcopy(frame)) this.isWithholding = true;
+    else if (END_FRAMES.has(frame.type) && this.interceptKill(frame)) return;
     else if (!this.relay.forward(frame)) this.shim.pause();
+  }
+
+  // Returns true if the end frame may be the result of a kill, and must not reach the home node, where the frame
+  // would close a stream that the restarted job needs. A dying process closes its streams before its status is
+  // known, so the frame may have to wait for that status.
+  private interceptKill(frame: ReceivedFrame): boolean {
+    const { killCheck, record, rootStatus } = this;
+    if (!killCheck || !this.isRestartable || this.isKillRequested || record.rootEnded === true) return false;
+    if (rootStatus === undefined) {
+      if (this.deferredFrames.length === 0 && killCheck.isRootRunning(record)) return false;
+      if (this.deferredFrames.push(frame) > MAX_DEFERRED_FRAMES) this.detachRelay();
+      return true;
+    }
+    const how = killCheck.describeKill(record, rootStatus);
+    if (how === undefined) return false;
+    this.isClosing = true;
+    this.detachRelay();
+    this.emit('killed', how);
+    return true;
   }
 
   /**

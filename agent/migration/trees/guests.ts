@@ -7,6 +7,7 @@
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { Guest, type HelperCheck } from './guest';
+import { describeKill, isRunningIn } from './job-kills';
 import type { CgroupLimits } from '../../platform/linux/cgroup-limits';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { FRAME } from '../../platform/native/frames';
@@ -27,6 +28,7 @@ import {
 } from '../../platform/linux/resource-usage';
 
 const EMPTY_POLL_INTERVAL_MS = 100; // how often to check whether a guest's last process has exited
+const KILL_MEMORY_MS = 600_000; // a home node that takes longer to reconnect has given up the job
 const PID_SPACE_SIZE = 2 ** 22; // record keys for left-behind processes lie above all PIDs
 
 /**
@@ -47,6 +49,10 @@ export class Guests extends EventEmitter<GuestsEvents> {
   private readonly leftBehind = new Map<string, EnclosingGuest>();
   private readonly peakSamplers = new Map<Guest, PeakSampler>();
   private readonly recordStore: RecordStore<GuestRecord>;
+  /** How recently killed jobs were killed, by `pid.generation`. */
+  private readonly recentKills = new Map<string, string>();
+  /** Set by the root agent. */
+  nodeId = 0;
   /** Set by the root agent. */
   findHelperFailure: HelperCheck = () => undefined;
 
@@ -127,7 +133,10 @@ export class Guests extends EventEmitter<GuestsEvents> {
   /** Registers a guest that is now allowed to run. The record is on disk when the method returns. */
   add(record: GuestRecord, shim: NativeLink): Guest {
     this.recordStore.write(record.pid, record);
-    const guest = new Guest(record, shim, this.findHelperFailure);
+    const guest = new Guest(record, shim, this.findHelperFailure, {
+      isRootRunning: (current) => isRunningIn(this.cgroupOf(current), current.pid),
+      describeKill: (current, status) => describeKill(status, current, current.home === this.nodeId),
+    });
     this.guests.set(record.pid, guest);
     this.peakSamplers.set(guest, new PeakSampler(() => this.pidsToSample(guest)));
     guest.on('lost', (reason) => {
@@ -138,13 +147,24 @@ export class Guests extends EventEmitter<GuestsEvents> {
         this.log.error({ pid: record.pid, error: String(error) }, 'cleanup failed'),
       );
     });
-    guest.on('broken', (reason) => {
-      this.kill(guest, reason).catch((error: unknown) =>
+    const kill = (reason: string): void =>
+      void this.kill(guest, reason).catch((error: unknown) =>
         this.log.error({ pid: record.pid, error: String(error) }, 'cleanup failed'),
       );
+    guest.on('broken', kill);
+    guest.on('killed', (how) => {
+      const name = `${record.pid}.${record.generation}`;
+      this.recentKills.set(name, how);
+      setTimeout(() => this.recentKills.delete(name), KILL_MEMORY_MS).unref();
+      kill(how);
     });
     this.emit('changed');
     return guest;
+  }
+
+  /** Returns how a job that ran here was killed, or undefined if that generation has ended in another way. */
+  killOf({ pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>): string | undefined {
+    return this.recentKills.get(`${pid}.${generation}`);
   }
 
   private pidsToSample(guest: Guest): number[] {

@@ -80,6 +80,8 @@ interface RemoteTreeEvents {
   full: [];
   /** The guest is gone: the remote node reports no such guest, or has been declared dead. */
   gone: [reason: string];
+  /** The job was killed where it ran, as by the OOM killer. `gone` follows. */
+  killed: [how: string];
   /** The remote node has accepted the lease, and now runs the tree only while this node renews the lease. */
   leased: [];
 }
@@ -578,6 +580,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return this.record.checkpoint?.survives === true || this.hasJobCheckpoint();
   }
 
+  /** True if the current generation was killed where it ran, as by the OOM killer. */
+  get wasKilled(): boolean {
+    return this.record.kills?.generation === this.record.generation;
+  }
+
   /** False once the guest is gone, fenced or killed. */
   get mayBeRunning(): boolean {
     const { fencedGeneration, generation, pids } = this.record;
@@ -637,7 +644,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   private onRefused(relay: RelaySocket, frame: ReceivedFrame): void {
     const { permanent, message } = readRefused(frame);
-    if (permanent) this.emit('gone', printable(message.slice(0, MAX_REASON_LENGTH)));
+    const reason = printable(message.slice(0, MAX_REASON_LENGTH));
+    if (permanent === 'killed' && !this.wasKilled) this.emit('killed', reason);
+    if (permanent !== false) this.emit('gone', reason);
     this.onRelayClosed(relay);
   }
 

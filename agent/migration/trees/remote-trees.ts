@@ -326,6 +326,10 @@ export class RemoteTrees {
       ),
     );
     tree.on('full', () => void this.checkpointWhenBufferFull(tree));
+    tree.on('killed', (reason) => {
+      const { generation, node, kills } = tree.record;
+      this.commit({ ...tree.record, kills: { count: (kills?.count ?? 0) + 1, generation, node, reason } });
+    });
     tree.on('gone', (reason) => this.onGuestGone(tree, reason));
     tree.on('leased', () => this.commit({ ...tree.record, leasedGeneration: tree.record.generation }));
     return tree;

@@ -247,6 +247,13 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
    * processes are killed immediately.
    */
   readonly killed?: readonly number[];
+  /** How often the job was killed where it ran, as by the OOM killer, and the facts of the last kill. */
+  readonly kills?: {
+    readonly count: number;
+    readonly generation: number;
+    readonly node: number;
+    readonly reason: string;
+  };
   /** The generation that was restarted from a checkpoint, and the stream positions of that checkpoint. */
   readonly restarted?: { readonly generation: number; readonly streams: readonly StreamPosition[] };
 }
@@ -318,6 +325,8 @@ export interface GuestRecord {
   readonly usageBefore?: TreeUsage__Output | null;
   readonly startTimeMs: number;
   readonly arrivedMs: number;
+  /** The node's count of OOM kills at the guest's arrival. */
+  readonly oomKillsBefore?: number;
   readonly pids: readonly number[];
   readonly channels: readonly ChannelRecord[];
 }

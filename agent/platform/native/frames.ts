@@ -209,15 +209,16 @@ export function readJoin(frame: Frame): JoinTarget {
 
 /**
  * Encodes the payload of REFUSED, the negative reply to JOIN. `permanent` means that the process tree is gone
- * and a retry is pointless.
+ * and a retry is pointless. `killed` adds that something has killed the job.
  */
-export function encodeRefused(permanent: boolean, message: string): Buffer {
-  return Buffer.concat([Buffer.from([permanent ? 1 : 0]), Buffer.from(message)]);
+export function encodeRefused(permanent: boolean | 'killed', message: string): Buffer {
+  return Buffer.concat([Buffer.from([permanent === 'killed' ? 2 : Number(permanent)]), Buffer.from(message)]);
 }
 
 /** Decodes a REFUSED frame. */
-export function readRefused(frame: Frame): { permanent: boolean; message: string } {
-  return { permanent: frame.payload.readUInt8(0) !== 0, message: frame.payload.subarray(1).toString() };
+export function readRefused({ payload }: Frame): { permanent: boolean | 'killed'; message: string } {
+  const kind = payload.readUInt8(0);
+  return { permanent: kind === 2 ? 'killed' : kind !== 0, message: payload.subarray(1).toString() };
 }
 
 /** Decodes the PID and wait status of an EXIT frame. */

@@ -67,6 +67,11 @@ export function readMemoryPressure(): number | undefined {
   return Number.isNaN(percent) ? undefined : percent;
 }
 
+/** Returns the number of processes that the OOM killer has killed since the boot, in any cgroup. */
+export function readOomKills(): number {
+  return Number(/^oom_kill (\d+)/m.exec(attempt(() => readProcFile('/proc/vmstat')) ?? '')?.[1] ?? 0);
+}
+
 /** Returns the number of threads that are running or waiting for a CPU, excluding the caller. */
 export function readRunnable(): number {
   return Number.parseInt(readProcFile('/proc/loadavg').split(' ')[3] ?? '', 10) - 1;

@@ -1,0 +1,40 @@
+// Tells a kill of a job from the job's own exit, on the node where the job is a guest. A killed job is lost: the
+// job keeps its checkpoints and restarts. See docs/design/fault-tolerance.md.
+import { constants } from 'node:os';
+import { Cgroups } from '../../platform/linux/cgroups';
+import { readOomKills } from '../../platform/linux/proc/machine';
+import { listTasks, PF_EXITING, readStat, readStatus } from '../../platform/linux/proc/proc';
+import type { GuestRecord } from '../../platform/daemon/record-store';
+
+const { SIGKILL } = constants.signals;
+/** The wait status of a shell whose command has died of SIGKILL. */
+const CHILD_KILLED_STATUS = (128 + SIGKILL) << 8;
+
+/**
+ * Returns how a job was killed, or undefined if the job has exited by itself.
+ *
+ * Only the node's count of OOM kills is available in every cgroup configuration. That count does not name the
+ * victim, so the result can be a false alarm, which costs one restart.
+ *
+ * @param status the wait status of the job's root process
+ * @param isAtHome true if the job's user is likely to signal the guest instead of the deputy
+ */
+export function describeKill(
+  status: number,
+  { oomKillsBefore = Infinity }: Pick<GuestRecord, 'oomKillsBefore'>,
+  isAtHome: boolean,
+  oomKills = readOomKills(),
+): string | undefined {
+  if (status !== SIGKILL && status !== CHILD_KILLED_STATUS) return undefined;
+  if (oomKills > oomKillsBefore) return 'SIGKILL, probably from the out-of-memory killer';
+  return status === SIGKILL && !isAtHome ? 'SIGKILL that did not come through the home node' : undefined;
+}
+
+/** Returns whether the process with this cluster-wide PID has a thread that has not begun to exit. */
+export function isRunningIn(cgroup: string, pid: number): boolean {
+  const outerPid = Cgroups.pidsInSubtree(cgroup).find((member) => readStatus(member)?.nsPids[1] === pid);
+  return (
+    outerPid !== undefined &&
+    listTasks(outerPid).some((tid) => ((readStat(tid)?.flags ?? PF_EXITING) & PF_EXITING) === 0)
+  );
+}

@@ -1,0 +1,89 @@
+// Tests that a kill on a remote node, as by the OOM killer, does not count as a job's exit, whereas the user's
+// kill does. See agent/migration/trees/job-kills.ts.
+import { startLab, type Lab } from '../../helpers/lab';
+import { eventually, migrateTo } from '../../helpers/migration';
+import type { TestProcess } from '../../helpers/running';
+
+const TIMEOUT_MS = 90_000;
+const AS_ANNA = ['setpriv', '--reuid=anna', '--regid=anna', '--init-groups'];
+const ECHO = '$| = 1; print while <STDIN>; exit 7';
+
+let lab: Lab;
+const run = (node: string, script: string): Promise<string> =>
+  lab.output(node, ['sh', '-c', script], { cwd: '/' });
+const waitFor = (script: string, pattern: RegExp): Promise<string> =>
+  eventually(
+    () => run('n1', script),
+    (output) => pattern.test(output),
+    TIMEOUT_MS,
+  );
+
+jest.setTimeout(4 * TIMEOUT_MS);
+
+beforeAll(async () => {
+  lab = await startLab({ nodes: 2, disks: 'own' });
+  await run('n1', 'useradd -m anna');
+  await run('n2', `useradd -u ${(await run('n1', 'id -u anna')).trim()} anna || :`);
+});
+
+afterAll(() => lab.stop());
+
+async function startJob(script: string): Promise<{ job: TestProcess; pid: number }> {
+  const command = ['krgrun', '--node', 'n2', '--survive', 'sh', '-c', `echo $$; ${script}`, ECHO];
+  // The parent shell keeps the deputy from leading a process group.
+  const job = lab.spawn('n1', [...AS_ANNA, 'sh', '-c', '"$@"; exit $?', 'sh', ...command], { cwd: '/' });
+  const pid = Number((await job.waitForOutput(/^(\d+)\n/, TIMEOUT_MS))[1]);
+  await waitFor(`cat /run/krg/state/homes/${pid}.json`, /leasedGeneration/);
+  return { job, pid };
+}
+
+async function echo(job: TestProcess, line: string): Promise<void> {
+  job.stdin.write(`${line}\n`);
+  await job.waitForOutput(new RegExp(`^${line}$`, 'm'), TIMEOUT_MS);
+}
+
+const killPerlOnN2 = (): Promise<string> => run('n2', 'pkill -KILL -u anna -x perl');
+const jobLine = (pid: number): string => `krgadm jobs | grep -A2 -w ${pid} || echo none`;
+
+test('restarts a killed job three times, and then keeps its checkpoints', async () => {
+  const { job, pid } = await startJob('exec perl -e "$0"');
+  for (const count of [1, 2, 3]) {
+    await killPerlOnN2();
+    await waitFor(jobLine(pid), new RegExp(`killed on n2 \\(SIGKILL.*restart ${count} of at most 3`));
+    await echo(job, `restart ${count}`);
+    if (!(await run('n1', `krgps --no-headers -o node -p ${pid}`)).includes('n2'))
+      await migrateTo(lab, pid, 'n2');
+    await echo(job, 'remote'.repeat(count));
+  }
+  await killPerlOnN2();
+  expect((await job.result(TIMEOUT_MS)).code).toBe(137);
+  await waitFor(jobLine(pid), /pending[^]*lost on n2 \(SIGKILL/);
+  expect(await run('n1', `ls /run/krg/lib/jobs/*.${pid}/${pid}`)).not.toBe('');
+});
+
+// A real OOM kill would need a memory limit, which only some hosts can give a lab's node.
+test('restarts a shell whose command the OOM killer has killed', async () => {
+  const { job, pid } = await startJob('exec 2>/dev/null; perl -e "$0"; exit $?');
+  await run('n2', 'echo oom_kill 1000000000 > /run/vmstat; mount --bind /run/vmstat /proc/vmstat');
+  try {
+    await killPerlOnN2();
+    await waitFor(jobLine(pid), /out-of-memory killer/);
+  } finally {
+    await run('n2', 'umount /proc/vmstat');
+  }
+  await echo(job, 'restarted');
+  job.stdin.end();
+  expect(await job.result(TIMEOUT_MS)).toMatchObject({ code: 7, stdout: `${pid}\nrestarted\n` });
+});
+
+test.each([
+  ['kill', 'kill -9 PID'],
+  ['krgkill of a group that the job has created', 'krgkill -9 -- -PID'],
+  ['checkpoint --kill', 'checkpoint --kill PID'],
+])('%s ends a job', async (_, command) => {
+  const { job, pid } = await startJob('exec perl -e "setpgrp; $0"');
+  await echo(job, 'ready');
+  await run('n1', command.replace('PID', String(pid)));
+  expect((await job.result(TIMEOUT_MS)).code).toBe(137);
+  await waitFor(jobLine(pid), /^none/);
+});
