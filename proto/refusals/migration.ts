@@ -489,6 +489,13 @@ export const MIGRATION_REFUSALS = {
     summary: 'The target has no restored copy to resume.',
     remedy: "Check the agent's log on that node.",
   },
+  'restore-out-of-memory': {
+    kind: 'no-room',
+    message: ({ pid, node }: { pid: number; node: string }) =>
+      `${node} aborted the restore of process ${pid}, because the node is running out of memory`,
+    summary: 'The target ran out of memory during the restore.',
+    remedy: 'Choose another node, or retry when the target has more free memory.',
+  },
   'restored-copy-lost': {
     kind: 'failed',
     message: ({ pid, node }: { pid: number; node: string }) =>

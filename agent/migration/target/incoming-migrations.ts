@@ -92,6 +92,7 @@ type Dependencies = Pick<
   | 'table'
 >;
 
+const ABORT_MEMORY_MS = 60_000; // the home node asks for the vote right after the images have arrived
 const RESUME_TIMEOUT_MS = 10_000;
 // How long to wait for this node to release the post-copy memory of a returning tree. The wait is short,
 // because both nodes learn at the same time that the transfer is complete.
@@ -112,6 +113,8 @@ interface ArrivalScheduler {
 
 /** Serves the target's migration RPCs, and holds the state of all incoming trees. */
 export class IncomingMigrations {
+  /** The recent attempts, as `pid.migrationId`, that `abortRestoresAbove` has ended. */
+  private readonly abortedForMemory = new Set<string>();
   private readonly trees = new Map<number, IncomingTree>();
   private readonly incomingMemory = new IncomingMemory();
   private readonly incomingGpus = new Map<number, GpuAllocation>();
@@ -448,14 +451,22 @@ export class IncomingMigrations {
    */
   async awaitPaused(ref: TreeRef__Output): Promise<Result<Required<Step>[]>> {
     const tree = this.find(ref);
-    if (tree === undefined)
-      return { ok: false, error: notPausedRefusal(this.agent.peers.self.name, ref.pid) };
+    if (tree === undefined) return { ok: false, error: this.abortRefusal(ref) };
     const refusal = await this.waitUntilPaused(tree).catch((error: unknown) =>
       this.restoreFailure(ref.pid, error),
     );
     if (refusal === undefined) return ok(tree.phase.name === 'paused' ? tree.phase.steps : []);
+    // A rollback makes the restore fail in arbitrary ways, such as with a closed connection to the shim.
+    const error = tree.phase.name === 'rolling-back' ? this.abortRefusal(tree) : refusal;
     await this.rollBack(tree);
-    return { ok: false, error: refusal };
+    return { ok: false, error };
+  }
+
+  private abortRefusal({ pid, migrationId }: Pick<IncomingTree, 'pid' | 'migrationId'>): Refusal {
+    const node = this.agent.peers.self.name;
+    return this.abortedForMemory.has(`${pid}.${migrationId}`)
+      ? refusal('restore-out-of-memory', { pid, node })
+      : notPausedRefusal(node, pid);
   }
 
   private async waitUntilPaused(tree: IncomingTree): Promise<Refusal | undefined> {
@@ -666,6 +677,9 @@ export class IncomingMigrations {
         'refused',
         `the restore of ${tree.pid} was aborted: ${peers.self.name} is running out of memory`,
       );
+      const attempt = `${tree.pid}.${tree.migrationId}`;
+      this.abortedForMemory.add(attempt);
+      setTimeout(() => this.abortedForMemory.delete(attempt), ABORT_MEMORY_MS).unref();
       this.rollBack(tree).catch((error: unknown) =>
         log.error({ pid: tree.pid, error: String(error) }, 'cleanup failed'),
       );

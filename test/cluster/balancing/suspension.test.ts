@@ -210,7 +210,8 @@ test('a restore is aborted if its node runs out of memory, and the job continues
   await until(() => asRoot('n2', `ls ${failpoint}.reached; true`), /reached/);
   await resident.grow(335).done();
   await asRoot('n2', `rm ${failpoint}*`);
-  expect(await migration).toMatch(/status 1$/);
+  // A slow source can notice the closed data connection first.
+  expect(await migration).toMatch(/\[(restore-out-of-memory|page-transfer-failed)\][^]*status 1$/);
   expect(await asRoot('n2', 'krgadm log')).toContain(`the restore of ${job.pid} was aborted`);
   await job.finish();
   await resident.finish();
