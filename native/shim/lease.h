@@ -27,8 +27,8 @@ void lease_handle(struct lease *lease, const struct frame *frame);
 void lease_enforce(struct lease *lease);
 
 /*
- * Lifts the lease's freeze, because CRIU would wait for the frozen cgroup. The agent must have frozen the parent
- * cgroup, and must not thaw that cgroup before the next lease_enforce().
+ * Lifts the lease's freeze, because CRIU would wait for the frozen cgroup. The agent must have frozen the
+ * parent cgroup, and must not thaw that cgroup before the next lease_enforce().
  */
 void lease_yield_to_dump(struct lease *lease);
 

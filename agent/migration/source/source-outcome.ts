@@ -67,6 +67,7 @@ export class SourceOutcome {
     tree.phase = 'ending';
     try {
       if (sockets !== undefined) await settleSocketFiles(this.agent, tree, 'restore');
+      await this.restoreInterruptedWaits(tree);
       if (!isOriginal) await this.agent.guests.get(pid)?.resumeStreams();
       this.resumeLocally(tree);
     } catch (error) {
@@ -78,7 +79,6 @@ export class SourceOutcome {
 
   private resumeLocally(tree: FrozenTree): void {
     const { isOriginal, origins } = tree.record;
-    this.restoreInterruptedWaits(tree);
     if (isOriginal) {
       for (const member of Cgroups.membersOf(tree.freezeCgroup)) {
         const origin = origins[member.outerPid] ?? Object.values(origins)[0] ?? this.agent.cgroups.path('');
@@ -90,10 +90,10 @@ export class SourceOutcome {
   }
 
   // Errors are only logged, because a wait that ends early is better than a program that stays frozen.
-  private restoreInterruptedWaits({ record: { pid, processes }, waits }: FrozenTree): void {
+  private async restoreInterruptedWaits({ record: { pid, processes }, waits }: FrozenTree): Promise<void> {
     try {
       if (waits !== undefined)
-        resumeWaitsLocally(this.agent.nativeDirectory, waits, processes.map(refOfFrozen));
+        await resumeWaitsLocally(this.agent.nativeDirectory, waits, processes.map(refOfFrozen));
     } catch (error) {
       this.agent.log.warn({ pid, error: String(error) }, 'a timed wait of the process may return early');
     }

@@ -2,7 +2,7 @@
 // timed waits would fail with EINTR after a CRIU dump. The source node records each thread's call while the
 // tree is frozen, and patches the images after the dump so that the call restarts with the remaining time.
 import { join } from 'node:path';
-import { execFileSync } from '../../platform/linux/child-process';
+import { execFile } from '../../platform/linux/child-process';
 import { rewriteRegisters } from '../../platform/criu/image-registers';
 import { coreOf, interruptionOf, replaceCore, withSignalsAssigned } from '../../platform/criu/image-signals';
 import {
@@ -27,7 +27,7 @@ import { refSuffix, type ProcessRef } from '../../platform/linux/proc/process-re
 
 const NANOSLEEP = 35;
 const CLOCK_NANOSLEEP = 230;
-const RESUME_WAITS_TIMEOUT_MS = 3000;
+const RESUME_WAITS_TIMEOUT_MS = 20_000; // for all processes together
 const MAX_THREADS_CHECKED = 64;
 
 /** A thread of the frozen process `outerPid`, and the system call in which the thread was blocked. */
@@ -202,13 +202,13 @@ export interface DumpedWaits {
  * Makes the threads resume their waits for the remaining time, using the helper krg-resume-wait. Call during
  * a rollback, after CRIU has dumped the tree and before the thaw.
  *
- * @throws if the helper fails
+ * @throws if the helper fails for any process, or if the time runs out
  */
-export function resumeWaitsLocally(
+export async function resumeWaitsLocally(
   nativeDirectory: string,
   { threads, atMs }: DumpedWaits,
   processes: readonly ProcessRef[],
-): void {
+): Promise<void> {
   const elapsedMs = performance.now() - atMs;
   const lines = new Map<number, string>();
   for (const thread of threads.values()) {
@@ -223,12 +223,20 @@ export function resumeWaitsLocally(
         `${lines.get(outerPid) ?? ''}${[tid, call?.number, restartedCall.number, ...restartedCall.args].join(' ')}\n`,
       );
   }
-  for (const process of processes.filter(({ outerPid }) => lines.has(outerPid)))
-    execFileSync(join(nativeDirectory, 'krg-resume-wait'), [`${process.outerPid}${refSuffix(process)}`], {
+  const deadlineMs = performance.now() + RESUME_WAITS_TIMEOUT_MS;
+  const errors: unknown[] = [];
+  for (const process of processes.filter(({ outerPid }) => lines.has(outerPid))) {
+    const options = {
       input: lines.get(process.outerPid),
-      timeout: RESUME_WAITS_TIMEOUT_MS,
-      stdio: ['pipe', 'ignore', 'pipe'],
-    });
+      timeout: Math.ceil(deadlineMs - performance.now()),
+    };
+    if (options.timeout <= 0) throw new Error('the process tree has too many waiting processes');
+    const args = [`${process.outerPid}${refSuffix(process)}`];
+    await execFile(join(nativeDirectory, 'krg-resume-wait'), args, options).catch((error: unknown) =>
+      errors.push(error),
+    );
+  }
+  if (errors.length > 0) throw errors[0];
 }
 
 // Spares the helper for the many threads that read or write something other than a socket.

@@ -193,16 +193,21 @@ export async function execFile(
     killSignal = 'SIGTERM',
     maxBuffer = MAX_OUTPUT_BYTES,
     environment,
+    input,
   }: Pick<ProgramOptions, 'environment'> & {
+    /** The text for the program's stdin. */
+    readonly input?: string | undefined;
     readonly timeout: number;
     readonly killSignal?: NodeJS.Signals;
     readonly maxBuffer?: number;
   },
 ): Promise<{ stdout: string; stderr: string }> {
-  const { stdout, stderr, ended, kill } = await startProgram(program, args, {
-    streams: ['stdout', 'stderr'],
+  const started = await startProgram(program, args, {
+    streams: input === undefined ? ['stdout', 'stderr'] : ['stdin', 'stdout', 'stderr'],
     environment,
   });
+  const { stdout, stderr, ended, kill } = started;
+  if (input !== undefined) started.stdin.end(input);
   let killed = false;
   const stop = (): void => {
     killed = true;
