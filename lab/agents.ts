@@ -145,7 +145,13 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     },
     // All nodes share one machine, so their speeds are equal. The terminals of the user who tries out the lab
     // must not make the scheduler treat a node as interactive.
-    balance: { ...defaults.balance, enabled: settings.balance, speed: 1, interactive: 'no' },
+    balance: {
+      ...defaults.balance,
+      start_at_home: [...defaults.balance.start_at_home],
+      enabled: settings.balance,
+      speed: 1,
+      interactive: 'no',
+    },
     // The machine's GPUs would keep every process at home.
     resources: { labels: [], gpus: [], gpu_library_dirs: [...defaults.resources.gpu_library_dirs] },
     limits: {

@@ -38,6 +38,7 @@ import { withoutDecisions, andThen, type Step } from './state/step-outcome';
 import { withNextSeq, withLoadSample, withLoadChanges } from './load/local-load';
 import type { Rng } from './load-exchange/gossip-peers';
 import type { ProcessSample } from './load/samples';
+import { withRoundTrip } from './load/latency';
 import { placeProgram, handlePlacementReply } from './rules/placement';
 import { getPolicy } from './policies/registry';
 import { shedLoad, handleMigrationReply } from './rules/load-shedding';
@@ -120,6 +121,8 @@ const HANDLERS: {
   peers: (state, { nodeIds }) => withoutDecisions(withChanges(state, { peers: nodeIds })),
   degraded: (state, { degraded }) =>
     withoutDecisions(withChanges(state, { degraded, localLoad: withNextSeq(state.localLoad) })),
+  'round-trip': (state, { nodeId, ms }) =>
+    withoutDecisions(withChanges(state, { roundTripTimes: withRoundTrip(state.roundTripTimes, nodeId, ms) })),
   balance: (state, { on }) => withoutDecisions(withChanges(state, { balance: on, lastCause: undefined })),
   admission: (state, { admission }) =>
     withoutDecisions(withChanges(state, { admission, localLoad: withNextSeq(state.localLoad) })),
@@ -264,6 +267,7 @@ function withMembers(state: SchedulerState, event: MembersEvent): SchedulerState
     changedMembers: new Map(),
     loadTable: withoutNonMembers(state.loadTable, members),
     nodeBackoffs: pruneBackoffs(state.nodeBackoffs, (nodeId) => members.has(nodeId)),
+    roundTripTimes: new Map([...state.roundTripTimes].filter(([nodeId]) => members.has(nodeId))),
   });
 }
 

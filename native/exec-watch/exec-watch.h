@@ -94,11 +94,22 @@ long mark_process_remote(pid_t pid);
 
 bool is_tracked(pid_t pid);
 
-/*
- * Returns the highest CPU time, in milliseconds, among a few running local processes with this program name,
- * or 0 if none is running.
+/* The times of a tracked process in milliseconds, as ExecExited in proto/native/control.proto defines them.
  */
-long max_cpu_time_ms(const char *name);
+struct program_times {
+    long cpu_ms, children_cpu_ms, run_queue_ms, age_ms;
+};
+
+#define TIMES_FIELDS(times)                                                                                  \
+    .cpu_ms = (times).cpu_ms, .has_children_cpu_ms = true, .children_cpu_ms = (times).children_cpu_ms,       \
+    .has_run_queue_ms = true, .run_queue_ms = (times).run_queue_ms, .has_age_ms = true,                      \
+    .age_ms = (times).age_ms
+
+/*
+ * Returns the times of the process with the highest CPU time among a few running local processes with this
+ * program name, or zeros if none is running.
+ */
+struct program_times busiest_times(const char *name);
 
 /* Reports the exit of the process in slot `index` to the agent, and frees the slot. */
 void report_process_exit(uint32_t index);

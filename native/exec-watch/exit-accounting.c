@@ -80,38 +80,42 @@ bool is_tracked(pid_t pid) {
     return false;
 }
 
-/*
- * Returns the CPU time in milliseconds of the process and of the children that it has waited for. Returns -1
- * if the parent has already reaped the process.
- */
-static long read_cpu_time_ms(pid_t pid) {
+/* `cpu_ms` is -1 if the program runs remotely, or if the parent has already reaped the process. */
+static struct program_times read_times(const struct tracked_process *process) {
     char text[1024];
     unsigned long user, system, children, children_system;
-    const char *fields = read_stat(pid, text, sizeof text);
+    unsigned long long run_queue_ns = 0;
+    if (process->is_remote) return (struct program_times){.cpu_ms = -1};
+    /* A kernel without scheduler statistics has no such file. */
+    if (read_proc(process->pid, "schedstat", text, sizeof text) > 0) sscanf(text, "%*u %llu", &run_queue_ns);
+    const char *fields = read_stat(process->pid, text, sizeof text);
     if (fields == NULL || sscanf(fields, "%*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu %lu %lu", &user,
                                  &system, &children, &children_system) != 4)
-        return -1;
-    return (long)(user + system + children + children_system) * MS_PER_TICK;
+        return (struct program_times){.cpu_ms = -1};
+    return (struct program_times){.cpu_ms = (long)(user + system) * MS_PER_TICK,
+                                  .children_cpu_ms = (long)(children + children_system) * MS_PER_TICK,
+                                  .run_queue_ms = (long)(run_queue_ns / 1000000),
+                                  .age_ms = (long)(now_ms() - process->start_ms)};
 }
 
-long max_cpu_time_ms(const char *name) {
-    long max_ms = 0;
+struct program_times busiest_times(const char *name) {
+    struct program_times busiest = {0};
     int samples_left = MAX_SAMPLES;
     for (size_t i = 0; i < MAX_TRACKED && samples_left > 0; i++) {
         if (tracked[i].pid == 0 || tracked[i].is_remote || strcmp(tracked[i].name, name) != 0) continue;
-        long cpu_ms = read_cpu_time_ms(tracked[i].pid);
-        if (cpu_ms > max_ms) max_ms = cpu_ms;
+        struct program_times times = read_times(&tracked[i]);
+        if (times.cpu_ms > busiest.cpu_ms) busiest = times;
         samples_left--;
     }
-    return max_ms;
+    return busiest;
 }
 
 void report_process_exit(uint32_t index) {
     if (index >= MAX_TRACKED || tracked[index].pid == 0) return;
     struct tracked_process *process = &tracked[index];
-    long cpu_ms = process->is_remote ? -1 : read_cpu_time_ms(process->pid);
+    struct program_times times = read_times(process);
     queue_for_agent(FRAME_EXEC_EXITED, CONTROL(exec_exited, .pid = process->pid, .name = process->name,
-                                               .has_cpu_ms = cpu_ms >= 0, .cpu_ms = cpu_ms));
+                                               .has_cpu_ms = times.cpu_ms >= 0, TIMES_FIELDS(times)));
     if (process->report_immediately) flush_agent_pipe();
     close(process->pidfd);
     process->pid = 0;

@@ -142,7 +142,8 @@ static bool is_inherited(pid_t pid, int fd) {
 /*
  * Returns whether the process inherits the jobserver descriptor named in MAKEFLAGS. make passes that
  * descriptor only to commands that it expects to be recursive makes. From version 4.4, make instead gives
- * every command the path of a FIFO. Only other makes use the FIFO, and the agent keeps those local by name.
+ * every command the path of a FIFO. Only other makes use the FIFO, and the agent keeps those local by name
+ * (`balance.start_at_home`).
  */
 static bool has_jobserver_fd(pid_t pid, const char *flags) {
     const char *jobs = strstr(flags, "--jobserver-auth=");

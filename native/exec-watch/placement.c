@@ -31,9 +31,9 @@ bool request_placement(const struct pending_exec *exec) {
         if (placement_requests[i].id != 0) continue;
         placement_requests[i] =
             (struct placement_request){.exec = *exec, .id = ++last_id, .since_ms = now_ms()};
-        send_to_agent(FRAME_EXEC_QUERY,
-                      CONTROL(exec_query, .id = last_id, .pid = exec->pid, .name = control_string(exec->name),
-                              .cpu_ms = max_cpu_time_ms(exec->name)));
+        struct program_times times = busiest_times(exec->name);
+        send_to_agent(FRAME_EXEC_QUERY, CONTROL(exec_query, .id = last_id, .pid = exec->pid,
+                                                .name = control_string(exec->name), TIMES_FIELDS(times)));
         return true;
     }
     return false;

@@ -1,13 +1,13 @@
-// Tracks the CPU time that programs use, by name, to predict whether launching the next one on another node
+// Tracks the CPU time and the round trips of programs, by name, to predict whether launching the next one on another node
 // pays off. The home node's agent consults the statistics when a process with the `DISTANT_FORK` capability
 // calls execve. A name is that of the executed file. For a shell or interpreter, the name includes the
 // program being run, as in "dash:gcc". See docs/design/remote-exec.md.
 
 /**
- * Weight of a new measurement in the mean CPU time. The weight is high, because the same program can behave
+ * Weight of a new measurement in a program's means. The weight is high, because the same program can behave
  * very differently in the next directory of a build.
  */
-const CPU_TIME_WEIGHT = 1 / 4;
+const MEAN_WEIGHT = 1 / 4;
 /** Cost of a remote launch that is assumed until one has been measured. */
 const INITIAL_LAUNCH_COST_MS = 100;
 /**
@@ -16,7 +16,7 @@ const INITIAL_LAUNCH_COST_MS = 100;
  */
 const COST_WEIGHT = 1 / 16;
 /**
- * Each program exit removes this fraction of the estimate's excess over the initial cost. Otherwise a high
+ * Each program exit removes this fraction of an estimate's excess over its initial value. Otherwise a high
  * estimate could prevent all further remote launches, and so never be corrected.
  */
 const COST_DECAY = 1 / 64;
@@ -30,94 +30,45 @@ const SHORT_LIVED_MS = 60_000;
 const MAX_NAMES = 2_000; // well within the name table of native/exec-watch/agent-pipe.c
 
 /**
- * The programs in the next three lists always start locally. Launchers start other programs, which are placed
- * individually. Node-local programs belong to krg, or inspect or manage their own node. Interactive programs
- * have a user in front of them.
+ * The round trips that are assumed for a program until one has run remotely. A first run finds the node's
+ * cache empty, and importing three Python modules then takes about this many (`npm run bench:compare`).
  */
-const LAUNCHERS = [
-  'make',
-  'gmake',
-  'ninja',
-  'samu',
-  'cmake',
-  'parallel',
-  'xargs',
-  'nohup',
-  'timeout',
-  'time',
-  'nice',
-  'env',
-  'setsid',
-  'script',
-  'strace',
-  'gdb',
-  'watch',
-  'mpirun',
-  'mpiexec',
-];
-const NODE_LOCAL_PROGRAMS = [
-  'migrate',
-  'mosctl',
-  'mosmon',
-  'checkpoint',
-  'restart',
-  'criu',
-  'ps',
-  'pgrep',
-  'pkill',
-  'pstree',
-  'top',
-  'htop',
-  'free',
-  'df',
-  'mount',
-  'umount',
-  'ip',
-  'hostname',
-  'systemctl',
-  'systemd-run',
-  'service',
-  'apt', // installing a package can start services on the node
-  'apt-get',
-  'dpkg',
-  'docker',
-  'podman',
-];
-const INTERACTIVE_PROGRAMS = [
-  'ssh',
-  'sshd',
-  'sudo',
-  'su',
-  'login',
-  'tmux',
-  'screen',
-  'vi',
-  'vim',
-  'vim.basic',
-  'vim.tiny',
-  'nano',
-  'emacs',
-  'less',
-  'more',
-  'man',
-  'mc',
-];
-const LAUNCHER_NAMES: ReadonlySet<string> = new Set(LAUNCHERS);
-const ALWAYS_LOCAL: ReadonlySet<string> = new Set([
-  ...LAUNCHERS,
-  ...NODE_LOCAL_PROGRAMS,
-  ...INTERACTIVE_PROGRAMS,
-]);
+const INITIAL_ROUND_TRIPS = 500;
+/** A program that is runnable for less than this fraction of its life gains little from a free CPU. */
+const MIN_BUSY_SHARE = 0.25;
+
+/** krg's own programs, which act on the node where they run. */
 const KRG_PROGRAM =
-  /^krg(?:adm|d|lab|run|sh|ps|top|pstree|pgrep|kill|pkill|renice|wait|capset|-(?:init|lab-enter|inject|deputy|shim|user-files|criu-worker|exec-watch|exit-watch|pages|proc-view|procfs))$/;
+  /^(?:node:)?(?:migrate|mosctl|mosmon|checkpoint|restart|criu|krg(?:adm|d|lab|run|sh|ps|top|pstree|pgrep|kill|pkill|renice|wait|capset|-(?:init|lab-enter|inject|deputy|shim|user-files|criu-worker|exec-watch|exit-watch|pages|proc-view|procfs)))$/;
+
+/** The expected behavior of a program, from earlier programs of the same name. */
+export interface ProgramEstimate {
+  readonly cpuMs: number;
+  /** How often the program would wait for its home node's files if the program ran on another node. */
+  readonly roundTrips: number;
+}
+
+/** The times of one program on its home node, in ms. */
+export interface ProgramTimes {
+  /** The CPU time of the process itself. */
+  readonly cpuMs: number;
+  /** The CPU time of the children that the process has waited for. */
+  readonly childrenCpuMs: number;
+  /** The time for which the main thread has waited for a CPU. */
+  readonly runQueueMs: number;
+  readonly ageMs: number;
+}
+
 /**
- * Compiler stages pass files to each other through /tmp, which nodes may not share. The stages therefore run
- * on the same node as the compiler driver.
+ * Returns the CPU time that a remote launch of the program would have moved to a free CPU. The result is 0
+ * for two kinds of programs:
+ * - A launcher, such as a build tool or a compiler driver, whose children do most of the work. The children
+ *   are placed individually, which is possible only while the launcher is at home.
+ * - A program that mostly sleeps, such as an editor.
  */
-const COMPILER_STAGE =
-  /^(?:.*-)?(?:as|ld|ld\.\w+|gold|cc1|cc1plus|cc1obj|f951|gnat1|lto1|lto-wrapper|collect2)$/;
-/** A shell without a script or command reads from a user or a pipe, so the shell starts locally. */
-const BARE_SHELL = /^(?:ba|da|z|k|mk)?sh:?$/;
+export function movableCpuMs({ cpuMs, childrenCpuMs, runQueueMs, ageMs }: ProgramTimes): number {
+  return childrenCpuMs > cpuMs || cpuMs + runQueueMs < MIN_BUSY_SHARE * ageMs ? 0 : cpuMs;
+}
 
 /**
  * The prediction for a program name:
@@ -129,11 +80,15 @@ const BARE_SHELL = /^(?:ba|da|z|k|mk)?sh:?$/;
  */
 export type ProgramClass = 'never' | 'brief' | 'unfit' | 'long' | 'unknown';
 
-/** The mean CPU time of each program name, and the estimated cost of a remote launch. */
+/** The mean CPU time and the round trips of each program name, and the estimated cost of a remote launch. */
 export class ProgramLifetimes {
   private readonly meanCpuMs = new Map<string, number>();
+  private readonly roundTrips = new Map<string, number>();
   private readonly refusedUntilMs = new Map<string, number>();
   private launchCostMs: number | undefined;
+
+  /** @param startsAtHome the names of the programs that always start locally (`balance.start_at_home`) */
+  constructor(private readonly startsAtHome: readonly string[] = []) {}
 
   /** The estimated cost of a remote launch between machines that are not busy. */
   get costMs(): number {
@@ -145,10 +100,37 @@ export class ProgramLifetimes {
    * still running.
    */
   classify(name: string, runningMs: number, nowMs: number): ProgramClass {
-    if (isAlwaysLocal(name)) return 'never';
+    if (this.isAlwaysLocal(name)) return 'never';
     const meanMs = this.meanCpuMs.get(name);
     if (Math.max(meanMs ?? 0, runningMs) <= this.costMs) return meanMs === undefined ? 'unknown' : 'brief';
     return nowMs < (this.refusedUntilMs.get(name) ?? 0) ? 'unfit' : 'long';
+  }
+
+  // The name of an interpreter without a script ends with the colon. Such an interpreter reads its program
+  // from a user or a pipe, so earlier runs predict nothing.
+  private isAlwaysLocal(name: string): boolean {
+    return (
+      name.endsWith(':') || KRG_PROGRAM.test(name) || this.startsAtHome.includes(name.replace(/:.*/, ''))
+    );
+  }
+
+  /**
+   * Returns the expected CPU time and round trips of the next program of this name, or undefined if nothing
+   * is known. `runningMs` counts only until a program has exited, because one large input says little about
+   * the next input.
+   */
+  estimate(name: string, runningMs = 0): ProgramEstimate | undefined {
+    const cpuMs = this.meanCpuMs.get(name) ?? (runningMs > 0 ? runningMs : undefined);
+    return cpuMs === undefined
+      ? undefined
+      : { cpuMs, roundTrips: this.roundTrips.get(name) ?? INITIAL_ROUND_TRIPS };
+  }
+
+  /** Records how often a program of this name has waited for its home node's files during a remote run. */
+  recordRoundTrips(name: string, count: number): void {
+    if (this.roundTrips.size >= MAX_NAMES) this.roundTrips.clear();
+    const before = this.roundTrips.get(name) ?? count;
+    this.roundTrips.set(name, before + (count - before) * MEAN_WEIGHT);
   }
 
   /**
@@ -163,10 +145,12 @@ export class ProgramLifetimes {
   recordExit(name: string, cpuMs: number): void {
     if (this.costMs > INITIAL_LAUNCH_COST_MS)
       this.launchCostMs = this.costMs - (this.costMs - INITIAL_LAUNCH_COST_MS) * COST_DECAY;
+    const excess = (this.roundTrips.get(name) ?? 0) - INITIAL_ROUND_TRIPS;
+    if (excess > 0) this.roundTrips.set(name, INITIAL_ROUND_TRIPS + excess * (1 - COST_DECAY));
     const before = this.meanCpuMs.get(name);
     // Reinserting keeps the map in LRU order, with the least recently used name first.
     this.meanCpuMs.delete(name);
-    this.meanCpuMs.set(name, before === undefined ? cpuMs : before + (cpuMs - before) * CPU_TIME_WEIGHT);
+    this.meanCpuMs.set(name, before === undefined ? cpuMs : before + (cpuMs - before) * MEAN_WEIGHT);
     const [oldest] = this.meanCpuMs.keys();
     if (this.meanCpuMs.size > MAX_NAMES && oldest !== undefined) this.meanCpuMs.delete(oldest);
   }
@@ -183,11 +167,6 @@ export class ProgramLifetimes {
   }
 }
 
-/** Returns whether the program's purpose is to start other programs, like `make` or `xargs`. */
-export function isLauncher(name: string): boolean {
-  return LAUNCHER_NAMES.has(name);
-}
-
 /**
  * Returns whether a process tree whose root has the `DISTANT_FORK` capability spreads its children over the
  * cluster. Such a tree should not migrate as a whole, because its children would then no longer be placed
@@ -195,18 +174,12 @@ export function isLauncher(name: string): boolean {
  *
  * @param names the command names of the tree's processes
  * @param running how many of those processes run concurrently
+ * @param launchers the programs that start at home, such as `make`
  */
-export function distributesChildren(names: readonly string[], running: number): boolean {
-  return names.length > 1 && (running > 1 || names.some(isLauncher));
-}
-
-function isAlwaysLocal(name: string): boolean {
-  const [program = '', command = ''] = name.split(':');
-  return (
-    ALWAYS_LOCAL.has(program) ||
-    KRG_PROGRAM.test(program) ||
-    COMPILER_STAGE.test(program) ||
-    BARE_SHELL.test(name) ||
-    (program === 'node' && (ALWAYS_LOCAL.has(command) || KRG_PROGRAM.test(command)))
-  );
+export function distributesChildren(
+  names: readonly string[],
+  running: number,
+  launchers: readonly string[],
+): boolean {
+  return names.length > 1 && (running > 1 || names.some((name) => launchers.includes(name)));
 }

@@ -5,6 +5,7 @@ import { ineligibilityOf, type Candidate, type CandidateInput } from './candidat
 import type { PolicyConfig } from '../config/config';
 import { hasMemoryFor, runnableLimitFor, targetStretch } from './balance-targets';
 import { costFactor, gainMs, breakEvenStretch, residencyMs, expectedRemainingMs, usedCpuMs } from './gain';
+import { networkDelayMs, TRANSFER_ROUND_TRIPS } from '../load/latency';
 import { estimateDemand } from '../load/local-load';
 import type { ProcessSample } from '../load/samples';
 import type { Offer, Target } from './targets';
@@ -98,9 +99,11 @@ function scoreCandidate(
   const demand = estimateDemand(process, smoothedLoad, view.node);
   const cost = targetStretch(target, demand, config);
   const residual = expectedRemainingMs(process, now, config);
-  const gain = gainMs(residual, currentStretch, cost, process.migrationCostMs);
+  const costMs =
+    process.migrationCostMs + networkDelayMs(view.roundTripTimes, entry.nodeId, TRANSFER_ROUND_TRIPS);
+  const gain = gainMs(residual, currentStretch, cost, costMs);
   const factor = costFactor(view.lastPlacementAtMs, now, config);
-  if (gain <= (factor - 1) * process.migrationCostMs) return undefined;
+  if (gain <= (factor - 1) * costMs) return undefined;
   return {
     candidate: { process, smoothedLoad, demand, rank: 1 },
     offer: { target, estimatedRunnable: target.runnable + demand, cost, pressure: 0 },
@@ -108,7 +111,7 @@ function scoreCandidate(
     limitRunnable: runnableLimitFor(
       entry,
       demand,
-      breakEvenStretch(residual, currentStretch, factor * process.migrationCostMs),
+      breakEvenStretch(residual, currentStretch, factor * costMs),
       config,
     ),
   };

@@ -1,6 +1,6 @@
 // Chooses the node on which a new program starts under the `balance` policy. In `auto` mode, the program
 // starts locally while a CPU is free. Otherwise the program starts on another node if it would run faster
-// there. No memory is copied, so there is no migration cost to weigh.
+// there. No memory is copied, so the only cost to weigh is the network latency.
 import { mayRunOn } from '../../proto/node-sets';
 import {
   balanceTargets,
@@ -13,10 +13,12 @@ import {
 import type { PlacementChoice } from './policy';
 import type { PolicyConfig } from '../config/config';
 import { effectiveCapacity } from './gain';
+import { networkDelayMs, TRANSFER_ROUND_TRIPS } from '../load/latency';
 import { stretch } from '../load/load';
 import type { Rng } from '../load-exchange/gossip-peers';
 import { placementReason } from './reasons';
 import type { PlacementSpec } from '../state/requests';
+import type { Target } from './targets';
 import type { ClusterView } from './view';
 
 /** Returns whether one more runnable thread would get its own CPU on this node. */
@@ -33,6 +35,8 @@ export function hasFreeCpu(
  * nodes, that means:
  *
  *   (remote load + 1 + noise) / (remote cpus * speed) < (local load + 1) / (local cpus * speed)
+ *
+ * The left side also includes the time that the program would wait for the network, per unit of its CPU time.
  *
  * @param triedNodes the nodes that have already refused this program
  */
@@ -59,9 +63,15 @@ export function choosePlacement(
       mayRunOn(spec, entry.nodeId) &&
       hasMemoryFor(entry, spec.rssBytes, config),
   );
-  const target = leastLoaded(targets, config, rng);
-  if (target === undefined)
+  if (targets.length === 0)
     return atHome(', but no suitable node has reported its load recently: launching locally');
+  const isNearEnough = (candidate: Target): boolean => {
+    const added = latencyStretch(view, spec, candidate);
+    return added === 0 || targetStretch(candidate, 1, config) + added < homeStretch;
+  };
+  const target = leastLoaded(targets.filter(isNearEnough), config, rng);
+  if (target === undefined)
+    return atHome(', but no node is faster once the network latency is included: launching locally');
   const remoteStretch = targetStretch(target, 1, config);
   const { entry, runnable } = target;
   const comparison = `, ${entry.name} would have ${((runnable + 1) / entry.cpus).toFixed(1)}${entry.speed === view.node.speed ? '' : ` at speed ${entry.speed.toFixed(1)}`}`;
@@ -70,9 +80,16 @@ export function choosePlacement(
   return {
     kind: 'remote',
     target: entry.nodeId,
-    limitRunnable: runnableLimitFor(entry, 1, homeStretch, config),
+    limitRunnable: runnableLimitFor(entry, 1, homeStretch - latencyStretch(view, spec, target), config),
     reason: `${placementReason(view)}${comparison}: launching on ${entry.name}`,
   };
+}
+
+// Returns the time that the program would wait for the network on the target, divided by its CPU time.
+function latencyStretch(view: ClusterView, { estimate }: PlacementSpec, { entry }: Target): number {
+  if (estimate === undefined) return 0;
+  const roundTrips = TRANSFER_ROUND_TRIPS + estimate.roundTrips;
+  return networkDelayMs(view.roundTripTimes, entry.nodeId, roundTrips) / Math.max(1, estimate.cpuMs);
 }
 
 /**

@@ -1,5 +1,6 @@
 // The input of the scheduling policies: one node's knowledge of its own load, its processes and the other
 // nodes. rules/cluster-view.ts builds the view from the scheduler's state.
+import type { RoundTripTimes } from '../load/latency';
 import type { CandidateInput } from './candidates';
 import type { TargetInput } from './targets';
 
@@ -26,6 +27,7 @@ export interface ClusterView extends CandidateInput, TargetInput {
   readonly lastPlacementAtMs: number;
   /** The node that was chosen last, where the round-robin rotation continues. */
   readonly lastChosenNode: number;
+  readonly roundTripTimes: RoundTripTimes;
 }
 
 /**

@@ -59,6 +59,7 @@ export function buildClusterView(state: SchedulerState): ClusterView | undefined
     loadTable: state.loadTable,
     members: { get: (nodeId) => statusOf(state, nodeId) },
     assumedLoads: state.assumedLoads,
+    roundTripTimes: state.roundTripTimes,
     nodeBackoffs: state.nodeBackoffs,
   };
 }

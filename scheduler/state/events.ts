@@ -72,6 +72,13 @@ export interface DegradedEvent {
   readonly degraded: boolean;
 }
 
+/** Another node has answered a probe of the failure detector after `ms`. */
+export interface RoundTripEvent {
+  readonly kind: 'round-trip';
+  readonly nodeId: number;
+  readonly ms: number;
+}
+
 /** A migration from this node has started that the scheduler did not decide, such as a manual migration. */
 export interface MigrationStartedEvent {
   readonly kind: 'migration-started';
@@ -221,6 +228,7 @@ export type SchedulerEvent =
   | MemberEvent
   | PeersEvent
   | DegradedEvent
+  | RoundTripEvent
   | MigrationStartedEvent
   | MigrationFinishedEvent
   | ArrivingEvent

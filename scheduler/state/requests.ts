@@ -1,5 +1,6 @@
 // The payloads of the scheduler's requests: reserving capacity on another node, stealing work from another
 // node, and placing a new program.
+import type { ProgramEstimate } from '../load/program-lifetimes';
 import type { Capacity } from '../load/samples';
 
 /** The resources that a migrating process or a new program needs on the target. */
@@ -33,6 +34,8 @@ export interface PlacementSpec {
   /** With `queue`: the program needs only memory, and no free CPU. */
   readonly ignoresCpu?: boolean;
   readonly rssBytes: number;
+  /** Undefined for an unknown program, which counts as long enough to repay any latency. */
+  readonly estimate?: ProgramEstimate | undefined;
   /** The program's future PID, if known. */
   readonly pid?: number | undefined;
   readonly allow?: readonly number[] | undefined;

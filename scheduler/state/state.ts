@@ -10,6 +10,7 @@ import type { Members } from '../load-exchange/gossip-peers';
 import type { MemberStatus } from '../../proto/member-status';
 import { EMPTY_LEDGER, reservedRunnable, type ReservationLedger } from './reservation-ledger';
 import { ALL_OFF, type NodeSwitches } from '../config/node-switches';
+import type { RoundTripTimes } from '../load/latency';
 import type { ProcessSample } from '../load/samples';
 
 /** A migration from this node that is in progress. */
@@ -65,6 +66,7 @@ export interface SchedulerState {
   /** Backoff state of target nodes, by node ID. */
   readonly nodeBackoffs: Backoffs;
   readonly assumedLoads: AssumedLoads;
+  readonly roundTripTimes: RoundTripTimes;
   /**
    * Whether this node last announced that it has a free CPU. The announcement is an urgent (immediate) gossip
    * message, sent at `lastUrgentAtMs`. Undefined before the first sample.
@@ -107,6 +109,7 @@ export function createScheduler(config: SchedulerConfig, members: Members = new 
     processBackoffs: new Map(),
     nodeBackoffs: new Map(),
     assumedLoads: new Map(),
+    roundTripTimes: new Map(),
     announcedFreeCpu: undefined,
     lastUrgentAtMs: -Infinity,
     lastChosenNode: config.nodeId,
@@ -234,6 +237,7 @@ function copyState(state: SchedulerState): SchedulerState {
     processBackoffs: state.processBackoffs,
     nodeBackoffs: state.nodeBackoffs,
     assumedLoads: state.assumedLoads,
+    roundTripTimes: state.roundTripTimes,
     announcedFreeCpu: state.announcedFreeCpu,
     lastUrgentAtMs: state.lastUrgentAtMs,
     lastChosenNode: state.lastChosenNode,

@@ -44,7 +44,7 @@ const UNPRIVILEGED =
  * keep all CPUs busy, compile the sanitized build, or need one of the kernel's few slots for a BPF hook.
  */
 const ALONE =
-  /^test\/(cluster\/.*\/(balancing|distant-fork|agent-priority|directory-locks|soak)|security\/fuzz-corpus)[.]test[.]ts$/;
+  /^test\/(cluster\/.*\/(balancing|distant-fork|latency|agent-priority|directory-locks|soak)|security\/fuzz-corpus)[.]test[.]ts$/;
 
 /**
  * The tests that the full tier runs a second time, with the sanitized build of the C programs: the integration

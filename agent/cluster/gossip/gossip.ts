@@ -41,6 +41,8 @@ interface GossipEvents {
   loads: [from: number, message: GossipMessage__Output];
   /** The set of peers with an open stream has changed. */
   peers: [nodeIds: readonly number[]];
+  /** A peer has answered a ping after `ms`. */
+  roundTrip: [peer: number, ms: number];
 }
 
 export class Gossip extends EventEmitter<GossipEvents> {
@@ -55,6 +57,8 @@ export class Gossip extends EventEmitter<GossipEvents> {
   private gossipDueMs = 0;
   private maintenanceDueMs = 0;
   private pingedPeer: number | undefined;
+  /** The latest ping to each peer. */
+  private readonly pings = new Map<number, { readonly seq: number; readonly sentMs: number }>();
 
   constructor(
     private readonly deps: { readonly peers: Peers; readonly journal: Journal; readonly log: Logger },
@@ -139,6 +143,9 @@ export class Gossip extends EventEmitter<GossipEvents> {
     // SWIM can learn of a new member from rumors before this node's roster has the member's address.
     if (!this.deps.peers.otherMembers.some(({ id }) => id === to)) return;
     if (message.kind === 'ping') this.pingedPeer = to;
+    // The time to open a stream is not latency.
+    if (message.kind === 'ping' && this.streams.has(to))
+      this.pings.set(to, { seq: message.seq, sentMs: performance.now() });
     this.streams.send(to, { swim: [encodeSwimMessage(message)] });
   }
 
@@ -149,6 +156,7 @@ export class Gossip extends EventEmitter<GossipEvents> {
     const isTrusted = peers.isTrusted(from);
     for (const encoded of message.swim) {
       const swimMessage = decodeSwimMessage(encoded);
+      if (swimMessage?.kind === 'ack') this.measureRoundTrip(from, swimMessage.seq);
       if (swimMessage !== undefined)
         this.failureDetector.step({
           kind: 'message',
@@ -164,6 +172,13 @@ export class Gossip extends EventEmitter<GossipEvents> {
     // nodes discard the reports that such a peer relays about this node.
     if (message.window.wantsReply && isTrusted) this.deferIdleGossip(performance.now());
     this.emit('loads', from, message);
+  }
+
+  private measureRoundTrip(peer: number, seq: number): void {
+    const ping = this.pings.get(peer);
+    if (ping?.seq !== seq) return;
+    this.pings.delete(peer);
+    this.emit('roundTrip', peer, performance.now() - ping.sentMs);
   }
 
   private publishPeers(): void {

@@ -47,6 +47,7 @@ const END_POLL_INTERVAL_MS = 100;
 const PROXY_START_INTERVAL_MS = 1000; // limits the restarts of a proxy that keeps crashing
 const PROXY_RETRY_INTERVAL_MS = 10_000;
 const COUNTS_TIMEOUT_MS = 2000;
+const CLAIM_TIMEOUT_MS = 100; // the home node waits for the result
 
 interface SandboxContext extends EndpointContext {
   readonly config: Pick<Config, 'paths'>;
@@ -71,6 +72,7 @@ function checkTunDevice(): string | undefined {
 export class Sandboxes {
   private readonly sandboxes = new Map<string, Promise<Sandbox>>();
   private readonly waits = new Map<string, FileWaits>();
+  private readonly claimedWaits = new Map<string, number>();
   /** Keyed by the PID of the sandbox's holder. */
   private readonly proxyStore: RecordStore<ProxyRecord>;
   private readonly proxies: Map<string, ProxyRecord>;
@@ -294,7 +296,8 @@ export class Sandboxes {
 
   private register(id: string, creating: Promise<Sandbox>): void {
     this.sandboxes.set(id, creating);
-    const forget = (): void => void (this.sandboxes.delete(id), this.waits.delete(id));
+    const forget = (): void =>
+      void (this.sandboxes.delete(id), this.waits.delete(id), this.claimedWaits.delete(id));
     creating.then((sandbox) => {
       const { link } = sandbox;
       link.on('close', () => {
@@ -353,16 +356,39 @@ export class Sandboxes {
 
   /** Samples how long each sandbox's processes have waited for the home node's files. Called periodically. */
   async sampleFileWaits(): Promise<void> {
-    for (const [id, creating] of [...this.sandboxes]) {
-      const sandbox = await creating.catch(() => undefined);
-      if (sandbox?.record.hasFiles !== true || sandbox.link.closed) continue;
-      const answer = sandbox.link.expect([FRAME.stats], COUNTS_TIMEOUT_MS);
-      sandbox.link.send(FRAME.stats);
-      const counts = await answer.catch(() => undefined);
-      if (counts === undefined) continue;
-      const waitedMs = decodeControl('HomefsStats', counts.payload).waitedUs / 1000;
-      this.waits.set(id, updateFileWaits(this.waits.get(id), waitedMs, performance.now()));
+    for (const id of [...this.sandboxes.keys()]) {
+      const counts = await this.readWaitCounts(id, COUNTS_TIMEOUT_MS);
+      if (counts !== undefined)
+        this.waits.set(id, updateFileWaits(this.waits.get(id), counts.waitedUs / 1000, performance.now()));
     }
+  }
+
+  /**
+   * Returns about how often a guest that has just ended has waited for the home node's files. A sandbox counts
+   * only the total, so the guest gets an equal share of the waits that no earlier guest has claimed.
+   *
+   * @param sharers the number of the sandbox's guests, including the guest that has ended
+   */
+  async claimRoundTrips(id: string, sharers: number): Promise<number> {
+    const counts = await this.readWaitCounts(id, CLAIM_TIMEOUT_MS);
+    const claimed = this.claimedWaits.get(id) ?? 0;
+    if (counts === undefined) return 0;
+    // The count restarts with the homefs worker.
+    const share = Math.round(Math.max(0, counts.waits - claimed) / sharers);
+    this.claimedWaits.set(id, Math.min(claimed + share, counts.waits));
+    return share;
+  }
+
+  private async readWaitCounts(
+    id: string,
+    timeoutMs: number,
+  ): Promise<{ readonly waits: number; readonly waitedUs: number } | undefined> {
+    const sandbox = await this.sandboxes.get(id)?.catch(() => undefined);
+    if (sandbox?.record.hasFiles !== true || sandbox.link.closed) return undefined;
+    const answer = sandbox.link.expect([FRAME.stats], timeoutMs);
+    sandbox.link.send(FRAME.stats);
+    const counts = await answer.catch(() => undefined);
+    return counts && decodeControl('HomefsStats', counts.payload);
   }
 
   /**

@@ -173,7 +173,12 @@ export class OutgoingMigrations {
   async endProcess(request: TerminateRequest__Output): Promise<Outcome> {
     const { dumped } = this.frozen.get(request.tree?.pid ?? 0) ?? {};
     if (dumped !== undefined) await settlesWithin(dumped, DUMP_WAIT_TIMEOUT_MS);
-    return endGuestProcess(this.agent, request);
+    const { guests, sandboxes } = this.agent;
+    const sandboxId = guests.get(request.tree?.pid ?? 0)?.record.sandbox?.id;
+    const sharers = guests.all().filter(({ record }) => record.sandbox?.id === sandboxId).length;
+    const outcome = endGuestProcess(this.agent, request);
+    if (outcome.usage === undefined || sandboxId === undefined) return outcome;
+    return { ...outcome, fileRoundTrips: await sandboxes.claimRoundTrips(sandboxId, sharers) };
   }
 
   /**

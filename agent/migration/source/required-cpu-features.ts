@@ -2,7 +2,6 @@
 // nodes. A program detects CPU features when it starts, and a library does so when it is loaded. A tree that
 // has done neither since arriving on this node therefore needs no more features than before. Pure functions.
 import type { GuestRecord } from '../../platform/daemon/record-store';
-import { isLauncher } from '../../../scheduler/load/program-lifetimes';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcMap } from '../../platform/linux/proc/proc';
 
@@ -57,10 +56,16 @@ export function requiredCpuFeatures(
 /**
  * Returns whether a tree appears to execute new programs. Such programs come to depend on the CPU of the node
  * where they start.
+ *
+ * @param launchers the programs that start at home, such as `make`
  */
-export function spawnsPrograms([root, ...descendants]: readonly Pick<NodeProcess, 'stat'>[]): boolean {
+export function spawnsPrograms(
+  [root, ...descendants]: readonly Pick<NodeProcess, 'stat'>[],
+  launchers: readonly string[],
+): boolean {
   return (
-    isLauncher(root?.stat.comm ?? '') || descendants.some(({ stat }) => (stat.flags & PF_FORKNOEXEC) === 0)
+    launchers.includes(root?.stat.comm ?? '') ||
+    descendants.some(({ stat }) => (stat.flags & PF_FORKNOEXEC) === 0)
   );
 }
 

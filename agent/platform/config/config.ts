@@ -148,6 +148,9 @@ const configSchema = v.strictObject({
         defaults.balance.fair_share_half_life_s,
       ),
       max_guests: v.optional(integerBetween(0, 65_536), defaults.balance.max_guests),
+      start_at_home: v.optional(v.array(v.string('a program name'), 'a list of program names'), [
+        ...defaults.balance.start_at_home,
+      ]),
     }),
     {},
   ),

@@ -6,6 +6,7 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
+import type { ProgramTimes } from '../../../scheduler/load/program-lifetimes';
 import { captureStderr, spawn } from '../linux/child-process';
 import { decodeControl, encodeControl } from './control';
 import { FramedSocket } from './framed-socket';
@@ -17,11 +18,11 @@ const READY_TIMEOUT_MS = 2_000;
 interface ExecMonitorEvents {
   /**
    * Process `pid` is about to execute the program `name`, and waits for a placement. Pass `id` to `answer`.
-   * `workMs` is the highest CPU time so far among a sample of the running local programs with that name.
+   * `times` are those of the busiest among a sample of the running local programs with that name.
    */
-  query: [id: number, pid: number, name: string, workMs: number];
-  /** A program exited after `workMs` of CPU time, including the children that it waited for. */
-  exited: [pid: number, name: string, workMs: number];
+  query: [id: number, pid: number, name: string, times: ProgramTimes];
+  /** A local program exited. */
+  exited: [pid: number, name: string, times: ProgramTimes];
   /** A program exited, and its CPU time is unknown. */
   untracked: [pid: number];
   /** A program started on another node, `costMs` after the placement query. */
@@ -73,12 +74,12 @@ export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
 
   private handleFrame({ type, payload }: Frame): void {
     if (type === FRAME.execQuery) {
-      const { id, pid, name, cpuMs } = decodeControl('ExecQuery', payload);
-      this.emit('query', id, pid, name, cpuMs);
+      const { id, pid, name, ...times } = decodeControl('ExecQuery', payload);
+      this.emit('query', id, pid, name, completeTimes(times));
     } else if (type === FRAME.execExited) {
-      const { pid, name, cpuMs } = decodeControl('ExecExited', payload);
-      if (cpuMs === undefined) this.emit('untracked', pid);
-      else this.emit('exited', pid, name, cpuMs);
+      const { pid, name, ...times } = decodeControl('ExecExited', payload);
+      if (times.cpuMs === undefined) this.emit('untracked', pid);
+      else this.emit('exited', pid, name, completeTimes(times));
     } else if (type === FRAME.execLaunched) {
       const { pid, elapsedMs } = decodeControl('ExecLaunched', payload);
       this.emit('launched', pid, elapsedMs);
@@ -108,4 +109,9 @@ export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
   end(): void {
     this.link.finish();
   }
+}
+
+function completeTimes(times: { readonly [Field in keyof ProgramTimes]?: number | undefined }): ProgramTimes {
+  const { cpuMs = 0, childrenCpuMs = 0, runQueueMs = 0, ageMs = 0 } = times;
+  return { cpuMs, childrenCpuMs, runQueueMs, ageMs };
 }

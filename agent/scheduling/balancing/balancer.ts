@@ -137,6 +137,7 @@ export class Balancer {
     gossip.on('peers', (nodeIds) =>
       this.step({ kind: 'peers', nodeIds: nodeIds.filter((id) => this.isRootNode(id)) }),
     );
+    gossip.on('roundTrip', (nodeId, ms) => this.step({ kind: 'round-trip', nodeId, ms }));
     gossip.on('loads', (from, message) => this.receiveLoadGossip(from, message));
     gossip.on('due', (peer) =>
       this.step({ kind: 'gossip-due', to: peer === undefined ? undefined : [peer] }),

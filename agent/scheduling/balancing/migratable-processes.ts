@@ -32,6 +32,7 @@ import { userLockReason } from '../../migration/preflight/tree-facts';
 type Dependencies = Pick<
   RootAgentContext,
   | 'bandwidth'
+  | 'config'
   | 'files'
   | 'guests'
   | 'homeCooldowns'
@@ -87,7 +88,13 @@ export class MigratableProcesses {
   // A tree that executes new programs must avoid nodes with CPU features that the home node lacks. A program
   // started on such a node could choose to use those features, and then could not migrate home.
   private denyIncompatibleCpus(nodes: NodeSets, root: NodeProcess, tree: readonly NodeProcess[]): NodeSets {
-    if (!spawnsPrograms([root, ...tree.filter((treeProcess) => treeProcess !== root)])) return nodes;
+    if (
+      !spawnsPrograms(
+        [root, ...tree.filter((treeProcess) => treeProcess !== root)],
+        this.agent.config.balance.start_at_home,
+      )
+    )
+      return nodes;
     const { nodes: all, self } = this.agent.peers;
     const home = homeNode(root.pid) ?? self.id;
     const incompatibleNodes =
@@ -272,6 +279,7 @@ export class MigratableProcesses {
     return distributesChildren(
       tree.map(({ stat }) => stat.comm),
       running,
+      this.agent.config.balance.start_at_home,
     )
       ? 'its children are placed individually (DISTANT_FORK)'
       : undefined;

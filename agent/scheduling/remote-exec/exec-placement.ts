@@ -1,13 +1,17 @@
 // Transparent placement for processes with the `DISTANT_FORK` capability: long-running programs start on a
 // node with a free CPU. The krg-exec-watch helper (the *monitor*) pauses each such process at `execve` and
-// queries this module. The decision depends on the CPU time that earlier programs of the same name used. For
+// queries this module. The decision depends on the measurements of earlier programs of the same name. For
 // a remote start, the monitor redirects the process into krgrun. See docs/design/remote-exec.md.
 import { basename } from 'node:path';
 import { hasCapability } from '../../../proto/capabilities';
 import { isKrgrun, readFileCredentials } from '../../platform/linux/proc/proc';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import type { PlacedDecision } from '../../../scheduler/state/decisions';
-import { ProgramLifetimes } from '../../../scheduler/load/program-lifetimes';
+import {
+  movableCpuMs,
+  ProgramLifetimes,
+  type ProgramEstimate,
+} from '../../../scheduler/load/program-lifetimes';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { CallerCheck } from '../../migration/trees/caller-check';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
@@ -18,13 +22,17 @@ import { Cgroups } from '../../platform/linux/cgroups';
 import { ExecMonitor } from '../../platform/native/exec-monitor';
 import { HelperRestarts } from '../../platform/native/helper-restarts';
 
-type Dependencies = Pick<AgentContext, 'cgroups' | 'journal' | 'log' | 'nativeDirectory' | 'peers' | 'table'>;
+type Dependencies = Pick<
+  AgentContext,
+  'cgroups' | 'config' | 'journal' | 'log' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+>;
 
 const RESERVATION_TTL_MS = 5_000; // matches the target's reservation timeout
 // Applies if the monitor fails to start, because an early retry would fail too. A monitor that was killed
 // restarts with backoff.
 const MONITOR_RETRY_DELAY_MS = 600_000;
 const MAX_SENT_RULES = 4_000; // krg-exec-watch stores at most 4096 names
+const MAX_PLACED_NAMES = 4_000;
 const UNKNOWN_BYTES = 0; // memory use is unknown before the program starts
 
 interface Reservation {
@@ -34,7 +42,9 @@ interface Reservation {
 }
 
 export class ExecPlacement {
-  private readonly programStats = new ProgramLifetimes();
+  private readonly programStats: ProgramLifetimes;
+  /** The names of the latest placed programs by PID, oldest first, for the round trips of a remote run. */
+  private readonly placedNames = new Map<number, string>();
   private readonly sentRules = new Map<string, boolean>();
   private readonly reservations = new Map<number, Reservation>();
   private readonly placedLocally = new Set<number>();
@@ -52,6 +62,24 @@ export class ExecPlacement {
     private readonly callers: Pick<CallerCheck, 'mayBeConfined'>,
   ) {
     this.restarts = new HelperRestarts('krg-exec-watch', agent.log, MONITOR_RETRY_DELAY_MS);
+    this.programStats = new ProgramLifetimes(agent.config.balance.start_at_home);
+    agent.remoteTrees.onRoundTrips = (pid, count) => {
+      const name = this.placedNames.get(pid);
+      if (name !== undefined) this.programStats.recordRoundTrips(name, count);
+      this.placedNames.delete(pid);
+    };
+  }
+
+  /**
+   * Returns the estimate for a program that is about to be placed, or undefined for an unknown program. If
+   * the program then runs on another node, its round trips improve the next estimate.
+   */
+  estimateFor(pid: number, name = '', runningMs = 0): ProgramEstimate | undefined {
+    this.placedNames.delete(pid);
+    this.placedNames.set(pid, name);
+    const [oldest = 0] = this.placedNames.keys();
+    if (this.placedNames.size > MAX_PLACED_NAMES) this.placedNames.delete(oldest);
+    return this.programStats.estimate(name, runningMs);
   }
 
   /**
@@ -96,12 +124,12 @@ export class ExecPlacement {
     );
     monitor.on(
       'query',
-      (id, pid, name, workMs) =>
-        void this.decidePlacement(pid, name, workMs)
+      (id, pid, name, times) =>
+        void this.decidePlacement(pid, name, movableCpuMs(times))
           .catch(logFailure)
           .then((isRemote) => monitor.answer(id, isRemote)),
     );
-    monitor.on('exited', (pid, name, workMs) => this.recordLifetime(pid, name, workMs));
+    monitor.on('exited', (pid, name, times) => this.recordLifetime(pid, name, movableCpuMs(times)));
     monitor.on('untracked', (pid) => this.onEnded(pid));
     monitor.on('launched', (_pid, costMs) => this.programStats.recordLaunch(costMs));
     monitor.on('stayed', (pid, message) => this.onRefused(pid, message));
@@ -138,7 +166,8 @@ export class ExecPlacement {
     const nodes = applyUntrustedRestrictions(record.nodes, peers, pid, () =>
       this.capabilities.hasUntrustedOptIn([table.byOuterPid(pid) ?? []].flat()),
     );
-    const request = { mode: 'auto', pid, rssBytes: UNKNOWN_BYTES, ...nodes } as const;
+    const estimate = this.estimateFor(pid, name, workMs);
+    const request = { mode: 'auto', pid, rssBytes: UNKNOWN_BYTES, estimate, ...nodes } as const;
     const placement = await (this.programStats.isShortLived(name)
       ? this.balancer.place(request)
       : this.balancer.placeProgram(request));
@@ -187,6 +216,7 @@ export class ExecPlacement {
 
   private recordLifetime(pid: number, name: string, workMs: number): void {
     this.onEnded(pid);
+    this.placedNames.delete(pid);
     this.programStats.recordExit(name, workMs);
     const verdict = this.programStats.classify(name, 0, performance.now());
     this.sendRule(name, verdict !== 'brief' && verdict !== 'never');

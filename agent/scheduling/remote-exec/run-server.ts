@@ -11,7 +11,6 @@ import { decodeSets } from '../../../proto/capability-cgroup';
 import { requireResources } from '../../../proto/node-resources';
 import { exitCodeOf, ok, refuse, refused, type Refusal, type Result } from '../../../proto';
 import type { PlacedDecision } from '../../../scheduler/state/decisions';
-import { isLauncher } from '../../../scheduler/load/program-lifetimes';
 import { localOnlyReason } from '../../../scheduler/rules/placement';
 import { homeNode } from '../../../proto/pid';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
@@ -52,7 +51,16 @@ import type { Access } from '../../platform/linux/proc/confinement';
 
 type Dependencies = Pick<
   AgentContext,
-  'cgroups' | 'files' | 'gpus' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+  | 'cgroups'
+  | 'config'
+  | 'files'
+  | 'gpus'
+  | 'guests'
+  | 'journal'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
 >;
 
 const RUN_HERE = encodeFrame(FRAME.runHere);
@@ -489,7 +497,9 @@ export class RunServer {
       isLauncher:
         runRequest.placement === 'auto' &&
         !runRequest.capabilities.includes('SURVIVE') &&
-        isLauncherCommand((await this.agent.files.procMemory.arguments([process])).flat()),
+        this.agent.config.balance.start_at_home.includes(
+          commandNameOf((await this.agent.files.procMemory.arguments([process])).flat()),
+        ),
     });
     switch (source) {
       case 'nobody':
@@ -544,8 +554,9 @@ export class RunServer {
     const { peers } = this.agent;
     const { pid } = runRequest;
     const sets = this.automaticNodeSets(runRequest, userSets, process);
+    const estimate = mode === 'auto' ? this.execPlacement.estimateFor(pid, runRequest.command) : undefined;
     const placement = this.toPlacement(
-      await this.balancer.placeProgram({ mode, pid, rssBytes: UNKNOWN_BYTES, ...sets }),
+      await this.balancer.placeProgram({ mode, pid, rssBytes: UNKNOWN_BYTES, estimate, ...sets }),
     );
     if (mayRunOn(sets, placement.node.id)) return ok(placement);
     // The scheduler uses only recent load reports. A program that may not run here falls
@@ -691,14 +702,13 @@ function answerOf(refusal: Refusal, isOverloaded?: true): Buffer {
   );
 }
 
-// Returns whether krgrun's command is a launcher such as `make`, which stays on this node while its children
-// are placed individually.
-function isLauncherCommand(args: readonly string[]): boolean {
+// Returns the file name of the command among krgrun's arguments.
+function commandNameOf(args: readonly string[]): string {
   const command =
     args.find(
       (arg, index) => index > 0 && !arg.startsWith('-') && !OPTIONS_WITH_VALUE.has(args[index - 1] ?? ''),
     ) ?? '';
-  return isLauncher(basename(command));
+  return basename(command);
 }
 
 function needsMigrationFailure(cause: Refusal): LaunchFailure {

@@ -103,6 +103,7 @@ export function aView(
     members: new Map(peers.map(({ nodeId }) => [nodeId, 'alive'])),
     assumedLoads: new Map(),
     nodeBackoffs: new Map(),
+    roundTripTimes: new Map(),
     ...view,
   };
 }

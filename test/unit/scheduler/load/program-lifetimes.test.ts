@@ -1,13 +1,13 @@
 // Tests the per-name CPU time statistics that predict whether a program runs long enough to be worth
 // launching on another node.
 import {
-  isLauncher,
+  movableCpuMs,
   ProgramLifetimes,
   distributesChildren,
 } from '../../../../scheduler/load/program-lifetimes';
 
 const withHistory = (runs: ReadonlyArray<readonly [string, number]>, costMs = 60): ProgramLifetimes => {
-  const names = new ProgramLifetimes();
+  const names = new ProgramLifetimes(['make', 'env']);
   names.recordLaunch(costMs);
   for (const [name, workMs] of runs) names.recordExit(name, workMs);
   return names;
@@ -67,23 +67,8 @@ test('keeps a program local for ten seconds after a refused remote launch', () =
   expect([names.classify('gcc', 0, 10_999), names.classify('gcc', 0, 11_000)]).toEqual(['unfit', 'long']);
 });
 
-test('keeps launchers, interactive and administrative programs, compiler stages and tools like krgrun local', () => {
-  const excluded = [
-    'make',
-    'xargs',
-    'vim',
-    'sudo',
-    'apt-get',
-    'bash:',
-    'sh',
-    'cc1',
-    'x86_64-linux-gnu-as',
-    'x86_64-linux-gnu-ld.bfd',
-    'krgrun',
-    'krg-deputy',
-    'node:krgps',
-    'node:migrate',
-  ];
+test('keeps the configured programs, interpreters without a script and tools like krgrun local', () => {
+  const excluded = ['make', 'env:gcc', 'bash:', 'krgrun', 'krg-deputy', 'node:krgps', 'node:migrate'];
   const names = withHistory(excluded.map((name) => [name, 10_000]));
   expect(excluded.filter((name) => names.classify(name, 10_000, 0) !== 'never')).toEqual([]);
   const eligible = [
@@ -91,7 +76,7 @@ test('keeps launchers, interactive and administrative programs, compiler stages 
     'bash:configure',
     'krgsim',
     'node:build.js',
-    'gas',
+    'cc1',
     'makeinfo',
   ];
   expect(eligible.filter((name) => withHistory([[name, 10_000]]).classify(name, 0, 0) !== 'long')).toEqual(
@@ -115,11 +100,10 @@ test('remembers 2000 names and evicts the least recently used name', () => {
 });
 
 test('considers a tree to distribute its children only if it has a launcher or several running processes', () => {
-  expect(distributesChildren(['make', 'gcc', 'cc1'], 1)).toBe(true);
-  expect(distributesChildren(['bash', 'simulate', 'simulate'], 2)).toBe(true);
-  expect(distributesChildren(['gcc', 'cc1'], 1)).toBe(false);
-  expect(distributesChildren(['make'], 1)).toBe(false);
-  expect([isLauncher('make'), isLauncher('gcc')]).toEqual([true, false]);
+  expect(distributesChildren(['make', 'gcc', 'cc1'], 1, ['make'])).toBe(true);
+  expect(distributesChildren(['bash', 'simulate', 'simulate'], 2, ['make'])).toBe(true);
+  expect(distributesChildren(['gcc', 'cc1'], 1, ['make'])).toBe(false);
+  expect(distributesChildren(['make'], 1, ['make'])).toBe(false);
 });
 
 test('considers a compiler short-lived, but not a simulation or an unknown program', () => {
@@ -131,4 +115,33 @@ test('considers a compiler short-lived, but not a simulation or an unknown progr
     false,
     false,
   ]);
+});
+
+test.each([
+  ['a computation', { cpuMs: 900, childrenCpuMs: 10, runQueueMs: 0, ageMs: 1000 }, 900],
+  ['a computation on a busy node', { cpuMs: 900, childrenCpuMs: 0, runQueueMs: 9000, ageMs: 10_000 }, 900],
+  ['a launcher', { cpuMs: 900, childrenCpuMs: 5000, runQueueMs: 0, ageMs: 1000 }, 0],
+  ['an editor', { cpuMs: 900, childrenCpuMs: 0, runQueueMs: 100, ageMs: 60_000 }, 0],
+])('computes the CPU time that a remote launch of %s would move', (_label, times, expectedMs) => {
+  expect(movableCpuMs(times)).toBe(expectedMs);
+});
+
+test('estimates the CPU time from a running program only until a program has exited', () => {
+  const names = withHistory([['cc1', 150]]);
+  expect([names.estimate('cc1', 3000), names.estimate('sim', 3000), names.estimate('sim')]).toEqual([
+    { cpuMs: 150, roundTrips: 500 },
+    { cpuMs: 3000, roundTrips: 500 },
+    undefined,
+  ]);
+});
+
+test('learns the round trips from remote runs, and lets a high count decay during local runs', () => {
+  const names = withHistory([['cc1', 150]]);
+  names.recordRoundTrips('cc1', 40);
+  names.recordRoundTrips('cc1', 80);
+  names.recordExit('cc1', 150);
+  expect(names.estimate('cc1')?.roundTrips).toBe(50);
+  names.recordRoundTrips('cc1', 40_000);
+  for (let run = 0; run < 400; run++) names.recordExit('cc1', 150);
+  expect(names.estimate('cc1')?.roundTrips).toBeLessThan(600);
 });

@@ -53,9 +53,9 @@ test.each([
 
 test('detects trees that spawn programs, and the nodes from which those programs could not return home', () => {
   const fakeProcess = (comm: string, flags: number): never => ({ stat: { comm, flags } }) as never;
-  expect(spawnsPrograms([fakeProcess('sim', 0), fakeProcess('sim', FORKED_ONLY)])).toBe(false);
-  expect(spawnsPrograms([fakeProcess('sim', 0), fakeProcess('gzip', 0)])).toBe(true);
-  expect(spawnsPrograms([fakeProcess('make', 0)])).toBe(true);
+  expect(spawnsPrograms([fakeProcess('sim', 0), fakeProcess('sim', FORKED_ONLY)], [])).toBe(false);
+  expect(spawnsPrograms([fakeProcess('sim', 0), fakeProcess('gzip', 0)], [])).toBe(true);
+  expect(spawnsPrograms([fakeProcess('make', 0)], ['make'])).toBe(true);
   const features = [[], ['avx2'], ['avx2', 'avx512f'], ['avx2'], []];
   const featuresOf = (node: number): readonly string[] => features[node] ?? [];
   const nodes = [1, 2, 3, 4].map((id) => ({ id }));

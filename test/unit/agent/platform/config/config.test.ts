@@ -50,6 +50,7 @@ test('uses defaults for omitted keys', () => {
       fair_share_half_life_s: 3600,
       max_guests: 65_536,
       nbmin: 1,
+      start_at_home: [...defaults.balance.start_at_home],
     },
     limits: {
       remote_timeout_s: 60,
@@ -96,6 +97,7 @@ test('uses the given values', () => {
     fair_share_half_life_s: 3600,
     max_guests: 4,
     nbmin: 1,
+    start_at_home: [...defaults.balance.start_at_home],
   });
   expect(config.sandbox).toEqual({
     allow_root: true,

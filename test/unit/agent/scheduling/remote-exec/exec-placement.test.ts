@@ -48,6 +48,8 @@ async function placementStrategy(workMs: number): Promise<string> {
   const monitorScript = `echo ${Buffer.concat(frames).toString('base64')} | base64 -d >&3; cat <&3 >/dev/null`;
   writeFileSync(join(scratch.path, 'krg-exec-watch'), `#!/bin/sh\n${monitorScript}\n`, { mode: 0o755 });
   const agent = {
+    config: { balance: { start_at_home: [] } },
+    remoteTrees: {},
     nativeDirectory: scratch.path,
     peers: { self: { id: 1 }, otherNodes: [{ id: 2 }], nodes: [] },
     table: { refreshChanged: () => undefined, byOuterPid: () => undefined },

@@ -60,7 +60,7 @@ async function sendRunRequest(
   };
   const nodes = NODES.map(({ id }) => ({ id, name: `n${id}` }));
   const agent = {
-    config: { paths: { state } },
+    config: { paths: { state }, balance: { start_at_home: [] } },
     nativeDirectory: state,
     files: { procMemory: { arguments: () => Promise.resolve([['krgrun', 'sleep']]) } },
     peers: { self: nodes[0], nodes, name: (id: number) => `n${id}`, dialRelayEarly: () => undefined },
@@ -84,7 +84,7 @@ async function sendRunRequest(
     agent as unknown as RootAgentContext,
     capabilities as unknown as CapabilityStore,
     {} as never,
-    {} as never,
+    { estimateFor: () => undefined } as never,
     balancer as never,
     new PreExecMigrations(agent as unknown as RootAgentContext, { migrateAs }, {} as never, () => false),
     {} as never,
