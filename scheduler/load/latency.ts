@@ -10,6 +10,11 @@ export type RoundTripTimes = ReadonlyMap<number, readonly number[]>;
  * rounded up.
  */
 export const TRANSFER_ROUND_TRIPS = 10;
+/**
+ * The round trips for files that are assumed for a program without a measurement. The program may find the
+ * node's cache empty, and importing three Python modules then takes about this many.
+ */
+export const COLD_ROUND_TRIPS = 500;
 /** More samples filter out longer bursts of load, but delay the reaction to a slower route. */
 const MAX_SAMPLES = 16;
 /**

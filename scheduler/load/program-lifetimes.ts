@@ -2,6 +2,7 @@
 // pays off. The home node's agent consults the statistics when a process with the `DISTANT_FORK` capability
 // calls execve. A name is that of the executed file. For a shell or interpreter, the name includes the
 // program being run, as in "dash:gcc". See docs/design/remote-exec.md.
+import { COLD_ROUND_TRIPS } from './latency';
 
 /**
  * Weight of a new measurement in a program's means. The weight is high, because the same program can behave
@@ -29,11 +30,6 @@ const REFUSAL_BACKOFF_MS = 10_000;
 const SHORT_LIVED_MS = 60_000;
 const MAX_NAMES = 2_000; // well within the name table of native/exec-watch/agent-pipe.c
 
-/**
- * The round trips that are assumed for a program until one has run remotely. A first run finds the node's
- * cache empty, and importing three Python modules then takes about this many (`npm run bench:compare`).
- */
-const INITIAL_ROUND_TRIPS = 500;
 /** A program that is runnable for less than this fraction of its life gains little from a free CPU. */
 const MIN_BUSY_SHARE = 0.25;
 
@@ -123,7 +119,7 @@ export class ProgramLifetimes {
     const cpuMs = this.meanCpuMs.get(name) ?? (runningMs > 0 ? runningMs : undefined);
     return cpuMs === undefined
       ? undefined
-      : { cpuMs, roundTrips: this.roundTrips.get(name) ?? INITIAL_ROUND_TRIPS };
+      : { cpuMs, roundTrips: this.roundTrips.get(name) ?? COLD_ROUND_TRIPS };
   }
 
   /** Records how often a program of this name has waited for its home node's files during a remote run. */
@@ -145,8 +141,8 @@ export class ProgramLifetimes {
   recordExit(name: string, cpuMs: number): void {
     if (this.costMs > INITIAL_LAUNCH_COST_MS)
       this.launchCostMs = this.costMs - (this.costMs - INITIAL_LAUNCH_COST_MS) * COST_DECAY;
-    const excess = (this.roundTrips.get(name) ?? 0) - INITIAL_ROUND_TRIPS;
-    if (excess > 0) this.roundTrips.set(name, INITIAL_ROUND_TRIPS + excess * (1 - COST_DECAY));
+    const excess = (this.roundTrips.get(name) ?? 0) - COLD_ROUND_TRIPS;
+    if (excess > 0) this.roundTrips.set(name, COLD_ROUND_TRIPS + excess * (1 - COST_DECAY));
     const before = this.meanCpuMs.get(name);
     // Reinserting keeps the map in LRU order, with the least recently used name first.
     this.meanCpuMs.delete(name);

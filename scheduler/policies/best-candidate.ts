@@ -5,7 +5,7 @@ import { ineligibilityOf, type Candidate, type CandidateInput } from './candidat
 import type { PolicyConfig } from '../config/config';
 import { hasMemoryFor, runnableLimitFor, targetStretch } from './balance-targets';
 import { costFactor, gainMs, breakEvenStretch, residencyMs, expectedRemainingMs, usedCpuMs } from './gain';
-import { networkDelayMs, TRANSFER_ROUND_TRIPS } from '../load/latency';
+import { COLD_ROUND_TRIPS, networkDelayMs, TRANSFER_ROUND_TRIPS } from '../load/latency';
 import { estimateDemand } from '../load/local-load';
 import type { ProcessSample } from '../load/samples';
 import type { Offer, Target } from './targets';
@@ -100,7 +100,8 @@ function scoreCandidate(
   const cost = targetStretch(target, demand, config);
   const residual = expectedRemainingMs(process, now, config);
   const costMs =
-    process.migrationCostMs + networkDelayMs(view.roundTripTimes, entry.nodeId, TRANSFER_ROUND_TRIPS);
+    process.migrationCostMs +
+    networkDelayMs(view.roundTripTimes, entry.nodeId, TRANSFER_ROUND_TRIPS + COLD_ROUND_TRIPS);
   const gain = gainMs(residual, currentStretch, cost, costMs);
   const factor = costFactor(view.lastPlacementAtMs, now, config);
   if (gain <= (factor - 1) * costMs) return undefined;

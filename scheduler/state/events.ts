@@ -72,7 +72,7 @@ export interface DegradedEvent {
   readonly degraded: boolean;
 }
 
-/** Another node has answered a probe of the failure detector after `ms`. */
+/** A probe of the failure detector between this node and another node has taken `ms`. */
 export interface RoundTripEvent {
   readonly kind: 'round-trip';
   readonly nodeId: number;

@@ -10,6 +10,7 @@ import { admitPeer, createPeerView, removePeer, reviewPeers, type PeerView } fro
 import { decodeSwimMessage, encodeSwimMessage } from './swim-messages';
 import { dropFutureEpochs } from './future-epochs';
 import type { OutgoingReports } from './load-reports';
+import { ProbeTimer } from './probe-timer';
 import { GossipStreams } from './streams';
 import type { Journal, Logger } from '../../platform/daemon/log';
 import { FailureDetector } from './failure-detector';
@@ -41,7 +42,7 @@ interface GossipEvents {
   loads: [from: number, message: GossipMessage__Output];
   /** The set of peers with an open stream has changed. */
   peers: [nodeIds: readonly number[]];
-  /** A peer has answered a ping after `ms`. */
+  /** A ping between this node and a peer was answered after `ms`. */
   roundTrip: [peer: number, ms: number];
 }
 
@@ -57,8 +58,7 @@ export class Gossip extends EventEmitter<GossipEvents> {
   private gossipDueMs = 0;
   private maintenanceDueMs = 0;
   private pingedPeer: number | undefined;
-  /** The latest ping to each peer. */
-  private readonly pings = new Map<number, { readonly seq: number; readonly sentMs: number }>();
+  private readonly probeTimer = new ProbeTimer();
 
   constructor(
     private readonly deps: { readonly peers: Peers; readonly journal: Journal; readonly log: Logger },
@@ -144,9 +144,8 @@ export class Gossip extends EventEmitter<GossipEvents> {
     if (!this.deps.peers.otherMembers.some(({ id }) => id === to)) return;
     if (message.kind === 'ping') this.pingedPeer = to;
     // The time to open a stream is not latency.
-    if (message.kind === 'ping' && this.streams.has(to))
-      this.pings.set(to, { seq: message.seq, sentMs: performance.now() });
-    this.streams.send(to, { swim: [encodeSwimMessage(message)] });
+    const timing = this.streams.has(to) ? this.probeTimer.onSend(to, message, performance.now()) : {};
+    this.streams.send(to, { swim: [{ ...encodeSwimMessage(message), ...timing }] });
   }
 
   private receive(from: number, raw: GossipMessage__Output): void {
@@ -156,7 +155,9 @@ export class Gossip extends EventEmitter<GossipEvents> {
     const isTrusted = peers.isTrusted(from);
     for (const encoded of message.swim) {
       const swimMessage = decodeSwimMessage(encoded);
-      if (swimMessage?.kind === 'ack') this.measureRoundTrip(from, swimMessage.seq);
+      const ms =
+        swimMessage && this.probeTimer.onReceive(from, swimMessage, encoded.roundTripUs, performance.now());
+      if (ms !== undefined) this.emit('roundTrip', from, ms);
       if (swimMessage !== undefined)
         this.failureDetector.step({
           kind: 'message',
@@ -172,13 +173,6 @@ export class Gossip extends EventEmitter<GossipEvents> {
     // nodes discard the reports that such a peer relays about this node.
     if (message.window.wantsReply && isTrusted) this.deferIdleGossip(performance.now());
     this.emit('loads', from, message);
-  }
-
-  private measureRoundTrip(peer: number, seq: number): void {
-    const ping = this.pings.get(peer);
-    if (ping?.seq !== seq) return;
-    this.pings.delete(peer);
-    this.emit('roundTrip', peer, performance.now() - ping.sentMs);
   }
 
   private publishPeers(): void {

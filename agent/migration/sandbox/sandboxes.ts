@@ -368,11 +368,12 @@ export class Sandboxes {
    * only the total, so the guest gets an equal share of the waits that no earlier guest has claimed.
    *
    * @param sharers the number of the sandbox's guests, including the guest that has ended
+   * @returns undefined if the sandbox does not report its total
    */
-  async claimRoundTrips(id: string, sharers: number): Promise<number> {
+  async claimRoundTrips(id: string, sharers: number): Promise<number | undefined> {
     const counts = await this.readWaitCounts(id, CLAIM_TIMEOUT_MS);
     const claimed = this.claimedWaits.get(id) ?? 0;
-    if (counts === undefined) return 0;
+    if (counts === undefined) return undefined;
     // The count restarts with the homefs worker.
     const share = Math.round(Math.max(0, counts.waits - claimed) / sharers);
     this.claimedWaits.set(id, Math.min(claimed + share, counts.waits));

@@ -177,8 +177,9 @@ export class OutgoingMigrations {
     const sandboxId = guests.get(request.tree?.pid ?? 0)?.record.sandbox?.id;
     const sharers = guests.all().filter(({ record }) => record.sandbox?.id === sandboxId).length;
     const outcome = endGuestProcess(this.agent, request);
-    if (outcome.usage === undefined || sandboxId === undefined) return outcome;
-    return { ...outcome, fileRoundTrips: await sandboxes.claimRoundTrips(sandboxId, sharers) };
+    if (outcome.usage === undefined) return outcome;
+    const count = sandboxId === undefined ? 0 : await sandboxes.claimRoundTrips(sandboxId, sharers);
+    return count === undefined ? outcome : { ...outcome, fileRoundTrips: { count } };
   }
 
   /**

@@ -72,7 +72,7 @@ export class RemoteTrees {
    * guest, if those are known. Set by the job accounting.
    */
   onRootEnded: (record: HomeRecord, usage: TreeUsage__Output | null) => void = () => undefined;
-  /** Called with the number of times that an ended tree has waited for this node's files. Set by the placement. */
+  /** Called with the number of times that a launched program has waited for this node's files. Set by the placement. */
   onRoundTrips: (pid: number, count: number) => void = () => undefined;
   /** Called when krg has lost processes that never left this node. Must not throw. Set by the checkpoint module. */
   onLostAtHome: (pids: readonly number[], reason: string) => void = () => undefined;
@@ -424,9 +424,10 @@ export class RemoteTrees {
       const reply = await this.peers.call(node, 'Terminate', request, END_TIMEOUT_MS);
       const { record } = tree;
       if (reply.ok && processPid === pid) this.onRootEnded(record, reply.value.usage);
-      // An untrusted node could use false counts to attract or repel the programs of other users.
-      if (reply.ok && reply.value.usage !== null && record.taint === undefined)
-        this.onRoundTrips(pid, reply.value.fileRoundTrips);
+      // The count of a migrated tree covers only a part of the run. An untrusted node could use false counts
+      // to attract or repel the programs of other users.
+      if (reply.ok && reply.value.fileRoundTrips !== null && record.nmigs === 0 && record.taint === undefined)
+        this.onRoundTrips(pid, reply.value.fileRoundTrips.count);
       if (reply.ok && record.generation === generation && this.trees.get(pid) === tree)
         this.commit({
           ...record,

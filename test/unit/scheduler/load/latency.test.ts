@@ -52,7 +52,7 @@ test('launches a program at 10 ms if it is long, needs few round trips or is unk
 });
 
 test('adds the latency to the cost of a migration', () => {
-  const choices = [1, 500].map((latencyMs) => {
+  const choices = [1, 20].map((latencyMs) => {
     const view = aView(busyProcesses(3, { cpuMs: 1500 }), [anEntry(2)], {
       roundTripTimes: timesOf([latencyMs]),
     });
