@@ -74,6 +74,8 @@ export class RemoteTrees {
   onRootEnded: (record: HomeRecord, usage: TreeUsage__Output | null) => void = () => undefined;
   /** Called with the number of times that a launched program has waited for this node's files. Set by the placement. */
   onRoundTrips: (pid: number, count: number) => void = () => undefined;
+  /** Called when processes are first replaced by deputies. Must not throw. Set by the placement. */
+  onDeparted: (pids: readonly number[]) => void = () => undefined;
   /** Called when krg has lost processes that never left this node. Must not throw. Set by the checkpoint module. */
   onLostAtHome: (pids: readonly number[], reason: string) => void = () => undefined;
   /**
@@ -201,6 +203,7 @@ export class RemoteTrees {
     if (record.taint !== undefined && previous?.taint === undefined) this.beforeTaint(record);
     const tree = this.commit({ ...record, startTicks: previous?.startTicks ?? readStartTicks(record) });
     if (record.suspension === undefined) this.onMigrated(tree.record);
+    if (previous === undefined) this.onDeparted(record.pids);
     return tree;
   }
 

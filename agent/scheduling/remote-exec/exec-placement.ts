@@ -11,6 +11,7 @@ import {
   movableCpuMs,
   ProgramLifetimes,
   type ProgramEstimate,
+  type ProgramTimes,
 } from '../../../scheduler/load/program-lifetimes';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { CallerCheck } from '../../migration/trees/caller-check';
@@ -32,7 +33,7 @@ const RESERVATION_TTL_MS = 5_000; // matches the target's reservation timeout
 // restarts with backoff.
 const MONITOR_RETRY_DELAY_MS = 600_000;
 const MAX_SENT_RULES = 4_000; // krg-exec-watch stores at most 4096 names
-const MAX_PLACED_NAMES = 4_000;
+const MAX_REMEMBERED_PIDS = 4_000;
 const UNKNOWN_BYTES = 0; // memory use is unknown before the program starts
 
 interface Reservation {
@@ -45,6 +46,7 @@ export class ExecPlacement {
   private readonly programStats: ProgramLifetimes;
   /** The names of the latest placed programs by PID, oldest first, for the round trips of a remote run. */
   private readonly placedNames = new Map<number, string>();
+  private readonly departedPids = new Set<number>();
   private readonly sentRules = new Map<string, boolean>();
   private readonly reservations = new Map<number, Reservation>();
   private readonly placedLocally = new Set<number>();
@@ -63,6 +65,10 @@ export class ExecPlacement {
   ) {
     this.restarts = new HelperRestarts('krg-exec-watch', agent.log, MONITOR_RETRY_DELAY_MS);
     this.programStats = new ProgramLifetimes(agent.config.balance.start_at_home);
+    agent.remoteTrees.onDeparted = (pids) => {
+      if (this.departedPids.size >= MAX_REMEMBERED_PIDS) this.departedPids.clear();
+      for (const pid of pids) this.departedPids.add(pid);
+    };
     agent.remoteTrees.onRoundTrips = (pid, count) => {
       const name = this.placedNames.get(pid);
       if (name !== undefined) this.programStats.recordRoundTrips(name, count);
@@ -78,7 +84,7 @@ export class ExecPlacement {
     this.placedNames.delete(pid);
     this.placedNames.set(pid, name);
     const [oldest = 0] = this.placedNames.keys();
-    if (this.placedNames.size > MAX_PLACED_NAMES) this.placedNames.delete(oldest);
+    if (this.placedNames.size > MAX_REMEMBERED_PIDS) this.placedNames.delete(oldest);
     return this.programStats.estimate(name, runningMs);
   }
 
@@ -129,7 +135,7 @@ export class ExecPlacement {
           .catch(logFailure)
           .then((isRemote) => monitor.answer(id, isRemote)),
     );
-    monitor.on('exited', (pid, name, times) => this.recordLifetime(pid, name, movableCpuMs(times)));
+    monitor.on('exited', (pid, name, times) => this.recordLifetime(pid, name, times));
     monitor.on('untracked', (pid) => this.onEnded(pid));
     monitor.on('launched', (_pid, costMs) => this.programStats.recordLaunch(costMs));
     monitor.on('stayed', (pid, message) => this.onRefused(pid, message));
@@ -214,7 +220,9 @@ export class ExecPlacement {
     if (this.placedLocally.delete(pid)) this.balancer.onProcessExited(pid);
   }
 
-  private recordLifetime(pid: number, name: string, workMs: number): void {
+  private recordLifetime(pid: number, name: string, times: ProgramTimes): void {
+    // The deputy of a migrated program sleeps, which does not mean that the program did.
+    const workMs = movableCpuMs(this.departedPids.delete(pid) ? { ...times, ageMs: 0 } : times);
     this.onEnded(pid);
     this.placedNames.delete(pid);
     this.programStats.recordExit(name, workMs);

@@ -31,7 +31,7 @@ test('detects DISTANT_FORK in the effective or inheritable set of a cgroup, unle
  * placement method used. A long-running program is restricted to nodes with compatible CPU features, so that
  * the program can later migrate back to its home node.
  */
-async function placementStrategy(workMs: number): Promise<string> {
+async function placementStrategy(workMs: number, hasMigrated = false): Promise<string> {
   const scratch = scratchDirectory();
   const record = cgroup([{ setName: 'effective', spec: '+DISTANT_FORK' }]);
   const path = join(scratch.path, record);
@@ -39,7 +39,15 @@ async function placementStrategy(workMs: number): Promise<string> {
   writeFileSync(join(path, 'cgroup.procs'), `${process.pid}\n`);
   const frames = [
     encodeFrame(FRAME.watching),
-    encodeFrame(FRAME.execExited, encodeControl('ExecExited', { pid: 7, name: 'work', cpuMs: workMs })),
+    encodeFrame(
+      FRAME.execExited,
+      encodeControl('ExecExited', {
+        pid: 7,
+        name: 'work',
+        cpuMs: workMs,
+        ageMs: hasMigrated ? 100 * workMs : workMs,
+      }),
+    ),
     encodeFrame(
       FRAME.execQuery,
       encodeControl('ExecQuery', { id: 1, pid: process.pid, name: 'work', cpuMs: 0 }),
@@ -49,7 +57,7 @@ async function placementStrategy(workMs: number): Promise<string> {
   writeFileSync(join(scratch.path, 'krg-exec-watch'), `#!/bin/sh\n${monitorScript}\n`, { mode: 0o755 });
   const agent = {
     config: { balance: { start_at_home: [] } },
-    remoteTrees: {},
+    remoteTrees: { onDeparted: (_pids: readonly number[]): void => undefined },
     nativeDirectory: scratch.path,
     peers: { self: { id: 1 }, otherNodes: [{ id: 2 }], nodes: [] },
     table: { refreshChanged: () => undefined, byOuterPid: () => undefined },
@@ -70,6 +78,7 @@ async function placementStrategy(workMs: number): Promise<string> {
         {} as never,
         { mayBeConfined: () => false },
       );
+      if (hasMigrated) agent.remoteTrees.onDeparted([7]);
       void placement.refresh();
     });
   } finally {
@@ -81,4 +90,8 @@ async function placementStrategy(workMs: number): Promise<string> {
 test('places a short-lived program on any CPU, and a long-lived one only where it can migrate home from', async () => {
   expect(await placementStrategy(5000)).toBe('any CPU');
   expect(await placementStrategy(600_000)).toBe('CPUs it could come home from');
+});
+
+test('does not take a program for idle because its deputy slept after a migration', async () => {
+  expect(await placementStrategy(5000, true)).toBe('any CPU');
 });
