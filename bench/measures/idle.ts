@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { describeConditions, publish } from '../report/results';
-import { ROUNDS, type Row } from '../report/rows';
+import { ratios, ROUNDS, type Row } from '../report/rows';
 import { measureAgentCost, measureProcessCost, type AgentCost } from './agent-cost';
 import { BenchLab } from './lab';
 
@@ -19,6 +19,11 @@ const CPU: Row = {
   unit: '% of a CPU',
   target: { kind: 'at most', value: 0.4 },
 };
+const CPU_RATIO: Row = {
+  what: 'idle agent, over an idle Node.js timer loop',
+  unit: '',
+  target: { kind: 'at most', value: 2 },
+};
 const MEMORY: Row = {
   what: 'idle agent, private memory',
   unit: 'MB',
@@ -26,7 +31,7 @@ const MEMORY: Row = {
 };
 
 /** The result rows with their targets, before values are measured. */
-export const idleTargetRows: readonly Row[] = [CPU, MEMORY];
+export const idleTargetRows: readonly Row[] = [CPU, CPU_RATIO, MEMORY];
 
 /** Measures the agent on n1 and the baseline process on n2 concurrently. */
 export async function benchIdle(): Promise<void> {
@@ -66,5 +71,7 @@ export async function benchIdle(): Promise<void> {
       [BASELINE_NAME, formatSpread(spreadBy(peer, 'rssMb'))],
     ],
   );
-  publish('idle', `${runConditions}\n\n${resident}`, [row(CPU, 'cpuPercent'), row(MEMORY, 'ownMb')]);
+  const cpuOf = (costs: readonly AgentCost[]): number[] => costs.map(({ cpuPercent }) => cpuPercent);
+  const ratio = { ...CPU_RATIO, value: spreadOf(ratios(cpuOf(agent), cpuOf(peer))) };
+  publish('idle', `${runConditions}\n\n${resident}`, [row(CPU, 'cpuPercent'), ratio, row(MEMORY, 'ownMb')]);
 }

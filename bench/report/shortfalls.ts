@@ -8,6 +8,12 @@ interface Shortfall {
   readonly nextStep: string;
 }
 
+const BUILD_ON_FAST_NETWORK: Shortfall = {
+  cause:
+    'One of these compilations takes about 200 ms of CPU time, and a remote start about 100 ms, half of it on the home node. The home node also serves every header. Inferred from the cost of a remote start.',
+  nextStep: 'the same remedy as for the CPU time of a warm remote start.',
+};
+
 const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
   'krgrun --node n2 true': {
     cause:
@@ -77,15 +83,29 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
     nextStep:
       "fork CRIU from a preloaded process, and send the images of small process trees over the agents' existing connection.",
   },
+  'idle agent, over an idle Node.js timer loop': {
+    cause:
+      'Profiled with 200 sleeping processes and two nodes: the load sample takes 42 % of the time, a third of which reads one file per process. Receiving gossip takes 15 %. An agent without any sample would therefore still miss the target.',
+    nextStep: 'the same remedies as for the absolute CPU use of an idle agent.',
+  },
   'CPU time of a warm remote start, both nodes': {
     cause:
-      'The two agents use 72 % of the time, in a flat profile: 17 % for reading /proc, 9 % for garbage collection and 7 % for a TLS handshake.',
-    nextStep: 'start programs in an existing sandbox without involving the agents.',
+      "On a busy machine the home agent used 45 ms and the remote agent 36 ms; the shim with its helpers used 10 ms, and krg-user-files and krg-confinement 5 ms. In the agents, V8's builtins and runtime take 50 %, the kernel 15 %, OpenSSL 11 % and garbage collection 5 %, and no JavaScript function exceeds 2 %. Tried, with five interleaved rounds of 20 starts each: a larger heap that keeps its bytecode saved 8 % but needed 4.5 MB more; V8's default threshold for optimization cost 4 % more; and skipping the process scan after a guest's exit saved 2 % of the remote agent's system calls and no measurable time. None was kept.",
+    nextStep:
+      'start programs in an existing sandbox without involving the agents, and reuse one relay connection per user.',
+  },
+  'make -j4 of libiberty at 0.1 ms, over distcc': BUILD_ON_FAST_NETWORK,
+  'make -j4 of libiberty at 1 ms, over distcc': BUILD_ON_FAST_NETWORK,
+  'make -j4 of libiberty at 10 ms, over one node': {
+    cause:
+      'The build stays at home: three builds launched and migrated no program, against 45 programs before placement weighed the latency. The remaining cost is the home agent, which used 6 % of a CPU during one build on a busy machine.',
+    nextStep: 'skip the placement queries and the preflight while no node is near enough.',
   },
   'plain krgps, over ps -e': {
     cause:
-      "The profile is dominated by the preflight behind the CANTMOVE column, which reads every process's descriptors.",
-    nextStep: 'cache the result for processes that have not run.',
+      'The preflight behind the CANTMOVE column dominates, in a flat profile: 16 % for garbage collection, 13 % for listing the descriptors of all processes and 4 % for the mount table. With 200 sleeping processes, one listing used 1.3 s of CPU time on a busy machine. Tried: keeping the cached descriptors of sleeping processes across listings, which changed neither the CPU time nor the number of system calls, and was not kept.',
+    nextStep:
+      "cache each process's verdict while the process does not run, or compute the column only on request.",
   },
   'CPU time of tar x with 5,000 files, over home': {
     cause:
