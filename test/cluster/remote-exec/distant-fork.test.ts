@@ -180,15 +180,6 @@ test('distributes krgrun make -j for an ordinary user without further options', 
   expect(await countLaunches('make')).toBe(0);
 }, 120_000);
 
-test('keeps an unknown launcher at home, and launches its busy child', async () => {
-  copyFileSync('/usr/bin/timeout', join(scratch.path, 'launcher'));
-  chmodSync(join(scratch.path, 'launcher'), 0o755);
-  copyFileSync(busy, join(scratch.path, 'child'));
-  chmodSync(join(scratch.path, 'child'), 0o755);
-  await trainPlacement('./launcher 60 ./child 400 0 < /dev/null', 'child');
-  expect(await countLaunches('launcher')).toBe(0);
-}, 120_000);
-
 // A job (a process tree that krg checkpoints periodically) could not be checkpointed while some of its
 // processes ran on another node.
 test('neither launches remotely nor automatically migrates the children of a job', async () => {

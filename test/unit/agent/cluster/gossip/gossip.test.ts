@@ -117,10 +117,26 @@ describe('failure detector messages', () => {
 
   test('ignores unknown message kinds', () => {
     expect(
-      decodeSwimMessage({ kind: 99, seq: 0, target: 0, wantsReply: false, answered: false, rumors: [] }),
+      decodeSwimMessage({
+        kind: 99,
+        seq: 0,
+        target: 0,
+        wantsReply: false,
+        answered: false,
+        roundTripUs: 0,
+        rumors: [],
+      }),
     ).toBeUndefined();
     expect(
-      decodeSwimMessage({ kind: 0, seq: 0, target: 0, wantsReply: false, answered: false, rumors: [] }),
+      decodeSwimMessage({
+        kind: 0,
+        seq: 0,
+        target: 0,
+        wantsReply: false,
+        answered: false,
+        roundTripUs: 0,
+        rumors: [],
+      }),
     ).toBeUndefined();
   });
 

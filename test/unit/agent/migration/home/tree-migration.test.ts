@@ -11,7 +11,7 @@ import { planMigration } from '../../../../../agent/migration/protocol/home-reco
 import { nextStep, type CommitStep } from '../../../../../agent/migration/protocol/commit-steps';
 
 const PID = 65_602;
-const SUCCESS: Outcome__Output = { refusal: null, usage: null, steps: [] };
+const SUCCESS: Outcome__Output = { refusal: null, usage: null, fileRoundTrips: null, steps: [] };
 const MEMBERS = [{ pid: PID, ppid: 1, comm: 'awk', args: [], capabilities: '', uid: 0, userName: '' }];
 const DUMP_REPLY: DumpReply__Output = {
   refusal: null,
