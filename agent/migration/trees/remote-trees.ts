@@ -4,7 +4,7 @@
 //
 // A guest is a migrated process on the remote node. A deputy replaces the guest on the home node, and the
 // relay is the connection between the two nodes; see remote-tree.ts.
-import type { TransferEnd__Output, TreeUsage__Output } from '../../../proto';
+import type { TransferEnd__Output, Outcome__Output, TreeUsage__Output } from '../../../proto';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Location } from '../../../proto';
@@ -426,11 +426,7 @@ export class RemoteTrees {
       };
       const reply = await this.peers.call(node, 'Terminate', request, END_TIMEOUT_MS);
       const { record } = tree;
-      if (reply.ok && processPid === pid) this.onRootEnded(record, reply.value.usage);
-      // The count of a migrated tree covers only a part of the run. An untrusted node could use false counts
-      // to attract or repel the programs of other users.
-      if (reply.ok && reply.value.fileRoundTrips !== null && record.nmigs === 0 && record.taint === undefined)
-        this.onRoundTrips(pid, reply.value.fileRoundTrips.count);
+      if (reply.ok && processPid === pid) this.publishTotals(record, reply.value);
       if (reply.ok && record.generation === generation && this.trees.get(pid) === tree)
         this.commit({
           ...record,
@@ -438,6 +434,14 @@ export class RemoteTrees {
         });
     }
     if (tree.record.pids.length === 0) this.forget(tree);
+  }
+
+  private publishTotals(record: HomeRecord, { usage, fileRoundTrips }: Outcome__Output): void {
+    this.onRootEnded(record, usage);
+    // The count of a migrated tree covers only a part of the run. An untrusted node could use false counts to
+    // attract or repel the programs of other users.
+    if (fileRoundTrips !== null && record.nmigs === 0 && record.taint === undefined)
+      this.onRoundTrips(record.pid, fileRoundTrips.count);
   }
 
   /**
