@@ -279,6 +279,18 @@ export class CheckpointWriter {
     }
   }
 
+  private async killCheckpointed(tree: FrozenTree): Promise<void> {
+    const { agent } = this;
+    const { pid, generation } = tree.record;
+    const guest = tree.record.isOriginal ? undefined : agent.guests.get(pid);
+    if (guest !== undefined) guest.isKillRequested = true;
+    await guest?.resumeStreams(); // lets the guest's shim report the exit to the home node
+    const members = tree.record.processes.map(({ outerPid }) => outerPid);
+    // Processes in the guest's cgroup that were not checkpointed keep running.
+    agent.guests.leaveBehind({ pid, generation }, members);
+    await Cgroups.kill(tree.freezeCgroup);
+  }
+
   private async writeAttempt(
     paths: CheckpointPaths,
     request: CheckpointRequest__Output,
@@ -336,13 +348,7 @@ export class CheckpointWriter {
       if (noSpaceRefusal !== undefined) return { ok: false, error: noSpaceRefusal };
       await destination.commit(paths, guestManifest && { ...guestManifest, precopyRounds });
       if (tree !== undefined) {
-        const guest = tree.record.isOriginal ? undefined : agent.guests.get(pid);
-        if (guest !== undefined) guest.isKillRequested = true;
-        await guest?.resumeStreams(); // lets the guest's shim report the exit to the home node
-        const members = tree.record.processes.map(({ outerPid }) => outerPid);
-        // Processes in the guest's cgroup that were not checkpointed keep running.
-        agent.guests.leaveBehind({ pid, generation }, members);
-        await Cgroups.kill(tree.freezeCgroup);
+        await this.killCheckpointed(tree);
         frozenTrees.forget(tree);
         tree = undefined;
       }

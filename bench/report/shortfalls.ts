@@ -10,7 +10,7 @@ interface Shortfall {
 
 const BUILD_ON_FAST_NETWORK: Shortfall = {
   cause:
-    'One of these compilations takes about 200 ms of CPU time, and a remote start about 100 ms, half of it on the home node. The home node also serves every header. Inferred from the cost of a remote start.',
+    'One of these compilations takes about 200 ms of CPU time, and a remote start about 100 ms, half of it on the home node. The home node also serves every header. Two builds launched 4 and 16 of their compilations on the other node. Tried: launching the compiler instead of its driver (11.1 s against 11.2 s), and launching every program above 10 ms of CPU time (9.5 to 13.6 s in three builds, against 10.8 s on one node).',
   nextStep: 'the same remedy as for the CPU time of a warm remote start.',
 };
 
@@ -111,6 +111,21 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
     cause:
       'The profile is flat. Each creation, write and change of attributes is a separate request to the home node.',
     nextStep: 'delegate files and directories to their only user, and send the changes in batches.',
+  },
+  'round trips of import ssl, json, asyncio on a new node': {
+    cause:
+      'A trace showed 175 lookups, 101 opens, 122 reads and 37 requests for listings. The reply to an open now carries a small file, which lowered the count from 511 to 358.',
+    nextStep: 'prefetch the files that the same executable opened on another node.',
+  },
+  'round trips of a warm make of 6 files': {
+    cause:
+      'In a trace, each source file took 8 writes, and two each of lookups, creations, opens, reads and removals. Every change waits for the home node.',
+    nextStep: 'the same remedy as for the CPU time of tar x.',
+  },
+  'round trips of writing 2.7 MB in 4 KiB pieces': {
+    cause: 'Every write waits for the home node, so that no channel can reveal a write before its bytes.',
+    nextStep:
+      'buffer the writes, and flush the buffer before output, packets, signals, calls to the agent and freezes.',
   },
   'task downtime, 1 MB': {
     cause:

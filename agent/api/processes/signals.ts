@@ -132,8 +132,7 @@ export class Signals {
         if (kernelId !== undefined) kernelIds.set(target, kernelId);
       }
       if (kernelIds.size === 0) continue;
-      if (action === 'kill' && request.value === constants.signals.SIGKILL)
-        for (const { id } of kernelIds.keys()) this.announceKill(id, actor.uid);
+      for (const { id } of kernelIds.keys()) this.announceKill(request, id, actor.uid);
       const helperResults = await this.runProcessControl(request, kind, [...kernelIds.values()]);
       for (const [target, result] of zipResults([...kernelIds.keys()], helperResults))
         results.set(target, result);
@@ -144,7 +143,8 @@ export class Signals {
   }
 
   // A process group that a guest has created has no deputy, so its SIGKILL does not come through the home node.
-  private announceKill(pid: number, actorUid: number): void {
+  private announceKill({ action, value }: ControlRequest__Output, pid: number, actorUid: number): void {
+    if (action !== 'kill' || value !== constants.signals.SIGKILL) return;
     const guest = this.agent.guests.get(pid);
     if (guest !== undefined && (actorUid === 0 || actorUid === this.agent.table.byPid(pid)?.uid))
       guest.isKillRequested = true;

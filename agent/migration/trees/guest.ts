@@ -130,9 +130,13 @@ export class Guest extends EventEmitter<GuestEvents> {
     if (this.relay !== undefined) this.onRelayClosed(this.relay);
   }
 
-  private onShimFrame(frame: ReceivedFrame): void {
+  private noteExit(frame: ReceivedFrame): void {
     const exit = frame.type === FRAME.exit ? attempt(() => readExit(frame)) : undefined;
     if (exit !== undefined && this.rootStatus === undefined) this.onProcessExit(exit.pid, exit.status);
+  }
+
+  private onShimFrame(frame: ReceivedFrame): void {
+    this.noteExit(frame);
     if (this.relay === undefined || !isEndToEnd(frame)) return;
     // The tree can notice a helper's death before the agent does. The home node must not take the resulting
     // exit for the program's own, and a job's error messages must not reach the output that a restart
