@@ -103,7 +103,7 @@ test('reports a creation as successful although a local process removes the new 
 test('shows no stale data of a deleted file in a new file that reuses the inode number', async () => {
   const privateSandbox = await Sandbox.open({ uid: UID });
   for (const pid of privateSandbox.home.pids(UID))
-    execFileSync('prlimit', ['--nofile=100', '--pid', pid], { uid: UID, gid: UID });
+    execFileSync('prlimit', ['--nofile=140', '--pid', pid], { uid: UID, gid: UID });
   // Kill the file server's worker process. Its replacement adapts to the new limit and keeps at most half
   // that many files open.
   privateSandbox.home.killWorker();
