@@ -4,8 +4,8 @@
  * flow's local socket and the TLS link to the other endpoint. Bytes are numbered and stay buffered until
  * acknowledged, so flows survive a reconnection of the link.
  *
- * `parity` is 1 in the home endpoint and 2 in the remote endpoint, so that the home endpoint assigns odd flow
- * IDs and the remote endpoint assigns even IDs.
+ * `parity` is 1 in the home endpoint and even in the remote endpoint, so that the home endpoint assigns odd
+ * flow IDs and the remote endpoint assigns even IDs.
  */
 #include "netproxy/flows.h"
 

@@ -90,8 +90,8 @@ enum { MAX_QUEUED_BYTES = 8 << 20 };
 extern struct link peer;
 
 /*
- * `first_id` is 1 in the home endpoint and 2 in the remote endpoint. The endpoints then allocate odd and even
- * flow IDs respectively, which never collide.
+ * `first_id` is odd in the home endpoint and even in the remote endpoint. The endpoints then allocate odd and
+ * even flow IDs respectively, which never collide.
  */
 void init_flows(int epoll_fd, uint32_t first_id);
 

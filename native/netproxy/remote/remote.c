@@ -449,7 +449,8 @@ static void init_remote(void) {
     if (!allow_remote_syscalls()) report_fatal(failure());
     peer.keeps_descriptor = true;
     epoll_fd = create_loop(handle_message, handle_agent_frame);
-    init_flows(epoll_fd, 2);
+    /* The home endpoint resets a killed predecessor's flows by ID, which must not hit a new flow. */
+    init_flows(epoll_fd, (uint32_t)session & ~1U);
     set_output_hook(report_ports);
     if (config->sockets != NULL) watch_departure_listener(epoll_fd);
     watch_barrier_socket(epoll_fd, drain_guest_packets);
