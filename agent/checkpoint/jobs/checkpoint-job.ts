@@ -15,7 +15,7 @@ import { ensureQuota } from './quota';
 
 type Dependencies = Pick<
   AgentContext,
-  'config' | 'departureImages' | 'fileServers' | 'files' | 'peers' | 'remoteTrees' | 'table'
+  'config' | 'departureImages' | 'failpoints' | 'fileServers' | 'files' | 'peers' | 'remoteTrees' | 'table'
 >;
 
 export interface JobCheckpointResult {
@@ -46,7 +46,7 @@ export async function checkpointJob(
   if (!quota.ok) return quota;
   const version = 1 + (last[0]?.manifest.version ?? 0);
   await store.write({ ...record, comm });
-  await store.writeAppended(record, version, isRemote ? [] : await findAppendedFiles(agent, tree));
+  await store.writeAppended(record, version, isRemote ? null : await findAppendedFiles(agent, tree));
   const reply = await checkpoints.checkpointAtHome(
     {
       pid: record.pid,
@@ -59,6 +59,7 @@ export async function checkpointJob(
   );
   if (reply.refusal) return { ok: false, error: reply.refusal as Refusal };
   const [directory, downtimeMs] = [reply.checkpoint?.directory ?? '', Number(reply.downtimeMs ?? 0)];
+  await agent.failpoints.trigger('job-checkpoint-stored');
   if (isRemote)
     await store.writeAppended(record, version, await findAppendedFilesRemote(agent, record.pid, directory));
   const costMs = (record.costMs + downtimeMs) / 2;

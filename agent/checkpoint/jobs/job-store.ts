@@ -185,8 +185,14 @@ export class JobStore {
   /**
    * Durably stores the files that a job has open for appending at its checkpoint `version`. The list is not part
    * of the record, because a user chooses its size and the agent keeps all records in memory. Call after `write`.
+   *
+   * @param files null while the list is unknown, because a remote job's list comes from the stored checkpoint
    */
-  async writeAppended(record: JobRecord, version: number, files: readonly AppendedFile[]): Promise<void> {
+  async writeAppended(
+    record: JobRecord,
+    version: number,
+    files: readonly AppendedFile[] | null,
+  ): Promise<void> {
     const directory = this.directoryOf(record);
     replaceFile(join(directory, `appended-${version}.json`), JSON.stringify(files), { sync: true });
     syncDirectory(directory);
@@ -198,9 +204,9 @@ export class JobStore {
   }
 
   /** Returns the list that `writeAppended` has stored. Rejects if the list is unreadable. */
-  async readAppended(record: Pick<JobRecord, 'id'>, version: number): Promise<AppendedFile[]> {
+  async readAppended(record: Pick<JobRecord, 'id'>, version: number): Promise<AppendedFile[] | null> {
     const text = await readFile(join(this.directoryOf(record), `appended-${version}.json`), 'utf8');
-    return JSON.parse(text) as AppendedFile[];
+    return JSON.parse(text) as AppendedFile[] | null;
   }
 
   /** Returns a job's complete checkpoints, oldest first. */

@@ -55,6 +55,7 @@ type Dependencies = Pick<
   | 'cgroups'
   | 'config'
   | 'departureImages'
+  | 'failpoints'
   | 'fileServers'
   | 'files'
   | 'gossip'
@@ -504,7 +505,7 @@ export class Jobs {
     const otherJobs = [...this.jobs.values()].flatMap((other) => (other === job ? [] : other.record));
     const listOtherJobsFiles = (): Promise<string[]> => listReadWriteFilesOfJobs(this.store, otherJobs);
     const [diedByMs, { keepsFiles }] = [deathTimeOf(job), job];
-    for (const checkpoint of checkpoints.reverse()) {
+    for (const checkpoint of (await this.withoutIncomplete(job, checkpoints)).reverse()) {
       const files = { listOtherJobsFiles, diedByMs, keepsFiles };
       const restarted = await this.restartFrom(record, checkpoint, files);
       if (restarted.ok) return this.finishRestart(job, checkpoint, restarted.value);
@@ -512,6 +513,16 @@ export class Jobs {
       this.recordFailure(job, restarted.error);
       if (restarted.error.kind !== 'failed') return;
     }
+  }
+
+  // Omits the newest checkpoint if this node failed before it had stored that checkpoint's appended files.
+  private async withoutIncomplete(
+    { record, keepsFiles }: Job,
+    checkpoints: StoredCheckpoint[],
+  ): Promise<StoredCheckpoint[]> {
+    if (checkpoints.length < 2 || keepsFiles === true) return checkpoints;
+    const appended = await this.store.readAppended(record, checkpoints.at(-1)?.manifest.version ?? 0);
+    return appended === null ? checkpoints.slice(0, -1) : checkpoints;
   }
 
   private finishRestart(job: Job, { manifest }: StoredCheckpoint, fileNotes: string): Promise<void> {
@@ -567,6 +578,11 @@ export class Jobs {
     const node = this.store.taintSince(record, version);
     if (node !== undefined) return refuse('job-tainted', { node, directory: checkpoint.directory });
     const appended = files.keepsFiles === true ? [] : await this.store.readAppended(record, version);
+    if (appended === null)
+      return refuse('job-files-not-rolled-back', {
+        pid: record.pid,
+        obstacle: 'the home node failed before it had listed the appended files',
+      });
     const cgroup = this.restartCgroupOf(record);
     return restartJob(this.agent, this.deps.restarts, checkpoint, { ...files, appended }, cgroup);
   }

@@ -38,6 +38,7 @@ export type Failpoint =
   | 'target-resuming'
   | 'target-running'
   | 'checkpoint-arrived'
+  | 'job-checkpoint-stored'
   | 'sample-due';
 
 /** The external programs that a test can replace, or run with additional environment variables. */

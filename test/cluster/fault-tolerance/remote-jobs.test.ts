@@ -212,9 +212,14 @@ test('finishes a job correctly after its remote node and then its home node lose
   await migrateTo(lab, pid, 'n2');
   await waitForCheckpointOn(2);
   await waitForIncrementalCheckpoint();
+  // The power fails when a checkpoint has been stored, but the list of the job's appended files has not.
+  const failpoint = '/run/krg/failpoints/job-checkpoint-stored';
+  await runInNode(
+    `echo pause > ${failpoint}; until [ -e ${failpoint}.reached ]; do sleep 0.1; done; sleep 0.5`,
+  );
   await lab.kill('n1');
   await lab.boot('n1');
-  await runInNode('touch /srv/jobs/lost');
+  await runInNode(`rm -f ${failpoint}; touch /srv/jobs/lost`);
   await eventually(
     () => lab.exec('n1', ['cat', '/srv/jobs/result']),
     ({ stdout }) => stdout.endsWith('\n'), // unbuffered Python writes a line field by field
