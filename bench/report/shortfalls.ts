@@ -114,7 +114,7 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
   },
   'round trips of import ssl, json, asyncio on a new node': {
     cause:
-      'A trace showed 175 lookups, 101 opens, 122 reads and 37 requests for listings. The reply to an open now carries a small file, which lowered the count from 511 to 358.',
+      'A trace showed 175 lookups, 101 opens, 122 reads and 37 requests for listings. The reply to an open now carries a small file. The count was 511 before that change and 358 after, in one round each on different days.',
     nextStep: 'prefetch the files that the same executable opened on another node.',
   },
   'round trips of a warm make of 6 files': {

@@ -16,7 +16,7 @@ static const unsigned char BARRIER_FRAME[] = {1, 0, 0, 0, FRAME_BARRIER};
 
 /*
  * Whether the remote node's cache may lack a change that was made before this call. `indicator` is the
- * descriptor of the first reply: an epoll set of the fanotify group and of an eventfd, which the server sets
+ * descriptor of the first reply: an epoll set of the fanotify groups and of an eventfd, which the server sets
  * before it reads events. A single scan of the set could miss a change that moves from the group to the
  * eventfd during the scan, so the descriptor is polled twice.
  */

@@ -31,10 +31,10 @@ export function endGuestProcess(
   // Users can make their deputies send anything, so kill only the processes of the deputy's user.
   const shouldKill = ({ uid, stat }: NodeProcess): boolean =>
     (job && (user === 0 || uid === user)) || (group && uid === ended?.uid && stat.pgrp === ended.stat.pgrp);
-  const victims = treeProcesses.filter((process) => process === ended || shouldKill(process));
-  if (guest !== undefined && victims.some(({ pid }) => pid === guest.record.pid))
+  const targets = treeProcesses.filter((process) => process === ended || shouldKill(process));
+  if (guest !== undefined && targets.some(({ pid }) => pid === guest.record.pid))
     guest.isKillRequested = true;
-  for (const process of victims) kill(process);
+  for (const process of targets) kill(process);
   if (guest === undefined || !belongsToTree(guest) || processPid !== guest.record.pid) return {};
   const usage = agent.guests.usageOf(processPid);
   agent.guests.endWhenEmpty(guest);

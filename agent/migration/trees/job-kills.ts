@@ -1,4 +1,4 @@
-// Tells a kill of a job from the job's own exit, on the node where the job is a guest. A killed job is lost: the
+// Distinguishes a killed job from a job that has exited, on the node where the job is a guest. A killed job is lost: the
 // job keeps its checkpoints and restarts. See docs/design/fault-tolerance.md.
 import { constants } from 'node:os';
 import { Cgroups } from '../../platform/linux/cgroups';
@@ -11,10 +11,10 @@ const { SIGKILL } = constants.signals;
 const CHILD_KILLED_STATUS = (128 + SIGKILL) << 8;
 
 /**
- * Returns how a job was killed, or undefined if the job has exited by itself.
+ * Returns how a job was killed, or undefined if the job has exited normally.
  *
  * Only the node's count of OOM kills is available in every cgroup configuration. That count does not name the
- * victim, so the result can be a false alarm, which costs one restart.
+ * killed process, so the result can be a false alarm, which costs one restart.
  *
  * @param status the wait status of the job's root process
  * @param isAtHome true if the job's user is likely to signal the guest instead of the deputy
@@ -30,7 +30,7 @@ export function describeKill(
   return status === SIGKILL && !isAtHome ? 'SIGKILL that did not come through the home node' : undefined;
 }
 
-/** Returns whether the process with this cluster-wide PID has a thread that has not begun to exit. */
+/** Returns whether the process with this cluster-wide PID has a thread that is not exiting. */
 export function isRunningIn(cgroup: string, pid: number): boolean {
   const outerPid = Cgroups.pidsInSubtree(cgroup).find((member) => readStatus(member)?.nsPids[1] === pid);
   return (

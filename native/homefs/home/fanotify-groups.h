@@ -1,6 +1,6 @@
 /*
  * The fanotify groups of the homefs file server on the home node. A btrfs subvolume, or a file system without
- * an ID such as NFS or FUSE, cannot share a group with any other file system, and before Linux 6.8 cannot be
+ * an ID such as FUSE, cannot share a group with any other file system, and before Linux 6.8 cannot be
  * watched at all. Only root can create a group that reports PIDs, so the server creates spare groups when it
  * starts.
  */

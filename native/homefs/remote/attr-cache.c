@@ -179,7 +179,7 @@ static int serve_read(const struct fuse_in_header *in, void *body) {
     return size < 0 ? CACHE_MISS : size;
 }
 
-/* Asks for a file's contents along with its first open, unless the home would not report a change. */
+/* Requests a file's contents with the first open. Cached attributes show that the home reports changes. */
 static void request_contents_locked(struct fuse_in_header *in) {
     struct cache_entry *cached = find_locked(in->nodeid);
     if (cached == NULL || !cached->has_attributes || cached->was_opened || !is_read_only(in)) return;
