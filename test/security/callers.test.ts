@@ -292,12 +292,16 @@ test('serves a process whose restrictions krg passes on, and a guest', async () 
 
 test('counts subordinate UIDs as their owner, and runs nothing under them', async () => {
   await shell(`echo ${ATTACKER}:${FIRST_SUBORDINATE}:65536 >/etc/subuid`);
+  // The agent rejects one of the 64 connections if the user has another one at that moment, so reconnect.
   const hoard = `
-import os, socket, sys
-held = []
-for uid in range(${FIRST_SUBORDINATE}, ${FIRST_SUBORDINATE + 64}):
-    os.seteuid(uid); held.append(socket.socket(socket.AF_UNIX)); held[-1].connect("/run/krg/view.sock"); os.seteuid(0)
-print("hoarded", flush=True); sys.stdin.read()`;
+import os, select, socket, sys
+def connect(uid):
+    os.seteuid(uid); agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock"); os.seteuid(0)
+    return agent
+held = {connect(uid): uid for uid in range(${FIRST_SUBORDINATE}, ${FIRST_SUBORDINATE + 64})}
+print("hoarded", flush=True)
+while (closed := select.select([sys.stdin, *held], [], [])[0][0]) is not sys.stdin:
+    uid = held.pop(closed); closed.close(); held[connect(uid)] = uid`;
   const hog = lab.spawn('n1', ['python3', '-c', hoard]);
   await hog.waitForOutput(/hoarded/);
   await eventually(

@@ -43,6 +43,7 @@ test.each([
     const store = new JobStore(scratch.path);
     const agent = {
       remoteTrees: { findByProcess: () => ({ record: { node: 2, fileServer: 1, comm: 'job', taint } }) },
+      failpoints: { trigger: () => Promise.resolve() },
       peers: { self: { id: 1 } },
       table: { byPid: () => undefined },
     };
