@@ -30,6 +30,7 @@ struct bound_port {
     ino_t inode;
     uint32_t tree_pid; /* root PID of the migrating process tree, for which forwarding is paused; else 0 */
     bool is_wanted;
+    bool is_handed_over; /* another endpoint has a copy, and may own the socket */
     bool is_source; /* opened to send a datagram; kept while a guest has a UDP port with the same number */
     struct endpoints last_datagram; /* addresses of the last datagram sent */
     /*
@@ -234,6 +235,19 @@ static void release_port(int at) {
     ports[at] = ports[--count];
 }
 
+/*
+ * Releases a port that the guest has closed. The source of the guest's last migration may still hold a copy
+ * of the socket, so close(2) alone would leave the port listening.
+ */
+static void close_port(int at) {
+    static const int ENABLED = 1;
+    if (ports[at]->port.protocol == IPPROTO_TCP && !ports[at]->is_handed_over) {
+        setsockopt(ports[at]->fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
+        shutdown(ports[at]->fd, SHUT_RDWR);
+    }
+    release_port(at);
+}
+
 void handle_port_list(uint32_t sequence, struct reader *reader) {
     static struct port reply_ports[MAX_PORTS];
     struct port port;
@@ -244,7 +258,7 @@ void handle_port_list(uint32_t sequence, struct reader *reader) {
     }
     /* Release first, because a new port may have the number of a closed port with another address. */
     for (int i = count - 1; i >= 0; i--)
-        if (!ports[i]->is_wanted && ports[i]->adoption == 0 && ports[i]->tree_pid == 0) release_port(i);
+        if (!ports[i]->is_wanted && ports[i]->adoption == 0 && ports[i]->tree_pid == 0) close_port(i);
     while (bytes_left(reader) >= sizeof port) {
         read_field(reader, &port, sizeof port);
         if (!mark_port_wanted(&port)) bind_port(&port);
@@ -331,9 +345,11 @@ void handle_port_departure(struct reader *reader) {
 bool send_tree_ports(int to, uint32_t tree_pid) {
     const struct migrated_socket header = {.root_pid = tree_pid};
     /* The next proxy of a restricted process opens its own ephemeral ports. */
-    for (int i = 0; i < count && !is_network_restricted(); i++)
-        if (ports[i]->tree_pid == tree_pid && send_migrated_socket(to, &header, ports[i]->fd, NULL) != 0)
-            return false;
+    for (int i = 0; i < count && !is_network_restricted(); i++) {
+        if (ports[i]->tree_pid != tree_pid) continue;
+        ports[i]->is_handed_over = true;
+        if (send_migrated_socket(to, &header, ports[i]->fd, NULL) != 0) return false;
+    }
     return true;
 }
 
@@ -350,6 +366,7 @@ void finish_port_migration(uint32_t tree_pid, bool is_on_remote) {
         fcntl(bound->fd, F_SETFL, O_NONBLOCK);
         bound->adoption = last_adoption = adoption;
         bound->tree_pid = 0;
+        bound->is_handed_over = false;
         watch_port(bound, true);
     }
     if (last_adoption == adoption) announce_adopted_ports();
