@@ -31,7 +31,7 @@ export type HelperCheck = (sandbox: SandboxRecord, isRestartable: boolean) => st
 
 /** What a guest needs to tell a kill of a job from the job's exit; see job-kills.ts. */
 export interface KillCheck {
-  isRootRunning(record: GuestRecord): boolean;
+  isRootRunning(): boolean;
   describeKill(record: GuestRecord, status: number): string | undefined;
 }
 
@@ -155,7 +155,7 @@ export class Guest extends EventEmitter<GuestEvents> {
     const { killCheck, record, rootStatus } = this;
     if (!killCheck || !this.isRestartable || this.isKillRequested || record.rootEnded === true) return false;
     if (rootStatus === undefined) {
-      if (this.deferredFrames.length === 0 && killCheck.isRootRunning(record)) return false;
+      if (this.deferredFrames.length === 0 && killCheck.isRootRunning()) return false;
       if (this.deferredFrames.push(frame) > MAX_DEFERRED_FRAMES) this.detachRelay();
       return true;
     }

@@ -7,7 +7,7 @@
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { Guest, type HelperCheck } from './guest';
-import { describeKill, isRunningIn } from './job-kills';
+import { describeKill, watchRunning } from './job-kills';
 import type { CgroupLimits } from '../../platform/linux/cgroup-limits';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { FRAME } from '../../platform/native/frames';
@@ -134,7 +134,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
   add(record: GuestRecord, shim: NativeLink): Guest {
     this.recordStore.write(record.pid, record);
     const guest = new Guest(record, shim, this.findHelperFailure, {
-      isRootRunning: (current) => isRunningIn(this.cgroupOf(current), current.pid),
+      isRootRunning: watchRunning(() => Cgroups.pidsInSubtree(this.cgroupOf(record)), record.pid),
       describeKill: (current, status) => describeKill(status, current, current.home === this.nodeId),
     });
     this.guests.set(record.pid, guest);

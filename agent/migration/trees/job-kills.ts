@@ -1,7 +1,6 @@
 // Distinguishes a killed job from a job that has exited, on the node where the job is a guest. A killed job is lost: the
 // job keeps its checkpoints and restarts. See docs/design/fault-tolerance.md.
 import { constants } from 'node:os';
-import { Cgroups } from '../../platform/linux/cgroups';
 import { readOomKills } from '../../platform/linux/proc/machine';
 import { listTasks, PF_EXITING, readStat, readStatus } from '../../platform/linux/proc/proc';
 import type { GuestRecord } from '../../platform/daemon/record-store';
@@ -30,11 +29,17 @@ export function describeKill(
   return status === SIGKILL && !isAtHome ? 'SIGKILL that did not come through the home node' : undefined;
 }
 
-/** Returns whether the process with this cluster-wide PID has a thread that is not exiting. */
-export function isRunningIn(cgroup: string, pid: number): boolean {
-  const outerPid = Cgroups.pidsInSubtree(cgroup).find((member) => readStatus(member)?.nsPids[1] === pid);
-  return (
-    outerPid !== undefined &&
-    listTasks(outerPid).some((tid) => ((readStat(tid)?.flags ?? PF_EXITING) & PF_EXITING) === 0)
-  );
+/**
+ * Returns a function that tells whether the process with this cluster-wide PID has a thread that is not exiting.
+ * The function remembers the process, because a job chooses the numbers of its processes and end frames.
+ */
+export function watchRunning(listMembers: () => readonly number[], pid: number): () => boolean {
+  const isProcess = (member: number): boolean => readStatus(member)?.nsPids[1] === pid;
+  const isRunning = (tid: number): boolean => ((readStat(tid)?.flags ?? PF_EXITING) & PF_EXITING) === 0;
+  let outerPid: number | undefined;
+  return () => {
+    outerPid ??= listMembers().find(isProcess);
+    if (outerPid === undefined) return false;
+    return isProcess(outerPid) && (isRunning(outerPid) || listTasks(outerPid).some(isRunning));
+  };
 }
