@@ -64,7 +64,7 @@ async function main(values: {
     );
   };
   stop = await (values.user
-    ? startRootlessAgent(liveConfig.value, stopAfterRemoval)
+    ? startRootlessAgent(liveConfig.value, NATIVE_DIRECTORY, stopAfterRemoval)
     : startRootAgent(liveConfig.value, NATIVE_DIRECTORY, stopAfterRemoval, (ms) =>
         manager.extendTimeout(ms),
       ));

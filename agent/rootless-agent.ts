@@ -4,6 +4,7 @@
 import { chmodSync, mkdirSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { tryLoadCertificateFilter } from './platform/native/certificate-filter';
 import {
   loadPackageDefinition,
   status,
@@ -86,6 +87,7 @@ const services = loadPackageDefinition(packageDefinition) as unknown as LocalPac
  */
 export async function startRootlessAgent(
   liveConfig: LiveConfig,
+  nativeDirectory: string,
   onRemoved: () => void,
 ): Promise<() => Promise<void>> {
   const { config } = liveConfig;
@@ -93,8 +95,14 @@ export async function startRootlessAgent(
   mkdirSync(config.paths.state, { recursive: true, mode: 0o700 });
   chmodSync(run, 0o700); // anyone who can reach the socket can run programs as this user
   acquireInstanceLock(run);
+  const filterError = tryLoadCertificateFilter(nativeDirectory); // before the first TLS context
   const context = createClusterContext(config);
   const { journal, peers, gossip, log } = context;
+  if (filterError !== undefined)
+    log.warn(
+      { error: filterError },
+      'anybody who reaches the cluster port can stall this agent, because the certificate filter is not built',
+    );
   // The scheduler and the tasks depend on each other. Closures break the cycle, and must not be called
   // before `balancer` and `requests` exist.
   const memory = new TaskMemoryQuota();

@@ -26,6 +26,10 @@ export class RootlessNode {
     private readonly user = UNPRIVILEGED,
   ) {}
 
+  get agentPid(): number | undefined {
+    return this.agent?.child.pid;
+  }
+
   /** Starts a krg command, or a program with an absolute path, that talks to this node's agent. */
   spawn(command: string, ...args: readonly string[]): TestProcess {
     return this.spawnWithInput(command, args, '');

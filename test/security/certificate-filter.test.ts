@@ -1,9 +1,11 @@
 // Tests that the agent rejects a TLS handshake before OpenSSL decodes expensive certificates. The peer presents a
 // valid certificate and pads its chain, so the handshake succeeds unless the filter rejects the padding.
 import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
 import { startLab } from '../helpers/lab';
+import { startRootlessCluster } from '../helpers/rootless-cluster';
 
 const selfSigned = (encoding: string): string =>
   execFileSync(
@@ -69,5 +71,15 @@ test('the agent filters the certificates on its cluster port', async () => {
       expect(await lab.output('n1', ['env', `PADDING=${padding()}`, 'node', '-e', CLIENT])).toBe(expected);
   } finally {
     await lab.stop();
+  }
+}, 120_000);
+
+test('a rootless agent loads the filter', async () => {
+  const cluster = await startRootlessCluster(1, undefined, 'caller');
+  try {
+    const maps = readFileSync(`/proc/${cluster.nodes[0]?.agentPid}/maps`, 'utf8');
+    expect(maps).toContain('krg-certificate-filter.node');
+  } finally {
+    await cluster.stop();
   }
 }, 120_000);

@@ -3,7 +3,7 @@
 // requests without a token are allowed. A client learns nothing about the cluster until the client proves
 // knowledge of a token or is approved.
 import type { Socket } from 'node:net';
-import { createServer, type Server as TlsServer } from 'node:tls';
+import type { Server as TlsServer } from 'node:tls';
 import { loadPackageDefinition, ServerCredentials, type Server } from '@grpc/grpc-js';
 import {
   packageDefinition,
@@ -22,8 +22,7 @@ import { TOKEN_REFUSED, type Authority } from './authority';
 import { fingerprintOf } from '../rpc/member-certificate';
 import { createGatedServer } from '../rpc/gate';
 import { toRefusalMessage, type TlsFiles } from '../rpc/peer-client';
-import { HANDSHAKE_TIMEOUT_MS } from '../rpc/peer-listener';
-import { HandshakeLimiter } from '../rpc/handshake-limiter';
+import { createTlsServer, HandshakeLimiter } from '../rpc/handshake-limiter';
 import { verifyProof } from './token-format';
 import { unary, type MethodsOf } from '../rpc/handlers';
 
@@ -137,13 +136,12 @@ export class JoinServer {
     // The limiter caps unauthenticated connections. Clients never authenticate by certificate here, so each
     // connection counts toward the cap until the connection closes. A machine sends only one request.
     const connectionLimiter = new HandshakeLimiter(MAX_CONNECTIONS);
-    const listener = createServer({
+    const listener = createTlsServer({
       // Include the CA certificate in the chain, because a joining machine knows only the CA's fingerprint.
       cert: Buffer.concat([this.tls.cert, this.tls.ca]),
       key: this.tls.key,
       minVersion: 'TLSv1.3',
       ALPNProtocols: ['h2'],
-      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     });
     listener.on('connection', (socket: Socket) => connectionLimiter.add(socket));
     listener.on('secureConnection', (socket) => injector.injectConnection(socket));

@@ -1,8 +1,22 @@
-// Limits the number of unauthenticated connections on a listening port, as a defense against connection
+// Limits the number and duration of unauthenticated connections on a listening port, as a defense against connection
 // floods. Used by the agent's peer port and by the join port.
 import type { Socket } from 'node:net';
+import { createServer, type Server, type TlsOptions } from 'node:tls';
 
 const MAX_PENDING = 64;
+// Generous, because a real node completes the TLS handshake within milliseconds unless the node is overloaded.
+const HANDSHAKE_TIMEOUT_MS = 30_000;
+
+/** Creates a TLS server that closes a connection whose handshake fails or stalls. */
+export function createTlsServer(options: TlsOptions): Server {
+  // Node.js only reports the timeout, and leaves the socket open.
+  return createServer({ handshakeTimeout: HANDSHAKE_TIMEOUT_MS, ...options }).on(
+    'tlsClientError',
+    (error: NodeJS.ErrnoException, socket) => {
+      if (error.code === 'ERR_TLS_HANDSHAKE_TIMEOUT') socket.destroy();
+    },
+  );
+}
 
 /**
  * Tracks unauthenticated sockets. Above the limit, destroys the oldest socket of the address with the most

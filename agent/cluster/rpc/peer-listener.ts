@@ -3,21 +3,19 @@
 // ALPN. A root agent receives its connections from krg-dispatch, and a rootless agent binds the port itself.
 import { X509Certificate } from 'node:crypto';
 import { createServer as createTcpServer, type Socket } from 'node:net';
-import { createServer, type SecureContextOptions, type TLSSocket } from 'node:tls';
+import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import type { Identity } from './identity';
 import { commonNameIn, memberOf, type MemberKind, type NamedMember } from './member-names';
 import { RELAY_PROTOCOL } from './relay-socket';
 import { ConnectionCounter } from '../../platform/native/peer-credentials';
 import type { Roster } from './roster';
-import { HandshakeLimiter } from './handshake-limiter';
+import { createTlsServer, HandshakeLimiter } from './handshake-limiter';
 import type { TlsFiles } from './peer-client';
 
 const RPC_PROTOCOL = 'h2';
 // After this idle time, TCP keepalive checks that the peer still exists. The kernel handles these probes
 // without waking either agent.
 const KEEPALIVE_IDLE_MS = 60_000;
-/** Generous, because a real node completes the TLS handshake within milliseconds. */
-export const HANDSHAKE_TIMEOUT_MS = 5000;
 
 export interface PeerListener {
   close(): void;
@@ -87,12 +85,11 @@ export async function listenForPeers(
     socket.once('close', () => nodeBySocket.delete(socket));
     return true;
   };
-  const server = createServer({
+  const server = createTlsServer({
     ...contextOf(tls),
     requestCert: true,
     rejectUnauthorized: true,
     ALPNProtocols: [RELAY_PROTOCOL, RPC_PROTOCOL],
-    handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
   });
   // A renewed certificate applies only to new connections.
   if ('on' in tls) tls.on('changed', () => server.setSecureContext(contextOf(tls)));

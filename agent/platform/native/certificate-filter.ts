@@ -10,3 +10,13 @@ import { join } from 'node:path';
 export function loadCertificateFilter(nativeDirectory: string): void {
   process.dlopen({ exports: {} }, join(nativeDirectory, 'krg-certificate-filter.node'));
 }
+
+/** Loads the filter if possible, for an agent that needs only Node.js. Returns the error message otherwise. */
+export function tryLoadCertificateFilter(nativeDirectory: string): string | undefined {
+  try {
+    loadCertificateFilter(nativeDirectory);
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
