@@ -245,6 +245,27 @@ print(results)`;
   },
 );
 
+withTun('makes more short connections to one server than the sandbox has ephemeral ports', async () => {
+  const range = '/proc/sys/net/ipv4/ip_local_port_range';
+  const asRoot = (line: string): string =>
+    execFileSync('nsenter', ['-n', '-t', String(holder.pid), 'sh', '-c', line], { encoding: 'utf8' });
+  const [server, port] = await serve('127.0.0.1', (socket) => socket.on('end', () => socket.end()).resume());
+  const connections = `
+own = socket.create_server(('127.0.0.1', 0))
+for _ in range(400):
+    with socket.create_connection(('127.0.0.1', int(sys.argv[1]))) as made: made.shutdown(socket.SHUT_WR); made.recv(1)
+    socket.create_connection(own.getsockname()).close()
+    with own.accept()[0] as accepted: accepted.recv(1)
+print('done')`;
+  const original = asRoot(`cat ${range}; echo 63000 63299 > ${range}`).trim();
+  try {
+    expect(await runInSandbox(connections, port)).toBe('done\n');
+  } finally {
+    asRoot(`echo ${original} > ${range}`);
+    server.close();
+  }
+});
+
 withTun("changes the home node's ports before a connection can announce the change", async () => {
   const [server, port] = await serve('127.0.0.1', (socket) => {
     let previous = 1;

@@ -92,6 +92,14 @@ static void apply_sysctls(void) {
         {"ipv6/conf/krg0/disable_ipv6", "0"},
         {"ipv6/conf/krg0/addr_gen_mode", "1"}, /* no automatic addresses */
         {"ipv4/ip_local_port_range", EPHEMERAL_PORT_RANGE},
+        /*
+         * Most connections have no timestamps, so their TIME_WAIT state would block the next connection with
+         * the same addresses for a minute, and a guest would run out of ephemeral ports. The real socket on
+         * the home node keeps that state where it matters. A closed socket must still wait for its peer's
+         * EOF, and without TIME_WAIT buckets does so only for the part of tcp_fin_timeout above 60 s.
+         */
+        {"ipv4/tcp_max_tw_buckets", "0"},
+        {"ipv4/tcp_fin_timeout", "120"},
         {"ipv4/ping_group_range", "0 2147483647"}, /* the home node enforces its own range */
         /*
          * Keep socket buffers small, because unread data must be transferred in a migration. The other end of
@@ -167,11 +175,6 @@ bool open_peer_network(struct network *network, bool *has_direct_path) {
     if (guests >= 0) close(guests);
     if (peers >= 0) close(peers);
     if (!ok) return false;
-    /*
-     * Most peer sockets have no timestamps, so their TIME_WAIT state would block the next connection with the
-     * same addresses for a minute. The real socket on the home node keeps that state where it matters.
-     */
-    write_text("/proc/sys/net/ipv4/tcp_max_tw_buckets", "0");
     return open_network(network, LOCAL_TABLE, NULL, 0);
 }
 
