@@ -40,6 +40,7 @@ import type { ClusterWatch } from '../watch/cluster-watch';
 import { limitExpensiveCalls } from './expensive-calls';
 import { addServices, refuseService, unary, type ServiceBinding } from '../../cluster/rpc/handlers';
 import type { ProgressRequests } from '../processes/progress-requests';
+import { FrameFilter } from '../../cluster/rpc/frame-filter';
 
 const SERVER_OPTIONS = {
   interceptors: [guardMessages('Local'), guardMessages('Tasks')],
@@ -234,7 +235,9 @@ export class LocalService {
       this.servers.delete(server);
       server.forceShutdown();
     });
-    server.createConnectionInjector(ServerCredentials.createInsecure()).injectConnection(socket);
+    server
+      .createConnectionInjector(ServerCredentials.createInsecure())
+      .injectConnection(new FrameFilter(socket, 'client'));
   }
 
   close(): void {

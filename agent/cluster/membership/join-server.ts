@@ -25,6 +25,7 @@ import { toRefusalMessage, type TlsFiles } from '../rpc/peer-client';
 import { createTlsServer, HandshakeLimiter } from '../rpc/handshake-limiter';
 import { verifyProof } from './token-format';
 import { unary, type MethodsOf } from '../rpc/handlers';
+import { FrameFilter } from '../rpc/frame-filter';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'log' | 'peers'>;
 
@@ -144,7 +145,7 @@ export class JoinServer {
       ALPNProtocols: ['h2'],
     });
     listener.on('connection', (socket: Socket) => connectionLimiter.add(socket));
-    listener.on('secureConnection', (socket) => injector.injectConnection(socket));
+    listener.on('secureConnection', (socket) => injector.injectConnection(new FrameFilter(socket, 'client')));
     this.listener = listener;
     try {
       await new Promise<void>((resolve, reject) =>

@@ -2,8 +2,12 @@
 // - A server rejects a request for an unknown method, or with another content type, before any interceptor
 //   runs. That rejection throws if the client has reset the stream in the meantime.
 // - A client accepts pushed streams, but does not listen for their errors.
-import http2, { type ClientSessionOptions, type ServerHttp2Stream } from 'node:http2';
+import http2, { type ClientSessionOptions, type ServerHttp2Stream, type SessionOptions } from 'node:http2';
+import type { Duplex } from 'node:stream';
+import { TLSSocket } from 'node:tls';
 import { Server } from '@grpc/grpc-js';
+import { exposeFilteredSocket, FrameFilter } from './frame-filter';
+import { memberOf } from './member-names';
 
 type StreamHandler = (interceptors: unknown, stream: ServerHttp2Stream, headers: unknown) => void;
 
@@ -12,7 +16,7 @@ const STREAM_HANDLERS = ['_streamHandler', '_channelzHandler'] as const;
 
 /**
  * Makes all gRPC servers of this process destroy a new stream whose handling throws, and all HTTP/2 clients
- * refuse pushed streams.
+ * refuse pushed streams. A client also filters the frames of an untrusted node or rootless agent.
  *
  * @throws if the installed grpc-js lacks the methods to wrap
  */
@@ -25,8 +29,24 @@ export function installStreamGuard(): void {
 // stops a server that ignores the setting ENABLE_PUSH.
 function guardClients(): void {
   const { connect } = http2;
-  http2.connect = ((authority: string, options?: ClientSessionOptions) =>
-    connect(authority, { ...options, maxReservedRemoteStreams: 0 })) as typeof connect;
+  http2.connect = ((authority: string, { createConnection, ...options }: ClientSessionOptions = {}) => {
+    const session = connect(authority, {
+      ...options,
+      maxReservedRemoteStreams: 0,
+      createConnection:
+        createConnection &&
+        ((url: URL, settings: SessionOptions) => filterIfRestricted(createConnection(url, settings))),
+    });
+    exposeFilteredSocket(session);
+    return session;
+  }) as typeof connect;
+}
+
+function filterIfRestricted(socket: Duplex): Duplex {
+  if (!(socket instanceof TLSSocket)) return socket;
+  const member = memberOf(socket.getPeerCertificate()?.subject?.CN);
+  const isRestricted = member?.isUntrusted === true || member?.owner !== undefined;
+  return isRestricted ? new FrameFilter(socket, 'server') : socket;
 }
 
 function guardServers(): void {
@@ -37,6 +57,7 @@ function guardServers(): void {
     methods[name] = function (this: Server, interceptors, stream, headers): void {
       stream.on('error', () => undefined); // the call sees the stream close
       try {
+        exposeFilteredSocket(stream.session);
         handle.call(this, interceptors, stream, headers);
       } catch {
         stream.destroy();

@@ -29,6 +29,7 @@ export class HandshakeLimiter {
 
   add(socket: Socket): void {
     const name = socketKey(socket);
+    this.sockets.get(name)?.destroy(); // dead, because its address is in use again, but perhaps not closed
     this.sockets.set(name, socket);
     socket.once('close', () => this.sockets.get(name) === socket && this.sockets.delete(name));
     if (this.sockets.size > this.maxPending) this.evictOldestOfBusiestAddress();

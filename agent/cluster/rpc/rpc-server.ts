@@ -20,6 +20,7 @@ import { memberOf, type NamedMember } from './member-names';
 import { limitOpenCalls } from './open-calls';
 import { budgetOf, isRestricted, MAX_OVERDRAFT_MS, type Sender } from './peer-budget';
 import { every } from '../../platform/daemon/ticker';
+import { FrameFilter } from './frame-filter';
 
 const POLL_INTERVAL_MS = 1000;
 /**
@@ -123,7 +124,8 @@ export class RpcServer {
     cachePeerCertificate(socket);
     this.connections.set(name, connection);
     socket.once('close', () => this.connections.get(name) === connection && this.connections.delete(name));
-    this.injectors[isRestricted(sender) ? 1 : 0]?.injectConnection(socket);
+    if (isRestricted(sender)) this.injectors[1]?.injectConnection(new FrameFilter(socket, 'client'));
+    else this.injectors[0]?.injectConnection(socket);
   }
 
   private trackOpenCall(

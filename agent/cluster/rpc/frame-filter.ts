@@ -1,0 +1,114 @@
+// Checks the header of every HTTP/2 frame from a peer that is not trusted, before Node.js parses the frame.
+// The parser, nghttp2, runs in the agent's own process, and before version 1.68.1 aborts that process on a frame
+// of the wrong size (CVE-2026-27135). Node.js 20 contains such a version.
+import type { Http2Session } from 'node:http2';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+
+// The constants are from RFC 9113, sections 3.4, 4 and 6.
+const CLIENT_PREFACE_BYTES = 24;
+const HEADER_BYTES = 9;
+const MAX_PAYLOAD_BYTES = 16_384; // krg never raises SETTINGS_MAX_FRAME_SIZE
+const MAX_PAUSE_MS = 30_000;
+const [ACK, PADDED, PRIORITY] = [0x1, 0x8, 0x20];
+
+/** For each type of frame that gRPC uses: whether a payload size is valid with these flags. */
+const IS_VALID_SIZE: Readonly<Record<number, (bytes: number, flags: number) => boolean>> = {
+  0: (_, flags) => (flags & PADDED) === 0, // DATA
+  1: (bytes, flags) => (flags & PADDED) === 0 && ((flags & PRIORITY) === 0 || bytes >= 5), // HEADERS
+  2: (bytes) => bytes === 5, // PRIORITY
+  3: (bytes) => bytes === 4, // RST_STREAM
+  4: (bytes, flags) => ((flags & ACK) === 0 ? bytes % 6 === 0 : bytes === 0), // SETTINGS
+  6: (bytes) => bytes === 8, // PING
+  7: (bytes) => bytes >= 8, // GOAWAY
+  8: (bytes) => bytes === 4, // WINDOW_UPDATE
+  9: () => true, // CONTINUATION
+};
+
+/** The role of the peer that sends the frames. */
+type Role = 'client' | 'server';
+
+/** Returns a function to call for each received chunk. The function returns false at the first invalid frame. */
+export function createFrameCheck(peer: Role): (chunk: Buffer) => boolean {
+  const header = Buffer.alloc(HEADER_BYTES);
+  let headerBytes = 0;
+  let at = peer === 'client' ? CLIENT_PREFACE_BYTES : 0; // of the next header byte, relative to the next chunk
+  return (chunk) => {
+    while (at < chunk.length) {
+      header[headerBytes++] = chunk.readUInt8(at++);
+      if (headerBytes < HEADER_BYTES) continue;
+      const bytes = header.readUIntBE(0, 3);
+      const isValid = IS_VALID_SIZE[header.readUInt8(3)]?.(bytes, header.readUInt8(4));
+      if (isValid !== true || bytes > MAX_PAYLOAD_BYTES) return false;
+      headerBytes = 0;
+      at += bytes;
+    }
+    at -= chunk.length;
+    return true;
+  };
+}
+
+/**
+ * Takes the place of `socket` in an HTTP/2 session, and closes the connection at the first invalid frame.
+ *
+ * After a protocol error, Node.js stops reading, and may wait forever for its last write. The filter therefore
+ * also closes the connection at the end of the input, or when the session has stopped reading.
+ */
+export class FrameFilter extends Duplex {
+  private pauseTimer: NodeJS.Timeout | undefined;
+
+  constructor(
+    readonly socket: Socket,
+    peer: Role,
+  ) {
+    super();
+    const isValid = createFrameCheck(peer);
+    socket.setNoDelay();
+    socket.on('data', (chunk: Buffer) => {
+      if (!isValid(chunk)) this.destroy();
+      else if (!this.destroyed && !this.push(chunk)) this.pauseSocket();
+    });
+    socket.once('end', () => this.destroy());
+    socket.on('error', () => this.destroy()).once('close', () => this.destroy());
+    if (socket.destroyed) this.destroy();
+  }
+
+  private pauseSocket(): void {
+    this.socket.pause();
+    this.pauseTimer ??= setTimeout(() => this.destroy(), MAX_PAUSE_MS).unref();
+  }
+
+  override _read(): void {
+    clearTimeout(this.pauseTimer);
+    this.pauseTimer = undefined;
+    this.socket.resume();
+  }
+
+  // A failed write closes the socket, which ends the session.
+  override _writev(writes: { chunk: Buffer }[], done: () => void): void {
+    const last = writes.at(-1);
+    this.socket.cork();
+    for (const write of writes) this.socket.write(write.chunk, write === last ? () => done() : undefined);
+    this.socket.uncork();
+  }
+
+  override _final(done: () => void): void {
+    this.socket.end(() => done());
+  }
+
+  override _destroy(_error: Error | null, done: (error: null) => void): void {
+    clearTimeout(this.pauseTimer);
+    this.socket.destroy();
+    done(null);
+  }
+}
+
+/**
+ * Makes `session.socket` the real socket of a filtered session, because grpc-js reads the peer's address and
+ * certificate there. Does nothing for any other session.
+ */
+export function exposeFilteredSocket(session: Http2Session | undefined): void {
+  // Node.js wraps a stream that is not a socket, and keeps the stream in this property.
+  const { stream } = (session?.socket ?? {}) as { stream?: unknown };
+  if (stream instanceof FrameFilter) Object.defineProperty(session, 'socket', { value: stream.socket });
+}

@@ -1,0 +1,106 @@
+// Tests that no peer aborts the agent with an HTTP/2 frame of the wrong size. The lab tests fail without the
+// frame filter only if Node.js contains nghttp2 before 1.68.1, as Node.js 20 does.
+import { createFrameCheck } from '../../agent/cluster/rpc/frame-filter';
+import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { eventually } from '../helpers/eventually';
+import { parseJoinCommand } from '../helpers/join-command';
+import { startLab, type Lab } from '../helpers/lab';
+
+const [DATA, HEADERS, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE] = [0, 1, 4, 5, 6, 7, 8];
+
+function frame(type: number, flags: number, bytes: number): Buffer {
+  const header = Buffer.of(0, 0, 0, type, flags, 0, 0, 0, 1);
+  header.writeUIntBE(bytes, 0, 3);
+  return Buffer.concat([header, Buffer.alloc(bytes, 0xff)]);
+}
+
+describe.each([1, 7, 1 << 20])('in chunks of %d bytes', (chunkBytes) => {
+  const accepts = (last: Buffer): boolean => {
+    const frames = [
+      Buffer.alloc(24, 0xff),
+      frame(SETTINGS, 0, 12),
+      frame(DATA, 1, 16_384),
+      frame(DATA, 0, 0),
+    ];
+    const bytes = Buffer.concat([...frames, last]);
+    const isValid = createFrameCheck('client');
+    for (let at = 0; at < bytes.length; at += chunkBytes)
+      if (!isValid(bytes.subarray(at, at + chunkBytes))) return false;
+    return true;
+  };
+
+  test('accepts valid frames', () => expect(accepts(frame(PING, 0, 8))).toBe(true));
+
+  test.each([
+    ['a short WINDOW_UPDATE', frame(WINDOW_UPDATE, 0, 3)],
+    ['a short GOAWAY', frame(GOAWAY, 0, 7)],
+    ['a SETTINGS acknowledgment with settings', frame(SETTINGS, 1, 6)],
+    ['HEADERS without the announced priority', frame(HEADERS, 0x20, 4)],
+    ['padding', frame(DATA, 8, 0)],
+    ['an oversized frame', frame(DATA, 0, 16_385)],
+    ['a pushed stream', frame(PUSH_PROMISE, 0, 4)],
+  ])('rejects %s', (_name, invalid) => expect(accepts(invalid)).toBe(false));
+});
+
+const PRELUDE = `
+import socket, ssl, struct, sys, time
+def frame(kind, flags, stream, payload): return struct.pack('>IBBI', len(payload), kind, flags, stream)[1:] + payload
+PREFACE = b'PRI * HTTP/2.0\\r\\n\\r\\nSM\\r\\n\\r\\n' + frame(4, 0, 0, b'')
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT); context.check_hostname = False; context.verify_mode = ssl.CERT_NONE
+context.set_alpn_protocols(['h2'])
+def connect(port):
+    peer = context.wrap_socket(socket.create_connection(('10.77.0.1', port)))
+    peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
+    return peer`;
+
+/** argv: a port and optionally a directory with a certificate, or the path of a Unix socket. */
+const ATTACK = `${PRELUDE}
+fields = [b':method', b'POST', b':scheme', b'https', b':path', b'/x', b':authority', b'a', b'content-type', b'application/grpc']
+block = b''.join(b'\\0' * (1 - at % 2) + bytes([len(text)]) + text for at, text in enumerate(fields))
+for directory in sys.argv[2:]: context.load_cert_chain(directory + '/cert.pem', directory + '/key.pem')
+for attempt in range(8):
+    if sys.argv[1].isdigit(): peer = connect(int(sys.argv[1]))
+    else: peer = socket.socket(socket.AF_UNIX); peer.connect(sys.argv[1])
+    peer.sendall(PREFACE); assert peer.recv(99); time.sleep(0.05)
+    peer.sendall(frame(7, 0, 0, struct.pack('>II', 2, 0) + b'x') + frame(1, 4, 1, block) + frame(8, 0, 0, b'abc'))
+    if not sys.argv[1].isdigit(): time.sleep(0.1)
+    peer.close(); time.sleep(0.05)`;
+
+const RESETS = `${PRELUDE}
+for attempt in range(100):
+    peer = connect(7701); peer.sendall(PREFACE + frame(8, 0, 0, bytes(4))); peer.close()`;
+
+describe('the agent', () => {
+  let lab: Lab;
+
+  beforeAll(async () => {
+    lab = await startLab({ nodes: 2, bare: true });
+    await lab.output('n1', ['krgadm', 'init']);
+    const { argv, token } = parseJoinCommand(
+      await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted']),
+    );
+    await lab.output('n2', argv, { stdin: token });
+  });
+  afterAll(() => lab.stop());
+
+  test.each([
+    ['an untrusted node', 'n2', [], ['7700', '/etc/krg/tls']],
+    ['an unauthenticated peer', 'n2', [], ['7701']],
+    ['a local user', 'n1', setprivFor(ATTACKER), ['/run/krg/krgd.sock']],
+  ])('survives a short frame from %s', async (_name, node, prefix, target) => {
+    const agentPid = (): Promise<string> => lab.output('n1', ['pgrep', '-xo', 'krgd']);
+    const before = await agentPid();
+    await lab.output(node, [...prefix, '/usr/bin/python3', '-c', ATTACK, ...target], { cwd: '/' });
+    await lab.output('n1', ['krgadm', 'nodes']);
+    expect(await agentPid()).toBe(before);
+  });
+
+  test('closes a connection that is reset immediately after a protocol error', async () => {
+    const countSockets = async (): Promise<number> =>
+      Number(await lab.output('n1', ['sh', '-c', 'ls -l /proc/$(pgrep -xo krgd)/fd | grep -c socket:']));
+    const before = await countSockets();
+    await lab.output('n2', ['/usr/bin/python3', '-c', RESETS]);
+    await eventually(countSockets, (count) => count < before + 10);
+  });
+});
