@@ -107,15 +107,13 @@ function startInit(pidFile: string, init: string, node: number): void {
     pidFile,
   ];
   // The namespace must outlive this agent, so krg-init is detached and shares no streams with the agent.
-  spawn('unshare', [...unshare, init, ...options], { detached: true, stdio: 'ignore', cwd: '/' }).unref();
+  spawn('unshare', [...unshare, init, ...options], { detached: true, stdio: 'ignore', cwd: '/' })
+    .on('error', () => undefined) // the caller reports the missing PID file
+    .unref();
 }
 
 function readPid(file: string): number {
-  try {
-    return Number(readFileSync(file, 'latin1'));
-  } catch {
-    return 0; // not written yet
-  }
+  return attempt(() => Number(readFileSync(file, 'latin1'))) ?? 0; // 0: not written yet
 }
 
 /** Returns the command prefix that enters the PID and mount namespaces of one of root's processes. */

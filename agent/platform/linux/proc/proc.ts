@@ -144,11 +144,16 @@ const NOBODY = 65_534;
 const NO_USER = 0xffff_ffff;
 const uptime = new OpenProcFile('/proc/uptime');
 
-/** Returns the result of `read`, or undefined if `read` throws. */
+/**
+ * Returns the result of `read`, or undefined if `read` throws.
+ *
+ * @throws if no descriptor is free, because callers would take a running process for an exited one
+ */
 export function attempt<T>(read: () => T): T | undefined {
   try {
     return read();
-  } catch {
+  } catch (error) {
+    if (['EMFILE', 'ENFILE'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     return undefined; // typically, the process exited during the read
   }
 }
