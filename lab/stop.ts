@@ -1,6 +1,7 @@
 // `krglab stop`: removes all processes, cgroups and files of a lab (a cluster of virtual nodes on one
 // machine), even if the lab's start did not complete.
-import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { refusal } from '../proto/errors';
 import { destroyCgroup } from './cgroups';
@@ -26,7 +27,8 @@ export async function stopLab(name: string): Promise<void> {
   const emptied = (await destroyCgroup(cgroup)) && (await haveEnded(inits));
   keepLogs(name, parts);
   if (!emptied) throw new LabRefusal(refusal('lab-processes-remain', { owner: `lab ${name}`, cgroup }));
-  rmSync(labFolder(name), { recursive: true, force: true });
+  // Node.js cannot remove a path longer than PATH_MAX, which a program on a node's disk may have created.
+  execFileSync('rm', ['-rf', '--one-file-system', labFolder(name)]);
 }
 
 // Returns the names of the lab's subdirectories, which include one for each node and one for the hub (the
