@@ -59,6 +59,7 @@ struct flow {
     unsigned char packet[128]; /* the guest's SYN (remote endpoint), or the name of a Unix service */
     size_t packet_size;
     uint32_t port_report; /* remote endpoint: latest_report() at the time of the SYN */
+    bool has_keepalive;   /* remote endpoint: MESSAGE_KEEPALIVE has been sent */
     bool is_queued;
     uint32_t tree_pid; /* root PID of the guest's process tree while it migrates; else 0 */
     /*

@@ -74,6 +74,7 @@ enum message {
      * change of MESSAGE_USED_PORTS.
      */
     MESSAGE_REFRESH_USED_PORTS,
+    MESSAGE_KEEPALIVE, /* remote: the guest's socket uses keepalive; u64 idle time in seconds */
 };
 
 enum { MESSAGE_HEADER_BYTES = 9, MAX_MESSAGE_BYTES = 1 << 17 };

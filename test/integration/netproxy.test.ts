@@ -245,6 +245,28 @@ print(results)`;
   },
 );
 
+withTun("uses keepalive on the home node if, and only if, the process's socket does", async () => {
+  const [server, port] = await serve('127.0.0.1', (socket) => socket.on('error', () => undefined).resume());
+  const client = startInSandbox(
+    `
+plain, probing = (socket.create_connection(('127.0.0.1', int(sys.argv[1]))) for _ in range(2))
+probing.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 600)
+probing.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1); sys.stdin.read()`,
+    port,
+  );
+  try {
+    const sockets = await eventually(
+      () => execFileSync('ss', ['-tnoH', `dport = :${port}`], { encoding: 'utf8' }),
+      (listing) => listing.includes('keepalive'),
+    );
+    expect(sockets.match(/keepalive,\d+min/g)).toEqual([expect.stringMatching(/,(9|10)min$/)]);
+  } finally {
+    client.stdin?.end();
+    await once(client, 'exit');
+    server.close();
+  }
+});
+
 withTun('makes more short connections to one server than the sandbox has ephemeral ports', async () => {
   const range = '/proc/sys/net/ipv4/ip_local_port_range';
   const asRoot = (line: string): string =>

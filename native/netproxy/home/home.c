@@ -28,6 +28,8 @@
 
 #include <errno.h>
 #include <linux/capability.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <unistd.h>
@@ -155,6 +157,18 @@ static void handle_opened(uint32_t id, struct reader *reader) {
     pair_flow(flow);
 }
 
+/* A socket that has migrated keeps the program's own settings, which are more exact. */
+static void handle_keepalive(const struct flow *flow, struct reader *reader) {
+    enum { MAX_IDLE_S = 32767 }; /* the kernel's MAX_TCP_KEEPIDLE */
+    const uint64_t requested_s = read_u64(reader);
+    const int fd = flow->channel.io.fd, idle_s = requested_s < MAX_IDLE_S ? (int)requested_s : MAX_IDLE_S;
+    int is_enabled = 1;
+    getsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &is_enabled, &(socklen_t){sizeof is_enabled});
+    if (!reader->ok || is_enabled != 0) return;
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
+    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
+}
+
 static void handle_message(enum message type, uint32_t id, struct reader *reader) {
     struct flow *flow = find_flow(id);
     switch (type) {
@@ -173,6 +187,9 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
         break;
     case MESSAGE_LOG: forward_log_message(reader); break;
     case MESSAGE_PORT_DEPARTURE: handle_port_departure(reader); break;
+    case MESSAGE_KEEPALIVE:
+        if (flow != NULL) handle_keepalive(flow, reader);
+        break;
     case MESSAGE_UNREAD:
         if (flow != NULL) handle_unread(flow, reader);
         break;

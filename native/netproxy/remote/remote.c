@@ -21,6 +21,7 @@
 #include "netproxy/remote/addresses.h"
 #include "netproxy/remote/direct-connections.h"
 #include "netproxy/remote/guest-ports.h"
+#include "netproxy/remote/keepalive.h"
 #include "netproxy/remote/namespace.h"
 #include "netproxy/remote/peer-socket.h"
 #include "netproxy/remote/port-barrier.h"
@@ -302,6 +303,7 @@ static void handle_hello(struct reader *reader) {
     if (read_u64(reader) != session) abort_all_flows();
     resync_flows();
     resend_departures();
+    resend_keepalive();
     acknowledge_log_messages(true);
     force_port_report();
     is_link_unreported = true;
@@ -377,6 +379,7 @@ static int tick(void) {
     dial();
     poll_guest_ports();
     poll_direct_connections();
+    poll_keepalive();
     answer_barrier_requests();
     request_used_ports();
     /*
@@ -432,7 +435,8 @@ static void init_remote(void) {
     enter_network();
     if (!open_reconnect_listener() || !open_barrier_socket())
         report_fatal("the socket name krg-netproxy is already in use in the sandbox");
-    if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
+    if (!init_listening_ports() || !init_keepalive())
+        report_fatal("cannot list sockets: sock_diag is unavailable");
     if (!start_port_holder(config->mapped_uid)) report_fatal("cannot fork");
     int holder = config->sandbox_holder == NULL ? start_namespace_holder() : atoi(config->sandbox_holder);
     long long start_ticks = read_start_ticks(holder);
