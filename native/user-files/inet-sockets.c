@@ -125,6 +125,11 @@ static SocketState socket_state(int fd, int protocol) {
     return is_corked && has_queued(fd, SIOCOUTQ) ? SOCKET_STATE__CORKED : 0;
 }
 
+static bool has_port(int fd) {
+    struct sockaddr_in6 address = {0}; /* the port has the same offset in struct sockaddr_in */
+    return getsockname(fd, (void *)&address, &(socklen_t){sizeof address}) == 0 && address.sin6_port != 0;
+}
+
 void inspect_socket(int fd, struct socket_summary *summary) {
     int protocol = 0, unread = 0;
     socklen_t size = sizeof protocol;
@@ -139,4 +144,8 @@ void inspect_socket(int fd, struct socket_summary *summary) {
     summary->traffic = weighted_traffic_bytes(&info);
     if (info.tcpi_state != TCP_CLOSE) describe_socket(fd, info.tcpi_state, summary);
     else summary->is_idle = ioctl(fd, SIOCINQ, &unread) == 0 && unread == 0;
+    /* After a connection has failed or ended, the socket still shows its former port, but has a segment size.
+     */
+    if (info.tcpi_state == TCP_CLOSE && info.tcpi_advmss == 0 && has_port(fd))
+        summary->state = SOCKET_STATE__BOUND_PORT;
 }

@@ -391,8 +391,21 @@ function descriptorsReason(
     kernelFilesReason(processes, descriptors, context.reference) ??
     exhaustedLimitReason(processes, descriptors) ??
     socketQueueReason(descriptors, sockets) ??
+    boundPortReason(descriptors, context) ??
     unreadableDirectoryReason(user, descriptors)
   );
+}
+
+// Programs bind a TCP port without listening, as a lock or a reservation. The network proxy holds only listening
+// ports on the home node, so a migration would release this port.
+function boundPortReason(
+  descriptors: readonly ProcessFd[],
+  { isAtHome, isInSandbox, isCheckpoint }: PreflightContext,
+): Refusal | undefined {
+  if (isAtHome !== true || isInSandbox === true || isCheckpoint === true) return undefined;
+  const found = descriptors.find(({ fd }) => fd.socketState === 'BOUND_PORT');
+  const socket = 'a TCP socket that reserves a port';
+  return found && refusal('socket-not-migratable', { pid: found.pid, fd: found.fd.fd, socket });
 }
 
 // Keeps a guest at home while the guest has a named pipe open, because any local process may open the other

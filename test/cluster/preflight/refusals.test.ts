@@ -81,6 +81,16 @@ time.sleep(60)"`,
     message: refusalText('socket-not-migratable', 'a Unix socket bound to bound'),
   },
   {
+    name: 'a TCP port that is bound as a lock, unlike the port of a failed connection',
+    script: `exec python3 -c "
+import os, socket, time
+lock, failed = socket.socket(), socket.socket()
+lock.bind(('127.0.0.1', 0)); os.dup2(lock.fileno(), 20); failed.connect_ex(lock.getsockname()); lock.close()
+print('ready', flush=True)
+time.sleep(60)"`,
+    message: refusalText('socket-not-migratable', 'reserves a port open (descriptor 20)'),
+  },
+  {
     name: 'two terminals',
     script: TERMINALS,
     message: refusalText('multiple-terminals', /\/dev\/pts\/\d+/, /\/dev\/pts\/\d+/),
