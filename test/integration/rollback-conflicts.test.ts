@@ -225,6 +225,63 @@ test('keeps lines that another process appended before a later savepoint', async
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}JOB\nothers\nJOB\n`);
 });
 
+describe('while the connection to the remote node is stalled', () => {
+  /** Blocks the server's threads in their sends, including the thread that handles fanotify events. */
+  async function stallConnection(): Promise<void> {
+    const [large, chunkBytes] = [createOwnedFile('export/large'), 1 << 20];
+    truncateSync(large, chunkBytes);
+    const node = await fuse.lookupPath(large);
+    const request = writeRequest(await open(node, READ), READ, 0, '');
+    request.writeUInt32LE(chunkBytes, 16); // a read request has the layout of a write request
+    const markStalled = await prepareWrite(createOwnedFile('export/stalled'));
+    fuse.socket.pause();
+    for (let count = 0; count < 48; count++) fuse.send(FUSE.read, node, request);
+    await markStalled();
+    appendFileSync(large, 'others\n');
+  }
+
+  /** Returns a function that lets the job overwrite the start of `file`, and needs no reply from the server. */
+  async function prepareWrite(file: string): Promise<() => Promise<unknown>> {
+    fuse.pid = JOB;
+    const node = await fuse.lookupPath(file);
+    const request = writeRequest(await open(node, READ_WRITE), READ_WRITE, 0, 'JOB');
+    return () => {
+      fuse.send(FUSE.write, node, request);
+      return eventually(
+        () => Promise.resolve(readFileSync(file, 'utf8')),
+        (text) => text.startsWith('JOB'),
+      );
+    };
+  }
+
+  test('does not count a write just before the savepoint as a conflict, and still invalidates the file', async () => {
+    const file = createOwnedFile('export/earlier');
+    const writeAsJob = await prepareWrite(file);
+    await stallConnection();
+    appendFileSync(file, 'others\n');
+    await setSavepoint(SAVEPOINT + 1);
+    await writeAsJob();
+    fuse.socket.resume();
+    await awaitInvalidation(file);
+    await home.request(FRAME.fence, Buffer.alloc(0)); // waits for the job's write
+    expect(await rollBack(savepointOf(SAVEPOINT + 1, JOB))).toBe('ROLLED_BACK');
+    expect(readFileSync(file, 'utf8')).toBe(`${ORIGINAL_TEXT}others\n`);
+  });
+
+  test('keeps a write just before the rollback that changes neither the size nor the mtime', async () => {
+    const [file, times] = [createOwnedFile('export/later'), createOwnedFile('times')];
+    await write(JOB, file, READ_WRITE, 0, 'JOB');
+    execFileSync('touch', ['-r', file, times]);
+    await stallConnection();
+    writeFileSync(file, 'new', { flag: 'r+' });
+    execFileSync('touch', ['-r', times, file]);
+    await home.request(FRAME.fence, Buffer.alloc(0));
+    const outcome = await rollBack(savepointOf(SAVEPOINT, JOB));
+    fuse.socket.resume();
+    expect([outcome, readFileSync(file, 'utf8')]).toEqual(['CONFLICT', ORIGINAL_TEXT.replace('as ', 'new')]);
+  });
+});
+
 test('keeps lines that another process appended to a file that the job created', async () => {
   const log = join(exportedDir, 'new');
   await create('new');

@@ -343,8 +343,6 @@ test('rolls back the changes in a temporary directory, and restores no setuid bi
   try {
     expect(await create('/tmp', kept)).toBe(0);
     fs.writeFileSync(`/tmp/${kept}`, 'before');
-    // The server reads its queued events before it answers any lock request. A later event would be a conflict.
-    await errnoOf(FUSE.getlk, 'anna/job');
     await server.home.request(FRAME.savepoint, encodeControl('TreeSavepoint', tree));
     await nodeIdOf('anna/job/program');
     expect([

@@ -1,13 +1,13 @@
 /*
  * Cache invalidation, in the homefs file server on the home node. The remote node's kernel caches names,
- * attributes and data for an hour. This module reads the fanotify events of watches.c and sends a FUSE
+ * attributes and data for an hour. This module consumes the events of event-queue.c and sends a FUSE
  * invalidation when any process other than this server changes a watched file. Invalidations are numbered,
  * and the latest are kept in `replay_buffer` to be sent again after a reconnection.
  */
 #include "homefs/home/cache-invalidation.h"
 
 #include "homefs/home/change-reports.h"
-#include "homefs/home/content-log.h"
+#include "homefs/home/event-queue.h"
 #include "homefs/home/fanotify-groups.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/mount-points.h"
@@ -19,14 +19,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stddef.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/fanotify.h>
-#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -92,7 +90,7 @@ void set_invalidation_eventfds(int unapplied, int progress) {
 
 bool init_invalidation(void) {
     state = allocate_shared(sizeof *state, false);
-    return init_watches();
+    return init_watches() && init_event_queue();
 }
 
 /*
@@ -244,7 +242,6 @@ static uint32_t invalidate_child(uint32_t directory, const char *name, uint64_t 
     if (is_absent && (event_mask & (FAN_DELETE | FAN_ONDIR)) == FAN_DELETE) drop_entry(directory, name);
     else invalidate_entry(directory, name);
     if (changes_name) invalidate_inode(directory, true); /* the cached listing */
-    if (found && (event_mask & FAN_MODIFY) != 0) log_foreign_change(NO_TREE, &file);
     uint32_t id = found ? find_node(&file) : 0;
     for (size_t i = 0; i < named_count && (found || is_absent); i++)
         if (named[i] != id && (changes_name || !has_watch(named[i]))) invalidate_former_file(named[i]);
@@ -258,63 +255,27 @@ static uint32_t invalidate_child(uint32_t directory, const char *name, uint64_t 
         &(struct name_change){directory, name, event_mask, pid, found, id, named, named_count});
 }
 
-static void log_foreign_write(uint32_t id) {
-    struct stat file;
-    int fd = pin_node(id);
-    if (fd < 0) return;
-    if (fstat(fd, &file) == 0) log_foreign_change(NO_TREE, &file);
-    unpin_node(id);
-}
-
 static void invalidate_watched_file(uint32_t id, uint64_t event_mask) {
-    if ((event_mask & FAN_MODIFY) != 0) log_foreign_write(id);
     record_change(id);
     invalidate_file(id, (event_mask & DATA_EVENTS) != 0);
     if ((event_mask & FAN_ATTRIB) != 0) drop_if_deleted(id); /* the link count is an attribute */
 }
 
-static void handle_event(const struct fanotify_event_metadata *event, pid_t self) {
-    const char *at = (const char *)(event + 1), *end = (const char *)event + event->event_len;
-    const struct fanotify_event_info_fid *info;
+static void handle_event(const struct fanotify_event_metadata *event) {
     uint32_t reported = 0;
     if ((event->mask & FAN_Q_OVERFLOW) != 0) {
-        log_foreign_change(NO_TREE, NULL);
         invalidate_all();
         report_lost_changes();
     }
-    /* The remote kernel already knows about changes that this server made on its behalf. */
-    if (event->pid == self) return;
     if ((event->mask & FAN_OPEN) != 0) note_foreign_open((uint32_t)event->pid);
     if (event->mask == FAN_OPEN) return;
-    /* An event identifies both the parent directory, with the name, and the file. Either may be watched. */
-    for (; at + sizeof *info < end; at += info->hdr.len) {
-        info = (const void *)at;
-        const struct file_handle *handle = (const void *)info->handle;
-        for (uint32_t id = 0; (id = find_watch(handle, id)) != 0;)
-            if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_DFID_NAME) {
-                reported = invalidate_child(id, (const char *)handle->f_handle + handle->handle_bytes,
-                                            event->mask, (uint32_t)event->pid);
-            } else {
-                invalidate_watched_file(id, event->mask);
-                if (id != reported) report_file_change(id, event->mask);
-            }
-    }
-}
-
-/*
- * Returns the number of events. Events have variable length and may be misaligned in the buffer, so each
- * event is copied first.
- */
-static int handle_events(const char *at, const char *end, pid_t self) {
-    _Alignas(8) char copy[1024];
-    struct fanotify_event_metadata *event = (void *)copy;
-    int count = 0;
-    for (; at < end; at += event->event_len, count++) {
-        size_t left = (size_t)(end - at);
-        memcpy(copy, at, left < sizeof copy ? left : sizeof copy);
-        handle_event(event, self);
-    }
-    return count;
+    for (struct event_target target = {0}; next_event_target(event, &target);)
+        if (target.name != NULL) {
+            reported = invalidate_child(target.id, target.name, event->mask, (uint32_t)event->pid);
+        } else {
+            invalidate_watched_file(target.id, event->mask);
+            if (target.id != reported) report_file_change(target.id, event->mask);
+        }
 }
 
 /* The caller holds `event_lock`, or is the only thread. */
@@ -333,25 +294,13 @@ void invalidate_pages(uint32_t id) {
     eventfd_write(progress_fd, 1); /* the barrier thread asks for the confirmation */
 }
 
-/* Handles the events that are queued now. Reading until the queue is empty would let a busy writer postpone
- * every barrier. */
-static void read_group_locked(int group) {
-    static char buffer[1 << 16];
-    int queued = 0; /* FIONREAD counts FAN_EVENT_METADATA_LEN for each event */
-    ioctl(group, FIONREAD, &queued);
-    for (ssize_t length; queued > 0 && (length = read(group, buffer, sizeof buffer)) > 0;)
-        queued -= handle_events(buffer, buffer + length, getpid()) * (int)FAN_EVENT_METADATA_LEN;
-}
-
 /* Returns whether there were any events. The caller holds `event_lock`. */
 static bool read_events_locked(void) {
-    int groups[MAX_FANOTIFY_GROUPS];
     bool has_new_mounts = has_mount_table_changed();
-    if (poll(&(struct pollfd){.fd = fanotify_indicator(), .events = POLLIN}, 1, 0) == 0 && !has_new_mounts)
-        return false;
+    if (!has_queued_events() && !has_new_mounts) return false;
     set_unapplied(true);
     if (has_new_mounts) invalidate_changed_mounts();
-    for (size_t i = 0, count = list_fanotify_groups(groups, 0); i < count; i++) read_group_locked(groups[i]);
+    consume_events(handle_event);
     return true;
 }
 

@@ -11,6 +11,7 @@
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
+#include "homefs/home/event-queue.h"
 #include "homefs/home/exports.h"
 #include "homefs/home/fanotify-groups.h"
 #include "homefs/home/handles.h"
@@ -85,6 +86,8 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     if (frame->type == FRAME_COMMITTED) open_commit_gate();
     if (frame->type == FRAME_RECALL_REFUSED) handle_recall_refusal(frame);
     if (frame->type == FRAME_DEADLOCK_PROBE) handle_deadlock_probe(frame);
+    /* A late event would make an earlier write a conflict, or let the rollback destroy a write. */
+    if (frame->type == FRAME_SAVEPOINT || frame->type == FRAME_ROLLBACK) log_queued_writes();
     if (frame->type == FRAME_SAVEPOINT) {
         handle_savepoint_frame(frame);
         reply_to_agent(FRAME_SAVEPOINT, CONTROL(latest_savepoint, .savepoint = latest_savepoint()));
@@ -148,6 +151,7 @@ static void close_leaked_descriptors(void) {
     kept[count++] = listener_descriptor();
     count = list_fanotify_groups(kept, count);
     kept[count++] = fanotify_indicator();
+    kept[count++] = event_queue_descriptor();
     kept[count++] = content_store_descriptor();
     kept[count++] = undo_directory();
     count = list_agent_link_descriptors(kept, count);

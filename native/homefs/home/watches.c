@@ -1,6 +1,6 @@
 /*
  * Table of fanotify watches, in the homefs file server on the home node. Tracks the inodes whose changes are
- * reported, and the inodes that changed recently. cache-invalidation.c reads the events. Every `id` is a FUSE
+ * reported, and the inodes that changed recently. event-queue.c reads the events. Every `id` is a FUSE
  * node ID (see inodes.h).
  */
 #include "homefs/home/watches.h"
