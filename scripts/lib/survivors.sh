@@ -1,10 +1,25 @@
 # Finds and kills the processes that a test run has left behind. Sourced by scripts/test. Every process of a
-# run has KRG_TEST_RUN=$mark in its environment, even after leaving its session or losing its parent. No other
-# process is ever signaled.
+# run carries the run's marker, even after leaving its session or losing its parent. No other process is ever
+# signaled.
+#
+# The marker is inherited in two ways. KRG_TEST_RUN in the environment survives a login, which may reset the
+# resource limits. The soft limit on file locks survives an empty or overwritten environment, and has no other
+# effect, because Linux has not enforced RLIMIT_LOCKS since version 2.4.25 (getrlimit(2)).
+mark=$$$(printf '%08d' $((EPOCHSECONDS % 100000000)))
 
-# survivors: prints the PIDs of the run's processes.
+# exec_marked COMMAND...: replaces the calling subshell with COMMAND, as a process of the run.
+exec_marked() {
+  ulimit -S -x "$mark"
+  KRG_TEST_RUN=$mark exec "$@"
+}
+
+# survivors: prints the PIDs of the run's processes. A zombie has no environment, but still has its limits.
 survivors() {
-  grep -lsxzF -- "KRG_TEST_RUN=$mark" /proc/[0-9]*/environ | sed 's#^/proc/##; s#/.*##'
+  local file
+  for file in $(grep -lsxzF -- "KRG_TEST_RUN=$mark" /proc/[0-9]*/environ
+    grep -ls "^Max file locks  *$mark " /proc/[0-9]*/limits); do
+    ! grep -qs '^State:.[^ZX]' "${file%/*}/status" || echo "${file//[^0-9]/}"
+  done | sort -nu
 }
 
 # wait_for_none TENTHS: waits until all processes of the run have exited. Fails after TENTHS tenths of a
