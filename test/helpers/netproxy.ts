@@ -93,7 +93,7 @@ export class Program {
     process.stdout?.on('data', (data: Buffer) => (this.buffered += String(data)));
   }
 
-  static async start(network?: ProxiedNetwork): Promise<Program> {
+  static async start(network?: Pick<ProxiedNetwork, 'holder'>): Promise<Program> {
     const loop = `
 import socket, sys, hashlib, os
 for line in sys.stdin:

@@ -4,6 +4,7 @@
 //
 // No agent or CRIU is involved. A migration is simulated by handing the sockets to a new Python process in
 // another network namespace (see test/helpers/netproxy.ts).
+import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { chmodSync, chownSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
@@ -11,14 +12,16 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { encodeControl } from '../../agent/platform/native/control';
 import { attempt } from '../../agent/platform/linux/proc/proc';
 import { FRAME } from '../../agent/platform/native/frames';
-import { clusterPort } from '../helpers/cluster-port';
+import { clusterPort, PREAMBLE_BYTES } from '../helpers/cluster-port';
 import {
   startConnected,
   takeOverSocket,
   detachSocket,
+  holderOf,
   shareSocket,
   ProxiedNetwork,
   Program,
@@ -36,7 +39,7 @@ import {
   RawNetwork,
   encodeUint64,
 } from '../helpers/raw-network';
-import { SandboxEndpoint } from '../helpers/sandbox';
+import { loopback, SandboxEndpoint } from '../helpers/sandbox';
 import { withTun } from '../helpers/tun';
 
 let nodes: [ProxiedNetwork, ProxiedNetwork];
@@ -250,6 +253,63 @@ withTun('resumes a connection immediately when the migration is refused halfway'
   expect(String((await received)[0])).toBe('still here');
   peerSocket.destroy();
   second.end();
+});
+
+/** Starts a remote endpoint, plays its home endpoint, and returns the flow ID of a guest's first connection. */
+async function firstFlowId(isRestart: boolean): Promise<number> {
+  const token = randomBytes(32);
+  const tls = createTlsServer({
+    minVersion: 'TLSv1.3',
+    pskCallback: () => token,
+    ciphers: 'TLS_AES_128_GCM_SHA256',
+  });
+  const server = createServer((socket) =>
+    socket.once('readable', () => {
+      socket.read(PREAMBLE_BYTES);
+      tls.emit('connection', socket);
+    }),
+  ).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const linked = once(tls, 'secureConnection') as Promise<[TLSSocket]>;
+  const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
+  await once(holder.stdout, 'data');
+  const remote = await SandboxEndpoint.start('remote', 'krg-netproxy');
+  try {
+    const transport = { address: loopback((server.address() as AddressInfo).port), token };
+    const request = encodeControl('NetproxyConnect', {
+      transport,
+      sandboxHolder: holderOf(holder),
+      isRestart,
+    });
+    await remote.request(FRAME.connect, request, FRAME.sandbox);
+    const [link] = await linked;
+    let received = Buffer.alloc(0);
+    link
+      .on('error', () => undefined)
+      .on('data', (data: Buffer) => (received = Buffer.concat([received, data])));
+    const program = await Program.start({ holder });
+    await program.evaluate("it = socket.socket(); it.setblocking(False); it.connect_ex(('127.0.0.1', 9))");
+    const findFlow = (): number => {
+      for (let at = 0; at + 9 <= received.length; at += 4 + received.readUInt32LE(at))
+        if (received[at + 4] === MESSAGE.connect) return received.readUInt32LE(at + 5);
+      return 0;
+    };
+    return await eventually(
+      () => Promise.resolve(findFlow()),
+      (id) => id !== 0,
+    ).finally(() => program.end());
+  } finally {
+    remote.kill(0);
+    holder.kill('SIGKILL');
+    server.close();
+  }
+}
+
+// The home endpoint resets the predecessor's flows by ID. Two random IDs are equal once in 2 ** 31 runs.
+withTun("gives a restarted remote endpoint even flow IDs that differ from the predecessor's", async () => {
+  const [before, after] = [await firstFlowId(false), await firstFlowId(true)];
+  expect(after).not.toBe(before);
+  expect([before % 2, after % 2]).toEqual([0, 0]);
 });
 
 describe('the home endpoint, facing a malicious remote node,', () => {

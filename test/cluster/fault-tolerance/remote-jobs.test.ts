@@ -229,3 +229,28 @@ test('finishes a job correctly after its remote node and then its home node lose
   const numbers = Array.from({ length: COUNT }, (_, index) => String(index + 1));
   expect((await runInNode('cat /srv/jobs/log')).split('\n')).toEqual(numbers);
 }, 240_000);
+
+test("lets a job wait if the home node lost power before listing the only checkpoint's appended files", async () => {
+  const failpoint = '/run/krg/failpoints/job-checkpoint-stored';
+  const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
+  await runInNode('pkill -KILL -u anna || :'); // the previous job's child
+  await eventually(jobs, (all) => all.length === 0, 60_000);
+  await waitUntilConnected(lab, ['n1', 'n2']);
+  await runInNode(`rm -f ${failpoint}.reached; echo pause > ${failpoint}`);
+  const program = `perl -e 'open(LOG, ">>", "only"); syswrite(LOG, ++$n . "\\n") while select(undef, undef, undef, 0.1) >= 0'`;
+  const script = `cd /srv/jobs; krgrun --node n2 --survive ${program} > /dev/null 2>&1 &`;
+  await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
+  await runInNode(`until [ -e ${failpoint}.reached ]; do sleep 0.1; done`);
+  await lab.kill('n1');
+  await lab.boot('n1');
+  await runInNode(`rm -f ${failpoint}`);
+  const isDecided = ([job]: Job[]): boolean => job?.state !== 'pending' || job.reason.includes('rolled');
+  const [job] = await eventually(jobs, isDecided, 90_000);
+  expect(job).toMatchObject({
+    state: 'pending',
+    reason: expect.stringContaining('job-files-not-rolled-back'),
+  });
+  expect(job?.reason).toContain('before it had listed the appended files');
+  await runInNode(`krgadm jobs --keep-files ${job?.pid ?? 0}`);
+  await eventually(jobs, ([found]) => found !== undefined && found.state !== 'pending', 60_000);
+}, 240_000);
