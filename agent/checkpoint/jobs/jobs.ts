@@ -42,6 +42,7 @@ import type { RemoteTree } from '../../migration/trees/remote-tree';
 import type { AgentContext } from '../../context';
 import { restartJob, isRestartInProgress, takeKilledStreamHolder, type JobFiles } from './auto-restart';
 import { findJobs, LongRunningJobDetector } from './find-jobs';
+import { HomeKillDetector } from './home-kills';
 import { JobStore, type JobRecord, type LossRecord } from './job-store';
 import { describeBlockedInput } from './blocked-input';
 import { UptimeHistory } from './uptime-history';
@@ -150,6 +151,7 @@ export class Jobs {
   private readonly bootId = readBootId();
   private readonly startedMs = awakeMs();
   private readonly longRunningDetector: LongRunningJobDetector;
+  private readonly killDetector: HomeKillDetector;
   /**
    * By UID, when the user's last checkpoint or restart finished, or Infinity while one is in progress. Each
    * user has only one in progress at a time.
@@ -170,6 +172,7 @@ export class Jobs {
       deps.treeInspector,
       deps.requests,
     );
+    this.killDetector = new HomeKillDetector(agent);
     agent.remoteTrees.requestCheckpoint = (pid) => this.checkpointSoon(pid);
     agent.fileServers.onUndoLogFull = (pid) => {
       const job = this.jobOfTree(pid);
@@ -224,7 +227,11 @@ export class Jobs {
     // findJobs searches the known cgroups whose names encode capabilities. Reading a process's capabilities
     // makes such a cgroup known.
     for (const process of table.all()) this.deps.capabilities.sets(process);
-    return every(POLL_INTERVAL_MS, log, () => this.poll(performance.now()));
+    const stopPolling = every(POLL_INTERVAL_MS, log, () => this.poll(performance.now()));
+    return () => {
+      stopPolling();
+      this.killDetector.close();
+    };
   }
 
   private adoptRecord(record: JobRecord): void {
@@ -353,6 +360,10 @@ export class Jobs {
     for (const job of this.jobs.values())
       await (job.state === 'pending' ? this.detectManualRestart(job) : this.detectExit(job));
     for (const process of findJobs(this.agent)) this.addDiscovered(process);
+    const started = [...this.jobs.values()].flatMap(({ state, record }) =>
+      state === 'pending' ? [] : record,
+    );
+    this.killDetector.poll(started, nowMs);
     for (const job of this.jobs.values()) if (job.state === 'running') this.rescheduleAfterMigration(job);
     for (const job of this.jobs.values())
       if (isUndoLogCheckpointDue(job)) job.plan = { ...job.plan, dueMs: 0 };
@@ -406,6 +417,17 @@ export class Jobs {
       this.markAllLost([record.pid], this.agent.peers.self.id, 'krg-job-streams or krg-restart was killed');
     if (hasExited && job.loss !== undefined) return markPending(job);
     if (!hasExited || (job.lastCheckpointMs > 0 && (await this.uptimeHistory.isShuttingDown()))) return;
+    return this.settleEnd(job);
+  }
+
+  // Keeps the checkpoints of a job that was killed for lack of memory, and removes any other job that has ended.
+  private async settleEnd(job: Job): Promise<void> {
+    const { record } = job;
+    const kill = job.lastCheckpointMs > 0 ? this.killDetector.describe(record) : undefined;
+    if (kill !== undefined) {
+      this.markAllLost([record.pid], this.agent.peers.self.id, kill, true);
+      return markPending(job);
+    }
     this.jobs.delete(record.pid);
     await this.store.remove(record);
     if (job.lastCheckpointMs > 0)

@@ -1,5 +1,5 @@
-// Tests that a kill on a remote node, as by the OOM killer, does not count as a job's exit, whereas the user's
-// kill does. See agent/migration/trees/job-kills.ts.
+// Tests that a kill, as by the OOM killer, does not count as a job's exit, whereas the user's kill does. See
+// agent/migration/trees/job-kills.ts and agent/checkpoint/jobs/home-kills.ts.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
@@ -86,4 +86,38 @@ test.each([
   await run('n1', command.replace('PID', String(pid)));
   expect((await job.result(TIMEOUT_MS)).code).toBe(137);
   await waitFor(jobLine(pid), /^none/);
+});
+
+describe('a job at home', () => {
+  const OOM_KILL = 'echo oom_kill 1000000000 > /run/fake; mount --bind /run/fake /proc/vmstat';
+  const LOW_MEMORY = `sed -E 's/^(MemAvailable:).*/\\1 1024 kB/' /proc/meminfo > /run/fake; mount --bind /run/fake /proc/meminfo`;
+
+  // Returns the job's line in `krgadm jobs` after the kill, and the names of the job's checkpoints.
+  async function killJob(prepare: string): Promise<string[]> {
+    const command = ['krgrun', '--node', 'n1', '--survive', 'sh', '-c', 'echo $$; exec perl -e "$0"', ECHO];
+    // A parent that does not reap the job leaves the status readable on kernels before Linux 6.15.
+    const parent = ['perl', '-e', 'fork or exec @ARGV; $| = 1; print "parent $$\\n"; sleep'];
+    const job = lab.spawn('n1', [...AS_ANNA, ...parent, ...command], { cwd: '/' });
+    const pid = Number((await job.waitForOutput(/^(\d+)\n/m, TIMEOUT_MS))[1]);
+    const parentPid = (await job.waitForOutput(/^parent (\d+)\n/m, TIMEOUT_MS))[1];
+    await eventually(
+      async () => JSON.parse(await run('n1', 'krgadm jobs --json')) as Record<string, number>[],
+      (jobs) => jobs.some((found) => found['pid'] === pid && Number(found['checkpointAgeMs']) > 0),
+      TIMEOUT_MS,
+    );
+    try {
+      await run('n1', `${prepare}; kill -9 ${pid}`);
+      const line = await waitFor(jobLine(pid), /^none|lost on n1/);
+      return [line, await run('n1', `ls /run/krg/lib/jobs/*.${pid}/${pid} || :`)];
+    } finally {
+      await run('n1', `umount -l /proc/vmstat; umount -l /proc/meminfo; kill ${parentPid}`);
+    }
+  }
+
+  test.each([
+    ['the OOM killer', OOM_KILL, /pending[^]*lost on n1 \(SIGKILL, probably from the out-of-memory killer/],
+    ['an OOM daemon', LOW_MEMORY, /pending[^]*lost on n1 \(SIGKILL while memory was low/],
+  ])('keeps its checkpoints after a kill by %s', async (_, prepare, expected) => {
+    expect(await killJob(prepare)).toEqual([expect.stringMatching(expected), expect.stringMatching(/^v\d/m)]);
+  });
 });

@@ -1,5 +1,6 @@
-// Tests how a remote node tells a kill of a job from the job's exit, and that a kill closes no stream at home.
+// Tests how a node tells a kill of a job from the job's exit, and that a kill closes no stream at home.
 import { EventEmitter } from 'node:events';
+import { describeHomeKill } from '../../../../../agent/checkpoint/jobs/home-kills';
 import { Guest } from '../../../../../agent/migration/trees/guest';
 import { describeKill } from '../../../../../agent/migration/trees/job-kills';
 import { encodeControl } from '../../../../../agent/platform/native/control';
@@ -19,6 +20,23 @@ test.each([
   ['status 9 after an OOM kill', 9 << 8, false, 6, /^exit$/],
 ])('classifies %s', (_, status, isAtHome, oomKills, expected) => {
   expect(describeKill(status, { oomKillsBefore: 5 }, isAtHome, oomKills) ?? 'exit').toMatch(expected);
+});
+
+test.each([
+  ['SIGKILL after an OOM kill', KILLED, 6, false, /out-of-memory killer/],
+  ['status 137 after an OOM kill', CHILD_KILLED, 6, false, /out-of-memory killer/],
+  ['an unknown status after an OOM kill', -1, 6, false, /unknown exit status/],
+  ['SIGKILL after a shortage of memory', KILLED, 5, true, /memory was low/],
+  ['any other SIGKILL', KILLED, 5, false, /^exit$/],
+  ['any other unknown status', -1, 5, true, /^exit$/],
+  ['SIGTERM', 15, 6, true, /^exit$/],
+  ['status 0', 0, 6, true, /^exit$/],
+])('classifies %s for a job that is not a guest', (_, status, oomKills, isMemoryLow, expected) => {
+  const samples = [
+    { timeMs: 0, oomKills: 5, isMemoryLow },
+    { timeMs: 1000, oomKills, isMemoryLow: false },
+  ];
+  expect(describeHomeKill(status, samples) ?? 'exit').toMatch(expected);
 });
 
 describe("a job's EOF", () => {
