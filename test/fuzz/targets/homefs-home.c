@@ -4,7 +4,7 @@
  * resent) and the argument. The opcodes of `enum event` stand for the local agent and the server's threads.
  *
  * Links: homefs
- * Replaces: allocate_shared init_fanotify_groups fanotify_indicator reply_to_agent
+ * Replaces: allocate_shared init_fanotify_groups init_event_queue fanotify_indicator reply_to_agent
  * Covers: homefs/home/requests.c homefs/home/attribute-requests.c homefs/home/directory-requests.c
  * Covers: homefs/home/file-requests.c homefs/home/name-requests.c homefs/home/entries.c homefs/home/inodes.c
  * Covers: homefs/home/handles.c homefs/home/replies.c homefs/home/locks.c homefs/home/mapped-files.c
@@ -39,6 +39,10 @@ void *__wrap_allocate_shared(size_t size, bool survives_reset) {
 
 /* Closing a fanotify group takes milliseconds, so no file is watched. */
 bool __wrap_init_fanotify_groups(void) {
+    return true;
+}
+
+bool __wrap_init_event_queue(void) {
     return true;
 }
 
