@@ -39,9 +39,25 @@ export async function findPrivateListeners(
 }
 
 /**
- * Returns the paths of all listening Unix sockets of the tree, by inode, except for abstract sockets. For a
- * tree on a remote node, all listeners count as private, because no other process on that node looks for them.
+ * Returns the paths of the private listeners of a tree on a remote node, by inode. No other process on that node
+ * looks for them, so all listeners count, unless the socket's file is deleted and CRIU could not find that file.
+ * Rejects if a file system does not respond.
+ *
+ * @param root the tree's root directory
  */
+export async function findGuestListeners(
+  files: Pick<UserFiles, 'find'>,
+  root: string,
+  user: FileUser | 'root',
+  descriptors: readonly ProcessFd[],
+  sockets: UnixSockets,
+): Promise<ReadonlyMap<number, string>> {
+  const all = findListeners(descriptors, sockets);
+  const found = all.size === 0 ? [] : await files.find(user, root, [...all.values()]);
+  return new Map([...all].filter((_, index) => found[index] !== undefined));
+}
+
+/** Returns the paths of all listening Unix sockets of the tree, by inode, except for abstract sockets. */
 export function findListeners(
   descriptors: readonly ProcessFd[],
   sockets: UnixSockets,

@@ -25,7 +25,7 @@ import { type ChannelPlan, type ProcessFd } from '../../platform/native/channel'
 import type { FoundFile, OpenFiles, UserFiles } from '../../platform/native/user-files';
 import type { OwnedProcess } from '../../platform/native/proc-memory-reader';
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
-import { findListeners, findPrivateListeners } from './private-listeners';
+import { findGuestListeners, findPrivateListeners } from './private-listeners';
 import { limitDescriptors, limitProcesses, maxMapsBytes } from './inline-limits';
 import { isInotifyInstance, kernelFilesReason } from './kernel-files';
 import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeReason } from './process-limits';
@@ -221,7 +221,7 @@ export function gatherGuestFacts(
     ...sharingOfGuest(descriptors, channelKeys),
     privateListeners:
       returnedStartTimeMs === undefined || isCheckpoint === true
-        ? findListeners(descriptors, sockets)
+        ? await findGuestListeners(files, rootOf(context.reference), user, descriptors, sockets)
         : await findPrivateListeners(files, root, user, descriptors, sockets, returnedStartTimeMs),
     restrictedFiles: new Set(),
     outputFiles: new Set(),

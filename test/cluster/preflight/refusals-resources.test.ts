@@ -298,6 +298,15 @@ l.bind(path + '/s'); l.listen(); c.connect(path + '/s'); a = l.accept(); l.close
   await killFixture(lab, fixture);
 });
 
+test("refuses a guest's listening Unix socket whose file is deleted", async () => {
+  const fixture = await startAsUser(
+    `l = socket.socket(socket.AF_UNIX); l.bind(path + '/s'); l.listen(); os.unlink(path + '/s')`,
+    ...['krgrun', '--node', 'n3'],
+  );
+  expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('socket-not-migratable', fixture.pid));
+  await killFixture(lab, fixture);
+});
+
 test("refuses a process that adds a second seccomp filter to krgrun's filter", async () => {
   const fixture = await startFixture(lab, ['krgrun', 'python3', '-c', PREAMBLE + FILTER]);
   expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('seccomp-filter', fixture.pid));
