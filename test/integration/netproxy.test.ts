@@ -256,7 +256,7 @@ probing.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1); sys.stdin.read()`
   );
   try {
     const sockets = await eventually(
-      () => execFileSync('ss', ['-tnoH', `dport = :${port}`], { encoding: 'utf8' }),
+      () => Promise.resolve(execFileSync('ss', ['-tnoH', `dport = :${port}`], { encoding: 'utf8' })),
       (listing) => listing.includes('keepalive'),
     );
     expect(sockets.match(/keepalive,\d+min/g)).toEqual([expect.stringMatching(/,(9|10)min$/)]);
