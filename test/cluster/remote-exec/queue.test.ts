@@ -83,6 +83,12 @@ test('a job waits for memory across an agent restart, and keeps its PID, streams
 test('a job waits for a CPU, and can be killed meanwhile', async () => {
   const busy = await submit('krgrun --queue --node n2', 'while :; do :; done');
   await waitForStart(busy);
+  // A job that still waits for its files holds no CPU, so wait until n2 has measured the loop.
+  await eventually(
+    () => asAnna(`krgadm why ${busy.pid}; true`),
+    (text) => /n2 has [1-9]\.\d runnable/.test(text) && !text.includes('has used 0.0 ms'),
+    TIMEOUT_MS,
+  );
   const canceled = await submit('krgrun --queue --node n2');
   await waitUntilQueued(canceled, 'a free CPU');
   const waiting = await submit('krgrun --queue --node n2');
