@@ -49,8 +49,8 @@ test('runs htop with the processes and CPUs of the whole cluster for --htop', as
     (text) =>
       /F1Help/.test(text) &&
       /TIME\+ +NODE +Command/.test(text) &&
-      /^ *6\d{4} root .* n1 +krgd --config/m.test(text) &&
-      /^ *13\d{4} root .* n2 +krgd --config/m.test(text),
+      /^ *\d{5} root .* n1 +krgd --config/m.test(text) &&
+      /^ *1\d{5} root .* n2 +krgd --config/m.test(text),
   );
   const bars = [...screen.matchAll(/(\d+)\[[|# ]*\d+\.\d%\]/g)].map(([, number]) => Number(number));
   expect(bars.length).toBe(Number(await lab.output('n1', ['grep', '-c', '^cpu[0-9]', '/run/krg/proc/stat'])));
