@@ -43,7 +43,7 @@ export function describeHomeKill(status: number, samples: readonly MemorySample[
 }
 
 export class HomeKillDetector {
-  /** Started for the first job, because most nodes never have a job. */
+  /** Runs only while the node has jobs, because most nodes never have a job. */
   private exits: ExitWatch | undefined;
   /** By PID. */
   private roots = new Map<number, WatchedRoot>();
@@ -55,7 +55,7 @@ export class HomeKillDetector {
   poll(jobs: readonly JobRecord[], nowMs: number): void {
     this.roots = new Map(jobs.map((job) => [job.pid, this.rootOf(job) ?? this.watch(job, nowMs)]));
     this.samples = this.samples.filter(({ timeMs }) => timeMs > nowMs - HISTORY_MS);
-    if (jobs.length === 0) return;
+    if (jobs.length === 0) return this.close();
     const { availableBytes, totalBytes } = readMemory();
     const isMemoryLow = availableBytes < LOW_MEMORY_SHARE * totalBytes;
     this.samples.push({ timeMs: nowMs, oomKills: readOomKills(), isMemoryLow });
@@ -83,5 +83,6 @@ export class HomeKillDetector {
 
   close(): void {
     this.exits?.close();
+    this.exits = undefined;
   }
 }
