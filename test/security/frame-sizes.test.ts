@@ -1,6 +1,12 @@
 // Tests that no peer aborts the agent with an HTTP/2 frame of the wrong size. The lab tests fail without the
 // frame filter only if Node.js contains nghttp2 before 1.68.1, as Node.js 20 does.
-import { createFrameCheck } from '../../agent/cluster/rpc/frame-filter';
+import { once } from 'node:events';
+import http2 from 'node:http2';
+import { Socket, type AddressInfo } from 'node:net';
+import { connect, createServer } from 'node:tls';
+import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
+import { createFrameCheck, FrameFilter } from '../../agent/cluster/rpc/frame-filter';
+import { installStreamGuard } from '../../agent/cluster/rpc/grpc-streams';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
 import { parseJoinCommand } from '../helpers/join-command';
@@ -40,6 +46,57 @@ describe.each([1, 7, 1 << 20])('in chunks of %d bytes', (chunkBytes) => {
     ['an oversized frame', frame(DATA, 0, 16_385)],
     ['a pushed stream', frame(PUSH_PROMISE, 0, 4)],
   ])('rejects %s', (_name, invalid) => expect(accepts(invalid)).toBe(false));
+});
+
+test('closes a connection whose session has stopped reading', () => {
+  jest.useFakeTimers();
+  try {
+    const { socket } = new FrameFilter(new Socket(), 'server');
+    for (let count = 0; count < 8; count++) socket.emit('data', frame(DATA, 0, 16_384));
+    expect(socket.destroyed).toBe(false);
+    jest.runOnlyPendingTimers();
+    expect(socket.destroyed).toBe(true);
+  } finally {
+    jest.useRealTimers();
+  }
+});
+
+// Node.js itself ignores a frame of an unknown type, and would report the settings in the same TLS record.
+test('a client disconnects from an untrusted node that sends an unknown frame', async () => {
+  installStreamGuard();
+  const authority = await createAuthority('cluster', new Date());
+  const identity = {
+    nodeId: 2,
+    nodeName: 'n2',
+    address: '127.0.0.1',
+    port: 7700,
+    kind: { isUntrusted: true },
+  } as const;
+  const { certPem: cert, keyPem: key } = await issueNodeCertificate(authority, identity, new Date());
+  const frames = Buffer.concat([Buffer.of(0, 0, 0, SETTINGS, 0, 0, 0, 0, 0), frame(0xfe, 0, 0)]);
+  const server = createServer({ cert, key }, (peer) =>
+    peer
+      .on('error', () => undefined)
+      .resume()
+      .write(frames),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const socket = connect({
+    host: '127.0.0.1',
+    port: (server.address() as AddressInfo).port,
+    rejectUnauthorized: false,
+  });
+  await once(socket, 'secureConnect');
+  const session = http2
+    .connect('https://n2', { createConnection: () => socket })
+    .on('error', () => undefined);
+  const outcome = await new Promise((resolve) => {
+    socket.once('close', () => resolve('closed'));
+    session.once('remoteSettings', () => resolve('parsed'));
+  });
+  socket.destroy();
+  server.close();
+  expect(outcome).toBe('closed');
 });
 
 const PRELUDE = `

@@ -8,6 +8,7 @@ import { TLSSocket } from 'node:tls';
 import { Server } from '@grpc/grpc-js';
 import { exposeFilteredSocket, FrameFilter } from './frame-filter';
 import { memberOf } from './member-names';
+import { isRestricted } from './peer-budget';
 
 type StreamHandler = (interceptors: unknown, stream: ServerHttp2Stream, headers: unknown) => void;
 
@@ -45,8 +46,7 @@ function guardClients(): void {
 function filterIfRestricted(socket: Duplex): Duplex {
   if (!(socket instanceof TLSSocket)) return socket;
   const member = memberOf(socket.getPeerCertificate()?.subject?.CN);
-  const isRestricted = member?.isUntrusted === true || member?.owner !== undefined;
-  return isRestricted ? new FrameFilter(socket, 'server') : socket;
+  return member !== undefined && isRestricted(member) ? new FrameFilter(socket, 'server') : socket;
 }
 
 function guardServers(): void {

@@ -1,5 +1,5 @@
-// Limits the number and duration of unauthenticated connections on a listening port, as a defense against connection
-// floods. Used by the agent's peer port and by the join port.
+// Limits the number and duration of unauthenticated connections on a listening port, as a defense against
+// connection floods. Used by the agent's peer port and by the join port.
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TlsOptions } from 'node:tls';
 
@@ -29,7 +29,8 @@ export class HandshakeLimiter {
 
   add(socket: Socket): void {
     const name = socketKey(socket);
-    this.sockets.get(name)?.destroy(); // dead, because its address is in use again, but perhaps not closed
+    // An earlier connection from the same address and port has ended, even if Node.js has not noticed.
+    this.sockets.get(name)?.destroy();
     this.sockets.set(name, socket);
     socket.once('close', () => this.sockets.get(name) === socket && this.sockets.delete(name));
     if (this.sockets.size > this.maxPending) this.evictOldestOfBusiestAddress();

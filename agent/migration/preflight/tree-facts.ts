@@ -404,7 +404,7 @@ function boundPortReason(
 ): Refusal | undefined {
   if (isAtHome !== true || isInSandbox === true || isCheckpoint === true) return undefined;
   const found = descriptors.find(({ fd }) => fd.socketState === 'BOUND_PORT');
-  const socket = 'a TCP socket that reserves a port';
+  const socket = 'a bound, non-listening TCP socket';
   return found && refusal('socket-not-migratable', { pid: found.pid, fd: found.fd.fd, socket });
 }
 

@@ -30,8 +30,9 @@ export function describeKill(
 }
 
 /**
- * Returns a function that tells whether the process with this cluster-wide PID has a thread that is not exiting.
- * The function remembers the process, because a job chooses the numbers of its processes and end frames.
+ * Returns a check of whether the process with the cluster-wide PID `pid` still has a running thread. The agent
+ * runs the check for every closed stream, and a job can have thousands of processes, so the check searches
+ * `listMembers()` only until the process is found.
  */
 export function watchRunning(listMembers: () => readonly number[], pid: number): () => boolean {
   const isProcess = (member: number): boolean => readStatus(member)?.nsPids[1] === pid;

@@ -88,7 +88,7 @@ lock, failed = socket.socket(), socket.socket()
 lock.bind(('127.0.0.1', 0)); os.dup2(lock.fileno(), 20); failed.connect_ex(lock.getsockname()); lock.close()
 print('ready', flush=True)
 time.sleep(60)"`,
-    message: refusalText('socket-not-migratable', 'reserves a port open (descriptor 20)'),
+    message: refusalText('socket-not-migratable', 'non-listening TCP socket open (descriptor 20)'),
   },
   {
     name: 'two terminals',

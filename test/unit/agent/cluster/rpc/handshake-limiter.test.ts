@@ -1,7 +1,7 @@
 // Tests that an unauthenticated peer cannot keep a connection by stalling its TLS handshake.
 import { once } from 'node:events';
-import { connect, type AddressInfo } from 'node:net';
-import { createTlsServer } from '../../../../../agent/cluster/rpc/handshake-limiter';
+import { connect, Socket, type AddressInfo } from 'node:net';
+import { createTlsServer, HandshakeLimiter } from '../../../../../agent/cluster/rpc/handshake-limiter';
 
 test('closes a connection whose handshake has timed out', async () => {
   const server = createTlsServer({ handshakeTimeout: 50 }).listen(0, '127.0.0.1');
@@ -15,4 +15,11 @@ test('closes a connection whose handshake has timed out', async () => {
     client.destroy();
     server.close();
   }
+});
+
+test('closes a socket when a new connection comes from the same address and port', () => {
+  const limiter = new HandshakeLimiter();
+  const sockets = [new Socket(), new Socket()]; // unconnected sockets have equal addresses
+  for (const socket of sockets) limiter.add(socket);
+  expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true, false]);
 });
