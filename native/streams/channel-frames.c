@@ -16,7 +16,7 @@
 #include <stddef.h>
 #include <time.h>
 
-enum { HELLO_VERSION = 1, HELLO_ENTRY_BYTES = 11, HELLO_EOF_SEEN = 1, HELLO_READER_CLOSED = 2 };
+enum { HELLO_VERSION = 1, HELLO_ENTRY_BYTES = 11, HELLO_EOF_SEEN = 1 };
 
 enum { DATA_MAX_BYTES = 65536 };
 static const size_t SEND_QUEUE_LIMIT_BYTES = 131072;
@@ -50,17 +50,13 @@ bool can_queue_more(const struct connection *connection) {
     return connection->output.length < SEND_QUEUE_LIMIT_BYTES;
 }
 
-/*
- * Handles LINK. Any frame sent on the previous link may have been lost, so acknowledgments and HUPs are sent
- * again.
- */
+/* Handles LINK. Any frame sent on the previous link may have been lost, so acknowledgments are sent again. */
 static void handle_link(struct streams *streams) {
     streams->linked = true;
     streams->hello_seen = false;
     streams->hello_due = true;
     for (int i = 0; i < streams->count; i++) {
         streams->channels[i].receiver.ack_due = streams->channels[i].receiver.received > 0;
-        streams->channels[i].receiver.hup_sent = false;
         streams->channels[i].sender.linked = false;
         clear_demand(&streams->channels[i].sender);
     }
@@ -75,7 +71,6 @@ static void handle_hello_channel(struct streams *streams, struct reader *reader)
     sender_rewind(&channel->sender, received);
     channel->sender.linked = true;
     if ((flags & HELLO_EOF_SEEN) != 0) channel->sender.eof_acked = true;
-    if ((flags & HELLO_READER_CLOSED) != 0) stop_sender(channel);
 }
 
 /*
@@ -156,11 +151,9 @@ bool handle_stream_frame(struct streams *streams, const struct frame *frame, uin
 
 static unsigned char *write_hello_channel(unsigned char *at, const struct channel *channel) {
     const struct receiver *receiver = &channel->receiver;
-    int flags = (receiver->eof ? HELLO_EOF_SEEN : 0) |
-                (receiver->reader_closed && receiver->unread.length == 0 ? HELLO_READER_CLOSED : 0);
     at = write_u16(at, channel->id);
     at = write_u64(at, receiver->received);
-    return write_u8(at, (uint8_t)flags);
+    return write_u8(at, receiver->eof ? HELLO_EOF_SEEN : 0);
 }
 
 /* Writes a u16 count, and then a u32 PID and the u32 number of its last signal for each process. */
@@ -184,6 +177,11 @@ static bool needs_hello(const struct streams *streams) {
     return false;
 }
 
+/*
+ * Sends HELLO, and schedules the repetition of each HUP. HELLO itself must not report a closed reader,
+ * because the remote agent recognizes the effects of a job's death by the frame type, and withholds those
+ * frames.
+ */
 static void send_hello(struct streams *streams, struct connection *connection) {
     static unsigned char payload[1 + 2 + MAX_SIGNAL_COUNTS * 8 + 2 + MAX_CHANNELS * HELLO_ENTRY_BYTES + 1];
     unsigned char *at = write_signal_counts(write_u8(payload, HELLO_VERSION), streams);
@@ -193,6 +191,7 @@ static void send_hello(struct streams *streams, struct connection *connection) {
     for (int i = 0; i < streams->count; i++) {
         if (!streams->channels[i].receiver.exists) continue;
         at = write_hello_channel(at, &streams->channels[i]);
+        streams->channels[i].receiver.hup_sent = false;
         count++;
     }
     write_u16(count_at, count);

@@ -42,14 +42,14 @@ interface GuestEvents {
   broken: [why: string];
   /** The root of a job was killed, as by the OOM killer. The rest of the tree must be killed too. */
   killed: [how: string];
+  /** The home node has offered the first lease. The changed record must be stored. */
+  restartable: [];
 }
 
 /** A migrated process tree that runs on this node. */
 export class Guest extends EventEmitter<GuestEvents> {
   private relay: RelaySocket | undefined;
   private isClosing = false;
-  /** True once the home node has offered a lease, which shows that the tree can restart from a checkpoint. */
-  isRestartable = false;
   /** True if krg kills the root at its user's request, so that the death ends a job. */
   isKillRequested = false;
   /** The wait status of the root process, once the shim has reported the exit. */
@@ -67,6 +67,11 @@ export class Guest extends EventEmitter<GuestEvents> {
   /** True if the tree is frozen because its home node is unreachable, and not for a migration. */
   get isSuspended(): boolean {
     return this.record.isSuspended === true;
+  }
+
+  /** See `GuestRecord.isRestartable`. */
+  get isRestartable(): boolean {
+    return this.record.isRestartable === true;
   }
 
   constructor(
@@ -106,13 +111,18 @@ export class Guest extends EventEmitter<GuestEvents> {
     this.relay = relay;
     this.detachedSinceMs = undefined;
     relay.on('frame', (frame) => {
-      if (frame.type === FRAME.lease) this.isRestartable = true;
+      if (frame.type === FRAME.lease && !this.isRestartable) this.markRestartable();
       if (this.relay === relay && isEndToEnd(frame)) this.toShim.forward(frame);
     });
     relay.on('drain', () => this.shim.resume());
     relay.on('close', () => this.onRelayClosed(relay));
     relay.send(FRAME.joined); // both ends may now start sending
     this.shim.send(FRAME.link);
+  }
+
+  private markRestartable(): void {
+    this.record = { ...this.record, isRestartable: true };
+    this.emit('restartable');
   }
 
   private onRelayClosed(relay: RelaySocket): void {

@@ -151,6 +151,10 @@ export class Guests extends EventEmitter<GuestsEvents> {
       void this.kill(guest, reason).catch((error: unknown) =>
         this.log.error({ pid: record.pid, error: String(error) }, 'cleanup failed'),
       );
+    guest.on('restartable', () => {
+      if (this.guests.get(record.pid) === guest)
+        attempt(() => this.recordStore.write(record.pid, guest.record)); // the disk may be full
+    });
     guest.on('broken', kill);
     guest.on('killed', (how) => {
       const name = `${record.pid}.${record.generation}`;

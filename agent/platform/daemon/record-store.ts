@@ -302,6 +302,8 @@ export interface GuestRecord {
   readonly isPaused: boolean;
   /** The guest is frozen until its home node responds again. */
   readonly isSuspended?: boolean;
+  /** The home node has offered a lease, which shows that the tree can restart from a checkpoint. */
+  readonly isRestartable?: boolean;
   /** The root process has exited and the home node has forgotten the tree. Only orphaned children remain. */
   readonly rootEnded?: boolean;
   /** Undefined if the guest uses this node's own files and network. */

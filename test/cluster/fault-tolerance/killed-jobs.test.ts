@@ -61,6 +61,20 @@ test('restarts a killed job three times, and then keeps its checkpoints', async 
   expect(await run('n1', `ls /run/krg/lib/jobs/*.${pid}/${pid}`)).not.toBe('');
 });
 
+test('restarts a job that is killed while the agent of its node is down', async () => {
+  const { job, pid } = await startJob('exec perl -e "$0"');
+  await echo(job, 'ready');
+  await run(
+    'n2',
+    `agent=$(pgrep -of '^krgd --config'); kill -STOP $agent; pkill -KILL -u anna -x perl
+    while pgrep -u anna -x perl; do sleep 0.1; done; kill -KILL $agent`,
+  );
+  expect(await waitFor(jobLine(pid), /^none|killed on/)).toContain('restart 1 of at most 3');
+  await echo(job, 'restarted');
+  job.stdin.end();
+  expect(await job.result(TIMEOUT_MS)).toMatchObject({ code: 7, stdout: `${pid}\nready\nrestarted\n` });
+});
+
 // A real OOM kill would need a memory limit, which only some hosts can give a lab's node.
 test('restarts a shell whose command the OOM killer has killed', async () => {
   const { job, pid } = await startJob('exec 2>/dev/null; perl -e "$0"; exit $?');
