@@ -91,6 +91,8 @@ export class Restarts {
    * user can stop the CRIU process that reads the copy, and so keep the copy on disk.
    */
   private readonly restartingUids = new Set<number>();
+  /** Returns the path at which krg-restart records that it has restored a job, if the checkpoint is a job's. Set by `Jobs`. */
+  restoreMarkOf: (checkpoint: StoredCheckpoint) => string | undefined = () => undefined;
 
   constructor(
     private readonly agent: Pick<
@@ -225,6 +227,7 @@ export class Restarts {
       return refuse('checkpoint-damaged', { damage: describeDamage(directory, damaged) });
     const rootOpened = await verifyRootOpenedFiles(this.agent.files, manifest.rootOpened ?? []);
     if (!rootOpened.ok) return rootOpened;
+    const mark = this.restoreMarkOf({ manifest, directory });
     const copy = await copyImages(directory, userOf(manifest));
     if (!copy.ok) return copy;
     const images = copy.value;
@@ -236,7 +239,7 @@ export class Restarts {
         recordParent,
       ),
     );
-    return ok({ images, args });
+    return ok({ images, args: mark === undefined ? args : [`mark=${mark}`, ...args] });
   }
 
   private async checkNodeCanRestart({

@@ -28,12 +28,21 @@ static void restore_terminal(void) {
     if (is_raw) tcsetattr(0, TCSADRAIN, &saved_termios);
 }
 
-static int connect_to_job(const char *path) {
+int connect_to_holder(const char *path) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
     if (strlen(path) >= sizeof address.sun_path) die(EXIT_USAGE, "%s is too long", path);
     strcpy(address.sun_path, path);
     if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) == 0) return fd;
+    int error = errno;
+    if (fd >= 0) close(fd);
+    errno = error;
+    return -1;
+}
+
+static int connect_to_job(const char *path) {
+    int fd = connect_to_holder(path);
+    if (fd >= 0) return fd;
     if (errno == ENOENT || errno == ECONNREFUSED)
         die(EXIT_REFUSED,
             "the job has no streams to attach to: you can attach only to a running job that was restarted after a reboot");

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-enum { STREAM_COUNT = 3, PACKET_BYTES = 4096 };
+enum { STREAM_COUNT = 3, PACKET_BYTES = 4096, PIPE_BYTES = 1 << 20 };
 
 /*
  * The first byte of each packet between the stream holder and the attached client. The client sends the first
@@ -30,6 +30,15 @@ enum packet_type {
  * stream-holder.c.
  */
 _Noreturn void hold_streams(int listener, const char *path, const int ends[STREAM_COUNT], pid_t child);
+
+/*
+ * Moves the unread output of the holder that listens at `path`, if any, into the job's ends of the new
+ * streams. That holder's job must have ended. Defined in take-over.c.
+ */
+void take_over_output(const char *path, const int child_ends[STREAM_COUNT]);
+
+/* Returns a connection to the holder that listens at `path`, or -1 with errno set. Defined in attach.c. */
+int connect_to_holder(const char *path);
 
 /* Connects this process's standard streams to the job whose holder listens at `path`. Defined in attach.c. */
 _Noreturn void attach_to_job(const char *path);

@@ -90,6 +90,7 @@ static void open_pair(const char *kind, int stream, int *holder_ends, int *child
     if (strcmp(kind, "sock") == 0 ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0
                                   : pipe2(pair, O_CLOEXEC) != 0)
         die(EXIT_REFUSED, "cannot create a pipe: %m");
+    fcntl(pair[0], F_SETPIPE_SZ, PIPE_BYTES);
     *holder_ends = pair[stream == 0];
     *child_ends = pair[stream != 0];
 }
@@ -115,7 +116,7 @@ int main(int argc, char **argv) {
     program_name = "krg-job-streams";
     read_plan(&plan, argv + 1);
     error_fd = REPORT_FD;
-    int listener = listen_for_user(&plan), null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+    int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     for (int i = 0; i < STREAM_COUNT; i++) {
         bool is_tty = strcmp(plan.kinds[i], "tty") == 0;
         if (is_tty && master < 0) open_terminal((uid_t)plan.uid, &master, &slave);
@@ -124,6 +125,8 @@ int main(int argc, char **argv) {
         if (!is_tty && strcmp(plan.kinds[i], "none") != 0)
             open_pair(plan.kinds[i], i, &holder_ends[i], &child_ends[i]);
     }
+    take_over_output(plan.socket, child_ends);
+    int listener = listen_for_user(&plan);
     signal(SIGPIPE, SIG_IGN);
     pid_t child = fork();
     if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");

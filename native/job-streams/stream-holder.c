@@ -25,7 +25,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { SCROLLBACK_BYTES = 16 * PACKET_BYTES, COLLECT_TIMEOUT_MS = 24 * 3600 * 1000, PIPE_BYTES = 1 << 20 };
+enum { SCROLLBACK_BYTES = 16 * PACKET_BYTES, COLLECT_TIMEOUT_MS = 24 * 3600 * 1000 };
 
 struct packet {
     char bytes[PACKET_BYTES + 1]; /* the packet type, followed by the payload */
@@ -241,7 +241,6 @@ void hold_streams(int listener, const char *path, const int ends[STREAM_COUNT], 
         if (ends[i] < 0) continue;
         holder.terminal = holder.terminal || is_terminal(ends[i]);
         fcntl(ends[i], F_SETFL, fcntl(ends[i], F_GETFL) | O_NONBLOCK);
-        fcntl(ends[i], F_SETPIPE_SZ, PIPE_BYTES);
     }
     drop_privileges(child);
     reap_child(signals, child); /* a SIGCHLD from before the sigprocmask(2) was discarded */

@@ -44,7 +44,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -567,12 +566,8 @@ int main(int argc, char **argv) {
     check_terminal(&plan);
     open_files(&plan);
     block_forwarded_signals();
-    /* The name tells the agent whether this process's child runs, or can still be killed by a failed restore.
-     */
-    prctl(PR_SET_NAME, "krg-restoring");
     restore(&plan);
     mark_restored(&plan);
-    prctl(PR_SET_NAME, "krg-restart"); /* RESTART_PROGRAM in the agent */
     if (agent >= 0) close(agent);
     end_report(&plan);
     if (plan.caller > 0) switch_to_program_user(&plan);

@@ -1,14 +1,22 @@
 // Tests the decisions that delete a job's checkpoints, when the agent or a helper fails at a bad moment. A job is
 // a process tree that krg checkpoints periodically. Uses the real job store and stand-ins for the rest.
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { restoreMarkPath, streamSocketPath } from '../../agent/checkpoint/jobs/auto-restart';
+import {
+  isRestartInProgress,
+  makeJobsRunDirectory,
+  restoreMarkPath,
+  streamSocketPath,
+} from '../../agent/checkpoint/jobs/auto-restart';
 import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
 import { Jobs, openJobStore } from '../../agent/checkpoint/jobs/jobs';
 import { UptimeHistory } from '../../agent/checkpoint/jobs/uptime-history';
 import { setProgramStarter } from '../../agent/platform/linux/child-process';
+import { listPids, readStat } from '../../agent/platform/linux/proc/proc';
 import { readBootId } from '../../agent/platform/linux/proc/machine';
+import { eventually } from '../helpers/eventually';
 import { scratchDirectory } from '../helpers/scratch';
 
 const PID = 4_194_304; // above every pid_max
@@ -16,6 +24,7 @@ const RECORD: JobRecord = {
   ...{ id: 'job', pid: PID, comm: 'sh', uid: 0 },
   ...{ bootId: readBootId(), startTicks: 1, costMs: 1 },
 };
+const HOLDER = join(__dirname, '../../native/build/krg-job-streams');
 const LOSS = { node: 'n2', reason: 'the test says so' };
 
 let scratch: ReturnType<typeof scratchDirectory>;
@@ -44,7 +53,10 @@ function startAgent() {
     peers: { name: () => 'n1', self: { id: 1 } },
     table: { all: () => [], refresh: jest.fn() },
   };
-  const jobs = new Jobs(agent as never, {} as never);
+  const jobs = new Jobs(
+    agent as never,
+    { restarts: {}, frozenTrees: { containsProcess: () => false } } as never,
+  );
   const job = jobs['jobs'].get(PID);
   if (job === undefined) throw new Error('the job is not stored');
   return { jobs, job };
@@ -110,9 +122,8 @@ test('assumes a shutdown for a limited time while systemctl fails', async () => 
 // Runs a script in place of krg-restart. Returns the holder's exit status, and whether its socket remains.
 function holdStreams(script: string, wrapper: readonly string[] = []): [number | null, boolean] {
   const socket = join(scratch.path, 'socket');
-  const holder = join(__dirname, '../../native/build/krg-job-streams');
   const args = [`socket=${socket}`, 'uid=0', 'streams=tty,pipe,none', '--', '/bin/sh', '-c', script];
-  const { status } = spawnSync('timeout', ['-s', 'KILL', '20', ...wrapper, holder, ...args], {
+  const { status } = spawnSync('timeout', ['-s', 'KILL', '20', ...wrapper, HOLDER, ...args], {
     stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
   });
   return [status, existsSync(socket)];
@@ -126,3 +137,49 @@ test('krg-job-streams notices a child that exits immediately', () => {
   const delayAfterFork = ['strace', '-o', '/dev/null', '-e', 'inject=clone,clone3:delay_exit=500000'];
   expect(holdStreams('exit 3', delayAfterFork)).toEqual([3, false]);
 }, 30_000);
+
+test.each([
+  ['pipe', 1 << 20],
+  ['sock', 200_000],
+])(
+  "the unread output in a lost job's %s precedes the output of the restarted job",
+  async (kind, bytes) => {
+    const socket = streamSocketPath(scratch.path, PID);
+    const all = () =>
+      listPids().flatMap((outerPid) => {
+        const stat = readStat(outerPid);
+        return stat === undefined ? [] : { outerPid, uid: 0, stat };
+      });
+    const agent = { config: { paths: { run: scratch.path } }, table: { all, refresh: jest.fn() } } as never;
+    const startHolder = async (script: string) => {
+      const args = [
+        `socket=${socket}`,
+        'uid=0',
+        `streams=none,${kind},${kind}`,
+        '--',
+        '/bin/sh',
+        '-c',
+        `echo >&3; ${script}`,
+      ];
+      const holder = spawn('timeout', ['-s', 'KILL', '50', HOLDER, ...args], {
+        stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
+      });
+      await once(holder.stdio[3] as never, 'data');
+    };
+    makeJobsRunDirectory(scratch.path);
+    await startHolder(`dd if=/dev/zero bs=${bytes} count=1 status=none; echo first >&2`);
+    await eventually(
+      () => Promise.resolve(isRestartInProgress(agent, PID)),
+      (isRunning) => !isRunning,
+      30_000,
+    );
+    await startHolder('echo second; echo second >&2');
+    const { stdout, stderr } = spawnSync(HOLDER, ['attach'], {
+      env: { KRG_JOB_SOCKET: socket },
+      encoding: 'latin1',
+      maxBuffer: 2 * bytes,
+    });
+    expect([stdout.length, stdout.slice(bytes), stderr]).toEqual([bytes + 7, 'second\n', 'first\nsecond\n']);
+  },
+  60_000,
+);

@@ -2,18 +2,11 @@
 // process. The user may have given the PID to another process, or changed the credentials. Needs no lab.
 import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  chmodSync,
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ViewSource } from '../../agent/api/procfs/node-view';
+import { makeJobsRunDirectory, restoreMarkPath } from '../../agent/checkpoint/jobs/auto-restart';
 import { Jobs } from '../../agent/checkpoint/jobs/jobs';
 import { Restarts } from '../../agent/checkpoint/restarts';
 import { identifyFiles } from '../../agent/migration/preflight/file-identity';
@@ -231,6 +224,7 @@ test("a job that awaits its restart adopts only a process of the job's own user"
   chmodSync(scratch.path, 0o755);
   copyFileSync('/usr/bin/python3', python);
   chmodSync(python, 0o4755);
+  let jobCount = 0;
   const isAdopted = async (uid: number): Promise<boolean> => {
     const agent = {
       config: { paths: { lib: scratch.path, run: scratch.path }, survive: { interval: '1h' } },
@@ -238,16 +232,16 @@ test("a job that awaits its restart adopts only a process of the job's own user"
       fileServers: {},
       remoteTrees: { findByProcess: () => undefined },
       peers: { name: () => 'n1', self: { id: 1 } },
-      table: { byPid: () => ({ pid, stat: { startTicks } }) },
     };
-    const jobs = new Jobs(agent as never, { capabilities: { sets: () => ({ effective: -1 }) } } as never);
-    jobs['add']({ id: 'job', pid, uid, bootId: 'earlier' } as never);
+    const jobs = new Jobs(agent as never, { restarts: {} } as never);
+    const record = { id: `job-${++jobCount}`, pid, uid, bootId: 'earlier' } as never;
+    jobs['add'](record);
+    makeJobsRunDirectory(scratch.path);
+    symlinkSync(String(startTicks), restoreMarkPath(scratch.path, record));
     const job = Object.assign(jobs['jobs'].get(pid) ?? {}, { state: 'pending' });
-    await jobs['detectManualRestart'](job as never);
+    await jobs['detectRestart'](job as never);
     return job.state === 'running';
   };
-  const name = readFileSync('/proc/self/comm', 'utf8').trimEnd();
-  writeFileSync('/proc/self/comm', 'krg-restart'); // the parent of a restored process
   try {
     expect([await isAdopted(0), await isAdopted(ATTACKER)]).toEqual([true, false]);
     await replaceVictim([...setprivFor(ATTACKER), 'sh', '-c', 'echo; read line']);
@@ -256,7 +250,6 @@ test("a job that awaits its restart adopts only a process of the job's own user"
     await replaceVictim([...setprivFor(ATTACKER), python, '-c', likeSudo]);
     expect(await isAdopted(0)).toBe(false);
   } finally {
-    writeFileSync('/proc/self/comm', name);
     scratch.remove();
   }
 });

@@ -13,7 +13,7 @@ import type { Restarts } from '../restarts';
 import type { StoredCheckpoint, Manifest } from '../store';
 import { readFileSnapshot } from '../read-write-files';
 import { spawn } from '../../platform/linux/child-process';
-import { attempt, readArgs, readStat } from '../../platform/linux/proc/proc';
+import { attempt, readArgs } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { revalidateCredentials } from './accounts';
 import { truncationArguments, type AppendedFile } from './appended-files';
@@ -38,8 +38,11 @@ export interface JobFiles {
   readonly diedByMs: number;
   /** True if the job's user has chosen a restart without a rollback. */
   readonly keepsFiles?: boolean;
-  /** The result of `restoreMarkPath`. */
-  readonly restoreMark: string;
+}
+
+/** Creates the directory of the stream sockets and restore marks. stream-access.ts explains the mode. */
+export function makeJobsRunDirectory(runDirectory: string): void {
+  mkdirSync(join(runDirectory, 'jobs'), { recursive: true, mode: 0o700 });
 }
 
 /** Returns the path of the socket through which new streams are attached to the job's krg-job-streams. */
@@ -71,7 +74,7 @@ export async function restartJob(
   agent: Pick<AgentContext, 'config' | 'files' | 'nativeDirectory' | 'table'>,
   restarts: Pick<Restarts, 'prepare'>,
   { manifest, directory }: StoredCheckpoint,
-  { appended, listOtherJobsFiles, diedByMs, keepsFiles = false, restoreMark }: JobFiles,
+  { appended, listOtherJobsFiles, diedByMs, keepsFiles = false }: JobFiles,
   cgroup?: string,
 ): Promise<Result<string>> {
   const { user, pid } = manifest;
@@ -102,7 +105,7 @@ export async function restartJob(
         ];
     // Without the copies, an old file could come back next to newer files that belong with it.
     if (skipReason === '') await recreateOpenFiles(agent, directory, credentials.value);
-    return spawnRestart(agent, manifest, [`mark=${restoreMark}`, ...rollback, ...args]);
+    return spawnRestart(agent, manifest, [...rollback, ...args]);
   });
   if (report === undefined) return refuse('job-restart-stalled');
   // `images` is a temporary copy. krg-restart normally removes the copy, but may not have run.
@@ -123,31 +126,27 @@ function parseReport(report: string, pid: number, keepsFiles: boolean): Result<s
   return ok([reportText, keepsFiles && 'no file was rolled back'].filter(Boolean).join('; '));
 }
 
-/**
- * Returns true if a restart of the job is still running. That happens if an earlier agent started the
- * restart, or if this agent stopped waiting for the restart.
- */
-export function isRestartInProgress(
-  { config, table }: Pick<AgentContext, 'config' | 'table'>,
-  pid: number,
-): boolean {
+// Returns the PIDs of the job's krg-job-streams processes.
+function findStreamHolders({ config, table }: Pick<AgentContext, 'config' | 'table'>, pid: number): number[] {
   const socket = `socket=${streamSocketPath(config.paths.run, pid)}`;
   return table
     .all()
-    .some(
+    .filter(
       ({ outerPid, uid, stat }) =>
         uid === 0 && stat.comm === STREAM_HOLDER_PROGRAM && readArgs(outerPid)[1] === socket,
-    );
+    )
+    .map(({ outerPid }) => outerPid);
 }
 
 /**
- * Returns true if krg-restart has finished restoring the process. A process exists long before that, and is
- * killed if the restore or the rollback of its files fails. krg-restart, the process's parent, has another
- * name until the restore has succeeded.
+ * Returns true if a restart of the job is still running. That happens if an earlier agent started the
+ * restart, or if this agent stopped waiting for the restart. A stream holder without a child only keeps unread
+ * output, which the next holder takes over.
  */
-export function isRestoreComplete(pid: number): boolean {
-  const parentPid = readStat(pid)?.ppid;
-  return parentPid !== undefined && readStat(parentPid)?.comm === RESTART_PROGRAM;
+export function isRestartInProgress(agent: Pick<AgentContext, 'config' | 'table'>, pid: number): boolean {
+  agent.table.refresh();
+  const holders = findStreamHolders(agent, pid);
+  return agent.table.all().some(({ stat }) => holders.includes(stat.ppid));
 }
 
 /**
@@ -159,7 +158,7 @@ export function wasStreamHolderKilled(agent: Pick<AgentContext, 'config' | 'tabl
   if (!existsSync(socket)) return false;
   agent.table.refresh();
   // Check the socket again, because the holder may just have exited normally.
-  return !isRestartInProgress(agent, pid) && existsSync(socket);
+  return findStreamHolders(agent, pid).length === 0 && existsSync(socket);
 }
 
 // Resolves with krg-restart's report once the job runs or the restore has failed, or with undefined on a
@@ -170,7 +169,7 @@ async function spawnRestart(
   args: readonly string[],
 ): Promise<string | undefined> {
   const socket = streamSocketPath(config.paths.run, pid);
-  mkdirSync(join(config.paths.run, 'jobs'), { recursive: true, mode: 0o700 }); // see stream-access.ts
+  makeJobsRunDirectory(config.paths.run);
   const child = spawn(
     join(nativeDirectory, STREAM_HOLDER_PROGRAM),
     [

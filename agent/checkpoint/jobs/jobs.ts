@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseDuration } from '../../../cli/format/time';
 import { hasCapability } from '../../../proto/capabilities';
+import { setsOfUser } from '../../../proto/capability-cgroup';
 import { grantStreamAccess } from './stream-access';
 import type {
   Actor__Output,
@@ -35,6 +36,7 @@ import { readStat, readStatus } from '../../platform/linux/proc/proc';
 import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { MAX_RESTARTS_AFTER_KILLS } from '../../migration/recovery/failover';
+import type { FrozenTrees } from '../../migration/source/frozen-trees';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { CapabilityChanger } from '../../migration/common/operations';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
@@ -43,7 +45,7 @@ import type { AgentContext } from '../../context';
 import {
   restartJob,
   isRestartInProgress,
-  isRestoreComplete,
+  makeJobsRunDirectory,
   readRestoreMark,
   restoreMarkPath,
   streamSocketPath,
@@ -120,7 +122,8 @@ interface Job {
 
 interface JobsDeps {
   readonly checkpoints: Pick<Checkpoints, 'checkpointAtHome'>;
-  readonly restarts: Pick<Restarts, 'prepare'>;
+  readonly restarts: Pick<Restarts, 'prepare' | 'restoreMarkOf'>;
+  readonly frozenTrees: Pick<FrozenTrees, 'containsProcess'>;
   readonly capabilities: CapabilityStore;
   readonly treeInspector: TreeInspector;
   readonly requests: CapabilityChanger;
@@ -182,6 +185,7 @@ export class Jobs {
       deps.requests,
     );
     this.killDetector = new HomeKillDetector(agent);
+    deps.restarts.restoreMarkOf = (checkpoint) => this.restoreMarkOf(checkpoint);
     agent.remoteTrees.requestCheckpoint = (pid) => this.checkpointSoon(pid);
     agent.fileServers.onUndoLogFull = (pid) => {
       const job = this.jobOfTree(pid);
@@ -193,8 +197,8 @@ export class Jobs {
     };
     agent.remoteTrees.beforeTaint = (record) => this.store.recordTaint(record);
     agent.remoteTrees.beforeLoss = (tree, reason) => this.onTreeLost(tree, reason);
-    agent.remoteTrees.onLostAtHome = (pids, reason) =>
-      void this.markAllLost(pids, agent.peers.self.id, reason);
+    agent.remoteTrees.onLostAtHome = (pids, reason, needsDecision) =>
+      void this.markAllLost(pids, agent.peers.self.id, reason, needsDecision);
     agent.remoteTrees.hasJobCheckpoint = (pid) => (this.jobs.get(pid)?.lastCheckpointMs ?? 0) > 0;
     // Load the jobs now, because a tree can be found lost as soon as the agent reconnects to the remote
     // nodes.
@@ -415,8 +419,11 @@ export class Jobs {
   }
 
   // Removes a job once its process has been missing in two consecutive polls. When a machine goes down, its
-  // processes may die just before the agent does, and that must not count as a normal exit.
+  // processes may die just before the agent does, and that must not count as a normal exit. The
+  // outcome of a dump must be known too, because a dump can damage the job.
   private async detectExit(job: Job): Promise<void> {
+    const { pid } = job.record;
+    if (this.deps.frozenTrees.containsProcess({ pid, outerPid: pid })) return;
     const isAlive = this.isProcessAlive(job);
     const hasExited = !isAlive && job.wasMissing && job.state !== 'checkpointing';
     job.wasMissing = !isAlive;
@@ -453,26 +460,32 @@ export class Jobs {
     return readRestoreMark(this.agent.config.paths.run, record) !== undefined;
   }
 
-  // Detects a restart for which this agent is not waiting, as when an earlier agent began the restart. The
+  // Detects a restart for which this agent is not waiting, because an earlier agent or a person began the restart. The
   // restored job may have ended already. Another user can take the job's PID, and must neither end the job
   // nor add checkpoints to the job.
   private async detectRestart(job: Job): Promise<void> {
     const { pid, uid } = job.record;
     if (this.lastServedMs.get(uid) === Infinity) return;
     const startTicks = readRestoreMark(this.agent.config.paths.run, job.record);
-    if (startTicks === undefined) return this.detectManualRestart(job);
+    if (startTicks === undefined) return;
     const isOwned = startTicksIfOwnedBy(pid, job.checkpointUid) === startTicks;
     if (isOwned || readStat(pid)?.startTicks !== startTicks) await this.markRunning(job, startTicks);
   }
 
-  // Detects that somebody has restarted a pending job with the `restart` command.
-  private async detectManualRestart(job: Job): Promise<void> {
-    const process = this.agent.table.byPid(job.record.pid);
-    if (process === undefined || !hasCapability(this.deps.capabilities.sets(process).effective, 'SURVIVE'))
-      return;
-    if (!isRestoreComplete(job.record.pid)) return;
-    const startTicks = startTicksIfOwnedBy(job.record.pid, job.checkpointUid);
-    if (startTicks === process.stat.startTicks) await this.markRunning(job, startTicks);
+  // Returns the path of the restore mark if a restart, automatic or manual, brings a dead job back. The job's user
+  // may also restart a checkpoint that the user has taken of the job.
+  private restoreMarkOf({
+    directory,
+    manifest: { pid, uid, capabilities },
+  }: StoredCheckpoint): string | undefined {
+    const job = this.jobs.get(pid);
+    if (job === undefined || (job.state !== 'pending' && job.loss === undefined)) return undefined;
+    const isOfJob =
+      directory.startsWith(`${this.store.directoryOf(job.record)}/`) ||
+      (uid === job.checkpointUid && hasCapability(setsOfUser(capabilities, pid, uid).effective, 'SURVIVE'));
+    if (!isOfJob) return undefined;
+    makeJobsRunDirectory(this.agent.config.paths.run);
+    return restoreMarkPath(this.agent.config.paths.run, job.record);
   }
 
   private async takeCheckpoint(job: Job): Promise<void> {
@@ -633,7 +646,7 @@ export class Jobs {
   private async restartFrom(
     record: JobRecord,
     checkpoint: StoredCheckpoint,
-    files: Omit<JobFiles, 'appended' | 'restoreMark'>,
+    files: Omit<JobFiles, 'appended'>,
   ): Promise<Result<string>> {
     const { version } = checkpoint.manifest;
     const node = this.store.taintSince(record, version);
@@ -645,14 +658,7 @@ export class Jobs {
         obstacle: 'the home node failed before it had listed the appended files',
       });
     const cgroup = this.restartCgroupOf(record);
-    const restoreMark = restoreMarkPath(this.agent.config.paths.run, record);
-    return restartJob(
-      this.agent,
-      this.deps.restarts,
-      checkpoint,
-      { ...files, appended, restoreMark },
-      cgroup,
-    );
+    return restartJob(this.agent, this.deps.restarts, checkpoint, { ...files, appended }, cgroup);
   }
 
   private async markRunning(job: Job, startTicks: number, note = ''): Promise<void> {

@@ -13,6 +13,7 @@ import { markInDoubt, type FrozenTree, type FrozenTrees } from '../source/frozen
 import { killUnreachablePages } from './leftovers';
 import { PagesLink } from '../../platform/native/pages-link';
 import { needsSenderRestart, restartSender } from '../source/send-images';
+import { checkUnsupervisedDump } from '../source/supervise-dump';
 
 type Dependencies = Pick<
   AgentContext,
@@ -92,18 +93,13 @@ export class InDoubtResolver {
   }
 
   private async applyAnswer(tree: FrozenTree, answer: HomeAnswer | undefined): Promise<void> {
-    const { peers, journal } = this.agent;
-    const { pid, generation, isOriginal, comm, target } = tree.record;
+    const { peers } = this.agent;
+    const { pid, generation, isOriginal, target } = tree.record;
     const verdict = decideFrozen({ node: peers.self.id, generation }, answer);
     if (answer === undefined)
       tree.problem = `frozen until home node ${peers.name(homeNode(pid) ?? peers.self.id)} reports whether the migration to ${peers.name(target)} was committed`;
     if (verdict === 'thaw') {
-      journal.add(
-        'note',
-        `${pid} (${comm}) resumed on ${peers.self.name}: the migration to ${peers.name(target)} was not committed`,
-        tree.record,
-      );
-      await this.sourceOutcome.rollBack(tree);
+      await this.thaw(tree);
     } else if (verdict === 'end' && isOriginal) {
       await this.sourceOutcome.becomeDeputiesAndConnect(pid);
     } else if (verdict === 'end') {
@@ -112,5 +108,20 @@ export class InDoubtResolver {
       markInDoubt(tree, SENDER_RESTART_DELAY_MS);
       await restartSender(this.agent, this.frozen, tree);
     }
+  }
+
+  private async thaw(tree: FrozenTree): Promise<void> {
+    const { peers, journal } = this.agent;
+    const { pid, comm, target } = tree.record;
+    if (tree.isAdopted === true) {
+      tree.phase = 'ending';
+      await checkUnsupervisedDump(this.agent, tree).finally(() => markInDoubt(tree));
+    }
+    journal.add(
+      'note',
+      `${pid} (${comm}) resumed on ${peers.self.name}: the migration to ${peers.name(target)} was not committed`,
+      tree.record,
+    );
+    await this.sourceOutcome.rollBack(tree);
   }
 }

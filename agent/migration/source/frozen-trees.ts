@@ -131,6 +131,8 @@ export interface FrozenTree {
    */
   pages: PagesLink | undefined;
   phase: FrozenPhase;
+  /** True if an earlier agent froze the tree. That agent's CRIU may still be running, or may have died. */
+  isAdopted?: boolean;
   /** The `performance.now()` time at which to query the home node next, while the tree is in doubt. */
   nextQueryMs: number;
   /**
@@ -220,7 +222,12 @@ export class FrozenTrees {
   /** Loads the trees that the previous agent left frozen, and marks them as in doubt. */
   adopt(): void {
     for (const record of this.recordStore.readAll()) {
-      const tree: FrozenTree = { ...this.treeFromRecord(record), phase: 'in-doubt', nextQueryMs: 0 };
+      const tree: FrozenTree = {
+        ...this.treeFromRecord(record),
+        phase: 'in-doubt',
+        isAdopted: true,
+        nextQueryMs: 0,
+      };
       this.trees.set(record.pid, tree);
       if (record.isRelocated === true) this.gatherInRelocatedFreezer(tree);
     }

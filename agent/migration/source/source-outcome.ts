@@ -49,11 +49,14 @@ export class SourceOutcome {
 
   /**
    * Handles the home node's Thaw request: the tree resumes here as if no migration had been attempted.
-   * Ignores a request that belongs to another migration attempt.
+   * Ignores a request that belongs to another migration attempt. Leaves an adopted tree to the in-doubt resolver,
+   * which waits for the earlier agent's CRIU.
    */
   async thaw(ref: TreeRef__Output): Promise<void> {
     const tree = this.frozen.get(ref.pid);
-    if (tree !== undefined && acceptsThaw(toFrozenRef(tree), ref)) await this.rollBack(tree);
+    if (tree === undefined || !acceptsThaw(toFrozenRef(tree), ref)) return;
+    if (tree.isAdopted === true) this.queryHomeSoon(ref.pid);
+    else await this.rollBack(tree);
   }
 
   /**

@@ -37,12 +37,27 @@ export async function superviseDump<T>(
     return await dumping;
   } finally {
     agent.guests.off('ended', onEnded);
-    if (criu.hasDiedDuringRequest) await loseDamagedJob(agent, tree);
+    if (criu.hasDiedDuringRequest) await loseDamagedJob(agent, tree, { wasSupervised: true });
   }
 }
 
+/**
+ * Like `superviseDump`, for a tree whose dump an earlier agent has begun. Call when that dump's CRIU has exited,
+ * and before the rollback. CRIU thaws the cgroup for the dump, so a CRIU that has died leaves the cgroup thawed.
+ *
+ * The job has then run unobserved, and may have finished. A job at home therefore waits for a person's decision.
+ */
+export async function checkUnsupervisedDump(agent: Dependencies, tree: FrozenTree): Promise<void> {
+  if (tree.record.processes.length > 0 && !Cgroups.isFrozenItself(tree.freezeCgroup))
+    await loseDamagedJob(agent, tree, { wasSupervised: false });
+}
+
 // The home node has not seen a guest's crash, because no relay is attached until the rollback.
-async function loseDamagedJob({ guests, remoteTrees }: Dependencies, tree: FrozenTree): Promise<void> {
+async function loseDamagedJob(
+  { guests, remoteTrees }: Dependencies,
+  tree: FrozenTree,
+  { wasSupervised }: { readonly wasSupervised: boolean },
+): Promise<void> {
   const { pid, isOriginal, processes } = tree.record;
   const guest = isOriginal ? undefined : guests.get(pid);
   // CRIU has left the guest thawed, so only the shim can keep a job without a lease from running.
@@ -51,7 +66,7 @@ async function loseDamagedJob({ guests, remoteTrees }: Dependencies, tree: Froze
   const isJob = guest?.isRestartable === true || pids.some(remoteTrees.hasJobCheckpoint);
   if (!isJob || !(await awaitCrash(processes))) return;
   if (isOriginal) {
-    remoteTrees.onLostAtHome(pids, LOSS_REASON);
+    remoteTrees.onLostAtHome(pids, LOSS_REASON, !wasSupervised);
     await Cgroups.kill(tree.freezeCgroup);
   } else if (guest !== undefined && guests.get(pid) === guest) await guests.kill(guest, LOSS_REASON);
 }

@@ -76,8 +76,11 @@ export class RemoteTrees {
   onRoundTrips: (pid: number, count: number) => void = () => undefined;
   /** Called when processes are first replaced by deputies. Must not throw. Set by the placement. */
   onDeparted: (pids: readonly number[]) => void = () => undefined;
-  /** Called when krg has lost processes that never left this node. Must not throw. Set by the checkpoint module. */
-  onLostAtHome: (pids: readonly number[], reason: string) => void = () => undefined;
+  /**
+   * Called when krg has lost processes that never left this node. With `needsDecision`, a job among the processes
+   * keeps its checkpoints but does not restart automatically. Must not throw. Set by the checkpoint module.
+   */
+  onLostAtHome: (pids: readonly number[], reason: string, needsDecision: boolean) => void = () => undefined;
   /**
    * The trees of which a whole process group was killed. Only one deputy of a group has a sentinel, and that
    * deputy's death is not always the last to be noticed.

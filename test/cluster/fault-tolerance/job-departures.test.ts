@@ -142,36 +142,44 @@ test('a migration that fails just before the dump leaves no CRIU behind', async 
 
 // Kills CRIU while the job executes the first system call that CRIU has injected. strace stops CRIU at each
 // wait4(2), and the first PTRACE_CONT precedes that call. Returns false if the idle CRIU has timed out before.
-async function killCriuInParasite(node: string, pid: number): Promise<boolean> {
+// With `killsAgent`, the agent misses CRIU's death, because the agent is stopped before and killed afterward.
+async function killCriuInParasite(node: string, pid: number, killsAgent = false): Promise<boolean> {
   const failpoint = '/run/krg/failpoints/source-frozen';
   await run(node, `echo pause > ${failpoint}`);
   const checkpoint = lab.exec('n1', ['checkpoint', String(pid)], { timeoutMs: 90_000 });
   const trace = `until [ -e ${failpoint}.reached ]; do sleep 0.1; done
-    criu=$(pgrep -nf '[s]wrk [0-9]') signal=CONT
+    criu=$(pgrep -nf '[s]wrk [0-9]') signal=CONT agent=${killsAgent ? "$(pgrep -of '^krgd --config')" : ''}
     strace -e trace=ptrace,wait4 -e inject=wait4:signal=STOP -p "$criu" 2>&1 | while read -r line; do
       rm -f ${failpoint}
       case $line in
-        *PTRACE_CONT*) signal=KILL ;;
+        *PTRACE_CONT*) signal=KILL; [ -z "$agent" ] || kill -STOP $agent ;;
         *'stopped by SIGSTOP'*) kill -$signal $criu ;;
-        *'killed by'*) echo "$line" ;;
+        *'killed by'*) echo "$line"; [ -z "$agent" ] || kill -KILL $agent ;;
       esac
     done`;
   const calls = await lab.output(node, ['sh', '-c', trace], { cwd: '/', timeoutMs: 90_000 });
   await checkpoint;
+  await run(node, 'until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done');
   return calls.includes('killed by SIGKILL');
 }
 
-test('a remote job that crashes because CRIU is killed keeps its parent, streams and files', async () => {
-  const { job, pid } = await startJob('plain');
-  await migrateTo(lab, pid, 'n2');
-  await waitUntilImagesRemoved();
-  await echo(job, 'remote');
-  await eventually(() => killCriuInParasite('n2', pid), Boolean, 90_000);
-  await echo(job, 'restarted');
-  job.stdin.end();
-  expect(await job.result()).toMatchObject({ code: 0, stdout: `${pid}\nremote\nrestarted\n`, stderr: '' });
-  expect(await run('n2', 'krgadm log')).toMatch(new RegExp(`${pid} \\S+ was killed: CRIU died`));
-});
+test.each([
+  ['CRIU is', false],
+  ['CRIU and the agent are', true],
+])(
+  'a remote job that crashes because %s killed keeps its parent, streams and files',
+  async (_, killsAgent) => {
+    const { job, pid } = await startJob('plain');
+    await migrateTo(lab, pid, 'n2');
+    await waitUntilImagesRemoved();
+    await echo(job, 'remote');
+    await eventually(() => killCriuInParasite('n2', pid, killsAgent), Boolean, 90_000);
+    await echo(job, 'restarted');
+    job.stdin.end();
+    expect(await job.result()).toMatchObject({ code: 0, stdout: `${pid}\nremote\nrestarted\n`, stderr: '' });
+    expect(await run('n2', 'krgadm log')).toMatch(new RegExp(`${pid} \\S+ was killed: CRIU died`));
+  },
+);
 
 test('a job at home that crashes because CRIU is killed restarts from its checkpoint', async () => {
   const { pid } = await startJob('plain');
@@ -183,6 +191,21 @@ test('a job at home that crashes because CRIU is killed restarts from its checkp
   );
   expect(log).toMatch(new RegExp(`${pid} \\S+ was lost on n1 .CRIU died.* and restarted`));
   await run('n1', `kill -9 ${pid}`);
+});
+
+test('a job at home keeps its checkpoints if CRIU and the agent are killed, and ends after a short manual restart', async () => {
+  const { pid } = await startJob('plain');
+  const waitForJobLine = (pattern: RegExp): Promise<string> =>
+    eventually(
+      () => run('n1', `krgadm jobs | grep -A2 -w ${pid} || echo none`),
+      (line) => pattern.test(line),
+      90_000,
+    );
+  await eventually(() => killCriuInParasite('n1', pid, true), Boolean, 90_000);
+  expect(await waitForJobLine(/^none|lost on/)).toMatch(/pending[^]*lost on n1 .CRIU died/);
+  // The job reads the end of its input, and exits before the agent can see the process.
+  await run('n1', `restart /run/krg/lib/jobs/*.${pid}/${pid} < /dev/null`);
+  await waitForJobLine(/^none/);
 });
 
 test('a job restarts if its home node reboots while the remote node is stuck in a dump', async () => {

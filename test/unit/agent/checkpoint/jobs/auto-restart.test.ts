@@ -27,7 +27,7 @@ test('removes the copy of the images if the list of open files cannot be read', 
     { nativeDirectory: native.path } as never,
     { prepare } as never,
     { ...found, directory: join(tempDir, 'v1') },
-    { appended: [], listOtherJobsFiles: jest.fn(), diedByMs: 0, restoreMark: '' },
+    { appended: [], listOtherJobsFiles: jest.fn(), diedByMs: 0 },
   );
   await expect(restarted).rejects.toThrow('files.img');
   native.remove();
