@@ -12,15 +12,16 @@ export const simulatorTargetRow: Row = {
   target: { kind: 'at most', value: 120 },
 };
 
-function cpuSeconds(nodes: number): Spread {
-  return spreadOf(speedCells([nodes], [1]).map((cell) => cell.run().figures['cpu'] ?? NaN));
+async function cpuSeconds(nodes: number): Promise<Spread> {
+  const [cell] = speedCells([nodes], [1]);
+  return spreadOf([(await cell?.run())?.figures['cpu'] ?? NaN]);
 }
 
 /** Simulates each cluster size once, with a single seed, in this process. */
-export function benchSimulator(): void {
+export async function benchSimulator(): Promise<void> {
   const runConditions = describeConditions();
-  const peers = [{ name: '1,000 nodes', value: cpuSeconds(1_000) }];
+  const peers = [{ name: '1,000 nodes', value: await cpuSeconds(1_000) }];
   publish('simulator', `${runConditions}\n\nCPU utilization is 0.7, and one message in a hundred is lost.`, [
-    { ...simulatorTargetRow, value: cpuSeconds(10_000), peers },
+    { ...simulatorTargetRow, value: await cpuSeconds(10_000), peers },
   ]);
 }

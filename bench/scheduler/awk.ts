@@ -42,7 +42,11 @@ export function awkCells(sizes: readonly number[], seeds: readonly number[]): Ce
   );
 }
 
-function runAwk(nodes: number, setting: (typeof AWK_SETTINGS)[number], seed: number): Measurements {
+async function runAwk(
+  nodes: number,
+  setting: (typeof AWK_SETTINGS)[number],
+  seed: number,
+): Promise<Measurements> {
   const shapes = nodeShapes(nodes);
   const unplacedWorkload = awk({
     length: loopSeconds(nodes),
@@ -62,7 +66,7 @@ function runAwk(nodes: number, setting: (typeof AWK_SETTINGS)[number], seed: num
           counts.reduce((min, count) => Math.min(min, count), Infinity),
       });
   };
-  const result = simulate({
+  const result = await simulate({
     nodes: shapes,
     seed,
     seconds: START_MS / 1000 + TIMEOUT_FACTOR * boundSeconds,

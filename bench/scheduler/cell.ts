@@ -22,7 +22,7 @@ export interface Cell {
   readonly seed: number;
   /** The estimated run time on an idle machine. Cheap cells run first. */
   readonly costSeconds: number;
-  readonly run: () => Measurements;
+  readonly run: () => Promise<Measurements> | Measurements;
 }
 
 /** The stored result of a cell. */

@@ -58,7 +58,7 @@ function crashPlanFor(nodes: number): CrashPlan {
  * only some of the fault profiles.
  */
 export function detectionCells(sizes: readonly number[], seeds: readonly number[]): Cell[] {
-  const cell = (setting: string, nodes: number, seed: number, run: () => Measurements): Cell => ({
+  const cell = (setting: string, nodes: number, seed: number, run: Cell['run']): Cell => ({
     figure: 'detection',
     setting,
     nodes,
@@ -78,15 +78,15 @@ export function detectionCells(sizes: readonly number[], seeds: readonly number[
   );
 }
 
-function runCrashes(
+async function runCrashes(
   nodes: number,
   seed: number,
   { loss, stalledShare, stallMs }: FaultProfile,
   kind: 'crash' | 'agent-crash',
-): Measurements {
+): Promise<Measurements> {
   const plan = crashPlanFor(nodes);
   const rng = mulberry32(seed * 7919 + nodes);
-  const result = simulate({
+  const result = await simulate({
     nodes,
     seed,
     seconds: plan.seconds,

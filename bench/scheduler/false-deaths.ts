@@ -30,7 +30,7 @@ export function falseDeathCells(sizes: readonly number[], seeds: readonly number
           nodes,
           seed,
           costSeconds: nodes * falseDeathRunSeconds(nodes) * 2e-4,
-          run: () => {
+          run: async () => {
             const seconds = falseDeathRunSeconds(nodes);
             const faults: Fault[] = stallFaults(
               nodes,
@@ -41,7 +41,7 @@ export function falseDeathCells(sizes: readonly number[], seeds: readonly number
             );
             return {
               figures: costMetrics(
-                simulate({ nodes, seed, seconds, network: { loss }, policy: 'none', faults }),
+                await simulate({ nodes, seed, seconds, network: { loss }, policy: 'none', faults }),
               ),
             };
           },

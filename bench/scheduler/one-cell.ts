@@ -4,12 +4,12 @@
 import { allCells } from './cells';
 import { keyOf, type CellResult } from './cell';
 
-function main(key: string): CellResult {
+async function main(key: string): Promise<CellResult> {
   const cell = allCells().find((candidate) => keyOf(candidate) === key);
   if (cell === undefined) throw new Error(`unknown cell ${key}`);
   const { figure, setting, nodes, seed } = cell;
   const startMs = performance.now();
-  const measurements = cell.run();
+  const measurements = await cell.run();
   return {
     key,
     figure,
@@ -22,8 +22,10 @@ function main(key: string): CellResult {
   };
 }
 
-process.stdout.write(
-  JSON.stringify(main(process.argv[2] ?? ''), (_key, value: unknown) =>
-    typeof value === 'number' && !Number.isFinite(value) ? String(value) : value,
+void main(process.argv[2] ?? '').then((result) =>
+  process.stdout.write(
+    JSON.stringify(result, (_key, value: unknown) =>
+      typeof value === 'number' && !Number.isFinite(value) ? String(value) : value,
+    ),
   ),
 );

@@ -39,9 +39,9 @@ const THRASH_MS = 10_000;
 const PING_PONG_MS = 30_000;
 
 /** Runs one simulation, and returns slowdown, migration and overhead metrics. */
-export function runSteadyWorkload(run: SteadyRunOptions): Measurements {
+export async function runSteadyWorkload(run: SteadyRunOptions): Promise<Measurements> {
   const arrivals: Arrival[] = [];
-  const result = simulate({
+  const result = await simulate({
     nodes: run.nodes,
     seed: run.seed,
     seconds: run.seconds,

@@ -18,11 +18,11 @@ export function speedCells(sizes: readonly number[], seeds: readonly number[]): 
       nodes,
       seed,
       costSeconds: nodes * SECONDS * 2e-4,
-      run: () => {
+      run: async () => {
         const workload = placed(hbd({ rho: 0.7, seconds: SECONDS }));
         const heapBefore = process.memoryUsage().heapUsed;
         const cpu = process.cpuUsage();
-        const result = simulate({
+        const result = await simulate({
           nodes: nodeShapes(nodes),
           seed,
           seconds: SECONDS,

@@ -49,7 +49,7 @@ export function comparisonCells(seeds: readonly number[]): Cell[] {
 
 const COUNT_SECONDS = 400;
 
-function runSteady(name: string, policy: BenchPolicy, seed: number): Measurements {
+function runSteady(name: string, policy: BenchPolicy, seed: number): Promise<Measurements> {
   const nodes = nodesFor(name, COMPARISON_NODES);
   const outages = name === 'churn' ? churn(nodes, mulberry32(seed), COUNT_SECONDS) : [];
   return runSteadyWorkload({
@@ -74,7 +74,7 @@ function runSteady(name: string, policy: BenchPolicy, seed: number): Measurement
 /** The workload starts at this time, after the nodes have discovered each other. */
 const START_MS = 5_000;
 
-function runBatch(name: string, policy: BenchPolicy, seed: number): Measurements {
+async function runBatch(name: string, policy: BenchPolicy, seed: number): Promise<Measurements> {
   const nodes = nodesFor(name, COMPARISON_NODES);
   const arrivals: Arrival[] = [];
   const workload = WORKLOADS[name]?.({ startMs: START_MS }) ?? fail(name);
@@ -82,7 +82,7 @@ function runBatch(name: string, policy: BenchPolicy, seed: number): Measurements
     arrivals.push(...workload(cluster, rng));
     return arrivals;
   };
-  const result = simulate({
+  const result = await simulate({
     nodes,
     seed,
     seconds: 7_200,

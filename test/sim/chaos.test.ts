@@ -51,10 +51,10 @@ const run = (seed: number, nodes: number): ReturnType<typeof simulate> =>
 
 test.each([3, 5, 9])(
   '%i nodes: never runs two copies, loses a process only through a node failure, and leaves nothing frozen',
-  (nodes) => {
+  async (nodes) => {
     const totals = { moves: 0, failed: 0, crashes: 0, lost: 0, frozen: 0, balanced: true };
     for (let seed = 1; seed <= 12; seed += 1) {
-      const { counters, unfinished } = run(seed, nodes);
+      const { counters, unfinished } = await run(seed, nodes);
       totals.moves += counters.migrations;
       totals.failed += counters.failedMigrations;
       totals.crashes += counters.crashes;

@@ -8,24 +8,26 @@ import { CHAOS } from './engine/command/command';
 import { simulate } from './engine/simulate';
 import { hbd } from './workloads/catalog';
 
-const run = (seed: number): string =>
-  simulate({
-    nodes: 12,
-    seed,
-    seconds: 40,
-    workload: hbd({ seconds: 40 }),
-    chaos: CHAOS,
-    network: { loss: 0.02 },
-  }).hash;
+const run = async (seed: number): Promise<string> =>
+  (
+    await simulate({
+      nodes: 12,
+      seed,
+      seconds: 40,
+      workload: hbd({ seconds: 40 }),
+      chaos: CHAOS,
+      network: { loss: 0.02 },
+    })
+  ).hash;
 
-test('gives the same hash for the same seed, and a different hash for another seed', () => {
-  const first = run(7);
-  expect(run(7)).toBe(first);
-  expect(run(8)).not.toBe(first);
+test('gives the same hash for the same seed, and a different hash for another seed', async () => {
+  const first = await run(7);
+  expect(await run(7)).toBe(first);
+  expect(await run(8)).not.toBe(first);
 });
 
-test('does not call Date.now, Math.random or the engine-dependent Math functions', () => {
-  const expected = run(7);
+test('does not call Date.now, Math.random or the engine-dependent Math functions', async () => {
+  const expected = await run(7);
   const poisoned = [
     jest.spyOn(Date, 'now').mockImplementation(() => {
       throw new Error('Date.now was asked');
@@ -40,12 +42,12 @@ test('does not call Date.now, Math.random or the engine-dependent Math functions
     ),
   ];
   try {
-    const bare = simulate({ nodes: 5, seed: 3, seconds: 20, network: { loss: 0.02 } }).hash;
+    const { hash: bare } = await simulate({ nodes: 5, seed: 3, seconds: 20, network: { loss: 0.02 } });
     expect(bare).toMatch(/^[0-9a-f]{16}$/);
   } finally {
     for (const spy of poisoned) spy.mockRestore();
   }
-  expect(run(7)).toBe(expected);
+  expect(await run(7)).toBe(expected);
 });
 
 /**

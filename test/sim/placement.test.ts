@@ -4,8 +4,8 @@ import { simulate } from './engine/simulate';
 import { awk } from './workloads/catalog';
 import { placed } from './workloads/workload';
 
-test('spreads twelve krgrun programs over three nodes at launch, with at most two later migrations', () => {
-  const { ended, unfinished, makespanSeconds, migrations } = simulate({
+test('spreads twelve krgrun programs over three nodes at launch, with at most two later migrations', async () => {
+  const { ended, unfinished, makespanSeconds, migrations } = await simulate({
     nodes: 3,
     seed: 1,
     seconds: 400,

@@ -1,4 +1,4 @@
-// Runs thousands of simulated migrations, using the agent's real decision functions, with faults injected at
+// Runs thousands of simulated migrations, using the agent's real two-phase commit and decision functions, with faults injected at
 // every step. The invariant checker (protocol/checker.ts) runs throughout. After the faults stop, no
 // migration may leave any state behind. An `excused` process is one whose loss the checker accepts, because
 // a power failure or a timeout caused the loss.
@@ -50,10 +50,11 @@ const STEPS = [
   'reply to where',
 ];
 
-function runSeeds(count: number, overrides: Partial<FaultScenario>): ScenarioResult[] {
-  return Array.from({ length: count }, (_unused, index) =>
-    runFaultScenario({ ...BASELINE, ...overrides, seed: index + 1 }),
-  );
+async function runSeeds(count: number, overrides: Partial<FaultScenario>): Promise<ScenarioResult[]> {
+  const results: ScenarioResult[] = [];
+  for (let seed = 1; seed <= count; seed++)
+    results.push(await runFaultScenario({ ...BASELINE, ...overrides, seed }));
+  return results;
 }
 
 function total(results: readonly ScenarioResult[], key: Exclude<keyof ScenarioResult, 'notes'>): number {
@@ -67,29 +68,28 @@ function countersOf(results: readonly ScenarioResult[]): ReadonlyMap<string, num
   return notes;
 }
 
-test('commits migrations when there are no faults', () => {
-  const results = runSeeds(4, {});
+test('commits migrations when there are no faults', async () => {
+  const results = await runSeeds(4, {});
   expect(total(results, 'lost')).toBe(0);
   expect(total(results, 'excused')).toBe(0);
   expect(total(results, 'commits')).toBeGreaterThan(1000);
 });
 
-test('loses no process under message loss, duplication, delay and one-way partitions', () => {
-  const results = runSeeds(25, { faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK }, ...PARTITIONS });
+test('loses no process under message loss, duplication, delay and one-way partitions', async () => {
+  const results = await runSeeds(25, { faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK }, ...PARTITIONS });
   expect(total(results, 'excused')).toBe(0);
   expect(total(results, 'commits')).toBeGreaterThan(1000);
 });
 
-test('tolerates messages from earlier attempts that arrive seconds late or twice', () => {
+test('tolerates messages from earlier attempts that arrive seconds late or twice', async () => {
   const delayedFaults = { ...NO_FAULTS, duplication: 0.2, lag: 0.15, workFails: 0.15 };
-  const results = runSeeds(40, {
+  const results = await runSeeds(40, {
     faultRates: delayedFaults,
     programs: 3,
     migrationIntervalMs: 60,
     lifecycleIntervalMs: 4_000,
     config: {
       rpcTimeoutMs: 500,
-      resumeRetryMs: 100,
       dumpTimeoutMs: 2_000,
       restoreTimeoutMs: 2_000,
       imagesTimeoutMs: 1_000,
@@ -99,23 +99,23 @@ test('tolerates messages from earlier attempts that arrive seconds late or twice
   expect(total(results, 'commits')).toBeGreaterThan(500);
 });
 
-test('loses no process when freeze, dump, restore, commit or conversion to a deputy fails', () => {
-  const results = runSeeds(6, { faultRates: { ...NO_FAULTS, workFails: 0.1 } });
+test('loses no process when freeze, dump, restore, commit or conversion to a deputy fails', async () => {
+  const results = await runSeeds(6, { faultRates: { ...NO_FAULTS, workFails: 0.1 } });
   for (const work of ['freeze', 'dump', 'restore', 'commit', 'become-deputy'])
     expect(countersOf(results).get(`${work} fails`)).toBeGreaterThan(10);
   expect(total(results, 'excused')).toBe(0);
 });
 
-test('loses no process when agents crash before any step', () => {
-  const results = runSeeds(50, { faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, agentDies: 0.01 } });
+test('loses no process when agents crash before any step', async () => {
+  const results = await runSeeds(50, { faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, agentDies: 0.01 } });
   const notes = countersOf(results);
   for (const step of STEPS)
     expect([step, (notes.get(`agent before ${step}`) ?? 0) > 0]).toEqual([step, true]);
   expect(total(results, 'excused')).toBe(0);
 });
 
-test('keeps the invariants when nodes lose power before any step', () => {
-  const results = runSeeds(90, {
+test('keeps the invariants when nodes lose power before any step', async () => {
+  const results = await runSeeds(90, {
     faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, powerFails: 0.005 },
     lifecycleIntervalMs: 500,
   });
@@ -125,18 +125,18 @@ test('keeps the invariants when nodes lose power before any step', () => {
   expect(total(results, 'excused')).toBeGreaterThan(0);
 });
 
-test('keeps the invariants under all faults combined', () => {
-  const results = runSeeds(60, {
+test('keeps the invariants under all faults combined', async () => {
+  const results = await runSeeds(60, {
     faultRates: { ...LOSSY_NETWORK, workFails: 0.02, agentDies: 0.004, powerFails: 0.001 },
     ...PARTITIONS,
     lifecycleIntervalMs: 1_000,
-    config: { pausedRecheckAfterMs: -1 },
+    config: { participantMs: 10 },
   });
   expect(total(results, 'commits')).toBeGreaterThan(1000);
 });
 
-test('keeps the invariants when partitions outlast the home and remote timeouts', () => {
-  const results = runSeeds(30, {
+test('keeps the invariants when partitions outlast the home and remote timeouts', async () => {
+  const results = await runSeeds(30, {
     faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, agentDies: 0.002 },
     partitionIntervalMs: 4_000,
     maxPartitionMs: 60_000,
@@ -147,12 +147,12 @@ test('keeps the invariants when partitions outlast the home and remote timeouts'
   expect(total(results, 'commits')).toBeGreaterThan(500);
 });
 
-test('gives the same result for the same seed', () => {
+test('gives the same result for the same seed', async () => {
   const scenario: FaultScenario = {
     ...BASELINE,
     seed: 77,
     faultRates: { ...LOSSY_NETWORK, workFails: 0.02, agentDies: 0.004, powerFails: 0.001 },
     ...PARTITIONS,
   };
-  expect(runFaultScenario(scenario)).toEqual(runFaultScenario(scenario));
+  expect(await runFaultScenario(scenario)).toEqual(await runFaultScenario(scenario));
 });

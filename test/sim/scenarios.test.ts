@@ -13,29 +13,29 @@ test('finds the scenario files', () => {
   expect(names.length).toBeGreaterThan(10);
 });
 
-test.each(names)('meets the expectations of %s', (name) => {
+test.each(names)('meets the expectations of %s', async (name) => {
   const scenario = parseScenario(readFileSync(join(folder, name), 'utf8'), join('test', 'scenarios', name));
-  const { verdicts } = runScenario(scenario);
+  const { verdicts } = await runScenario(scenario);
   expect(verdicts.length).toBeGreaterThan(0);
   expect(
     verdicts.filter(({ ok }) => !ok).map(({ line, text, found }) => `line ${line}: ${text}; found ${found}`),
   ).toEqual([]);
 });
 
-test('rejects unknown statements, expectations and counters, and names them in the error', () => {
+test('rejects unknown statements, expectations and counters, and names them in the error', async () => {
   expect(() => parseScenario('nodes 3\nat 1 s node 2 explodes\n', 'x.txt')).toThrow(
     'x.txt, line 2: cannot parse "at 1 s node 2 explodes"',
   );
-  expect(() => runScenario(parseScenario('nodes 3\nexpect peace\n', 'x.txt'))).toThrow(
+  await expect(runScenario(parseScenario('nodes 3\nexpect peace\n', 'x.txt'))).rejects.toThrow(
     'line 2: unknown expectation "peace"',
   );
-  expect(() => runScenario(parseScenario('nodes 3\nseconds 1\nexpect peace = 1\n', 'x.txt'))).toThrow(
+  await expect(runScenario(parseScenario('nodes 3\nseconds 1\nexpect peace = 1\n', 'x.txt'))).rejects.toThrow(
     'unknown counter "peace"',
   );
 });
 
-test('reports a failed expectation with the observed value', () => {
-  const { verdicts } = runScenario(
+test('reports a failed expectation with the observed value', async () => {
+  const { verdicts } = await runScenario(
     parseScenario(
       'nodes 2\nseconds 20\npolicy none\nat 1 s 4 loops of 60 s on node 1\nexpect spread <= 1 at 20 s\n',
       'x.txt',

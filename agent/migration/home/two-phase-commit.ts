@@ -1,13 +1,13 @@
 // Runs the two-phase commit that places a process tree on a target node. A migration, a restart from a
-// checkpoint (both in tree-migration.ts) and a remote exec each supply a `Transaction`. The order of the steps
-// comes from protocol/commit-steps.ts. Runs on the tree's home node; see docs/design/migration-protocol.md.
+// checkpoint (both in tree-migration.ts) and a remote exec each supply a `Transaction`. The simulators in
+// test/sim run this class too, on a virtual clock. Runs on the tree's home node; see
+// docs/design/migration-protocol.md.
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
 import { StepTimer } from '../../platform/daemon/step-timer';
 import { yieldToSend } from '../../platform/daemon/ticker';
-import { isFinalStep, nextStep, type CommitStep } from '../protocol/commit-steps';
 import { sourceCleanupKind, type MigrationPlan } from '../protocol/home-record';
 
 const RPC_TIMEOUT_MS = 5_000;
@@ -15,6 +15,23 @@ const RPC_TIMEOUT_MS = 5_000;
 // the home node.
 const RESUME_TIMEOUT_MS = 5_000;
 const RESUME_RETRY_DELAY_MS = 300;
+/**
+ * The age at which the target must renew its vote before the commit. The shim that holds the paused copy can
+ * die at any moment, and a commit to a dead copy would lose the tree. A younger vote is not renewed, because the
+ * extra RPC takes about this long.
+ */
+const PAUSED_RECHECK_AFTER_MS = 5;
+
+/** The protocol's only source of time. */
+export interface CommitClock {
+  /** Returns a monotonic time in milliseconds. */
+  now(): number;
+  sleep(ms: number): Promise<void>;
+  /** Resolves when the requests that have been made so far have left this node. */
+  yieldToSend(): Promise<void>;
+}
+
+const REAL_CLOCK: CommitClock = { now: () => performance.now(), sleep: delay, yieldToSend };
 
 /**
  * A resource that changes hands with the tree, such as the tree's file locks or sockets. Participants are
@@ -74,29 +91,15 @@ export interface CommitResult {
 /** One run of the protocol. */
 export class TwoPhaseCommit {
   private votedAtMs = 0;
-  private result: CommitResult = { resumedAtMs: 0, isResumeConfirmed: false };
+  private mayTargetHaveCopy = false;
 
   /** `stepTimer` receives the duration of each step from the target's restore to the resume. */
   constructor(
     private readonly agent: Pick<ClusterContext, 'log' | 'peers'>,
     private readonly transaction: Transaction,
     private readonly stepTimer = new StepTimer(agent.peers.self.id),
+    private readonly clock = REAL_CLOCK,
   ) {}
-
-  // A synchronous step returns undefined.
-  private readonly steps: Readonly<Record<CommitStep, () => Promise<void> | undefined>> = {
-    describe: () => this.transaction.describe(),
-    prepare: () => this.transaction.prepare(),
-    dump: () => this.transaction.dump(),
-    'await-paused': () => this.awaitPaused(),
-    'prepare-participants': () => this.prepareParticipants(),
-    'recheck-paused': () => this.recheckPaused(),
-    'check-home': () => void this.transaction.participants.forEach((participant) => participant.check?.()),
-    commit: () => void this.commit(),
-    finish: () => this.finish(),
-    cancel: () => this.abort({ mayTargetHaveCopy: false }),
-    'roll-back': () => this.abort({ mayTargetHaveCopy: true }),
-  };
 
   /**
    * Runs the protocol to its end. Any failure before the commit is rolled back. No failure after the commit can
@@ -105,28 +108,36 @@ export class TwoPhaseCommit {
    * @throws the error of the step that failed, usually a `RefusalError`
    */
   async run(): Promise<CommitResult> {
-    let failed: { readonly error: unknown } | undefined;
-    for (let step: CommitStep | undefined = 'describe'; step !== undefined;) {
-      let ok = true;
-      try {
-        // Awaiting a synchronous step would let other code run between `check-home` and `commit`.
-        const running = this.steps[step]();
-        if (running !== undefined) await running;
-      } catch (error) {
-        ok = false;
-        if (isFinalStep(step)) this.logError(`step ${step}`, error);
-        else failed = { error };
-      }
-      step = nextStep(step, { ok, voteAgeMs: performance.now() - this.votedAtMs });
+    try {
+      await this.prepare();
+      this.checkAndCommit();
+    } catch (error) {
+      await this.abort().catch((abortError: unknown) => this.logError('rollback', abortError));
+      await this.notify('release', (participant) => participant.release?.(false));
+      throw error;
     }
-    await this.notify('release', (participant) => participant.release?.(failed === undefined));
-    if (failed !== undefined) throw failed.error;
-    return this.result;
+    return this.finish().finally(() => this.notify('release', (participant) => participant.release?.(true)));
   }
 
-  private async awaitPaused(): Promise<void> {
-    const { participants } = this.transaction;
+  private async prepare(): Promise<void> {
+    const { transaction } = this;
+    const { participants } = transaction;
+    await transaction.describe();
+    await transaction.prepare();
+    // After an earlier failure, a target that has accepted the tree learns the outcome by polling.
+    this.mayTargetHaveCopy = true;
+    await transaction.dump();
     await Promise.all([this.awaitVote(), ...participants.map(async (each) => each.duringRestore?.())]);
+    for (const participant of participants) await participant.prepare?.();
+    if (this.clock.now() - this.votedAtMs >= PAUSED_RECHECK_AFTER_MS) await this.recheckPaused();
+  }
+
+  // Synchronous, so that nothing happens between the checks and the commit. For example, a process that was killed
+  // on the home node must not resume on another node, because the parent has seen that death.
+  private checkAndCommit(): void {
+    for (const participant of this.transaction.participants) participant.check?.();
+    this.transaction.writeRecord();
+    this.stepTimer.end('commit');
   }
 
   // The reply to AwaitPaused is the target's vote: its copy of the tree exists and is paused.
@@ -134,12 +145,8 @@ export class TwoPhaseCommit {
     const { target, plan, restoreTimeoutMs, isRestoreDeferred } = this.transaction;
     if (isRestoreDeferred === true) return;
     const reply = await this.agent.peers.call(target.id, 'AwaitPaused', plan.after, restoreTimeoutMs);
-    this.votedAtMs = performance.now();
+    this.votedAtMs = this.clock.now();
     this.stepTimer.addRemoteSteps(unwrapReply(reply).steps);
-  }
-
-  private async prepareParticipants(): Promise<void> {
-    for (const participant of this.transaction.participants) await participant.prepare?.();
   }
 
   private async recheckPaused(): Promise<void> {
@@ -149,52 +156,48 @@ export class TwoPhaseCommit {
     this.stepTimer.end('recheck', target.id);
   }
 
-  private commit(): void {
-    this.transaction.writeRecord();
-    this.stepTimer.end('commit');
-  }
-
-  private async finish(): Promise<void> {
+  // The requests after the commit are best effort: a node that misses a request polls the home node.
+  private async finish(): Promise<CommitResult> {
     const { target, plan, sourceNode } = this.transaction;
     await this.notify('commit', (participant) => participant.commit?.());
-    const startMs = performance.now();
+    const startMs = this.clock.now();
     const endSource = async (): Promise<number> => {
-      await yieldToSend(); // Resume leaves first, because the tree is frozen until Resume arrives.
+      await this.clock.yieldToSend(); // Resume leaves first, because the tree is frozen until Resume arrives.
       await this.transaction.endSource().catch((error: unknown) => this.logError('end of the source', error));
-      return performance.now() - startMs;
+      return this.clock.now() - startMs;
     };
     const [result, endMs] = await Promise.all([this.sendResume(), endSource()]);
-    this.result = result;
     this.stepTimer.endConcurrent(
       { name: 'resume', node: target.id, ms: result.resumedAtMs - startMs },
       { name: sourceCleanupKind(plan), node: sourceNode, ms: endMs },
     );
+    return result;
   }
 
   private async sendResume(): Promise<CommitResult> {
     const { peers, log } = this.agent;
     const { target, plan, isRestoreDeferred } = this.transaction;
-    if (isRestoreDeferred === true) return { resumedAtMs: performance.now(), isResumeConfirmed: true };
-    for (const deadlineMs = performance.now() + RESUME_TIMEOUT_MS; performance.now() < deadlineMs;) {
-      const reply = await peers.call(target.id, 'Resume', plan.after, deadlineMs - performance.now());
+    if (isRestoreDeferred === true) return { resumedAtMs: this.clock.now(), isResumeConfirmed: true };
+    for (const deadlineMs = this.clock.now() + RESUME_TIMEOUT_MS; this.clock.now() < deadlineMs;) {
+      const reply = await peers.call(target.id, 'Resume', plan.after, deadlineMs - this.clock.now());
       const refusal = refusalOfResult(reply);
       if (refusal !== undefined)
         log.warn({ pid: plan.after.pid, refusal }, 'resume request not acknowledged');
       // `not-found` means that the tree died while paused. The home node discovers the loss when it connects
       // the relay.
       if (refusal === undefined || refusal.kind === 'not-found')
-        return { resumedAtMs: performance.now(), isResumeConfirmed: true };
-      await delay(RESUME_RETRY_DELAY_MS);
+        return { resumedAtMs: this.clock.now(), isResumeConfirmed: true };
+      await this.clock.sleep(RESUME_RETRY_DELAY_MS);
     }
-    return { resumedAtMs: performance.now(), isResumeConfirmed: false };
+    return { resumedAtMs: this.clock.now(), isResumeConfirmed: false };
   }
 
   // Abort must finish before the thaw, because a restore in progress could still bind the paths of the tree's
-  // Unix sockets.
-  private async abort({ mayTargetHaveCopy }: { readonly mayTargetHaveCopy: boolean }): Promise<void> {
+  // Unix sockets. The source may have frozen the tree even if its reply to Dump never arrived.
+  private async abort(): Promise<void> {
     const { target, plan } = this.transaction;
     await this.notify('abort', (participant) => participant.abort?.());
-    if (mayTargetHaveCopy) await this.agent.peers.call(target.id, 'Abort', plan.after, RPC_TIMEOUT_MS);
+    if (this.mayTargetHaveCopy) await this.agent.peers.call(target.id, 'Abort', plan.after, RPC_TIMEOUT_MS);
     await this.transaction.thawSource();
   }
 

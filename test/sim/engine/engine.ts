@@ -83,8 +83,9 @@ export class Engine {
   }
 
   /** Runs until the time limit or, with `untilDone`, until the workload has finished. */
-  run(): void {
+  async run(): Promise<void> {
     const { world, options } = this;
+    const { continuations } = this.protocol;
     const { queue } = world;
     const endUs = options.seconds * 1e6;
     while (queue.nextUs() <= endUs && !this.isDone()) {
@@ -92,6 +93,7 @@ export class Engine {
       world.nowUs = queue.timeUs;
       world.counters.events += 1;
       this.dispatch(queue.kind, queue.node, queue.arg, queue.payload);
+      if (continuations.isPending) await continuations.settle();
     }
     if (!this.isDone()) world.nowUs = endUs;
     for (const { state } of world.processes.values()) if (state === 'frozen') world.counters.frozenAtEnd += 1;

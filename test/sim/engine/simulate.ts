@@ -8,10 +8,10 @@ import { Engine } from './engine';
  *
  * @throws {SimulationError} as soon as an invariant is violated
  */
-export function simulate(options: SimulationOptions): Result {
+export async function simulate(options: SimulationOptions): Promise<Result> {
   const startedMs = performance.now();
   const engine = new Engine(options);
-  engine.run();
+  await engine.run();
   const { world, processes, migrations, invariants } = engine;
   world.counters.messagesLost = world.network.lost;
   return {

@@ -75,7 +75,7 @@ class ScenarioRun {
     for (let id = 1; id <= scenario.nodes; id++) this.nodes.push(new SimulatedNode(id, environment));
   }
 
-  run(): ScenarioResult {
+  async run(): Promise<ScenarioResult> {
     for (const node of this.nodes) node.start();
     for (let count = 0; count < this.scenario.programs; count++) this.startProgram();
     this.repeat(this.scenario.migrationIntervalMs, () => this.requestMigration());
@@ -83,20 +83,12 @@ class ScenarioRun {
       this.network.partition(this.randomNode(), this.randomNode(), this.scenario.maxPartitionMs * this.rng()),
     );
     this.repeat(this.scenario.lifecycleIntervalMs, () => this.randomLifecycleEvent());
-    let events = this.time.runUntil(this.scenario.durationMs);
+    let events = await this.time.runUntil(this.scenario.durationMs);
     this.faultRates = NO_FAULTS;
     this.network.heal();
-    events += this.time.runUntil(this.scenario.durationMs + SETTLE_MS);
+    events += await this.time.runUntil(this.scenario.durationMs + SETTLE_MS);
     this.checker.checkFinalState();
-    for (const { id, state } of this.nodes) {
-      const unfinished = [
-        ...(state?.pending.keys() ?? [0]),
-        ...(state?.frozen.keys() ?? [0]),
-        ...[...(state?.homes.values() ?? [])].filter(({ attempt }) => attempt !== undefined),
-      ];
-      if (unfinished.length > 0)
-        this.checker.fail(`node ${id} has unfinished work: ${JSON.stringify(unfinished)}`);
-    }
+    this.checkNoUnfinishedWork();
     const { commits, ended, excused } = this.checker.counts;
     const { sent, lost } = this.network.counts;
     return {
@@ -109,6 +101,19 @@ class ScenarioRun {
       lost,
       notes: this.notes,
     };
+  }
+
+  private checkNoUnfinishedWork(): void {
+    for (const { id, state } of this.nodes) {
+      const unfinished = [
+        ...(state?.pending.keys() ?? [0]),
+        ...(state?.frozen.keys() ?? [0]),
+        ...[...(state?.homes.values() ?? [])].filter(({ isMigrating }) => isMigrating),
+        ...(state?.waits.keys() ?? []),
+      ];
+      if (unfinished.length > 0)
+        this.checker.fail(`node ${id} has unfinished work: ${JSON.stringify(unfinished)}`);
+    }
   }
 
   // Repeats an action at random intervals with mean `intervalMs`, until the fault phase ends.
@@ -168,6 +173,6 @@ class ScenarioRun {
  *
  * @throws {Error} with the seed in the message, if an invariant is violated
  */
-export function runFaultScenario(scenario: FaultScenario): ScenarioResult {
+export function runFaultScenario(scenario: FaultScenario): Promise<ScenarioResult> {
   return new ScenarioRun(scenario).run();
 }

@@ -83,10 +83,10 @@ class Schedule {
     return spans;
   }
 
-  run(): LeaseOutcome {
+  async run(): Promise<LeaseOutcome> {
     this.requestRenewal();
     this.time.after(HOME_POLL_INTERVAL_MS * this.rng(), () => this.checkHome());
-    this.time.runUntil(DURATION_MS);
+    await this.time.runUntil(DURATION_MS);
     return {
       wasRestarted: this.restartedAtMs < Infinity,
       wasSuspended: this.wasSuspended,
@@ -187,6 +187,9 @@ class Schedule {
  *
  * @param remoteExpiryMs how long after its last granted renewal request the remote node suspends the job
  */
-export function simulateLease(seed: number, remoteExpiryMs: number = LEASE.remoteExpiryMs): LeaseOutcome {
+export function simulateLease(
+  seed: number,
+  remoteExpiryMs: number = LEASE.remoteExpiryMs,
+): Promise<LeaseOutcome> {
   return new Schedule(seed, remoteExpiryMs).run();
 }

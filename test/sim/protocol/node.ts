@@ -1,16 +1,9 @@
 // One node of the migration protocol simulation (fault-scenario.ts). The node has a kernel with copies of
 // programs, a disk, and an agent that runs the protocol model (model/step.ts). The agent can crash, or the
 // node can lose power, just before any effect that is a step of a migration or of its recovery.
-import type {
-  ProtocolEffect,
-  ProtocolEvent,
-  ProtocolMessage,
-  HomeRecord,
-  KernelCopy,
-  Work,
-} from './model/messages';
+import type { ProtocolEffect, ProtocolMessage, HomeRecord, KernelCopy, Work } from './model/messages';
 import { protocolStep, startProtocol, type ProtocolStep } from './model/step';
-import type { ProtocolConfig, ProtocolState } from './model/state';
+import type { ProtocolConfig, ProtocolState, SimulatedAgent, StepEvent } from './model/state';
 import type { TreeRef } from '../../../agent/migration/protocol/types';
 import type { InvariantChecker } from './checker';
 import { NodeDisk } from './node-disk';
@@ -36,7 +29,6 @@ const WORK_MS: Readonly<Record<Work, number>> = {
   dump: 200,
   restore: 300,
   'become-deputy': 10,
-  commit: 5,
 };
 
 // Migration requests, their results and the `join` heartbeats are not steps of a migration. No crashes are
@@ -100,18 +92,32 @@ export class SimulatedNode {
     );
   }
 
-  handle(event: ProtocolEvent): void {
+  handle(event: StepEvent): void {
     if (this.state !== undefined) this.applyStep(protocolStep(this.state, event, this.environment.time.now));
   }
 
   private applyStep({ state, effects, nextDueMs }: ProtocolStep): void {
     this.state = state;
     for (const effect of effects) {
+      if (effect.kind === 'continue') {
+        this.environment.time.continuations.add(effect.run, this.currentAgent());
+        continue;
+      }
       if (this.crashesBefore(effect)) return;
       this.trace(effect);
       this.applyEffect(effect);
     }
     this.scheduleTick(nextDueMs);
+  }
+
+  private currentAgent(): Omit<SimulatedAgent, 'fail'> {
+    const { epoch } = this;
+    return {
+      state: () => (this.epoch === epoch ? this.state : undefined),
+      now: () => this.environment.time.now,
+      act: (change) => this.handle({ kind: 'act', change }),
+      failsCommit: () => this.failsRandomly('commit'),
+    };
   }
 
   private trace(effect: ProtocolEffect): void {
@@ -237,17 +243,11 @@ export class SimulatedNode {
   }
 
   private commit(tree: TreeRef, record: HomeRecord): void {
-    const { time, checker } = this.environment;
-    const ok = !this.failsRandomly('commit');
-    if (ok) {
-      this.disk.homes.set(tree.pid, record);
-      checker.recordCommit(tree.pid, record);
-    }
-    const { epoch } = this;
-    time.after(WORK_MS.commit * this.environment.rng(), () => this.reportDone('commit', tree, ok, epoch));
+    this.disk.homes.set(tree.pid, record);
+    this.environment.checker.recordCommit(tree.pid, record);
   }
 
-  private failsRandomly(work: Work): boolean {
+  private failsRandomly(work: Work | 'commit'): boolean {
     const { rng, faultRates, count } = this.environment;
     if (rng() >= faultRates().workFails) return false;
     count(`${work} fails`);
@@ -256,7 +256,7 @@ export class SimulatedNode {
 
   // Runs a timed operation. An operation that is in progress when the agent crashes may or may not take
   // effect.
-  private work(work: Exclude<Work, 'commit'>, tree: TreeRef): void {
+  private work(work: Work, tree: TreeRef): void {
     const { time, rng } = this.environment;
     const { epoch } = this;
     const willFail = this.failsRandomly(work);
@@ -275,7 +275,7 @@ export class SimulatedNode {
   // Applies the result of an operation, and returns whether the operation succeeded. Every operation except
   // a dump fails if the agent has restarted. A restore also fails if its migration was aborted, because the
   // abort kills CRIU.
-  private completeWork(work: Exclude<Work, 'commit'>, tree: TreeRef, isSameAgent: boolean): boolean {
+  private completeWork(work: Work, tree: TreeRef, isSameAgent: boolean): boolean {
     const state = this.copy(tree)?.state;
     if (work === 'dump') return state === 'frozen';
     if (!isSameAgent) return false;

@@ -1,6 +1,7 @@
 // Virtual time and the network for the migration protocol simulation. The network drops, delays and
 // duplicates messages, and has one-way partitions. All randomness derives from the seed.
 import { mulberry32 } from '../../helpers/random';
+import { Continuations } from './model/continuations';
 
 interface ScheduledEvent {
   readonly atMs: number;
@@ -15,6 +16,7 @@ const MAX_SIMULTANEOUS_EVENTS = 10_000;
 /** A binary heap of scheduled callbacks. Callbacks with equal times run in insertion order. */
 export class Timeline {
   now = 0;
+  readonly continuations = new Continuations();
   private seq = 0;
   private readonly heap: ScheduledEvent[] = [];
 
@@ -30,7 +32,7 @@ export class Timeline {
   }
 
   /** Runs all events up to `limitMs`, and returns the number of events that ran. */
-  runUntil(limitMs: number): number {
+  async runUntil(limitMs: number): Promise<number> {
     let count = 0;
     let simultaneous = 0;
     for (let first = this.heap[0]; first !== undefined && first.atMs <= limitMs; first = this.heap[0]) {
@@ -40,6 +42,7 @@ export class Timeline {
         throw new Error(`simulated time is stuck at ${this.now} ms`);
       this.now = first.atMs;
       first.run();
+      if (this.continuations.isPending) await this.continuations.settle();
       count++;
     }
     this.now = limitMs;

@@ -7,9 +7,14 @@ import { simulate } from '../engine/simulate';
 
 const NODES = 60;
 
-function meanSlowdown(rho: number, lifetimes: Lifetimes, seconds: number, seed: number): number {
+async function meanSlowdown(
+  rho: number,
+  lifetimes: Lifetimes,
+  seconds: number,
+  seed: number,
+): Promise<number> {
   // Nothing migrates, so load reports are useless. Make gossip and sampling rare to speed up the test.
-  const { ended, unfinished } = simulate({
+  const { ended, unfinished } = await simulate({
     nodes: NODES,
     seed,
     seconds: 3 * seconds,
@@ -32,8 +37,10 @@ test.each([
   ['1/T up to 30 s', 0.7, pareto(1, 1, 30), 2_400],
 ] as const)(
   'gives %s lifetimes at rho %f a mean slowdown within five percent of 1/(1-rho)',
-  (_name, rho, lifetimes, seconds) => {
-    const mean = (meanSlowdown(rho, lifetimes, seconds, 1) + meanSlowdown(rho, lifetimes, seconds, 2)) / 2;
+  async (_name, rho, lifetimes, seconds) => {
+    const mean =
+      ((await meanSlowdown(rho, lifetimes, seconds, 1)) + (await meanSlowdown(rho, lifetimes, seconds, 2))) /
+      2;
     expect(Math.abs(mean * (1 - rho) - 1)).toBeLessThan(0.05);
   },
 );

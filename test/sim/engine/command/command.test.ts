@@ -11,7 +11,7 @@ interface CommandOutput {
   readonly err: string;
 }
 
-function run(...argv: string[]): CommandOutput {
+async function run(...argv: string[]): Promise<CommandOutput> {
   const [out, err]: [string[], string[]] = [[], []];
   const collectInto =
     (lines: string[]) =>
@@ -22,14 +22,14 @@ function run(...argv: string[]): CommandOutput {
     jest.spyOn(process.stderr, 'write').mockImplementation(collectInto(err)),
   ];
   try {
-    return { status: main(argv), out: out.join(''), err: err.join('') };
+    return { status: await main(argv), out: out.join(''), err: err.join('') };
   } finally {
     for (const spy of spies) spy.mockRestore();
   }
 }
 
-test('prints the metrics, followed by a reproducible hash', () => {
-  const { status, out, err } = run(
+test('prints the metrics, followed by a reproducible hash', async () => {
+  const { status, out, err } = await run(
     '--nodes',
     '4',
     '--seed',
@@ -45,8 +45,10 @@ test('prints the metrics, followed by a reproducible hash', () => {
   expect(out).toMatch(/^nodes, seed, virtual seconds +4, 7, 20\n/);
   expect(out).toMatch(/\nhash [0-9a-f]{16}\n$/);
   expect(
-    run('--nodes', '4', '--seed', '7', '--seconds', '20', '--workload', 'awk', '--policy', 'mosix')
-      .out.split('\n')
+    (
+      await run('--nodes', '4', '--seed', '7', '--seconds', '20', '--workload', 'awk', '--policy', 'mosix')
+    ).out
+      .split('\n')
       .at(-2),
   ).toBe(out.split('\n').at(-2));
 });
@@ -61,18 +63,18 @@ test.each([
     ['--scenario', '/nowhere.txt'],
     'sim: --scenario: /nowhere.txt does not exist; see test/scenarios/ for examples\n',
   ],
-])('rejects the arguments %j', (argv, message) => {
-  expect(run(...argv)).toEqual({ status: 2, out: '', err: message });
+])('rejects the arguments %j', async (argv, message) => {
+  expect(await run(...argv)).toEqual({ status: 2, out: '', err: message });
 });
 
-test('lists the options in --help', () => {
-  const { status, out } = run('--help');
+test('lists the options in --help', async () => {
+  const { status, out } = await run('--help');
   expect(status).toBe(0);
   for (const option of ['--nodes', '--seed', '--workload', '--policy', '--loss', '--scenario', '--chaos'])
     expect(out).toContain(option);
 });
 
-test('exits with status 1 when an expectation of a scenario fails', () => {
+test('exits with status 1 when an expectation of a scenario fails', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'krg-scenario-'));
   try {
     const file = join(folder, 'a.txt');
@@ -80,7 +82,7 @@ test('exits with status 1 when an expectation of a scenario fails', () => {
       file,
       'nodes 2\nseconds 10\npolicy none\nat 1 s 4 loops of 60 s on node 1\nexpect 4 processes on node 1 at 9 s\nexpect migrations >= 1\n',
     );
-    const { status, out } = run('--scenario', file);
+    const { status, out } = await run('--scenario', file);
     expect(status).toBe(1);
     expect(out).toContain('as expected: 4 processes on node 1 at 9 s (4)');
     expect(out).toContain('NOT as expected, line 6: migrations >= 1; found 0');

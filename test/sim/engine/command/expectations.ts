@@ -57,10 +57,10 @@ const MATCHERS: readonly (readonly [RegExp, Matcher])[] = [
  *
  * @throws {Error} if an expectation cannot be parsed or names an unknown counter
  */
-export function runScenario(scenario: Scenario): {
+export async function runScenario(scenario: Scenario): Promise<{
   readonly result: Result;
   readonly verdicts: readonly Verdict[];
-} {
+}> {
   const matchers = scenario.expectations.map(({ text, line }) => ({
     text,
     line,
@@ -73,7 +73,7 @@ export function runScenario(scenario: Scenario): {
       snapshots.set(Math.round(view.nowMs / 1000), view.processes());
     },
   };
-  const result = simulate({ ...scenario.options, watch });
+  const result = await simulate({ ...scenario.options, watch });
   return {
     result,
     verdicts: matchers.map(({ text, line, matcher }) => ({ text, line, ...matcher(result, snapshots) })),

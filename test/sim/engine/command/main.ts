@@ -10,10 +10,10 @@ import { summaryLines } from './summary';
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 /** Runs the command and returns its exit status. */
-export function main(argv: readonly string[]): number {
+export async function main(argv: readonly string[]): Promise<number> {
   try {
     const command = readArguments(argv);
-    if (command !== undefined) return run(command);
+    if (command !== undefined) return await run(command);
     process.stdout.write(HELP);
     return 0;
   } catch (error) {
@@ -23,9 +23,9 @@ export function main(argv: readonly string[]): number {
   }
 }
 
-function run({ scenario, trace }: SimCommand): number {
+async function run({ scenario, trace }: SimCommand): Promise<number> {
   const options = trace ? { ...scenario.options, trace: print } : scenario.options;
-  const { result, verdicts } = runScenario({ ...scenario, options });
+  const { result, verdicts } = await runScenario({ ...scenario, options });
   for (const line of summaryLines(result)) print(line);
   for (const verdict of verdicts) print(formatVerdict(verdict));
   print(`hash ${result.hash}`);
@@ -36,4 +36,4 @@ function formatVerdict({ ok, text, found, line }: Verdict): string {
   return ok ? `as expected: ${text} (${found})` : `NOT as expected, line ${line}: ${text}; found ${found}`;
 }
 
-if (require.main === module) process.exitCode = main(process.argv.slice(2));
+if (require.main === module) void main(process.argv.slice(2)).then((status) => (process.exitCode = status));

@@ -1,9 +1,16 @@
 // Runs the migration protocol model (test/sim/protocol/model/step.ts) on every node of the cluster simulator.
 // Feeds events to each node's state machine and executes the resulting effects: messages, disk writes and
 // operations on processes. An agent can crash between any two effects.
-import type { ProtocolEffect, ProtocolEvent, ProtocolMessage } from '../../protocol/model/messages';
+import type { ProtocolEffect, ProtocolMessage } from '../../protocol/model/messages';
+import { Continuations } from '../../protocol/model/continuations';
 import { NEW_TREE } from '../../protocol/model/home-monitor';
-import { DEFAULT_PROTOCOL, type ProtocolState } from '../../protocol/model/state';
+import {
+  DEFAULT_PROTOCOL,
+  type ProtocolConfig,
+  type ProtocolState,
+  type SimulatedAgent,
+  type StepEvent,
+} from '../../protocol/model/state';
 import { protocolStep, startProtocol, type ProtocolStep } from '../../protocol/model/step';
 import type { MigrateDecision } from '../../../../scheduler/state/decisions';
 import type { Agent } from '../agents/agent';
@@ -14,6 +21,7 @@ import { createProtocolNode, type ProtocolNode } from './protocol-node';
 import { ProtocolWork, type Operation } from './protocol-work';
 import type { Flow } from '../machines/flows';
 import { PROTOCOL_DUE } from '../event-kinds';
+import { COMMIT_MS } from './migration-times';
 import type { Migrations } from './migrations';
 import type { Process } from '../machines/process';
 import type { Rng } from '../random';
@@ -29,6 +37,8 @@ export class ProtocolDriver {
   private readonly nodes = new Map<number, ProtocolNode>();
   /** The connections that carry protocol messages between agents. */
   readonly connections: Connections;
+  readonly continuations = new Continuations();
+  private readonly config: ProtocolConfig;
   private readonly rng: Rng;
   private readonly work: ProtocolWork;
 
@@ -40,6 +50,7 @@ export class ProtocolDriver {
     private readonly invariants: InvariantChecker,
     private readonly crashInjector: CrashInjector,
   ) {
+    this.config = { ...DEFAULT_PROTOCOL, commitMs: world.options.migration?.commitMs ?? COMMIT_MS };
     this.rng = world.rng('handoff');
     this.connections = new Connections(world, agent);
     this.work = new ProtocolWork(world, agent, copies, migrations, invariants, (node, event) =>
@@ -138,7 +149,7 @@ export class ProtocolDriver {
   /** Handles the end of a timed operation, which has either completed or lost its connection. */
   workEnded(job: Operation, isPartitioned: boolean): void {
     if (isPartitioned) this.work.failWork(job);
-    else this.work.finishWork(job, this.node(job.node));
+    else this.work.finishWork(job);
   }
 
   /** Handles the protocol's timer on a node. Stale timers are ignored. */
@@ -166,7 +177,7 @@ export class ProtocolDriver {
       runningNode,
       startProtocol(
         node,
-        DEFAULT_PROTOCOL,
+        this.config,
         agent.bootEpoch,
         runningNode.disk,
         this.copies.onNode(node),
@@ -182,7 +193,7 @@ export class ProtocolDriver {
     this.connections.dropRequestsFrom(node);
   }
 
-  step(node: number, event: ProtocolEvent): void {
+  step(node: number, event: StepEvent): void {
     const runningNode = this.runningNode(node);
     if (runningNode !== undefined)
       this.applyStep(node, runningNode, protocolStep(runningNode.state, event, this.now(node)));
@@ -196,7 +207,7 @@ export class ProtocolDriver {
     if (!agent.up) return undefined;
     runningNode.state ??= startProtocol(
       node,
-      DEFAULT_PROTOCOL,
+      this.config,
       agent.bootEpoch,
       runningNode.disk,
       [],
@@ -219,6 +230,10 @@ export class ProtocolDriver {
     const { generation } = agent;
     const crashRate = this.world.options.chaos?.deathsPerEffect ?? 0;
     for (const effect of effects) {
+      if (effect.kind === 'continue') {
+        this.continuations.add(effect.run, this.currentAgent(node));
+        continue;
+      }
       if (crashRate > 0 && this.rng() < crashRate) this.crashInjector.agentDies(node);
       // the agent crashed, so drop the remaining effects
       if (!agent.up || agent.generation !== generation) return;
@@ -229,6 +244,17 @@ export class ProtocolDriver {
     if (dueUs >= runningNode.dueUs || runningNode.state !== state) return;
     runningNode.dueUs = dueUs;
     this.world.queue.push(dueUs, PROTOCOL_DUE, node, generation, undefined);
+  }
+
+  private currentAgent(node: number): Omit<SimulatedAgent, 'fail'> {
+    const agent = this.agent(node);
+    const { generation } = agent;
+    return {
+      state: () => (agent.up && agent.generation === generation ? this.node(node).state : undefined),
+      now: () => this.now(node),
+      act: (change) => this.step(node, { kind: 'act', change }),
+      failsCommit: () => false,
+    };
   }
 
   private applyEffect(node: number, runningNode: ProtocolNode, effect: ProtocolEffect): void {
@@ -244,6 +270,9 @@ export class ProtocolDriver {
         else if (effect.store === 'frozen') runningNode.disk.frozen.set(effect.pid, effect.record);
         else if (effect.store === 'guests') runningNode.disk.guests.set(effect.pid, effect.record);
         return;
+      case 'commit':
+        runningNode.disk.homes.set(effect.tree.pid, effect.record);
+        return this.invariants.checkCommit(effect.tree.pid, effect.record.generation);
       case 'moved':
         return this.migrations.finishMigration(
           node,

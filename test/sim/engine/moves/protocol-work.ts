@@ -1,5 +1,5 @@
 // Executes the migration protocol's operations on simulated processes: freeze, dump and transfer, restore,
-// commit, replacement by a deputy (the stand-in on the home node), and resume. Called by protocol-driver.ts.
+// replacement by a deputy (the stand-in on the home node), and resume. Called by protocol-driver.ts.
 // The durations come from migration-times.ts and the bandwidth model in flows.ts.
 import type { ProtocolEffect, ProtocolEvent, Work } from '../../protocol/model/messages';
 import type { TreeRef } from '../../../../agent/migration/protocol/types';
@@ -7,15 +7,14 @@ import type { Agent } from '../agents/agent';
 import type { InvariantChecker } from '../checks/invariants';
 import type { Copies } from './copies';
 import { Flows, type Flow } from '../machines/flows';
-import type { ProtocolNode } from './protocol-node';
 import { FLOW, WORK } from '../event-kinds';
-import { COMMIT_MS, FREEZE_MS, PREPARE_MS } from './migration-times';
+import { FREEZE_MS, PREPARE_MS } from './migration-times';
 import type { Migrations } from './migrations';
 import type { Process } from '../machines/process';
 import type { Rng } from '../random';
 import type { World } from '../world';
 
-type WorkEffect = Exclude<ProtocolEffect, { kind: 'send' | 'persist' | 'moved' }>;
+type WorkEffect = Exclude<ProtocolEffect, { kind: 'send' | 'persist' | 'commit' | 'moved' }>;
 type TimedEffect = Extract<WorkEffect, { tree: TreeRef }> & { readonly kind: Work };
 
 export interface Operation {
@@ -32,7 +31,6 @@ export class ProtocolWork {
   private readonly rng: Rng;
   private readonly failureRate: number;
   private readonly freezeUs: number;
-  private readonly commitUs: number;
   private readonly fastestNic: number;
 
   constructor(
@@ -55,7 +53,6 @@ export class ProtocolWork {
       (fastest, machine) => Math.max(fastest, machine?.nicBytesPerS ?? 0),
       0,
     );
-    this.commitUs = (migration?.commitMs ?? COMMIT_MS) * 1000;
   }
 
   /** Executes an instantaneous effect, or starts a timed operation and schedules its end. */
@@ -80,14 +77,10 @@ export class ProtocolWork {
    * Completes a timed operation and reports the result, unless the agent has crashed since the operation
    * began.
    */
-  finishWork(job: Operation, protocolNode: ProtocolNode): void {
+  finishWork(job: Operation): void {
     const { node, effect } = job;
-    const isAlive = this.isAlive(job);
-    // If the agent crashed while writing the commit record, the record reaches the disk with probability 0.5.
-    if (effect.kind === 'commit' && this.world.machine(node).up && (isAlive || this.rng() < 0.5))
-      this.commit(protocolNode, effect);
-    if (!isAlive) return;
-    const ok = !this.failsRandomly(effect) && this.perform(node, effect);
+    if (!this.isAlive(job)) return;
+    const ok = !this.failsRandomly() && this.perform(node, effect);
     if (!ok && effect.kind === 'restore') this.discard(node, effect.tree, 'given-up');
     this.done(node, {
       kind: 'done',
@@ -135,9 +128,8 @@ export class ProtocolWork {
     return agent.up && agent.generation === generation;
   }
 
-  // Injects random failures. A commit never fails here, because its record is already on disk at this point.
-  private failsRandomly({ kind }: TimedEffect): boolean {
-    return this.failureRate > 0 && kind !== 'commit' && this.rng() < this.failureRate;
+  private failsRandomly(): boolean {
+    return this.failureRate > 0 && this.rng() < this.failureRate;
   }
 
   private scheduleEnd(effect: TimedEffect, job: Operation): void {
@@ -156,8 +148,6 @@ export class ProtocolWork {
       }
       case 'restore':
         return later(this.freezeUs / 2);
-      case 'commit':
-        return later(this.commitUs);
       case 'become-deputy':
         return later(5_000);
     }
@@ -206,12 +196,6 @@ export class ProtocolWork {
     if (process !== undefined) this.copies.onCopyLost(process, node, 'moved');
     this.world.reschedule(node);
     return true;
-  }
-
-  private commit({ disk }: ProtocolNode, effect: TimedEffect): void {
-    if (effect.kind !== 'commit') return;
-    disk.homes.set(effect.tree.pid, effect.record);
-    this.invariants.checkCommit(effect.tree.pid, effect.record.generation);
   }
 
   private thaw(node: number, { pid, generation: treeGeneration }: TreeRef): void {

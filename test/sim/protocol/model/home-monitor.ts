@@ -10,7 +10,7 @@ import type { TreeRef } from '../../../../agent/migration/protocol/types';
 /** The initial state of a process tree that has no home record and no migration in progress. */
 export const NEW_TREE: HomeTree = {
   record: undefined,
-  attempt: undefined,
+  isMigrating: false,
   isKilled: false,
   joinId: 0,
   lastContactMs: 0,
@@ -110,8 +110,8 @@ function removeTree(draft: Draft, pid: number, tree: HomeTree): void {
   draft.set(
     'homes',
     pid,
-    tree.attempt === undefined
-      ? undefined
-      : { ...tree, record: undefined, isKilled: true, joinId: 0, nextJoinMs: Infinity },
+    tree.isMigrating
+      ? { ...tree, record: undefined, isKilled: true, joinId: 0, nextJoinMs: Infinity }
+      : undefined,
   );
 }

@@ -59,7 +59,7 @@ export type ProtocolMessage = ProtocolRequest | ProtocolReply;
  * Operations that take time or can fail. The simulator follows each with a `done` event, unless the agent
  * crashes first.
  */
-export type Work = 'freeze' | 'dump' | 'restore' | 'become-deputy' | 'commit';
+export type Work = 'freeze' | 'dump' | 'restore' | 'become-deputy';
 
 export type ProtocolEvent =
   | { readonly kind: 'tick' }
@@ -127,7 +127,7 @@ export type ProtocolEffect =
       readonly record: GuestRecord | undefined;
     }
   /**
-   * The commit point: writes the home record so that it survives a power loss. Followed by a `done` event.
+   * The commit point: writes the home record so that it survives a power loss.
    */
   | { readonly kind: 'commit'; readonly tree: TreeRef; readonly record: HomeRecord }
   /**

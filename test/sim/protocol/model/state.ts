@@ -4,14 +4,12 @@
 // The home node, where a process tree started, coordinates the tree's migrations. A "guest" is a migrated
 // tree, and its "deputy" is the stand-in on the home node. The home node sends periodic `join` requests to
 // each guest's node as a heartbeat.
-import type { RefusalKind } from '../../../../proto/errors';
 import type { AwakeTime } from '../../../../agent/platform/daemon/awake-time';
-import { PAUSED_RECHECK_AFTER_MS, type CommitStep } from '../../../../agent/migration/protocol/commit-steps';
-import type { MigrationPlan } from '../../../../agent/migration/protocol/home-record';
 import type {
   GuestRecord,
   FrozenRecord,
   ProtocolEffect,
+  ProtocolEvent,
   ProtocolReply,
   ProtocolRequest,
   HomeRecord,
@@ -27,10 +25,10 @@ export interface ProtocolConfig {
   readonly dumpTimeoutMs: number;
   readonly restoreTimeoutMs: number;
   readonly imagesTimeoutMs: number;
-  /** The age at which the target's confirmation of its paused copy must be renewed before the commit. */
-  readonly pausedRecheckAfterMs: number;
-  /** The interval at which an unanswered `resume` request is resent. */
-  readonly resumeRetryMs: number;
+  /** The time that the participants take to prepare, during which the target's vote ages. */
+  readonly participantMs: number;
+  /** The time from the commit to the first request that announces the commit. */
+  readonly commitMs: number;
   /** The delay before, and the interval between, the polls of a node that awaits the home node's decision. */
   readonly inDoubtPollMs: number;
   readonly injectRetryMs: number;
@@ -55,8 +53,8 @@ export const DEFAULT_PROTOCOL: ProtocolConfig = {
   dumpTimeoutMs: 420_000,
   restoreTimeoutMs: 420_000,
   imagesTimeoutMs: 300_000,
-  pausedRecheckAfterMs: PAUSED_RECHECK_AFTER_MS,
-  resumeRetryMs: 300,
+  participantMs: 0,
+  commitMs: 2,
   inDoubtPollMs: 2_000,
   injectRetryMs: 10_000,
   joinIntervalMs: 4_000,
@@ -65,31 +63,16 @@ export const DEFAULT_PROTOCOL: ProtocolConfig = {
   remoteTimeoutMs: 60_000,
 };
 
-/** A request that awaits its reply. */
-export interface PendingRequest {
-  readonly id: number;
-  readonly to: RequestKind;
-}
-
-/** The home node's state for a migration in progress. */
-export interface Attempt extends MigrationPlan {
-  readonly step: CommitStep;
-  readonly waiting: readonly PendingRequest[];
+/** A coordinator's wait for a reply, or only for the deadline. */
+export interface Wait {
   readonly deadlineMs: number;
-  /** When to resend the `resume` request. */
-  readonly retryAtMs: number;
-  readonly requester: number;
-  readonly requestId: number;
-  readonly limitRunnable: number | undefined;
-  /** The cause of the migration's failure, if known. */
-  readonly refusalKind: RefusalKind | undefined;
-  readonly reason: string;
+  readonly resolve: (reply: ProtocolReply | undefined) => void;
 }
 
 /** The home node's state for a process tree that is remote, migrating, or both. */
 export interface HomeTree {
   readonly record: HomeRecord | undefined;
-  readonly attempt: Attempt | undefined;
+  readonly isMigrating: boolean;
   /** Whether the tree ended during the migration in progress: the tree was killed, exited or was lost. */
   readonly isKilled: boolean;
   /** The ID of the latest `join` request, and the time (`ProtocolState.awake`) of the latest reply. */
@@ -152,13 +135,36 @@ export interface ProtocolState {
   readonly awake: AwakeTime;
   /** The latest migration request for each PID. */
   readonly requests: ReadonlyMap<number, MigrationRequest>;
+  /** By the ID of the request. */
+  readonly waits: ReadonlyMap<number, Wait>;
   readonly homes: ReadonlyMap<number, HomeTree>;
   readonly frozen: ReadonlyMap<number, FrozenCopy>;
   readonly pending: ReadonlyMap<number, PendingCopy>;
   readonly guests: ReadonlyMap<number, GuestCopy>;
 }
 
-type Table = 'requests' | 'homes' | 'frozen' | 'pending' | 'guests';
+/** One run of an agent, from its start to its crash. */
+export interface SimulatedAgent {
+  /** Returns undefined once the agent has crashed. */
+  state(): ProtocolState | undefined;
+  /** Returns the node's monotonic clock, in milliseconds. */
+  now(): number;
+  /** Changes the state, and executes the resulting effects. Does nothing once the agent has crashed. */
+  act(change: (draft: Draft) => void): void;
+  /** Decides whether the write of a home record fails. */
+  failsCommit(): boolean;
+  /** Ends the simulation with an error. */
+  fail(error: unknown): void;
+}
+
+/** An event of a node, or a change of the state by a coordinator (coordinator.ts). */
+export type StepEvent = ProtocolEvent | { readonly kind: 'act'; readonly change: (draft: Draft) => void };
+
+/** An effect on a node, or the start or continuation of a coordinator (continuations.ts). */
+export type StepEffect =
+  ProtocolEffect | { readonly kind: 'continue'; readonly run: (agent: SimulatedAgent) => unknown };
+
+type Table = 'requests' | 'waits' | 'homes' | 'frozen' | 'pending' | 'guests';
 type Row<T extends Table> = ProtocolState[T] extends ReadonlyMap<number, infer Value> ? Value : never;
 
 /**
@@ -166,7 +172,7 @@ type Row<T extends Table> = ProtocolState[T] extends ReadonlyMap<number, infer V
  * state is not modified.
  */
 export class Draft {
-  readonly effects: ProtocolEffect[] = [];
+  readonly effects: StepEffect[] = [];
   private readonly changed = new Set<Table>();
 
   constructor(
@@ -182,7 +188,7 @@ export class Draft {
     return this.state.nodeId;
   }
 
-  /** Sets the row for a PID in one of the tables, or deletes the row if `row` is undefined. */
+  /** Sets the row for a PID or an ID in one of the tables, or deletes the row if `row` is undefined. */
   set<T extends Table>(table: T, pid: number, row: Row<T> | undefined): void {
     if (!this.changed.has(table))
       this.state = { ...this.state, [table]: new Map(this.state[table] as ReadonlyMap<number, Row<T>>) };
@@ -198,7 +204,7 @@ export class Draft {
     return lastId;
   }
 
-  emit(effect: ProtocolEffect): void {
+  emit(effect: StepEffect): void {
     this.effects.push(effect);
   }
 

@@ -1,17 +1,10 @@
 // A model of krg's migration protocol (docs/design/migration-protocol.md). One node's part in all migrations
 // is written as a pure, message-driven state machine. A simulator can therefore drop, delay and duplicate
 // messages, and crash agents and nodes between any two effects.
-import { attemptsTick, onStepReply, onCommitted, onMigrate, onWhere } from './home-machine';
+import { endWait, onMigrate, onWhere } from './home-machine';
 import { tickAwakeTime, startAwakeTime } from '../../../../agent/platform/daemon/awake-time';
 import { adoptHome, homeTick, onRemoteExited, onJoinReply, onKilledAtHome } from './home-monitor';
-import type {
-  Disk,
-  ProtocolEffect,
-  ProtocolEvent,
-  ProtocolReply,
-  ProtocolRequest,
-  KernelCopy,
-} from './messages';
+import type { Disk, ProtocolEvent, ProtocolReply, ProtocolRequest, KernelCopy } from './messages';
 import {
   onDescribe,
   onDiscard,
@@ -22,7 +15,7 @@ import {
   onThaw,
   sourceTick,
 } from './source-machine';
-import { Draft, type ProtocolConfig, type ProtocolState } from './state';
+import { Draft, type ProtocolConfig, type ProtocolState, type StepEffect, type StepEvent } from './state';
 import {
   resume,
   guestTick,
@@ -47,9 +40,10 @@ const IDS_PER_AGENT = 2 ** 32; // lasts seven weeks at a thousand requests per s
 /**
  * The result of one step of the model.
  *
- * The model shares its decisions with the real agent. They are in agent/migration/protocol/: the coordinator's
- * state machine (commit-steps.ts), the home record (home-record.ts), the messages that source and target accept
- * (source-copy.ts, target-copy.ts), and the resolution of in-doubt copies (in-doubt.ts).
+ * The coordinator is the agent's own code (coordinator.ts). The handlers of the other roles are a model of the
+ * agent's handlers, and call the agent's decisions in agent/migration/protocol/: the home record
+ * (home-record.ts), the messages that source and target accept (source-copy.ts, target-copy.ts), and the
+ * resolution of in-doubt copies (in-doubt.ts).
  *
  * The model includes gRPC calls (as a request and a reply, with a timeout), the relay connection between home
  * and remote node (as a `join` request every few seconds), recovery from persistent records, and timeouts.
@@ -58,7 +52,7 @@ const IDS_PER_AGENT = 2 ** 32; // lasts seven weeks at a thousand requests per s
  */
 export interface ProtocolStep {
   readonly state: ProtocolState;
-  readonly effects: readonly ProtocolEffect[];
+  readonly effects: readonly StepEffect[];
   /** The deadline for the next `tick` event, or Infinity if no timer is pending. */
   readonly nextDueMs: number;
 }
@@ -86,6 +80,7 @@ export function startProtocol(
       awake: startAwakeTime(now),
       lastId: epoch * IDS_PER_AGENT,
       requests: empty,
+      waits: empty,
       homes: empty,
       frozen: empty,
       pending: empty,
@@ -117,11 +112,14 @@ export function startProtocol(
  * Applies one event to a node's state. The simulator must execute the returned effects in order, and must
  * drop the remaining effects if the agent crashes partway.
  */
-export function protocolStep(state: ProtocolState, event: ProtocolEvent, now: number): ProtocolStep {
+export function protocolStep(state: ProtocolState, event: StepEvent, now: number): ProtocolStep {
   const draft = new Draft({ ...state, awake: tickAwakeTime(state.awake, now) }, now);
   switch (event.kind) {
     case 'tick':
       tick(draft);
+      break;
+    case 'act':
+      event.change(draft);
       break;
     case 'message':
       if (event.message.kind === 'reply') onReply(draft, event.message);
@@ -150,8 +148,7 @@ function onDone(
   draft: Draft,
   { work, tree, ok, reason = '' }: Extract<ProtocolEvent, { kind: 'done' }>,
 ): void {
-  if (work === 'commit') onCommitted(draft, tree, ok);
-  else if (work === 'restore') onRestored(draft, tree, ok, reason);
+  if (work === 'restore') onRestored(draft, tree, ok, reason);
   else onSourceDone(draft, work, tree, ok, reason);
 }
 
@@ -208,7 +205,7 @@ function onReply(draft: Draft, reply: ProtocolReply): void {
     case 'migrate':
       return completeRequest(draft, reply);
     default:
-      return onStepReply(draft, reply);
+      return endWait(draft, reply.id, reply);
   }
 }
 
@@ -262,7 +259,7 @@ function tick(draft: Draft): void {
         refusalKind: 'unreachable',
         reason: 'the home node is unreachable',
       });
-  attemptsTick(draft);
+  for (const [id, { deadlineMs }] of draft.state.waits) if (deadlineMs <= draft.now) endWait(draft, id);
   homeTick(draft);
   sourceTick(draft);
   targetTick(draft);
@@ -308,11 +305,11 @@ function finish(draft: Draft): ProtocolStep {
   return { state: draft.state, effects: draft.effects, nextDueMs: nextDue(draft.state) };
 }
 
-function nextDue({ requests, homes, frozen, pending, guests }: ProtocolState): number {
+function nextDue({ requests, waits, homes, frozen, pending, guests }: ProtocolState): number {
   let due = Infinity;
   for (const { deadlineMs } of requests.values()) due = Math.min(due, deadlineMs);
-  for (const { nextJoinMs, attempt } of homes.values())
-    due = Math.min(due, nextJoinMs, attempt?.deadlineMs ?? Infinity, attempt?.retryAtMs ?? Infinity);
+  for (const { deadlineMs } of waits.values()) due = Math.min(due, deadlineMs);
+  for (const { nextJoinMs } of homes.values()) due = Math.min(due, nextJoinMs);
   for (const { nextPollMs, deadlineMs } of frozen.values()) due = Math.min(due, nextPollMs, deadlineMs);
   for (const { nextPollMs } of pending.values()) due = Math.min(due, nextPollMs);
   for (const { nextPollMs } of guests.values()) due = Math.min(due, nextPollMs);

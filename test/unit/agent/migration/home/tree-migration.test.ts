@@ -8,7 +8,6 @@ import { TreeMigration } from '../../../../../agent/migration/home/tree-migratio
 import type { AgentContext } from '../../../../../agent/context';
 import type { HomeRecord } from '../../../../../agent/platform/daemon/record-store';
 import { planMigration } from '../../../../../agent/migration/protocol/home-record';
-import { nextStep, type CommitStep } from '../../../../../agent/migration/protocol/commit-steps';
 
 const PID = 65_602;
 const SUCCESS: Outcome__Output = { refusal: null, usage: null, fileRoundTrips: null, steps: [] };
@@ -64,24 +63,6 @@ interface Faults {
   readonly slowAt?: string;
   readonly throwsAt?: string;
 }
-
-/**
- * The calls that implement each step of the state machine, which the simulator tests under injected faults.
- * The number after the name of an RPC is the ID of the node that is called.
- */
-const CALLS_BY_ACTION: Readonly<Record<CommitStep, readonly string[]>> = {
-  describe: ['Describe 1'],
-  prepare: ['Prepare 3'],
-  dump: ['Dump 1'],
-  'await-paused': ['AwaitPaused 3'],
-  'prepare-participants': [],
-  'recheck-paused': ['StillPaused 3'],
-  'check-home': [],
-  commit: ['commit'],
-  finish: ['Resume 3', 'deputies'],
-  cancel: ['Thaw 1'],
-  'roll-back': ['Abort 3', 'Thaw 1'],
-};
 
 /** Runs a migration to node 3. Returns the home node's actions in order, and the outcome. */
 async function runMigration(
@@ -242,22 +223,20 @@ test.each(['home-committed', 'home-done'])(
   },
 );
 
-test.each<[CommitStep | 'nothing', Faults]>([
-  ['nothing', {}],
-  ['describe', { refusedCall: 'Describe' }],
-  ['prepare', { refusedCall: 'Prepare' }],
-  ['dump', { refusedCall: 'Dump' }],
-  ['await-paused', { refusedCall: 'AwaitPaused' }],
-  ['recheck-paused', { refusedCall: 'StillPaused' }],
-  ['check-home', { isKilled: true }],
-  ['commit', { refusedCall: 'commit' }],
-])('makes the calls of each step of the state machine when %s fails', async (failingAction, faults) => {
-  const expected: string[] = [];
-  let action: CommitStep | undefined = 'describe';
-  while (action !== undefined) {
-    expected.push(...CALLS_BY_ACTION[action]);
-    action = nextStep(action, { ok: action !== failingAction, voteAgeMs: STALE_AFTER_MS }, STALE_AFTER_MS);
-  }
+// The number after the name of an RPC is the ID of the node that is called.
+const ROLLBACK = ['Abort 3', 'Thaw 1'];
+const UNTIL_VOTE = ['Describe 1', 'Prepare 3', 'Dump 1', 'AwaitPaused 3'];
+
+test.each<[string, Faults, string[]]>([
+  ['nothing', {}, [...UNTIL_VOTE, 'StillPaused 3', 'commit', 'Resume 3', 'deputies']],
+  ['Describe', { refusedCall: 'Describe' }, ['Describe 1', 'Thaw 1']],
+  ['Prepare', { refusedCall: 'Prepare' }, ['Describe 1', 'Prepare 3', 'Thaw 1']],
+  ['Dump', { refusedCall: 'Dump' }, ['Describe 1', 'Prepare 3', 'Dump 1', ...ROLLBACK]],
+  ['AwaitPaused', { refusedCall: 'AwaitPaused' }, [...UNTIL_VOTE, ...ROLLBACK]],
+  ['StillPaused', { refusedCall: 'StillPaused' }, [...UNTIL_VOTE, 'StillPaused 3', ...ROLLBACK]],
+  ['the last check', { isKilled: true }, [...UNTIL_VOTE, 'StillPaused 3', ...ROLLBACK]],
+  ['the commit', { refusedCall: 'commit' }, [...UNTIL_VOTE, 'StillPaused 3', 'commit', ...ROLLBACK]],
+])('makes the calls of the protocol in order when %s fails', async (_step, faults, expected) => {
   const { actions } = await runMigration(undefined, { ...faults, slowAt: 'home-restored' });
   expect(actions.filter((call) => call !== 'ExpectDump 1' && call !== 'join')).toEqual(expected);
 });
