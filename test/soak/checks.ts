@@ -105,6 +105,8 @@ export function permittedHarm(job: JobSpec, nodes: ReadonlySet<string>, { verb, 
       return nodes.has(node) ? loss : [];
     case 'kill':
       return harmOfKill(node, role, nodes, loss);
+    case 'oom':
+      return job.survives ? loss : [];
     case 'partition':
       return job.survives && mayCauseFailover(nodes, args) ? ['reset'] : [];
     default:

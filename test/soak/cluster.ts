@@ -114,6 +114,15 @@ export class SoakCluster {
     return false;
   }
 
+  /** Kills a process that runs on n2 or n3, as the OOM killer does. Returns false if neither node has the PID. */
+  killGuest(clusterPid: number): boolean {
+    const pattern = new RegExp(`^NSpid:.*\\s${clusterPid}$`, 'm');
+    const guest = NODES.filter((node) => node !== HOME)
+      .flatMap((node) => this.inspector.processes(node))
+      .find(({ status }) => pattern.test(status));
+    return guest !== undefined && signal(guest.pid, 'SIGKILL');
+  }
+
   async stallAgent(node: string, seconds: number): Promise<void> {
     const agents = this.inspector.processes(node).filter(({ role }) => role === 'agent');
     for (const { pid } of agents) signal(pid, 'SIGSTOP');

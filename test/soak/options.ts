@@ -7,6 +7,8 @@ export interface SoakOptions {
   readonly minutes: number;
   readonly seed: number;
   readonly faults: readonly FaultKind[];
+  /** The number of further faults in each step. */
+  readonly overlap: number;
   /** The one-way delay between nodes. */
   readonly latencyMs: number;
   /** A plan to replay once, instead of random rounds. */
@@ -18,12 +20,13 @@ export function parseOptions(args: readonly string[]): SoakOptions {
   const text = { type: 'string' } as const;
   const { values } = parseArgs({
     args: [...args],
-    options: { minutes: text, seed: text, faults: text, 'latency-ms': text, plan: text },
+    options: { minutes: text, seed: text, faults: text, overlap: text, 'latency-ms': text, plan: text },
   });
   return {
     minutes: parseNumber('minutes', values.minutes ?? '10'),
     seed: parseNumber('seed', values.seed ?? '1'),
     faults: values.faults?.split(',').map(parseFaultKind) ?? FAULT_KINDS,
+    overlap: parseNumber('overlap', values.overlap ?? '0'),
     latencyMs: parseNumber('latency-ms', values['latency-ms'] ?? '0.5'),
     plan: values.plan === undefined ? undefined : parsePlan(values.plan),
   };

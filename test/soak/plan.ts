@@ -44,6 +44,7 @@ const GRAMMAR = {
   migrate: /^\d+ n[1-3] (auto|copy|precopy|postcopy)$/, // job, target, mode
   drain: /^n[1-3]$/,
   kill: /^n[1-3] [a-z-]+ \d+$/, // node, role, index among the processes with that role
+  oom: /^\d+$/, // kills the root process of a job with --survive, if the job runs on n2 or n3
   stall: /^n[1-3] \d+$/, // stops the node's agent
   partition: /^n[1-3] n[1-3] \d+ (both|one-way)$/,
   fill: /^(n[1-3] run|n1 (lib|tmp|data)) \d+$/,
@@ -100,6 +101,7 @@ const FAULTS = {
     (dice) =>
       dice.next() < 1 / 3 ? killOne(dice, [HOME], HOME_HELPERS) : killOne(dice, REMOTE_NODES, REMOTE_HELPERS),
   ],
+  oom: [2, (dice) => `oom ${dice.between(0, WORKLOADS.length - 1)}`],
   partition: [4, (dice) => partition(dice, dice.between(1, 10))],
   // Longer than the lease of a job, and in part longer than the timeouts of a plain process.
   'long-partition': [1, (dice) => partition(dice, dice.between(20, 75))],
@@ -116,9 +118,21 @@ export type FaultKind = keyof typeof FAULTS;
 export const FAULT_KINDS = Object.keys(FAULTS) as FaultKind[];
 
 const STEPS_PER_ROUND = 12;
+/** The kinds that only send signals, and can therefore be injected during any other fault. */
+const OVERLAPPING_KINDS: ReadonlySet<FaultKind> = new Set([
+  'agent',
+  'stall',
+  'service',
+  'transfer',
+  'helper',
+  'oom',
+]);
 
-/** Returns the plan of round number `round`, with one fault of the given kinds in each step. */
-export function randomPlan(seed: number, round: number, kinds: readonly FaultKind[]): Plan {
+/**
+ * Returns the plan of round number `round`. Each step has one fault of the given kinds, and `overlap` further
+ * faults of those kinds that can overlap.
+ */
+export function randomPlan(seed: number, round: number, kinds: readonly FaultKind[], overlap = 0): Plan {
   const dice = new Dice(mulberry32(Math.imul(seed, 0x9e3779b1) ^ Math.imul(round, 0x85ebca6b)));
   const weighted = kinds.flatMap((kind) => Array<FaultKind>(FAULTS[kind][0]).fill(kind));
   const faults = Array.from({ length: STEPS_PER_ROUND }, () => dice.pick(weighted));
@@ -132,10 +146,14 @@ export function randomPlan(seed: number, round: number, kinds: readonly FaultKin
   const migration = (): string =>
     `${delay()} migrate ${dice.between(0, jobs.length - 1)} ${dice.pick([...NODES, ...REMOTE_NODES])} ` +
     dice.pick(['auto', 'copy', 'precopy', 'postcopy']);
+  const fault = (kind: FaultKind): string => `${delay()} ${FAULTS[kind][1](dice)}`;
+  const overlapping = weighted.filter((kind) => OVERLAPPING_KINDS.has(kind));
   const steps = faults.map((kind) =>
-    [...Array.from({ length: dice.between(3, 6) }, migration), `${delay()} ${FAULTS[kind][1](dice)}`].map(
-      parseAction,
-    ),
+    [
+      ...Array.from({ length: dice.between(3, 6) }, migration),
+      fault(kind),
+      ...Array.from({ length: overlapping.length === 0 ? 0 : overlap }, () => fault(dice.pick(overlapping))),
+    ].map(parseAction),
   );
   return { jobs, steps };
 }
@@ -155,7 +173,9 @@ export function parsePlan(text: string): Plan {
   const [jobList = '', ...stepList] = text.split(';');
   const jobs = jobList.trim().split(/\s+/).map(parseJob);
   const steps = stepList.map((step) => step.split(',').map(parseAction));
-  const stray = steps.flat().find(({ verb, args }) => verb === 'migrate' && Number(args[0]) >= jobs.length);
+  const stray = steps
+    .flat()
+    .find(({ verb, args }) => ['migrate', 'oom'].includes(verb) && Number(args[0]) >= jobs.length);
   if (stray !== undefined) throw new Error(`"${formatStep([stray])}" names a job that the plan lacks`);
   return { jobs, steps };
 }

@@ -114,6 +114,10 @@ export class Round {
     const faults = {
       drain: () => this.#run(0, ['krgadm', 'nodes', 'expel', node]),
       kill: () => cluster.kill(node, second, Number(third)),
+      oom: () => {
+        const job = this.#jobs.get(Number(args[0]));
+        return job?.spec.survives === true && cluster.killGuest(job.pid);
+      },
       stall: () => cluster.stallAgent(node, Number(second)),
       partition: () => cluster.partition(node, second, Number(third), fourth === 'one-way'),
       fill: () => cluster.fill(node, second, Number(third)),

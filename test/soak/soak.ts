@@ -58,7 +58,7 @@ class Soak {
 
   /** Plays rounds in one lab, so that leaks accumulate, until a round fails or the soak is over. */
   async useFreshLab(): Promise<void> {
-    const { seed, faults, latencyMs } = this.options;
+    const { seed, faults, overlap, latencyMs } = this.options;
     const cluster = await SoakCluster.start(latencyMs);
     try {
       const baseline = { objects: cluster.inspector.objects(), usage: cluster.inspector.usage() };
@@ -66,7 +66,7 @@ class Soak {
       const earlierMigrations = this.#counts.get(MIGRATIONS) ?? 0;
       for (let hasPassed = true; hasPassed && !this.isOver;) {
         this.#rounds += 1;
-        const plan = this.options.plan ?? randomPlan(seed, this.#rounds, faults);
+        const plan = this.options.plan ?? randomPlan(seed, this.#rounds, faults, overlap);
         hasPassed = await this.#playRound(cluster, baseline, plan);
         this.#counts.set(MIGRATIONS, earlierMigrations + countMigrations(cluster));
         this.#log(`so far: ${this.#formatTotals()}`);

@@ -41,3 +41,12 @@ test('parses the options', () => {
   expect(() => parseOptions(['--minutes', 'many'])).toThrow('--minutes needs a number');
   expect(() => parseOptions(['--faults', 'flood'])).toThrow('unknown fault "flood"');
 });
+
+test('adds overlapping faults only of the kinds that send signals', () => {
+  for (const step of randomPlan(1, 1, ['power', 'oom'], 2).steps)
+    expect(step.slice(-3).map(({ verb }) => verb)).toEqual([
+      expect.stringMatching(/power|oom/),
+      'oom',
+      'oom',
+    ]);
+});
