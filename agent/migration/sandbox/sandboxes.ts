@@ -183,7 +183,9 @@ export class Sandboxes {
       const proxy = { id, holderPid, pid, token: files.token, addresses: files.addresses };
       this.proxies.set(id, proxy);
       this.superviseNetwork(sandbox, network);
-      this.proxyStore.write(holderPid, proxy);
+      if (sandbox.link.closed)
+        this.forgetProxy(record); // the sandbox has ended during the start
+      else this.proxyStore.write(holderPid, proxy);
       return network;
     })();
     sandbox.network = starting.catch(() => undefined);
@@ -303,14 +305,16 @@ export class Sandboxes {
       link.on('close', () => {
         forget();
         if (this.isClosing) return;
-        if (this.proxies.delete(id)) this.proxyStore.remove(sandbox.record.holderPid);
+        this.forgetProxy(sandbox.record);
         void this.reportEnd(sandbox.record);
       });
       link.on('frame', ({ type }) => {
         if (type === FRAME.connected) sandbox.silentSinceMs = undefined;
         if (type === FRAME.disconnected) sandbox.silentSinceMs ??= performance.now();
       });
-      if (link.closed) forget();
+      if (!link.closed) return;
+      forget();
+      this.forgetProxy(sandbox.record);
     }, forget);
   }
 
@@ -340,8 +344,12 @@ export class Sandboxes {
 
   /** Removes the proxy records of the sandboxes that were not adopted. */
   removeStaleRecords(): void {
-    for (const { id, holderPid } of this.proxies.values())
-      if (!this.sandboxes.has(id) && this.proxies.delete(id)) this.proxyStore.remove(holderPid);
+    for (const proxy of this.proxies.values()) if (!this.sandboxes.has(proxy.id)) this.forgetProxy(proxy);
+  }
+
+  // A sandbox outlives a stopping agent, and the next agent needs the record.
+  private forgetProxy({ id, holderPid }: Pick<ProxyRecord, 'id' | 'holderPid'>): void {
+    if (!this.isClosing && this.proxies.delete(id)) this.proxyStore.remove(holderPid);
   }
 
   /** Stops the sandboxes that are empty and disconnected from their home node. Called periodically. */
