@@ -478,6 +478,8 @@ describe('a tainted tree at home', () => {
       keyring: `perl -e 'exit(syscall(250, 0, -4, 0) < 0)'`, // keyctl(KEYCTL_GET_KEYRING_ID, @u)
       // setns(2) with the type 0, with bits that the kernel ignores, and with CLONE_NEWUSER
       namespaces: `perl -e 'for (0, 1 << 32, 1 << 28) { syscall(308, -1, $_); exit 0 unless $!{ENOSYS} } exit 1'`,
+      // fsopen(2) in namespaces of the process's own, which would lead to the node's cgroup directories
+      cgroups: `perl -e '$type = "cgroup2"; exit(syscall(272, 0x12020000) < 0 || syscall(430, $type, 0) < 0)'`,
       sharedMemory: `ipcs -m | grep -w ${segment}`,
     };
     const script = Object.entries(attempts)
