@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { constants } from 'node:os';
-import { basename, resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { addExports } from '../../agent/migration/sandbox/export-command';
 import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
 import { attempt } from '../../agent/platform/linux/proc/proc';
@@ -22,6 +22,8 @@ const [READ, WRITE] = [0, 1];
 const [SET_MODE, SET_SIZE, BY_HANDLE] = [1, 8, 64]; // FATTR_MODE, FATTR_SIZE and FATTR_FH
 const { EACCES, EBUSY, EINVAL, ENOLCK, EPERM, EROFS, EXDEV } = constants.errno;
 const AT_FDCWD = -100;
+const LOOKUP_WANTS_OPEN = 1; // native/homefs/protocol.h
+const ENTRY_BYTES = 128; // struct fuse_entry_out
 let scratch: ReturnType<typeof scratchDirectory>;
 let server: StartedHome;
 let fuse: RawFuse;
@@ -114,6 +116,21 @@ test('grants full access to the working directory, and read access to world-read
   ]);
   expect(await errnoOf(FUSE.unlink, 'opt', names('public'))).toBe(EROFS);
   expect(await errnoOf(FUSE.setxattr, 'opt/public', encodeUint32s(0, 0), names('user.mark'))).toBe(EROFS);
+});
+
+test('opens a file during its lookup only if a separate request could open the file', async () => {
+  createOwned('opt/app/public', 0o644, 'for all\n');
+  createOwned('anna/job/keys/secret', 0o644, 'hers\n');
+  execFileSync('mkfifo', ['-m', '666', pathOf('anna/job/pipe')]);
+  fs.symlinkSync(pathOf('anna/notes'), pathOf('anna/job/link'));
+  const isOpened = async (path: string): Promise<boolean> => {
+    const request = Buffer.concat([names(basename(path)), Buffer.of(LOOKUP_WANTS_OPEN)]);
+    const { body } = await fuse.request(FUSE.lookup, await nodeIdOf(dirname(path)), request);
+    return body.length > ENTRY_BYTES;
+  };
+  for (const path of ['anna/job/result', 'opt/app/public']) expect(await isOpened(path)).toBe(true);
+  for (const path of ['opt/private', 'anna/notes', 'anna/job/keys/secret', 'anna/job/pipe', 'anna/job/link'])
+    expect([path, await isOpened(path)]).toEqual([path, false]);
 });
 
 test('withholds the neighbors of an export below a private directory, and their names', async () => {
