@@ -611,6 +611,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: "A user's process has become root, as through sudo.",
     remedy: 'Start the program with `sudo krgrun`.',
   },
+  'no-longer-automatic': {
+    kind: 'cannot-move',
+    message: ({ pid, reason }: { pid: number; reason: string }) =>
+      `process ${pid} may no longer migrate automatically: ${reason}`,
+    summary: 'A process has changed since krg chose it for a migration, for example through sudo.',
+    remedy: 'Start the program with `krgrun` as its final user, or migrate the program with `migrate`.',
+  },
   'setuid-program': {
     kind: 'cannot-move',
     message: ({ pid, comm }: { pid: number; comm: string }) =>

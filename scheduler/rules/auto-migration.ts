@@ -51,12 +51,18 @@ export interface AutoMigrationVerdict {
 
 /** Decides whether a program without `CAN_MIGRATE` may migrate under the given `automatic` mode. */
 export function classifyProgram(traits: ProgramTraits, mode: AutomaticMode): AutoMigrationVerdict {
-  const blocker =
+  const blocker = exclusionReason(traits, mode) ?? idleReason(traits);
+  return { mayMigrate: blocker === undefined, reason: blocker ?? AUTOMATIC_MODE_DESCRIPTIONS[mode] };
+}
+
+/** Returns why `mode` excludes a program however busy the program is. */
+export function exclusionReason(traits: ProgramTraits, mode: AutomaticMode): string | undefined {
+  return (
     (mode === 'opt-in' ? 'it lacks CAN_MIGRATE' : undefined) ??
     systemProcessReason(traits) ??
     (mode === 'sessions' ? outsideSessionReason(traits) : undefined) ??
-    interactiveReason(traits);
-  return { mayMigrate: blocker === undefined, reason: blocker ?? AUTOMATIC_MODE_DESCRIPTIONS[mode] };
+    treeShellOrSecretReason(traits)
+  );
 }
 
 function systemProcessReason({ uid, cgroup, hasLoginUid, hasTerminal }: ProgramTraits): string | undefined {
@@ -86,14 +92,15 @@ function shellOrSecretReason({
   return isNonDumpable ? 'is non-dumpable and may hold keys or passwords' : undefined;
 }
 
-// Returns why a program appears interactive. Editors, shells and desktops spend most of their time waiting
-// for the user.
-function interactiveReason(traits: ProgramTraits): string | undefined {
-  const { cpuMs, busyMs, ageMs } = traits;
+function treeShellOrSecretReason(traits: ProgramTraits): string | undefined {
   const rootReason = shellOrSecretReason(traits);
   if (rootReason !== undefined) return `it ${rootReason}`;
   const child = traits.descendants.find((descendant) => shellOrSecretReason(descendant) !== undefined);
-  if (child !== undefined) return `its descendant (${child.comm}) ${shellOrSecretReason(child) ?? ''}`;
+  return child && `its descendant (${child.comm}) ${shellOrSecretReason(child) ?? ''}`;
+}
+
+// Editors, shells and desktops spend most of their time waiting for the user.
+function idleReason({ cpuMs, busyMs, ageMs }: ProgramTraits): string | undefined {
   if (busyMs < MIN_BUSY_MS) return `it has used only ${formatMs(cpuMs)} of CPU so far`;
   return busyMs < MIN_BUSY_SHARE * ageMs ? 'it is mostly idle, like an interactive program' : undefined;
 }

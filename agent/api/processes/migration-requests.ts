@@ -90,9 +90,16 @@ export class MigrationRequests implements Migrator {
     options: MigrationOptions = {},
   ): Promise<Refusal | undefined> {
     const { mode = '', force = false, awaitMemory = false, nodeFiles = false, nodeNetwork = false } = options;
+    const { needsPermission = false } = options;
     const fullRequest = { pid, target, reason, mode, force, awaitMemory, nodeFiles, nodeNetwork, actor };
     return refusalIn(
-      await this.migrate({ ...fullRequest, automatic: false, limitRunnable: 0, ioBound: false }),
+      await this.migrate({
+        ...fullRequest,
+        needsPermission,
+        automatic: false,
+        limitRunnable: 0,
+        ioBound: false,
+      }),
     );
   }
 

@@ -121,6 +121,8 @@ export class LongRunningJobDetector {
     const { pid, stat } = process;
     if (!this.capabilities.mayMigrate(process)) return;
     if ((await this.treeInspector.quickCheck(process, index)).reason !== undefined) return;
+    // The cached verdict may date from before the process became another user.
+    if (!this.capabilities.migrationRule(process).mayMigrate) return;
     if (this.capabilities.change(process, GRANT_SURVIVE).ok)
       this.journalPromotion(pid, stat.comm, stat.cpuTicks * TICK_MS);
   }

@@ -9,7 +9,10 @@ import type {
 } from '../../../proto';
 
 export type MigrationOptions = Partial<
-  Pick<MigrateRequest__Output, 'mode' | 'force' | 'awaitMemory' | 'nodeFiles' | 'nodeNetwork'>
+  Pick<
+    MigrateRequest__Output,
+    'mode' | 'force' | 'awaitMemory' | 'nodeFiles' | 'nodeNetwork' | 'needsPermission'
+  >
 >;
 
 /** Migrates a process of any home node. Each method resolves with the refusal, or undefined on success. */

@@ -51,6 +51,7 @@ const SYSTEM_REQUEST_DEFAULTS = {
   actor: SYSTEM_ACTOR,
   mode: 'copy',
   automatic: false,
+  needsPermission: false,
   limitRunnable: 0,
   awaitMemory: false,
   ioBound: false,
@@ -225,12 +226,20 @@ export class Coordinator {
     checkpoint: CheckpointRecord | undefined,
   ): Promise<Result<MigrationResult>> {
     const { pid, migrationId } = plan.before;
-    const source = this.sourceOf(plan, previousRecord, checkpoint, request.force);
+    const source = this.sourceOf(plan, previousRecord, checkpoint, request);
     const text = `migrating ${pid} to ${this.describeTarget(request, target)} (${request.reason})`;
     this.agent.log.info({ pid, migration: formatMigrationId(migrationId), target: target.name }, text);
     try {
       if (isSuspension(request))
-        return ok(await new TreeSuspension(this.agent, this.originals, plan, previousRecord).run());
+        return ok(
+          await new TreeSuspension(
+            this.agent,
+            this.originals,
+            plan,
+            previousRecord,
+            request.needsPermission,
+          ).run(),
+        );
       return ok(
         await new TreeMigration(
           this.agent,
@@ -251,11 +260,11 @@ export class Coordinator {
     plan: MigrationPlan,
     record: HomeRecord | undefined,
     checkpoint: CheckpointRecord | undefined,
-    force: boolean,
+    request: MigrateRequest__Output,
   ): MigrationSource {
     if (checkpoint !== undefined) return new CheckpointSource(this.agent, plan, checkpoint);
     return record?.suspension === undefined
-      ? new RunningTreeSource(this.agent, plan, force)
+      ? new RunningTreeSource(this.agent, plan, request)
       : new SuspendedSource(this.agent, plan, record.suspension);
   }
 

@@ -11,6 +11,7 @@ import type {
 import { cannotMigrate, refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { MigrationPlan } from '../protocol/home-record';
 import { refusalIn, refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
+import type { MigrationOptions } from '../common/operations';
 import { isUserListed } from '../../platform/linux/account-names';
 import { reportedUserName } from '../../platform/linux/user-names';
 import type { StreamPosition } from '../../platform/daemon/record-store';
@@ -95,11 +96,10 @@ export class RunningTreeSource implements MigrationSource {
   /** Whether `untrusted.users` lists the owner. Looked up only for an untrusted target. */
   private isUserListed = false;
 
-  /** @param force whether to migrate the tree even if it is not at a safe point */
   constructor(
     private readonly agent: Pick<AgentContext, 'config' | 'remoteTrees' | 'journal' | 'peers'>,
     private readonly plan: MigrationPlan,
-    private readonly force = false,
+    private readonly options: Pick<MigrationOptions, 'force' | 'needsPermission'> = {},
   ) {
     this.node = plan.source;
   }
@@ -116,7 +116,7 @@ export class RunningTreeSource implements MigrationSource {
       reply = await peers.call(this.node, 'Describe', before, DESCRIBE_TIMEOUT_MS);
     }
     const description = readDescription(this.agent, before.pid, this.node, reply);
-    const unsafePoint = this.force ? undefined : unsafePointOf(description);
+    const unsafePoint = this.options.force === true ? undefined : unsafePointOf(description);
     if (unsafePoint !== undefined) throw new RefusalError(unsafePoint);
     this.owner = { user: description.user, isRoot: description.isRoot };
     if (description.user !== null && !peers.isTrusted(this.plan.target))
@@ -136,12 +136,13 @@ export class RunningTreeSource implements MigrationSource {
   ): Promise<DumpReply__Output> {
     const { before, after } = this.plan;
     const request = { tree: before, target, generation: after.generation, mode, data, files, homeNetwork };
+    const { force = false, needsPermission = false } = this.options;
     const owner = { ...this.owner, isUserListed: this.isUserListed };
     return unwrapReply(
       await this.agent.peers.call(
         this.node,
         'Dump',
-        { ...request, ...owner, force: this.force, isSuspension },
+        { ...request, ...owner, force, needsPermission, isSuspension },
         DUMP_TIMEOUT_MS,
       ),
     );

@@ -66,8 +66,9 @@ export class TreeSuspension {
     private readonly originals: FrozenOriginals,
     private readonly plan: MigrationPlan,
     private readonly previousRecord: HomeRecord | undefined,
+    needsPermission: boolean,
   ) {
-    this.source = new RunningTreeSource(agent, plan);
+    this.source = new RunningTreeSource(agent, plan, { needsPermission });
     this.pid = plan.before.pid;
     this.directory = suspensionDirectory(agent.config.paths, plan.before);
   }

@@ -130,13 +130,15 @@ export interface OutgoingMigration extends OwnerFields {
   readonly isUserListed: boolean;
   /** Whether to migrate the tree even if it is not at a safe point. */
   readonly force: boolean;
+  /** Whether krg has chosen the tree because the tree may migrate automatically. */
+  readonly needsPermission: boolean;
   /** Whether the target is the home node's disk. */
   readonly isSuspension: boolean;
 }
 
 type OwnedCandidate = MigrationCandidate &
   OwnedTree &
-  Pick<OutgoingMigration, 'isUserListed' | 'force' | 'isSuspension'>;
+  Pick<OutgoingMigration, 'isUserListed' | 'force' | 'needsPermission' | 'isSuspension'>;
 
 /** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
@@ -219,6 +221,7 @@ export class OutgoingMigrations {
       isHeld: held !== undefined,
       isUserListed,
       force,
+      needsPermission: request.needsPermission,
       isSuspension,
     };
     const chosen = chooseModeFor(this.agent, candidate);
@@ -483,6 +486,9 @@ export class OutgoingMigrations {
       facts.reason ??
       (candidate.force ? undefined : this.treeInspector.whyUnsafe(candidate.root, facts)) ??
       dumpOwnerReason(frozen, toOwner(withHomeIds(this.agent.config, facts.user)), candidate.owner) ??
+      (candidate.needsPermission && frozen.record.isOriginal
+        ? this.treeInspector.whyNotAutomatic(candidate.root, facts)
+        : undefined) ??
       this.whyWithheld(candidate, facts.processes);
     if (reason !== undefined || !this.wouldTaint(candidate)) return reason;
     const tree = { channels: [...facts.channels], sockets: [...facts.sockets] };

@@ -113,7 +113,7 @@ export class TreeInspector {
     private readonly agent: Dependencies,
     private readonly frozen: FrozenTrees,
     private readonly postcopyClient: { problemOf(pid: number): string | undefined },
-    private readonly autoMigration: Pick<AutoMigrationPolicy, 'mayMigrate'>,
+    private readonly autoMigration: Pick<AutoMigrationPolicy, 'mayMigrate' | 'whyExcluded'>,
   ) {}
 
   private whyStillArriving(root: NodeProcess): Refusal | undefined {
@@ -170,6 +170,26 @@ export class TreeInspector {
     if (facts.directories.length === 0) return unsafePointReason(facts, carried);
     const isServed = sandboxOf(this.agent, root)?.hasFiles === true;
     return unsafePointWhileLocking(facts, carried, pathsBeingLocked(facts.processes), isServed);
+  }
+
+  /**
+   * Returns a refusal unless CAN_MIGRATE or the policy of `krgadm scheduler automatic` covers a frozen tree.
+   * The scheduler chooses from cached UIDs and verdicts, so only this check is binding.
+   */
+  whyNotAutomatic(root: NodeProcess, { processes, user }: TreeFacts): Refusal | undefined {
+    const { pid } = root;
+    const uid = user === 'root' ? 0 : user.uid;
+    const sets = setsOfUser(this.capabilityName(pid, root), pid, homeUidOf(this.agent.config, uid));
+    if (hasCapability(sets.effective, 'CAN_MIGRATE')) return undefined;
+    const descendants = processes.filter((process) => process.pid !== pid);
+    const reason = hasCapability(sets.permitted, 'CAN_MIGRATE')
+      ? this.autoMigration.whyExcluded(
+          { ...root, uid },
+          descendants.map((process) => ({ ...process, uid })),
+          this.cgroupOf(pid, root) ?? '',
+        )
+      : 'it has dropped CAN_MIGRATE';
+    return reason === undefined ? undefined : refusal('no-longer-automatic', { pid, reason });
   }
 
   private whyFrozenOrInJob(root: NodeProcess): Refusal | undefined {

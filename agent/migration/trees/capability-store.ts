@@ -58,6 +58,12 @@ export interface MigrationRule {
 export interface AutoMigrationPolicy {
   mayMigrate(process: NodeProcess): boolean;
   evaluate(process: NodeProcess): MigrationRule;
+  /**
+   * Returns why the policy excludes a tree however busy the tree is. Uses no cached verdict.
+   *
+   * @param cgroup the root's cgroup before the freeze
+   */
+  whyExcluded(root: NodeProcess, descendants: readonly NodeProcess[], cgroup: string): string | undefined;
 }
 
 interface CapabilityStoreEvents {

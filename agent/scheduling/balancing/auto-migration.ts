@@ -1,7 +1,8 @@
 // Decides which local processes may migrate automatically without the `CAN_MIGRATE` capability, according to
 // `krgadm scheduler automatic`. This module reads a process's traits from /proc and caches the verdict; the
 // rules are in scheduler/rules/auto-migration.ts. `mayMigrate` inspects a process only after the process has
-// been busy for long enough to be a candidate.
+// been busy for long enough to be a candidate. The cached verdict only selects candidates: `whyExcluded` decides
+// after the freeze.
 import {
   accountOf,
   AUTOMATIC,
@@ -10,6 +11,7 @@ import {
 } from '../../../proto/automatic-modes';
 import {
   classifyProgram,
+  exclusionReason,
   MIN_BUSY_MS,
   type InteractiveTraits,
   type ProgramTraits,
@@ -30,6 +32,7 @@ import type { MigrationRule, AutoMigrationPolicy } from '../../migration/trees/c
 const VERDICT_TTL_MS = 5000; // a CPU-bound process tends to stay CPU-bound
 const ACCOUNT_TTL_MS = 10 * 60_000;
 const ACCOUNT_RETRY_MS = 10_000;
+const LOOKUP_PENDING = 'the users and groups of `krgadm scheduler automatic` are still being looked up';
 
 interface CachedVerdict {
   readonly startTicks: number;
@@ -87,18 +90,23 @@ export class AutoMigration implements AutoMigrationPolicy {
 
   /** Computes, without the cache, whether the process may migrate automatically and why. */
   evaluate(process: NodeProcess): MigrationRule {
-    const mode = process.kind === 'local' ? this.modeFor(process) : 'opt-in';
+    const mode = this.modeFor(process);
     return mode === undefined
-      ? {
-          mayMigrate: false,
-          reason: 'the users and groups of `krgadm scheduler automatic` are still being looked up',
-        }
+      ? { mayMigrate: false, reason: LOOKUP_PENDING }
       : classifyProgram(readProgramTraits(process, this.table().treeOf(process)), mode);
+  }
+
+  whyExcluded(root: NodeProcess, descendants: readonly NodeProcess[], cgroup: string): string | undefined {
+    const mode = this.modeFor(root);
+    return mode === undefined
+      ? LOOKUP_PENDING
+      : exclusionReason({ ...readProgramTraits(root, descendants), cgroup }, mode);
   }
 
   // Returns the mode for the process's user. A user rule overrides a group rule. Returns undefined while an
   // account name is still being resolved.
-  private modeFor({ outerPid, uid }: NodeProcess): AutomaticMode | undefined {
+  private modeFor({ outerPid, uid, kind: processKind }: NodeProcess): AutomaticMode | undefined {
+    if (processKind !== 'local') return 'opt-in';
     const { [AUTOMATIC]: defaultMode = 'opt-in', ...accountModes } = this.modes();
     const accountRules = Object.entries(accountModes).flatMap(([name, mode]) => {
       const principal = accountOf(name);

@@ -32,6 +32,7 @@ export async function executeMigrationDecision(
           target: String(target),
           reason: 'balancing',
           automatic: true,
+          needsPermission: true,
           force: false,
           limitRunnable,
           mode: '',

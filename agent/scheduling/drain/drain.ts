@@ -210,12 +210,10 @@ export class Drain {
     const { agent, migrations } = this.deps;
     const { pid, name } = migration.tree;
     const reason = this.options.reason ?? `draining ${agent.peers.self.name}`;
-    const refusal = await migrations.migrateAsSystem(
-      pid,
-      String(migration.node),
-      reason,
-      this.options.migration,
-    );
+    const refusal = await migrations.migrateAsSystem(pid, String(migration.node), reason, {
+      ...this.options.migration,
+      needsPermission: this.scope === 'movable',
+    });
     this.state = this.stateAfter(migration, refusal);
     if (refusal === undefined) this.report({ pid, comm: name, target: agent.peers.name(migration.node) });
     this.onMigrationEnd();

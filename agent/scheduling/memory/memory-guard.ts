@@ -188,7 +188,10 @@ export class MemoryGuard {
     const target = kind === 'migrate' ? String(relief.target) : SUSPENSION_TARGET;
     const reason = `${peers.self.name} is running out of memory, ${formatBytes(freeBytes)} free`;
     this.isRelieving = true;
-    const failure = await this.migrations.migrateAsSystem(pid, target, reason, { mode: 'copy' });
+    const failure = await this.migrations.migrateAsSystem(pid, target, reason, {
+      mode: 'copy',
+      needsPermission: true,
+    });
     this.isRelieving = false;
     this.lastScan.atMs = 0;
     if (failure === undefined) return;

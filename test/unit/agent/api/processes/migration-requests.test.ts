@@ -56,6 +56,7 @@ async function migrate(
     target: 'n3',
     reason: 'by root'.padEnd(100_000),
     automatic: false,
+    needsPermission: false,
     nodeFiles: false,
     nodeNetwork: false,
     ioBound: false,
