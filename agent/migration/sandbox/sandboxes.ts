@@ -232,7 +232,7 @@ export class Sandboxes {
   /** Ends a sandbox at the request of the node `home`. Does nothing unless that node serves the sandbox. */
   async end(id: string, home: number): Promise<void> {
     const sandbox = await this.sandboxes.get(id)?.catch(() => undefined);
-    if (sandbox?.record.home === home) stopEndpoint(sandbox.link);
+    if (sandbox?.record.home === home) stopEndpoint(sandbox.link, true);
   }
 
   /**

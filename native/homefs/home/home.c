@@ -169,11 +169,13 @@ static void close_leaked_descriptors(void) {
 /*
  * Ends the server when krg-busy or the shield helper exits, because only root could start another helper.
  * Without the helpers, running programs could be overwritten, and unmounted file systems would stay in use. A
- * fenced server only keeps its undo log, and needs neither helper.
+ * fenced server only keeps its undo log, and needs neither helper. Neither does a server without a client,
+ * whose trees use only the network proxy, such as a tree that has returned home with its connections.
  */
 static void *supervise_helpers(void *unused) {
     struct pollfd helpers[] = {{.fd = busy_helper_descriptor()}, {.fd = shield_helper_descriptor()}};
     while (poll(helpers, sizeof helpers / sizeof *helpers, -1) < 0) continue; /* until POLLHUP or POLLERR */
+    await_first_client();
     if (is_server_fenced()) return unused;
     stop_requests(); /* a change that is half logged would prevent a job's rollback */
     report_fatal("a helper process of the file server exited");

@@ -128,11 +128,31 @@ static void *serve_requests(void *unused) {
     return unused;
 }
 
+static struct {
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    bool has_connected;
+} first_client = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, false};
+
+static void announce_client(void) {
+    pthread_mutex_lock(&first_client.lock);
+    first_client.has_connected = true;
+    pthread_cond_broadcast(&first_client.changed);
+    pthread_mutex_unlock(&first_client.lock);
+}
+
+void await_first_client(void) {
+    pthread_mutex_lock(&first_client.lock);
+    while (!first_client.has_connected) pthread_cond_wait(&first_client.changed, &first_client.lock);
+    pthread_mutex_unlock(&first_client.lock);
+}
+
 /*
  * Makes `connection` current. The remote end may reconnect before this side has noticed that the old
  * connection broke, so the old connection is shut down first.
  */
 static void adopt_link(struct tls_link *connection, struct hello *hello) {
+    announce_client();
     pthread_mutex_lock(&link_lock);
     tls_link_shutdown(&current);
     pthread_mutex_unlock(&link_lock);

@@ -14,6 +14,9 @@ bool open_listener(const Transport *settings);
 /* Starts the threads that accept connections and execute requests. */
 void start_serving(void);
 
+/* Blocks until `krg-homefs remote` has connected to this worker at least once. */
+void await_first_client(void);
+
 /*
  * Tells `krg-homefs remote` that the server is exiting (NOTIFY_GOODBYE), and exits when that end disconnects,
  * or after one second.

@@ -69,9 +69,16 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     is_configured = true;
 }
 
+static void handle_shutdown(const struct frame *frame) {
+    Shutdown *request = UNPACK_OR_EXIT(shutdown, frame);
+    if (request->is_abandoned) exit(0); /* the home node's proxy is gone, so no flow can drain */
+    free_control(request);
+    exit_when_drained();
+}
+
 static void handle_agent_frame(void *unused, const struct frame *frame) {
     (void)unused;
-    if (frame->type == FRAME_SHUTDOWN) exit_when_drained();
+    if (frame->type == FRAME_SHUTDOWN) handle_shutdown(frame);
     if (frame->type == FRAME_REDIRECT) read_new_address(frame, &dialer.address);
 }
 

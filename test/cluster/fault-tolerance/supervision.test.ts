@@ -213,3 +213,44 @@ test('a node accepts guests again after its krg-init was killed', async () => {
   after.run.stdin.end();
   expect((await after.run.result()).code).toBe(0);
 }, 180_000);
+
+describe('a program that has returned home with a connection', () => {
+  const CONNECTED_ECHO = `
+    use IO::Socket::INET; $| = 1;
+    $listener = IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1") or die;
+    print "$$ ", $listener->sockport, "\\n";
+    $connection = $listener->accept; print $connection $_ while <$connection>`;
+  const CLIENT = `
+    use IO::Socket::INET; $| = 1; $connection = IO::Socket::INET->new("127.0.0.1:$ARGV[0]") or die;
+    while (<STDIN>) { print $connection $_; print scalar <$connection> }`;
+
+  async function startReturned(): Promise<{ program: Program; client: TestProcess }> {
+    const run = lab.spawn('n1', ['krgrun', '--node', 'n2', 'perl', '-e', CONNECTED_ECHO], { cwd: '/' });
+    const [, pid = '', port = ''] = await run.waitForOutput(/^(\d+) (\d+)\n/, TIMEOUT_MS);
+    const client = lab.spawn('n1', ['perl', '-e', CLIENT, port], { cwd: '/' });
+    client.stdin.write('remote\n');
+    await client.waitForOutput(/remote/, TIMEOUT_MS);
+    await lab.output('n1', ['migrate', pid, 'n1']);
+    const record = await lab.output('n1', ['cat', `/run/krg/state/guests/${pid}.json`]);
+    return { program: { run, pid, sandbox: (JSON.parse(record) as Program).sandbox }, client };
+  }
+
+  test('outlives a helper of the file server, whose files the program does not use', async () => {
+    const { program, client } = await startReturned();
+    await killServerHelper(program, '-x krg-busy');
+    await lab.output('n1', ['sleep', '1']); // time for the server to exit wrongly
+    await lab.output('n1', ['pgrep', '-f', `[k]rg-homefs home ${program.sandbox.id}`]);
+    client.stdin.end('home\n');
+    expect((await client.result(TIMEOUT_MS)).stdout).toBe('remote\nhome\n');
+    expect((await program.run.result(TIMEOUT_MS)).code).toBe(0);
+  });
+
+  // A proxy that waits for its connections to drain takes a minute.
+  test('is killed promptly when the file server and with it the network proxy are gone', async () => {
+    const { program, client } = await startReturned();
+    await lab.output('n1', ['pkill', '-KILL', '-f', `[k]rg-homefs home ${program.sandbox.id}`]);
+    expect((await program.run.result(45_000)).code).not.toBe(0);
+    client.stdin.end();
+    await client.result(TIMEOUT_MS);
+  });
+});
