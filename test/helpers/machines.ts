@@ -70,17 +70,17 @@ export function machineFiles(): { path: string; remove: () => void } {
   return scratchDirectory(CACHE);
 }
 
-// Returns the root file system of a pristine Debian installation, and builds it with debootstrap on first
-// use.
-function debianTree(suite: string): string {
-  const tree = join(CACHE, `${suite}-${createHash('sha256').update(PACKAGES).digest('hex').slice(0, 8)}`);
+/** Returns the root file system of a pristine Debian installation, and builds it with debootstrap on first use. */
+export function debianTree(suite: string, extraPackages: readonly string[] = []): string {
+  const packages = [PACKAGES, ...extraPackages].join(',');
+  const tree = join(CACHE, `${suite}-${createHash('sha256').update(packages).digest('hex').slice(0, 8)}`);
   if (existsSync(tree)) return tree;
   const { path, remove } = machineFiles();
   const fresh = join(path, suite);
   // Use new namespaces, so that debootstrap's mounts and child processes disappear when it exits.
   const unshareFlags = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
   const make = 'debootstrap --variant=minbase --include="$1" "$2" "$3" && chroot "$3" sh -c "$4"';
-  execFileSync('unshare', [...unshareFlags, 'sh', '-c', make, 'sh', PACKAGES, suite, fresh, MACHINE_SETUP], {
+  execFileSync('unshare', [...unshareFlags, 'sh', '-c', make, 'sh', packages, suite, fresh, MACHINE_SETUP], {
     stdio: 'pipe',
     maxBuffer: Infinity,
   });
