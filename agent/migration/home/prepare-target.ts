@@ -361,7 +361,7 @@ async function assertFilesOpenable(
   const hiddenFile = wanted.find(isHidden);
   const nodeLocalFile = wanted.find(({ path }) => isNodeLocal(path, isRestricted));
   // Root looks up no path that an untrusted node has named.
-  const openFiles = peers.isTrusted(source) ? wanted.filter(({ use }) => !isStream(use)) : [];
+  const openFiles = peers.isTrusted(source) ? wanted.filter((file) => !canBeRelayed(file, description)) : [];
   const restrictedFile = await findRestrictedFile(files, user, openFiles);
   const cause =
     (hiddenFile && refusal('file-hidden', { file: describeFile(hiddenFile) })) ??
@@ -370,6 +370,12 @@ async function assertFilesOpenable(
   if (cause !== undefined) throw new RefusalError(withContext('cannot migrate', cause));
 }
 
-function isStream(use: string): boolean {
-  return use === 'read' || use === 'written' || use === 'appended';
+// A tree gets its channels when it first leaves home, so a guest can relay no further file.
+function canBeRelayed(
+  { path, use }: FileIdentity__Output,
+  description: PrepareRequest['description'],
+): boolean {
+  const { tree, channels = [] } = description ?? {};
+  const isStream = use === 'read' || use === 'written' || use === 'appended';
+  return isStream && ((tree?.generation ?? 0) === 0 || channels.some((channel) => channel.path === path));
 }

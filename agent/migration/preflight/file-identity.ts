@@ -216,9 +216,16 @@ function metadataMismatchReason(file: FileIdentity__Output, stat: FoundFile): Re
     : refusal('file-mode-differs', { file: name, mode: octal(stat.mode), expectedMode: octal(file.mode) });
 }
 
-// The owner of a regular file counts as having access, because the restore widens the mode temporarily. CRIU
-// opens a directory for reading, even a working directory. Executing a file does not require read permission.
-function mayOpen({ use }: FileIdentity__Output, stat: FoundFile | undefined, user: FileUser): boolean {
+/**
+ * Returns whether a CRIU that runs as `user` can open the file that the user's lookup has found. The owner of a
+ * regular file counts as having access, because krg widens the mode temporarily. CRIU opens a directory for
+ * reading, even a working directory. Executing a file does not require read permission.
+ */
+export function mayOpen(
+  { use }: Pick<FileIdentity__Output, 'use'>,
+  stat: FoundFile | undefined,
+  user: FileUser,
+): boolean {
   if (stat === undefined) return false;
   if (user.uid === stat.uid) {
     const needed = OWNER_PERMISSIONS.get(use) ?? 0;

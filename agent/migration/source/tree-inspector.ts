@@ -51,7 +51,14 @@ import { PAUSED_LAUNCH_COMM, type NodeProcess } from '../../platform/linux/proce
 import { whyNotListed } from '../../platform/linux/account-names';
 import { readHardLimits } from '../../platform/linux/proc/hard-limits';
 import { clocksOf } from '../../platform/linux/proc/clocks';
-import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
+import {
+  isKrgrun,
+  readStat,
+  readStatus,
+  readUptimeMs,
+  rootOf,
+  TICK_MS,
+} from '../../platform/linux/proc/proc';
 import { isNonCanonical } from '../../platform/linux/terminal';
 import { mappedFileLockerReason, sharedWritableMaps } from '../preflight/shared-resources';
 import { namelessMappingReason, nonDumpableReason } from '../preflight/confinement';
@@ -59,6 +66,7 @@ import { DescriptorIndex } from '../preflight/descriptor-index';
 import { pathsBeingLocked } from '../preflight/blocked-calls';
 import { gatherTreeFacts } from '../preflight/large-trees';
 import { memoryPolicyReason } from '../preflight/memory-policies';
+import { revokedAccessReason } from '../preflight/revoked-access';
 import { directoryFingerprints, unsafePointReason, unsafePointWhileLocking } from '../preflight/safe-points';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 
@@ -138,11 +146,9 @@ export class TreeInspector {
     if (arrivalReason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, arrivalReason));
     const blockedReason = this.whyFrozenOrInJob(root);
     if (blockedReason !== undefined) return refused(blockedReason);
-    let first = await this.facts(root);
-    for (let scan = 1; scan < MAX_SOCKET_SCANS && first.reason?.code === 'unknown-socket'; scan++)
-      first = await this.facts(root);
-    const { facts, lock: lockObstacle } = await this.factsWithLocks(root, first);
-    if (facts.reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, facts.reason));
+    const { facts, lock: lockObstacle } = await this.factsWithLocks(root, await this.scanFacts(root));
+    const reason = facts.reason ?? (await this.whyAccessRevoked(root, facts));
+    if (reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, reason));
     const blocker = ptraceRefusalReason(false) ?? criuObstacle;
     if (blocker !== undefined)
       return refused(withContext(`${this.agent.peers.self.name} cannot dump ${ref.pid}`, blocker));
@@ -157,6 +163,13 @@ export class TreeInspector {
     } catch (error) {
       return { ok: false, error: failure(`${ref.pid} (${root.stat.comm}) cannot migrate`, error) };
     }
+  }
+
+  private async scanFacts(root: NodeProcess): Promise<TreeFacts> {
+    let facts = await this.facts(root);
+    for (let scan = 1; scan < MAX_SOCKET_SCANS && facts.reason?.code === 'unknown-socket'; scan++)
+      facts = await this.facts(root);
+    return facts;
   }
 
   /**
@@ -190,6 +203,18 @@ export class TreeInspector {
         )
       : 'it has dropped CAN_MIGRATE';
     return reason === undefined ? undefined : refusal('no-longer-automatic', { pid, reason });
+  }
+
+  // Errors are ignored: a lookup in a sandbox can wait for a call that homefs holds until this migration's freeze.
+  // CRIU does not open the files of channels.
+  private async whyAccessRevoked(
+    root: NodeProcess,
+    { user, files, channels }: TreeFacts,
+  ): Promise<Refusal | undefined> {
+    if (user === 'root' || !hasHomeFiles(this.agent, root)) return undefined;
+    const reopened = files.filter((file) => !channels.some(({ path }) => path === file.path));
+    const sandboxRoot = rootOf(namespaceReferenceOf(this.agent, root));
+    return revokedAccessReason(this.agent.files, user, sandboxRoot, reopened).catch(() => undefined);
   }
 
   private whyFrozenOrInJob(root: NodeProcess): Refusal | undefined {
