@@ -84,7 +84,7 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
 }
 
 // Besides directory walks: a monitor such as ps reads /proc, an exiting process loses its main thread first, a
-// watcher is about to read its events, a socket's queue empties, and the next attempt provides for a new socket.
+// watcher is about to read its events, a queue empties, and the next attempt provides for a new socket.
 const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'connection-not-accepted',
   'directory-open',
@@ -93,6 +93,7 @@ const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'main-thread-exited',
   'socket-just-opened',
   'socket-queue-not-empty',
+  'terminal-not-migratable',
   'unread-inotify-events',
 ]);
 

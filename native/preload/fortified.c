@@ -8,12 +8,14 @@
 
 #define EXPORTED __attribute__((visibility("default")))
 EXPORTED long recv(int fd, void *buffer, size_t size, int flags);
+EXPORTED long read(int fd, void *buffer, size_t size);
 EXPORTED long pread64(int fd, void *buffer, size_t size, long offset);
 EXPORTED long readlink(const char *path, char *link, size_t size);
 EXPORTED int open64(const char *path, int flags, ...);
 EXPORTED int openat64(int directory, const char *path, int flags, ...);
 
 EXPORTED long __recv_chk(int fd, void *buffer, size_t size, size_t capacity, int flags);
+EXPORTED long __read_chk(int fd, void *buffer, size_t size, size_t capacity);
 EXPORTED long __pread64_chk(int fd, void *buffer, size_t size, long offset, size_t capacity);
 EXPORTED long __readlink_chk(const char *path, char *link, size_t size, size_t capacity);
 EXPORTED int __open64_2(const char *path, int flags);
@@ -32,6 +34,10 @@ static size_t checked(size_t size, size_t capacity) {
 
 long __recv_chk(int fd, void *buffer, size_t size, size_t capacity, int flags) {
     return recv(fd, buffer, checked(size, capacity), flags);
+}
+
+long __read_chk(int fd, void *buffer, size_t size, size_t capacity) {
+    return read(fd, buffer, checked(size, capacity));
 }
 
 long __pread64_chk(int fd, void *buffer, size_t size, long offset, size_t capacity) {

@@ -12,6 +12,7 @@
 #include "preload/posix-locks.h"
 
 #include "preload/no-libc.h"
+#include "preload/terminal-queues.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -126,5 +127,5 @@ static bool take_all_again(void) {
 ssize_t write(int fd, const void *data, size_t size) {
     if (table != NULL && announces_post_restore(data, size) && table->count > 0 && !take_all_again())
         return preload_set_errno(-ENOLCK);
-    return preload_set_errno(preload_syscall(SYS_write, fd, (long)data, (long)size, 0));
+    return preload_set_errno(write_verbatim(fd, data, size));
 }

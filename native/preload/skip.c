@@ -14,6 +14,7 @@
 
 #include "lib/page-flags.h"
 #include "preload/no-libc.h"
+#include "preload/terminal-queues.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -34,6 +35,8 @@
 EXPORTED int ioctl(int fd, unsigned long request, ...);
 EXPORTED ssize_t pread(int fd, void *buffer, size_t size, off_t offset);
 EXPORTED ssize_t pread64(int fd, void *buffer, size_t size, off_t offset);
+EXPORTED ssize_t read(int fd, void *buffer, size_t size);
+EXPORTED ssize_t write(int fd, const void *bytes, size_t size);
 
 /*
  * Returns true for a scan for present or swapped pages. A scan for guard pages alone is passed through
@@ -91,6 +94,14 @@ ssize_t pread(int fd, void *buffer, size_t size, off_t offset) {
 
 ssize_t pread64(int fd, void *buffer, size_t size, off_t offset) {
     return pread(fd, buffer, size, offset);
+}
+
+ssize_t read(int fd, void *buffer, size_t size) {
+    return preload_set_errno(read_verbatim(fd, buffer, size));
+}
+
+ssize_t write(int fd, const void *bytes, size_t size) {
+    return preload_set_errno(write_verbatim(fd, bytes, size));
 }
 
 /*

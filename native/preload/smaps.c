@@ -2,10 +2,15 @@
  * Part of krg-skip.so, which is preloaded into `criu dump`. CRIU reads /proc/PID/smaps only for the flags of
  * the mappings, but the kernel visits every page to generate that file, which takes 20 ms per GiB. If krg
  * saved a copy just before the freeze (the path in KRG_SKIP plus ".PID"), CRIU gets the copy instead.
+ *
+ * The same wrapper sees CRIU open mapped and deleted files through /proc, and applies the fixes for these
+ * files.
  */
 #include "preload/no-libc.h"
+#include "preload/own-files.h"
 #include "preload/skip.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -27,6 +32,11 @@ static bool is_smaps(const char *path) {
 static bool is_map_files_name(const char *path) {
     while ((*path >= '0' && *path <= '9') || (*path >= 'a' && *path <= 'f')) path++;
     return *path == '-';
+}
+
+/* Returns true for a name of the form "fd/N", through which CRIU reads a deleted file. */
+static bool is_descriptor_name(const char *path) {
+    return path[0] == 'f' && path[1] == 'd' && path[2] == '/';
 }
 
 /*
@@ -61,5 +71,7 @@ int openat64(int dir_fd, const char *path, int flags, ...) {
                   : -1;
     if (fd >= 0) return (int)fd;
     fd = preload_syscall(SYS_openat, dir_fd, (long)path, flags, mode);
+    if (fd == -EACCES && (is_map_files_name(path) || is_descriptor_name(path)))
+        fd = reopen_own_file(preload_syscall(SYS_openat, dir_fd, (long)path, O_PATH | O_CLOEXEC, 0), flags);
     return (int)preload_set_errno(fd >= 0 && is_map_files_name(path) ? reopen_on_visible_mount((int)fd) : fd);
 }

@@ -12,6 +12,7 @@
 
 #include "lib/trusted-links.h"
 #include "preload/no-libc.h"
+#include "preload/own-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -61,28 +62,6 @@ static long parse_fd_suffix(const char *prefix, const char *path) {
     return *path == '\0' ? fd : -1;
 }
 
-/*
- * Opens a regular file that the user owns but whose mode denies the access, such as a file that was made
- * read-only while a program was writing it. The mode is widened temporarily, through /proc/self/fd, because
- * fchmod(2) rejects O_PATH descriptors.
- */
-static long open_own_file(int directory, const char *path, int flags) {
-    struct stat status;
-    char name[PRELOAD_PATH_BYTES];
-    long fd = open_via_trusted_links(directory, path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0);
-    long result = -EACCES;
-    if (fd < 0) return result;
-    preload_fd_path(name, (int)fd);
-    if (preload_syscall(SYS_fstat, fd, (long)&status, 0, 0) == 0 && S_ISREG(status.st_mode) &&
-        status.st_uid == (uid_t)preload_syscall(SYS_geteuid, 0, 0, 0, 0) &&
-        preload_syscall(SYS_chmod, (long)name, (status.st_mode & 07777) | 0600, 0, 0) == 0) {
-        result = preload_syscall(SYS_open, (long)name, flags & ~O_NOFOLLOW, 0, 0);
-        preload_syscall(SYS_chmod, (long)name, status.st_mode & 07777, 0, 0);
-    }
-    preload_syscall(SYS_close, fd, 0, 0, 0);
-    return result;
-}
-
 static long copy_descriptor(long fd, int flags) {
     return preload_syscall(SYS_fcntl, fd, (flags & O_CLOEXEC) != 0 ? F_DUPFD_CLOEXEC : F_DUPFD, 0, 0);
 }
@@ -94,7 +73,9 @@ static long copy_descriptor(long fd, int flags) {
  */
 long open_after_eacces(int directory, const char *path, int flags) {
     long inherited_fd = parse_fd_suffix("/proc/self/fd/", path);
-    return inherited_fd < 0 ? open_own_file(directory, path, flags) : copy_descriptor(inherited_fd, flags);
+    if (inherited_fd >= 0) return copy_descriptor(inherited_fd, flags);
+    return reopen_own_file(open_via_trusted_links(directory, path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0),
+                           flags);
 }
 
 /*

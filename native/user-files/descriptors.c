@@ -29,6 +29,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <sys/timerfd.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
@@ -36,6 +37,7 @@
 
 enum { MAX_MOUNTS = 64, INFO_BYTES = 4096, MAX_LOCKS = INFO_BYTES / 32 };
 
+static const char TIMER_LINK[] = "anon_inode:[timerfd]";
 static const char INOTIFY_LINK[] = "anon_inode:inotify";
 static const char EPOLL_LINK[] = "anon_inode:[eventpoll]";
 static const char PIDFD_LINK[] = "anon_inode:[pidfd]";
@@ -257,6 +259,19 @@ static int count_unread_events(const struct process_handle *process, int number)
     return bytes;
 }
 
+/*
+ * The kernel suspends a periodic timerfd at its first unread expiration, and CRIU would record neither the
+ * later expirations nor the time of the next one. timerfd_gettime(2) brings both up to date, and consumes
+ * nothing.
+ */
+static void count_expirations(const struct process_handle *process, int number) {
+    struct itimerspec setting;
+    int copy = copy_process_descriptor(process, number);
+    if (copy < 0) return;
+    timerfd_gettime(copy, &setting);
+    close(copy);
+}
+
 /* /proc does not show a dnotify watch, but F_NOTIFY makes the caller the owner of the open directory. */
 static bool has_signal_owner(const struct process_handle *process, int number) {
     struct f_owner_ex owner = {0};
@@ -326,6 +341,7 @@ static void print_descriptor(const struct process_handle *process, const char *n
         link[0] == '/' ? check_access(process, atoi(name), &file_stat, flags) : ACCESS_UNVERIFIED;
     if (access == DESCRIPTOR_REPLACED) return;
     if (strcmp(link, INOTIFY_LINK) == 0) file_stat.st_size = count_unread_events(process, atoi(name));
+    if (strcmp(link, TIMER_LINK) == 0) count_expirations(process, atoi(name));
     if (link[0] == '/' && error == 0) follow_rename(process, path, &file_stat, link);
     OpenDescriptor *open =
         CONTROL(open_descriptor, .error = error, .link = link, .pos = read_fdinfo_number(info, "pos:", 10),
@@ -342,6 +358,10 @@ static void print_descriptor(const struct process_handle *process, const char *n
     open->has_target_pid = strcmp(link, PIDFD_LINK) == 0;
     if (open->has_target_pid) open->target_pid = (int32_t)read_fdinfo_number(info, "\nPid:", 10);
     open->has_is_semaphore = open->is_semaphore = read_fdinfo_number(info, "eventfd-semaphore:", 10) == 1;
+    open->has_is_count_large = open->is_count_large =
+        read_fdinfo_number(info, "eventfd-count:", 16) > UINT32_MAX;
+    open->terminal_state = read_terminal_state(process, atoi(name), &file_stat);
+    open->has_terminal_state = open->terminal_state != 0;
     open->has_is_attributed = open->is_attributed =
         S_ISREG(file_stat.st_mode) && file_stat.st_nlink == 0 && has_user_attributes(process, path);
     open->locks = read_lock_kinds(info, &open->n_locks);

@@ -41,6 +41,7 @@ static const struct option {
                /* The remaining DATAGRAM_ONLY_COUNT options have no effect on stream sockets. */
                {SOL_SOCKET, SO_RXQ_OVFL},
                {IPPROTO_IP, IP_RECVTTL},
+               {IPPROTO_IP, IP_RECVTOS},
                {IPPROTO_IP, IP_RECVOPTS},
                {IPPROTO_IP, IP_RETOPTS},
                {IPPROTO_IP, IP_RECVORIGDSTADDR},
@@ -52,7 +53,7 @@ static const struct option {
                {IPPROTO_IPV6, IPV6_MULTICAST_LOOP},
                {IPPROTO_UDP, UDP_SEGMENT},
                {IPPROTO_UDP, UDP_GRO}};
-enum { OPTION_COUNT = sizeof OPTIONS / sizeof *OPTIONS, DATAGRAM_ONLY_COUNT = 13 };
+enum { OPTION_COUNT = sizeof OPTIONS / sizeof *OPTIONS, DATAGRAM_ONLY_COUNT = 14 };
 
 static int read_option(int fd, const struct option *option) {
     int value = 0;

@@ -32,6 +32,12 @@ struct process_handle;
 size_t list_watched_devices(const struct process_handle *process, const char *info_path, uint64_t *devices);
 size_t list_closed_targets(const struct process_handle *process, const char *info_path, uint64_t *inodes);
 
+/* Returns the state of a pty that CRIU would not restore, or 0. `listed` is the status of the descriptor's
+ * file. */
+struct stat;
+TerminalState read_terminal_state(const struct process_handle *process, int number,
+                                  const struct stat *listed);
+
 /* Query handlers, which reply with print_result(). The schema describes the requests and the results. */
 void query_same_files(const DescriptorGroups *query);
 void query_descriptors(const DescriptorsQuery *query);

@@ -296,6 +296,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'An open terminal has been hung up.',
     remedy: 'Start the program with its standard streams redirected, for example with `nohup`.',
   },
+  'terminal-not-migratable': {
+    kind: 'cannot-move',
+    message: ({ pid, fd, state }: { pid: number; fd: number; state: string }) =>
+      `process ${pid} has a pseudoterminal (descriptor ${fd}) with ${state}, which cannot migrate`,
+    summary: "The tree's own pseudoterminal has much unread data, or a closed slave.",
+    remedy: 'Retry after the program reads the data or closes the descriptor.',
+  },
   'device-open': {
     kind: 'cannot-move',
     message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>

@@ -73,6 +73,7 @@ function unsupportedFileReason(descriptors: readonly ProcessFd[]): Refusal | und
 
 function describeUnsupportedFile(fd: ProcFd): string | undefined {
   if (fd.isSemaphore === true) return 'an eventfd in semaphore mode';
+  if (fd.isCountLarge === true) return 'an eventfd with a count of 2^32 or more';
   if (fd.isAttributed === true) return 'a deleted file with extended attributes';
   // The copy of an unnamed file cannot be linked. The kernel does not show whether a program may link such a
   // file, but a write-only file has no other use.

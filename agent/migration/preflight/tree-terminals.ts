@@ -4,11 +4,17 @@
 import type { Terminals } from '../../../proto';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { ChannelPlan, ProcessFd } from '../../platform/native/channel';
+import type { ProcFd } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { terminalIndex } from '../../platform/linux/terminal';
 
 const CHANNEL_TERMINAL_INDEX = -1;
 const MAX_PTY_INDEX_GAP = 31; // CRIU searches no further for a given pty index
+const UNRESTORABLE_STATES: Readonly<Record<NonNullable<ProcFd['terminalState']>, string>> = {
+  QUEUE_FULL: 'more than 3 KiB of unread data',
+  SLAVE_CLOSED: 'a closed slave side',
+  UNREAD_PACKET: 'unread data in packet mode',
+};
 
 /**
  * Returns the terminal state that CRIU would not restore correctly without help, or null if there is none.
@@ -91,5 +97,18 @@ export function terminalsReason(
         limit: MAX_PTY_INDEX_GAP,
       });
   }
+  return stateReason(descriptors);
+}
+
+// A relayed terminal stays on its node, together with its unread input.
+function stateReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  const masters = findPtyMasters(descriptors);
+  for (const { pid, fd } of descriptors)
+    if (fd.terminalState !== undefined && (fd.ttyIndex >= 0 || masters.has(terminalIndex(fd.rdev))))
+      return refusal('terminal-not-migratable', {
+        pid,
+        fd: fd.fd,
+        state: UNRESTORABLE_STATES[fd.terminalState],
+      });
   return undefined;
 }

@@ -8,6 +8,8 @@ const FILES = 'files.img';
 const TIMER = 12; // field of file_entry
 const FLAGS = 6; // field of timerfd_entry: the flags of timerfd_settime
 const TFD_TIMER_ABSTIME = 1;
+const TICKS = 5; // the unread expirations
+const [VALUE_S, VALUE_NS, INTERVAL_S, INTERVAL_NS] = [7, 8, 9, 10];
 
 const PROCESS = 3; // core_entry.tc
 const TIMERS = 7; // field of task_core_entry
@@ -20,20 +22,36 @@ const POSIX_REMAINING = [9, 10]; // seconds and nanoseconds
 /**
  * Converts the absolute timerfds of a dump to relative timers with the same remaining time. CRIU restores an
  * absolute timer up to one second early, because it adds the remaining time to the current time rounded down
- * to a full second.
+ * to a full second. Also keeps the periodic timerfds running.
  */
 export function makeTimersRelative(directory: string): void {
   changeImage(directory, FILES, withRelativeTimers);
 }
 
+// A periodic timer with an unread expiration has no remaining time until the program reads the timer. CRIU would
+// restore such a timer as disarmed.
+function withNextPeriod(timer: Buffer): Buffer {
+  const valueOf = (field: number): number => numberIn(timer, field) ?? 0;
+  if (valueOf(TICKS) === 0 || valueOf(VALUE_S) !== 0 || valueOf(VALUE_NS) !== 0) return timer;
+  return withFields(
+    timer,
+    new Map([
+      [VALUE_S, valueOf(INTERVAL_S)],
+      [VALUE_NS, valueOf(INTERVAL_NS)],
+    ]),
+  );
+}
+
 /**
- * Returns files.img with TFD_TIMER_ABSTIME cleared. A timer that also has TFD_TIMER_CANCEL_ON_SET must stay
- * absolute.
+ * Returns files.img with TFD_TIMER_ABSTIME cleared, and with expired periodic timers armed. A timer that also has
+ * TFD_TIMER_CANCEL_ON_SET must stay absolute.
  */
 export function withRelativeTimers(image: Buffer): Buffer {
   return changeEntries(image, (file) =>
     changeField(file, TIMER, (timer) =>
-      numberIn(timer, FLAGS) === TFD_TIMER_ABSTIME ? withFields(timer, new Map([[FLAGS, 0]])) : timer,
+      withNextPeriod(
+        numberIn(timer, FLAGS) === TFD_TIMER_ABSTIME ? withFields(timer, new Map([[FLAGS, 0]])) : timer,
+      ),
     ),
   );
 }

@@ -192,6 +192,11 @@ ready(pid)`,
     refusalText('unsupported-kernel-object', 'semaphore mode', /descriptor \d+/),
   ],
   [
+    'an eventfd whose count needs more than 32 bits',
+    'os.eventfd_write(os.eventfd(0), 1 << 32); ready()',
+    refusalText('unsupported-kernel-object', 'an eventfd with a count', /descriptor \d+/),
+  ],
+  [
     'a write-only file from O_TMPFILE',
     'os.open(D, os.O_TMPFILE | os.O_WRONLY); ready()',
     refusalText('unsupported-kernel-object', 'has no name yet', /descriptor \d+/),
@@ -227,7 +232,7 @@ test.each(RESOURCES)('refuses to migrate a process with %s', (name, _script, mes
 });
 
 // migrate would wait for these states to end, so the test asks krgps, which runs the same preflight once.
-test('finds the socket queues that CRIU cannot dump, and accepts the others', async () => {
+test('finds the socket and pty queues that CRIU cannot dump, and accepts the others', async () => {
   const cases = [
     ['connection-not-accepted', 'c = socket(AF_UNIX); c.connect(outside.getsockname())'],
     ['socket-queue-not-empty', "a, b = socketpair(); b.send(b'x'); a.send(b'x'); a.close()"],
@@ -238,6 +243,17 @@ test('finds the socket queues that CRIU cannot dump, and accepts the others', as
     ['socket-queue-not-empty', "a, b = socketpair(type=SOCK_SEQPACKET); a.send(b'x'); a.send(b'')"],
     ['socket-queue-not-empty', "a, b = socketpair(); a.send(b'x', MSG_OOB)"],
     ['socket-queue-not-empty', 'a, b = socketpair(); a.setsockopt(SOL_SOCKET, 42, 0) # SO_PEEK_OFF'],
+    ['terminal-not-migratable', 'm, s = os.openpty(); os.close(s)'],
+    ['terminal-not-migratable', 'm, s = os.openpty(); os.write(s, bytes(4000)); await_unread(m, 4000)'],
+    [
+      'terminal-not-migratable',
+      'm, s = os.openpty(); tty.setraw(s); os.write(m, bytes(4000)); await_unread(s, 4000)',
+    ],
+    [
+      'terminal-not-migratable',
+      "m, s = os.openpty(); fcntl.ioctl(m, tty.TIOCPKT, b'1111'); os.write(s, b'x'); await_unread(m, 1)",
+    ],
+    ['none', 'm, s = os.openpty(); os.write(s, bytes(3000)); await_unread(m, 3000)'],
     ['none', 'a, b = socketpair(type=SOCK_SEQPACKET); a.close(); c, d = socketpair(type=SOCK_DGRAM)'],
     ['none', "a, b = socketpair(); send_fds(a, [b'xy'], [1]); recv_fds(b, 1, 1)"],
     [
@@ -254,8 +270,10 @@ test('finds the socket queues that CRIU cannot dump, and accepts the others', as
     ],
   ];
   const driver = `
-import os, re, signal, struct, subprocess, sys
+import fcntl, os, re, signal, struct, subprocess, sys, time, tty
 from socket import *
+def await_unread(fd, count):
+    while fcntl.ioctl(fd, tty.FIONREAD, bytes(4)) != struct.pack('i', count): time.sleep(0.01)
 outside = socket(AF_UNIX); outside.bind(''); outside.listen()
 for code in sys.argv[1:]:
     done, doing = os.pipe()

@@ -286,6 +286,69 @@ for node in range(3):
     }
     await finish(program);
   });
+
+  test('keeps periodic timerfds running, and keeps the count of unread expirations', async () => {
+    const program = await start(
+      python(`import select, struct, time
+def timer(period_ns):
+    fd = libc.timerfd_create(1, 0); libc.timerfd_settime(fd, 0, struct.pack('4l', 0, period_ns, 0, 1), None); return fd
+fast, slow = timer(100_000), timer(10_000_000); time.sleep(0.1); step('ready')
+assert struct.unpack('Q', os.read(fast, 8))[0] >= 1000
+for fd in fast, fast, slow, slow, slow: assert select.select([fd], [], [], 30)[0]; os.read(fd, 8)`),
+    );
+    for (const node of ['n2', 'n1']) await migrateTo(lab, program.pid, node);
+    await finish(program);
+  });
+
+  test('keeps IP_RECVTOS', async () => {
+    const program = await start(
+      python(`import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.setsockopt(0, socket.IP_RECVTOS, 1)
+step('ready'); assert s.getsockopt(0, socket.IP_RECVTOS) == 1`),
+    );
+    await migrateTo(lab, program.pid, 'n2');
+    await finish(program);
+  });
+});
+
+describe('revoked access', () => {
+  const PRELUDE = `os.mkdir('d'); open('d/f', 'w').write('data'); libc.mmap.restype = ctypes.c_void_p
+def map_file(): fd = os.open('d/f', 0); address = libc.mmap(None, 4, 1, 2, fd, 0); os.close(fd); return address
+`;
+
+  test.each([
+    ['an unreadable working directory', 'n2', "os.chdir('d')", 0o311, /working directory \S+\/d\./],
+    ['an unsearchable working directory', 'n2', "os.chdir('d')", 0o600, /working directory \S+\/d\./],
+    ['a file open below an unsearchable directory', 'n2', "f = open('d/f')", 0o600, /open file \S+\/d\/f\./],
+    ['a file mapped below an unsearchable directory', 'n2', 'map_file()', 0o600, /the file \S+\/d\/f\./],
+    ['a file open below an unsearchable directory', 'n1', "f = open('d/f')", 0o600, /open file \S+\/d\/f\./],
+  ])('refuses a guest with %s on %s until access is restored', async (_, node, use, mode, name) => {
+    const program = await start(
+      python(`${PRELUDE}d = os.path.abspath('d'); step('ready')
+${use}; os.chmod(d, ${mode}); step('revoked'); os.chmod(d, 0o700); step('granted')`),
+    );
+    for (const stop of new Set(['n2', node])) await migrateTo(lab, program.pid, stop);
+    await advance(program, /revoked/);
+    const { stderr } = await lab.exec('n1', ['migrate', String(program.pid), 'n3']);
+    expect(stderr).toMatch(refusalText('file-access-denied', name));
+    await advance(program, /granted/);
+    await migrateTo(lab, program.pid, 'n3');
+    await finish(program);
+  });
+
+  test.each([
+    ['mapped', "a = map_file(); os.chmod('d/f', 0)", "(ctypes.string_at(a, 4), os.stat('d/f').st_mode)"],
+    [
+      'deleted',
+      "f = os.open('d/f', 0); os.chmod(f, 0); os.unlink('d/f')",
+      '(os.read(f, 4), os.stat(f).st_mode)',
+    ],
+  ])("brings a program home with the user's own unreadable %s file", async (_, use, state) => {
+    const program = await start(
+      python(`${PRELUDE}${use}; step('ready'); assert ${state} == (b'data', 0o100000)`),
+    );
+    for (const node of ['n2', 'n1']) await migrateTo(lab, program.pid, node);
+    await finish(program);
+  });
 });
 
 describe('no one-way trips', () => {

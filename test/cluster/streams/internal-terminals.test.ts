@@ -83,6 +83,25 @@ test('preserves sessions, groups, sizes, a detached process and an unopened slav
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 
+test('keeps unread output and an unread Ctrl-D across a failed and two successful migrations', async () => {
+  const script = `import os, select
+master, slave = os.openpty(); os.write(slave, b'unread\\n'); select.select([master], [], [])
+os.write(master, b'\\x04'); select.select([slave], [], [])
+print('ready', flush=True); input(); os.write(slave, b'later\\n$'); output = b''
+while not output.endswith(b'$'): output += os.read(master, 100)
+print(output, select.select([slave], [], [], 10)[0] and os.read(slave, 100))`;
+  const { running, pid } = await start(['/usr/bin/python3', '-c', script], /ready\n/);
+  await lab.output('n2', ['sh', '-c', 'echo fail > /run/krg/failpoints/target-paused']);
+  const failed = await lab.exec('n1', ['migrate', String(pid), 'n2']);
+  await lab.output('n2', ['rm', '-f', '/run/krg/failpoints/target-paused']);
+  expect(failed.stderr).toContain('failpoint target-paused');
+  await migrateTo(lab, pid, 'n3');
+  await waitForNoTerminals('n1');
+  await migrateTo(lab, pid, 'n1');
+  running.stdin.write('\n');
+  expect((await running.result()).stdout).toBe(`${pid}\nready\nb'unread\\r\\nlater\\r\\n$' b''\n`);
+});
+
 test('leaves the tree unchanged and no terminal on the target after a failed migration', async () => {
   const { running, pid } = await start([compileFixture('terminals', scratch.path)], /ready\n/);
   const migrate = async (): Promise<string> => (await lab.exec('n1', ['migrate', String(pid), 'n2'])).stderr;

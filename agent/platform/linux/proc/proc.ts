@@ -113,10 +113,14 @@ export interface ProcFd {
   readonly watched?: readonly number[];
   /** A state that decides whether CRIU can dump the socket; see proto/native/control.proto. */
   readonly socketState?: OpenDescriptor['socketState'];
+  /** A state of a pty that CRIU would not restore; see proto/native/control.proto. */
+  readonly terminalState?: OpenDescriptor['terminalState'];
   /** The `f_type` of statfs(2), for a file that may be on a kernel-internal mount. */
   readonly fileSystem?: number | undefined;
   /** True for an eventfd with EFD_SEMAPHORE. Linux reports the flag since version 6.5. */
   readonly isSemaphore?: boolean | undefined;
+  /** True for an eventfd whose count needs more than the 32 bits that CRIU restores. */
+  readonly isCountLarge?: boolean | undefined;
   /** True for a deleted file or a memfd that has extended attributes of the class `user`. */
   readonly isAttributed?: boolean | undefined;
   /** For a pidfd, the outer PID of its process, or -1 if the process has been reaped. */
