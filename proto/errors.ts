@@ -86,6 +86,7 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
 // Besides directory walks: a monitor such as ps reads /proc, an exiting process loses its main thread first, a
 // watcher is about to read its events, a queue empties, and the next attempt provides for a new socket.
 const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
+  'connection-error-unread',
   'connection-not-accepted',
   'directory-open',
   'directory-walk',

@@ -110,6 +110,7 @@ static SocketState unix_socket_state(int fd) {
     const int events = poll_events(fd), type = read_option(fd, SOL_SOCKET, SO_TYPE);
     const SocketState queue = unix_queue_state(fd, type, events);
     if (queue != 0) return queue;
+    if (type != SOCK_DGRAM && (events & POLLERR) != 0) return SOCKET_STATE__BROKEN;
     /* An unconnected socket reports POLLHUP too. */
     if (type == SOCK_DGRAM || (events & POLLHUP) != 0) return 0;
     return has_queued(fd, SIOCOUTQ) ? SOCKET_STATE__UNIX_SENDING : SOCKET_STATE__UNIX_CONNECTED;
@@ -148,4 +149,6 @@ void inspect_socket(int fd, struct socket_summary *summary) {
      */
     if (info.tcpi_state == TCP_CLOSE && info.tcpi_advmss == 0 && has_port(fd))
         summary->state = SOCKET_STATE__BOUND_PORT;
+    else if (info.tcpi_state == TCP_CLOSE && (poll_events(fd) & POLLERR) != 0)
+        summary->state = SOCKET_STATE__BROKEN;
 }

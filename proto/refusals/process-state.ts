@@ -128,6 +128,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process remembers the device numbers of two directories, as `cp -r` does.',
     remedy: 'Retry later, or use `migrate --force` if the program does nothing of the kind.',
   },
+  'connection-error-unread': {
+    kind: 'busy',
+    message: ({ pid, fd }: { pid: number; fd: number }) =>
+      `process ${pid} has not read the error of a failed connection (descriptor ${fd}), and would see the end of the data instead`,
+    summary: 'A connection was reset or refused, and the program has not noticed yet.',
+    remedy: 'Retry later, or use `migrate --force` if the program no longer needs the connection.',
+  },
   'uses-dnotify': {
     kind: 'cannot-move',
     message: ({ pid, fd, path }: { pid: number; fd: number; path: string }) =>

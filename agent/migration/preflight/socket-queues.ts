@@ -3,7 +3,7 @@
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import type { UnixSockets } from '../../platform/linux/sockets';
-import type { ProcessFd } from '../../platform/native/channel';
+import type { ChannelPlan, ProcessFd } from '../../platform/native/channel';
 import { isSocket } from './plan-descriptors';
 
 const UNDUMPABLE_CONTENTS: Readonly<Partial<Record<NonNullable<ProcFd['socketState']>, string>>> = {
@@ -37,11 +37,27 @@ export function queueContentsReason(descriptors: readonly ProcessFd[]): Refusal 
   return undefined;
 }
 
+/**
+ * Returns a refusal for the first connection whose error the program has not read yet. CRIU drops the error, so
+ * the program would take a reset for the end of the data. A relayed socket stays on its node with its error.
+ */
+export function brokenConnectionReason(
+  descriptors: readonly ProcessFd[],
+  channels: readonly Pick<ChannelPlan, 'key'>[],
+): Refusal | undefined {
+  const broken = descriptors.find(
+    ({ fd }) => fd.socketState === 'BROKEN' && !channels.some(({ key }) => key === fd.link),
+  );
+  return broken && refusal('connection-error-unread', { pid: broken.pid, fd: broken.fd.fd });
+}
+
 // CRIU preserves an unaccepted Unix connection only if the client has sent nothing, and both the client and the
 // listener are in the tree. The kernel names no peer for such a client, so the two sides can only be counted.
 function findUnaccepted(sockets: readonly ProcessFd[], unix: UnixSockets): ProcessFd | undefined {
   const pendingOf = ({ fd }: ProcessFd): number => unix.get(fd.inode)?.pendingConnections ?? 0;
-  const clients = sockets.filter(({ fd }) => fd.socketState !== undefined && unix.get(fd.inode)?.peer === 0);
+  const clients = sockets.filter(
+    ({ fd }) => fd.socketState !== undefined && fd.socketState !== 'BROKEN' && unix.get(fd.inode)?.peer === 0,
+  );
   const listeners = sockets.filter(
     (item) => unix.get(item.fd.inode)?.isListening === true && pendingOf(item) > 0,
   );

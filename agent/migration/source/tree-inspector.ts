@@ -177,8 +177,8 @@ export class TreeInspector {
    * or could not return.
    */
   whyUnsafe(root: NodeProcess, facts: TreeFacts): Refusal | undefined {
-    const oneWayReason = nonDumpableReason(facts.processes, facts.user);
-    if (oneWayReason !== undefined) return oneWayReason;
+    const reason = nonDumpableReason(facts.processes, facts.user) ?? facts.brokenConnection;
+    if (reason !== undefined) return reason;
     const carried = this.agent.guests.get(root.pid)?.record.openDirectories;
     if (facts.directories.length === 0) return unsafePointReason(facts, carried);
     const isServed = sandboxOf(this.agent, root)?.hasFiles === true;

@@ -406,3 +406,25 @@ os.write(w, b'x'); assert poll.poll() == [(r, select.EPOLLIN)]; os.write(stopper
     await finish(program);
   });
 });
+
+test.each([
+  [
+    'TCP',
+    `listener = socket.create_server(("127.0.0.1", 0))
+ours = socket.create_connection(listener.getsockname()); theirs, _ = listener.accept(); listener.close()`,
+  ],
+  ['Unix', 'ours, theirs = socket.socketpair()'],
+])('migrates a program only after it has read the error of a %s connection', async (_, connect) => {
+  const program = await start(
+    python(`import select, socket
+${connect}
+ours.send(b"unread"); select.select([theirs], [], []); theirs.close(); select.select([ours], [], [])
+step("ready")
+try: ours.recv(1)
+except ConnectionResetError: step("reset")`),
+  );
+  expect(await refusalOf(program, 'n2')).toMatch(refusalText('connection-error-unread', 'end of the data'));
+  await advance(program, /reset/);
+  await migrateTo(lab, program.pid, 'n2');
+  await finish(program);
+});
