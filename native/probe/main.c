@@ -12,6 +12,7 @@
  */
 #include "lib/cgroup-files.h"
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 #include "lib/text-files.h"
 
 #include <fcntl.h>
@@ -41,7 +42,7 @@ _Noreturn static void run_probe(const char *cgroup, const char *marker, const ch
     if (join_cgroup(cgroup) != 0) die(EXIT_REFUSED, "cannot join %s: %m", cgroup);
     for (int fd = 0; fd <= STDERR_FILENO; fd++) dup2(null_fd, fd);
     /* Closes the pipe on which the parent waits, and any descriptor inherited by accident. */
-    for (int fd = STDERR_FILENO + 1; fd <= null_fd; fd++) close(fd);
+    close_range(STDERR_FILENO + 1, ~0U, 0);
     while (access(marker, F_OK) != 0) usleep(POLL_INTERVAL_US);
     if (!is_filled_with(memory, PATTERN)) exit(EXIT_MEMORY_LOST);
     exit(is_filled_with(memory + RANGE_BYTES, 0) ? 0 : EXIT_RANGE_NOT_HIDDEN);

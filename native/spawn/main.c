@@ -8,6 +8,7 @@
  */
 #include "lib/control.h"
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -184,6 +185,8 @@ int main(void) {
     program_name = "krg-spawn";
     if (fcntl(AGENT_FD, F_SETFD, FD_CLOEXEC) != 0)
         die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
+    /* On some machines, Node.js holds /dev/urandom open without close-on-exec. */
+    close_at_exec_from(AGENT_FD);
     sigemptyset(&watched);
     sigaddset(&watched, SIGCHLD);
     sigprocmask(SIG_BLOCK, &watched, NULL);
