@@ -24,7 +24,7 @@ async function waitForOutput(machine: VirtualMachine, command: string, pattern: 
 const asAlice = (command: string): string =>
   `cd /home/alice; setpriv --reuid alice --regid alice --init-groups ${command}`;
 const nodesOf = (pids: readonly string[]): string =>
-  `krgps --no-headers -o node -p ${pids.join(',')} | xargs`;
+  `krgps --no-headers -o node -p ${pids.join(',')} 2>/dev/null | xargs`;
 const countLines = async (n1: VirtualMachine, file: string): Promise<number> =>
   Number(await n1.run(`wc -l </home/alice/${file}`));
 
@@ -59,7 +59,7 @@ async function suspendAndResume(n1: VirtualMachine, n2: VirtualMachine): Promise
 
   await n2.run('systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1 systemctl suspend');
   await n2.waitUntilSuspended(STEP_TIMEOUT_MS);
-  await waitForOutput(n1, 'krgadm log', /n2 (is|was) (declared )?dead/);
+  await waitForOutput(n1, 'krgadm log', /n2 is declared dead/);
   expect(await n1.run(nodesOf(pids))).toBe('n1 n1');
   for (const file of GUESTS) await expectProgress(n1, file);
 

@@ -105,12 +105,8 @@ export function permittedHarm(job: JobSpec, nodes: ReadonlySet<string>, { verb, 
       return nodes.has(node) ? loss : [];
     case 'kill':
       return harmOfKill(node, role, nodes, loss);
-    case 'oom':
-      return job.survives ? loss : [];
-    case 'partition':
-      return job.survives && mayCauseFailover(nodes, args) ? ['reset'] : [];
     default:
-      return [];
+      return job.survives && mayCauseFailover(nodes, verb, args) ? ['reset'] : [];
   }
 }
 
@@ -123,8 +119,10 @@ function harmOfKill(node: string, role: string, nodes: ReadonlySet<string>, loss
 
 function mayCauseFailover(
   nodes: ReadonlySet<string>,
+  verb: Action['verb'],
   [from = '', to = '', seconds]: Action['args'],
 ): boolean {
+  if (verb !== 'partition') return verb === 'oom';
   return Number(seconds) >= MIN_FAILOVER_S && [from, to].some((node) => node !== HOME && nodes.has(node));
 }
 
