@@ -91,7 +91,10 @@ export class Restarts {
    * user can stop the CRIU process that reads the copy, and so keep the copy on disk.
    */
   private readonly restartingUids = new Set<number>();
-  /** Returns the path at which krg-restart records that it has restored a job, if the checkpoint is a job's. Set by `Jobs`. */
+  /**
+   * Returns the path at which krg-restart records a successful restore, or undefined unless the checkpoint
+   * belongs to a job that awaits a restart. Set by `Jobs`.
+   */
   restoreMarkOf: (checkpoint: StoredCheckpoint) => string | undefined = () => undefined;
 
   constructor(

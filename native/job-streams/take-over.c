@@ -1,6 +1,6 @@
 /*
- * Takes over the unread output of a job's previous run. A job that krg has restarted can be lost again before
- * anybody has attached to the job. The previous krg-job-streams then still holds that run's output. The new
+ * Takes over the unread output of a job's previous run. A restarted job can be lost again before its user
+ * runs `krgadm attach`. The previous krg-job-streams then still holds the unread output. The new
  * holder attaches as a client, and moves the output to the start of the new streams.
  */
 #include "job-streams/job.h"

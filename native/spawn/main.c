@@ -185,7 +185,7 @@ int main(void) {
     program_name = "krg-spawn";
     if (fcntl(AGENT_FD, F_SETFD, FD_CLOEXEC) != 0)
         die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
-    /* On some machines, Node.js holds /dev/urandom open without close-on-exec. */
+    /* The agent can have descriptors without close-on-exec, such as one for /dev/urandom. */
     close_at_exec_from(AGENT_FD);
     sigemptyset(&watched);
     sigaddset(&watched, SIGCHLD);

@@ -4,6 +4,8 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import {
   isRestartInProgress,
   makeJobsRunDirectory,
@@ -183,3 +185,24 @@ test.each([
   },
   60_000,
 );
+
+test('reports unread output that does not fit into the streams of the restarted job', async () => {
+  const startHolder = (kinds: string, script: string) => {
+    const args = [
+      `socket=${join(scratch.path, 'socket')}`,
+      'uid=0',
+      `streams=${kinds}`,
+      '--',
+      '/bin/sh',
+      '-c',
+      script,
+    ];
+    return spawn('timeout', ['-s', 'KILL', '50', HOLDER, ...args], {
+      stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
+    });
+  };
+  await once(startHolder('none,pipe,none', 'head -c 1000000 /dev/zero; echo >&3').stdio[3] as never, 'data');
+  // A terminal buffers much less than a pipe.
+  const report = await text(startHolder('none,tty,none', 'true').stdio[3] as Readable);
+  expect(report).toMatch(/\d+ bytes of the previous run's unread output did not fit/);
+}, 60_000);

@@ -460,9 +460,9 @@ export class Jobs {
     return readRestoreMark(this.agent.config.paths.run, record) !== undefined;
   }
 
-  // Detects a restart for which this agent is not waiting, because an earlier agent or a person began the restart. The
-  // restored job may have ended already. Another user can take the job's PID, and must neither end the job
-  // nor add checkpoints to the job.
+  // Detects a restart for which this agent is not waiting, because an earlier agent or a person started the
+  // restart. The restored job may have ended already. Another user can take the job's PID, and must neither end
+  // the job nor add checkpoints to the job.
   private async detectRestart(job: Job): Promise<void> {
     const { pid, uid } = job.record;
     if (this.lastServedMs.get(uid) === Infinity) return;
@@ -472,8 +472,8 @@ export class Jobs {
     if (isOwned || readStat(pid)?.startTicks !== startTicks) await this.markRunning(job, startTicks);
   }
 
-  // Returns the path of the restore mark if a restart, automatic or manual, brings a dead job back. The job's user
-  // may also restart a checkpoint that the user has taken of the job.
+  // Returns the path of the restore mark if the checkpoint belongs to a job that awaits a restart. Both the job's
+  // periodic checkpoints and its user's manual checkpoints count.
   private restoreMarkOf({
     directory,
     manifest: { pid, uid, capabilities },

@@ -42,10 +42,11 @@ export async function superviseDump<T>(
 }
 
 /**
- * Like `superviseDump`, for a tree whose dump an earlier agent has begun. Call when that dump's CRIU has exited,
- * and before the rollback. CRIU thaws the cgroup for the dump, so a CRIU that has died leaves the cgroup thawed.
+ * Reports a job as lost if CRIU died in a dump that an earlier agent started, and the job has ended. Call after
+ * CRIU has exited, and before the rollback. CRIU thaws the cgroup for the dump, so a dead CRIU leaves the cgroup
+ * thawed.
  *
- * The job has then run unobserved, and may have finished. A job at home therefore waits for a person's decision.
+ * The job may have finished normally while no agent ran. A job at home therefore does not restart automatically.
  */
 export async function checkUnsupervisedDump(agent: Dependencies, tree: FrozenTree): Promise<void> {
   if (tree.record.processes.length > 0 && !Cgroups.isFrozenItself(tree.freezeCgroup))

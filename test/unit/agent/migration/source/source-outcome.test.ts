@@ -35,3 +35,15 @@ test('leaves a tree to the in-doubt resolver if the rollback fails', async () =>
   expect(forget).not.toHaveBeenCalled();
   expect(tree.phase).toBe('in-doubt');
 });
+
+test.each([
+  ['rolls back a tree that this agent froze', false, { rollbacks: 1, nextQueryMs: 2000 }],
+  ["leaves an earlier agent's tree to the in-doubt resolver", true, { rollbacks: 0, nextQueryMs: 0 }],
+])('Thaw %s', async (_, isAdopted, expected) => {
+  const ref = { pid: 70_000, generation: 1, migrationId: 5 };
+  const tree = { record: ref, phase: 'in-doubt', isAdopted, nextQueryMs: 2000 };
+  const outcome = new SourceOutcome({} as never, { get: () => tree } as never, {} as never);
+  const rollBack = jest.spyOn(outcome, 'rollBack').mockResolvedValue();
+  await outcome.thaw(ref);
+  expect({ rollbacks: rollBack.mock.calls.length, nextQueryMs: tree.nextQueryMs }).toEqual(expected);
+});
