@@ -102,8 +102,17 @@ export const CHECKPOINT_REFUSALS = {
   },
   'job-lost': {
     kind: 'failed',
-    message: ({ node, reason }: { node: string; reason: string; directory: string }) =>
-      `the job was lost on ${node} (${reason}), and its parent has seen it killed`,
+    message: ({
+      node,
+      reason,
+      obstacle,
+    }: {
+      node: string;
+      reason: string;
+      obstacle: string;
+      directory: string;
+    }) =>
+      `the job was lost on ${node} (${reason}), and its parent has seen it killed. The restart is not automatic, because ${obstacle}`,
     advice: ({ directory }: { directory: string }) =>
       `The checkpoints are kept. Check the job's files, which are not rolled back, and run \`restart ${directory}\` as root.`,
     summary:

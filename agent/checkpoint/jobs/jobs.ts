@@ -123,7 +123,7 @@ interface Job {
 interface JobsDeps {
   readonly checkpoints: Pick<Checkpoints, 'checkpointAtHome'>;
   readonly restarts: Pick<Restarts, 'prepare' | 'restoreMarkOf'>;
-  readonly frozenTrees: Pick<FrozenTrees, 'containsProcess'>;
+  readonly frozenTrees: Pick<FrozenTrees, 'containsProcess' | 'isInFreezer'>;
   readonly capabilities: CapabilityStore;
   readonly treeInspector: TreeInspector;
   readonly requests: CapabilityChanger;
@@ -150,6 +150,18 @@ function deathTimeOf({ record, loss }: Job): number {
 function isUndoLogCheckpointDue({ isUndoLogFull, state, plan, lastCheckpointMs, record }: Job): boolean {
   const hasRunEnough = Date.now() - lastCheckpointMs > MIN_RUNTIME_PER_DOWNTIME * record.costMs;
   return isUndoLogFull === true && state === 'running' && plan.failures === 0 && hasRunEnough;
+}
+
+// Returns why only a person may restart a lost job, or undefined if krg may restart the job.
+function restartObstacleOf(
+  loss: LossRecord,
+  isRoots: boolean,
+  cgroup: string | undefined,
+): string | undefined {
+  if (loss.wasKilled === true) return 'the job might be killed again';
+  if (loss.isRerun === true) return "the job's command has been started again";
+  if (isRoots) return 'the job has the credentials of root';
+  return cgroup === undefined || existsSync(cgroup) ? undefined : `the job's cgroup ${cgroup} is gone`;
 }
 
 function markPending(job: Job): void {
@@ -290,8 +302,8 @@ export class Jobs {
     if (this.jobs.has(pid)) return;
     const { bootId } = this;
     const id = `${bootId}.${startTicks}.${pid}`;
-    const record = { id, pid, comm, uid, bootId, startTicks };
-    this.add({ ...record, costMs: INITIAL_COST_ESTIMATE_MS }, FIRST_CHECKPOINT_DELAY_MS);
+    const record = { id, pid, comm, uid, bootId, startTicks, costMs: INITIAL_COST_ESTIMATE_MS };
+    this.add(this.withCurrentCgroup(record), FIRST_CHECKPOINT_DELAY_MS);
   }
 
   private intervalMs({ costMs }: JobRecord): number {
@@ -492,8 +504,7 @@ export class Jobs {
     const { agent } = this;
     job.state = 'checkpointing';
     job.isUndoLogFull = false;
-    if (this.isProcessAlive(job))
-      job.record = { ...job.record, cgroup: agent.cgroups.recordParentOf(job.record.pid) };
+    if (this.isProcessAlive(job)) job.record = this.withCurrentCgroup(job.record);
     const result = await checkpointJob(agent, this.deps.checkpoints, this.store, job.record);
     if (!result.ok) {
       const { code, kind, message } = result.error;
@@ -508,6 +519,13 @@ export class Jobs {
     await this.refreshCheckpointInfo(record);
     this.reschedule(job, 'saved', note);
     if (isFirst) this.journalFirstCheckpoint(job, downtimeMs);
+  }
+
+  // The freezer cgroup of a migration exists only briefly, so a job could not restart there.
+  private withCurrentCgroup(record: JobRecord): JobRecord {
+    return this.deps.frozenTrees.isInFreezer(record.pid)
+      ? record
+      : { ...record, cgroup: this.agent.cgroups.recordParentOf(record.pid) };
   }
 
   private journalFirstCheckpoint({ record: { pid, comm }, plan, sizeBytes }: Job, downtimeMs: number): void {
@@ -615,31 +633,33 @@ export class Jobs {
     return bootId === this.bootId ? cgroup : undefined;
   }
 
-  // Reports a lost job that only a person may restart: a job of root's, a job whose cgroup is gone, a killed
-  // job, or a job whose command runs again because the parent has seen the job die.
+  // Reports a lost job that only a person may restart. The parent has seen the job die, and may have run the
+  // command again.
   private async needsDecision(job: Job, checkpoints: readonly StoredCheckpoint[]): Promise<boolean> {
     if (job.loss === undefined) return false;
     await job.fencing;
     if (job.loss.isRerun !== true && (await this.isRerun(job, job.loss)))
       this.markLost(job, { ...job.loss, isRerun: true });
-    const cgroup = this.restartCgroupOf(job.record);
-    const mayRestart =
-      checkpoints.at(-1)?.manifest.user !== null && (cgroup === undefined || existsSync(cgroup));
-    if (job.loss.isRerun !== true && job.loss.wasKilled !== true && mayRestart) return false;
+    const isRoots = checkpoints.at(-1)?.manifest.user === null;
+    const obstacle = restartObstacleOf(job.loss, isRoots, this.restartCgroupOf(job.record));
+    if (obstacle === undefined) return false;
     const directory = join(this.store.directoryOf(job.record), String(job.record.pid));
-    this.recordFailure(job, refusal('job-lost', { ...job.loss, directory }));
+    this.recordFailure(job, refusal('job-lost', { ...job.loss, obstacle, directory }));
     return true;
   }
 
-  private async isRerun({ checkpointUid, command }: Job, { timeMs = 0 }: LossRecord): Promise<boolean> {
+  private async isRerun(
+    { checkpointUid, command, members }: Job,
+    { timeMs = 0 }: LossRecord,
+  ): Promise<boolean> {
     const { files, table } = this.agent;
     table.refresh();
-    const newer = table
-      .all()
-      .filter(
-        ({ uid, stat }) =>
-          uid === checkpointUid && startedMs(stat.startTicks) >= timeMs - START_TIME_TOLERANCE_MS,
-      );
+    const newer = table.all().filter(
+      ({ pid, uid, stat }) =>
+        !members.includes(pid) && // the lost copy may still be exiting
+        uid === checkpointUid &&
+        startedMs(stat.startTicks) >= timeMs - START_TIME_TOLERANCE_MS,
+    );
     return (await files.procMemory.arguments(newer)).some((args) => args.join(' ') === command);
   }
 

@@ -319,6 +319,12 @@ export class FrozenTrees {
     );
   }
 
+  /** Returns whether a process is in the freezer cgroup of a tree instead of its usual cgroup. */
+  isInFreezer(outerPid: number): boolean {
+    const path = this.cgroups.pathOf(outerPid);
+    return this.all().some((tree) => path === tree.freezeCgroup || path === this.nestedFreezerPath(tree));
+  }
+
   /**
    * Returns the cgroups to which frozen processes will return. These cgroups must not be removed even if they
    * are empty.

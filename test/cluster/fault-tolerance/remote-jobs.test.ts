@@ -145,7 +145,16 @@ test("restarts a user's job in its cgroup when it is lost at home, and again whe
       60_000,
     );
   await eventually(jobs, ([job]) => job?.pid === pid && job.checkpointAgeMs > 0, 60_000);
-  await migrateTo(lab, pid, 'n2');
+  // A checkpoint that falls due during a migration must not record the freezer as the job's cgroup.
+  const failpoint = '/run/krg/failpoints/source-frozen';
+  await runInNode(`echo pause > ${failpoint}`);
+  const migration = migrateTo(lab, pid, 'n2');
+  await runInNode(`until [ -e ${failpoint}.reached ]; do sleep 0.1; done`);
+  const recordFile = `/run/krg/lib/jobs/*.${pid}/job.json`;
+  await runInNode(`touch /srv/jobs/frozen; until [ ${recordFile} -nt /srv/jobs/frozen ]; do sleep 0.1; done`);
+  const recordWhileFrozen = await runInNode(`cat ${recordFile}; rm ${failpoint}`);
+  await migration;
+  expect(recordWhileFrozen).toContain('/limited"');
   await migrateTo(lab, pid, 'n1');
   await runInNode(killShim(pid));
   await waitForRestart('n1');
