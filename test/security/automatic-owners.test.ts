@@ -33,7 +33,7 @@ test.each([
 ])(
   'does not migrate a chosen program that has become %s',
   async (_case, mode, optIn, uid, reason) => {
-    const failpoint = `/proc/${lab.initPid('n1')}/root/run/krg/failpoints/requester-reserved`;
+    const failpoint = `/proc/${lab.initPid('n1')}/root/run/krg/failpoints/migration-chosen`;
     const signal = `/var/tmp/become-${uid}`;
     const becomeUser = `${SUDO} --reuid ${uid} --regid ${uid} --clear-groups`;
     const script = `${optIn}; echo $$; until [ -e ${signal} ]; do :; done

@@ -10,7 +10,7 @@ import { refusalIn, toRefusalMessage } from '../../cluster/rpc/peer-client';
 
 /** The services that perform a migration and receive its outcome. */
 export interface MigrationExecutorDeps {
-  readonly context: Pick<ClusterContext, 'log' | 'peers'>;
+  readonly context: Pick<ClusterContext, 'failpoints' | 'log' | 'peers'>;
   readonly balancer: Pick<Balancer, 'onMigrationFinished' | 'reservations'>;
   readonly requests: { migrate(request: MigrateRequest__Output): Promise<MigrateReply> };
   /** Receives the downtime of each successful migration. */
@@ -24,6 +24,7 @@ export async function executeMigrationDecision(
   { pid, target, limitRunnable, forFiles = false }: MigrateDecision,
 ): Promise<void> {
   const deferral = whyDeferred?.(pid);
+  await context.failpoints.trigger('migration-chosen');
   const reply: MigrateReply =
     deferral !== undefined
       ? { refusal: toRefusalMessage(deferral) }

@@ -122,7 +122,13 @@ describe('addresses', () => {
   }, 180_000);
 
   test('a node with two new addresses is not shown as online until the administrator chooses one', async () => {
-    await setAddresses('n3', 31, 32);
+    // The agent would adopt the first new address if that address were the only one for a moment.
+    await shell(
+      'n3',
+      `echo 1 >/proc/sys/net/ipv4/conf/eth0/promote_secondaries &&
+      ip addr add 10.77.0.31/24 dev eth0 && ip addr add 10.77.0.32/24 dev eth0 &&
+      ip addr del 10.77.0.12/24 dev eth0`,
+    );
     await waitForOnline(NODES, '1 n1 .1, 2 n2 .3');
     await expectRefusal('n3', 'address', 'own-address-lost', '10.77.0.31, 10.77.0.32');
     expect(await doctorLevel('n3', 'address')).toBe('failure');

@@ -91,6 +91,7 @@ test('blocks the writer and bounds buffering when the reader behind a migrated p
 const UNREAD_TERMINAL = `import os, pty, sys
 pid, master = pty.fork()
 if pid == 0: os.execvp("yes", ["yes"])
+while open("/proc/%d/comm" % pid).read() != "yes\\n": pass
 open(sys.argv[1], "w").write("%d\\n" % pid)
 os.waitpid(pid, 0)`;
 

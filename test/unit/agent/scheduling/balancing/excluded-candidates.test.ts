@@ -21,7 +21,7 @@ test('a krgrun that is launching its command is not a candidate', () => {
 test('a migration that the memory guard defers fails as busy, and is never requested', async () => {
   const [migrate, onMigrationFinished] = [jest.fn(), jest.fn()];
   const deps = {
-    context: { log: { warn: jest.fn() }, peers: { name: String } },
+    context: { failpoints: { trigger: jest.fn() }, log: { warn: jest.fn() }, peers: { name: String } },
     balancer: { onMigrationFinished, reservations: { rejections: { store: jest.fn() } } },
     requests: { migrate },
     whyDeferred: () => refusal('memory-guard-active', { node: 'n1' }),
