@@ -93,7 +93,7 @@ time.sleep(60)`;
   const [address = '', slave, device] = output.split(' ');
   const outerPid = child.pid ?? 0;
   expect(await files.terminal(outerPid, Number(slave))).toMatch(/^0:0:0:0:[0-9a-f]{72}$/);
-  await expect(files.terminal(outerPid, Number(device))).rejects.toThrow('is no longer a terminal');
+  expect(await files.terminal(outerPid, Number(device))).toBeUndefined();
   expect(
     await files.readTimespecs([
       { outerPid, address: BigInt(address) },

@@ -26,6 +26,7 @@ import {
   refused,
   withContext,
   type Refusal,
+  type RefusalCode,
 } from '../../../proto/errors';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { sandboxOf } from '../trees/tree-sandbox';
@@ -85,6 +86,7 @@ type Dependencies = Pick<
   | 'config'
   | 'criuHealth'
   | 'fileServers'
+  | 'failpoints'
   | 'files'
   | 'guestNamespace'
   | 'guests'
@@ -95,7 +97,14 @@ type Dependencies = Pick<
 >;
 
 const GLOBAL_MUTEX_KEY = 0; // the only key, so that calls of `quickCheck` run one at a time
-const MAX_SOCKET_SCANS = 10; // Retries for a program that opens and closes sockets during the scan.
+// The scan of a running tree is no snapshot. These refusals also arise if a process forks, connects or closes a
+// descriptor between two steps of the scan.
+const SCAN_RACE_CODES: ReadonlySet<string | undefined> = new Set<RefusalCode>([
+  'connected-to-local-process',
+  'terminal-hung-up',
+  'unknown-socket',
+]);
+const MAX_SCANS = 10;
 const NOBODY_UID = 65_534; // Fallback for a process whose UID cannot be read. Must not be root.
 
 /** What is known about the tree's destination. See `PreflightContext` for the fields. */
@@ -136,6 +145,13 @@ export class TreeInspector {
    * not freeze the tree.
    */
   async describe(ref: TreeRef__Output): Promise<Result<TreeDescription>> {
+    for (let scan = 1; ; scan++) {
+      const result = await this.scanAndDescribe(ref);
+      if (result.ok || scan === MAX_SCANS || !SCAN_RACE_CODES.has(result.error.code)) return result;
+    }
+  }
+
+  private async scanAndDescribe(ref: TreeRef__Output): Promise<Result<TreeDescription>> {
     // First, because a pending self-test takes long enough for the facts about the tree to become stale.
     const { obstacle: criuObstacle } = await this.agent.criuHealth.check();
     this.agent.table.refreshChanged();
@@ -146,7 +162,8 @@ export class TreeInspector {
     if (arrivalReason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, arrivalReason));
     const blockedReason = this.whyFrozenOrInJob(root);
     if (blockedReason !== undefined) return refused(blockedReason);
-    const { facts, lock: lockObstacle } = await this.factsWithLocks(root, await this.scanFacts(root));
+    const { facts, lock: lockObstacle } = await this.factsWithLocks(root, await this.facts(root));
+    await this.agent.failpoints.trigger('source-scanned');
     const reason = facts.reason ?? (await this.whyAccessRevoked(root, facts));
     if (reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, reason));
     const blocker = ptraceRefusalReason(false) ?? criuObstacle;
@@ -163,13 +180,6 @@ export class TreeInspector {
     } catch (error) {
       return { ok: false, error: failure(`${ref.pid} (${root.stat.comm}) cannot migrate`, error) };
     }
-  }
-
-  private async scanFacts(root: NodeProcess): Promise<TreeFacts> {
-    let facts = await this.facts(root);
-    for (let scan = 1; scan < MAX_SOCKET_SCANS && facts.reason?.code === 'unknown-socket'; scan++)
-      facts = await this.facts(root);
-    return facts;
   }
 
   /**
@@ -653,10 +663,10 @@ export class TreeInspector {
       facts.channels.map(async (channel) => ({
         ...channel,
         key: channel.restoreKey,
-        tty:
-          channel.kind === 'tty'
-            ? await this.agent.files.terminal(this.agent.table.byPid(channel.pid)?.outerPid ?? 0, channel.fd)
-            : '',
+        tty: await this.agent.files.channelTerminal(
+          this.agent.table.byPid(channel.pid)?.outerPid ?? 0,
+          channel,
+        ),
       })),
     );
     const closedChannels = knownChannels.filter(

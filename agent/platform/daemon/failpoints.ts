@@ -24,6 +24,8 @@ export type Failpoint =
   | 'launch-committed'
   | 'launch-done'
   | 'requester-reserved'
+  | 'migration-chosen'
+  | 'source-scanned'
   | 'source-round'
   | 'source-detaching'
   | 'source-frozen'

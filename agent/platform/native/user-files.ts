@@ -20,6 +20,7 @@ import {
   type PathsQuery,
   type SocketFilesQuery,
 } from './control';
+import type { ChannelPlan } from './channel';
 import { encodeFrame, FRAME, FrameReader, type Frame } from './frames';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 import { ProcMemoryReader, type MemoryFile } from './proc-memory-reader';
@@ -209,9 +210,9 @@ export class UserFiles {
 
   /**
    * Returns the window size and termios of the terminal behind a descriptor, formatted for `Channel.tty` in
-   * proto/peer.proto. Rejects if the descriptor is not a terminal.
+   * proto/peer.proto. Returns undefined if the descriptor is closed, has been hung up or is not a terminal.
    */
-  async terminal(outerPid: number, fd: number): Promise<string> {
+  async terminal(outerPid: number, fd: number): Promise<string | undefined> {
     const request = encodeControl('DescriptorRef', { outerPid, fd });
     const [settings] = await this.query(
       FRAME.queryTerminal,
@@ -219,9 +220,20 @@ export class UserFiles {
       'TerminalSettings',
       uidOf({ outerPid }),
     );
-    if (settings === undefined) throw new Error(`descriptor ${fd} is no longer a terminal`);
+    if (settings === undefined) return undefined;
     const { rows, columns, xPixels, yPixels } = settings.size;
     return [rows, columns, xPixels, yPixels, settings.termios.toString('hex')].join(':');
+  }
+
+  /**
+   * Returns the value of `Channel.tty` for a channel of the process `outerPid`.
+   *
+   * @throws {RefusalError} if the channel's terminal has been closed or hung up
+   */
+  async channelTerminal(outerPid: number, { kind, pid, fd, path }: ChannelPlan): Promise<string> {
+    const settings = kind === 'tty' ? await this.terminal(outerPid, fd) : '';
+    if (settings === undefined) throw new RefusalError(refusal('terminal-hung-up', { pid, fd, path }));
+    return settings;
   }
 
   /**

@@ -232,7 +232,7 @@ export async function describeLaunch(
       facts.channels.map(async (channel) => ({
         ...channel,
         key: channel.restoreKey,
-        tty: channel.kind === 'tty' ? await agent.files.terminal(outerPid, channel.fd) : '',
+        tty: await agent.files.channelTerminal(outerPid, channel),
       })),
     ),
     files: [

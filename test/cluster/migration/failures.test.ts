@@ -188,3 +188,30 @@ test('kills a CRIU that hangs after the restored process is killed, and resumes 
     scratch.remove();
   }
 }, 120_000);
+
+// The child has a terminal whose master stays with the parent, and closes the terminal after a line of input.
+const CLOSES_TERMINAL = `import os, sys
+master, slave = os.openpty()
+if os.fork() > 0: os.close(slave); os.wait(); sys.exit()
+os.close(master); print(os.getpid(), flush=True)
+input(); os.close(slave); print('closed', flush=True); print(input())`;
+
+test('migrates a program that closes a descriptor during the preflight', async () => {
+  const crashLab = new CrashLab({ scratch: 'everywhere' });
+  try {
+    await crashLab.ensureReady();
+    const running = crashLab.lab.spawn('n1', ['/usr/bin/python3', '-c', CLOSES_TERMINAL]);
+    const pid = (await running.waitForOutput(/^(\d+)\n/))[1] ?? '';
+    crashLab.arm('n1', 'source-scanned');
+    const migration = crashLab.lab.exec('n1', ['migrate', pid, 'n2']);
+    await eventually(() => Promise.resolve(crashLab.isReached('n1', 'source-scanned')), Boolean);
+    running.stdin.write('close\n');
+    await running.waitForOutput(/closed/);
+    crashLab.releaseAll();
+    expect(await migration).toMatchObject({ code: 0, stderr: '' });
+    running.stdin.end('continued\n');
+    expect((await running.result()).stdout).toBe(`${pid}\nclosed\ncontinued\n`);
+  } finally {
+    await crashLab.stop();
+  }
+}, 120_000);
