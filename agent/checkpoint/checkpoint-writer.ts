@@ -50,6 +50,9 @@ import {
   describeFrozenProcesses,
   checkCanFreeze,
 } from '../migration/source/freeze-tree';
+import { isIdleSocket } from '../migration/preflight/plan-descriptors';
+import { repeatRacedScan } from '../migration/preflight/scan-races';
+import { brokenConnectionReason } from '../migration/preflight/socket-queues';
 import { createCheckpointLockFinder, servedLockReason } from '../migration/source/file-locks';
 import { disconnectSyslog, socketsAfterRestart } from '../migration/source/socket-handover';
 import type { FrozenTree, FrozenTrees } from '../migration/source/frozen-trees';
@@ -185,10 +188,11 @@ export class CheckpointWriter {
       };
     // Ignore POSIX locks here. SQLite holds such locks only briefly, and the freeze waits for a moment
     // without them.
-    const facts = await treeInspector.facts(root, {
-      ...PREFLIGHT_OPTIONS,
-      ignoresLock: (kind) => kind === 'POSIX',
-    });
+    const scan = (): Promise<TreeFacts> => {
+      agent.table.refreshChanged();
+      return treeInspector.facts(root, { ...PREFLIGHT_OPTIONS, ignoresLock: (kind) => kind === 'POSIX' });
+    };
+    const facts = await repeatRacedScan(scan, ({ reason }) => reason);
     if (facts.reason === undefined) assertTreeOwner(actor, pid, facts.user);
     const sandboxReason = this.whyBoundToSandbox(root, token !== '') ?? (await servedLockReason(agent, root));
     if (sandboxReason !== undefined) return withContext(`${label} cannot be checkpointed`, sandboxReason);
@@ -505,7 +509,7 @@ export function checkCapacity(
 function checkCheckpointable(
   pid: number,
   { stat: { comm } }: NodeProcess,
-  { reason, terminals, highestDescriptor }: TreeFacts,
+  { reason, terminals, highestDescriptor, brokenConnections }: TreeFacts,
   files: FileComparison,
 ): Refusal | undefined {
   const ownTerminalPath = terminals?.internal?.[0]?.path;
@@ -514,6 +518,8 @@ function checkCheckpointable(
     (ownTerminalPath === undefined
       ? undefined
       : refusal('checkpoint-owns-terminal', { path: ownTerminalPath })) ??
+    // A restart can reset a TCP socket (`socketsAfterRestart`), but not a Unix socket.
+    brokenConnectionReason(brokenConnections.filter(({ fd }) => !isIdleSocket(fd))) ??
     files.reason ??
     descriptorLimitReason(highestDescriptor);
   return obstacle === undefined

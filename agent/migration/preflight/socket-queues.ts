@@ -38,16 +38,20 @@ export function queueContentsReason(descriptors: readonly ProcessFd[]): Refusal 
 }
 
 /**
- * Returns a refusal for the first connection whose error the program has not read yet. CRIU drops the error, so
- * the program would take a reset for the end of the data. A relayed socket stays on its node with its error.
+ * Returns the connections whose error the program has not read yet. CRIU drops the error, so the program would
+ * take a reset for the end of the data. A relayed socket stays on its node with its error.
  */
-export function brokenConnectionReason(
+export function findBrokenConnections(
   descriptors: readonly ProcessFd[],
   channels: readonly Pick<ChannelPlan, 'key'>[],
-): Refusal | undefined {
-  const broken = descriptors.find(
+): ProcessFd[] {
+  return descriptors.filter(
     ({ fd }) => fd.socketState === 'BROKEN' && !channels.some(({ key }) => key === fd.link),
   );
+}
+
+/** Returns a refusal for the first of the connections from `findBrokenConnections`. */
+export function brokenConnectionReason([broken]: readonly ProcessFd[]): Refusal | undefined {
   return broken && refusal('connection-error-unread', { pid: broken.pid, fd: broken.fd.fd });
 }
 

@@ -29,7 +29,7 @@ import { findGuestListeners, findPrivateListeners } from './private-listeners';
 import { limitDescriptors, limitProcesses, maxMapsBytes } from './inline-limits';
 import { isInotifyInstance, kernelFilesReason } from './kernel-files';
 import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeReason } from './process-limits';
-import { brokenConnectionReason, socketQueueReason } from './socket-queues';
+import { findBrokenConnections, socketQueueReason } from './socket-queues';
 import { openDirectories, type DirectoryPair } from './safe-points';
 import { ipcReason } from './sysv-ipc';
 import {
@@ -117,8 +117,8 @@ export interface TreeFacts {
   readonly directories: readonly ProcessFd[];
   /** The processes that are in a recursive copy or comparison, which is no safe point either. */
   readonly directoryPairs: readonly DirectoryPair[];
-  /** Set if a connection has an unread error, which is no safe point either. */
-  readonly brokenConnection?: Refusal | undefined;
+  /** The connections with an unread error, which is no safe point either. */
+  readonly brokenConnections: readonly ProcessFd[];
   /** The highest open descriptor number in the tree. */
   readonly highestDescriptor: number;
   /** The credentials that all processes of the tree have. */
@@ -312,6 +312,7 @@ async function gatherFacts(
     terminals: null,
     directories: [],
     directoryPairs: [],
+    brokenConnections: [],
     highestDescriptor: 0,
     user,
     reason,
@@ -381,7 +382,7 @@ async function gatherFacts(
     terminals: describeTerminals(processes, descriptors, plan.channels),
     directories: openDirectories(all),
     directoryPairs,
-    brokenConnection: brokenConnectionReason(descriptors, plan.channels),
+    brokenConnections: findBrokenConnections(descriptors, plan.channels),
     highestDescriptor: descriptors.reduce((highest, { fd }) => Math.max(highest, fd.fd), 0),
     user,
     reason,

@@ -15,6 +15,8 @@ import { processRefs } from '../../platform/linux/proc/process-ref';
 type Dependencies = Pick<AgentContext, 'guests' | 'homeSockets' | 'peers' | 'sandboxes'>;
 
 const HANDOVER_TIMEOUT_MS = 12_000;
+// A reset needs no addresses, but an empty remote address would denote a port.
+const FAILED_CONNECTION = { local: '0.0.0.0:0', remote: '0.0.0.0:0', state: 'lost', isDirect: true } as const;
 
 /**
  * Disconnects a frozen tree's syslog sockets, whose connections CRIU cannot migrate. Syslog clients reconnect
@@ -73,11 +75,21 @@ export async function handOverSockets(
   if (rejection !== undefined) throw new RefusalError(rejection);
 }
 
-/** Describes the sockets as they will be after a restart: ports listen again, and connections are reset. */
-export function socketsAfterRestart({ sockets }: Pick<TreeFacts, 'sockets'>): HomeSocket[] {
-  return sockets
+/**
+ * Describes the sockets as they will be after a restart: ports listen again, and connections are reset. So are
+ * the TCP connections that have failed already, because CRIU drops their unread error.
+ */
+export function socketsAfterRestart({
+  sockets,
+  internetSockets,
+}: Pick<TreeFacts, 'sockets' | 'internetSockets'>): HomeSocket[] {
+  const failed = internetSockets
+    .filter(({ fd }) => fd.socketState === 'BROKEN')
+    .map(({ pid, fd: { fd, inode } }): HomeSocket => ({ ...FAILED_CONNECTION, pid, fd, inode }));
+  const open = sockets
     .filter((socket) => !isServiceConnection(socket))
-    .map((socket) =>
+    .map((socket): HomeSocket =>
       socket.remote === '' || socket.state === 'ping' ? socket : { ...socket, state: 'lost' },
     );
+  return [...open, ...failed];
 }

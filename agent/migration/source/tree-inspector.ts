@@ -26,7 +26,6 @@ import {
   refused,
   withContext,
   type Refusal,
-  type RefusalCode,
 } from '../../../proto/errors';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { sandboxOf } from '../trees/tree-sandbox';
@@ -34,6 +33,8 @@ import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
 import { compareFiles, identifyFiles, type FileComparison } from '../preflight/file-identity';
+import { repeatRacedScan } from '../preflight/scan-races';
+import { brokenConnectionReason } from '../preflight/socket-queues';
 import { describeParent } from '../common/describe-parent';
 import { transferableLockFilter, classifyPersistentLocks, canLeaveLocksAtHome } from './file-locks';
 import type { FrozenTrees } from './frozen-trees';
@@ -97,14 +98,6 @@ type Dependencies = Pick<
 >;
 
 const GLOBAL_MUTEX_KEY = 0; // the only key, so that calls of `quickCheck` run one at a time
-// The scan of a running tree is no snapshot. These refusals also arise if a process forks, connects or closes a
-// descriptor between two steps of the scan.
-const SCAN_RACE_CODES: ReadonlySet<string | undefined> = new Set<RefusalCode>([
-  'connected-to-local-process',
-  'terminal-hung-up',
-  'unknown-socket',
-]);
-const MAX_SCANS = 10;
 const NOBODY_UID = 65_534; // Fallback for a process whose UID cannot be read. Must not be root.
 
 /** What is known about the tree's destination. See `PreflightContext` for the fields. */
@@ -144,11 +137,11 @@ export class TreeInspector {
    * Serves the Describe RPC: returns the tree's description, or the reason why the tree cannot migrate. Does
    * not freeze the tree.
    */
-  async describe(ref: TreeRef__Output): Promise<Result<TreeDescription>> {
-    for (let scan = 1; ; scan++) {
-      const result = await this.scanAndDescribe(ref);
-      if (result.ok || scan === MAX_SCANS || !SCAN_RACE_CODES.has(result.error.code)) return result;
-    }
+  describe(ref: TreeRef__Output): Promise<Result<TreeDescription>> {
+    return repeatRacedScan(
+      () => this.scanAndDescribe(ref),
+      (result) => (result.ok ? undefined : result.error),
+    );
   }
 
   private async scanAndDescribe(ref: TreeRef__Output): Promise<Result<TreeDescription>> {
@@ -187,7 +180,8 @@ export class TreeInspector {
    * or could not return.
    */
   whyUnsafe(root: NodeProcess, facts: TreeFacts): Refusal | undefined {
-    const reason = nonDumpableReason(facts.processes, facts.user) ?? facts.brokenConnection;
+    const reason =
+      nonDumpableReason(facts.processes, facts.user) ?? brokenConnectionReason(facts.brokenConnections);
     if (reason !== undefined) return reason;
     const carried = this.agent.guests.get(root.pid)?.record.openDirectories;
     if (facts.directories.length === 0) return unsafePointReason(facts, carried);

@@ -146,7 +146,7 @@ test("restarts a user's job in its cgroup when it is lost at home, and again whe
     );
   await eventually(jobs, ([job]) => job?.pid === pid && job.checkpointAgeMs > 0, 60_000);
   // A checkpoint that falls due during a migration must not record the freezer as the job's cgroup.
-  const failpoint = '/run/krg/failpoints/source-frozen';
+  const failpoint = '/run/krg/failpoints/home-dumped';
   await runInNode(`echo pause > ${failpoint}`);
   const migration = migrateTo(lab, pid, 'n2');
   await runInNode(`until [ -e ${failpoint}.reached ]; do sleep 0.1; done`);

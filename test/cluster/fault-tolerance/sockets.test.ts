@@ -3,15 +3,23 @@
 // what the program is waiting for.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 // Answers requests over TCP and UDP. Also holds an outgoing TCP connection, and writes the result of the
-// first read from that connection to the file argv[3].
+// first read from that connection to the file argv[3]. The result of a second connection follows, which was
+// reset before the checkpoint.
 const SERVER = `import select, socket, sys
 tcp, udp = int(sys.argv[1]), int(sys.argv[2])
 peer = socket.create_connection(('127.0.0.1', 8070))
 listener = socket.create_server(('0.0.0.0', tcp))
 datagrams = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 datagrams.bind(('0.0.0.0', udp))
+failed = socket.create_connection(('127.0.0.1', tcp)); other, _ = listener.accept()
+other.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, bytes([1, 0, 0, 0, 0, 0, 0, 0])); other.close()
+select.select([failed], [], [])
+def read(connection):
+  try: return 'end' if connection.recv(9) == b'' else 'bytes'
+  except OSError as error: return error.strerror
 open(sys.argv[3], 'w').write('ready')
 while True:
   ready, _, _ = select.select([listener, datagrams] + ([peer] if peer else []), [], [])
@@ -20,9 +28,7 @@ while True:
   if datagrams in ready:
     text, sender = datagrams.recvfrom(99); datagrams.sendto(b'heard ' + text, sender)
   if peer in ready:
-    try: heard = 'end' if peer.recv(9) == b'' else 'bytes'
-    except OSError as error: heard = error.strerror
-    open(sys.argv[3], 'w').write(heard); peer = None
+    open(sys.argv[3], 'w').write(read(peer) + ', ' + read(failed)); peer = None
 `;
 // The client uses timeouts, so that the test does not hang on a server that never answers.
 const CLIENT = `import socket, sys
@@ -31,6 +37,7 @@ udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); udp.settimeout(10)
 udp.sendto(b'you', ('127.0.0.1', int(sys.argv[2])))
 print(tcp.recv(9).decode(), udp.recv(9).decode())
 `;
+const BOTH_RESET = 'Connection reset by peer, Connection reset by peer';
 let lab: Lab;
 
 const runInNode = (script: string): Promise<string> =>
@@ -80,7 +87,7 @@ test('restores ports and resets connections after the remote node fails', async 
       .split(/ +/) ?? [];
   expect(row.find((line) => reasonPattern.test(line))).toMatch(/^ *\d+ F +n2 /);
   expect(await runInNode(`krgadm why ${pid}`)).toMatch(reasonPattern);
-  await waitForContents('away', 'Connection reset by peer');
+  await waitForContents('away', BOTH_RESET);
   expect(await runInNode('python3 ask.py 8077 9077')).toBe('here heard you');
 }, 150_000);
 
@@ -90,6 +97,17 @@ test('restores ports and resets connections after a checkpoint and restart on th
   // The PID is free only when init has reaped the server.
   await runInNode('checkpoint --kill $(cat pid); while [ -e /proc/$(cat pid) ]; do sleep 0.05; done');
   await runInNode('(restart $(cat pid) > restarted 2>&1 &)');
-  await waitForContents('here', 'Connection reset by peer');
+  await waitForContents('here', BOTH_RESET);
   expect(await runInNode('python3 ask.py 8078 9078; kill $(cat pid)')).toBe('here heard you');
 }, 60_000);
+
+test('refuses to checkpoint a program that has not read the error of a Unix connection', async () => {
+  const program = `import socket
+ours, theirs = socket.socketpair(); ours.send(b'unread'); theirs.close()
+import os; print(os.getpid(), flush=True); input()`;
+  const running = lab.spawn('n1', ['python3', '-c', program], { cwd: '/' });
+  const pid = (await running.waitForOutput(/^(\d+)\n/))[1] ?? '';
+  const { stderr } = await lab.exec('n1', ['checkpoint', pid], { cwd: '/' });
+  running.stdin.end('\n');
+  expect(stderr).toMatch(refusalText('connection-error-unread', 'end of the data'));
+});
