@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { startByFork, type StartProgram } from '../../agent/platform/linux/child-process';
 import { Spawner } from '../../agent/platform/native/spawner';
+import { scratchDirectory } from '../helpers/scratch';
 
-const spawner = new Spawner(join(__dirname, '../../native/build'));
+const NATIVE_DIRECTORY = join(__dirname, '../../native/build');
+const spawner = new Spawner(NATIVE_DIRECTORY);
 afterAll(() => spawner.close());
 
 const SPAWN_METHODS: readonly (readonly [string, StartProgram])[] = [
@@ -64,6 +66,21 @@ describe.each(SPAWN_METHODS)('started by %s', (_name, start) => {
     expect(session).toBe(pid);
     expect(output).toMatch(/SigBlk:\t0+\nSigIgn:\t0+\n/);
   });
+});
+
+test('a program does not get a descriptor that krg-spawn has inherited by accident', async () => {
+  const scratch = scratchDirectory();
+  const wrapper = `#!/bin/sh\nexec ${join(NATIVE_DIRECTORY, 'krg-spawn')} 9</dev/urandom\n`;
+  fs.writeFileSync(join(scratch.path, 'krg-spawn'), wrapper, { mode: 0o755 });
+  const leaking = new Spawner(scratch.path);
+  try {
+    const script = 'readlink /proc/$PPID/fd/9; [ -e /proc/$$/fd/9 ] || echo closed';
+    const { stdout } = await leaking.start('sh', ['-c', script], { streams: ['stdout'] });
+    expect(await text(stdout)).toBe('/dev/urandom\nclosed\n');
+  } finally {
+    leaking.close();
+    scratch.remove();
+  }
 });
 
 test('keeps concurrent programs separate, and leaks no descriptors in krg-spawn', async () => {
