@@ -7,13 +7,13 @@
 #include <stddef.h>
 
 /*
- * Like write(2), but without a pty's output processing, which would turn "\r\n" into "\r\r\n". Returns the
- * count or -errno.
+ * Like write(2), but without a pty's processing, which would turn the output "\r\n" into "\r\r\n", and would
+ * echo, translate and edit the input again. Returns the count or -errno.
  */
 long write_verbatim(int fd, const void *bytes, size_t size);
 
 /*
- * Like read(2), but keeps the end-of-file character (Ctrl-D) that has ended a line of a pty's input. Returns
- * the count or -errno.
+ * Like read(2), but keeps the end-of-file character (Ctrl-D) that has ended a line of a pty's input, and
+ * finally reads the line that is not finished yet. Returns the count or -errno.
  */
 long read_verbatim(int fd, void *buffer, size_t size);

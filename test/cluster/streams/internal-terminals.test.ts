@@ -83,13 +83,14 @@ test('preserves sessions, groups, sizes, a detached process and an unopened slav
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 
-test('keeps unread output and an unread Ctrl-D across a failed and two successful migrations', async () => {
-  const script = `import os, select
+test('keeps unread output and input, a Ctrl-D and an unfinished line across a failed and two successful migrations', async () => {
+  const script = `import fcntl, os, select, termios
 master, slave = os.openpty(); os.write(slave, b'unread\\n'); select.select([master], [], [])
-os.write(master, b'\\x04'); select.select([slave], [], [])
-print('ready', flush=True); input(); os.write(slave, b'later\\n$'); output = b''
-while not output.endswith(b'$'): output += os.read(master, 100)
-print(output, select.select([slave], [], [], 10)[0] and os.read(slave, 100))`;
+os.write(master, b'\\x04line\\x16\\r\\nunfinx')
+while fcntl.ioctl(master, termios.FIONREAD, bytes(4))[0] < 24: pass # the output and the echo
+print('ready', flush=True); input(); os.write(slave, b'later\\n'); os.write(master, b'\\x7fished\\n'); output = b''
+while not output.endswith(b'ished\\r\\n'): output += os.read(master, 100)
+print(output, *(select.select([slave], [], [], 10)[0] and os.read(slave, 100) for _ in range(3)))`;
   const { running, pid } = await start(['/usr/bin/python3', '-c', script], /ready\n/);
   await lab.output('n2', ['sh', '-c', 'echo fail > /run/krg/failpoints/target-paused']);
   const failed = await lab.exec('n1', ['migrate', String(pid), 'n2']);
@@ -99,7 +100,9 @@ print(output, select.select([slave], [], [], 10)[0] and os.read(slave, 100))`;
   await waitForNoTerminals('n1');
   await migrateTo(lab, pid, 'n1');
   running.stdin.write('\n');
-  expect((await running.result()).stdout).toBe(`${pid}\nready\nb'unread\\r\\nlater\\r\\n$' b''\n`);
+  const withoutKrg = await lab.output('n1', ['/usr/bin/python3', '-c', script], { stdin: '\n' });
+  expect(withoutKrg).toContain("b'' b'line\\r\\n' b'unfinished\\n'");
+  expect((await running.result()).stdout).toBe(`${pid}\n${withoutKrg}\n`);
 });
 
 test('leaves the tree unchanged and no terminal on the target after a failed migration', async () => {
