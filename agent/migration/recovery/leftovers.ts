@@ -60,10 +60,12 @@ async function killStrayHelpers(
     ...frozen.all().map(({ record }) => record.data.id),
     ...postcopyServer.all().map(({ data }) => data.id),
   ]);
-  const sandboxIds = new Set([...agent.sandboxes.ids(), ...agent.fileServers.ids()]);
+  // Both ends of a sandbox have the same ID, and run on the same node if a tree returns home with connections.
+  const [remoteIds, homeIds] = [new Set(agent.sandboxes.ids()), new Set(agent.fileServers.ids())];
   agent.table.refresh();
   for (const { outerPid, program, args } of await listHelpers(agent)) {
     const [first = '', second = ''] = args;
+    const sandboxIds = first === 'remote' ? remoteIds : homeIds;
     const isStray =
       (program === 'krg-shim' && Number(first) > 0 && !recordedGuests.has(`${first}.${second}`)) ||
       (program === 'krg-pages' && !links.has(second)) ||

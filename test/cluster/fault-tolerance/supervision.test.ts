@@ -21,6 +21,7 @@ const scratch = scratchDirectory();
 let lab: Lab;
 
 beforeAll(async () => {
+  process.env.KRG_FAILPOINTS = '1';
   lab = await startLab({ nodes: 2, disks: 'own', deadAfterS: 5 });
   const configure = "sed -i 's/^partition_timeout_s = .*/partition_timeout_s = 36000/' /run/krg/krg.toml";
   await lab.output('n1', ['sh', '-c', `${configure}; pkill -HUP -o -f '^krgd --config'`], { cwd: '/' });
@@ -224,12 +225,17 @@ describe('a program that has returned home with a connection', () => {
     use IO::Socket::INET; $| = 1; $connection = IO::Socket::INET->new("127.0.0.1:$ARGV[0]") or die;
     while (<STDIN>) { print $connection $_; print scalar <$connection> }`;
 
-  async function startReturned(): Promise<{ program: Program; client: TestProcess }> {
+  async function startConnected(): Promise<{ run: TestProcess; pid: string; client: TestProcess }> {
     const run = lab.spawn('n1', ['krgrun', '--node', 'n2', 'perl', '-e', CONNECTED_ECHO], { cwd: '/' });
     const [, pid = '', port = ''] = await run.waitForOutput(/^(\d+) (\d+)\n/, TIMEOUT_MS);
     const client = lab.spawn('n1', ['perl', '-e', CLIENT, port], { cwd: '/' });
     client.stdin.write('remote\n');
     await client.waitForOutput(/remote/, TIMEOUT_MS);
+    return { run, pid, client };
+  }
+
+  async function startReturned(): Promise<{ program: Program; client: TestProcess }> {
+    const { run, pid, client } = await startConnected();
     await lab.output('n1', ['migrate', pid, 'n1']);
     const record = await lab.output('n1', ['cat', `/run/krg/state/guests/${pid}.json`]);
     return { program: { run, pid, sandbox: (JSON.parse(record) as Program).sandbox }, client };
@@ -253,4 +259,19 @@ describe('a program that has returned home with a connection', () => {
     client.stdin.end();
     await client.result(TIMEOUT_MS);
   });
+
+  test('leaves no sandbox behind if the agent is killed while it prepares the return', async () => {
+    const { run, pid, client } = await startConnected();
+    const failpoint = '/run/krg/failpoints/home-prepared';
+    await lab.output('n1', ['sh', '-c', `echo exit > ${failpoint}; migrate ${pid} n1; rm ${failpoint}`]);
+    await waitUntilConnected(lab, ['n1', 'n2']);
+    client.stdin.end('again\n');
+    expect((await client.result(TIMEOUT_MS)).stdout).toBe('remote\nagain\n');
+    await run.result(TIMEOUT_MS);
+    await eventually(
+      () => lab.exec('n1', ['pgrep', '-af', '[k]rg-netproxy remote']),
+      ({ stdout }) => stdout === '',
+      TIMEOUT_MS,
+    );
+  }, 240_000);
 });
