@@ -114,12 +114,23 @@ export class Guests extends EventEmitter<GuestsEvents> {
     return this.recordStore.readAll().map(pagesId);
   }
 
-  /** Kills and removes a restored generation that was never allowed to run. */
+  /**
+   * Kills a generation that is not registered as a guest, and removes its record and cgroup. A killed process
+   * that waits for a file system can outlast the call, but never runs again. The cgroup is then removed later.
+   */
   async erase(pid: number, generation: number): Promise<void> {
-    if (this.isPopulated({ pid, generation })) await Cgroups.kill(this.cgroupOf({ pid, generation }));
+    if (this.isPopulated({ pid, generation }))
+      await Cgroups.kill(this.cgroupOf({ pid, generation })).catch((error: unknown) =>
+        this.log.warn({ pid, error: String(error) }, 'a killed guest has not exited yet'),
+      );
     if (this.guests.get(pid) === undefined && this.recordedNames().has(`${pid}.${generation}`))
       this.recordStore.remove(pid);
-    this.removeCgroup({ pid, generation });
+    this.removeCgroupWhenEmpty({ pid, generation });
+  }
+
+  private removeCgroupWhenEmpty(tree: Pick<GuestRecord, 'pid' | 'generation'>): void {
+    if (!Cgroups.isPopulated(this.cgroupOf(tree))) return this.removeCgroup(tree);
+    setTimeout(() => this.removeCgroupWhenEmpty(tree), EMPTY_POLL_INTERVAL_MS).unref();
   }
 
   /**
@@ -406,12 +417,9 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   private async destroy(record: GuestRecord): Promise<void> {
-    const path = this.cgroupOf(record);
-    if (this.isPopulated(record)) await Cgroups.kill(path);
-    this.recordStore.remove(record.pid);
-    this.removeCgroup(record);
+    await this.erase(record.pid, record.generation);
     this.emit('changed');
-    this.emit('ended', record.pid);
+    if (!this.guests.has(record.pid)) this.emit('ended', record.pid);
   }
 
   /** Returns whether any process of the guest is left, including children that outlived the root. */
