@@ -239,6 +239,20 @@ describe('after the death of all processes of the file server', () => {
   });
 });
 
+// A program such as make would take a new stamp as proof of work that the rollback has undone.
+test.each([
+  { server: 'running', rollBack: rollBackTo },
+  { server: 'dead', rollBack: rollBackAfterDeath },
+])('restores the modification time of a touched file ($server server)', async ({ rollBack }) => {
+  const directory = createUserDirectory();
+  await run(directory, 'echo old > stamp; touch -d @1000 stamp read-only; chmod a-w read-only');
+  await setSavepoint(1);
+  expect(await run(directory, 'touch stamp read-only .')).toBe('');
+  expect(await rollBack(1)).toBe('ROLLED_BACK');
+  expect(lstatSync(join(directory, 'stamp')).mtimeMs).toBe(1_000_000);
+  expect(readFileSync(join(directory, 'stamp'), 'utf8')).toBe('old\n');
+});
+
 test('changes no file if a large file was truncated without a copy', async () => {
   const directory = createUserDirectory();
   await run(directory, 'truncate -s 65M large');

@@ -290,11 +290,19 @@ void log_overwrite(uint32_t tree_pid, int file, uint64_t from, uint64_t to) {
     pthread_mutex_unlock(&state_lock);
 }
 
+/* A rollback opens the file for writing, and only the file's owner and root can set an old mtime. */
+static bool is_mtime_restorable(int file, const struct stat *status) {
+    return S_ISREG(status->st_mode) && (status->st_uid == geteuid() || geteuid() == 0) &&
+           faccessat(file, "", W_OK, AT_EACCESS | AT_EMPTY_PATH) == 0;
+}
+
 void log_time_change(uint32_t tree_pid, int file) {
     struct stat now;
-    if (content_log->count == 0 || fstat(file, &now) != 0) return;
+    if (latest_savepoint() == 0 || fstat(file, &now) != 0) return;
+    bool is_restorable = is_mtime_restorable(file, &now);
     pthread_mutex_lock(&state_lock);
-    begin_file_change(tree_pid, &now);
+    if (is_restorable) log_file_state(tree_pid, &now);
+    else begin_file_change(tree_pid, &now);
     pthread_mutex_unlock(&state_lock);
 }
 

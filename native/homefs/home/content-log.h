@@ -39,7 +39,8 @@ void log_new_file(uint32_t tree_pid, const struct stat *file);
  */
 void finish_file_change(uint32_t tree_pid, int file);
 
-/* Call before a tree sets a file's mtime. */
+/* Call before a tree sets a file's mtime. Logs the old mtime of a regular file that the user owns and may
+ * write. */
 void log_time_change(uint32_t tree_pid, int file);
 
 /*
