@@ -58,6 +58,7 @@ import {
 import { ptraceRefusalReason } from '../platform/criu/kernel-settings';
 import { formatScheduling } from '../platform/criu/thread-scheduling';
 import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../platform/criu/unprivileged-images';
+import { allowsFailover } from '../platform/daemon/record-store';
 import { offsetsFrom } from '../platform/linux/proc/clocks';
 import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
 import { readStat } from '../platform/linux/proc/proc';
@@ -100,7 +101,14 @@ export class Restarts {
   constructor(
     private readonly agent: Pick<
       AgentContext,
-      'config' | 'criuHealth' | 'peers' | 'cgroups' | 'failpoints' | 'files' | 'nativeDirectory'
+      | 'config'
+      | 'criuHealth'
+      | 'peers'
+      | 'cgroups'
+      | 'failpoints'
+      | 'files'
+      | 'nativeDirectory'
+      | 'remoteTrees'
     >,
     private readonly processes: ClusterListing,
   ) {}
@@ -117,7 +125,11 @@ export class Restarts {
     return { checkpoints };
   }
 
-  /** Removes one version of a PID's manual checkpoints, or all versions if `version` is 0. */
+  /**
+   * Removes one version of a PID's manual checkpoints, or all versions if `version` is 0. A remote job's streams
+   * and files can rewind only to the job's latest checkpoint, even a manual one. The removal of that checkpoint is
+   * refused, and makes the job's next checkpoint due.
+   */
   async remove(
     { pid, version, directory }: RestartRequest__Output,
     { uid }: Pick<Caller, 'uid'>,
@@ -127,6 +139,12 @@ export class Restarts {
     if (!found.ok) return { refusal: toRefusalMessage(found.error) };
     const checkpoints: Checkpoint[] = [];
     for (const checkpoint of found.value) checkpoints.push(await toCheckpointMessage(checkpoint));
+    const { remoteTrees } = this.agent;
+    const latest = remoteTrees.get(pid)?.record.checkpoint;
+    if (allowsFailover(latest) && found.value.some((item) => item.directory === latest.directory)) {
+      remoteTrees.requestCheckpoint(pid);
+      return { refusal: toRefusalMessage(refusal('checkpoint-in-use', { pid, version: latest.version })) };
+    }
     for (const { directory: checkpointDirectory } of found.value) await deleteCheckpoint(checkpointDirectory);
     return { checkpoints };
   }

@@ -14,6 +14,13 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The checkpoint was removed.',
     remedy: 'Start the program again.',
   },
+  'checkpoint-in-use': {
+    kind: 'busy',
+    message: ({ pid, version }: { pid: number; version: number }) =>
+      `the job ${pid} needs checkpoint version ${version} to restart after a node failure`,
+    summary: 'A job on a remote node has no newer checkpoint.',
+    remedy: 'Try again when `krgadm jobs` shows a newer checkpoint, or end the job.',
+  },
   'no-image-endpoint': {
     kind: 'failed',
     message: () => 'the target node offered no endpoint for the images',

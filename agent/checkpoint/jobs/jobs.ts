@@ -331,7 +331,7 @@ export class Jobs {
       await pause(SHUTDOWN_POLL_INTERVAL_MS);
   }
 
-  // Makes the job's checkpoint due immediately. Called for a remote tree whose replay buffer is full, so that
+  // Makes the job's checkpoint due immediately. If a remote tree's replay buffer is full,
   // the tree's input is blocked until the next checkpoint. If the tree is no longer a job, no checkpoint will
   // come, so the input is unblocked at once.
   private checkpointSoon(pid: number): void {

@@ -55,7 +55,7 @@ export class RemoteTrees {
   readonly checkpointManifests = new Map<string, { add(request: TransferEnd__Output): void }>();
   readonly appended = new AppendedFiles(() => this.all());
   /**
-   * Requests an immediate checkpoint of a tree whose replay buffers are full. Set by the checkpoint module.
+   * Requests an immediate checkpoint of a tree, as when its replay buffers are full. Set by the checkpoint module.
    */
   requestCheckpoint: (pid: number) => void = () => undefined;
   /**

@@ -301,6 +301,37 @@ test("checkpoints a job whose undo log is incomplete, and makes the job wait rat
   expect(files()).toEqual(['job\njob\n', 'job\nothers\njob\n']);
 }, 120_000);
 
+// Starts a job on n3 that appends each input line to the file `log`, and waits for the first checkpoint.
+async function startLoggerOnN3(name: string): Promise<Job> {
+  const directory = mkdtempSync(join(scratch.path, name));
+  const script = 'echo $$; while read line; do echo $line >> log; echo $line; done';
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], {
+    cwd: directory,
+  });
+  await run.waitForOutput(/\d\n/);
+  const pid = Number(run.stdout);
+  await waitForCheckpointOnN3(pid);
+  return { run, pid, directory };
+}
+
+test('keeps the manual checkpoint from which a job would restart, until the job has a newer one', async () => {
+  const { run, pid, directory } = await startLoggerOnN3('remove');
+  await lab.output('n1', ['checkpoint', String(pid)]);
+  const remove = ['checkpoint', '--remove', String(pid)];
+  expect((await lab.exec('n1', remove)).stderr).toMatch(refusalText('checkpoint-in-use'));
+  await eventually(
+    () => lab.exec('n1', remove),
+    ({ code }) => code === 0,
+    60_000,
+  );
+  run.stdin.write('once\n');
+  await run.waitForOutput(/once/);
+  await rebootN3();
+  run.stdin.end();
+  expect((await run.result(90_000)).code).toBe(0);
+  expect(readFileOrEmpty(join(directory, 'log'))).toBe('once\n');
+}, 180_000);
+
 async function waitForCheckpointOnN3(pid: number): Promise<void> {
   await eventually(
     async () => JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as Record<string, number>[],
