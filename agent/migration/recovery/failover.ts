@@ -93,7 +93,7 @@ export class Failover {
         target === undefined
           ? `lost on ${peers.name(node)}; no node accepts the restart, retrying: ${lastError}`
           : `lost on ${peers.name(node)}; restarting on ${target.name}`;
-      if (target === undefined) return;
+      if (target === undefined) return tree.warnDeputies();
       tried.add(target.id);
       const restarted = await this.coordinator.restartFromCheckpoint(
         pid,
@@ -106,7 +106,7 @@ export class Failover {
       if (restarted.error.code !== 'job-files-not-rolled-back') continue;
       // No other node would fare better.
       tree.problem = `lost on ${peers.name(node)}; ${formatRefusal(restarted.error)}`;
-      return;
+      return tree.warnDeputies();
     }
   }
 }

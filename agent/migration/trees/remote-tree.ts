@@ -505,10 +505,12 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       this.warnDeputies();
   }
 
-  // The guest is frozen or dead by now, and cannot handle signals. The deputies therefore stop queuing the
-  // signals with which a user ends a program, and die of them. The signal dispositions of a tree that is
-  // suspended to disk are known, so its deputies perform all default actions, and respect its handlers.
-  private warnDeputies(): void {
+  /**
+   * Call when the guest is frozen or dead for an unknown time, and cannot handle signals. The deputies then stop
+   * queuing the signals with which a user ends a program, and die of them. The signal dispositions of a tree that is
+   * suspended to disk are known, so its deputies perform all default actions, and respect its handlers.
+   */
+  warnDeputies(): void {
     const reading = new Set(this.readingDeputies);
     for (const [pid, deputyLink] of this.deputies) {
       if (!reading.has(deputyLink) || this.warnedDeputies.has(deputyLink)) continue;

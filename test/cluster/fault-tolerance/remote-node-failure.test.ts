@@ -332,6 +332,17 @@ test('keeps the manual checkpoint from which a job would restart, until the job 
   expect(readFileOrEmpty(join(directory, 'log'))).toBe('once\n');
 }, 180_000);
 
+test('lets SIGTERM end a job that cannot restart', async () => {
+  const { run, pid, directory } = await startLoggerOnN3('terminate');
+  run.stdin.write('job\n');
+  await run.waitForOutput(/job/);
+  appendFileSync(join(directory, 'log'), 'others\n');
+  await rebootN3();
+  await lab.output('n1', ['kill', String(pid)]);
+  expect((await run.result(90_000)).code).toBe(128 + 15);
+  expect(readFileOrEmpty(join(directory, 'log'))).toBe('job\nothers\n');
+}, 180_000);
+
 async function waitForCheckpointOnN3(pid: number): Promise<void> {
   await eventually(
     async () => JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as Record<string, number>[],
