@@ -16,6 +16,7 @@ import type { OutgoingMigrations } from '../../migration/source/outgoing-migrati
 import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { TICK_MS } from '../../platform/linux/proc/proc';
+import type { NodeProcess } from '../../platform/linux/process-table';
 import type { RootAgentContext } from '../../root-context';
 import { Drain, POLL_INTERVAL_MS, RETRY_TIMEOUT_MS, type DrainDeps, type ReportEvent } from './drain';
 import { homeIdentityOf } from '../../platform/linux/mapped-users';
@@ -163,6 +164,7 @@ export class Departure {
       ...residents
         .filter((process) => this.isDetachedFromGuest(process))
         .map(({ pid, name }) => ({ pid, comm: name, reason: 'the process has detached from its guest' })),
+      ...this.listRemoteOffspring(),
       ...this.drain.listArrivals().map((tree) => ({ ...tree, reason: 'the process was still arriving' })),
       ...postcopyServer.all().map(({ pid, comm, data }) => ({
         pid,
@@ -184,9 +186,25 @@ export class Departure {
   // Detects a daemon or an orphan that a guest has forked here. Such a process is not part of the guest's
   // tree, and cannot outlive this node, which is its home.
   private isDetachedFromGuest({ pid, isGuest, parent }: DrainCandidate): boolean {
+    const process = isGuest || parent !== undefined ? undefined : this.deps.agent.table.byPid(pid);
+    return process?.kind === 'guest' && this.belongsToOtherNode(process);
+  }
+
+  // Lists the trees that a guest has forked here and that have migrated separately. Their deputies stay here.
+  private listRemoteOffspring(): DrainEvent[] {
+    const { peers, remoteTrees, table } = this.deps.agent;
+    return remoteTrees.all().flatMap((tree) => {
+      const { pid, comm, node } = tree.record;
+      const deputy = table.byOuterPid(tree.outerPid(pid));
+      return deputy !== undefined && node !== peers.self.id && this.belongsToOtherNode(deputy)
+        ? { pid, comm, reason: `the process runs on ${peers.name(node)}, but this node is its home` }
+        : [];
+    });
+  }
+
+  private belongsToOtherNode(process: NodeProcess): boolean {
     const { agent } = this.deps;
-    const process = isGuest || parent !== undefined ? undefined : agent.table.byPid(pid);
-    const guest = process?.kind === 'guest' ? enclosingGuestOf(agent, process) : undefined;
+    const guest = enclosingGuestOf(agent, process);
     return guest !== undefined && homeOf(guest.record.pid) !== agent.peers.self.id;
   }
 

@@ -167,6 +167,25 @@ test('with a deadline, checkpoints a guest that cannot leave, refuses post-copy,
   await lab.output('n1', ['checkpoint', '--remove', String(locked)]); // fails if there is no checkpoint
 }, 120_000);
 
+test("with a deadline, reports a guest's daemon that runs elsewhere but has the node as its home", async () => {
+  const script = 'setsid sleep 1000 </dev/null >/dev/null 2>&1 & echo $!';
+  const daemon = Number(await lab.output('n1', ['krgrun', '--node', 'n2', 'sh', '-c', script], { cwd: '/' }));
+  await eventually(
+    () => lab.exec('n1', ['krgps', '--no-headers', '-o', 'comm', '-p', String(daemon)]),
+    ({ stdout }) => stdout.trim() === 'sleep',
+  );
+  await migrateTo(lab, daemon, 'n3');
+  const { code, stdout } = await lab.exec('n1', ['krgadm', 'nodes', 'drain', 'n2', '--deadline', '10min']);
+  await lab.output('n2', ['krgadm', 'node', 'noblock']);
+  await lab.output('n1', ['krgkill', '-9', String(daemon)]);
+  await eventually(
+    () => locateProcess(lab, daemon),
+    (node) => node === '',
+  );
+  expect(stdout).toMatch(new RegExp(`^${daemon} .* runs on n3, but this node is its home$`, 'm'));
+  expect(code).toBe(1);
+}, 120_000);
+
 test('drains guests before a reboot and returns them afterwards, but refuses a reboot that would kill local processes', async () => {
   const guests = await startSleepers('n1', 2, 'krgrun sleep 1000');
   for (const pid of guests) await migrateTo(lab, pid, 'n2');

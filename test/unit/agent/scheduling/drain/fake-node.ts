@@ -71,6 +71,7 @@ export class FakeNode {
         treeOf: (process: object) => [process],
       },
       guests: { get: (pid: number) => (this.guests.has(pid) ? { record: { cpuMsBefore: 0 } } : undefined) },
+      remoteTrees: { all: () => [] },
       journal: { add: () => undefined },
       bandwidth: { average: 100 << 20, fixedMigrationCostMs: 100 },
       tasks: { nodeOf: () => undefined },
