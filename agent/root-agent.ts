@@ -267,6 +267,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   agent.guests.nodeId = agent.peers.self.id;
   agent.guests.findHelperFailure = (sandbox, isRestartable) => sandboxes.findFailure(sandbox, isRestartable);
   sandboxes.onHelperExit = (id) => agent.guests.onHelperExit(id);
+  agent.remoteTrees.fenceFiles = ({ fileServer, pid }) => agent.fileServers.fenceTree(fileServer, pid);
   agent.remoteTrees.barriersOf = (record) => relayBarriers(agent, record);
 
   const isMigrating = (process: NodeProcess): boolean => frozenTrees.containsProcess(process);

@@ -261,6 +261,18 @@ test('changes no file if a large file was truncated without a copy', async () =>
   expect([await rollBackTo(1), snapshotOf(directory)]).toEqual(['LOG_INCOMPLETE', { large: '', made: '' }]);
 });
 
+test('rejects the changes of a fenced tree only, until the fence is lifted', async () => {
+  const directory = createUserDirectory();
+  const fence = (isFenced: boolean): Buffer => encodeControl('TreeFence', { pid: JOB, isFenced });
+  await sandbox.home.request(FRAME.fenceTree, fence(true));
+  await run(directory, 'touch rejected 2>/dev/null; :');
+  await runAsGuest(`${OTHER}.1`, directory, 'touch other');
+  sandbox.home.link.send(FRAME.fenceTree, fence(false));
+  await setSavepoint(1); // the server has handled the earlier frame when this one is answered
+  await run(directory, 'touch accepted');
+  expect(readdirSync(directory).sort()).toEqual(['accepted', 'other']);
+});
+
 const CONCURRENT_WRITES_SCRIPT = `
 import mmap, os, sys, threading
 file = os.open(sys.argv[1], os.O_RDWR); memory = mmap.mmap(file, 0)

@@ -260,6 +260,8 @@ export class FileServers {
         throw error;
       },
     );
+    // An earlier holder of the PID may have been fenced.
+    server.link.send(FRAME.fenceTree, encodeControl('TreeFence', { pid, isFenced: false }));
     await settlesWithin(server.barrier.pass(), BRIEF_BARRIER_MS); // the target is about to open the tree's files
     this.pendingByPid.set(pid, server);
     const release = (): void => {
@@ -591,6 +593,17 @@ export class FileServers {
       const server = await starting.catch(() => undefined);
       if (server?.number === number) await this.fenceServer(name, server);
     }
+  }
+
+  /**
+   * Makes a server reject the file changes of one tree, until another tree with that PID borrows the server. Never
+   * rejects.
+   */
+  async fenceTree(number: number | undefined, pid: number): Promise<void> {
+    const server = await this.findServer((item) => item.number === number);
+    const fenced = server?.link.expect([FRAME.fenceTree], RPC_TIMEOUT_MS);
+    server?.link.send(FRAME.fenceTree, encodeControl('TreeFence', { pid, isFenced: true }));
+    await fenced?.catch(() => undefined);
   }
 
   private fenceServer(name: string, server: RunningServer): Promise<unknown> {

@@ -92,6 +92,8 @@ export class RemoteTrees {
   barriersOf: (record: HomeRecord) => RelayBarriers = () => ({});
   /** Sends a guest's signal to the tree's parent, and never rejects. Set by the agent (parent-links.ts). */
   signalParent: (tree: RemoteTree, signal: number) => Promise<void> = () => Promise.resolve();
+  /** Makes the tree's file server reject the tree's changes, and never rejects. Set by the root agent. */
+  fenceFiles: (record: HomeRecord) => Promise<void> = () => Promise.resolve();
   /** The number of frames dropped because a deputy sent them on behalf of another process. */
   foreignFrames = 0;
   private readonly treesWithFullBuffer = new WeakSet<RemoteTree>();
@@ -419,25 +421,36 @@ export class RemoteTrees {
 
   // Reports ended deputies to the remote node. An unreachable node is notified later. After the last deputy
   // has ended, the record is removed, and a remote node that missed the report kills the whole tree when it
-  // next queries this node.
+  // next queries this node. The parent has seen the kill long before, and may have run the command again, so the
+  // file changes that the tree requests in the meantime are rejected.
   private async reportExits(tree: RemoteTree): Promise<void> {
-    for (const processPid of killsToReport(tree.record)) {
-      const { node, pid, generation, killedGroups } = tree.record;
-      const request = {
-        tree: { pid, generation },
-        pid: processPid,
-        group: killedGroups?.includes(processPid) === true,
-      };
-      const reply = await this.peers.call(node, 'Terminate', request, END_TIMEOUT_MS);
-      const { record } = tree;
-      if (reply.ok && processPid === pid) this.publishTotals(record, reply.value);
-      if (reply.ok && record.generation === generation && this.trees.get(pid) === tree)
-        this.commit({
-          ...record,
-          unreportedKills: record.unreportedKills?.filter((other) => other !== processPid) ?? [],
-        });
-    }
-    if (tree.record.pids.length === 0) this.forget(tree);
+    const unreported: number[] = [];
+    for (const processPid of killsToReport(tree.record))
+      if (!(await this.reportExit(tree, processPid))) unreported.push(processPid);
+    const { pid, pids, killed = [] } = tree.record;
+    if (pids.length > 0) return;
+    if (unreported.includes(pid) && killed.includes(pid)) await this.fenceFiles(tree.record);
+    this.forget(tree);
+  }
+
+  // Returns false if the remote node did not answer.
+  private async reportExit(tree: RemoteTree, processPid: number): Promise<boolean> {
+    const { node, pid, generation, killedGroups } = tree.record;
+    const request = {
+      tree: { pid, generation },
+      pid: processPid,
+      group: killedGroups?.includes(processPid) === true,
+    };
+    const reply = await this.peers.call(node, 'Terminate', request, END_TIMEOUT_MS);
+    if (!reply.ok) return false;
+    const { record } = tree;
+    if (processPid === pid) this.publishTotals(record, reply.value);
+    if (record.generation === generation && this.trees.get(pid) === tree)
+      this.commit({
+        ...record,
+        unreportedKills: record.unreportedKills?.filter((other) => other !== processPid) ?? [],
+      });
+    return true;
   }
 
   private publishTotals(record: HomeRecord, { usage, fileRoundTrips }: Outcome__Output): void {

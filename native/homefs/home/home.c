@@ -78,6 +78,13 @@ static void roll_back_changes(const struct frame *frame) {
     if (!is_server_fenced()) (config->exports_only ? invalidate_all_in_background : invalidate_all)();
 }
 
+static void handle_tree_fence(const struct frame *frame) {
+    TreeFence *request = UNPACK_OR_EXIT(tree_fence, frame);
+    set_tree_fenced(request->pid, request->is_fenced);
+    if (request->is_fenced) reply_to_agent(FRAME_FENCE_TREE, NULL);
+    free_control(request);
+}
+
 static void handle_agent_frame(void *context, const struct frame *frame) {
     static unsigned char locks[FRAME_MAX_BYTES / 2];
     (void)context;
@@ -100,6 +107,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
         drop_all_locks();
         reply_to_agent(FRAME_FENCE, NULL);
     }
+    if (frame->type == FRAME_FENCE_TREE) handle_tree_fence(frame);
     if (frame->type == FRAME_ROLLBACK) roll_back_changes(frame);
     if (frame->type == FRAME_MIGRATION_BEGIN || frame->type == FRAME_MIGRATION_END)
         handle_migration_frame(frame);

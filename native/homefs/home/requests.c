@@ -197,6 +197,22 @@ void fence_requests(void) {
     pthread_rwlock_unlock(&request_lock);
 }
 
+enum { MAX_FENCED_TREES = 1024 };
+static _Atomic uint32_t fenced_trees[MAX_FENCED_TREES]; /* ring buffer; NO_TREE: free */
+static _Atomic uint32_t fence_count;
+
+static _Atomic uint32_t *find_fenced_tree(uint32_t tree_pid) {
+    for (uint32_t i = 0; tree_pid != NO_TREE && i < fence_count && i < MAX_FENCED_TREES; i++)
+        if (fenced_trees[i] == tree_pid) return &fenced_trees[i];
+    return NULL;
+}
+
+void set_tree_fenced(uint32_t tree_pid, bool is_fenced) {
+    _Atomic uint32_t *entry = find_fenced_tree(tree_pid);
+    if (entry != NULL && !is_fenced) *entry = NO_TREE;
+    if (entry == NULL && is_fenced) fenced_trees[fence_count++ % MAX_FENCED_TREES] = tree_pid;
+}
+
 void stop_requests(void) {
     pthread_rwlock_wrlock(&request_lock);
 }
@@ -222,7 +238,7 @@ void dispatch_request(struct request *request) {
     const struct operation *operation = is_supported ? &OPERATIONS[opcode] : NULL;
     int result = is_supported ? parse_request(request, operation) : -ENOSYS;
     result = lock_for_request(request, result == 0) ?: result;
-    if (result == 0 && is_server_fenced()) result = -EIO;
+    if (result == 0 && (is_server_fenced() || find_fenced_tree(request->in.pid) != NULL)) result = -EIO;
     if (result == 0 && (call_flags(opcode, request->argument) & CONNECTS_PROCESSES) != 0)
         result = admit_special_file_use(request);
     if (request->in.pid == UNKNOWN_TREE) mark_all_unrecoverable();

@@ -14,5 +14,11 @@ void dispatch_request(struct request *request);
  */
 void fence_requests(void);
 
+/*
+ * Makes the later file changes of one process tree fail with EIO, or ends that state. The state lasts only as
+ * long as this worker.
+ */
+void set_tree_fenced(uint32_t tree_pid, bool is_fenced);
+
 /* Waits for the running requests. Later requests never start, so the caller must exit. */
 void stop_requests(void);

@@ -200,6 +200,37 @@ test(
   4 * TIMEOUT_MS,
 );
 
+const LATE_WRITER = `
+  $| = 1; open my $file, ">>", "result" or die; $SIG{USR1} = sub { syswrite $file, "stale\\n" };
+  print "$$\\n"; sleep while 1`;
+
+test(
+  'rejects the pending write of a program that was killed during a partition',
+  async () => {
+    const directory = mkdtempSync(join(scratch.path, 'killed'));
+    const neighbor = await startOnN2(['sh', '-c', 'echo $$; read line; echo $line >> result'], directory);
+    const { run, pid } = await startOnN2(['perl', '-e', LATE_WRITER], directory);
+    const waitUntilForgotten = (node: string, records: string): Promise<unknown> =>
+      eventually(
+        () => lab.exec(node, ['test', '-e', `/run/krg/state/${records}/${pid}.json`]),
+        ({ code }) => code === 1,
+        TIMEOUT_MS,
+      );
+    await lab.partition('n1', 'n2');
+    await runInGuestNamespace(`kill -USR1 ${pid}`);
+    await lab.output('n1', ['kill', '-KILL', pid]);
+    expect((await run.result(TIMEOUT_MS)).code).toBe(137);
+    await waitUntilForgotten('n1', 'homes');
+    await lab.heal();
+    await waitUntilForgotten('n2', 'guests');
+    neighbor.run.stdin.end('neighbor\n');
+    expect((await neighbor.run.result(TIMEOUT_MS)).code).toBe(0);
+    expect(await lab.output('n1', ['cat', join(directory, 'result')])).toBe('neighbor');
+    await waitUntilConnected(lab, ['n1', 'n2']);
+  },
+  5 * TIMEOUT_MS,
+);
+
 test('a node accepts guests again after its krg-init was killed', async () => {
   const before = await startOnN2(['perl', '-e', PROGRAM]);
   await lab.output('n2', ['sh', '-c', 'kill -9 $(cat /run/krg/guest.pid)']);
