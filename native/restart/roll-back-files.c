@@ -16,8 +16,10 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/sendfile.h>
+#include <time.h>
 #include <unistd.h>
 
 enum { MAX_BACKUP_BYTES = 1 << 30, BLOCK_BYTES = 1 << 16, MAX_FILES = 4 * MAX_ROLLBACK_FILES };
@@ -148,38 +150,61 @@ static bool sync_directory_of(const char *path) {
     return is_synced;
 }
 
-/* Copies `from` over `to` in place, because the restored program already has the file open. */
-static bool overwrite_file(int to, int from) {
-    off_t size = 0;
+/*
+ * Copies the bytes of `from` that follow the offset `start` over `to`. Works in place, because the restored
+ * program already has the file open.
+ */
+static bool overwrite_file(int to, int from, off_t start) {
+    off_t end = start;
     ssize_t sent;
-    while ((sent = sendfile(to, from, &size, MAX_BACKUP_BYTES)) > 0 && size <= MAX_BACKUP_BYTES) continue;
+    while ((sent = sendfile(to, from, &end, MAX_BACKUP_BYTES)) > 0 && end - start <= MAX_BACKUP_BYTES)
+        continue;
     if (sent > 0) errno = EFBIG;
-    return sent == 0 && ftruncate(to, size) == 0 && fsync(to) == 0;
+    return sent == 0 && ftruncate(to, end - start) == 0 && fsync(to) == 0;
 }
 
 /*
- * Copies the file to .krg-SECONDS-PID-NAME in the same directory. The addition is a prefix so that the
- * backups of a file and its companions are companions too.
+ * Copies the file, from the offset `start`, to .krg-SECONDS-PID-NAME in the same directory. The addition is a
+ * prefix so that the backups of a file and its companions are companions too.
  */
-static bool back_up_file(struct file *file) {
+static bool back_up_file(struct file *file, off_t start) {
     struct stat created;
     char *path;
     const char *name = base_name(file->path);
-    if (file->current_stat.st_size > MAX_BACKUP_BYTES) return fail("%s is too large to back up", file->path);
+    if (file->current_stat.st_size - start > MAX_BACKUP_BYTES)
+        return fail("%s is too large to back up", file->path);
     if (asprintf(&path, "%.*s.krg-%lld-%d-%s", (int)(name - file->path), file->path, file->since_ms / 1000,
                  getpid(), name) < 0)
         return fail("out of memory");
     int copy = open_expected_file(path, O_WRONLY | O_CREAT | O_EXCL, 0600, &created);
     if (copy >= 0) file->backup_path = path;
-    if (copy < 0 || !overwrite_file(copy, file->current_fd) || !sync_directory_of(path))
-        return fail("cannot back up %s: %m", file->path);
-    close(copy);
-    return true;
+    bool is_done = (copy >= 0 && overwrite_file(copy, file->current_fd, start) && sync_directory_of(path)) ||
+                   fail("cannot back up %s: %m", file->path);
+    if (copy >= 0) close(copy);
+    return is_done;
+}
+
+/*
+ * Backs up the data that a truncation to `size` would remove, because a process that opened the file only
+ * briefly may have appended some of the data. A failure causes only a warning. Otherwise a job could never
+ * restart if its log is large, or in a directory that the user may not write to.
+ */
+static void back_up_tail(const char *path, off_t size) {
+    struct file file = {.path = path, .since_ms = 1000LL * time(NULL)};
+    if (lstat(path, &file.current_stat) != 0 || file.current_stat.st_size <= size) return;
+    file.current_fd = open_expected_file(path, O_RDONLY, 0, &file.current_stat);
+    bool is_done = file.current_fd < 0 ? fail("cannot read the file: %m") : back_up_file(&file, size);
+    if (is_done) warn("the data appended to %s is in %s", path, base_name(file.backup_path));
+    else warn("the data appended to %s gets no backup: %s", path, failure());
+    if (!is_done && file.backup_path != NULL) unlink(file.backup_path);
+    if (file.current_fd >= 0) close(file.current_fd);
+    free(file.backup_path);
+    clear_failure();
 }
 
 static bool roll_back_file(const struct file *file) {
     if (file->checkpoint_fd < 0) return unlink(file->path) == 0 && sync_directory_of(file->path);
-    return overwrite_file(file->current_fd, file->checkpoint_fd);
+    return overwrite_file(file->current_fd, file->checkpoint_fd, 0);
 }
 
 /* Allocates the disk space in advance, because a full disk would leave the file half restored. */
@@ -203,6 +228,7 @@ static bool truncate_files(const char *const *texts, int text_count, bool is_dry
         int used = 0;
         if (sscanf(texts[i], "%llu:%lld:%lld:%n", &inode, &size, &since_ms, &used) != 3 || used == 0)
             return fail("truncate=%s: expected INODE:SIZE:SINCE:FILE", texts[i]);
+        if (!is_dry_run) back_up_tail(texts[i] + used, size);
         const char *reason = truncate_if_unchanged(texts[i] + used, inode, size, since_ms, is_dry_run);
         if (reason != NULL) return fail("%s: %s", texts[i] + used, reason);
     }
@@ -214,7 +240,7 @@ static bool prepare_rollback(void) {
     for (struct file *file = files; file < end; file++)
         if (!inspect_file(file) || (file->differs && !add_companions(file))) return false;
     for (struct file *file = files; file < files + count; file++)
-        if (file->differs && !back_up_file(file)) return false;
+        if (file->differs && !back_up_file(file, 0)) return false;
     for (struct file *file = files; file < files + count; file++)
         if (!reserve_space(file)) return false;
     return true;

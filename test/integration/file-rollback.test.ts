@@ -82,6 +82,18 @@ test('truncates no appended file if another file cannot be rolled back', () => {
   ).toBe('12345\n');
 });
 
+test('keeps the data that it truncates from an appended file, which another process may have written', () => {
+  const script = 'printf "old\\njob\\nother\\n" > log; truncation=0:4:0:$PWD/log; back > /dev/null 2>&1';
+  expect(runScript(`${script}; cat log; echo; cat .krg-*-log`)).toBe('old\n\njob\nother\n');
+});
+
+test('truncates an appended file with a warning if the backup does not fit on the disk', () => {
+  const script = 'yes | head -c 160k > log; truncation=0:2:0:$PWD/log; back';
+  expect(runScript(`${script}; cat log; ls -A | grep -c log`)).toMatch(
+    /log gets no backup: cannot back up .*\ntheny\n1\n$/,
+  );
+});
+
 test('sets aside a companion that was created after the checkpoint, and no other file', () => {
   const script = `echo new | tee base-journal base-2 > base.out; ${FUTURE_CHECKPOINT}; back > /dev/null 2>&1`;
   expect(runScript(`${script}; echo base*; cat base .krg-*-base-journal`)).toBe(

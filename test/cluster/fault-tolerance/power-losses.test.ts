@@ -269,7 +269,9 @@ test(
           name,
           readOutputFile(baselineDirectory, name),
         ]);
-      expect(readdirSync(directory).sort()).toEqual(readdirSync(baselineDirectory).sort());
+      // A restart after a reboot keeps the data that it truncates.
+      const names = readdirSync(directory).filter((name) => !name.startsWith('.krg-'));
+      expect(names.sort()).toEqual(readdirSync(baselineDirectory).sort());
     } catch (error) {
       const last = job.runs.map(({ stdout }) => stdout.slice(-200));
       const why = error instanceof Error ? (error.stack ?? '') : String(error);
