@@ -331,9 +331,9 @@ export class Jobs {
       await pause(SHUTDOWN_POLL_INTERVAL_MS);
   }
 
-  // Makes the job's checkpoint due immediately. If a remote tree's replay buffer is full,
-  // the tree's input is blocked until the next checkpoint. If the tree is no longer a job, no checkpoint will
-  // come, so the input is unblocked at once.
+  // Makes the job's checkpoint due immediately. If a remote tree's replay buffer is full, the tree's input is
+  // blocked until the next checkpoint. If the tree is no longer a job, no checkpoint will come, so the input is
+  // unblocked at once.
   private checkpointSoon(pid: number): void {
     const job = this.jobOfTree(pid);
     if (job === undefined) this.agent.remoteTrees.endCheckpoint(pid, undefined, true);

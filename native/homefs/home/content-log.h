@@ -39,8 +39,7 @@ void log_new_file(uint32_t tree_pid, const struct stat *file);
  */
 void finish_file_change(uint32_t tree_pid, int file);
 
-/* Call before a tree sets a file's mtime. Logs the old mtime of a regular file that the user owns and may
- * write. */
+/* Call before a tree sets a file's mtime. Logs the old mtime of the user's own writable regular file. */
 void log_time_change(uint32_t tree_pid, int file);
 
 /*
