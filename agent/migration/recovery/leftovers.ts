@@ -69,7 +69,7 @@ async function killStrayHelpers(
     const isStray =
       (program === 'krg-shim' && Number(first) > 0 && !recordedGuests.has(`${first}.${second}`)) ||
       (program === 'krg-pages' && !links.has(second)) ||
-      ((program === 'krg-homefs' || program === 'krg-netproxy') && !sandboxIds.has(second));
+      (['krg-homefs', 'krg-netproxy'].includes(program) && !sandboxIds.has(second));
     if (isStray) killIfAlive(outerPid);
   }
 }
