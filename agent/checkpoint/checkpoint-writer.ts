@@ -518,7 +518,8 @@ function checkCheckpointable(
     (ownTerminalPath === undefined
       ? undefined
       : refusal('checkpoint-owns-terminal', { path: ownTerminalPath })) ??
-    // A restart can reset a TCP socket (`socketsAfterRestart`), but not a Unix socket.
+    // A restart can reset a TCP socket (`socketsAfterRestart`), but not a Unix socket. Only an Internet socket
+    // counts as idle.
     brokenConnectionReason(brokenConnections.filter(({ fd }) => !isIdleSocket(fd))) ??
     files.reason ??
     descriptorLimitReason(highestDescriptor);

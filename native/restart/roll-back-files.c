@@ -185,9 +185,9 @@ static bool back_up_file(struct file *file, off_t start) {
 }
 
 /*
- * Backs up the data that a truncation to `size` would remove, because a process that opened the file only
- * briefly may have appended some of the data. A failure causes only a warning. Otherwise a job could never
- * restart if its log is large, or in a directory that the user may not write to.
+ * Backs up the bytes beyond `size` before a truncation, because another process may have appended some of the
+ * bytes. A failure causes only a warning. Otherwise a large log or a read-only directory would prevent every
+ * restart.
  */
 static void back_up_tail(const char *path, off_t size) {
     struct file file = {.path = path, .since_ms = 1000LL * time(NULL)};

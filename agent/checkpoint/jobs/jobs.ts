@@ -155,12 +155,12 @@ function isUndoLogCheckpointDue({ isUndoLogFull, state, plan, lastCheckpointMs, 
 // Returns why only a person may restart a lost job, or undefined if krg may restart the job.
 function restartObstacleOf(
   loss: LossRecord,
-  isRoots: boolean,
+  runsAsRoot: boolean,
   cgroup: string | undefined,
 ): string | undefined {
   if (loss.wasKilled === true) return 'the job might be killed again';
   if (loss.isRerun === true) return "the job's command has been started again";
-  if (isRoots) return 'the job has the credentials of root';
+  if (runsAsRoot) return 'the job has the credentials of root';
   return cgroup === undefined || existsSync(cgroup) ? undefined : `the job's cgroup ${cgroup} is gone`;
 }
 
@@ -640,26 +640,23 @@ export class Jobs {
     await job.fencing;
     if (job.loss.isRerun !== true && (await this.isRerun(job, job.loss)))
       this.markLost(job, { ...job.loss, isRerun: true });
-    const isRoots = checkpoints.at(-1)?.manifest.user === null;
-    const obstacle = restartObstacleOf(job.loss, isRoots, this.restartCgroupOf(job.record));
+    const runsAsRoot = checkpoints.at(-1)?.manifest.user === null;
+    const obstacle = restartObstacleOf(job.loss, runsAsRoot, this.restartCgroupOf(job.record));
     if (obstacle === undefined) return false;
     const directory = join(this.store.directoryOf(job.record), String(job.record.pid));
     this.recordFailure(job, refusal('job-lost', { ...job.loss, obstacle, directory }));
     return true;
   }
 
-  private async isRerun(
-    { checkpointUid, command, members }: Job,
-    { timeMs = 0 }: LossRecord,
-  ): Promise<boolean> {
+  private async isRerun({ checkpointUid, command }: Job, { timeMs = 0 }: LossRecord): Promise<boolean> {
     const { files, table } = this.agent;
     table.refresh();
-    const newer = table.all().filter(
-      ({ pid, uid, stat }) =>
-        !members.includes(pid) && // the lost copy may still be exiting
-        uid === checkpointUid &&
-        startedMs(stat.startTicks) >= timeMs - START_TIME_TOLERANCE_MS,
-    );
+    const newer = table
+      .all()
+      .filter(
+        ({ uid, stat }) =>
+          uid === checkpointUid && startedMs(stat.startTicks) >= timeMs - START_TIME_TOLERANCE_MS,
+      );
     return (await files.procMemory.arguments(newer)).some((args) => args.join(' ') === command);
   }
 

@@ -1,6 +1,5 @@
-// Repeats a preflight that may have raced with the running program. The scan of a running tree is no snapshot: a
-// process can fork, connect or close a descriptor between two steps, and then seems to be in a state that the
-// process never had.
+// Repeats a preflight that may have raced with the running program. The scan of a running tree is not atomic.
+// If a process forks, connects or closes a descriptor between two steps, the facts are inconsistent.
 import type { Refusal, RefusalCode } from '../../../proto/errors';
 
 const RACE_CODES: ReadonlySet<string | undefined> = new Set<RefusalCode>([

@@ -596,8 +596,8 @@ export class FileServers {
   }
 
   /**
-   * Makes a server reject the file changes of one tree, until another tree with that PID borrows the server. Never
-   * rejects.
+   * Makes a server fail one tree's file changes with EIO, until another tree with the same PID borrows the
+   * server. The promise never rejects.
    */
   async fenceTree(number: number | undefined, pid: number): Promise<void> {
     const server = await this.findServer((item) => item.number === number);

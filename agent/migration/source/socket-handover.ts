@@ -76,8 +76,8 @@ export async function handOverSockets(
 }
 
 /**
- * Describes the sockets as they will be after a restart: ports listen again, and connections are reset. So are
- * the TCP connections that have failed already, because CRIU drops their unread error.
+ * Describes the sockets as they will be after a restart: ports listen again, and connections are reset. An
+ * already failed TCP connection is reset again, because CRIU drops the unread error.
  */
 export function socketsAfterRestart({
   sockets,

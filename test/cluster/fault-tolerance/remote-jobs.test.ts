@@ -97,7 +97,7 @@ test('keeps the checkpoints of a job that is lost after its return home', async 
   await runInNode(killShim(pid));
   const [lost] = await eventually(jobs, ([job]) => job === undefined || job.reason.includes('[job-lost]'));
   expect(lost?.state).toBe('pending');
-  expect(lost?.reason).toMatch(refusalText('job-lost', 'n1'));
+  expect(lost?.reason).toMatch(refusalText('job-lost', 'n1', 'the credentials of root'));
   // The next agent must not take the job's absence for an exit.
   await runInNode(
     "agent=$(pgrep -of '^krgd --config'); kill -STOP $agent; rm /run/krg/ready; kill -9 $agent",
