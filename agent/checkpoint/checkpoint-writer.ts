@@ -115,9 +115,9 @@ export interface CheckpointDestination {
   readonly linkBaseCheckpoint: (paths: CheckpointPaths, owner: Owner) => Promise<number>;
   /**
    * Called after the dump, while the tree is still frozen. The tree does not resume before the promise
-   * resolves.
+   * resolves. `outerPids` lists the dumped processes.
    */
-  readonly snapshotFiles?: (manifest: Manifest) => Promise<void>;
+  readonly snapshotFiles?: (manifest: Manifest, outerPids: readonly number[]) => Promise<void>;
   /** Makes the checkpoint durable. `guestManifest` is undefined if the tree has never migrated. */
   readonly commit: (
     paths: CheckpointPaths,
@@ -433,7 +433,10 @@ export class CheckpointWriter {
       : await this.describeGuest(tree, root, facts, manifest, streams);
     // The snapshot follows the dump, because CRIU's inspection of the mapped files flushes the tree's changes
     // to those files to the home node.
-    await snapshotFiles?.(manifest);
+    await snapshotFiles?.(
+      manifest,
+      processes.map(({ outerPid }) => outerPid),
+    );
     return ok({ manifest, guestManifest });
   }
 

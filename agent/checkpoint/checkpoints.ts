@@ -284,12 +284,18 @@ export class Checkpoints {
         {
           allowSeparateBase: false,
           linkBaseCheckpoint: () => this.sentCheckpoints.useAsBase(pid, request.previousToken, images),
-          snapshotFiles: async () =>
-            requestFileSavepoint(
+          snapshotFiles: async (_manifest, outerPids) => {
+            const { guests } = this.agent;
+            const names = isJobCheckpoint(request) ? collectJobFileNames(images) : undefined;
+            await requestFileSavepoint(
               this.agent,
               request,
-              isJobCheckpoint(request) ? collectJobFileNames(images) : undefined,
-            ),
+              guests.orphansOf(request, outerPids).length,
+              names,
+            );
+            // A restart from this checkpoint does not repeat the orphans' work, so a rollback must keep that work.
+            guests.leaveBehind(request, outerPids);
+          },
           commit: async (_paths, manifest) => {
             if (manifest === undefined) throw new Error(`${pid} is not a guest on this node`);
             await sendCheckpoint(this.agent, request, complete, manifest);

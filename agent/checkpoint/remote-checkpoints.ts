@@ -61,6 +61,7 @@ type Dependencies = Pick<
   | 'fileServers'
   | 'files'
   | 'identity'
+  | 'journal'
   | 'nativeDirectory'
   | 'nativeSockets'
   | 'peers'
@@ -105,12 +106,13 @@ export async function fetchRemoteCheckpoint(
   const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
     findWrittenByOthers(agent, [pid], paths),
   );
-  const takeSavepoint = async (names: JobFileNames): Promise<void> => {
+  const takeSavepoint = async (names: JobFileNames, orphanCount: number): Promise<void> => {
     await agent.failpoints.trigger('home-savepoint');
     // The copies serve a restart on this node, which a tainted tree never gets.
     if (isJobCheckpoint(request) && homeFacts?.taint === undefined)
       await copyReadWriteFiles(agent, copies, node, homeFacts, names);
-    fileSavepoints = await agent.fileServers.setSavepoint(homeFacts?.fileServer, pid);
+    fileSavepoints = await agent.fileServers.setSavepoint(homeFacts?.fileServer, pid, orphanCount > 0);
+    if (orphanCount > 0) agent.journal.add('note', describeOrphans(pid, orphanCount));
   };
   try {
     const tree = { pid, generation, migrationId: 0 };
@@ -167,6 +169,10 @@ export async function fetchRemoteCheckpoint(
     await copies.close();
     await removeUnfinished(paths);
   }
+}
+
+function describeOrphans(pid: number, count: number): string {
+  return `${pid}: the checkpoint omits ${count} orphaned ${count === 1 ? 'process' : 'processes'}, which a restart will not bring back`;
 }
 
 /** The facts about a remote tree that the home node knows without trusting the remote node. */
@@ -268,6 +274,7 @@ function explainCheckpointFailure(
 export async function requestFileSavepoint(
   { peers }: Pick<AgentContext, 'peers'>,
   { pid, token }: CheckpointRequest__Output,
+  orphanCount: number,
   names?: JobFileNames,
 ): Promise<void> {
   const [readWriteFiles, writtenFiles] = [[...(names?.rewritten ?? [])], [...(names?.written ?? [])]];
@@ -275,7 +282,7 @@ export async function requestFileSavepoint(
   const reply = await peers.call(
     homeNode(pid) ?? 0,
     'CreateSavepoint',
-    { token, readWriteFiles, writtenFiles },
+    { token, readWriteFiles, writtenFiles, orphanCount },
     timeoutMs,
   );
   const refusal = refusalOfResult(reply);

@@ -47,6 +47,13 @@ struct hello {
 enum { NO_TREE = 0, UNKNOWN_TREE = INT32_MAX };
 
 /*
+ * Added to the tree's PID if the requester is an orphan: a process in the tree's cgroup whose parent has
+ * exited, as in `(command &)`. A checkpoint moves the orphans out of that cgroup, so an orphan in the cgroup
+ * is one that a restart from the checkpoint would bring back.
+ */
+#define ORPHAN_BIT (1U << 31)
+
+/*
  * The kernel never caches the ACL of the FUSE root (node ID 1), because it creates that inode before ACL
  * support is negotiated. Every path lookup from the root would then request the ACL. The FUSE root is
  * therefore an empty directory, in which the home's / appears under this name.

@@ -27,6 +27,7 @@ export const FUSE = {
   open: 14,
   read: 15,
   write: 16,
+  release: 18,
   setxattr: 21,
   getxattr: 22,
   opendir: 27,

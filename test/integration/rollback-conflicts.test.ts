@@ -7,7 +7,10 @@ import {
   appendFileSync,
   chmodSync,
   chownSync,
+  closeSync,
+  existsSync,
   mkdirSync,
+  openSync,
   readFileSync,
   renameSync,
   truncateSync,
@@ -31,6 +34,7 @@ const [READ, READ_WRITE, APPEND] = [0, 2, 0o2000];
 // The root PIDs of two process trees, and UNKNOWN_TREE from native/homefs/protocol.h, which marks a request
 // that cannot be attributed to a tree.
 const [JOB, OTHER, UNKNOWN] = [11, 22, 2 ** 31 - 1];
+const ORPHAN_BIT = 2 ** 31;
 const SAVEPOINT = 1;
 const ORIGINAL_TEXT = 'as it was before\n';
 const scratch = scratchDirectory();
@@ -172,6 +176,62 @@ test('keeps the writes of another process tree to the same file', async () => {
   await rollBack(savepointOf(SAVEPOINT, JOB));
   expect(readFileSync(overwritten, 'utf8')).toBe('-22-11-22 before\n');
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}22\n11\n22\n11\n`);
+});
+
+test.each([
+  ['a local process', false],
+  ['another process tree', true],
+])("keeps the job's new file while %s has the file open for writing", async (_writer, isRemote) => {
+  await create('new'); // the job's own handle stays open, and is no obstacle
+  const file = join(exportedDir, 'new');
+  const reader = openSync(file, 'r');
+  fuse.pid = OTHER;
+  const node = await fuse.lookupPath(file);
+  const writer = isRemote ? await open(node, READ_WRITE) : openSync(file, 'a');
+  expect(await requestRollback(savepointOf(SAVEPOINT, JOB))).toMatchObject({ outcome: 'CONFLICT' });
+  expect(existsSync(file)).toBe(true);
+  if (typeof writer === 'number') closeSync(writer);
+  else await fuse.request(FUSE.release, node, Buffer.from(BigUint64Array.of(writer, 0n, 0n).buffer));
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
+  expect(existsSync(file)).toBe(false);
+  closeSync(reader);
+});
+
+test.each([
+  ['a new file', 'CONFLICT'],
+  ['an old file', 'ROLLED_BACK'],
+])(
+  'if the job has renamed %s that another process has open for writing, reports %s',
+  async (age, outcome) => {
+    if (age === 'a new file') await create('first');
+    else createOwnedFile('export/first');
+    await setSavepoint(SAVEPOINT + 1); // the log keeps the creation and the rename as separate records
+    fuse.pid = JOB;
+    const directory = await fuse.lookupPath(exportedDir);
+    const names = Buffer.from('first\0second\0');
+    await fuse.request(
+      FUSE.rename,
+      directory,
+      Buffer.concat([Buffer.from(BigUint64Array.of(BigInt(directory)).buffer), names]),
+    );
+    const writer = openSync(join(exportedDir, 'second'), 'r+');
+    expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(outcome);
+    closeSync(writer);
+  },
+);
+
+test("rolls back the changes of the job's orphaned descendants", async () => {
+  const file = createOwnedFile('export/log');
+  expect(await write(JOB + ORPHAN_BIT, file, READ_WRITE | APPEND, 0, 'orphan\n')).toBe(0);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
+  expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
+});
+
+test('refuses a rollback past a savepoint at which orphans have left the job', async () => {
+  const later = savepointOf(SAVEPOINT + 1, JOB);
+  await home.request(FRAME.savepoint, encodeControl('TreeSavepoint', { ...later, supersedesEarlier: true }));
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('LOG_INCOMPLETE');
+  expect(await rollBack(later)).toBe('ROLLED_BACK');
 });
 
 /** Changes a file through a memory mapping, for which the kernel generates no fanotify modify event. */

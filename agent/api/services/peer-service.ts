@@ -297,11 +297,11 @@ function createPeerHandlers({
     ),
     TransferSockets: outcomeHandler(({ pid }) => agent.homeSockets.passToTarget(pid)),
     CreateSavepoint: outcomeHandler(
-      ({ token, readWriteFiles, writtenFiles }) =>
-        agent.remoteTrees.savepointCallbacks.get(token)?.({
-          rewritten: readWriteFiles,
-          written: writtenFiles,
-        }) ?? refusal('savepoint-not-expected'),
+      ({ token, readWriteFiles, writtenFiles, orphanCount }) =>
+        agent.remoteTrees.savepointCallbacks.get(token)?.(
+          { rewritten: readWriteFiles, written: writtenFiles },
+          orphanCount,
+        ) ?? refusal('savepoint-not-expected'),
     ),
     ExportFiles: resultHandler(
       ({ sandbox, target, nodeNetwork }) => agent.fileServers.shareWithNode(sandbox, target, nodeNetwork),

@@ -35,6 +35,7 @@ import {
   type RollbackResult,
   type Transport,
   type User,
+  type TreeSavepoint,
 } from '../../platform/native/control';
 import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
@@ -574,12 +575,19 @@ export class FileServers {
    * Sets a savepoint for the tree `pid` on server `number`, so that the tree's later file changes can be
    * rolled back. Called when the tree is being checkpointed or is arriving in the sandbox. The tree must not
    * run before the promise resolves. Returns an empty list if `number` is undefined.
+   *
+   * @param supersedesEarlier forbids a rollback to the tree's earlier savepoints
    */
-  async setSavepoint(number: number | undefined, pid: number): Promise<FileServerSavepoint[]> {
+  async setSavepoint(
+    number: number | undefined,
+    pid: number,
+    supersedesEarlier = false,
+  ): Promise<FileServerSavepoint[]> {
     if (number === undefined) return [];
     const server = await this.findServer((item) => item.number === number);
     if (server === undefined) throw new Error('the file server of the process is no longer running');
-    const savepoint = (await sendSavepoint(server, pid)) ?? (await sendSavepoint(server, pid));
+    const tree = { pid, supersedesEarlier };
+    const savepoint = (await sendSavepoint(server, tree)) ?? (await sendSavepoint(server, tree));
     if (savepoint === undefined) throw new Error('the file server could not create a savepoint');
     return [{ server: number, savepoint }];
   }
@@ -857,7 +865,10 @@ export class FileServers {
 
 // Savepoints are increasing timestamps. Returns undefined if the server already has a later savepoint, from
 // an agent whose clock was ahead. The new savepoint is then useless, and the caller must retry.
-async function sendSavepoint(server: RunningServer, pid: number): Promise<number | undefined> {
+async function sendSavepoint(
+  server: RunningServer,
+  tree: Omit<TreeSavepoint, 'savepoint'>,
+): Promise<number | undefined> {
   const savepoint = (server.lastSavepoint = Math.max(server.lastSavepoint + 1, Date.now()));
   let acknowledged = 0;
   const isAcknowledged = ({ type, payload: answer }: Frame): boolean => {
@@ -865,7 +876,7 @@ async function sendSavepoint(server: RunningServer, pid: number): Promise<number
     return acknowledged >= savepoint;
   };
   const acknowledgment = server.link.until(isAcknowledged, RPC_TIMEOUT_MS);
-  server.link.send(FRAME.savepoint, encodeControl('TreeSavepoint', { savepoint, pid }));
+  server.link.send(FRAME.savepoint, encodeControl('TreeSavepoint', { ...tree, savepoint }));
   await acknowledgment;
   server.lastSavepoint = Math.max(server.lastSavepoint, acknowledged);
   return acknowledged === savepoint ? savepoint : undefined;

@@ -17,7 +17,7 @@ import { pagesId, waitForClose, type NativeLink } from '../../platform/native/na
 import type { NativeSockets } from '../../platform/native/native-sockets';
 import type { TreeRef } from '../protocol/types';
 import { RecordStore, type GuestRecord } from '../../platform/daemon/record-store';
-import { identifyProcesses } from '../../platform/linux/proc/process-ref';
+import { identifyProcesses, type StartedProcess } from '../../platform/linux/proc/process-ref';
 import {
   addUsage,
   NO_USAGE,
@@ -119,13 +119,17 @@ export class Guests extends EventEmitter<GuestsEvents> {
    * that waits for a file system can outlast the call, but never runs again. The cgroup is then removed later.
    */
   async erase(pid: number, generation: number): Promise<void> {
+    await this.killProcesses(pid, generation);
+    if (this.guests.get(pid) === undefined && this.recordedNames().has(`${pid}.${generation}`))
+      this.recordStore.remove(pid);
+    this.removeCgroupWhenEmpty({ pid, generation });
+  }
+
+  private async killProcesses(pid: number, generation: number): Promise<void> {
     if (this.isPopulated({ pid, generation }))
       await Cgroups.kill(this.cgroupOf({ pid, generation })).catch((error: unknown) =>
         this.log.warn({ pid, error: String(error) }, 'a killed guest has not exited yet'),
       );
-    if (this.guests.get(pid) === undefined && this.recordedNames().has(`${pid}.${generation}`))
-      this.recordStore.remove(pid);
-    this.removeCgroupWhenEmpty({ pid, generation });
   }
 
   private removeCgroupWhenEmpty(tree: Pick<GuestRecord, 'pid' | 'generation'>): void {
@@ -263,21 +267,31 @@ export class Guests extends EventEmitter<GuestsEvents> {
     return isSuspendedNow ? guest?.record.home : undefined;
   }
 
+  /** Returns the processes in a guest's cgroup that are not among `treePids`, the outer PIDs of its tree. */
+  orphansOf(
+    { pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>,
+    treePids: readonly number[],
+  ): StartedProcess[] {
+    return identifyProcesses(
+      this.cgroups
+        .pidsBelow(`guests/${pid}.${generation}`)
+        .filter((outerPid) => !treePids.includes(outerPid)),
+    );
+  }
+
   /**
-   * Keeps the remaining processes of a guest running after `migratedPids` have migrated onward. The remaining
-   * processes, such as a daemon, were started by the guest but are no longer its descendants. They continue
-   * to run, as they would have on the home node.
+   * Separates the remaining processes of a guest from `treePids`, which have migrated onward or have been
+   * checkpointed. The remaining processes, such as a daemon, were started by the guest but are no longer its
+   * descendants. They continue to run, as they would have on the home node.
    */
   leaveBehind(
     { pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>,
-    migratedPids: readonly number[],
+    treePids: readonly number[],
   ): void {
     const name = `guests/${pid}.${generation}`;
     const guest = this.guests.get(pid);
-    const strays = identifyProcesses(
-      this.cgroups.pidsBelow(name).filter((outerPid) => !migratedPids.includes(outerPid)),
-    );
-    if (strays.length === 0 || migratedPids.length === 0 || guest === undefined) return;
+    const strays = this.orphansOf({ pid, generation }, treePids);
+    if (strays.length === 0 || treePids.length === 0 || guest === undefined) return;
     const { isSuspended: _isSuspended, postcopySource: _memory, ...record } = guest.record;
     const leftRecord = { ...record, generation: -generation };
     this.recordStore.write(keyOf(leftRecord), leftRecord); // write the record before populating the cgroup
@@ -292,7 +306,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     }
     if (leftRecord.limits !== undefined)
       this.cgroups.applyLimits(`guests/${pid}.${-generation}`, leftRecord.limits);
-    this.trackLeftBehind(leftRecord);
+    if (!this.leftBehind.has(`${pid}.${-generation}`)) this.trackLeftBehind(leftRecord);
   }
 
   // Polls until the last left-behind process has exited, and then cleans up.
@@ -417,9 +431,11 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   private async destroy(record: GuestRecord): Promise<void> {
-    await this.erase(record.pid, record.generation);
+    const { pid, generation } = record;
+    // The orphans that a checkpoint has separated from the guest would lose their files with the guest.
+    await Promise.all([this.erase(pid, generation), this.killProcesses(pid, -generation)]);
     this.emit('changed');
-    if (!this.guests.has(record.pid)) this.emit('ended', record.pid);
+    if (!this.guests.has(pid)) this.emit('ended', pid);
   }
 
   /** Returns whether any process of the guest is left, including children that outlived the root. */

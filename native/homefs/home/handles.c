@@ -200,6 +200,20 @@ void close_handle(uint64_t number) {
     pthread_mutex_unlock(&state_lock);
 }
 
+void close_stale_handles(uint32_t tree_pid, const struct stat *file) {
+    struct stat opened;
+    pthread_mutex_lock(&state_lock);
+    for (uint32_t i = 1; i <= highest; i++) {
+        struct handle *handle = &handles[i];
+        bool is_stale = handle->generation % 2 == 1 && !handle->closing &&
+                        (is_server_fenced() || handle->mapper.tree_pid == tree_pid);
+        if (!is_stale || fstat(handle->fd, &opened) != 0) continue;
+        handle->closing = opened.st_dev == file->st_dev && opened.st_ino == file->st_ino;
+        free_locked(handle);
+    }
+    pthread_mutex_unlock(&state_lock);
+}
+
 size_t list_handle_descriptors(int *into, size_t count) {
     for (uint32_t i = 1; i < MAX_HANDLES; i++) {
         if (handles[i].generation % 2 == 0 || handles[i].closing) continue;

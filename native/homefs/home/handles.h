@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/stat.h>
 
 enum { MAX_HANDLES = 1 << 16 };
 
@@ -31,6 +32,12 @@ uint64_t add_handle(int fd, struct hold hold, struct mapper mapper);
 
 /* Returns a copy of the descriptor with which an open handle denies writes to `node`, or 0. */
 int share_hold(uint32_t node);
+
+/*
+ * Closes the handles of `file` that a lost tree has left open: those that `tree_pid` opened, or all if the
+ * server is fenced.
+ */
+void close_stale_handles(uint32_t tree_pid, const struct stat *file);
 
 /* Allows writes to all programs again, after the sandbox has been fenced. */
 void drop_all_holds(void);

@@ -9,6 +9,7 @@
 #include "homefs/home/content-log.h"
 #include "homefs/home/dry-run.h"
 #include "homefs/home/exports.h"
+#include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/symlink-guard.h"
@@ -22,6 +23,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,6 +61,7 @@ static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 void init_name_log(void) {
     name_log = allocate_log(sizeof *name_log);
+    signal(SIGIO, SIG_IGN); /* sent if a process opens a file during has_writer() */
 }
 
 void count_name_change(int difference) {
@@ -498,6 +501,40 @@ static bool has_only_own_entries(const struct rollback *rollback, uint64_t dista
     return is_own;
 }
 
+/* The kernel refuses a read lease while any process has the file open for writing. See fcntl(2). */
+static bool has_writer(int file) {
+    int fd = reopen(file, O_RDONLY | O_NONBLOCK);
+    if (fd < 0) return errno == EAGAIN; /* another process has a write lease */
+    bool is_refused = fcntl(fd, F_SETLEASE, F_RDLCK) != 0 && errno == EAGAIN;
+    close(fd);
+    return is_refused;
+}
+
+static bool is_deleted_by_rollback(const struct rollback *rollback, uint64_t ino, nlink_t link_count) {
+    for (const struct change *at = name_log->records; at < name_log->records + MAX_CHANGES; at++)
+        if (at->kind == CHANGE_CREATED && at->ino == ino && needs_rollback(rollback, at) &&
+            (!at->is_link || link_count == 1))
+            return true;
+    return false;
+}
+
+/*
+ * Whether the rollback would delete a file that another process has open for writing. That process's later
+ * writes would be lost without an error. `ino` is the number by which the log knows the file.
+ */
+static bool would_lose_writes(const struct rollback *rollback, int directory, const char *name,
+                              uint64_t ino) {
+    struct stat file;
+    int fd = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) return false;
+    bool is_at_risk = fstat(fd, &file) == 0 && S_ISREG(file.st_mode) && has_writer(fd) &&
+                      is_deleted_by_rollback(rollback, ino, file.st_nlink);
+    if (is_at_risk) close_stale_handles(rollback->tree_pid, &file);
+    is_at_risk = is_at_risk && has_writer(fd);
+    close(fd);
+    return is_at_risk;
+}
+
 /*
  * Whether the name is as the record from_end(`distance`) left it: the name of the file `wanted`, or free if
  * `wanted` is 0. A created name may also be free, because another process may have consumed the file.
@@ -515,6 +552,7 @@ static bool is_as_left(const struct rollback *rollback, uint64_t distance, const
     if (stat_as_forecast(directory, name, &file) != 0) return errno == ENOENT && (wanted == 0 || is_created);
     bool is_copy = identify_copy(&file, wanted);
     if (file.st_ino != wanted || has_foreign_changes(rollback, &file)) return false;
+    if (S_ISREG(file.st_mode) && would_lose_writes(rollback, directory, name, wanted)) return false;
     if (!is_created || file.st_mode == 0) return true;
     if (!is_copy && change->btime_ns != 0 && file_btime_ns(directory, name) != change->btime_ns) return false;
     if (S_ISDIR(file.st_mode)) return has_only_own_entries(rollback, distance, directory, name, &file);

@@ -237,10 +237,14 @@ void dispatch_request(struct request *request) {
     bool is_supported = opcode < sizeof OPERATIONS / sizeof *OPERATIONS && OPERATIONS[opcode].run != NULL;
     const struct operation *operation = is_supported ? &OPERATIONS[opcode] : NULL;
     int result = is_supported ? parse_request(request, operation) : -ENOSYS;
+    /* An orphan is neither killed nor recalled with its tree, but is rolled back with its tree. */
+    uint32_t orphan_of = (request->in.pid & ORPHAN_BIT) != 0 ? request->in.pid & ~ORPHAN_BIT : NO_TREE;
+    if ((request->in.pid & ORPHAN_BIT) != 0) request->in.pid = NO_TREE;
     result = lock_for_request(request, result == 0) ?: result;
     if (result == 0 && (is_server_fenced() || find_fenced_tree(request->in.pid) != NULL)) result = -EIO;
     if (result == 0 && (call_flags(opcode, request->argument) & CONNECTS_PROCESSES) != 0)
         result = admit_special_file_use(request);
+    if (orphan_of != NO_TREE && last_savepoint_of(orphan_of) != 0) request->in.pid = orphan_of;
     if (request->in.pid == UNKNOWN_TREE) mark_all_unrecoverable();
     if (result == 0)
         result =

@@ -78,6 +78,7 @@ void handle_savepoint_frame(const struct frame *frame) {
     TreeSavepoint *request = UNPACK_OR_EXIT(tree_savepoint, frame);
     uint64_t savepoint = request->savepoint;
     uint32_t pid = request->pid;
+    bool supersedes_earlier = request->supersedes_earlier;
     free_control(request);
     struct tree_state *tree = lock_tree(pid);
     if (pid != 0 && savepoint > trees->savepoint) {
@@ -85,6 +86,8 @@ void handle_savepoint_frame(const struct frame *frame) {
             tree = allocate_tree();
             *tree = (struct tree_state){.pid = pid, .unrecoverable_since = savepoint - 1};
         }
+        if (supersedes_earlier && tree->unrecoverable_since < savepoint)
+            tree->unrecoverable_since = savepoint - 1;
         tree->last_savepoint = trees->savepoint = savepoint;
         tree->checkpoint_request = REQUEST_NONE;
     }

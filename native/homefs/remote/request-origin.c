@@ -80,7 +80,8 @@ uint32_t find_tree_pid(uint32_t thread) {
     uint32_t tree_pid = read_cgroup_tree_pid(thread);
     if (tree_pid == NO_TREE || tree_pid == UNKNOWN_TREE || tree_pid == thread) return tree_pid;
     uint32_t top = find_top_ancestor(thread, tree_pid) ?: find_top_ancestor(thread, tree_pid);
-    return top == tree_pid || (top != 0 && read_cgroup_tree_pid(top) != tree_pid) ? tree_pid : NO_TREE;
+    return top == tree_pid || (top != 0 && read_cgroup_tree_pid(top) != tree_pid) ? tree_pid
+                                                                                  : tree_pid | ORPHAN_BIT;
 }
 
 uint32_t request_tree_pid(const struct fuse_in_header *in) {

@@ -11,11 +11,7 @@
 /* Returns the value that replaces the request's PID on the wire (see homefs/protocol.h). Not thread-safe. */
 uint32_t request_tree_pid(const struct fuse_in_header *in);
 
-/*
- * Returns the thread's tree, NO_TREE or UNKNOWN_TREE. An orphaned descendant, such as a daemon, is in the
- * tree's cgroup but in none of the tree's checkpoints. A restart would not redo the orphan's work, so the
- * orphan counts as NO_TREE.
- */
+/* Returns the thread's tree, possibly with ORPHAN_BIT, or NO_TREE or UNKNOWN_TREE. */
 uint32_t find_tree_pid(uint32_t thread);
 
 /* Whether the thread belongs to a guest or to an orphaned descendant, and not to one of krg's helpers. */

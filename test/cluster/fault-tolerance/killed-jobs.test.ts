@@ -61,6 +61,22 @@ test('restarts a killed job three times, and then keeps its checkpoints', async 
   expect(await run('n1', `ls /run/krg/lib/jobs/*.${pid}/${pid}`)).not.toBe('');
 });
 
+test('kills the daemon that a checkpoint has separated from a killed job', async () => {
+  const daemon = '(setsid sleep 1044 </dev/null >/dev/null 2>&1 &)';
+  const { job, pid } = await startJob(`${daemon}; exec perl -e "$0"`);
+  await echo(job, 'started');
+  await waitFor(`checkpoint ${pid} >/dev/null && echo saved || :`, /saved/); // busy during the first checkpoint
+  expect(await run('n1', 'krgadm log')).toContain(`${pid}: the checkpoint omits 1 orphaned process,`);
+  await killPerlOnN2();
+  await echo(job, 'restarted');
+  await eventually(
+    () => lab.exec('n2', ['pgrep', '-fx', 'sleep 1044']),
+    ({ code }) => code === 1,
+  );
+  job.stdin.end();
+  expect((await job.result(TIMEOUT_MS)).code).toBe(7);
+});
+
 test('restarts a job that is killed while the agent of its node is down', async () => {
   const { job, pid } = await startJob('exec perl -e "$0"');
   await echo(job, 'ready');

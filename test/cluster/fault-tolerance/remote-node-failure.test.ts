@@ -351,26 +351,35 @@ async function waitForCheckpointOnN3(pid: number): Promise<void> {
   );
 }
 
-test('refuses to split a job, and keeps the work of a daemon that the job started before its checkpoint', async () => {
+test('refuses to split a job, and undoes only the work of orphans that the job started after its checkpoint', async () => {
   const directory = mkdtempSync(join(scratch.path, 'daemon'));
   const daemon =
     '( (until [ -e saved ]; do sleep 0.1; done; echo whole > result) < /dev/null > /dev/null 2>&1 & )';
-  const script = `${daemon}; sleep 1000 & echo $$ $!; read line; cat result; kill $!`;
+  // `cat` waits until the orphan, which holds the pipe, has appended its record.
+  const orphan = '( (sleep 0.5; echo record >> log) & ) | cat';
+  const script = `${daemon}; sleep 1000 & echo $$ $!; read line; ${orphan}; read line; cat result log; kill $!`;
   const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], {
     cwd: directory,
   });
   await run.waitForOutput(/\d\n/);
   const [pid = '', child = ''] = run.stdout.trim().split(' ');
   await waitForCheckpointOnN3(Number(pid));
-  expect((await lab.exec('n1', ['migrate', child, 'n1'])).stderr).toMatch(refusalText('part-of-job', pid));
-  writeFileSync(join(directory, 'saved'), '');
+  // The first checkpoint may have preceded the daemon.
   await eventually(
-    () => Promise.resolve(readFileOrEmpty(join(directory, 'result'))),
-    (text) => text === 'whole\n',
+    () => lab.exec('n1', ['checkpoint', pid]),
+    ({ code }) => code === 0,
+  );
+  expect((await lab.exec('n1', ['migrate', child, 'n1'])).stderr).toMatch(refusalText('part-of-job', pid));
+  expect(await lab.output('n1', ['krgadm', 'log'])).toContain(`${pid}: the checkpoint omits `);
+  writeFileSync(join(directory, 'saved'), '');
+  run.stdin.write('\n');
+  await eventually(
+    () => Promise.resolve(['result', 'log'].map((name) => readFileOrEmpty(join(directory, name))).join('')),
+    (text) => text === 'whole\nrecord\n',
   );
   await rebootN3();
   run.stdin.end('\n');
-  expect((await run.result(90_000)).stdout).toBe(`${pid} ${child}\nwhole\n`);
+  expect((await run.result(90_000)).stdout).toBe(`${pid} ${child}\nwhole\nrecord\n`);
 }, 120_000);
 
 test.each([
