@@ -24,6 +24,7 @@ import {
 } from '../../platform/daemon/record-store';
 import { interfaceWith } from '../../platform/linux/local-addresses';
 import { attempt, readMounts } from '../../platform/linux/proc/proc';
+import { identifyProcesses, isDying, type StartedProcess } from '../../platform/linux/proc/process-ref';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { homeDirectory, reportedUserName, userNames } from '../../platform/linux/user-names';
 import { endpointDirectory } from '../../platform/native/dispatcher';
@@ -99,6 +100,8 @@ interface FileServerRecord {
   readonly jobPid?: number;
   /** The PID of the job that has this server to itself, because the job's sandbox contains the job's GPUs. */
   readonly gpuPid?: number;
+  /** The process that replaces the server's worker. Undefined while the server starts. */
+  readonly supervisor?: StartedProcess | undefined;
   /** True if the server only keeps its undo log, and serves no requests. */
   isFenced?: boolean;
 }
@@ -538,9 +541,14 @@ export class FileServers {
     this.recordStore.write(record.number, record);
     let link: NativeLink | undefined;
     try {
-      link = await this.startFiles(record, key.awaitsCommit);
+      const started = await this.startFiles(record, key.awaitsCommit);
+      link = started.link;
+      const [supervisor] = identifyProcesses([
+        decodeControl('HomefsListening', started.payload).supervisorPid,
+      ]);
+      this.recordStore.write(record.number, { ...record, supervisor });
       const network = record.hasNetwork ? await this.startNetwork(record) : undefined;
-      return this.trackRunning(record, link, network?.link);
+      return this.trackRunning({ ...record, supervisor }, link, network?.link);
     } catch (error) {
       if (link !== undefined) stopEndpoint(link);
       this.recordStore.remove(record.number);
@@ -548,12 +556,15 @@ export class FileServers {
     }
   }
 
-  private async startFiles(record: FileServerRecord, awaitsCommit: boolean | undefined): Promise<NativeLink> {
+  private async startFiles(
+    record: FileServerRecord,
+    awaitsCommit: boolean | undefined,
+  ): ReturnType<typeof startEndpoint> {
     const { hidden, jobPid, treeId, user } = record;
     const isLimited = record.confinedTree !== undefined;
     const id = idOf(record);
     const locks = this.home.nativeSockets.address('homefs-locks', id);
-    const { link } = await startEndpoint(this.home, 'homefs-home', id, {
+    return startEndpoint(this.home, 'homefs-home', id, {
       type: FRAME.listen,
       answer: FRAME.listening,
       payload: encodeControl('HomefsListen', {
@@ -568,7 +579,6 @@ export class FileServers {
         userName: isLimited ? await loginName(Number.parseInt(user)) : undefined,
       }),
     });
-    return link;
   }
 
   /**
@@ -968,8 +978,9 @@ function mountTableDigest(): string {
 
 // A server is reusable only if its mount table is current and its node is trusted. Paths exported to an
 // untrusted node for one guest must not stay available for the next guest, and a job's server has no next
-// guest.
-function isReusable({ exportedPaths, jobPid, gpuPid, mounts }: FileServerRecord): boolean {
+// guest. A new sandbox needs a new worker, which only the supervisor can start.
+function isReusable({ exportedPaths, jobPid, gpuPid, mounts, supervisor }: FileServerRecord): boolean {
+  if (supervisor !== undefined && isDying(supervisor)) return false;
   return exportedPaths === undefined && (jobPid ?? gpuPid) === undefined && mounts === mountTableDigest();
 }
 

@@ -195,6 +195,7 @@ void run_home(void) {
     init_agent_link();
     serve_agent(handle_config_frame, &is_configured);
     init_home();
+    pid_t supervisor = getpid();
     bool is_restart = supervise_worker();
     recover_nodes();
     recover_name_log();
@@ -208,7 +209,7 @@ void run_home(void) {
     start_barriers();
     start_lock_retries();
     start_recalls();
-    report_status(FRAME_LISTENING, NULL);
+    report_status(FRAME_LISTENING, CONTROL(homefs_listening, .supervisor_pid = supervisor));
     start_serving();
     if (config->locks != NULL) start_lock_listener();
     if (pthread_create(&thread, NULL, supervise_helpers, NULL) != 0)

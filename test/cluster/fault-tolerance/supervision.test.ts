@@ -118,6 +118,25 @@ test(
   2 * TIMEOUT_MS,
 );
 
+test(
+  "replaces a file server whose supervisor was killed, for the user's next sandbox",
+  async () => {
+    const idle = ['perl', '-e', '$| = 1; print "$$\\n"; <STDIN>'];
+    const first = await startOnN2(idle);
+    await lab.output('n1', ['pkill', '-KILL', '-o', '-f', `[k]rg-homefs home ${first.sandbox.id}`]);
+    await runInGuestNamespace(`kill -9 ${first.sandbox.holderPid}`);
+    expect((await first.run.result(TIMEOUT_MS)).code).toBe(137);
+    await eventually(
+      () => lab.exec('n1', ['test', '-e', `/run/krg/state/homes/${first.pid}.json`]),
+      ({ code }) => code !== 0,
+    );
+    const second = await startOnN2(idle);
+    second.run.stdin.end();
+    expect((await second.run.result(TIMEOUT_MS)).code).toBe(0);
+  },
+  3 * TIMEOUT_MS,
+);
+
 const SERVER = `
 import socket
 server = socket.create_server(('127.0.0.1', 7010)); print('listening', flush=True)
