@@ -18,6 +18,7 @@ import type { HomeRecord } from '../../platform/daemon/record-store';
 import { replaceFile, syncDirectory } from '../../platform/daemon/replace-file';
 import { readBootId } from '../../platform/linux/proc/machine';
 import { attempt } from '../../platform/linux/proc/proc';
+import type { RemoteTrees } from '../../migration/trees/remote-trees';
 import type { AppendedFile } from './appended-files';
 
 const RECORD_FILE = 'job.json';
@@ -230,18 +231,51 @@ export class JobStore {
     return name && join(parent, name);
   }
 
+  /** Returns those of a job's checkpoints that have the list of appended files, which a rollback at home needs. */
+  async withAppendedList(
+    record: Pick<JobRecord, 'id'>,
+    checkpoints: readonly StoredCheckpoint[],
+  ): Promise<StoredCheckpoint[]> {
+    const listed = [];
+    for (const checkpoint of checkpoints)
+      if (await this.readAppended(record, checkpoint.manifest.version).catch(() => null))
+        listed.push(checkpoint);
+    return listed;
+  }
+
   /**
-   * Deletes old checkpoints. Keeps the newest `retainCount`, and the newest checkpoint that shares no memory
-   * with the last one.
+   * Returns those of a job's checkpoints that may be deleted. That excludes the newest checkpoint, the checkpoint
+   * that the home record names for a failover, and the checkpoint for a restart after a reboot. The three differ
+   * while a remote checkpoint is being recorded, and after a crash at that time.
+   */
+  async findSuperseded(
+    record: Pick<JobRecord, 'id' | 'pid'>,
+    checkpoints: readonly StoredCheckpoint[],
+    remoteTrees: Pick<RemoteTrees, 'findByProcess'>,
+  ): Promise<StoredCheckpoint[]> {
+    const forReboot = (await this.withAppendedList(record, checkpoints)).at(-1);
+    const forFailover = remoteTrees.findByProcess(record.pid)?.record.checkpoint;
+    return checkpoints
+      .slice(0, -1)
+      .filter(({ directory }) => directory !== forReboot?.directory && directory !== forFailover?.directory);
+  }
+
+  /**
+   * Deletes superseded checkpoints. Keeps the newest `RETAINED_CHECKPOINTS`, and the newest checkpoint that shares
+   * no memory with the last one.
    *
    * @returns the disk space that the remaining checkpoints use, in bytes
    */
-  async pruneCheckpoints(record: Pick<JobRecord, 'id'>, retainCount = RETAINED_CHECKPOINTS): Promise<number> {
+  async pruneCheckpoints(
+    record: Pick<JobRecord, 'id' | 'pid'>,
+    remoteTrees: Pick<RemoteTrees, 'findByProcess'>,
+  ): Promise<number> {
     const checkpoints = await this.listCheckpoints(record);
-    const needed = new Set([...checkpoints.slice(-retainCount), await findLastIndependent(checkpoints)]);
-    for (const checkpoint of checkpoints)
-      if (!needed.has(checkpoint)) await deleteCheckpoint(checkpoint.directory);
-    return bytesOnDisk(checkpoints.filter((checkpoint) => needed.has(checkpoint)));
+    const spares = [...checkpoints.slice(-RETAINED_CHECKPOINTS), await findLastIndependent(checkpoints)];
+    const superseded = await this.findSuperseded(record, checkpoints, remoteTrees);
+    const obsolete = superseded.filter((checkpoint) => !spares.includes(checkpoint));
+    for (const { directory } of obsolete) await deleteCheckpoint(directory);
+    return bytesOnDisk(checkpoints.filter((checkpoint) => !obsolete.includes(checkpoint)));
   }
 
   /**

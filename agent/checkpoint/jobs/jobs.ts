@@ -314,7 +314,7 @@ export class Jobs {
   }
 
   private async refreshCheckpointInfo(record: JobRecord): Promise<void> {
-    const sizeBytes = await this.store.pruneCheckpoints(record);
+    const sizeBytes = await this.store.pruneCheckpoints(record, this.agent.remoteTrees);
     const last = (await this.store.listCheckpoints(record)).at(-1)?.manifest;
     const job = this.jobs.get(record.pid);
     if (job === undefined || last === undefined) return;
@@ -607,14 +607,13 @@ export class Jobs {
     }
   }
 
-  // Omits the newest checkpoint if this node failed before it had stored that checkpoint's appended files.
+  // Omits a checkpoint if this node failed before it had listed the appended files, unless no other remains.
   private async withoutIncomplete(
     { record, keepsFiles }: Job,
     checkpoints: StoredCheckpoint[],
   ): Promise<StoredCheckpoint[]> {
-    if (checkpoints.length < 2 || keepsFiles === true) return checkpoints;
-    const appended = await this.store.readAppended(record, checkpoints.at(-1)?.manifest.version ?? 0);
-    return appended === null ? checkpoints.slice(0, -1) : checkpoints;
+    const complete = await this.store.withAppendedList(record, checkpoints);
+    return keepsFiles || complete.length === 0 ? checkpoints : complete;
   }
 
   private finishRestart(job: Job, { manifest }: StoredCheckpoint, fileNotes: string): Promise<void> {

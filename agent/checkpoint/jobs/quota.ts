@@ -1,6 +1,6 @@
 // Enforces a user's disk quota before a job's periodic checkpoint. The quota covers both the user's job
-// checkpoints and manual checkpoints. To free space, the oldest job checkpoints are deleted, but never the
-// newest checkpoint of a job.
+// checkpoints and manual checkpoints. To free space, the oldest job checkpoints are deleted, but never a
+// checkpoint from which a job would restart.
 import { ok, refuse, type Result } from '../../../proto';
 import { formatBytes } from '../../../scheduler/state/format';
 import { defaultCheckpointDirectory } from '../checkpoints';
@@ -45,17 +45,23 @@ export async function ensureQuota(
         : '';
       return ok({ capacity, note });
     }
-    const oldest = await findOldestSuperseded(store, uid);
+    const oldest = await findOldestSuperseded(store, remoteTrees, uid);
     if (oldest === undefined)
       return refuse('checkpoint-too-large', { size: formatBytes(neededBytes), quota: limitReason });
     await deleteCheckpoint(oldest);
   }
 }
 
-// Returns the directory of the user's oldest job checkpoint that is not the newest of its job.
-async function findOldestSuperseded(store: JobStore, uid: number): Promise<string | undefined> {
+// Returns the directory of the user's oldest job checkpoint that no restart needs.
+async function findOldestSuperseded(
+  store: JobStore,
+  remoteTrees: AgentContext['remoteTrees'],
+  uid: number,
+): Promise<string | undefined> {
   const superseded = [];
   for (const record of store.readAll().filter((job) => job.uid === uid))
-    superseded.push(...(await store.listCheckpoints(record)).slice(0, -1));
+    superseded.push(
+      ...(await store.findSuperseded(record, await store.listCheckpoints(record), remoteTrees)),
+    );
   return superseded.sort((left, right) => left.manifest.timeMs - right.manifest.timeMs)[0]?.directory;
 }
