@@ -16,6 +16,7 @@ import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store'
 import { Jobs, openJobStore } from '../../agent/checkpoint/jobs/jobs';
 import { UptimeHistory } from '../../agent/checkpoint/jobs/uptime-history';
 import { setProgramStarter } from '../../agent/platform/linux/child-process';
+import { startedMs } from '../../agent/platform/linux/proc/clocks';
 import { listPids, readStat } from '../../agent/platform/linux/proc/proc';
 import { readBootId } from '../../agent/platform/linux/proc/machine';
 import { eventually } from '../helpers/eventually';
@@ -44,7 +45,7 @@ afterEach(() => {
 });
 
 // Loads the stored job, as a new agent does.
-function startAgent() {
+function startAgent(processes: readonly { readonly outerPid: number }[] = []) {
   const agent = {
     config: { paths: { lib: scratch.path, run: scratch.path }, survive: { interval: '1h' } },
     departureImages: {},
@@ -53,7 +54,14 @@ function startAgent() {
     log: { error: jest.fn() },
     remoteTrees: { findByProcess: () => undefined },
     peers: { name: () => 'n1', self: { id: 1 } },
-    table: { all: () => [], refresh: jest.fn() },
+    table: {
+      all: () => processes,
+      byOuterPid: (pid: number) => processes.find(({ outerPid }) => outerPid === pid),
+      refresh: jest.fn(),
+    },
+    files: {
+      procMemory: { arguments: (found: unknown[]) => Promise.resolve(found.map(() => [RECORD.comm])) },
+    },
   };
   const jobs = new Jobs(
     agent as never,
@@ -111,6 +119,46 @@ test('removes a pending job without checkpoints, but keeps checkpoints that are 
   expect(existsSync(manifest)).toBe(true);
   expect(job.reason).toContain('checkpoint-manifest-unreadable');
 });
+
+test('a restart after a reboot skips every checkpoint without a list of appended files', async () => {
+  const checkpoints = [1, 2, 3].map((version) => ({ manifest: { version } }));
+  jest
+    .spyOn(JobStore.prototype, 'readAppended')
+    .mockImplementation((_record, version) => Promise.resolve(version === 1 ? [] : null));
+  const { jobs, job } = startAgent();
+  expect(await jobs['withoutIncomplete'](job, checkpoints as never)).toEqual(checkpoints.slice(0, 1));
+});
+
+const OTHER = PID + 1;
+const [BEFORE_LOSS, AT_LOSS, AFTER_LOSS] = [1000, 2000, 3000]; // in clock ticks
+
+// All processes have the user and the command line of the lost job.
+function processOf(pid: number, startTicks: number, { parentOuterPid = 1, kind = 'local' } = {}) {
+  return { pid, outerPid: pid, parentOuterPid, kind, uid: RECORD.uid, stat: { comm: 'sh', startTicks } };
+}
+
+test.each([
+  ['a new process', true, undefined, [processOf(OTHER, AFTER_LOSS)]],
+  ['a new job', true, AFTER_LOSS, [processOf(OTHER, AFTER_LOSS)]],
+  ['a new job on another node', true, AFTER_LOSS, [processOf(OTHER, AFTER_LOSS, { kind: 'deputy' })]],
+  ['an older process', false, undefined, [processOf(OTHER, BEFORE_LOSS)]],
+  ['an older job that has been restarted', false, BEFORE_LOSS, [processOf(OTHER, AFTER_LOSS)]],
+  [
+    'a new child of an older job',
+    false,
+    BEFORE_LOSS,
+    [processOf(OTHER, BEFORE_LOSS), processOf(OTHER + 1, AFTER_LOSS, { parentOuterPid: OTHER })],
+  ],
+  ['a guest that has just arrived', false, undefined, [processOf(OTHER, AFTER_LOSS, { kind: 'guest' })]],
+])(
+  "%s with a lost job's command counts as a rerun: %p",
+  async (_title, isRerun, otherJobTicks, processes) => {
+    const { jobs, job } = startAgent(processes);
+    jobs['withCurrentCgroup'] = (record) => record;
+    if (otherJobTicks !== undefined) jobs['addDiscovered'](processOf(OTHER, otherJobTicks) as never);
+    expect(await jobs['isRerun'](job, { ...LOSS, timeMs: startedMs(AT_LOSS) })).toBe(isRerun);
+  },
+);
 
 test('assumes a shutdown for a limited time while systemctl fails', async () => {
   jest.spyOn(jest.requireActual<typeof import('node:fs')>('node:fs'), 'existsSync').mockReturnValue(true);

@@ -62,7 +62,8 @@ function mayGrantSurvive(cgroup: string): boolean {
   return hasCapability(effective | (inheritableEffective & inheritablePermitted), 'SURVIVE');
 }
 
-function hasAncestorIn(
+/** Returns whether one of the process's ancestors is among `outerPids`. */
+export function hasAncestorIn(
   table: AgentContext['table'],
   process: NodeProcess,
   outerPids: { has(outerPid: number): boolean },

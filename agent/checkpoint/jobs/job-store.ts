@@ -44,6 +44,8 @@ export interface JobRecord {
    */
   readonly bootId: string;
   readonly startTicks: number;
+  /** The Unix time at which the original root process started. A restart does not change the time. */
+  readonly firstStartMs?: number;
   /** The number of completed restarts. A mark of a loss or of a restore applies to only one value. */
   readonly restarts?: number;
   /** Set while the job awaits a restart: the Unix time of the home node's first boot after the job died. */

@@ -52,7 +52,7 @@ import {
   wasStreamHolderKilled,
   type JobFiles,
 } from './auto-restart';
-import { findJobs, LongRunningJobDetector } from './find-jobs';
+import { findJobs, hasAncestorIn, LongRunningJobDetector } from './find-jobs';
 import { HomeKillDetector } from './home-kills';
 import { JobStore, type JobRecord, type LossRecord } from './job-store';
 import { describeBlockedInput } from './blocked-input';
@@ -303,7 +303,8 @@ export class Jobs {
     const { bootId } = this;
     const id = `${bootId}.${startTicks}.${pid}`;
     const record = { id, pid, comm, uid, bootId, startTicks, costMs: INITIAL_COST_ESTIMATE_MS };
-    this.add(this.withCurrentCgroup(record), FIRST_CHECKPOINT_DELAY_MS);
+    const firstStartMs = startedMs(startTicks);
+    this.add(this.withCurrentCgroup({ ...record, firstStartMs }), FIRST_CHECKPOINT_DELAY_MS);
   }
 
   private intervalMs({ costMs }: JobRecord): number {
@@ -647,15 +648,24 @@ export class Jobs {
     return true;
   }
 
+  // A new start time alone does not show a new run. A guest's start time is the time of its arrival, and the
+  // processes of an older job are new after each fork or restart.
   private async isRerun({ checkpointUid, command }: Job, { timeMs = 0 }: LossRecord): Promise<boolean> {
     const { files, table } = this.agent;
     table.refresh();
+    const sinceMs = timeMs - START_TIME_TOLERANCE_MS;
+    const olderJobs = new Set(
+      [...this.jobs.values()].flatMap(({ record: { pid, firstStartMs = 0 } }) =>
+        firstStartMs < sinceMs ? pid : [],
+      ),
+    );
     const newer = table
       .all()
       .filter(
-        ({ uid, stat }) =>
-          uid === checkpointUid && startedMs(stat.startTicks) >= timeMs - START_TIME_TOLERANCE_MS,
-      );
+        ({ uid, kind, stat }) =>
+          uid === checkpointUid && kind !== 'guest' && startedMs(stat.startTicks) >= sinceMs,
+      )
+      .filter((process) => !olderJobs.has(process.outerPid) && !hasAncestorIn(table, process, olderJobs));
     return (await files.procMemory.arguments(newer)).some((args) => args.join(' ') === command);
   }
 
