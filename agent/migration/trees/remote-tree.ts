@@ -136,8 +136,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   isReplayBufferFull = false;
   /** The PIDs that were killed before the checkpoint in progress. */
   killedBeforeCheckpoint: readonly number[] = [];
-  /** True from the `gone` event until the relay is up again. */
-  isGone = false;
+  /** Set from the `gone` event until the relay is up again. */
+  gone: { readonly generation: number; readonly reason: string } | undefined;
   /** True if the guest is gone and the deputies are being killed. */
   isLost = false;
   /** Why the tree cannot be restarted after its remote node has died. */
@@ -499,7 +499,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   checkNodeFailure(nowMs: number): void {
     if (this.suspended || this.isLost || this.disconnectedSinceMs === undefined) return;
     const silentMs = nowMs - this.disconnectedSinceMs;
-    if (this.isNodeDead(nowMs, silentMs))
+    const { generation, fencedGeneration } = this.record;
+    // A fenced guest never comes back, so the retry of a failed restart need not wait for another timeout.
+    if (this.gone?.generation === generation && fencedGeneration === generation)
+      this.emit('gone', this.gone.reason);
+    else if (this.isNodeDead(nowMs, silentMs))
       this.emit('gone', `the node has been unreachable for ${Math.round(silentMs / 1000)} s`);
     else if (!this.isJob && this.unreachableForMs(nowMs) > 1000 * this.limits.remote_timeout_s)
       this.warnDeputies();
@@ -591,7 +595,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   /** False once the guest is gone, fenced or killed. */
   get mayBeRunning(): boolean {
     const { fencedGeneration, generation, pids } = this.record;
-    return !this.isGone && fencedGeneration !== generation && pids.length > 0;
+    return this.gone === undefined && fencedGeneration !== generation && pids.length > 0;
   }
 
   /** True if the remote node runs the tree only while this node keeps renewing the lease. */
@@ -656,7 +660,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   // The shim is now listening, so the deputies and the shim may exchange HELLO frames.
   private onJoined(): void {
     this.joined = true;
-    this.isGone = false;
+    this.gone = undefined;
     this.warnedDeputies = new WeakSet();
     this.problem = undefined;
     this.keepsFiles = false;

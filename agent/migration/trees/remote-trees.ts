@@ -482,7 +482,7 @@ export class RemoteTrees {
 
   // Handles the loss of a guest. Unless the tree can be restarted, the deputies are killed with SIGKILL.
   private onGuestGone(tree: RemoteTree, reason: string): void {
-    tree.isGone = true;
+    tree.gone = { generation: tree.record.generation, reason };
     if (tree.isLost || this.waitsForNeighbors(tree) || this.tryRestart(tree, reason)) return;
     tree.isLost = true;
     if (tree.record.pids.length > 0)

@@ -13,6 +13,8 @@ import type { HomeRecord } from '../../../../../agent/platform/daemon/record-sto
 import { NativeLink } from '../../../../../agent/platform/native/native-link';
 import type { NativeSockets } from '../../../../../agent/platform/native/native-sockets';
 import { RemoteTree } from '../../../../../agent/migration/trees/remote-tree';
+import { RemoteTrees } from '../../../../../agent/migration/trees/remote-trees';
+import { scratchDirectory } from '../../../../helpers/scratch';
 
 test('waits for a deputy that is not listening yet or has a broken link, as long as the process exists', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
@@ -90,4 +92,47 @@ test.each([
   tree.checkNodeFailure(sinceMs + atMs);
   expect(isLost).toBe(true);
   tree.close();
+});
+
+test('after a failed restart, the failure timeout applies again only to a new generation', () => {
+  const scratch = scratchDirectory();
+  const relay = Object.assign(new EventEmitter(), { isMachineReachable: false, close: () => undefined });
+  const tryRestart = jest.fn(() => true);
+  const unused = {} as never;
+  const peers = { relay: () => relay } as never;
+  const limits = { remote_timeout_s: 60 };
+  const trees = new RemoteTrees(
+    scratch.path,
+    unused,
+    () => false,
+    unused,
+    peers,
+    limits,
+    unused,
+    unused,
+    tryRestart,
+  );
+  const record = { pid: 7, generation: 2, pids: [], channels: [], checkpoint: { survives: true } };
+  const tree = trees.commit(record as never);
+  // These are the steps of a restart that cannot roll back the files (checkpoint-source.ts).
+  const failRestart = (): void => {
+    tree.suspend();
+    trees.abandonNode([tree]);
+    tree.resume();
+  };
+  try {
+    tree.resume();
+    tree.checkNodeFailure(awakeMs() + 121_000);
+    expect(tryRestart).toHaveBeenCalledTimes(1);
+    failRestart();
+    tree.checkNodeFailure(awakeMs());
+    expect(tryRestart).toHaveBeenCalledTimes(2);
+    trees.commit({ ...tree.record, generation: 3 });
+    trees.abandonNode([tree]); // the new node was removed, but may still run the job
+    tree.checkNodeFailure(awakeMs());
+    expect(tryRestart).toHaveBeenCalledTimes(2);
+  } finally {
+    trees.close();
+    scratch.remove();
+  }
 });
