@@ -3,7 +3,6 @@
 // migrate, because they depend on their home node wherever they run. See docs/admin/shutdown.md.
 import { setTimeout as pause } from 'node:timers/promises';
 import {
-  homeOf,
   type CheckpointReply,
   type CheckpointRequest__Output,
   type DrainEvent,
@@ -13,10 +12,8 @@ import { hasCapability } from '../../../proto/capabilities';
 import { planForDeadline, type DeadlinePlan, type WorkAtRisk } from '../../../scheduler/rules/deadline-order';
 import type { DrainCandidate } from '../../../scheduler/rules/drain-order';
 import type { OutgoingMigrations } from '../../migration/source/outgoing-migrations';
-import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { TICK_MS } from '../../platform/linux/proc/proc';
-import type { NodeProcess } from '../../platform/linux/process-table';
 import type { RootAgentContext } from '../../root-context';
 import { Drain, POLL_INTERVAL_MS, RETRY_TIMEOUT_MS, type DrainDeps, type ReportEvent } from './drain';
 import { homeIdentityOf } from '../../platform/linux/mapped-users';
@@ -27,7 +24,7 @@ const NO_GROUP = 65_534; // the permission to checkpoint a process depends only 
 
 /** The services of a drain, and those of the checkpoint layer, which this layer may not import. */
 export interface DepartureDeps extends DrainDeps {
-  readonly agent: DrainDeps['agent'] & Pick<RootAgentContext, 'bandwidth' | 'cgroups' | 'config'>;
+  readonly agent: DrainDeps['agent'] & Pick<RootAgentContext, 'bandwidth' | 'config'>;
   readonly outgoingMigrations: Pick<OutgoingMigrations, 'isNodeDeparting'>;
   readonly checkpoints: { checkpointAnywhere(request: CheckpointRequest__Output): Promise<CheckpointReply> };
   readonly jobs: { checkpointAll(): Promise<void>; listLocal(): JobList };
@@ -164,7 +161,7 @@ export class Departure {
       ...residents
         .filter((process) => this.isDetachedFromGuest(process))
         .map(({ pid, name }) => ({ pid, comm: name, reason: 'the process has detached from its guest' })),
-      ...this.listRemoteOffspring(),
+      ...this.drain.listRemoteOffspring(),
       ...this.drain.listArrivals().map((tree) => ({ ...tree, reason: 'the process was still arriving' })),
       ...postcopyServer.all().map(({ pid, comm, data }) => ({
         pid,
@@ -187,25 +184,7 @@ export class Departure {
   // tree, and cannot outlive this node, which is its home.
   private isDetachedFromGuest({ pid, isGuest, parent }: DrainCandidate): boolean {
     const process = isGuest || parent !== undefined ? undefined : this.deps.agent.table.byPid(pid);
-    return process?.kind === 'guest' && this.belongsToOtherNode(process);
-  }
-
-  // Lists the trees that a guest has forked here and that have migrated separately. Their deputies stay here.
-  private listRemoteOffspring(): DrainEvent[] {
-    const { peers, remoteTrees, table } = this.deps.agent;
-    return remoteTrees.all().flatMap((tree) => {
-      const { pid, comm, node } = tree.record;
-      const deputy = table.byOuterPid(tree.outerPid(pid));
-      return deputy !== undefined && node !== peers.self.id && this.belongsToOtherNode(deputy)
-        ? { pid, comm, reason: `the process runs on ${peers.name(node)}, but this node is its home` }
-        : [];
-    });
-  }
-
-  private belongsToOtherNode(process: NodeProcess): boolean {
-    const { agent } = this.deps;
-    const guest = enclosingGuestOf(agent, process);
-    return guest !== undefined && homeOf(guest.record.pid) !== agent.peers.self.id;
+    return process?.kind === 'guest' && this.drain.belongsToOtherNode(process);
   }
 
   private listOwnJobs(): DrainEvent[] {

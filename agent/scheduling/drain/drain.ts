@@ -29,7 +29,7 @@ import type { CapabilityStore } from '../../migration/trees/capability-store';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { PostcopyServer } from '../../migration/source/postcopy-server';
 import type { RunningTask } from '../../migration/tasks/hosted-task';
-import { isTreeRoot } from '../../migration/trees/nested-trees';
+import { enclosingGuestOf, isTreeRoot } from '../../migration/trees/nested-trees';
 import { hasHome, type NodeProcess } from '../../platform/linux/process-table';
 import type { MigrationOptions, Migrator } from '../../migration/common/operations';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
@@ -37,7 +37,7 @@ import type { IncomingMigrations } from '../../migration/target/incoming-migrati
 
 type Dependencies = Pick<
   RootAgentContext,
-  'journal' | 'remoteTrees' | 'guests' | 'peers' | 'table' | 'taskHost' | 'tasks'
+  'cgroups' | 'journal' | 'remoteTrees' | 'guests' | 'peers' | 'table' | 'taskHost' | 'tasks'
 >;
 
 // Each round rescans the node for children of trees that could not leave, and for processes that started or
@@ -113,6 +113,8 @@ export class Drain {
     await this.waitForPostcopy();
     await this.reportStuck();
     this.reportLateArrivals(arriving);
+    if (this.options.only === undefined)
+      for (const event of this.listRemoteOffspring()) this.report({ ...event, migratable: true });
   }
 
   /** Returns the trees that must leave and have not been tried yet. */
@@ -134,6 +136,25 @@ export class Drain {
       ...incomingMigrations.incomingPids.map((pid) => ({ pid, comm: incomingMigrations.commOf(pid) })),
       ...agent.taskHost.incomingTasks().map(({ pid, file }) => ({ pid, comm: file })),
     ].filter(({ pid }) => this.scope !== 'guests' || homeOf(pid) !== agent.peers.self.id);
+  }
+
+  /** Lists the trees that a guest has forked here and that have migrated separately. Their deputies stay here. */
+  listRemoteOffspring(): DrainEvent[] {
+    const { peers, remoteTrees, table } = this.deps.agent;
+    return remoteTrees.all().flatMap((tree) => {
+      const { pid, comm, node } = tree.record;
+      const deputy = table.byOuterPid(tree.outerPid(pid));
+      return deputy !== undefined && node !== peers.self.id && this.belongsToOtherNode(deputy)
+        ? { pid, comm, reason: `the process runs on ${peers.name(node)}, but this node is its home` }
+        : [];
+    });
+  }
+
+  /** Returns whether the process is in the cgroup of another node's guest, even of a guest that has left. */
+  belongsToOtherNode(process: NodeProcess): boolean {
+    const { agent } = this.deps;
+    const guest = enclosingGuestOf(agent, process);
+    return guest !== undefined && homeOf(guest.record.pid) !== agent.peers.self.id;
   }
 
   // Reports the trees and tasks that had not started in time for the last round, unless their arrival has

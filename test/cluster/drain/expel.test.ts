@@ -167,7 +167,7 @@ test('with a deadline, checkpoints a guest that cannot leave, refuses post-copy,
   await lab.output('n1', ['checkpoint', '--remove', String(locked)]); // fails if there is no checkpoint
 }, 120_000);
 
-test("with a deadline, reports a guest's daemon that runs elsewhere but has the node as its home", async () => {
+test("reports a guest's daemon that runs elsewhere but has the node as its home", async () => {
   const script = 'setsid sleep 1000 </dev/null >/dev/null 2>&1 & echo $!';
   const daemon = Number(await lab.output('n1', ['krgrun', '--node', 'n2', 'sh', '-c', script], { cwd: '/' }));
   await eventually(
@@ -175,15 +175,20 @@ test("with a deadline, reports a guest's daemon that runs elsewhere but has the 
     ({ stdout }) => stdout.trim() === 'sleep',
   );
   await migrateTo(lab, daemon, 'n3');
-  const { code, stdout } = await lab.exec('n1', ['krgadm', 'nodes', 'drain', 'n2', '--deadline', '10min']);
+  const results = [
+    await lab.exec('n1', ['krgadm', 'nodes', 'expel', 'n2']),
+    await lab.exec('n1', ['krgadm', 'nodes', 'drain', 'n2', '--deadline', '10min']),
+  ];
   await lab.output('n2', ['krgadm', 'node', 'noblock']);
   await lab.output('n1', ['krgkill', '-9', String(daemon)]);
   await eventually(
     () => locateProcess(lab, daemon),
     (node) => node === '',
   );
-  expect(stdout).toMatch(new RegExp(`^${daemon} .* runs on n3, but this node is its home$`, 'm'));
-  expect(code).toBe(1);
+  for (const { code, stdout } of results) {
+    expect(stdout).toMatch(new RegExp(`^${daemon} .* runs on n3, but this node is its home$`, 'm'));
+    expect(code).toBe(1);
+  }
 }, 120_000);
 
 test('drains guests before a reboot and returns them afterwards, but refuses a reboot that would kill local processes', async () => {

@@ -1,6 +1,7 @@
 // Tests how a drain handles targets that are temporarily unavailable, and process trees that are still
 // arriving.
 import { Drain } from '../../../../../agent/scheduling/drain/drain';
+import { guestRange } from '../../../../../proto/pid';
 import { FakeNode, GUEST } from './fake-node';
 
 jest.mock('node:timers/promises', () => ({
@@ -15,8 +16,14 @@ beforeEach(() => {
 });
 afterEach(() => jest.useRealTimers());
 
-async function drain(): Promise<void> {
-  const done = new Drain(node.deps, 'guests', node.report, new AbortController().signal).run();
+async function drain(only?: ReadonlySet<number>): Promise<void> {
+  const done = new Drain(
+    node.deps,
+    'guests',
+    node.report,
+    new AbortController().signal,
+    only && { only },
+  ).run();
   await jest.advanceTimersByTimeAsync(40_000);
   await done;
 }
@@ -57,5 +64,16 @@ test('reports a tree that is still arriving', async () => {
   await drain();
   expect(node.events).toEqual([
     { pid: GUEST, comm: 'awk', reason: expect.stringContaining('still arriving'), migratable: true },
+  ]);
+});
+
+test("reports a guest's daemon that runs elsewhere but has the node as its home, except in an eviction", async () => {
+  const pid = guestRange(2).low;
+  node.remoteOffspring = [pid];
+  await drain(new Set([GUEST]));
+  expect(node.events).toEqual([]);
+  await drain();
+  expect(node.events).toEqual([
+    { pid, comm: 'awk', reason: 'the process runs on n1, but this node is its home', migratable: true },
   ]);
 });

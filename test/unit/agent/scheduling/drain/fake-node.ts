@@ -34,6 +34,8 @@ export class FakeNode {
   checkpoint: (pid: number) => Promise<CheckpointReply> = () => Promise.resolve({});
   /** The departed trees whose memory is still on this node. */
   servedPids: number[] = [];
+  /** The processes that a guest has forked here, and that have migrated to the other node. */
+  remoteOffspring: number[] = [];
   ownJobs: Job[] = [];
   admission = 'open';
   readonly outgoingMigrations = { isNodeDeparting: false };
@@ -67,11 +69,22 @@ export class FakeNode {
         refreshChanged: () => undefined,
         all: () => [...this.guests.keys()].map((pid) => this.processOf(pid)),
         byPid: (pid: number) => this.processOf(pid),
-        byOuterPid: () => undefined,
+        byOuterPid: (outerPid: number) =>
+          this.remoteOffspring.includes(outerPid) ? { outerPid } : undefined,
         treeOf: (process: object) => [process],
       },
-      guests: { get: (pid: number) => (this.guests.has(pid) ? { record: { cpuMsBefore: 0 } } : undefined) },
-      remoteTrees: { all: () => [] },
+      cgroups: { nameOf: () => '' },
+      guests: {
+        get: (pid: number) => (this.guests.has(pid) ? { record: { cpuMsBefore: 0 } } : undefined),
+        ofCgroup: () => ({ record: { pid: GUEST } }),
+      },
+      remoteTrees: {
+        all: () =>
+          this.remoteOffspring.map((pid) => ({
+            record: { pid, comm: 'awk', node: HOME.id },
+            outerPid: () => pid,
+          })),
+      },
       journal: { add: () => undefined },
       bandwidth: { average: 100 << 20, fixedMigrationCostMs: 100 },
       tasks: { nodeOf: () => undefined },
