@@ -370,9 +370,11 @@ export class HomeLockQuery {
   }
 }
 
+// Call only for a tree that uses homefs. Such a tree lacks a sandbox only after its exit.
 async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise<LocksAtHome> {
   const sandbox = sandboxRefOf(agent, root);
-  const reply = await agent.peers.call(sandbox?.home ?? 0, 'FileLocks', { id: sandbox?.id }, RPC_TIMEOUT_MS);
+  if (sandbox === undefined) throw new RefusalError(refusal('process-exited', { pid: root.pid }));
+  const reply = await agent.peers.call(sandbox.home, 'FileLocks', { id: sandbox.id }, RPC_TIMEOUT_MS);
   if (!reply.ok) throw new RefusalError(reply.error);
   const { locks } = reply.value;
   if (locks.length === 0) return { treeLocks: [], sandboxLocks: [], sharer: undefined };

@@ -1,5 +1,5 @@
-// Tests how often the source node queries the home node for the file locks of a frozen process tree. Each
-// query adds to the downtime.
+// Tests how the source node queries the home node for the file locks of a frozen process tree. Each query
+// adds to the downtime.
 import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
 import { HomeLockQuery, createBlockingLockFinder } from '../../../../../agent/migration/source/file-locks';
 import type { AgentContext } from '../../../../../agent/context';
@@ -20,4 +20,16 @@ test('queries the home node only once for the locks of a tree that is returning 
   home.prefetch();
   expect((await home.get()).treeLocks).toEqual([]);
   expect(call).toHaveBeenCalledTimes(1);
+});
+
+test('reports the exit of a guest that has ended before the query', async () => {
+  const agent = {
+    guests: { ofCgroup: () => undefined },
+    cgroups: { nameOf: () => undefined },
+    peers: { call: (id: number) => Promise.reject(new Error(`there is no node ${id} in this cluster`)) },
+  } as unknown as AgentContext;
+  const root = { pid: 65_602, outerPid: process.pid, kind: 'guest' } as NodeProcess;
+  await expect(new HomeLockQuery(agent, root).get()).rejects.toMatchObject({
+    refusal: { code: 'process-exited' },
+  });
 });
