@@ -20,10 +20,11 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { rollBackFiles } from '../../agent/migration/home/roll-back-files';
-import { rollBackFromDisk } from '../../agent/migration/sandbox/undo-logs';
+import { rollBackFromDisk, ROLLBACK_TIMEOUT_MS } from '../../agent/migration/sandbox/undo-logs';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME, type Frame } from '../../agent/platform/native/frames';
 import { eventually } from '../helpers/eventually';
+import { readFileOrEmpty } from '../helpers/migration';
 import {
   collectOutput,
   NATIVE,
@@ -89,10 +90,10 @@ async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number
 }
 
 /** Kills all processes of the file server, and rolls back from the log on disk. Returns the outcome. */
-async function rollBackAfterDeath(savepoint: number, uid = UID): Promise<string> {
+async function rollBackAfterDeath(savepoint: number, uid = UID, native = NATIVE): Promise<string> {
   await killServer();
   const [user, rollback] = [{ uid, gid: uid, groups: [uid] }, { tree: { savepoint, pid: JOB } }];
-  return (await rollBackFromDisk(NATIVE, { user, hiddenPaths: [], directory: undoDirectory, rollback }))
+  return (await rollBackFromDisk(native, { user, hiddenPaths: [], directory: undoDirectory, rollback }))
     .outcome;
 }
 
@@ -236,6 +237,39 @@ describe('after the death of all processes of the file server', () => {
     appendFileSync(join(directory, name), 'other');
     const after = snapshotOf(directory);
     expect([await rollBackAfterDeath(1), snapshotOf(directory)]).toEqual(['CONFLICT', after]);
+  });
+
+  // Stops `krg-homefs undo` after its first `syscall`, until the agent's clock has passed the timeout.
+  async function rollBackSlowly(syscall: string): Promise<string> {
+    const native = mkdtempSync(join(scratch.path, 'native-'));
+    const strace = `strace -D -o ${native}/trace -e trace=${syscall} -e inject=${syscall}:signal=STOP:when=1`;
+    const script = `#!/bin/sh\necho $$ > ${native}/pid; exec ${strace} ${NATIVE}/krg-homefs "$@"\n`;
+    writeFileSync(join(native, 'krg-homefs'), script, { mode: 0o755 });
+    jest.useFakeTimers({ advanceTimers: true, doNotFake: ['nextTick', 'performance', 'setImmediate'] });
+    try {
+      const outcome = rollBackAfterDeath(1, UID, native).catch(String);
+      await eventually(
+        () => Promise.resolve(readFileOrEmpty(join(native, 'trace'))),
+        (trace) => trace.includes('stopped by SIGSTOP'),
+        ROLLBACK_TIMEOUT_MS,
+      );
+      jest.advanceTimersByTime(ROLLBACK_TIMEOUT_MS);
+      process.kill(Number(readFileSync(join(native, 'pid'), 'utf8')), 'SIGCONT');
+      return await outcome;
+    } finally {
+      jest.useRealTimers();
+    }
+  }
+
+  test('changes no file if the checks time out, and rolls back in the next attempt', async () => {
+    const after = snapshotOf(directory);
+    expect(await rollBackSlowly('flock')).toContain('did not respond');
+    expect(snapshotOf(directory)).toEqual(after);
+    expect([await rollBackAfterDeath(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
+  });
+
+  test('completes a rollback that has begun to change files, however long the rollback takes', async () => {
+    expect([await rollBackSlowly('ftruncate'), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
   });
 });
 

@@ -5,14 +5,14 @@ import { buffer, text } from 'node:stream/consumers';
 import { startProgram } from '../../platform/linux/child-process';
 
 /**
- * Returns the command's output. Rejects if the command fails, or kills the command and rejects with
- * `timeout.message`.
+ * Returns the command's output. Rejects if the command fails, or kills the command after the optional
+ * timeout and rejects with `timeout.message`.
  */
 export async function runHomefsCommand(
   nativeDirectory: string,
   command: 'export' | 'undo',
   input: Buffer,
-  timeout: { readonly ms: number; readonly message: string },
+  timeout?: { readonly ms: number; readonly message: string },
 ): Promise<Buffer> {
   const { stdin, stdout, stderr, ended, kill } = await startProgram(
     join(nativeDirectory, 'krg-homefs'),
@@ -22,6 +22,7 @@ export async function runHomefsCommand(
   stdin.end(input);
   let timer: NodeJS.Timeout | undefined;
   const expired = new Promise<never>((_, reject) => {
+    if (timeout === undefined) return;
     timer = setTimeout(() => {
       kill('SIGKILL');
       reject(new Error(timeout.message));

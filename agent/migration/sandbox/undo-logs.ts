@@ -13,17 +13,33 @@ import { runHomefsCommand } from './homefs-command';
 
 /** Long, because a rollback may write hundreds of MiB. */
 export const ROLLBACK_TIMEOUT_MS = 60_000;
+const CHECK_TIMEOUT = {
+  ms: ROLLBACK_TIMEOUT_MS,
+  message: "cannot roll back the job's files: a file system did not respond",
+};
 
-/** Rolls back from the undo log of a dead server. Rejects if the command fails or times out. */
+/**
+ * Rolls back from the undo log of a dead server. Rejects if the command fails, or if the checks time out.
+ *
+ * Only a dry run has a timeout. A rollback that is killed between a change and the record of that change
+ * cannot be continued, because the next attempt takes the change for another process's work.
+ */
 export async function rollBackFromDisk(
   nativeDirectory: string,
   request: UndoRequest,
 ): Promise<RollbackResult> {
-  const output = await runHomefsCommand(nativeDirectory, 'undo', encodeControl('UndoRequest', request), {
-    ms: ROLLBACK_TIMEOUT_MS,
-    message: "cannot roll back the job's files: a file system did not respond",
-  });
-  return decodeControl('RollbackResult', output);
+  const undo = async (isDryRun: boolean): Promise<RollbackResult> => {
+    const input = encodeControl('UndoRequest', { ...request, rollback: { ...request.rollback, isDryRun } });
+    const output = await runHomefsCommand(
+      nativeDirectory,
+      'undo',
+      input,
+      isDryRun ? CHECK_TIMEOUT : undefined,
+    );
+    return decodeControl('RollbackResult', output);
+  };
+  const checked = await undo(true);
+  return request.rollback.isDryRun === true || checked.outcome !== 'ROLLED_BACK' ? checked : undo(false);
 }
 
 export class UndoLogs {
