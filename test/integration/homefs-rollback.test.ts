@@ -2,7 +2,7 @@
 // back the file changes that a job has made since a savepoint. A job is a periodically checkpointed process
 // tree, and each checkpoint sets a savepoint in the server's undo log. The processes run in real sandboxes
 // (mount namespaces whose root is homefs). KRG_LONG=1 runs more random seeds.
-import type { ChildProcess } from 'node:child_process';
+import { execFileSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import {
   appendFileSync,
@@ -15,6 +15,7 @@ import {
   readdirSync,
   readFileSync,
   readlinkSync,
+  rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -270,6 +271,54 @@ describe('after the death of all processes of the file server', () => {
 
   test('completes a rollback that has begun to change files, however long the rollback takes', async () => {
     expect([await rollBackSlowly('ftruncate'), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
+  });
+});
+
+describe('if the disk of the undo log is briefly full', () => {
+  let disk: string;
+
+  beforeEach(async () => {
+    await sandbox.close();
+    disk = mkdtempSync(join(scratch.path, 'disk-'));
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=8m', 'disk', disk]);
+    undoDirectory = join(disk, 'log');
+    sandbox = await Sandbox.open({ uid: UID, undoDirectory });
+  });
+  afterEach(() => void execFileSync('umount', ['--lazy', disk]));
+
+  // Runs `work` while the disk is full, between two changes that the log can store.
+  async function changeFiles(work: string): Promise<{ directory: string; before: Record<string, string> }> {
+    const directory = createUserDirectory();
+    await run(directory, 'echo old | tee data log > state');
+    const before = snapshotOf(directory);
+    await setSavepoint(1);
+    expect(await run(directory, 'echo job | tee -a data >> state')).toBe('');
+    expect(() => writeFileSync(join(disk, 'filler'), Buffer.alloc(8 << 20))).toThrow(/ENOSPC/);
+    expect(await run(directory, work)).toBe('');
+    rmSync(join(disk, 'filler'));
+    expect(await run(directory, 'echo job 1<> log; mkdir made')).toBe('');
+    return { directory, before };
+  }
+
+  // A running server keeps a removed file open, and needs no copy on the disk.
+  test.each([
+    { work: 'echo job 1<> data', server: 'running', outcome: 'LOG_INCOMPLETE' },
+    { work: 'echo job 1<> data', server: 'dead', outcome: 'LOG_INCOMPLETE' },
+    { work: 'rm state', server: 'running', outcome: 'ROLLED_BACK' },
+    { work: 'rm state', server: 'dead', outcome: 'LOG_INCOMPLETE' },
+  ])('rolls back all files or none ($work; $server server)', async ({ work, server, outcome }) => {
+    const { directory, before } = await changeFiles(work);
+    const expected = outcome === 'ROLLED_BACK' ? before : snapshotOf(directory);
+    const rollBack = server === 'dead' ? rollBackAfterDeath : rollBackTo;
+    expect([await rollBack(1), snapshotOf(directory)]).toEqual([outcome, expected]);
+  });
+
+  test('protects the job again from the next savepoint on', async () => {
+    const { directory } = await changeFiles('rm state; echo job 1<> data');
+    const before = snapshotOf(directory);
+    await setSavepoint(2);
+    expect(await run(directory, 'echo next 1<> data; rm log')).toBe('');
+    expect([await rollBackAfterDeath(2), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
   });
 });
 

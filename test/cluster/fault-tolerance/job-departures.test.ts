@@ -10,6 +10,7 @@ import type { TestProcess } from '../../helpers/running';
 const PROGRAM = `
 import os, socket, sys
 port = socket.create_server(("127.0.0.1", 0)) if sys.argv[1] == "port" else None
+ballast = b"x" * (64 << 20) if sys.argv[1] == "large" else None
 path, previous = f"/tmp/state-{os.getpid()}", ""
 open(path, "w").close()
 print(os.getpid(), flush=True)
@@ -116,6 +117,43 @@ test("a job stays at home if its images would exceed the user's quota", async ()
   expect(stderr).toMatch(refusalText('checkpoint-too-large'));
   job.stdin.end();
   expect((await job.result()).code).toBe(0);
+});
+
+test('a job stays away from a node whose /run is too small for its checkpoints', async () => {
+  const { job, pid } = await startJob('large');
+  const readKib = async (column: string): Promise<number> =>
+    Number(await run('n2', `df -k --output=${column} /run | tail -n 1`));
+  const resize = (kib: number): Promise<string> => run('n2', `mount -o remount,size=${kib}k /run`);
+  const sizeKib = await readKib('size');
+  await resize((await readKib('used')) + 16 * 1024);
+  const { stderr } = await lab.exec('n1', ['migrate', String(pid), 'n2']).finally(() => resize(sizeKib));
+  expect(stderr).toMatch(refusalText('node-out-of-disk', 'n2', '/run/krg'));
+  await echo(job, 'home');
+  job.stdin.end();
+  expect((await job.result()).code).toBe(0);
+});
+
+test('a dump leaks no pipe or file in the agent, at home or on a remote node', async () => {
+  const DUMPS = 8; // on each node
+  const program = lab.spawn('n1', [...AS_ANNA, 'sh', '-c', 'echo $$; exec cat'], { cwd: '/' });
+  const pid = Number((await program.waitForOutput(/^(\d+)\n/))[1]);
+  const migrateAndReturn = async (): Promise<void> => {
+    for (const node of ['n2', 'n1']) await migrateTo(lab, pid, node);
+  };
+  // The numbers of sockets and of open files in /proc vary with the node's other processes.
+  const count =
+    "ls -l /proc/$(pgrep -of '^krgd --config')/fd 2> /dev/null | grep -cvE ' -> (socket:|/proc/)'";
+  const countDescriptors = async (node: string): Promise<number> => Number(await run(node, count));
+  await migrateAndReturn(); // starts the helpers and connections that later migrations reuse
+  const before = { n1: await countDescriptors('n1'), n2: await countDescriptors('n2') };
+  for (let dump = 0; dump < DUMPS; dump++) await migrateAndReturn();
+  program.stdin.end();
+  expect((await program.result()).code).toBe(0);
+  for (const [node, baseline] of Object.entries(before))
+    await eventually(
+      async () => ({ node, growth: (await countDescriptors(node)) - baseline }),
+      ({ growth }) => growth < DUMPS / 2,
+    );
 });
 
 test('a migration that fails just before the dump leaves no CRIU behind', async () => {

@@ -65,6 +65,20 @@ const killServerHelper = ({ sandbox }: Program, selection: string): Promise<stri
 const killProxyHelper = ({ sandbox }: Program, uid: number): Promise<string> =>
   killChild('n2', `-u ${HELPER_UID} -f '[k]rg-netproxy remote ${sandbox.id}'`, `-u ${uid}`);
 
+const waitForRecordField = ({ pid }: Program, field: string): Promise<string> =>
+  eventually(
+    () => lab.output('n1', ['cat', `/run/krg/state/homes/${pid}.json`]),
+    (record) => record.includes(`"${field}"`),
+    TIMEOUT_MS,
+  );
+
+async function startCheckpointedJob(directory: string): Promise<Program> {
+  const job = await startOnN2(['--survive', 'perl', '-e', PROGRAM], directory);
+  await lab.output('n1', ['checkpoint', job.pid]);
+  await waitForRecordField(job, 'leasedGeneration');
+  return job;
+}
+
 const HELPERS: readonly (readonly [string, (program: Program) => Promise<string>])[] = [
   [
     'remote supervisor',
@@ -86,17 +100,9 @@ test.each(HELPERS)(
   async (_, kill) => {
     const directory = mkdtempSync(join(scratch.path, 'job'));
     const neighbor = await startOnN2(['perl', '-e', PROGRAM], directory);
-    const job = await startOnN2(['--survive', 'perl', '-e', PROGRAM], directory);
-    const waitForRecordField = (field: string): Promise<string> =>
-      eventually(
-        () => lab.output('n1', ['cat', `/run/krg/state/homes/${job.pid}.json`]),
-        (record) => record.includes(`"${field}"`),
-        TIMEOUT_MS,
-      );
-    await lab.output('n1', ['checkpoint', job.pid]);
-    await waitForRecordField('leasedGeneration');
+    const job = await startCheckpointedJob(directory);
     await kill(job);
-    await waitForRecordField('restarted');
+    await waitForRecordField(job, 'restarted');
     writeFileSync(join(directory, 'done'), '');
     for (const { run, pid } of [job, neighbor])
       expect(await run.result(TIMEOUT_MS)).toMatchObject({
@@ -217,6 +223,25 @@ test(
     });
   },
   4 * TIMEOUT_MS,
+);
+
+test(
+  "restarts a job during a partition, and spares the user's other program on the unreachable node",
+  async () => {
+    const directory = mkdtempSync(join(scratch.path, 'failover'));
+    const script = 'exec 3>> result; echo before >&3; echo $$; read line; echo $line >&3';
+    const job = await startCheckpointedJob(directory);
+    const neighbor = await startOnN2(['sh', '-c', script], directory);
+    await lab.partition('n1', 'n2');
+    await waitForRecordField(job, 'restarted').finally(() => lab.heal());
+    await waitUntilConnected(lab, ['n1', 'n2']);
+    neighbor.run.stdin.end('after\n');
+    expect(await neighbor.run.result(TIMEOUT_MS)).toMatchObject({ code: 0, stderr: '' });
+    expect(await lab.output('n1', ['cat', join(directory, 'result')])).toBe('before\nafter');
+    writeFileSync(join(directory, 'done'), '');
+    expect(await job.run.result(TIMEOUT_MS)).toMatchObject({ code: 7, stdout: `${job.pid}\nfinished\n` });
+  },
+  5 * TIMEOUT_MS,
 );
 
 const LATE_WRITER = `
