@@ -51,7 +51,7 @@ import {
   type ExportedPath,
   type UsedFile,
 } from './exported-paths';
-import { settlesWithin } from '../../platform/daemon/bounded-wait';
+import { MAX_TIMER_MS, settlesWithin } from '../../platform/daemon/bounded-wait';
 import { ServerBarrier, type Barrier } from './file-barrier';
 import { resolverPaths, servedRunPaths } from './run-paths';
 import { visibleMounts } from './shared-mounts';
@@ -651,9 +651,13 @@ export class FileServers {
         directory: this.undoLogs.pathOf(number),
         rollback,
       });
-    const result = server.link.expect([FRAME.rollback], ROLLBACK_TIMEOUT_MS);
+    // A timeout would not stop the rollback, which could then undo the work of the restarted job. The wait
+    // ends early only if the server exits, or if a new worker reports that it is listening.
+    const reply = server.link.expect([FRAME.rollback, FRAME.listening], MAX_TIMER_MS);
     server.link.send(FRAME.rollback, encodeControl('Rollback', rollback));
-    return decodeControl('RollbackResult', (await result).payload);
+    const { type, payload } = await reply;
+    if (type === FRAME.listening) throw new Error("the file server's worker was killed during the rollback");
+    return decodeControl('RollbackResult', payload);
   }
 
   /**

@@ -4,6 +4,7 @@
 // Each run of the task on a node is a generation; see task-generation.ts.
 import { EventEmitter } from 'node:events';
 import { refuse, type Refusal, type Result, type TaskStart__Output } from '../../../proto';
+import { MAX_TIMER_MS } from '../../platform/daemon/bounded-wait';
 import { whyNotRestartable } from '../policy/task-loss';
 import { TaskGeneration, type TaskHostContext } from './task-generation';
 import { StateForwarder } from './task-state';
@@ -12,8 +13,6 @@ import { waitStatusOf, type MessageHandler, type TaskMessage } from './task-mess
 import { MEMORY_LIMIT_MESSAGE, QUEUED_MESSAGE_BYTES } from './task-memory';
 import { TaskOutput } from './task-output';
 import { TaskState } from './task-state';
-
-const MAX_TIMER_MS = 2 ** 31 - 1; // Node.js fires a longer timer after 1 ms
 
 // Larger states are pre-copied, because the downtime saved outweighs sending a state twice.
 const PRECOPY_THRESHOLD_BYTES = 4e6;

@@ -26,3 +26,6 @@ function watch(promise: Promise<unknown>): Set<() => void> {
   promise.then(wakeAll, wakeAll);
   return waiters;
 }
+
+/** The longest delay of a timer, about 25 days. Node.js fires a longer timer after 1 ms. */
+export const MAX_TIMER_MS = 2 ** 31 - 1;

@@ -12,6 +12,7 @@ import { scratchDirectory } from '../../../../helpers/scratch';
 const mockLink = {
   highestSavepoint: 0n,
   rollbackMs: 0,
+  replyType: FRAME.rollback as number,
   on: () => undefined,
   send: (type: number, payload: Buffer) => {
     const mark = type === FRAME.savepoint ? BigInt(decodeControl('TreeSavepoint', payload).savepoint) : 0n;
@@ -22,9 +23,12 @@ const mockLink = {
     const payload = encodeControl('LatestSavepoint', { savepoint: Number(mockLink.highestSavepoint) });
     return isLast({ type: FRAME.savepoint, payload }) ? undefined : Promise.reject(new Error('no answer'));
   },
-  expect: async (_: readonly number[], timeoutMs: number) =>
+  expect: async (_: readonly number[], timeoutMs: number): Promise<object> =>
     timeoutMs > mockLink.rollbackMs
-      ? { payload: encodeControl('RollbackResult', { outcome: 'ROLLED_BACK', path: '' }) }
+      ? {
+          type: mockLink.replyType,
+          payload: encodeControl('RollbackResult', { outcome: 'ROLLED_BACK', path: '' }),
+        }
       : Promise.reject(new Error('no answer')),
 };
 jest.mock('../../../../../agent/migration/sandbox/endpoint', () => ({
@@ -34,6 +38,7 @@ jest.mock('../../../../../agent/migration/sandbox/endpoint', () => ({
 
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
+beforeEach(() => Object.assign(mockLink, { rollbackMs: 0, replyType: FRAME.rollback }));
 
 async function adoptServers(
   peers = {},
@@ -70,10 +75,17 @@ test('sets a savepoint above all earlier savepoints of the server, regardless of
 
 test('waits for a slow rollback of large files', async () => {
   const servers = await adoptServers();
-  mockLink.rollbackMs = 30_000;
+  mockLink.rollbackMs = 3_600_000;
   await expect(servers.rollBack(1, { tree: { savepoint: 1, pid: 7 } }, 'root')).resolves.toMatchObject({
     outcome: 'ROLLED_BACK',
   });
+});
+
+test('fails a rollback if a new worker has replaced the worker that got the request', async () => {
+  const servers = await adoptServers();
+  mockLink.replyType = FRAME.listening;
+  const rollback = servers.rollBack(1, { tree: { savepoint: 1, pid: 7 } }, 'root');
+  await expect(rollback).rejects.toThrow('killed during the rollback');
 });
 
 test('stops the network proxy of an unused server when the agent stops', async () => {
