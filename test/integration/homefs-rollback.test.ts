@@ -456,6 +456,42 @@ test.each([
 const mmapWriteScript = (text: string, wait = ''): string =>
   `import mmap, sys; file = open('mapped', 'r+b'); memory = mmap.mmap(file.fileno(), 0); memory[:3] = b'${text}'; memory.flush(); ${wait}`;
 
+// The failed node never closes its files, so the fenced server must not count as another writer.
+test.each([
+  { use: 'mapped', hasMigrated: false, script: mmapWriteScript('job') },
+  { use: 'open', hasMigrated: true, script: "import sys; file = open('mapped', 'a'); " },
+])(
+  'deletes a new file that the lost job still has $use (migrated since the creation: $hasMigrated)',
+  async ({ hasMigrated, script }) => {
+    const directory = createUserDirectory();
+    const last = hasMigrated ? await Sandbox.open({ uid: UID }) : sandbox;
+    await setSavepoint(1);
+    expect(await run(directory, 'echo new > mapped')).toBe('');
+    const savepoints = [{ server: 1, savepoint: 1 }];
+    if (hasMigrated) {
+      const savepoint = Date.now();
+      savepoints.push({ server: 2, savepoint });
+      await setSavepoint(savepoint, last);
+    }
+    const program = `import os; os.chdir('${directory}'); ${script}print(flush=True); sys.stdin.read()`;
+    const job = startAsGuest(`${JOB}.1`, [PYTHON, '-c', program], last);
+    try {
+      await once(job.stdout ?? job, 'data');
+      await last.home.request(FRAME.fence);
+      const obstacle = await rollBackFiles(JOB, savepoints, async (server, request) => {
+        const { home } = server === 1 ? sandbox : last;
+        const reply = await home.request(FRAME.rollback, encodeControl('Rollback', request));
+        return decodeControl('RollbackResult', reply);
+      });
+      expect([obstacle, snapshotOf(directory)]).toEqual([undefined, {}]);
+    } finally {
+      job.stdin?.end();
+      await collectOutput(job);
+      if (hasMigrated) await last.close();
+    }
+  },
+);
+
 // Flooding the undo log takes tens of thousands of round trips, and each of them waits for a CPU while other
 // test files run.
 const FLOOD_TIMEOUT_MS = 300_000;

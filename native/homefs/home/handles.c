@@ -200,13 +200,24 @@ void close_handle(uint64_t number) {
     pthread_mutex_unlock(&state_lock);
 }
 
+void close_all_handles(void (*after_mappable_close)(uint64_t node)) {
+    for (uint32_t i = 1; i <= highest; i++) {
+        pthread_mutex_lock(&state_lock);
+        const struct handle handle = handles[i];
+        pthread_mutex_unlock(&state_lock);
+        if (handle.generation % 2 == 0) continue;
+        close_handle((uint64_t)handle.generation << 32 | i);
+        if (handle.mapper.node != 0) after_mappable_close(handle.mapper.node);
+    }
+}
+
 void close_stale_handles(uint32_t tree_pid, const struct stat *file) {
     struct stat opened;
     pthread_mutex_lock(&state_lock);
     for (uint32_t i = 1; i <= highest; i++) {
         struct handle *handle = &handles[i];
-        bool is_stale = handle->generation % 2 == 1 && !handle->closing &&
-                        (is_server_fenced() || handle->mapper.tree_pid == tree_pid);
+        bool is_stale =
+            handle->generation % 2 == 1 && !handle->closing && handle->mapper.tree_pid == tree_pid;
         if (!is_stale || fstat(handle->fd, &opened) != 0) continue;
         handle->closing = opened.st_dev == file->st_dev && opened.st_ino == file->st_ino;
         free_locked(handle);

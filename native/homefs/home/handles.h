@@ -34,9 +34,12 @@ uint64_t add_handle(int fd, struct hold hold, struct mapper mapper);
 int share_hold(uint32_t node);
 
 /*
- * Closes the handles of `file` that a lost tree has left open: those that `tree_pid` opened, or all if the
- * server is fenced.
+ * Closes every handle of a fenced server, whose remote node never will. A rollback, even in another server,
+ * would otherwise take this server for a writer. Calls `after_mappable_close` for each O_RDWR handle.
  */
+void close_all_handles(void (*after_mappable_close)(uint64_t node));
+
+/* Closes the handles of `file` that the lost tree `tree_pid` has left open in a server that is not fenced. */
 void close_stale_handles(uint32_t tree_pid, const struct stat *file);
 
 /* Allows writes to all programs again, after the sandbox has been fenced. */

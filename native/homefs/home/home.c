@@ -105,6 +105,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
         fence_requests();
         drop_all_holds();
         drop_all_locks();
+        close_all_handles(note_mappable_close);
         reply_to_agent(FRAME_FENCE, NULL);
     }
     if (frame->type == FRAME_FENCE_TREE) handle_tree_fence(frame);
