@@ -285,16 +285,14 @@ export class Checkpoints {
           allowSeparateBase: false,
           linkBaseCheckpoint: () => this.sentCheckpoints.useAsBase(pid, request.previousToken, images),
           snapshotFiles: async (_manifest, outerPids) => {
-            const { guests } = this.agent;
+            const { cgroups, guests } = this.agent;
             const names = isJobCheckpoint(request) ? collectJobFileNames(images) : undefined;
-            await requestFileSavepoint(
-              this.agent,
-              request,
-              guests.orphansOf(request, outerPids).length,
-              names,
-            );
+            const orphans = guests
+              .orphansOf(request, outerPids)
+              .filter(({ outerPid }) => !cgroups.isOmitted(outerPid));
+            await requestFileSavepoint(this.agent, request, orphans.length, names);
             // A restart from this checkpoint does not repeat the orphans' work, so a rollback must keep that work.
-            guests.leaveBehind(request, outerPids);
+            for (const orphan of orphans) cgroups.markOmitted(orphan);
           },
           commit: async (_paths, manifest) => {
             if (manifest === undefined) throw new Error(`${pid} is not a guest on this node`);

@@ -48,8 +48,8 @@ enum { NO_TREE = 0, UNKNOWN_TREE = INT32_MAX };
 
 /*
  * Added to the tree's PID if the requester is an orphan: a process in the tree's cgroup whose parent has
- * exited, as in `(command &)`. A checkpoint moves the orphans out of that cgroup, so an orphan in the cgroup
- * is one that a restart from the checkpoint would bring back.
+ * exited, as in `(command &)`. The orphans that a checkpoint has omitted count as NO_TREE, so the bit marks
+ * only an orphan that a restart from the checkpoint would start again.
  */
 #define ORPHAN_BIT (1U << 31)
 

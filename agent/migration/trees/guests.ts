@@ -119,17 +119,13 @@ export class Guests extends EventEmitter<GuestsEvents> {
    * that waits for a file system can outlast the call, but never runs again. The cgroup is then removed later.
    */
   async erase(pid: number, generation: number): Promise<void> {
-    await this.killProcesses(pid, generation);
-    if (this.guests.get(pid) === undefined && this.recordedNames().has(`${pid}.${generation}`))
-      this.recordStore.remove(pid);
-    this.removeCgroupWhenEmpty({ pid, generation });
-  }
-
-  private async killProcesses(pid: number, generation: number): Promise<void> {
     if (this.isPopulated({ pid, generation }))
       await Cgroups.kill(this.cgroupOf({ pid, generation })).catch((error: unknown) =>
         this.log.warn({ pid, error: String(error) }, 'a killed guest has not exited yet'),
       );
+    if (this.guests.get(pid) === undefined && this.recordedNames().has(`${pid}.${generation}`))
+      this.recordStore.remove(pid);
+    this.removeCgroupWhenEmpty({ pid, generation });
   }
 
   private removeCgroupWhenEmpty(tree: Pick<GuestRecord, 'pid' | 'generation'>): void {
@@ -280,9 +276,9 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   /**
-   * Separates the remaining processes of a guest from `treePids`, which have migrated onward or have been
-   * checkpointed. The remaining processes, such as a daemon, were started by the guest but are no longer its
-   * descendants. They continue to run, as they would have on the home node.
+   * Separates the remaining processes of a guest from `treePids`, which are about to end on this node. The
+   * remaining processes, such as a daemon, were started by the guest but are no longer its descendants. They
+   * continue to run, as they would have on the home node.
    */
   leaveBehind(
     { pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>,
@@ -306,7 +302,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     }
     if (leftRecord.limits !== undefined)
       this.cgroups.applyLimits(`guests/${pid}.${-generation}`, leftRecord.limits);
-    if (!this.leftBehind.has(`${pid}.${-generation}`)) this.trackLeftBehind(leftRecord);
+    this.trackLeftBehind(leftRecord);
   }
 
   // Polls until the last left-behind process has exited, and then cleans up.
@@ -431,11 +427,9 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   private async destroy(record: GuestRecord): Promise<void> {
-    const { pid, generation } = record;
-    // The orphans that a checkpoint has separated from the guest would lose their files with the guest.
-    await Promise.all([this.erase(pid, generation), this.killProcesses(pid, -generation)]);
+    await this.erase(record.pid, record.generation);
     this.emit('changed');
-    if (!this.guests.has(pid)) this.emit('ended', pid);
+    if (!this.guests.has(record.pid)) this.emit('ended', record.pid);
   }
 
   /** Returns whether any process of the guest is left, including children that outlived the root. */

@@ -49,6 +49,9 @@ const DELEGATED_FREEZER_GID = 65_534; // nogroup; the group has no write access 
 // The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
 // node. All guests from that cgroup are placed in the shared level, so that they share its limits.
 const SHARED_PREFIX = '@';
+// The name suffix of a cgroup with a guest's orphans that a checkpoint has omitted. homefs does not log their file
+// changes (native/homefs/remote/request-origin.c). The suffix is not part of the capability record.
+const OMITTED_SUFFIX = '.omitted';
 const MAX_DEPTH = 16; // see `outerLevelsOf`
 const SHARED_LEVELS_PATTERN = /(?<=\/)@[^/]*\//g;
 
@@ -167,7 +170,7 @@ export class Cgroups {
    * that root owns count, because a user with a delegated subtree can choose any names there.
    */
   recordAt(path: string | undefined): string {
-    const name = basename(path ?? '');
+    const name = basename(path ?? '', OMITTED_SUFFIX);
     if (path === undefined || decodeSets(name) === undefined) return '';
     if (attempt(() => statSync(cgroupFile(path)).uid) !== 0) return '';
     const isOfGuest = path.startsWith(this.path('guests')) || path.startsWith(this.idlePath('guests'));
@@ -194,10 +197,28 @@ export class Cgroups {
       : this.foreignAncestorsOf(pid);
     const entered = parents.find((parent) => createAndEnter(join(parent, name), process));
     if (entered !== undefined) return void this.externalRecordPaths.add(join(entered, name));
-    const path = this.make(`${guest ?? 'cap'}/${name}`);
+    const path = this.make(`${guest ?? 'cap'}/${name}${this.isOmitted(pid) ? OMITTED_SUFFIX : ''}`);
     const previousPath = this.pathOf(pid);
     // The shim may have frozen the previous cgroup when the guest's lease expired (native/shim/lease.c).
     if (guest !== undefined && previousPath !== undefined) Cgroups.copyFreezeState(path, previousPath);
+    Cgroups.tryAdd(path, process);
+  }
+
+  /** Whether `markOmitted` has marked the process or one of its ancestors. */
+  isOmitted(pid: number): boolean {
+    const name = this.nameOf(pid) ?? '';
+    return name.startsWith('guests/') && name.endsWith(OMITTED_SUFFIX);
+  }
+
+  /**
+   * Marks a frozen guest's process, and its future descendants, as omitted from the guest's checkpoints. The
+   * process stays below the guest's cgroup, so signals, streams, limits and the lease still cover the process.
+   */
+  markOmitted(process: StartedProcess): void {
+    const name = this.nameOf(process.outerPid) ?? '';
+    if (!/^guests\/[^/]+\/[^/]+$/.test(name) || name.endsWith(OMITTED_SUFFIX)) return;
+    const path = this.make(`${name}${OMITTED_SUFFIX}`);
+    Cgroups.copyFreezeState(path, this.path(name));
     Cgroups.tryAdd(path, process);
   }
 

@@ -23,6 +23,8 @@
  * agent/platform/linux/cgroups.ts).
  */
 static const char GUEST_CGROUP_PREFIX[] = "/krg/guests/";
+/* Ends the cgroup name of the orphans that a checkpoint has omitted (OMITTED_SUFFIX in cgroups.ts). */
+static const char OMITTED_CGROUP_SUFFIX[] = ".omitted\n";
 /* How long a thread's result is cached. Short, so that a thread ID is not reused meanwhile. */
 static const long long CACHE_TTL_US = 20000;
 
@@ -45,7 +47,7 @@ static uint32_t read_cgroup_tree_pid(uint32_t thread) {
     snprintf(path, sizeof path, "/proc/%u/cgroup", thread);
     if (read_text(path, text, sizeof text) < 0) return UNKNOWN_TREE;
     const char *name = strstr(text, GUEST_CGROUP_PREFIX);
-    if (name == NULL) return NO_TREE;
+    if (name == NULL || strstr(name, OMITTED_CGROUP_SUFFIX) != NULL) return NO_TREE;
     name += strlen(GUEST_CGROUP_PREFIX);
     /* Skip the cgroups whose names start with "@", which exist only to share resource limits among trees. */
     while (name[0] == '@' && strchr(name, '/') != NULL) name = strchr(name, '/') + 1;

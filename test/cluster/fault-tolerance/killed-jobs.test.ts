@@ -61,7 +61,7 @@ test('restarts a killed job three times, and then keeps its checkpoints', async 
   expect(await run('n1', `ls /run/krg/lib/jobs/*.${pid}/${pid}`)).not.toBe('');
 });
 
-test('kills the daemon that a checkpoint has separated from a killed job', async () => {
+test('kills the daemon that a checkpoint has omitted from a killed job', async () => {
   const daemon = '(setsid sleep 1044 </dev/null >/dev/null 2>&1 &)';
   const { job, pid } = await startJob(`${daemon}; exec perl -e "$0"`);
   await echo(job, 'started');
@@ -76,6 +76,26 @@ test('kills the daemon that a checkpoint has separated from a killed job', async
   job.stdin.end();
   expect((await job.result(TIMEOUT_MS)).code).toBe(7);
 });
+
+test.each(['TERM', 'KILL'])(
+  "delivers SIG%s for a job's process group to an orphan that a checkpoint has omitted",
+  async (signal) => {
+    const orphan = `sleep 1045.${signal.charCodeAt(0)}`;
+    const script = `(${orphan} </dev/null >/dev/null 2>&1 &); echo $$; exec perl -e "$0"`;
+    const command = ['setsid', '--wait', 'krgrun', '--node', 'n2', '--survive', 'sh', '-c', script, ECHO];
+    const job = lab.spawn('n1', [...AS_ANNA, ...command], { cwd: '/' });
+    const pid = Number((await job.waitForOutput(/^(\d+)\n/, TIMEOUT_MS))[1]);
+    await waitFor(`checkpoint ${pid} >/dev/null && echo saved || :`, /saved/);
+    await echo(job, 'resumed');
+    await run('n2', `pgrep -fx '${orphan}'`);
+    await run('n1', `kill -${signal} -${pid}`);
+    await job.result(TIMEOUT_MS);
+    await eventually(
+      () => lab.exec('n2', ['pgrep', '-fx', orphan]),
+      ({ code }) => code === 1,
+    );
+  },
+);
 
 test('restarts a job that is killed while the agent of its node is down', async () => {
   const { job, pid } = await startJob('exec perl -e "$0"');
