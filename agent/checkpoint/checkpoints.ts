@@ -287,9 +287,7 @@ export class Checkpoints {
           snapshotFiles: async (_manifest, outerPids) => {
             const { cgroups, guests } = this.agent;
             const names = isJobCheckpoint(request) ? collectJobFileNames(images) : undefined;
-            const orphans = guests
-              .orphansOf(request, outerPids)
-              .filter(({ outerPid }) => !cgroups.isOmitted(outerPid));
+            const orphans = guests.newOrphansOf(request, outerPids);
             await requestFileSavepoint(this.agent, request, orphans.length, names);
             // A restart from this checkpoint does not repeat the orphans' work, so a rollback must keep that work.
             for (const orphan of orphans) cgroups.markOmitted(orphan);

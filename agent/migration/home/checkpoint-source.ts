@@ -119,7 +119,17 @@ export class CheckpointSource implements MigrationSource {
     }
     const { processes, channels, ppid, limits } = description;
     const modeReason = `restored from ${describeCheckpoint(this.checkpoint)}`;
-    return { refusal: null, processes, channels, ppid, limits, steps: [], mode: 'copy', modeReason };
+    return {
+      refusal: null,
+      processes,
+      channels,
+      ppid,
+      limits,
+      steps: [],
+      mode: 'copy',
+      modeReason,
+      hasNewOrphans: false,
+    };
   }
 
   // Sends the pre-copy rounds first, because the final images depend on them.

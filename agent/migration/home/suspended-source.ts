@@ -87,7 +87,17 @@ export class SuspendedSource implements MigrationSource {
     if (failure !== undefined) throw new RefusalError(failure);
     const { processes, channels, ppid, limits } = description;
     const modeReason = 'resumed from disk';
-    return { refusal: null, processes, channels, ppid, limits, steps: [], mode: 'copy', modeReason };
+    return {
+      refusal: null,
+      processes,
+      channels,
+      ppid,
+      limits,
+      steps: [],
+      mode: 'copy',
+      modeReason,
+      hasNewOrphans: false,
+    };
   }
 
   // The images are unchanged, and the tree stays suspended.

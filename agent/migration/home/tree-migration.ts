@@ -268,6 +268,11 @@ export class TreeMigration {
           this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
         await this.assertNoSharedMappedFile();
       },
+      // No log covers the orphans that stay on the source, and a restart would start them a second time.
+      commit: async () => {
+        if (this.checkpoint?.survives === true && this.dumped.hasNewOrphans)
+          await this.agent.fileServers.setSavepoint(this.previousRecord?.fileServer, this.pid, true);
+      },
       release: () => this.fileServer?.release(),
     };
   }

@@ -110,6 +110,8 @@ export interface DumpResult {
   readonly steps: Required<Step>[];
   readonly mode: MigrationMode;
   readonly modeReason: string;
+  /** See `DumpReply.has_new_orphans`. */
+  readonly hasNewOrphans: boolean;
 }
 
 /** The destination and options of a migration, as requested by the home node. */
@@ -251,12 +253,14 @@ export class OutgoingMigrations {
       );
       if (dumped.ok) markInDoubt(tree);
       else await this.sourceOutcome.rollBack(tree);
+      const outerPids = tree.record.processes.map(({ outerPid }) => outerPid);
       return dumped.ok
         ? ok({
             description: dumped.value,
             steps: stepTimer.steps,
             mode: choice.mode,
             modeReason: choice.reason,
+            hasNewOrphans: this.agent.guests.newOrphansOf(ref, outerPids).length > 0,
           })
         : dumped;
     } catch (error) {

@@ -263,8 +263,13 @@ export class Guests extends EventEmitter<GuestsEvents> {
     return isSuspendedNow ? guest?.record.home : undefined;
   }
 
+  /** Returns those of a guest's orphans (see `orphansOf`) that no checkpoint has omitted yet. */
+  newOrphansOf(tree: Pick<GuestRecord, 'pid' | 'generation'>, treePids: readonly number[]): StartedProcess[] {
+    return this.orphansOf(tree, treePids).filter(({ outerPid }) => !this.cgroups.isOmitted(outerPid));
+  }
+
   /** Returns the processes in a guest's cgroup that are not among `treePids`, the outer PIDs of its tree. */
-  orphansOf(
+  private orphansOf(
     { pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>,
     treePids: readonly number[],
   ): StartedProcess[] {

@@ -216,8 +216,9 @@ export class Cgroups {
    */
   markOmitted(process: StartedProcess): void {
     const name = this.nameOf(process.outerPid) ?? '';
-    if (!/^guests\/[^/]+\/[^/]+$/.test(name) || name.endsWith(OMITTED_SUFFIX)) return;
-    const path = this.make(`${name}${OMITTED_SUFFIX}`);
+    const [, guest, record = ''] = /^(guests\/[^/]+)(?:\/([^/]+))?$/.exec(name) ?? [];
+    if (guest === undefined || record.endsWith(OMITTED_SUFFIX)) return;
+    const path = this.make(`${guest}/${record}${OMITTED_SUFFIX}`);
     Cgroups.copyFreezeState(path, this.path(name));
     Cgroups.tryAdd(path, process);
   }

@@ -21,6 +21,7 @@ const DUMP_REPLY: DumpReply__Output = {
   mode: 'copy',
   limits: null,
   modeReason: 'it is small',
+  hasNewOrphans: false,
 };
 const REPLIES: Readonly<Record<string, object>> = {
   Describe: {
