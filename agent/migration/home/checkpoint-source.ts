@@ -22,7 +22,7 @@ import { connectSender } from '../common/data-link';
 import { sendRound } from '../common/round-transfer';
 import { readStoredDescription, readStoredManifest, sendManifest } from '../common/tree-manifest';
 import { truncateAppendedFiles } from './appended-files';
-import type { MigrationSource } from './migration-source';
+import { describeStoredDump, type MigrationSource } from './migration-source';
 import { isBackupName, recreateOpenFiles } from './open-file-backups';
 import { rollBackFiles } from './roll-back-files';
 import { userOf } from '../../../proto/owner';
@@ -117,19 +117,7 @@ export class CheckpointSource implements MigrationSource {
     } finally {
       await removeCopy(images);
     }
-    const { processes, channels, ppid, limits } = description;
-    const modeReason = `restored from ${describeCheckpoint(this.checkpoint)}`;
-    return {
-      refusal: null,
-      processes,
-      channels,
-      ppid,
-      limits,
-      steps: [],
-      mode: 'copy',
-      modeReason,
-      hasNewOrphans: false,
-    };
+    return describeStoredDump(description, `restored from ${describeCheckpoint(this.checkpoint)}`);
   }
 
   // Sends the pre-copy rounds first, because the final images depend on them.

@@ -162,3 +162,12 @@ export class RunningTreeSource implements MigrationSource {
     journal.add('note', `${note}: ${refusal.message}`, before);
   }
 }
+
+/** Returns the result of `dump` for a source that sends images from the disk. */
+export function describeStoredDump(
+  { processes, channels, ppid, limits }: TreeDescription__Output,
+  modeReason: string,
+): DumpReply__Output {
+  const transfer = { steps: [], mode: 'copy', modeReason };
+  return { refusal: null, processes, channels, ppid, limits, hasNewOrphans: false, ...transfer };
+}

@@ -20,7 +20,7 @@ import { memoryFileName } from '../common/suspended-images';
 import { readStoredManifest, sendManifest, type TreeManifest } from '../common/tree-manifest';
 import type { MigrationPlan } from '../protocol/home-record';
 import { rejectOnTransferFailure } from './checkpoint-source';
-import { readDescription, type MigrationSource } from './migration-source';
+import { describeStoredDump, readDescription, type MigrationSource } from './migration-source';
 import { findReplacedFile } from './suspended-files';
 
 type Dependencies = Pick<
@@ -85,19 +85,7 @@ export class SuspendedSource implements MigrationSource {
     const arrived = sendManifest(this.agent.peers, target, after, this.manifest, IMAGES_TIMEOUT_MS);
     const failure = await Promise.race([arrived, rejectOnTransferFailure(this.pages)]);
     if (failure !== undefined) throw new RefusalError(failure);
-    const { processes, channels, ppid, limits } = description;
-    const modeReason = 'resumed from disk';
-    return {
-      refusal: null,
-      processes,
-      channels,
-      ppid,
-      limits,
-      steps: [],
-      mode: 'copy',
-      modeReason,
-      hasNewOrphans: false,
-    };
+    return describeStoredDump(description, 'resumed from disk');
   }
 
   // The images are unchanged, and the tree stays suspended.
