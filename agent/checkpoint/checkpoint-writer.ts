@@ -66,7 +66,7 @@ import { readSocketOptions } from '../migration/common/socket-options';
 import type { TreeManifest } from '../migration/common/tree-manifest';
 import { StepTimer } from '../platform/daemon/step-timer';
 import type { FileComparison } from '../migration/preflight/file-identity';
-import type { TreeFacts } from '../migration/preflight/tree-facts';
+import { assertNoneKilled, type TreeFacts } from '../migration/preflight/tree-facts';
 import { isServiceConnection } from '../platform/linux/sockets';
 import { readWaits } from '../migration/source/thread-waits';
 import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
@@ -427,10 +427,12 @@ export class CheckpointWriter {
     const dumping = runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer);
     const refusal = await superviseDump(agent, tree, criu, dumping);
     if (refusal !== undefined) return { ok: false, error: refusal };
+    await agent.failpoints.trigger('checkpoint-dumped');
     const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
     const guestManifest = tree.record.isOriginal
       ? undefined
       : await this.describeGuest(tree, root, facts, manifest, streams);
+    assertNoneKilled(facts);
     // The snapshot follows the dump, because CRIU's inspection of the mapped files flushes the tree's changes
     // to those files to the home node.
     await snapshotFiles?.(

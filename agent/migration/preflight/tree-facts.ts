@@ -8,7 +8,7 @@
 import type { Owner, Terminals, UserCredentials__Output } from '../../../proto';
 import { isRecordOf, type CapabilityRecord } from '../../../proto/capability-cgroup';
 import { textOf } from '../../../proto/byte-text';
-import { refusal, withContext, type Refusal } from '../../../proto/errors';
+import { refusal, RefusalError, withContext, type Refusal } from '../../../proto/errors';
 import {
   channelKey,
   descriptorKey,
@@ -813,6 +813,15 @@ export function hasEnded(proc: NodeProcess): boolean {
   const stat = readStat(proc.outerPid);
   if (stat === undefined || stat.startTicks !== proc.stat.startTicks) return true;
   return stat.state === 'Z' || (stat.flags & PF_EXITING) !== 0;
+}
+
+/**
+ * Throws `RefusalError` if a process of a frozen tree has been killed since the scan. Call after the last read of the tree's
+ * state, because /proc shows neither the cgroup nor the other settings of a killed process.
+ */
+export function assertNoneKilled({ processes }: Pick<TreeFacts, 'processes'>): void {
+  const killed = processes.find((proc) => (proc.stat.flags & PF_EXITING) === 0 && hasEnded(proc));
+  if (killed !== undefined) throw new RefusalError(refusal('process-exited', { pid: killed.pid }));
 }
 
 function singleProcessReason(

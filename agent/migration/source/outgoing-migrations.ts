@@ -44,7 +44,7 @@ import { endGuestProcess } from '../trees/end-process';
 import { isTreeRoot } from '../trees/nested-trees';
 import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import { checkAffinity } from '../preflight/node-affinity';
-import type { TreeFacts } from '../preflight/tree-facts';
+import { assertNoneKilled, type TreeFacts } from '../preflight/tree-facts';
 import { sandboxOf } from '../trees/tree-sandbox';
 import { anyFileDeniedToRoot } from '../preflight/restricted-files';
 import { stopPrecopy, prescanMappings, linkImagesToRounds, runPrecopy, skipCopiedPages } from './precopy';
@@ -450,6 +450,7 @@ export class OutgoingMigrations {
     await moveSocketFilesAside(this.agent, this.frozen, tree, facts.listening);
     const scheduling = readPrivilegedScheduling(facts, root.kind === 'guest', tree.directory);
     const additions = await saveForSuspension(this.agent, candidate, tree, facts, lazy);
+    assertNoneKilled(facts);
     const manifest = { description: { ...description, scheduling, ...additions }, mode, lazy, streams };
     await this.keepDepartureImages(ref, candidate, facts, manifest);
     stepTimer.end('images');

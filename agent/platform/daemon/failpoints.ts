@@ -39,6 +39,7 @@ export type Failpoint =
   | 'target-paused'
   | 'target-resuming'
   | 'target-running'
+  | 'checkpoint-dumped'
   | 'checkpoint-arrived'
   | 'job-checkpoint-stored'
   | 'sample-due';

@@ -115,6 +115,32 @@ test.each(HELPERS)(
 );
 
 test(
+  'restarts a job whose shim is killed between the dump of a checkpoint and its description',
+  async () => {
+    const failpoint = '/run/krg/failpoints/checkpoint-dumped';
+    const directory = mkdtempSync(join(scratch.path, 'job'));
+    const job = await startOnN2(['--survive', 'perl', '-e', PROGRAM], directory);
+    const waitUntil = (node: string, condition: string): Promise<unknown> =>
+      eventually(
+        () => lab.exec(node, ['sh', '-c', condition]),
+        ({ code }) => code === 0,
+        TIMEOUT_MS,
+      );
+    await waitUntil('n1', `krgadm log | grep '${job.pid} .*first checkpoint'`);
+    await lab.output('n2', ['sh', '-c', `echo pause > ${failpoint}`]);
+    const checkpointing = lab.spawn('n1', ['checkpoint', job.pid]);
+    await waitUntil('n2', `test -e ${failpoint}.reached`);
+    await lab.output('n2', ['sh', '-c', 'kill -9 $(pgrep -n -x krg-shim-relay)']);
+    await waitUntil('n2', `! test -e /run/krg/state/guests/${job.pid}.json`);
+    await lab.output('n2', ['rm', failpoint, `${failpoint}.reached`]);
+    await checkpointing.result(TIMEOUT_MS);
+    writeFileSync(join(directory, 'done'), '');
+    expect(await job.run.result(TIMEOUT_MS)).toMatchObject({ code: 7, stdout: `${job.pid}\nfinished\n` });
+  },
+  4 * TIMEOUT_MS,
+);
+
+test(
   'ends an idle program whose file server is killed',
   async () => {
     const { run, sandbox } = await startOnN2(['perl', '-e', '$| = 1; print "$$\\n"; sleep']);
