@@ -269,7 +269,7 @@ describe('after the death of all processes of the file server', () => {
     expect([await rollBackAfterDeath(1), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
   });
 
-  test('completes a rollback that has begun to change files, however long the rollback takes', async () => {
+  test('completes a rollback that has started to change files, however long the rollback takes', async () => {
     expect([await rollBackSlowly('ftruncate'), snapshotOf(directory)]).toEqual(['ROLLED_BACK', before]);
   });
 });

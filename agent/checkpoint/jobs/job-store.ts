@@ -233,7 +233,7 @@ export class JobStore {
     return name && join(parent, name);
   }
 
-  /** Returns those of a job's checkpoints that have the list of appended files, which a rollback at home needs. */
+  /** Returns the checkpoints with a readable list of appended files. A rollback at home needs the list. */
   async withAppendedList(
     record: Pick<JobRecord, 'id'>,
     checkpoints: readonly StoredCheckpoint[],
@@ -246,9 +246,9 @@ export class JobStore {
   }
 
   /**
-   * Returns those of a job's checkpoints that may be deleted. That excludes the newest checkpoint, the checkpoint
-   * that the home record names for a failover, and the checkpoint for a restart after a reboot. The three differ
-   * while a remote checkpoint is being recorded, and after a crash at that time.
+   * Returns a job's deletable checkpoints: all except the newest checkpoint, the home record's checkpoint for a
+   * failover, and the checkpoint for a restart after a reboot. The three checkpoints differ while a remote
+   * checkpoint is being recorded, and after a crash during the recording.
    */
   async findSuperseded(
     record: Pick<JobRecord, 'id' | 'pid'>,
@@ -263,8 +263,8 @@ export class JobStore {
   }
 
   /**
-   * Deletes superseded checkpoints. Keeps the newest `RETAINED_CHECKPOINTS`, and the newest checkpoint that shares
-   * no memory with the last one.
+   * Deletes superseded checkpoints. Keeps the newest `RETAINED_CHECKPOINTS`, and the newest checkpoint without
+   * memory in common with the last checkpoint.
    *
    * @returns the disk space that the remaining checkpoints use, in bytes
    */

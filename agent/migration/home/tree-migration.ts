@@ -268,7 +268,8 @@ export class TreeMigration {
           this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
         await this.assertNoSharedMappedFile();
       },
-      // No log covers the orphans that stay on the source, and a restart would start them a second time.
+      // Orphans stay on the source, outside the undo log, and a restart would start each orphan again. A
+      // superseding savepoint forbids the rollback, so a lost job waits instead.
       commit: async () => {
         if (this.checkpoint?.survives === true && this.dumped.hasNewOrphans)
           await this.agent.fileServers.setSavepoint(this.previousRecord?.fileServer, this.pid, true);

@@ -816,8 +816,8 @@ export function hasEnded(proc: NodeProcess): boolean {
 }
 
 /**
- * Throws `RefusalError` if a process of a frozen tree has been killed since the scan. Call after the last read of the tree's
- * state, because /proc shows neither the cgroup nor the other settings of a killed process.
+ * Throws `RefusalError` if a process of a frozen tree has been killed since the preflight. Call after the last
+ * read of the tree's state, because /proc shows neither the cgroup nor the other settings of a killed process.
  */
 export function assertNoneKilled({ processes }: Pick<TreeFacts, 'processes'>): void {
   const killed = processes.find((proc) => (proc.stat.flags & PF_EXITING) === 0 && hasEnded(proc));

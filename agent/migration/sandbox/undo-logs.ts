@@ -11,7 +11,7 @@ import {
 } from '../../platform/native/control';
 import { runHomefsCommand } from './homefs-command';
 
-/** Long, because a rollback may write hundreds of MiB. */
+/** Limits the steps before a rollback: the fence, and the dry run on a dead server's log. */
 export const ROLLBACK_TIMEOUT_MS = 60_000;
 const CHECK_TIMEOUT = {
   ms: ROLLBACK_TIMEOUT_MS,

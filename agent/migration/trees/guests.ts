@@ -263,7 +263,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     return isSuspendedNow ? guest?.record.home : undefined;
   }
 
-  /** Returns those of a guest's orphans (see `orphansOf`) that no checkpoint has omitted yet. */
+  /** Returns the orphans (descendants whose parents have exited) since the guest's last checkpoint. */
   newOrphansOf(tree: Pick<GuestRecord, 'pid' | 'generation'>, treePids: readonly number[]): StartedProcess[] {
     return this.orphansOf(tree, treePids).filter(({ outerPid }) => !this.cgroups.isOmitted(outerPid));
   }

@@ -34,8 +34,9 @@ uint64_t add_handle(int fd, struct hold hold, struct mapper mapper);
 int share_hold(uint32_t node);
 
 /*
- * Closes every handle of a fenced server, whose remote node never will. A rollback, even in another server,
- * would otherwise take this server for a writer. Calls `after_mappable_close` for each O_RDWR handle.
+ * Closes every handle of a fenced server, because the remote node can no longer release the handles. A
+ * rollback, even in another server, would otherwise count the handles as another process's writers. Calls
+ * `after_mappable_close` for each O_RDWR handle.
  */
 void close_all_handles(void (*after_mappable_close)(uint64_t node));
 
