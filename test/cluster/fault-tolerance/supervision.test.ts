@@ -247,6 +247,8 @@ test(
       code: 7,
       stdout: `${waiting.pid}\nfinished\n`,
     });
+    // The program's connections recover independently of the agents' connection, which the next test needs.
+    await waitUntilConnected(lab, ['n1', 'n2']);
   },
   4 * TIMEOUT_MS,
 );
