@@ -141,14 +141,14 @@ static bool has_mount_point(const struct mount_table *table, const char *mount_p
 /* `remaining` is the table that has lost the mount, or NULL for a new mount. */
 static void invalidate_mount_point(const struct mount_line *line, const struct mount_table *remaining) {
     char path[4 * PATH_MAX];
-    struct stat now;
+    struct stat now = {0};
     unsigned major = 0, minor = 0;
     sscanf(line->place, "%u:%u", &major, &minor);
     snprintf(path, sizeof path, "%s", mount_point_of(line));
     unescape_mount_path(path);
     char *name = strrchr(path, '/');
     if (name == NULL || name[1] == '\0') return;
-    int error = stat_cached(path, &now);
+    int error = remaining == NULL ? 0 : stat_cached(path, &now);
     *name++ = '\0';
     uint32_t directory = find_directory(path);
     if (directory == 0) return;
@@ -176,13 +176,36 @@ static bool is_copy(const struct mount_table *table, const struct mount_table *o
     return false;
 }
 
+static bool has_shield_at(const struct mount_table *table, const char *mount_point) {
+    for (const struct mount_line *line = table->lines; line < table->lines + table->count; line++)
+        if (strcmp(mount_point_of(line), mount_point) == 0 && is_shield(table, line)) return true;
+    return false;
+}
+
+/*
+ * Whether the server may have entered the mount that contains the mount point of `line`. Otherwise nothing is
+ * cached there, and even a brief lookup could make a concurrent umount(2) of that mount fail with EBUSY.
+ */
+static bool may_be_cached(const struct mount_table *table, const struct mount_table *other,
+                          const struct mount_line *line) {
+    const struct mount_line *container = line;
+    for (size_t depth = 0; depth < table->count; depth++) {
+        if ((container = find_mount(table, container->parent)) == NULL) return true;
+        const char *place = mount_point_of(container);
+        if (strcmp(place, mount_point_of(line)) == 0) continue;
+        return strcmp(place, "/") == 0 || !are_entered_mounts_shielded() || has_shield_at(table, place) ||
+               has_shield_at(other, place);
+    }
+    return true;
+}
+
 /* Invalidates the mount points of the mounts that `table` has and `other` lacks. */
 static void invalidate_difference(const struct mount_table *table, const struct mount_table *other,
                                   bool is_removed) {
     for (const struct mount_line *line = table->lines; line < table->lines + table->count; line++) {
         if (is_shield(table, line) || has_mount(other, line) || is_copy(table, other, line)) continue;
         if (is_removed) supersede_descriptors();
-        invalidate_mount_point(line, is_removed ? other : NULL);
+        if (may_be_cached(table, other, line)) invalidate_mount_point(line, is_removed ? other : NULL);
     }
 }
 

@@ -433,6 +433,27 @@ test("gives each of the home's file systems its own device, and follows mounts i
   await runAsRoot(`cd ${top}; umount c/1 c b scratch/disk`);
 });
 
+test('never makes umount fail for file systems that no remote program has entered', async () => {
+  const run = runAsAlice('idle', `krgrun --node n2 sh -c 'echo started; until [ -e end ]; do sleep 1; done'`);
+  await run.waitForOutput(/started/);
+  // The file server reacts to each unmount while the next one begins. The pauses vary the overlap.
+  const script = `import ctypes, os, time
+libc = ctypes.CDLL(None, use_errno=True)
+failures = 0
+for round in range(300):
+    paths = [b"${HOME}/idle/%d" % round + b"/x" * depth for depth in range(6)]
+    for path in paths: os.mkdir(path); assert libc.mount(b"disk", path, b"tmpfs", 0, None) == 0
+    time.sleep(0.005)
+    for path in reversed(paths):
+        while libc.umount(path) != 0: failures += 1
+        time.sleep(round * 5e-6)
+print(failures)`;
+  const failures = await lab.output('n1', ['python3', '-c', script], { cwd: '/' });
+  await runAsRoot(`touch ${HOME}/idle/end`);
+  expect(await run.result()).toEqual(success('started\n'));
+  expect(failures).toBe('0');
+});
+
 test("serves the resolver's configuration and the user's parts of /run, but no session socket", async () => {
   const runtime = `/run/user/${ALICE}`;
   await runAsRoot(`mkdir -p /run/systemd/resolve /run/lock /run/other; chmod 1777 /run/lock
