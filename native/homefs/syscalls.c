@@ -33,7 +33,7 @@ static const struct syscall_rule SERVER_RULES[] = {
     ALLOW(flock), ALLOW_IF(fcntl, 1, F_OFD_SETLK), ALLOW_IF(fcntl, 1, F_OFD_GETLK), ALLOW(fanotify_mark),
     ALLOW(name_to_handle_at), ALLOW_IF(ioctl, 1, FIONREAD),
     /* Finds the writers of a file before a rollback. */
-    ALLOW_IF_BOTH(fcntl, 1, F_SETLEASE, 2, F_RDLCK),
+    ALLOW_IF(fcntl, 1, F_SETLEASE),
     /* The connections to the holders of busy programs. */
     ALLOW_IF_BOTH(socketpair, 0, AF_UNIX, 1, SOCK_SEQPACKET | SOCK_CLOEXEC),
     /* Must be last: a restricted server does not get this rule. */

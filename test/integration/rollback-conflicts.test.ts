@@ -109,9 +109,9 @@ function writeRequest(handle: bigint, flags: number, offset: number, text: strin
 }
 
 /** Creates a file in the exported directory on behalf of the job. */
-async function create(name: string): Promise<void> {
+async function create(name: string, mode = 0o644): Promise<void> {
   fuse.pid = JOB;
-  const createArgs = Buffer.from(Uint32Array.of(READ_WRITE, 0o644, 0, 0).buffer);
+  const createArgs = Buffer.from(Uint32Array.of(READ_WRITE, mode, 0, 0).buffer);
   await fuse.request(
     FUSE.create,
     await fuse.lookupPath(exportedDir),
@@ -195,6 +195,14 @@ test.each([
   expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
   expect(existsSync(file)).toBe(false);
   closeSync(reader);
+});
+
+test("keeps the job's new unreadable file while another process has the file open for writing", async () => {
+  await create('new', 0o200);
+  const writer = openSync(join(exportedDir, 'new'), 'a');
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
+  closeSync(writer);
+  expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
 });
 
 test.each([

@@ -501,11 +501,16 @@ static bool has_only_own_entries(const struct rollback *rollback, uint64_t dista
     return is_own;
 }
 
-/* The kernel refuses a read lease while any process has the file open for writing. See fcntl(2). */
+/*
+ * The kernel refuses a read lease while any process has the file open for writing. See fcntl(2). An
+ * unreadable file needs a write lease, which the kernel refuses while the file is open at all.
+ */
 static bool has_writer(int file) {
     int fd = reopen(file, O_RDONLY | O_NONBLOCK);
-    if (fd < 0) return errno == EAGAIN; /* another process has a write lease */
-    bool is_refused = fcntl(fd, F_SETLEASE, F_RDLCK) != 0 && errno == EAGAIN;
+    bool is_unreadable = fd < 0 && errno == EACCES;
+    if (is_unreadable) fd = reopen(file, O_WRONLY | O_NONBLOCK);
+    if (fd < 0) return errno == EAGAIN; /* another process has a lease */
+    bool is_refused = fcntl(fd, F_SETLEASE, is_unreadable ? F_WRLCK : F_RDLCK) != 0 && errno == EAGAIN;
     close(fd);
     return is_refused;
 }
