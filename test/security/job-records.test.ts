@@ -67,3 +67,13 @@ test('keeps a list of appended files exactly as long as its checkpoint', async (
     'appended-5.json',
   ]);
 });
+
+test('does not skip a checkpoint whose list of appended files has a read error', async () => {
+  const store = new JobStore(scratch.path);
+  await store.write(RECORD);
+  await store.writeAppended(RECORD, 1, []);
+  const checkpoints = [1, 2].map((version) => ({ manifest: { version } }) as never);
+  expect(await store.withAppendedList(RECORD, checkpoints)).toEqual([checkpoints[0]]);
+  mkdirSync(join(store.directoryOf(RECORD), 'appended-2.json'));
+  await expect(store.withAppendedList(RECORD, checkpoints)).rejects.toThrow('EISDIR');
+});

@@ -233,15 +233,23 @@ export class JobStore {
     return name && join(parent, name);
   }
 
-  /** Returns the checkpoints with a readable list of appended files. A rollback at home needs the list. */
+  /**
+   * Returns the checkpoints that have a list of appended files, which a rollback at home needs. Rejects on a
+   * disk error, so that the caller does not fall back to an older checkpoint.
+   */
   async withAppendedList(
     record: Pick<JobRecord, 'id'>,
     checkpoints: readonly StoredCheckpoint[],
   ): Promise<StoredCheckpoint[]> {
     const listed = [];
-    for (const checkpoint of checkpoints)
-      if (await this.readAppended(record, checkpoint.manifest.version).catch(() => null))
-        listed.push(checkpoint);
+    for (const checkpoint of checkpoints) {
+      const reading = this.readAppended(record, checkpoint.manifest.version);
+      const files = await reading.catch((error: NodeJS.ErrnoException) => {
+        if (error.code !== 'ENOENT') throw error;
+        return null;
+      });
+      if (files !== null) listed.push(checkpoint);
+    }
     return listed;
   }
 
