@@ -263,19 +263,22 @@ export class TreeMigration {
         return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
       },
       prepare: async () => {
-        // The tree runs nowhere at this point, so all file changes after the savepoint come from the target.
-        if (this.checkpoint?.survives === true)
-          this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
         await this.assertNoSharedMappedFile();
-      },
-      // Orphans stay on the source, outside the undo log, and a restart would start each orphan again. A
-      // superseding savepoint forbids the rollback, so a lost job waits instead.
-      commit: async () => {
-        if (this.checkpoint?.survives === true && this.dumped.hasNewOrphans)
-          await this.agent.fileServers.setSavepoint(this.previousRecord?.fileServer, this.pid, true);
+        if (this.checkpoint?.survives === true) await this.setSavepoints();
       },
       release: () => this.fileServer?.release(),
     };
+  }
+
+  private async setSavepoints(): Promise<void> {
+    const { fileServers } = this.agent;
+    // Orphans stay on the source, outside the undo log, and a restart would start each orphan again. A
+    // superseding savepoint forbids the rollback, so a lost job waits instead. The savepoint precedes the
+    // commit, because this agent or the file server may die right after the commit.
+    if (this.dumped.hasNewOrphans)
+      await fileServers.setSavepoint(this.previousRecord?.fileServer, this.pid, true);
+    // The tree runs nowhere at this point, so all file changes after the savepoint come from the target.
+    this.savepoints = await fileServers.setSavepoint(this.fileServer?.number, this.pid);
   }
 
   // The tree's processes, which their user may have killed or restricted since the dump.

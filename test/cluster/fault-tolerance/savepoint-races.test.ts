@@ -4,6 +4,7 @@
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
+import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, pidOf, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
 
@@ -96,37 +97,54 @@ test('keeps a job frozen until its home node has set the savepoint', async () =>
   await crashLab.boot('n2');
 }, 180_000);
 
-test('makes a job wait rather than start an orphan again that a migration has left behind', async () => {
-  const { lab } = crashLab;
-  const directory = mkdtempSync(join(scratch.path, 'orphan'));
-  const orphan = '( (until [ -e moved ]; do sleep 0.1; done; echo record >> log) <&- >&- 2>&- & )';
-  const script = `echo $$; read line; ${orphan}; echo forked; read line`;
-  const command = ['krgrun', '--node', 'n2', '--survive', 'bash', '-c', script];
-  const run = lab.spawn('n1', command, { cwd: directory });
-  const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/);
-  await eventually(
-    () => lab.output('n1', ['krgadm', 'log']),
-    (log) => new RegExp(`${pid} .*first checkpoint`).test(log),
-    60_000,
-  );
-  run.stdin.write('\n');
-  await run.waitForOutput(/forked/);
-  crashLab.arm('n3', 'source-frozen', 'fail'); // no checkpoint follows the migration
-  await migrateTo(lab, Number(pid), 'n3');
-  writeFileSync(join(directory, 'moved'), '');
-  const readLog = (): Promise<string> => Promise.resolve(readFileOrEmpty(join(directory, 'log')));
-  await eventually(readLog, (log) => log !== '');
-  await lab.kill('n3');
-  await crashLab.boot('n3');
-  await eventually(
-    () => lab.output('n1', ['krgadm', 'jobs']),
-    (jobs) => jobs.includes('[job-files-not-rolled-back]'),
-    60_000,
-  );
-  await lab.output('n1', ['kill', pid]);
-  await run.result(60_000);
-  expect(await readLog()).toBe('record\n');
-}, 180_000);
+async function migrateAndCrashHome(lab: Lab, pid: number, target: string): Promise<void> {
+  crashLab.arm('n1', 'home-committed');
+  const migration = lab.exec('n1', ['migrate', String(pid), target]);
+  await eventually(() => Promise.resolve(crashLab.isReached('n1', 'home-committed')), Boolean);
+  const agent = await crashLab.killAgent('n1');
+  crashLab.disarm('n1', 'home-committed');
+  await crashLab.waitForAgentRestart('n1', agent);
+  await migration;
+}
+
+test.each([
+  ['keeps running', migrateTo],
+  ['dies at the commit', migrateAndCrashHome],
+])(
+  'makes a job wait rather than repeat a left-behind orphan, if the home agent %s',
+  async (_, migrate) => {
+    const { lab } = crashLab;
+    const directory = mkdtempSync(join(scratch.path, 'orphan'));
+    const orphan = '( (until [ -e moved ]; do sleep 0.1; done; echo record >> log) <&- >&- 2>&- & )';
+    const script = `echo $$; read line; ${orphan}; echo forked; read line`;
+    const command = ['krgrun', '--node', 'n2', '--survive', 'bash', '-c', script];
+    const run = lab.spawn('n1', command, { cwd: directory });
+    const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/);
+    await eventually(
+      () => lab.output('n1', ['krgadm', 'log']),
+      (log) => new RegExp(`${pid} .*first checkpoint`).test(log),
+      60_000,
+    );
+    run.stdin.write('\n');
+    await run.waitForOutput(/forked/);
+    crashLab.arm('n3', 'source-frozen', 'fail'); // no checkpoint follows the migration
+    await migrate(lab, Number(pid), 'n3');
+    writeFileSync(join(directory, 'moved'), '');
+    const readLog = (): Promise<string> => Promise.resolve(readFileOrEmpty(join(directory, 'log')));
+    await eventually(readLog, (log) => log !== '');
+    await lab.kill('n3');
+    await crashLab.boot('n3');
+    await eventually(
+      () => lab.output('n1', ['krgadm', 'jobs']),
+      (jobs) => jobs.includes('[job-files-not-rolled-back]'),
+      60_000,
+    );
+    await lab.output('n1', ['kill', pid]);
+    await run.result(60_000);
+    expect(await readLog()).toBe('record\n');
+  },
+  180_000,
+);
 
 test('recovers a job whose node fails after a migration and before the next checkpoint', async () => {
   const job = await start('moved');
