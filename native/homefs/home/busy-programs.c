@@ -60,21 +60,63 @@ static int detach_from_program(struct dl_phdr_info *program, size_t size, void *
     return 1;
 }
 
-/* Receives the file on `hold`, replies with an errno value, and exits when the server closes `hold`. */
-static _Noreturn void run_holder(int hold) {
+/* The helper keeps each holder's descriptors, so that it can replace a holder that is killed. */
+static struct holder {
+    pid_t pid;
+    int hold, file;
+} holders[MAX_HOLDERS];
+static size_t holder_count;
+
+/* Replies on `hold` with an errno value, and exits when the server closes `hold`. */
+static _Noreturn void run_holder(int hold, int file) {
     char title[] = HELPER_NAME;
-    int file, error;
-    if (receive_with_fd(hold, &error, sizeof error, &file) != 0) _exit(0);
     /* The call also sets the bounds of the memory areas, of which only the command line matters here. */
     const uint64_t start = (uintptr_t)title, end = start + sizeof title;
     struct prctl_mm_map map = {start,        end,           end, end, end, end,
                                end,          start,         end, end, end, .exe_fd = (uint32_t)file,
                                .auxv = NULL, .auxv_size = 0};
-    error = prctl(PR_SET_MM, PR_SET_MM_MAP, &map, sizeof map, 0) == 0 ? 0 : errno;
+    int error = prctl(PR_SET_MM, PR_SET_MM_MAP, &map, sizeof map, 0) == 0 ? 0 : errno;
     close(file);
-    if (send_with_fd(hold, &error, sizeof error, -1) == 0 && error == 0)
-        while (poll(&(struct pollfd){.fd = hold, .events = POLLIN}, 1, -1) < 0) continue;
+    send_with_fd(hold, &error, sizeof error, -1); /* the server reads only the first holder's reply */
+    while (error == 0 && poll(&(struct pollfd){.fd = hold, .events = POLLIN}, 1, -1) < 0) continue;
     _exit(0);
+}
+
+static void close_holder(const struct holder *holder) {
+    close(holder->hold);
+    close(holder->file);
+}
+
+/* Takes over the descriptors of `holder`. The table must have a free entry. */
+static void fork_holder(int server, struct holder holder) {
+    holder.pid = fork();
+    if (holder.pid == 0) {
+        close(server);
+        for (size_t i = 0; i < holder_count; i++) close_holder(&holders[i]);
+        run_holder(holder.hold, holder.file);
+    }
+    if (holder.pid > 0) holders[holder_count++] = holder;
+    else close_holder(&holder);
+}
+
+/* Holders block all signals but SIGKILL. Any other fatal signal is a crash, which would only recur. */
+static void reap_holder(int server, pid_t pid, int status) {
+    for (size_t i = 0; i < holder_count; i++) {
+        const struct holder ended = holders[i];
+        if (ended.pid != pid) continue;
+        holders[i] = holders[--holder_count];
+        if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) fork_holder(server, ended);
+        else close_holder(&ended);
+        return;
+    }
+}
+
+/* Receives the file on `hold`. Closing `hold` without a reply tells the server that no holder has started. */
+static void accept_request(int server, int hold, size_t max_holders) {
+    int file, unused;
+    if (holder_count < max_holders && receive_with_fd(hold, &unused, sizeof unused, &file) == 0)
+        fork_holder(server, (struct holder){.hold = hold, .file = file});
+    else close(hold);
 }
 
 static void interrupt_wait(int number) {
@@ -82,7 +124,7 @@ static void interrupt_wait(int number) {
 }
 
 static _Noreturn void run_helper(int server, const struct user *user, uint64_t capabilities,
-                                 int max_holders) {
+                                 size_t max_holders) {
     sigset_t blocked, waiting;
     set_helper_title(HELPER_NAME);
     close_all_except(STDIN_FILENO, &server, 1);
@@ -96,19 +138,14 @@ static _Noreturn void run_helper(int server, const struct user *user, uint64_t c
     if (!switch_credentials(user, capabilities | 1ULL << CAP_CHECKPOINT_RESTORE) ||
         !allow_busy_helper_syscalls())
         _exit(1);
-    for (int holders = 0, hold;;) {
+    for (;;) {
         char byte;
+        int hold, status;
         int ready = ppoll(&(struct pollfd){.fd = server, .events = POLLIN}, 1, NULL, &waiting);
-        while (waitpid(-1, NULL, WNOHANG) > 0) holders--;
+        for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) reap_holder(server, pid, status);
         if (ready <= 0) continue;
         if (receive_with_fd(server, &byte, 1, &hold) != 0) _exit(0);
-        pid_t holder = holders < max_holders ? fork() : -1;
-        if (holder == 0) {
-            close(server);
-            run_holder(hold);
-        }
-        holders += holder > 0;
-        close(hold);
+        accept_request(server, hold, max_holders);
     }
 }
 

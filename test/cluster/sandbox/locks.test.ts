@@ -372,6 +372,21 @@ krgrun --node n2 sh -c 'for i in $(seq 20); do cp /bin/dash sim && ./sim -c : ||
   expect(stdout).toBe(`${busy.repeat(2)}status 0\n${busy.repeat(3)}status 0\n${busy}rebuilt\n`);
 });
 
+test('keeps denying writes to a remote program after its holder on the home node is killed', async () => {
+  const script = `cd $(mktemp -d); cp /bin/dash sim
+holder() { for exe in /proc/[0-9]*/exe; do [ $exe -ef sim ] && cut -d/ -f3 <<<$exe; done; }
+krgrun --node n2 sh -c './sim -c "echo >up; until [ -e end ]; do sleep 0.05; done"' &
+until [ -e up ]; do sleep 0.02; done
+for round in 1 2; do
+  old=$(holder); kill -9 $old
+  until new=$(holder); [ -n "$new" -a "$new" != "$old" ]; do sleep 0.02; done
+  cp /bin/dash sim 2>&1 | grep -o 'Text file busy'
+done
+echo >end; wait $!; echo status $?; until cp /bin/dash sim 2>/dev/null; do sleep 0.02; done; rm -r $PWD`;
+  const output = await lab.output('n1', ['bash', '-c', script], { cwd: '/' });
+  expect(output).toBe('Text file busy\nText file busy\nstatus 0');
+});
+
 // /dev/shm is a mount of its own. tail would poll on the lab's overlay, and also if it started on FUSE.
 test("makes tail -f on a remote node follow root's log, which is written at home and on a third node", async () => {
   const script = `cd $(mktemp -d -p /dev/shm); chmod 755 .; echo start >log
