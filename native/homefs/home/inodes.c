@@ -467,6 +467,15 @@ uint32_t find_node(const struct stat *file) {
     return id;
 }
 
+bool has_node_on_device(uint64_t dev) {
+    bool is_found = false;
+    pthread_mutex_lock(&state_lock);
+    for (uint32_t id = FUSE_ROOT_ID; !is_found && id <= nodes->highest; id++)
+        is_found = nodes->entries[id].used && nodes->entries[id].dev == dev;
+    pthread_mutex_unlock(&state_lock);
+    return is_found;
+}
+
 size_t find_named_nodes(uint32_t parent, const char *name, uint32_t *into, size_t capacity) {
     size_t count = 0;
     pthread_mutex_lock(&state_lock);

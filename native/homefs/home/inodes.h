@@ -55,6 +55,9 @@ void forget_node(uint64_t id, uint64_t count);
 /* Returns the file's node ID, or 0 if the file is not in the table. */
 uint32_t find_node(const struct stat *file);
 
+/* Whether the table has any file of this device. Scans the table. */
+bool has_node_on_device(uint64_t dev);
+
 /*
  * Lists the nodes that the remote kernel last found as `name` in `parent`, latest first. The name may refer
  * to another file by now. Returns the number of IDs stored in `into`.

@@ -142,8 +142,6 @@ static bool has_mount_point(const struct mount_table *table, const char *mount_p
 static void invalidate_mount_point(const struct mount_line *line, const struct mount_table *remaining) {
     char path[4 * PATH_MAX];
     struct stat now = {0};
-    unsigned major = 0, minor = 0;
-    sscanf(line->place, "%u:%u", &major, &minor);
     snprintf(path, sizeof path, "%s", mount_point_of(line));
     unescape_mount_path(path);
     char *name = strrchr(path, '/');
@@ -155,7 +153,7 @@ static void invalidate_mount_point(const struct mount_line *line, const struct m
     uint64_t parent_dev = device_of(directory);
     /* If the name is a mount point again, a guest may already be using the new mount. */
     bool is_unmounted =
-        remaining != NULL && makedev(major, minor) != parent_dev &&
+        remaining != NULL && line->device != parent_dev &&
         (error == 0 ? now.st_dev == parent_dev : !has_mount_point(remaining, mount_point_of(line)));
     invalidate_mount_name(directory, name, is_unmounted);
 }
@@ -176,25 +174,16 @@ static bool is_copy(const struct mount_table *table, const struct mount_table *o
     return false;
 }
 
-static bool has_shield_at(const struct mount_table *table, const char *mount_point) {
-    for (const struct mount_line *line = table->lines; line < table->lines + table->count; line++)
-        if (strcmp(mount_point_of(line), mount_point) == 0 && is_shield(table, line)) return true;
-    return false;
-}
-
 /*
- * Whether the server may have entered the mount that contains the mount point of `line`. Otherwise nothing is
- * cached there, and even a brief lookup could make a concurrent umount(2) of that mount fail with EBUSY.
+ * Whether the remote node may have cached a part of the file system that contains the mount point of `line`.
+ * Otherwise the server avoids the lookup, which could make a concurrent umount(2) fail with EBUSY.
  */
-static bool may_be_cached(const struct mount_table *table, const struct mount_table *other,
-                          const struct mount_line *line) {
+static bool may_be_cached(const struct mount_table *table, const struct mount_line *line) {
     const struct mount_line *container = line;
     for (size_t depth = 0; depth < table->count; depth++) {
         if ((container = find_mount(table, container->parent)) == NULL) return true;
-        const char *place = mount_point_of(container);
-        if (strcmp(place, mount_point_of(line)) == 0) continue;
-        return strcmp(place, "/") == 0 || !are_entered_mounts_shielded() || has_shield_at(table, place) ||
-               has_shield_at(other, place);
+        if (strcmp(mount_point_of(container), mount_point_of(line)) != 0)
+            return container->has_subvolumes || has_node_on_device(container->device);
     }
     return true;
 }
@@ -205,7 +194,7 @@ static void invalidate_difference(const struct mount_table *table, const struct 
     for (const struct mount_line *line = table->lines; line < table->lines + table->count; line++) {
         if (is_shield(table, line) || has_mount(other, line) || is_copy(table, other, line)) continue;
         if (is_removed) supersede_descriptors();
-        if (may_be_cached(table, other, line)) invalidate_mount_point(line, is_removed ? other : NULL);
+        if (may_be_cached(table, line)) invalidate_mount_point(line, is_removed ? other : NULL);
     }
 }
 

@@ -9,7 +9,6 @@
 #include "lib/daemon.h"
 #include "lib/passed-descriptor.h"
 #include "lib/privileges.h"
-#include "lib/supervisor.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -26,8 +25,6 @@
 #include <unistd.h>
 
 enum { MAX_SHIELDS = 4096 };
-/* The helper echoes each request's number, and sets this bit after a failure. */
-static const uint64_t FAILURE_BIT = 1ULL << 63;
 
 /* ---- the helper, which assumes that the server is compromised ---- */
 
@@ -45,20 +42,17 @@ static unsigned mount_id_of(int fd) {
     return is_root ? (unsigned)file.stx_mnt_id : 0;
 }
 
-/*
- * Returns whether the mount now is or has a shield. The clone is recursive, so that the masks of hidden paths
- * (mask-mounts.h) stay in place.
- */
-static bool add_shield(int base) {
+/* The clone is recursive, so that the masks of hidden paths (mask-mounts.h) stay in place. */
+static void add_shield(int base) {
     unsigned base_id = mount_id_of(base);
-    if (base_id == 0 || shield_count == MAX_SHIELDS) return false;
+    if (base_id == 0 || shield_count == MAX_SHIELDS) return;
     for (size_t i = 0; i < shield_count; i++)
-        if (shields[i].id == base_id || shields[i].base_id == base_id) return true;
+        if (shields[i].id == base_id || shields[i].base_id == base_id) return;
     int fd = clone_mount(base, "", true);
-    if (fd < 0) return false;
-    if (!attach_mount(dup(fd), dup(base))) return close(fd), false;
-    shields[shield_count++] = (struct shield){fd, mount_id_of(fd), base_id};
-    return true;
+    if (fd < 0) return;
+    if (attach_mount(dup(fd), dup(base)))
+        shields[shield_count++] = (struct shield){fd, mount_id_of(fd), base_id};
+    else close(fd);
 }
 
 /* The kernel gives a shield another parent when the base is unmounted, or is covered by a new mount. */
@@ -94,7 +88,7 @@ static _Noreturn void run_helper(int server) {
             continue;
         }
         if (receive_with_fd(server, &request, sizeof request, &base) != 0) _exit(0);
-        if (!add_shield(base)) request |= FAILURE_BIT;
+        add_shield(base);
         close(base);
         send_with_fd(server, &request, sizeof request, -1);
     }
@@ -105,8 +99,6 @@ static _Noreturn void run_helper(int server) {
 static int helper = -1;
 /* Lacks the masks of hidden paths, so no descriptor that is opened from here may ever be served. */
 static int node_root = -1;
-/* Shared by all worker processes. */
-static _Atomic bool *has_entered_unshielded;
 
 bool start_shield_helper(int root) {
     int ends[2];
@@ -116,7 +108,6 @@ bool start_shield_helper(int root) {
     if (pid == 0) run_helper(ends[1]);
     close(ends[1]);
     helper = ends[0];
-    has_entered_unshielded = allocate_shared(sizeof *has_entered_unshielded, true);
     return pid > 0;
 }
 
@@ -144,24 +135,16 @@ static bool is_writable_medium(int fd) {
            fstatfs(fd, &system) == 0 && system.f_type != TMPFS_MAGIC && (system.f_flags & ST_RDONLY) == 0;
 }
 
-static bool request_shield(int fd) {
+void shield_mount(int fd) {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     static uint32_t count;
+    if (helper < 0 || is_writable_medium(fd)) return;
     pthread_mutex_lock(&lock);
     /* The socket may still hold the reply to a killed worker process. */
     uint64_t request = (uint64_t)getpid() << 32 | ++count, reply = 0;
     if (send_with_fd(helper, &request, sizeof request, fd) == 0)
-        while ((reply & ~FAILURE_BIT) != request && read(helper, &reply, sizeof reply) > 0) continue;
+        while (reply != request && read(helper, &reply, sizeof reply) > 0) continue;
     pthread_mutex_unlock(&lock);
-    return reply == request;
-}
-
-void shield_mount(int fd) {
-    if (helper >= 0 && (is_writable_medium(fd) || !request_shield(fd))) *has_entered_unshielded = true;
-}
-
-bool are_entered_mounts_shielded(void) {
-    return helper >= 0 && !*has_entered_unshielded;
 }
 
 static struct statx identify_mount(int fd) {

@@ -31,9 +31,6 @@ size_t list_shield_descriptors(int *into, size_t count);
  */
 void shield_mount(int fd);
 
-/* Whether every call of shield_mount() so far has left the mount with a shield. */
-bool are_entered_mounts_shielded(void);
-
 /*
  * Returns a descriptor that keeps the node's own mount of the open file `fd` busy. Returns -1 if the file is
  * read-only, is on the root mount, or is on a mount that the node no longer has.

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 enum { CHUNK_BYTES = 1 << 16 };
@@ -47,6 +48,10 @@ struct mount_table read_mount_table(int fd) {
         int start = 0, end = 0;
         sscanf(text, "%u %u %n%*[^ ] %*[^ ] %*[^ ]%n", &line->id, &line->parent, &start, &end);
         if (end == 0) continue;
+        unsigned major = 0, minor = 0;
+        sscanf(text + start, "%u:%u", &major, &minor);
+        line->device = makedev(major, minor);
+        line->has_subvolumes = strstr(text + end, " - btrfs ") != NULL;
         text[end] = '\0';
         line->place = text + start;
         table.count++;

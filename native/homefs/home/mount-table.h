@@ -2,11 +2,14 @@
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/types.h>
 
 /* A line of mountinfo; see proc(5). */
 struct mount_line {
     unsigned id, parent;
     const char *place; /* the device, the mounted directory and the mount point, in mountinfo's format */
+    dev_t device;
+    bool has_subvolumes; /* files can have other device numbers than `device` */
 };
 
 struct mount_table {
