@@ -1,6 +1,6 @@
 // Tests that a job cannot choose the size of its record. The agent keeps the records of all jobs in memory and
 // reads them at each start, so large records would crash the agent again after every restart.
-import { mkdirSync, readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkpointJob } from '../../agent/checkpoint/jobs/checkpoint-job';
 import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
@@ -75,5 +75,16 @@ test('does not skip a checkpoint whose list of appended files has a read error',
   const checkpoints = [1, 2].map((version) => ({ manifest: { version } }) as never);
   expect(await store.withAppendedList(RECORD, checkpoints)).toEqual([checkpoints[0]]);
   mkdirSync(join(store.directoryOf(RECORD), 'appended-2.json'));
-  await expect(store.withAppendedList(RECORD, checkpoints)).rejects.toThrow('EISDIR');
+  expect(await store.withAppendedList(RECORD, checkpoints)).toEqual(checkpoints);
+  await expect(store.readAppended(RECORD, 2)).rejects.toThrow('EISDIR');
+});
+
+test("lists the newest checkpoint although an older checkpoint's list of appended files is damaged", async () => {
+  const store = new JobStore(scratch.path);
+  const record = { ...RECORD, id: 'damaged' };
+  await store.write(record);
+  await store.writeAppended(record, 2, []);
+  writeFileSync(join(store.directoryOf(record), 'appended-1.json'), '');
+  const checkpoints = [1, 2].map((version) => ({ manifest: { version } }) as never);
+  expect((await store.withAppendedList(record, checkpoints)).at(-1)).toBe(checkpoints[1]);
 });

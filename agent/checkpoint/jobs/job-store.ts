@@ -234,8 +234,9 @@ export class JobStore {
   }
 
   /**
-   * Returns the checkpoints that have a list of appended files, which a rollback at home needs. Rejects on a
-   * disk error, so that the caller does not fall back to an older checkpoint.
+   * Returns the checkpoints that have a list of appended files, which a rollback at home needs. An
+   * unreadable list counts too. A restart from that checkpoint then reports the error instead of using an
+   * older checkpoint, and the error does not affect the job's other checkpoints.
    */
   async withAppendedList(
     record: Pick<JobRecord, 'id'>,
@@ -243,12 +244,11 @@ export class JobStore {
   ): Promise<StoredCheckpoint[]> {
     const listed = [];
     for (const checkpoint of checkpoints) {
-      const reading = this.readAppended(record, checkpoint.manifest.version);
-      const files = await reading.catch((error: NodeJS.ErrnoException) => {
-        if (error.code !== 'ENOENT') throw error;
-        return null;
-      });
-      if (files !== null) listed.push(checkpoint);
+      const hasList = await this.readAppended(record, checkpoint.manifest.version).then(
+        (files) => files !== null,
+        (error: NodeJS.ErrnoException) => error.code !== 'ENOENT',
+      );
+      if (hasList) listed.push(checkpoint);
     }
     return listed;
   }
