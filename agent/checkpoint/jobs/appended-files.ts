@@ -84,6 +84,18 @@ export async function findAppendedFilesRemote(
 }
 
 /**
+ * Marks the files that other jobs write as shared. A truncation would remove records that precede the other
+ * job's checkpoint, and that the other job therefore never repeats.
+ */
+export async function markShared(
+  files: readonly AppendedFile[],
+  listOtherJobsFiles: () => Promise<readonly string[]>,
+): Promise<AppendedFile[]> {
+  const others = new Set(files.length === 0 ? [] : await listOtherJobsFiles());
+  return files.map((file) => ({ ...file, isShared: file.isShared || others.has(file.path) }));
+}
+
+/**
  * Builds the krg-restart arguments that truncate the files. The offsets in the CRIU images account for data
  * appended between the scan that produced `files` and the freeze.
  *

@@ -16,7 +16,7 @@ import { spawn } from '../../platform/linux/child-process';
 import { attempt, readArgs } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { revalidateCredentials } from './accounts';
-import { truncationArguments, type AppendedFile } from './appended-files';
+import { markShared, truncationArguments, type AppendedFile } from './appended-files';
 import { prepareFileRollback } from './file-rollback';
 import type { JobRecord } from './job-store';
 
@@ -32,7 +32,7 @@ const SUCCESS_PATTERN = /(?:^|\n)ok\n$/;
 export interface JobFiles {
   /** The files that the job had open for appending at the checkpoint. */
   readonly appended: readonly AppendedFile[];
-  /** Lists the files that other jobs have open for reading and writing. */
+  /** Lists the files that other jobs have open for appending, or for reading and writing. */
   readonly listOtherJobsFiles: () => Promise<readonly string[]>;
   /** A Unix time by which the job had certainly died. Later changes to files were made by other programs. */
   readonly diedByMs: number;
@@ -101,7 +101,7 @@ export async function restartJob(
             listOtherJobsFiles,
             diedByMs,
           )),
-          ...truncationArguments(directory, appended, diedByMs),
+          ...truncationArguments(directory, await markShared(appended, listOtherJobsFiles), diedByMs),
         ];
     // Without the copies, an old file could come back next to newer files that belong with it.
     if (skipReason === '') await recreateOpenFiles(agent, directory, credentials.value);

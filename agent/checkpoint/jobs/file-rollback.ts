@@ -15,7 +15,7 @@ import type { JobRecord, JobStore } from './job-store';
  * Recreates the job's open files that have been deleted, because the restore would fail without them, and
  * plans the rollback of the other files.
  *
- * @param listOtherJobsFiles lists the files that other jobs read and write
+ * @param listOtherJobsFiles lists the files that other jobs rewrite or append to
  * @param diedByMs a Unix time by which the job had died; later changes were made by other programs
  * @returns arguments for krg-restart, which rolls the files back only once the job has been restored. A failed
  *   restart therefore leaves the files unchanged.
@@ -44,19 +44,17 @@ export async function prepareFileRollback(
 }
 
 /**
- * Lists the files that the given jobs had open for reading and writing at their last checkpoints. A scan of
- * local processes would miss the files of jobs that ran on other nodes.
+ * Lists the files that the given jobs had open at their last checkpoints for appending, or for reading and
+ * writing. A scan of local processes would miss the files of jobs that ran on other nodes.
  */
-export async function listReadWriteFilesOfJobs(
-  store: JobStore,
-  jobs: readonly JobRecord[],
-): Promise<string[]> {
+export async function listWrittenFilesOfJobs(store: JobStore, jobs: readonly JobRecord[]): Promise<string[]> {
   const paths: string[] = [];
   for (const job of jobs)
-    for (const { directory } of (await store.listCheckpoints(job)).slice(-1)) {
+    for (const { directory, manifest } of (await store.listCheckpoints(job)).slice(-1)) {
       // another job's damaged checkpoint must not block this job
       const snapshot = await readFileSnapshot(directory).catch(() => undefined);
-      paths.push(...(snapshot?.copied ?? []).map(({ path }) => path));
+      const appended = await store.readAppended(job, manifest.version).catch(() => null);
+      paths.push(...[...(snapshot?.copied ?? []), ...(appended ?? [])].map(({ path }) => path));
     }
   return paths;
 }

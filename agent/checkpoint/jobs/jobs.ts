@@ -58,7 +58,7 @@ import { JobStore, type JobRecord, type LossRecord } from './job-store';
 import { describeBlockedInput } from './blocked-input';
 import { UptimeHistory } from './uptime-history';
 import { findPossibleLiveCopy } from './split-brain-check';
-import { listReadWriteFilesOfJobs } from './file-rollback';
+import { listWrittenFilesOfJobs } from './file-rollback';
 import { ensureQuota } from './quota';
 import { checkpointJob } from './checkpoint-job';
 
@@ -596,7 +596,7 @@ export class Jobs {
   private async restartFromNewest(job: Job, checkpoints: StoredCheckpoint[]): Promise<void> {
     const { record } = job;
     const otherJobs = [...this.jobs.values()].flatMap((other) => (other === job ? [] : other.record));
-    const listOtherJobsFiles = (): Promise<string[]> => listReadWriteFilesOfJobs(this.store, otherJobs);
+    const listOtherJobsFiles = (): Promise<string[]> => listWrittenFilesOfJobs(this.store, otherJobs);
     const [diedByMs, { keepsFiles }] = [deathTimeOf(job), job];
     for (const checkpoint of (await this.withoutIncomplete(job, checkpoints)).reverse()) {
       const files = { listOtherJobsFiles, diedByMs, keepsFiles };

@@ -263,3 +263,21 @@ test("lets a job wait if the home node lost power before listing the only checkp
   await runInNode(`krgadm jobs --keep-files ${job?.pid ?? 0}`);
   await eventually(jobs, ([found]) => found !== undefined && found.state !== 'pending', 60_000);
 }, 240_000);
+
+test('does not truncate a log to which two remote jobs append, after the home node loses power', async () => {
+  const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
+  await runInNode('pkill -KILL -u anna || :');
+  await eventually(jobs, (all) => all.length === 0, 60_000);
+  await waitUntilConnected(lab, ['n1', 'n2']);
+  const program = `perl -e 'syswrite(STDOUT, "$$\\n") while select(undef, undef, undef, 0.1) >= 0'`;
+  const script = `cd /srv/jobs; for n in 1 2; do krgrun --node n2 --survive ${program} >> both 2> /dev/null & done`;
+  await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
+  await runInNode(`until [ $(grep -l both /run/krg/lib/jobs/*/appended-* | cut -d/ -f6 | uniq | wc -l) = 2 ]
+    do sleep 0.2; done 2> /dev/null`);
+  await lab.kill('n1');
+  await lab.boot('n1');
+  const isDecided = ({ state, reason }: Job): boolean => state !== 'pending' || reason.includes('rolled');
+  const decided = await eventually(jobs, (all) => all.length === 2 && all.every(isDecided), 90_000);
+  expect(await runInNode('ls -A /srv/jobs')).not.toMatch(/\.krg-.*both/);
+  expect(decided.map(({ reason }) => reason).join()).toContain('/srv/jobs/both');
+}, 240_000);
