@@ -27,11 +27,7 @@
 static const char BOOT_ID[] = "/proc/sys/kernel/random/boot_id";
 enum { HEAD_BYTES = 65536 };
 
-/*
- * Permanently switches to the user; does nothing if this process is not root. All IDs are changed, because a
- * user's FUSE file system checks more than the file system UID.
- */
-static bool become_user(const User *user) {
+bool become_user(const User *user) {
     if (user->uid == (uid_t)-1 || user->gid == (gid_t)-1) return errno = EINVAL, false; /* -1: unchanged */
     return geteuid() != 0 ||
            (syscall(SYS_setgroups, user->n_groups, user->groups) == 0 &&

@@ -51,6 +51,7 @@ static void handle_query(const struct frame *frame, command_runner *runner) {
     case FRAME_QUERY_RESIDENT: query_resident_ranges(query = UNPACK_OR_DIE(process_ids, frame)); break;
     case FRAME_QUERY_UNIX_SOCKETS: query_unix_sockets(query = UNPACK_OR_DIE(expected_process, frame)); break;
     case FRAME_QUERY_OPTIONS: query_socket_options(query = UNPACK_OR_DIE(expected_descriptors, frame)); break;
+    case FRAME_QUERY_WATCHES: query_watches(query = UNPACK_OR_DIE(watches_query, frame)); break;
     case FRAME_QUERY_RUN: query_run(query = UNPACK_OR_DIE(command_line, frame), runner); break;
     default: die(EXIT_USAGE, "unknown query %d", frame->type);
     }

@@ -51,6 +51,13 @@ void query_resident_ranges(const ProcessIds *query);
 void query_socket_files(const SocketFilesQuery *query);
 void query_unix_sockets(const ExpectedProcess *query);
 void query_socket_options(const ExpectedDescriptors *query);
+void query_watches(const WatchesQuery *query);
+
+/*
+ * Permanently switches to the user; does nothing if this process is not root. All IDs are changed, because a
+ * user's FUSE file system checks more than the file system UID.
+ */
+bool become_user(const User *user);
 
 /*
  * Passes lock descriptors to the krg-homefs file server at address `to`, for processes that migrate to that

@@ -113,6 +113,14 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process watches a file on an overlay or kernel file system.',
     remedy: 'Retry after the program removes the watch.',
   },
+  'watched-file-unreachable': {
+    kind: 'cannot-move',
+    message: ({ pid, fd, inode }: { pid: number; fd: number; inode: number }) =>
+      `process ${pid} has an inotify watch (descriptor ${fd}) on a file (inode ${inode}) ` +
+      'that is deleted, is a symbolic link, or has no known path that the user may follow',
+    summary: 'The process watches a file that cannot be found by a path.',
+    remedy: 'Restore the access to the directory, or retry after the program removes the watch.',
+  },
   'too-many-watched-file-systems': {
     kind: 'cannot-move',
     message: ({ pid, fd, limit }: { pid: number; fd: number; limit: number }) =>

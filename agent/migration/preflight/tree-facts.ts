@@ -103,8 +103,8 @@ export interface TreeFacts {
   readonly socketBytes: number;
   /** True if the tree is connected to an X11 or Wayland display server. */
   readonly hasWindow: boolean;
-  /** True if the tree has an inotify instance. */
-  readonly hasFileWatches?: boolean;
+  /** The descriptors of the tree's inotify instances. */
+  readonly inotifyInstances: readonly ProcessFd[];
   /**
    * Files that were opened in another mount namespace but also exist in the tree's namespace. Maps CRIU's
    * name for each file to the path.
@@ -307,6 +307,7 @@ async function gatherFacts(
     syslogSockets: [],
     socketBytes: 0,
     hasWindow: false,
+    inotifyInstances: [],
     foreignMountFiles: new Map(),
     readableGhosts: new Set(),
     terminals: null,
@@ -376,7 +377,7 @@ async function gatherFacts(
     syslogSockets: descriptors.filter(({ fd }) => outside.logSockets.has(fd.inode)),
     socketBytes: homeSockets.bytes,
     hasWindow: hasWindow(descriptors, homeSockets, sockets),
-    hasFileWatches: descriptors.some(isInotifyInstance),
+    inotifyInstances: descriptors.filter(isInotifyInstance),
     foreignMountFiles: new Map([...foreignMountFiles].map(([key, { path }]) => [key, path])),
     readableGhosts: readable,
     terminals: describeTerminals(processes, descriptors, plan.channels),

@@ -46,7 +46,7 @@ export async function assertSuspendable(
   const obstacles: readonly [boolean, string][] = [
     [treeLocks.length > 0, 'the process holds a file lock'],
     [facts.listening.length + facts.sockets.length > 0, 'the process has a connection or a listening socket'],
-    [facts.hasFileWatches === true, 'the process would miss the events of its inotify watches'],
+    [facts.inotifyInstances.length > 0, 'the process would miss the events of its inotify watches'],
     [diskProblem !== undefined, `on ${agent.peers.self.name}, ${diskProblem}`],
   ];
   const [, cause] = obstacles.find(([applies]) => applies) ?? [];

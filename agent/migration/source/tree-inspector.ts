@@ -69,6 +69,7 @@ import { pathsBeingLocked } from '../preflight/blocked-calls';
 import { gatherTreeFacts } from '../preflight/large-trees';
 import { memoryPolicyReason } from '../preflight/memory-policies';
 import { revokedAccessReason } from '../preflight/revoked-access';
+import { watchedFileReason } from '../preflight/watched-files';
 import { directoryFingerprints, unsafePointReason, unsafePointWhileLocking } from '../preflight/safe-points';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 
@@ -157,7 +158,8 @@ export class TreeInspector {
     if (blockedReason !== undefined) return refused(blockedReason);
     const { facts, lock: lockObstacle } = await this.factsWithLocks(root, await this.facts(root));
     await this.agent.failpoints.trigger('source-scanned');
-    const reason = facts.reason ?? (await this.whyAccessRevoked(root, facts));
+    const reason =
+      facts.reason ?? (await this.whyAccessRevoked(root, facts)) ?? (await this.whyWatchLost(root, facts));
     if (reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, reason));
     const blocker = ptraceRefusalReason(false) ?? criuObstacle;
     if (blocker !== undefined)
@@ -219,6 +221,14 @@ export class TreeInspector {
     const reopened = files.filter((file) => !channels.some(({ path }) => path === file.path));
     const sandboxRoot = rootOf(namespaceReferenceOf(this.agent, root));
     return revokedAccessReason(this.agent.files, user, sandboxRoot, reopened).catch(() => undefined);
+  }
+
+  // Errors are ignored, for the same reason as in `whyAccessRevoked`.
+  private whyWatchLost(root: NodeProcess, facts: TreeFacts): Promise<Refusal | undefined> {
+    const reference = namespaceReferenceOf(this.agent, root);
+    return watchedFileReason(this.agent.files, facts, reference, hasHomeFiles(this.agent, root)).catch(
+      () => undefined,
+    );
   }
 
   private whyFrozenOrInJob(root: NodeProcess): Refusal | undefined {

@@ -19,6 +19,7 @@ import {
   type Outputs,
   type PathsQuery,
   type SocketFilesQuery,
+  type WatchesQuery,
 } from './control';
 import type { ChannelPlan } from './channel';
 import { encodeFrame, FRAME, FrameReader, type Frame } from './frames';
@@ -290,6 +291,14 @@ export class UserFiles {
     return (await this.query(FRAME.queryOptions, request, 'SocketOptions', uidOf(descriptors[0]))).map(
       ({ options }) => options.map(({ level, name, value }) => `${level}.${name}=${value}`).join(','),
     );
+  }
+
+  /**
+   * Returns the paths of the files that an inotify instance watches. Omits the watches that the helper cannot
+   * examine, and all watches after the first 4096 or the first 0.5 s.
+   */
+  watchedFiles(query: WatchesQuery): Promise<Outputs['WatchedFile'][]> {
+    return this.query(FRAME.queryWatches, encodeControl('WatchesQuery', query), 'WatchedFile');
   }
 
   /** Returns the ranges of memory-mapped files that are resident in the given processes. */

@@ -336,6 +336,36 @@ ${use}; os.chmod(d, ${mode}); step('revoked'); os.chmod(d, 0o700); step('granted
   });
 
   test.each([
+    ['an unreadable file', 'n1', "os.chmod('d/f', 0)", 'file-access-denied'],
+    ['an unreadable file', 'n2', "os.chmod('d/f', 0)", 'file-access-denied'],
+    ['a file in an unsearchable directory', 'n1', "os.chmod('d', 0)", 'file-access-denied'],
+    ['a file in an unsearchable directory', 'n2', "os.chmod('d', 0)", 'watched-file-unreachable'],
+    [
+      'a symbolic link',
+      'n1',
+      "os.symlink('d', 'l'); libc.inotify_add_watch(watcher, b'l', 0x2000004)",
+      'watched-file-unreachable',
+    ],
+    ['a deleted file', 'n1', "f = open('d/f'); os.unlink('d/f')", 'watched-file-unreachable'],
+    ['a deleted file', 'n2', "f = open('d/f'); os.unlink('d/f')", 'watched-file-unreachable'],
+  ] as const)(
+    'refuses a program that watches %s on %s until the watch is gone',
+    async (_, node, revoke, code) => {
+      const program = await start(
+        python(`${PRELUDE}watcher = libc.inotify_init(); libc.inotify_add_watch(watcher, b'd/f', 2); step('ready')
+${revoke}; step('revoked'); os.close(watcher); step('closed')`),
+      );
+      if (node !== 'n1') await migrateTo(lab, program.pid, node);
+      await advance(program, /revoked/);
+      const { stderr } = await lab.exec('n1', ['migrate', String(program.pid), 'n3']);
+      expect(stderr).toMatch(refusalText(code));
+      await advance(program, /closed/);
+      await migrateTo(lab, program.pid, 'n3');
+      await finish(program);
+    },
+  );
+
+  test.each([
     ['mapped', "a = map_file(); os.chmod('d/f', 0)", "(ctypes.string_at(a, 4), os.stat('d/f').st_mode)"],
     [
       'deleted',
