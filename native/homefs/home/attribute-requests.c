@@ -63,8 +63,19 @@ static struct timespec time_to_set(uint32_t valid, uint32_t given, uint32_t now,
     return (struct timespec){(time_t)s, (valid & now) != 0 ? UTIME_NOW : (long)ns};
 }
 
+/*
+ * Applies a request that names no attribute. The kernel sends such a request for chown(-1, -1), which updates
+ * the ctime and clears the setuid and setgid bits. The kernel also sends one before a write to a setuid file.
+ * That write must succeed for a user who does not own the file, so EPERM is ignored.
+ */
+static int change_no_attribute(int fd) {
+    return fchownat(fd, "", (uid_t)-1, (gid_t)-1, AT_EMPTY_PATH) == 0 || errno == EPERM ? 0 : -1;
+}
+
 /* Applies a FUSE_SETATTR request. Returns 0, or -1 with errno. */
 static int change_attributes(const struct fuse_setattr_in *in, uint32_t tree_pid, int fd, bool is_directory) {
+    if ((in->valid & (FATTR_MODE | FATTR_UID | FATTR_GID | FATTR_SIZE | FATTR_ATIME | FATTR_MTIME)) == 0)
+        return change_no_attribute(fd);
     mode_t mode = permitted_mode(in->mode & 07777, is_directory);
     uid_t uid = (in->valid & FATTR_UID) != 0 ? in->uid : (uid_t)-1;
     gid_t gid = (in->valid & FATTR_GID) != 0 ? in->gid : (gid_t)-1;
