@@ -158,6 +158,7 @@ static bool print_socket(int process, const char *name, char *link) {
     print_open(CONTROL(open_descriptor, .link = link, .pos = socket.traffic, .flags = fcntl(fd, F_GETFL),
                        .mount_id = -1, .tty_index = -1, .size = socket.is_idle,
                        .has_socket_state = socket.state != 0, .socket_state = socket.state,
+                       .unsupported_option = (char *)socket.unsupported_option,
                        .internet = socket.local[0] == '\0' ? NULL : bound),
                name, &file_stat);
     close(fd);

@@ -25,6 +25,8 @@
  */
 enum { PEER_NAME = 28 };
 
+enum { PASS_PIDFD = 76 }; /* SO_PASSPIDFD, since Linux 6.5 */
+
 /* TCP states. Their header conflicts with linux/tcp.h, which has the complete struct tcp_info. */
 enum { TCP_CLOSE = 7, TCP_LISTEN = 10 };
 
@@ -102,7 +104,9 @@ static SocketState unix_queue_state(int fd, int type, int events) {
     /* CRIU stops at an empty message. No call shows whether one is queued behind the first message. */
     if (type != SOCK_STREAM && (has_bytes || (events & POLLRDHUP) == 0)) return SOCKET_STATE__UNREAD_MESSAGES;
     if (has_bytes && (events & POLLERR) != 0) return SOCKET_STATE__UNREAD_RESET;
-    return has_bytes && read_option(fd, SOL_SOCKET, SO_PASSCRED) != 0 ? SOCKET_STATE__UNREAD_METADATA : 0;
+    const bool has_credentials = has_bytes && (read_option(fd, SOL_SOCKET, SO_PASSCRED) != 0 ||
+                                               read_option(fd, SOL_SOCKET, PASS_PIDFD) != 0);
+    return has_credentials ? SOCKET_STATE__UNREAD_METADATA : 0;
 }
 
 static SocketState unix_socket_state(int fd) {
@@ -126,6 +130,35 @@ static SocketState socket_state(int fd, int protocol) {
     return is_corked && has_queued(fd, SIOCOUTQ) ? SOCKET_STATE__CORKED : 0;
 }
 
+/*
+ * Returns the name of an option that is set and that a migration cannot preserve, or NULL. Such an option
+ * refers to a network device of this node, has state that cannot be read, or is rejected by CRIU.
+ */
+static const char *find_unsupported_option(int fd, int protocol) {
+    static const struct {
+        int level, name;
+        const char *text;
+    } OPTIONS[] = {{SOL_SOCKET, SO_ZEROCOPY, "SO_ZEROCOPY"},
+                   {IPPROTO_IP, IP_OPTIONS, "IP_OPTIONS"},
+                   {IPPROTO_IP, IP_UNICAST_IF, "IP_UNICAST_IF"},
+                   {IPPROTO_IPV6, IPV6_UNICAST_IF, "IPV6_UNICAST_IF"},
+                   {IPPROTO_IPV6, IPV6_MULTICAST_IF, "IPV6_MULTICAST_IF"},
+                   {IPPROTO_TCP, TCP_ULP, "TCP_ULP"},
+                   {IPPROTO_UDP, UDP_CORK, "UDP_CORK"},
+                   {IPPROTO_UDP, UDP_ENCAP, "UDP_ENCAP"},
+                   /* Last, because the agent accepts this option in a sandbox. */
+                   {SOL_SOCKET, SO_BINDTOIFINDEX, "SO_BINDTODEVICE"}};
+    const int domain = read_option(fd, SOL_SOCKET, SO_DOMAIN);
+    if (domain != AF_INET && domain != AF_INET6) return NULL;
+    for (size_t i = 0; i < sizeof OPTIONS / sizeof *OPTIONS; i++) {
+        const int level = OPTIONS[i].level;
+        const bool applies = level == SOL_SOCKET || level == IPPROTO_IP || level == protocol ||
+                             (level == IPPROTO_IPV6 && domain == AF_INET6);
+        if (applies && read_option(fd, level, OPTIONS[i].name) != 0) return OPTIONS[i].text;
+    }
+    return NULL;
+}
+
 static bool has_port(int fd) {
     struct sockaddr_in6 address = {0}; /* the port has the same offset in struct sockaddr_in */
     return getsockname(fd, (void *)&address, &(socklen_t){sizeof address}) == 0 && address.sin6_port != 0;
@@ -139,6 +172,7 @@ void inspect_socket(int fd, struct socket_summary *summary) {
     *summary = (struct socket_summary){0};
     if (getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &size) != 0) return;
     summary->state = socket_state(fd, protocol);
+    summary->unsupported_option = find_unsupported_option(fd, protocol);
     summary->is_idle = protocol == IPPROTO_UDP || protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
     if (protocol == IPPROTO_UDP) describe_socket(fd, 0, summary);
     if (protocol != IPPROTO_TCP || getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_size) != 0) return;

@@ -198,7 +198,8 @@ struct socket_summary {
     bool is_idle;
     int tcp_state;
     char local[64], remote[64];
-    SocketState state; /* 0: none of these states */
+    SocketState state;              /* 0: none of these states */
+    const char *unsupported_option; /* the name of an option that a migration cannot preserve, or NULL */
 };
 void inspect_socket(int fd, struct socket_summary *summary);
 

@@ -9,13 +9,18 @@ import { formatDescriptorArg } from './socket-argument';
 
 type SocketOptions = TreeDescription__Output['socketOptions'];
 
-/** Reads the options of a frozen tree's Internet sockets. Omits sockets that have only default values. */
+/** Reads the options of a frozen tree's Internet and Unix sockets. Omits sockets that have only default values. */
 export async function readSocketOptions(
   { files }: Pick<AgentContext, 'files'>,
-  { processes, internetSockets, user }: Pick<TreeFacts, 'processes' | 'internetSockets' | 'user'>,
+  {
+    processes,
+    internetSockets,
+    unixSockets,
+    user,
+  }: Pick<TreeFacts, 'processes' | 'internetSockets' | 'unixSockets' | 'user'>,
 ): Promise<SocketOptions> {
   const refs = processRefs(processes, toOwner(user));
-  const sockets = internetSockets.map(({ pid, fd: { fd } }) => ({
+  const sockets = [...internetSockets, ...unixSockets].map(({ pid, fd: { fd } }) => ({
     pid,
     ...(refs.get(pid) ?? NO_PROCESS),
     fd,

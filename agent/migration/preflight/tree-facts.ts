@@ -97,6 +97,8 @@ export interface TreeFacts {
   readonly sockets: readonly HomeSocket[];
   /** All TCP, UDP and ping sockets of the tree, with one descriptor per socket. */
   readonly internetSockets: readonly ProcessFd[];
+  /** The tree's Unix sockets other than channels, with one descriptor per socket. */
+  readonly unixSockets: readonly ProcessFd[];
   /** Descriptors connected to syslog. */
   readonly syslogSockets: readonly ProcessFd[];
   /** Total traffic on the tree's connections, in bytes. */
@@ -304,6 +306,7 @@ async function gatherFacts(
     listening: [],
     sockets: [],
     internetSockets: [],
+    unixSockets: [],
     syslogSockets: [],
     socketBytes: 0,
     hasWindow: false,
@@ -374,6 +377,7 @@ async function gatherFacts(
     listening: [...sharing.privateListeners.values()],
     sockets: homeSockets.sockets,
     internetSockets: internetSockets(root, descriptors, index),
+    unixSockets: unixSocketsToDump(descriptors, sockets, plan.channels),
     syslogSockets: descriptors.filter(({ fd }) => outside.logSockets.has(fd.inode)),
     socketBytes: homeSockets.bytes,
     hasWindow: hasWindow(descriptors, homeSockets, sockets),
@@ -416,8 +420,23 @@ function descriptorsReason(
     exhaustedLimitReason(processes, descriptors) ??
     socketQueueReason(descriptors, sockets) ??
     boundPortReason(descriptors, context) ??
+    socketOptionReason(descriptors, context) ??
     unreadableDirectoryReason(user, descriptors)
   );
+}
+
+// All sandboxes have the same network devices, so a socket that is bound to one of those devices can migrate.
+function socketOptionReason(
+  descriptors: readonly ProcessFd[],
+  { isInSandbox, isCheckpoint }: PreflightContext,
+): Refusal | undefined {
+  if (isCheckpoint === true) return undefined;
+  for (const { pid, fd } of descriptors) {
+    const option = fd.unsupportedOption;
+    if (option === undefined || (option === 'SO_BINDTODEVICE' && isInSandbox === true)) continue;
+    return refusal('socket-not-migratable', { pid, fd: fd.fd, socket: `a socket with the option ${option}` });
+  }
+  return undefined;
 }
 
 // Programs bind a TCP port without listening, as a lock or a reservation. The network proxy holds only listening
@@ -599,6 +618,18 @@ function internetSockets(
   return [...open.values()].filter(
     ({ fd }) => isIdleSocket(fd) || fd.internet !== undefined || pings.has(fd.inode),
   );
+}
+
+function unixSocketsToDump(
+  descriptors: readonly ProcessFd[],
+  sockets: UnixSockets,
+  channels: TreeFacts['channels'],
+): readonly ProcessFd[] {
+  const relayed = new Set(channels.map(({ key }) => key));
+  const found = descriptors.filter(
+    ({ fd }) => isSocket(fd) && sockets.has(fd.inode) && !relayed.has(`unix[${fd.inode}]`),
+  );
+  return [...new Map(found.map((item) => [item.fd.inode, item])).values()];
 }
 
 // Finds the Unix socket connections that a guest opened after migrating. In a sandbox, the peer is

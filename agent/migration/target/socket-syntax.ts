@@ -4,7 +4,7 @@ import type { TreeDescription__Output } from '../../../proto';
 
 const ADDRESS = /^((\d{1,3}(\.\d{1,3}){3}|\[[\da-f:.]{2,45}\]):\d{1,5})?$/;
 const INODE = /^\d{1,10}$/;
-const OPTIONS = /^\d{1,3}\.\d{1,3}=-?\d{1,10}(,\d{1,3}\.\d{1,3}=-?\d{1,10}){0,63}$/;
+const OPTIONS = /^\d{1,3}\.\d{1,3}=-?\d{1,10}(,\d{1,3}\.\d{1,3}=-?\d{1,10}){0,127}$/;
 
 /** @throws if a string does not have the form in which a source node reports addresses and options */
 export function assertSocketSyntax({

@@ -243,6 +243,10 @@ test('finds the socket and pty queues that CRIU cannot dump, and accepts the oth
     ['socket-queue-not-empty', "a, b = socketpair(type=SOCK_SEQPACKET); a.send(b'x'); a.send(b'')"],
     ['socket-queue-not-empty', "a, b = socketpair(); a.send(b'x', MSG_OOB)"],
     ['socket-queue-not-empty', 'a, b = socketpair(); a.setsockopt(SOL_SOCKET, 42, 0) # SO_PEEK_OFF'],
+    ['socket-not-migratable', 's = socket(); s.setsockopt(SOL_SOCKET, 60, 1) # SO_ZEROCOPY'],
+    ['socket-not-migratable', "s = socket(); s.setsockopt(SOL_SOCKET, SO_BINDTODEVICE, b'lo')"],
+    ['socket-not-migratable', 's = socket(); s.setsockopt(SOL_IP, IP_OPTIONS, bytes([1, 1, 1, 0]))'],
+    ['socket-not-migratable', 's = socket(type=SOCK_DGRAM); s.setsockopt(SOL_UDP, 1, 1) # UDP_CORK'],
     ['terminal-not-migratable', 'm, s = os.openpty(); os.close(s)'],
     ['terminal-not-migratable', 'm, s = os.openpty(); os.write(s, bytes(4000)); await_unread(m, 4000)'],
     [

@@ -300,6 +300,24 @@ for fd in fast, fast, slow, slow, slow: assert select.select([fd], [], [], 30)[0
     await finish(program);
   });
 
+  test('keeps the options of TCP, UDP and Unix sockets', async () => {
+    const program = await start(
+      python(`from socket import *
+listener = create_server(('127.0.0.1', 0)); client = create_connection(listener.getsockname()); server, _ = listener.accept()
+udp = socket(type=SOCK_DGRAM); unix, peer = socketpair(type=SOCK_DGRAM)
+options = [(listener, SOL_TCP, TCP_FASTOPEN, 7), (client, SOL_TCP, TCP_CONGESTION, b'reno'), (client, SOL_TCP, 16, 1),
+           (socket(), SOL_TCP, TCP_WINDOW_CLAMP, 5000), (udp, SOL_IP, 49, 0), (udp, SOL_IP, IP_MULTICAST_IF, inet_aton('127.0.0.1')),
+           (unix, SOL_SOCKET, 29, 1)] # 16: TCP_THIN_LINEAR_TIMEOUTS; 49: IP_MULTICAST_ALL; 29: SO_TIMESTAMP
+for s, *setting in options: s.setsockopt(*setting)
+read = lambda: [s.getsockopt(level, name, 4) for s, level, name, _ in options]
+before = read(); step('ready'); assert read() == before, (read(), before)
+client.send(b'x'); assert server.recv(1) == b'x'
+peer.send(b'x'); assert unix.recvmsg(1, 64)[1]`),
+    );
+    for (const node of ['n2', 'n3', 'n1']) await migrateTo(lab, program.pid, node);
+    await finish(program);
+  });
+
   test('keeps IP_RECVTOS', async () => {
     const program = await start(
       python(`import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.setsockopt(0, socket.IP_RECVTOS, 1)

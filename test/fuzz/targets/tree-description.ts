@@ -65,7 +65,7 @@ function checkSockets(description: TreeDescription__Output): void {
     assertSocketSyntax(description);
     for (const { local, remote } of description.sockets)
       assert.match(local + remote, /^[\da-f.:[\]]{0,106}$/);
-    for (const { options } of description.socketOptions) assert.match(options, /^[\d.=,-]{1,1280}$/);
+    for (const { options } of description.socketOptions) assert.match(options, /^[\d.=,-]{1,2560}$/);
   });
 }
 

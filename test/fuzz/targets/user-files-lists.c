@@ -24,7 +24,7 @@ ssize_t __wrap_getdelim(char **line, size_t *size, int delimiter, FILE *stream) 
 
 /* No option may attach a program, bind to a device, or bypass a limit. */
 int __wrap_setsockopt(int fd, int level, int name, const void *value, socklen_t size) {
-    REQUIRE(size == sizeof(int));
+    REQUIRE(size == (level == IPPROTO_TCP && name == TCP_CONGESTION ? ALGORITHM_BYTES : sizeof(int)));
     REQUIRE(level != SOL_SOCKET || (name != SO_ATTACH_BPF && name != SO_BINDTOIFINDEX && name != SO_MARK &&
                                     name != SO_RCVBUFFORCE && name != SO_SNDBUFFORCE));
     REQUIRE(!(level == IPPROTO_IP && name == IP_TRANSPARENT) &&

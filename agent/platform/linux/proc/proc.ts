@@ -113,6 +113,8 @@ export interface ProcFd {
   readonly watched?: readonly number[];
   /** A state that decides whether CRIU can dump the socket; see proto/native/control.proto. */
   readonly socketState?: OpenDescriptor['socketState'];
+  /** The name of an option of an Internet socket that a migration cannot preserve. */
+  readonly unsupportedOption?: string | undefined;
   /** A state of a pty that CRIU would not restore; see proto/native/control.proto. */
   readonly terminalState?: OpenDescriptor['terminalState'];
   /** The `f_type` of statfs(2), for a file that may be on a kernel-internal mount. */

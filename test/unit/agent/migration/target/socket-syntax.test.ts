@@ -27,7 +27,7 @@ test.each([
   [IPV4, `[${'f'.repeat(5000)}]:1`, undefined],
   ['', '1:w', undefined],
   [IPV4, '', '0.11=1\n'],
-  [IPV4, '', `${'0.11=1,'.repeat(64)}0.11=1`],
+  [IPV4, '', `${'0.11=1,'.repeat(128)}0.11=1`],
 ])('rejects malformed strings (case %#)', (local, remote, options) => {
   expect(check(local, remote, options)).toThrow('is malformed');
 });
