@@ -1,7 +1,7 @@
 // The target node's end of a migration's data connection. The helper krg-pages receives the CRIU images and
 // the memory pages; this module starts the helper and waits for the data.
 import { randomBytes } from 'node:crypto';
-import { makePrivateDirectory } from '../../platform/daemon/private-directory';
+import { makePrivateDirectory, removePrivateDirectory } from '../../platform/daemon/private-directory';
 import type { TreeRef } from '../protocol/types';
 import type { AgentContext } from '../../context';
 import { endpointDirectory } from '../../platform/native/dispatcher';
@@ -30,6 +30,7 @@ export interface DataListener {
 
 /**
  * Creates `directory`, and starts krg-pages to listen for the data connection of one migration or checkpoint.
+ * Removes `directory` after a failure.
  *
  * @param maxBytes the disk quota for the images of a checkpoint. With a quota, a sender that exceeds
  *   the quota or disconnects cannot connect again.
@@ -43,8 +44,10 @@ export async function listenForData(
 ): Promise<DataListener> {
   makePrivateDirectory(directory);
   const token = randomBytes(TOKEN_BYTES).toString('hex');
-  const pages = await PagesLink.start(agent, 'fetch', pagesId(tree));
+  let started: PagesLink | undefined;
   try {
+    const pages = await PagesLink.start(agent, 'fetch', pagesId(tree));
+    started = pages;
     const transport = {
       token: Buffer.from(token, 'hex'),
       endpoints: endpointDirectory(agent.config.paths.run),
@@ -57,7 +60,8 @@ export async function listenForData(
     await pages.until(() => pages.isListening, LISTEN_TIMEOUT_MS, 'krg-pages did not start listening');
     return { pages, token };
   } catch (error) {
-    pages.end();
+    started?.end();
+    removePrivateDirectory(directory);
     throw error;
   }
 }

@@ -1,12 +1,15 @@
 // Tests how the target node handles a paused process tree when the transfer of the tree's memory is
 // interrupted.
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { fetchLazyMemory } from '../../../../../agent/migration/target/receive-images';
+import { join } from 'node:path';
+import { fetchLazyMemory, listenForData } from '../../../../../agent/migration/target/receive-images';
 import { encodeControl } from '../../../../../agent/platform/native/control';
 import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
 import { NativeLink } from '../../../../../agent/platform/native/native-link';
 import { PagesLink } from '../../../../../agent/platform/native/pages-link';
+import { scratchDirectory } from '../../../../helpers/migration';
 
 // The abstract socket of a fake krg-pages, whose frames the tests send.
 const PATH = `\0${`arrival-${process.pid}`.padEnd(107, '.')}`;
@@ -72,4 +75,19 @@ test('fails if krg-pages dies', async () => {
   const filled = expect(fill()).rejects.toThrow('krg-pages exited');
   worker.destroy();
   await filled;
+});
+
+test.each(['starts', 'listens'])('leaves no image directory if krg-pages dies before it %s', async (step) => {
+  const scratch = scratchDirectory();
+  const start = jest.spyOn(PagesLink, 'start');
+  if (step === 'starts') start.mockRejectedValueOnce(new Error('krg-pages exited with status SIGKILL'));
+  else start.mockResolvedValueOnce(pages);
+  worker.destroy();
+  const agent = { config: { paths: { run: scratch.path } } } as never;
+  const directory = join(scratch.path, 'images');
+  const listening = listenForData(agent, { pid: 65602, generation: 1, migrationId: 1 }, directory);
+  await expect(listening).rejects.toThrow('krg-pages');
+  const isLeftBehind = existsSync(directory);
+  scratch.remove();
+  expect(isLeftBehind).toBe(false);
 });
