@@ -433,22 +433,6 @@ test("gives each of the home's file systems its own device, and follows mounts i
   await runAsRoot(`cd ${top}; umount c/1 c b scratch/disk`);
 });
 
-test('follows a mount inside a file system that another mount has covered in the meantime', async () => {
-  const disk = `${HOME}/covered/disk`;
-  const script = `cd ${disk}; ls inner; echo entered; until [ -e ${disk}/cover ]; do sleep 0.05; done
-    echo covered; read line; for n in $(seq 200); do [ -e ${disk}/inner/file ] || sleep 0.1; done
-    ls ${disk}/inner`;
-  await runAsRoot(`install -d -o ${ALICE} ${HOME}/covered; ${mountDisks(disk)}; mkdir ${disk}/inner`);
-  const run = runAsAlice('covered', `krgrun --node n2 sh -c '${script}'`);
-  await run.waitForOutput(/entered/);
-  await runAsRoot(`${mountDisks(disk)}; touch ${disk}/cover`);
-  await run.waitForOutput(/covered/);
-  await runAsRoot(`umount ${disk}; ${mountDisks(`${disk}/inner`)}; touch ${disk}/inner/file`);
-  run.stdin.end('\n');
-  expect(await run.result()).toEqual(success('entered\ncovered\nfile\n'));
-  await runAsRoot(`umount -R ${disk}`);
-});
-
 test('never makes umount fail for file systems that no remote program has entered', async () => {
   const run = runAsAlice('idle', `krgrun --node n2 sh -c 'echo started; until [ -e end ]; do sleep 1; done'`);
   await run.waitForOutput(/started/);
