@@ -1,7 +1,10 @@
 // Tracks the files that a job (a periodically checkpointed process tree) has open for appending. A restarted
 // job repeats the writes made since its checkpoint, so these files are first truncated to their checkpointed
 // length. If other processes also write to such a file and the file has grown, the job waits.
-import { appendedFiles, isAppendMode } from '../../platform/criu/images';
+//
+// Processes that inherit one `>` redirection share its offset, and so they append in effect. A restart gives each
+// job an offset of its own. Such an output file is therefore tracked too, and gets O_APPEND if it is shared.
+import { appendedFiles, isAppendMode, isWriteOnly } from '../../platform/criu/images';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import {
   readAppendedLengths,
@@ -12,6 +15,7 @@ import type { AgentContext } from '../../context';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
+const OUTPUT_FDS = new Set([1, 2]);
 const MAX_FILES = 256; // the same limit as in krg-restart
 /** A Unix time that precedes every change to a file, so that any change counts as another program's. */
 export const ANY_CHANGE_MS = 1;
@@ -28,11 +32,17 @@ export interface AppendedFile {
    * writing after the home node failed.
    */
   readonly wasRemote: boolean;
+  /**
+   * True for a standard output or error without O_APPEND. The job's ancestors then do not count for `isShared`,
+   * because a shell keeps its redirection open while it waits. Unless the file is shared, the restarted job simply
+   * overwrites its own output.
+   */
+  readonly isRedirection?: boolean;
 }
 
 /**
- * Lists the files that a local process tree has open for appending. Rejects if a file system does not
- * respond.
+ * Lists the files that a local process tree has open for appending, or as a standard output or error. Rejects if a
+ * file system does not respond.
  */
 export async function findAppendedFiles(
   { files, table }: Pick<AgentContext, 'files' | 'table'>,
@@ -44,8 +54,10 @@ export async function findAppendedFiles(
     descriptors.open
       .flat()
       .filter(
-        ({ flags, link, linkCount }) =>
-          isAppendMode(flags) && linkCount > 0 && REGULAR_PATH_PATTERN.test(link),
+        ({ fd, flags, link, linkCount }) =>
+          (isAppendMode(flags) || (OUTPUT_FDS.has(fd) && isWriteOnly(flags))) &&
+          linkCount > 0 &&
+          REGULAR_PATH_PATTERN.test(link),
       )
       .slice(0, MAX_FILES + 1) // one extra, so that krg-restart reports the overflow
       .map((file) => [file.link, file]),
@@ -55,11 +67,35 @@ export async function findAppendedFiles(
   const root = table.byOuterPid(tree[0]?.outerPid ?? 0);
   const members = new Set([...tree, ...(root ? table.treeOf(root) : [])].map(({ outerPid }) => outerPid));
   const otherProcesses = table.all().filter(({ kind, outerPid }) => kind !== 'krg' && !members.has(outerPid));
-  const shared = await findOpenForWriting(otherProcesses, opened);
+  const ancestors = ancestorsOf(table, root);
+  const shared = await findOpenForWriting(
+    otherProcesses.filter(({ outerPid }) => !ancestors.has(outerPid)),
+    opened,
+  );
+  const inherited = await findOpenForWriting(
+    otherProcesses.filter(({ outerPid }) => ancestors.has(outerPid)),
+    opened,
+  );
+  const appended = new Set(
+    descriptors.open.flat().flatMap(({ flags, link }) => (isAppendMode(flags) ? link : [])),
+  );
   return [...opened].map(([path, { inode, size }]) => ({
-    ...{ path, inode, sizeBytes: size },
-    ...{ isShared: shared.has(path), wasRemote: false },
+    ...{ path, inode, sizeBytes: size, wasRemote: false },
+    ...(appended.has(path)
+      ? { isShared: shared.has(path) || inherited.has(path) }
+      : { isShared: shared.has(path), isRedirection: true }),
   }));
+}
+
+function ancestorsOf(table: AgentContext['table'], process: NodeProcess | undefined): Set<number> {
+  const outerPids = new Set<number>();
+  for (
+    let at = process;
+    at !== undefined && !outerPids.has(at.parentOuterPid);
+    at = table.byOuterPid(at.parentOuterPid)
+  )
+    outerPids.add(at.parentOuterPid);
+  return outerPids;
 }
 
 /**
@@ -84,15 +120,18 @@ export async function findAppendedFilesRemote(
 }
 
 /**
- * Marks the files that other jobs write as shared. A truncation would remove records that precede the other
- * job's checkpoint, and that the other job therefore never repeats.
+ * Returns the files to which the restarted job must append, and omits the redirections that only this job uses.
+ * Marks the files that other jobs write as shared. A truncation would remove records that precede the other job's
+ * checkpoint, and that the other job therefore never repeats.
  */
-export async function markShared(
+export async function selectAppendedFiles(
   files: readonly AppendedFile[],
   listOtherJobsFiles: () => Promise<readonly string[]>,
 ): Promise<AppendedFile[]> {
   const others = new Set(files.length === 0 ? [] : await listOtherJobsFiles());
-  return files.map((file) => ({ ...file, isShared: file.isShared || others.has(file.path) }));
+  return files
+    .map((file) => ({ ...file, isShared: file.isShared || others.has(file.path) }))
+    .filter(({ isShared, isRedirection }) => isShared || isRedirection !== true);
 }
 
 /**

@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ok, refuse, type Result } from '../../../proto';
 import { recreateOpenFiles } from '../../migration/home/open-file-backups';
 import { removeCopyOnError, removeCopy } from '../../platform/criu/compressed-memory';
+import { forceAppendMode } from '../../platform/criu/images';
 import type { Restarts } from '../restarts';
 import type { StoredCheckpoint, Manifest } from '../store';
 import { readFileSnapshot } from '../read-write-files';
@@ -16,7 +17,7 @@ import { spawn } from '../../platform/linux/child-process';
 import { attempt, readArgs } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { revalidateCredentials } from './accounts';
-import { markShared, truncationArguments, type AppendedFile } from './appended-files';
+import { selectAppendedFiles, truncationArguments, type AppendedFile } from './appended-files';
 import { prepareFileRollback } from './file-rollback';
 import type { JobRecord } from './job-store';
 
@@ -91,6 +92,11 @@ export async function restartJob(
   if (!prepared.ok) return prepared;
   const { images, args } = prepared.value;
   const report = await removeCopyOnError(images, async () => {
+    const selected = await selectAppendedFiles(appended, listOtherJobsFiles);
+    forceAppendMode(
+      images,
+      new Set(selected.flatMap(({ path, isRedirection }) => (isRedirection ? path : []))),
+    );
     const rollback = keepsFiles
       ? []
       : [
@@ -101,7 +107,7 @@ export async function restartJob(
             listOtherJobsFiles,
             diedByMs,
           )),
-          ...truncationArguments(directory, await markShared(appended, listOtherJobsFiles), diedByMs),
+          ...truncationArguments(directory, selected, diedByMs),
         ];
     // Without the copies, an old file could come back next to newer files that belong with it.
     if (skipReason === '') await recreateOpenFiles(agent, directory, credentials.value);

@@ -677,7 +677,8 @@ export class Jobs {
     const { version } = checkpoint.manifest;
     const node = this.store.taintSince(record, version);
     if (node !== undefined) return refuse('job-tainted', { node, directory: checkpoint.directory });
-    const appended = files.keepsFiles === true ? [] : await this.store.readAppended(record, version);
+    const reading = this.store.readAppended(record, version);
+    const appended = files.keepsFiles === true ? ((await reading.catch(() => null)) ?? []) : await reading;
     if (appended === null)
       return refuse('job-files-not-rolled-back', {
         pid: record.pid,

@@ -1,7 +1,7 @@
 // Reads and edits the terminals and regular files in CRIU's images. The agent reads the facts that it needs
 // for migrations and checkpoints, and removes or replaces values that are valid only on the node where the
 // dump was made.
-import { existsSync } from 'node:fs';
+import { constants, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOf } from '../../../proto/byte-text';
 import { type WindowSize } from '../native/control';
@@ -117,6 +117,24 @@ export function appendedEnds(image: Buffer): Map<string, number> {
     ends.set(path, Math.max(ends.get(path) ?? 0, numberIn(file, REG_POSITION) ?? 0));
   }
   return ends;
+}
+
+/** Makes CRIU add O_APPEND to the write-only descriptions of the files in `paths`. */
+export function forceAppendMode(directory: string, paths: ReadonlySet<string>): void {
+  if (paths.size === 0) return;
+  const change = (file: Buffer): Buffer => {
+    const flags = numberIn(file, REG_FLAGS) ?? 0;
+    const isWanted = isWriteOnly(flags) && paths.has(pathIn(file, REG_NAME));
+    return isWanted ? withFields(file, new Map([[REG_FLAGS, flags | O_APPEND]])) : file;
+  };
+  changeImage(directory, FILES, (image) =>
+    changeEntries(image, (entry) => changeField(entry, FILE_REG, change)),
+  );
+}
+
+/** Whether the access mode of the open flags is O_WRONLY. */
+export function isWriteOnly(flags: number): boolean {
+  return (flags & O_ACCMODE) === constants.O_WRONLY;
 }
 
 /** Whether the open flags include both write access and O_APPEND. */

@@ -281,3 +281,45 @@ test('does not truncate a log to which two remote jobs append, after the home no
   expect(await runInNode('ls -A /srv/jobs')).not.toMatch(/\.krg-.*both/);
   expect(decided.map(({ reason }) => reason).join()).toContain('/srv/jobs/both');
 }, 240_000);
+
+test.each(['--home', '--node n2'])(
+  'loses no output of jobs that share a redirection and run with %s, after the home node loses power',
+  async (placement) => {
+    const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
+    await runInNode(`pkill -KILL -u anna; rm -f /srv/jobs/end
+      for pid in $(krgadm jobs | awk '/pending/ { print $1 }'); do krgadm jobs --keep-files $pid; done`);
+    await eventually(
+      () => runInNode('pkill -KILL -u anna; krgadm jobs --json'),
+      (all) => all === '[]',
+      60_000,
+    );
+    await waitUntilConnected(lab, ['n1', 'n2']);
+    const program = `perl -e 'until (-e "end") { syswrite STDOUT, "$ARGV[0] " . ++$n . "\\n"; select undef, undef, undef, 0.05 }
+      syswrite STDOUT, "$ARGV[0] end\\n"'`;
+    const script = `cd /srv/jobs; (for name in a long; do krgrun ${placement} --survive ${program} $name & done
+      wait) > shared 2> /dev/null &`;
+    await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
+    await eventually(
+      jobs,
+      (all) => all.filter(({ checkpointAgeMs }) => checkpointAgeMs > 0).length === 2,
+      60_000,
+    );
+    await lab.kill('n1');
+    await lab.boot('n1');
+    const isDecided = ({ state, reason }: Job): boolean => state !== 'pending' || reason.includes('rolled');
+    const decided = await eventually(jobs, (all) => all.length === 2 && all.every(isDecided), 90_000);
+    for (const { pid, state } of decided)
+      if (state === 'pending') await runInNode(`krgadm jobs --keep-files ${pid}`);
+    await eventually(jobs, (all) => all.every(({ state }) => state !== 'pending'), 60_000);
+    await runInNode('sleep 1; touch /srv/jobs/end');
+    await eventually(jobs, (all) => all.length === 0, 60_000);
+    const lines = (await runInNode('cat /srv/jobs/shared')).split('\n');
+    for (const name of ['a', 'long']) {
+      // A job that keeps its files repeats the records since its checkpoint.
+      const records = [...new Set(lines.filter((line) => line.startsWith(name)))];
+      expect(records).toEqual(records.map((_, n) => `${name} ${n + 1 < records.length ? n + 1 : 'end'}`));
+      expect(records.length).toBeGreaterThan(1);
+    }
+  },
+  300_000,
+);
