@@ -264,62 +264,58 @@ test("lets a job wait if the home node lost power before listing the only checkp
   await eventually(jobs, ([found]) => found !== undefined && found.state !== 'pending', 60_000);
 }, 240_000);
 
-test('does not truncate a log to which two remote jobs append, after the home node loses power', async () => {
+describe('two jobs that write to one file, after the home node loses power', () => {
+  const WRITER = `perl -e 'until (-e "end") { syswrite STDOUT, "$ARGV[0] " . ++$n . "\\n"; select undef, undef, undef, 0.05 }
+    syswrite STDOUT, "$ARGV[0] end\\n"'`;
   const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
-  await runInNode('pkill -KILL -u anna || :');
-  await eventually(jobs, (all) => all.length === 0, 60_000);
-  await waitUntilConnected(lab, ['n1', 'n2']);
-  const program = `perl -e 'syswrite(STDOUT, "$$\\n") while select(undef, undef, undef, 0.1) >= 0'`;
-  const script = `cd /srv/jobs; for n in 1 2; do krgrun --node n2 --survive ${program} >> both 2> /dev/null & done`;
-  await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
-  await runInNode(`until [ $(grep -l both /run/krg/lib/jobs/*/appended-* | cut -d/ -f6 | uniq | wc -l) = 2 ]
-    do sleep 0.2; done 2> /dev/null`);
-  await lab.kill('n1');
-  await lab.boot('n1');
-  const isDecided = ({ state, reason }: Job): boolean => state !== 'pending' || reason.includes('rolled');
-  const decided = await eventually(jobs, (all) => all.length === 2 && all.every(isDecided), 90_000);
-  expect(await runInNode('ls -A /srv/jobs')).not.toMatch(/\.krg-.*both/);
-  expect(decided.map(({ reason }) => reason).join()).toContain('/srv/jobs/both');
-}, 240_000);
 
-test.each(['--home', '--node n2'])(
-  'loses no output of jobs that share a redirection and run with %s, after the home node loses power',
-  async (placement) => {
-    const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
-    await runInNode(`pkill -KILL -u anna; rm -f /srv/jobs/end
-      for pid in $(krgadm jobs | awk '/pending/ { print $1 }'); do krgadm jobs --keep-files $pid; done`);
-    await eventually(
-      () => runInNode('pkill -KILL -u anna; krgadm jobs --json'),
-      (all) => all === '[]',
-      60_000,
-    );
+  /** Resolves with the jobs once each job has restarted or waits for its user. */
+  async function startAndLosePower(script: string): Promise<Job[]> {
+    await runInNode('pkill -KILL -u anna; rm -f /srv/jobs/end');
+    await eventually(jobs, (all) => all.length === 0, 60_000);
     await waitUntilConnected(lab, ['n1', 'n2']);
-    const program = `perl -e 'until (-e "end") { syswrite STDOUT, "$ARGV[0] " . ++$n . "\\n"; select undef, undef, undef, 0.05 }
-      syswrite STDOUT, "$ARGV[0] end\\n"'`;
-    const script = `cd /srv/jobs; (for name in a long; do krgrun ${placement} --survive ${program} $name & done
-      wait) > shared 2> /dev/null &`;
-    await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
-    await eventually(
-      jobs,
-      (all) => all.filter(({ checkpointAgeMs }) => checkpointAgeMs > 0).length === 2,
-      60_000,
-    );
+    await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', `cd /srv/jobs; ${script}`], { cwd: '/' });
+    const isProtected = ({ checkpointAgeMs }: Job): boolean => checkpointAgeMs > 0;
+    await eventually(jobs, (all) => all.filter(isProtected).length === 2, 60_000);
+    // A remote job's list of appended files follows its checkpoint.
+    await runInNode(`until [ $(grep -l /srv/jobs /run/krg/lib/jobs/*/appended-* | cut -d/ -f6 | uniq | wc -l) = 2 ]
+      do sleep 0.2; done 2> /dev/null`);
     await lab.kill('n1');
     await lab.boot('n1');
     const isDecided = ({ state, reason }: Job): boolean => state !== 'pending' || reason.includes('rolled');
-    const decided = await eventually(jobs, (all) => all.length === 2 && all.every(isDecided), 90_000);
+    return eventually(jobs, (all) => all.length === 2 && all.every(isDecided), 90_000);
+  }
+
+  async function finishWithoutRollback(decided: readonly Job[]): Promise<void> {
     for (const { pid, state } of decided)
       if (state === 'pending') await runInNode(`krgadm jobs --keep-files ${pid}`);
     await eventually(jobs, (all) => all.every(({ state }) => state !== 'pending'), 60_000);
     await runInNode('sleep 1; touch /srv/jobs/end');
     await eventually(jobs, (all) => all.length === 0, 60_000);
-    const lines = (await runInNode('cat /srv/jobs/shared')).split('\n');
-    for (const name of ['a', 'long']) {
-      // A job that keeps its files repeats the records since its checkpoint.
-      const records = [...new Set(lines.filter((line) => line.startsWith(name)))];
-      expect(records).toEqual(records.map((_, n) => `${name} ${n + 1 < records.length ? n + 1 : 'end'}`));
-      expect(records.length).toBeGreaterThan(1);
-    }
-  },
-  300_000,
-);
+  }
+
+  test('do not truncate a log to which both append from a remote node', async () => {
+    const decided = await startAndLosePower(
+      `for name in a b; do krgrun --node n2 --survive ${WRITER} $name >> both 2> /dev/null & done`,
+    );
+    await finishWithoutRollback(decided);
+    expect(await runInNode('ls -A /srv/jobs')).not.toMatch(/\.krg-.*both/);
+    expect(decided.map(({ reason }) => reason).join()).toContain('/srv/jobs/both');
+  }, 300_000);
+
+  test.each(['--home', '--node n2'])(
+    'lose no output of a shared redirection with %s',
+    async (placement) => {
+      const loop = `for name in a long; do krgrun ${placement} --survive ${WRITER} $name & done`;
+      await finishWithoutRollback(await startAndLosePower(`(${loop}; wait) > shared 2> /dev/null &`));
+      const lines = (await runInNode('cat /srv/jobs/shared')).split('\n');
+      for (const name of ['a', 'long']) {
+        // A job that keeps its files repeats the records since its checkpoint.
+        const records = [...new Set(lines.filter((line) => line.startsWith(name)))];
+        expect(records).toEqual(records.map((_, n) => `${name} ${n + 1 < records.length ? n + 1 : 'end'}`));
+        expect(records.length).toBeGreaterThan(1);
+      }
+    },
+    300_000,
+  );
+});
