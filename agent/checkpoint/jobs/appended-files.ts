@@ -2,8 +2,8 @@
 // job repeats the writes made since its checkpoint, so these files are first truncated to their checkpointed
 // length. If other processes also write to such a file and the file has grown, the job waits.
 //
-// Processes that inherit one `>` redirection share its offset, and so they append in effect. A restart gives each
-// job an offset of its own. Such an output file is therefore tracked too, and gets O_APPEND if it is shared.
+// Processes that inherit one `>` redirection share the file offset, and so append in effect. A restart gives each
+// job a separate offset. Output files are therefore tracked too, and a shared output file gets O_APPEND.
 import { appendedFiles, isAppendMode, isWriteOnly } from '../../platform/criu/images';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import {
@@ -34,8 +34,8 @@ export interface AppendedFile {
   readonly wasRemote: boolean;
   /**
    * True for a standard output or error without O_APPEND. The job's ancestors then do not count for `isShared`,
-   * because a shell keeps its redirection open while it waits. Unless the file is shared, the restarted job simply
-   * overwrites its own output.
+   * because a waiting shell keeps the redirection open. Unless the file is shared, the restarted job simply
+   * overwrites the job's earlier output.
    */
   readonly isRedirection?: boolean;
 }
