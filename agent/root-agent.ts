@@ -43,6 +43,7 @@ import { DepartureImages } from './migration/common/departure-images';
 import { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
 import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
+import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
 import { loadCertificateFilter } from './platform/native/certificate-filter';
 import { Dispatcher, endpointDirectory } from './platform/native/dispatcher';
 import { DialingHelpers } from './cluster/rpc/data-route';
@@ -160,6 +161,7 @@ export async function startRootAgent(
   const node = await openNode(liveConfig.config, nativeDirectory);
   const components = buildComponents(node);
   const reservedPids = await recover(components);
+  limitWaitsForExec();
   const stopServing = await serve(components, reservedPids, liveConfig, onRemoved, extendStopTimeout);
   return async () => {
     await stopServing();
@@ -181,6 +183,9 @@ async function openNode(config: Config, nativeDirectory: string) {
   chmodSync(config.paths.state, 0o711);
   const member = createClusterContext(config);
   raiseAgentPriority(member.log); // must run before any child process starts
+  loadProcReader(nativeDirectory, (pid) =>
+    member.log.warn({ pid }, 'a process is stalled inside execve; check the file systems that it uses'),
+  );
   const pidCursor = new PidCursor(localRange(config.node.id), member.log);
   pidCursor.start(); // before starting helpers, so that their PIDs are in this node's range
   // keep the PIDs of checkpointed jobs free

@@ -2,7 +2,7 @@
  * krg-listener [SOCKET...]: identifies local peers for the agent (krgd), because Node.js cannot query
  * SO_PEERCRED. The program accepts connections on the given world-accessible Unix sockets, and connects to
  * abstract addresses on the agent's request. Each connection is passed to the agent over the Node.js IPC
- * channel, together with the peer's UID, GID, PID and start time.
+ * channel, together with the peer's UID, GID, PID and identity in /proc.
  *
  * Calling getsockopt through an FFI library (koffi) would cost the agent 1 MB of private memory; this program
  * needs 12 KiB.
@@ -10,7 +10,6 @@
 #include "lib/errors.h"
 #include "lib/node-ipc.h"
 #include "lib/privileges.h"
-#include "lib/proc.h"
 #include "lib/root-socket.h"
 #include "lib/shared-descriptor.h"
 #include "lib/syscall-filter.h"
@@ -64,29 +63,35 @@ static int listen_public(const char *path) {
 #endif
 
 /*
- * Returns the start time of the process that connected, in clock ticks, or -1 if that process has exited and
+ * Returns the inode number of /proc/PID for the process that connected, or 0 if that process has exited and
  * its PID may denote another process. Before Linux 6.5 a socket yields no pidfd, so the result describes the
- * process that has the PID now.
+ * process that has the PID now. The start time would identify the process too, but its read can wait for an
+ * execve(2).
  */
-static long long peer_start_ticks(int connection, pid_t pid) {
-    enum { FIELDS_BEFORE_START_TIME = 19 }; /* counted from the state; see proc(5) */
-    char text[1024];
+static uint64_t identify_peer(int connection, pid_t pid) {
+    /* The number is stable while the directory is open. The agent may still be handling the previous
+     * connection. */
+    static int directories[2] = {-1, -1};
+    char path[32];
+    struct stat status;
     struct pollfd exit_event = {.fd = -1, .events = POLLIN};
     socklen_t size = sizeof exit_event.fd;
     if (getsockopt(connection, SOL_SOCKET, SO_PEERPIDFD, &exit_event.fd, &size) != 0 && errno != ENOPROTOOPT)
-        return -1;
-    const char *field = read_stat(pid, text, sizeof text);
-    for (int i = 0; field != NULL && i < FIELDS_BEFORE_START_TIME; i++) field = strchr(field + 1, ' ');
-    const bool is_running = poll(&exit_event, 1, 0) == 0;
+        return 0;
+    snprintf(path, sizeof path, "/proc/%d", pid);
+    if (directories[1] >= 0) close(directories[1]);
+    directories[1] = directories[0];
+    directories[0] = open(path, O_PATH | O_CLOEXEC);
+    const bool is_running = fstat(directories[0], &status) == 0 && poll(&exit_event, 1, 0) == 0;
     if (exit_event.fd >= 0) close(exit_event.fd);
-    return field != NULL && is_running ? atoll(field) : -1;
+    return is_running ? status.st_ino : 0;
 }
 
 /* `socket` is the index of the listening socket. */
 static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer) {
     send_ipc_frame(channel, FRAME_IPC_CONNECTION,
                    CONTROL(passed_connection, .socket = (uint32_t)socket, .uid = peer->uid, .gid = peer->gid,
-                           .pid = peer->pid, .start_ticks = peer_start_ticks(connection, peer->pid)),
+                           .pid = peer->pid, .proc_inode = identify_peer(connection, peer->pid)),
                    connection);
 }
 
@@ -159,8 +164,8 @@ _Noreturn static void serve(struct listener *listener) {
 }
 
 /*
- * Every user can make this program read /proc/PID/stat of a process with a chosen name. The capabilities
- * serve to open and enter a sandbox's network namespace, and to connect with CONTROL_GID.
+ * Every user can connect to this program. The capabilities serve to open and enter a sandbox's network
+ * namespace, and to connect with CONTROL_GID.
  */
 static void confine(void) {
     /* clang-format off */

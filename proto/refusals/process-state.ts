@@ -702,6 +702,14 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The check of a tree with very many processes, threads or mappings exceeded its time or memory.',
     remedy: 'Migrate the subtrees separately, or retry when the tree is smaller or the node is less busy.',
   },
+  'stalled-in-execve': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `krg cannot inspect this user's process ${pid}, because the process has stalled inside execve`,
+    summary:
+      'A process of the same user is or was just blocked inside execve, and may share resources with the tree.',
+    remedy: 'Check for a file system that does not respond, and retry 15 s after the process has continued.',
+  },
   'file-system-timeout': {
     kind: 'cannot-move',
     message: ({ path }: { path: string }) => `the file system of ${path} does not respond`,

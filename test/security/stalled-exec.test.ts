@@ -6,34 +6,59 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { ViewSource } from '../../agent/api/procfs/node-view';
-import { readSecurityContext } from '../../agent/platform/linux/proc/confinement';
-import { readStatusText } from '../../agent/platform/linux/proc/proc';
+import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
+import { gatherTreeFacts } from '../../agent/migration/preflight/large-trees';
+import {
+  describeConfinement,
+  readSecurityContext,
+  type SecurityContext,
+} from '../../agent/platform/linux/proc/confinement';
+import { limitWaitsForExec, loadProcReader } from '../../agent/platform/linux/proc/exec-locked-entries';
+import {
+  listTasks,
+  readFdLinks,
+  readProcLink,
+  readStat,
+  readStatusText,
+} from '../../agent/platform/linux/proc/proc';
+import { wasStartedByUser } from '../../agent/platform/linux/proc/process-ref';
+import { readIoBytes, readThreadSyscall } from '../../agent/platform/linux/proc/threads';
 import { VIEW_FILES, VIEW_LINKS } from '../../agent/platform/linux/proc/view-files';
+import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
 import { ProcMemoryReader } from '../../agent/platform/native/proc-memory-reader';
 import { SecurityLabels } from '../../agent/platform/native/security-labels';
 import { UserFiles } from '../../agent/platform/native/user-files';
+import { refusal } from '../../proto/errors';
 import { eventually } from '../helpers/eventually';
 import { compileFixture, scratchDirectory } from '../helpers/migration';
 
 jest.setTimeout(120_000);
 
-// Prints the PID of the stalled process. Ends the stall at EOF, or after 30 s if the test itself is blocked.
-const PROGRAM = `import select, subprocess, sys
+// Prints the PID of the process, and again once a byte on stdin has caused the stall. Ends the stall at SIGTERM, or
+// after 60 s if the test itself is blocked.
+const PROGRAM = `import signal, subprocess, sys
 server = subprocess.Popen([sys.argv[1], sys.argv[3]], stdout=subprocess.PIPE); server.stdout.readline()
-stalled = subprocess.Popen([sys.argv[2], sys.argv[3], str(server.pid)])
-select.select([sys.stdin], [], [], 30)
-server.kill(); server.wait(); stalled.wait()`;
+stalled = subprocess.Popen([sys.argv[2], sys.argv[3], str(server.pid), 'wait'])
+signal.signal(signal.SIGTERM, lambda *_: server.kill()); signal.signal(signal.SIGALRM, lambda *_: server.kill())
+signal.alarm(60); server.wait(); stalled.wait()`;
+const NATIVE_DIRECTORY = join(__dirname, '../../native/build');
 
 const scratch = scratchDirectory();
-const files = new UserFiles(join(__dirname, '../../native/build'));
+const files = new UserFiles(NATIVE_DIRECTORY);
 // Returns a reader whose timeouts do not affect the other tests.
 const newReader = (): ProcMemoryReader => new ProcMemoryReader((...args) => files['readProcFiles'](...args));
+
+const readerThreads = (): number[] =>
+  listTasks(process.pid).filter((tid) => readStat(tid)?.comm === 'krg-proc-reader');
 
 afterAll(() => (files.close(), scratch.remove()));
 
 describe('a process that waits inside execve', () => {
   let parent: ChildProcessByStdio<Writable, Readable, null>;
   let pid = 0;
+  let before: NodeProcess;
+  const table = new ProcessTable(NATIVE_DIRECTORY, 1);
+  const logged: number[] = [];
   const isStalled = (): boolean => readStatusText(pid)?.includes('State:\tD') === true;
 
   beforeAll(async () => {
@@ -44,16 +69,64 @@ describe('a process that waits inside execve', () => {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
     pid = Number(String(await once(parent.stdout, 'data')));
+    loadProcReader(NATIVE_DIRECTORY, (stalled) => logged.push(stalled));
+    limitWaitsForExec();
+    table.setGuestNamespace(readProcLink(pid, 'ns/pid') ?? ''); // makes every process a guest
+    table.refresh();
+    before = table.byOuterPid(pid) as NodeProcess;
+    parent.stdin.write('\n');
+    await once(parent.stdout, 'data');
     await eventually(() => Promise.resolve(isStalled()), Boolean);
   });
 
   afterAll(async () => {
     parent.stdin.end();
+    parent.kill();
     if (parent.exitCode === null) await once(parent, 'exit');
   });
 
+  // The read of auxv waits on every kernel. Afterward, the reader treats all entries as blocked, so the other tests
+  // also cover a kernel such as 6.12, on which stat and the links wait too.
+  test('does not block a read of its auxiliary vector, and is logged once', () => {
+    expect([wasStartedByUser(pid, 0), wasStartedByUser(pid, 0), isStalled()]).toEqual([false, false, true]);
+    expect(logged).toEqual([pid]);
+    expect(wasStartedByUser(process.ppid, 0)).toBe(true);
+  });
+
+  test('costs one thread, however often the process is read', () => {
+    for (let count = 0; count < 100; count++)
+      expect([readIoBytes(pid), readThreadSyscall(pid, pid, 1)]).toEqual([undefined, undefined]);
+    expect(readerThreads()).toHaveLength(2); // the abandoned thread and its successor
+  });
+
+  test('passes neither for an exited process nor for a local process', () => {
+    table.refresh();
+    const { startTicks, ppid } = before.stat;
+    expect(table.byOuterPid(pid)).toMatchObject({ kind: 'guest', stat: { startTicks, ppid, state: 'D' } });
+    expect(readFdLinks(pid)).toContainEqual({ fd: 1, link: `stalled:[${pid}]` });
+    table.invalidate(pid);
+    table.refresh();
+    expect([table.byOuterPid(pid), isStalled()]).toEqual([undefined, true]);
+  });
+
+  test("is named in the refusal for its user's other trees", async () => {
+    const root = table.byOuterPid(parent.pid ?? 0) as NodeProcess;
+    const index = new DescriptorIndex({ table, files } as never);
+    const context = {
+      table,
+      index,
+      files,
+      reference: 'self',
+      record: () => undefined,
+      nodeName: String,
+    } as const;
+    const { reason } = await gatherTreeFacts(root, context, undefined);
+    expect([reason, isStalled()]).toEqual([refusal('stalled-in-execve', { pid }), true]);
+  });
+
   test('does not block the check of a caller', async () => {
-    expect(readSecurityContext(pid)).toBeDefined();
+    const [context, own] = [pid, process.pid].map(readSecurityContext) as [SecurityContext, SecurityContext];
+    expect(describeConfinement('list', { ...context, uid: 0 }, own.namespaces, own)).toBeDefined();
     const labels = new SecurityLabels(newReader(), 'unconfined');
     expect(await labels.probe([{ outerPid: pid, uid: 0 }])).toEqual([
       { error: expect.any(String) as string },
@@ -69,6 +142,16 @@ describe('a process that waits inside execve', () => {
       await source['readText']({ outerPid: pid, uid: 0 } as never, pid, name);
       expect([name, isStalled()]).toEqual([name, true]);
     }
+  });
+
+  test('releases the abandoned thread when the stall ends', async () => {
+    parent.kill();
+    await once(parent, 'exit');
+    await eventually(
+      () => Promise.resolve(readerThreads()),
+      (readers) => readers.length === 1,
+    );
+    expect([readStat(pid), readProcLink(pid, 'exe')]).toEqual([undefined, undefined]);
   });
 });
 
@@ -88,4 +171,11 @@ test.each([
     child.kill();
     await once(child, 'exit');
   }
+});
+
+test('no other module of the agent reads an entry that waits for execve', () => {
+  const entry = String.raw`/proc/\$\{.*/(stat|io|auxv|syscall|personality)${'`'}`;
+  const pattern = String.raw`read\w*\(.*(${entry})|readlink(Sync)?\(.(/proc/\$|\$\{folder)`;
+  const found = execFileSync('grep', ['-rlE', pattern, 'agent'], { cwd: join(__dirname, '../..') });
+  expect(String(found)).toBe('agent/platform/linux/proc/exec-locked-entries.ts\n');
 });

@@ -1,8 +1,8 @@
 // Detects that an automatically restarted job is blocked reading its standard input, whose original writer
 // disappeared when the job's home node rebooted (see auto-restart.ts). `krgadm jobs` shows the blocked input,
 // so that the user knows to attach new input.
-import { readFileSync } from 'node:fs';
-import { attempt, readProcLink, readStat } from '../../platform/linux/proc/proc';
+import { readLockedFile } from '../../platform/linux/proc/exec-locked-entries';
+import { readProcLink, readStat } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { streamSocketPath } from './auto-restart';
 import { existsSync } from 'node:fs';
@@ -22,9 +22,7 @@ export function describeBlockedInput(
   // The job's parent, krg-restart, has the same standard input as the job had at the restart.
   const input = readProcLink(readStat(root.outerPid)?.ppid ?? 0, 'fd/0');
   const isBlocked = table.treeOf(root).some(({ outerPid }) => {
-    const fd = READ_SYSCALL_PATTERN.exec(
-      attempt(() => readFileSync(`/proc/${outerPid}/syscall`, 'latin1')) ?? '',
-    )?.[1];
+    const fd = READ_SYSCALL_PATTERN.exec(readLockedFile(outerPid, 'syscall') ?? '')?.[1];
     return fd !== undefined && readProcLink(outerPid, `fd/${Number.parseInt(fd, 16)}`) === input;
   });
   const kind = input?.startsWith('/dev/') === true ? 'terminal' : 'pipe';

@@ -18,6 +18,7 @@ const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
   'relative-migrating',
   'restore-in-progress',
   'socket-just-opened',
+  'stalled-in-execve',
   'still-frozen',
 ]);
 // Each attempt can freeze the tree, so repeated opens must not cause back-to-back attempts.

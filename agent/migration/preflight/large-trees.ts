@@ -12,7 +12,13 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { isKnownLandlocked } from '../../platform/native/confinement-probe';
 import { relayQuery } from '../../platform/native/relayed-files';
-import { gatherGuestFacts, gatherLocalFacts, type PreflightContext, type TreeFacts } from './tree-facts';
+import {
+  gatherGuestFacts,
+  gatherLocalFacts,
+  stalledReason,
+  type PreflightContext,
+  type TreeFacts,
+} from './tree-facts';
 
 const TIMEOUT_MS = 12_000; // the home node waits 15 s for the reply to Describe
 const IDLE_MS = 10_000; // keeps the worker for the second preflight, during which the tree is frozen
@@ -69,6 +75,15 @@ export async function gatherTreeFacts(
   context: PreflightContext,
   channelKeys: ReadonlySet<string> | undefined,
   onLarge?: () => void,
+): Promise<TreeFacts> {
+  const facts = await gatherFactsAnywhere(root, context, channelKeys, onLarge);
+  // A stall can begin during the preflight, and invalidates the other results.
+  const reason = stalledReason([root]);
+  return reason === undefined ? facts : { ...facts, reason, isLocked: false };
+}
+
+async function gatherFactsAnywhere(
+  ...[root, context, channelKeys, onLarge]: Parameters<typeof gatherTreeFacts>
 ): Promise<TreeFacts> {
   try {
     return await gatherFactsHere(root, context, channelKeys);

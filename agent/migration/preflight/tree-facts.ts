@@ -5,6 +5,7 @@
 // and may run in a sandbox: namespaces that give the guest the home node's files and network. A deputy
 // replaces each migrated process on the home node, and relays the channels, which are the descriptors that
 // lead outside the tree.
+import { findStalledProcess } from '../../platform/linux/proc/exec-locked-entries';
 import type { Owner, Terminals, UserCredentials__Output } from '../../../proto';
 import { isRecordOf, type CapabilityRecord } from '../../../proto/capability-cgroup';
 import { textOf } from '../../../proto/byte-text';
@@ -471,6 +472,7 @@ async function earlyReason(
 ): Promise<Refusal | undefined> {
   return (
     queuedReason(processes) ??
+    stalledReason(processes) ??
     processesReason(processes, context) ??
     credentials.reason ??
     elevationReason(processes, credentials.user, context) ??
@@ -478,6 +480,15 @@ async function earlyReason(
     addressSpaceReason(processes) ??
     (await labelReason(context.files, processes))
   );
+}
+
+/**
+ * Refuses a tree while any process of its user is stalled inside execve, and for some time afterward. The links of
+ * such a process are unreadable, so the preflight cannot tell which resources the process shares with the tree.
+ */
+export function stalledReason([root]: readonly NodeProcess[]): Refusal | undefined {
+  const pid = root && findStalledProcess(root.uid);
+  return pid === undefined ? undefined : refusal('stalled-in-execve', { pid });
 }
 
 // On another node, a queued job would lose its place and start immediately.

@@ -1,9 +1,9 @@
 // Identifies the holder of a sandbox: the process of root's that keeps the sandbox's namespaces alive. A user can
 // end their sandbox and give the holder's PID to a process in namespaces of their own choice, so root never uses
 // the bare PID. native/lib/sandbox.h is the counterpart for the helpers.
-import { readFileSync } from 'node:fs';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
-import { attempt, parseStat, PF_EXITING, readStatus, type ProcStat } from '../../platform/linux/proc/proc';
+import { readGuestStatText } from '../../platform/linux/proc/exec-locked-entries';
+import { parseStat, PF_EXITING, readStatus, type ProcStat } from '../../platform/linux/proc/proc';
 import { anyUserRef, hasPid, NO_PROCESS, refSuffix } from '../../platform/linux/proc/process-ref';
 import type { ProcessTable } from '../../platform/linux/process-table';
 
@@ -28,7 +28,8 @@ export function holderArgument(
  * @param initPid see `GuestNamespace.initPid`
  */
 export function readLiveHelper(initPid: number, pid: number): ProcStat | undefined {
-  const stat = attempt(() => parseStat(readFileSync(`/proc/${initPid}/root/proc/${pid}/stat`, 'latin1')));
+  const text = readGuestStatText(initPid, pid);
+  const stat = text === undefined ? undefined : parseStat(text);
   return stat !== undefined && (stat.flags & PF_EXITING) === 0 ? stat : undefined;
 }
 

@@ -2,6 +2,7 @@
 // module, and each request names the access that it needs. The agent refuses users whom krg.toml does not
 // list, subordinate UIDs, and processes whose confinement the request would lift. See
 // docs/design/threat-model.md.
+import { unlessStalled } from '../../platform/linux/proc/exec-locked-entries';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
@@ -42,7 +43,12 @@ export class CallerCheck {
   /** Returns the caller behind a new connection. A permission, once granted, lasts as long as the connection. */
   identify(peer: Peer): LocalCaller {
     const verdicts = new Map<Access, Promise<Refusal | undefined>>();
+    const account = unlessStalled(() => ({
+      userName: this.userNameOf(peer),
+      limitsUid: this.limitsUidOf(peer),
+    }));
     const whyDenied = async (access: Access): Promise<Refusal | undefined> => {
+      if (account === undefined) return refusal('stalled-in-execve', { pid: peer.pid });
       const unlisted = await this.whyNotListed(peer.uid);
       if (unlisted !== undefined) return unlisted;
       const verdict = verdicts.get(access) ?? this.whyConfined(peer, access);
@@ -52,7 +58,7 @@ export class CallerCheck {
       return reason;
     };
     const { uid, gid, pid } = peer;
-    return { uid, gid, pid, userName: this.userNameOf(peer), limitsUid: this.limitsUidOf(peer), whyDenied };
+    return { uid, gid, pid, userName: '', limitsUid: NOBODY, ...account, whyDenied };
   }
 
   /** Returns the name that other nodes compare for a local process. A guest may belong to a visitor. */

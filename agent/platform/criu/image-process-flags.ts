@@ -1,8 +1,8 @@
 // Carries a process's personality (setarch) and machine check policy (PR_MCE_KILL) through CRIU's images, which
 // restore neither. Both travel in the unused bits of the umask, where krg-ctty.so finds them; see
 // native/preload/process-flags.c for the layout.
-import { readFileSync } from 'node:fs';
-import { attempt, readStat } from '../linux/proc/proc';
+import { readLockedFile } from '../linux/proc/exec-locked-entries';
+import { readStat } from '../linux/proc/proc';
 import { changeEntries, changeImage, numberIn, withFields } from './image-format';
 
 const UMASK = 3; // fs_entry in CRIU's images/fs.proto
@@ -17,7 +17,7 @@ const PF_MCE_EARLY = 0x0800_0000;
 
 /** Returns the bits to add to the umask of a frozen process, or 0 if the process has the default settings. */
 export function readProcessFlags(outerPid: number): number {
-  const text = attempt(() => readFileSync(`/proc/${outerPid}/personality`, 'latin1'));
+  const text = readLockedFile(outerPid, 'personality');
   const personality = Number.parseInt(text ?? '0', 16);
   const { flags = 0 } = readStat(outerPid) ?? {};
   return (

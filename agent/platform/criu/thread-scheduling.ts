@@ -1,6 +1,7 @@
 // Handles the scheduling attributes that an unprivileged CRIU cannot restore: a negative nice value, a
 // real-time policy, and a negative OOM score. Root applies these attributes after the restore. The source
 // node therefore reads them from the kernel and not from the images, which a user's CRIU may have written.
+import { readLockedFile } from '../linux/proc/exec-locked-entries';
 import type { ThreadScheduling__Output } from '../../../proto';
 import { attempt, listTasks } from '../linux/proc/proc';
 import { readProcFile } from '../linux/proc/read-text';
@@ -35,7 +36,7 @@ export function readPrivilegedScheduling(
   return processes.flatMap(({ outerPid, stat: { startTicks } }) => {
     const oomScore = Number(attempt(() => readProcFile(`/proc/${outerPid}/oom_score_adj`)) ?? 0);
     return listTasks(outerPid).flatMap((outerTid) => {
-      const stat = attempt(() => readProcFile(`/proc/${outerPid}/task/${outerTid}/stat`));
+      const stat = readLockedFile(outerPid, `task/${outerTid}/stat`);
       const attributes = stat === undefined ? undefined : privilegedSchedulingIn(stat, oomScore);
       if (attributes === undefined || !isUnchanged({ outerPid, startTicks, uid: user.uid })) return [];
       const tid = isGuest ? (readSignals(outerPid, outerTid)?.innerTid ?? 0) : outerTid;

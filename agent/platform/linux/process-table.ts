@@ -2,6 +2,7 @@
 // cluster-wide PID. The agent refreshes the table frequently, so unchanging facts are read only once, and
 // idle processes are not reread.
 import { isDeepStrictEqual } from 'node:util';
+import { unlessStalled } from './proc/exec-locked-entries';
 import { findOutdatedChildren } from './ancestry';
 import { isClusterPid, localPid } from '../../../proto/pid';
 import { attempt, listPids, readProcLink, readStat, readStatus, type ProcStat } from './proc/proc';
@@ -274,8 +275,14 @@ export class ProcessTable {
     if (isSame && nowMs - old.sinceMs > RECHECK_PERIOD_MS) return old;
     const status = readStatus(outerPid);
     if (status === undefined) return undefined;
-    const inGuest =
-      this.guestNamespace !== undefined && readProcLink(outerPid, 'ns/pid') === this.guestNamespace;
+    const identity = unlessStalled(() => {
+      const inGuest =
+        this.guestNamespace !== undefined && readProcLink(outerPid, 'ns/pid') === this.guestNamespace;
+      return { inGuest, kind: this.classify(outerPid, inGuest, stat) };
+    });
+    // A stalled guest must not pass for a local process.
+    if (identity === undefined) return old?.startTicks === stat.startTicks ? old : undefined;
+    const { inGuest, kind } = identity;
     const pid = inGuest ? (status.nsPids[1] ?? outerPid) : localPid(this.node, outerPid);
     return {
       startTicks: stat.startTicks,
@@ -284,7 +291,7 @@ export class ProcessTable {
       uid: status.uid,
       inGuest,
       comm: stat.comm,
-      kind: this.classify(outerPid, inGuest, stat),
+      kind,
     };
   }
 

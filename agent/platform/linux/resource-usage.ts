@@ -1,11 +1,11 @@
 // Measures the CPU time and the peak memory of groups of processes, for the job history.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readStatText } from './proc/exec-locked-entries';
 import type { TreeUsage__Output } from '../../../proto';
 import { bytesOf } from '../../../proto/byte-text';
 import { TimeSlice } from '../daemon/time-slice';
 import { attempt, readStatusText, TICK_MS } from './proc/proc';
-import { readProcFile } from './proc/read-text';
 
 export type Usage = Readonly<TreeUsage__Output>;
 
@@ -42,7 +42,7 @@ export function readCgroupUsage(path: string): Usage {
 
 /** Returns the CPU time of a process and of its reaped children (fields 14 to 17 in proc(5)), and its peak. */
 export function readProcessUsage(outerPid: number): Usage {
-  const text = attempt(() => readProcFile(`/proc/${outerPid}/stat`));
+  const text = readStatText(outerPid);
   if (text === undefined) return UNKNOWN_USAGE;
   const [user = 0, system = 0, reapedUser = 0, reapedSystem = 0] = text
     .slice(text.lastIndexOf(')') + 2)

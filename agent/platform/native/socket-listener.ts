@@ -6,6 +6,7 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { ConnectionCounter, type LocalCaller, type Peer } from './peer-credentials';
 import { captureStderr, spawn } from '../linux/child-process';
+import { readStartTicksOf } from '../linux/proc/process-ref';
 import type { Logger } from '../daemon/log';
 import { decodeControl, type PassedConnection } from './control';
 import { FRAME } from './frames';
@@ -85,7 +86,8 @@ export class SocketListener {
     setTimeout(restart, this.restarts.recordCrash(message)).unref();
   }
 
-  private admit({ socket: number, uid, gid, pid, startTicks }: PassedConnection, socket: Socket): void {
+  private admit({ socket: number, uid, gid, pid, procInode }: PassedConnection, socket: Socket): void {
+    const startTicks = readStartTicksOf(pid, procInode) ?? -1;
     const caller = this.identify({ uid, gid, pid, startTicks });
     const user = { uid: caller.limitsUid };
     const service = this.endpoints[number]?.service;

@@ -1,7 +1,7 @@
 // Measures the queued jobs that run on this node, for the queue on their home node.
+import { readStatText } from '../../platform/linux/proc/exec-locked-entries';
 import type { JobUsageReply } from '../../../proto';
-import { attempt, readStatusText, TICK_MS } from '../../platform/linux/proc/proc';
-import { readProcFile } from '../../platform/linux/proc/read-text';
+import { readStatusText, TICK_MS } from '../../platform/linux/proc/proc';
 import type { ProcessTable } from '../../platform/linux/process-table';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 
@@ -45,7 +45,7 @@ function readPeakBytes(outerPid: number): number {
 
 // Returns the CPU time of the children that have exited: fields 16 and 17 in proc(5).
 function readReapedTicks(outerPid: number): number {
-  const text = attempt(() => readProcFile(`/proc/${outerPid}/stat`)) ?? '';
+  const text = readStatText(outerPid) ?? '';
   const [user = 0, system = 0] = text
     .slice(text.lastIndexOf(')') + 2)
     .split(' ')

@@ -6,7 +6,8 @@
 // no_new_privs and a user's reduced bounding set do not count as confinement. Neither restricts what a
 // process may do to other processes, and krg passes both on to every process that it starts.
 import { existsSync } from 'node:fs';
-import { readProcLink, readStatusText } from './proc';
+import { readProcLinks } from './exec-locked-entries';
+import { readStatusText } from './proc';
 
 /**
  * What a local caller requests from the agent:
@@ -41,8 +42,10 @@ export interface SecurityContext {
 
 /** Returns undefined if the process has exited. */
 export function readSecurityContext(pid: number): SecurityContext | undefined {
-  const namespaces = Object.fromEntries(NAMESPACES.map((name) => [name, readProcLink(pid, `ns/${name}`)]));
-  const [root, status] = [readProcLink(pid, 'root'), readStatusText(pid)];
+  // The root directory is read last, because the link also shows that the process has not exited meanwhile.
+  const links = readProcLinks(pid, [...NAMESPACES.map((name) => `ns/${name}`), 'root']);
+  const namespaces = Object.fromEntries(NAMESPACES.map((name, index) => [name, links[index]]));
+  const [root, status] = [links.at(-1), readStatusText(pid)];
   if (status === undefined || root === undefined) return undefined;
   const field = (name: string): string => new RegExp(`^${name}:\\t(\\w+)$`, 'm').exec(status)?.[1] ?? '0';
   return {

@@ -4,7 +4,10 @@
 import type { OpenDescriptor } from '../../../../proto/generated/control';
 import { lstatSync, opendirSync, readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
-import { OpenProcFile, readProcFile, readStatusFile, requireProcTable } from './read-text';
+import { forgetOtherProcesses, readProcLinks, readStatText } from './exec-locked-entries';
+import { attempt, OpenProcFile, readProcFile, readStatusFile, requireProcTable } from './read-text';
+
+export { attempt };
 
 /** Selected fields of /proc/PID/stat. Times are in clock ticks (USER_HZ, which is always 100 on Linux). */
 export interface ProcStat {
@@ -150,20 +153,6 @@ const NOBODY = 65_534;
 const NO_USER = 0xffff_ffff;
 const uptime = new OpenProcFile('/proc/uptime');
 
-/**
- * Returns the result of `read`, or undefined if `read` throws.
- *
- * @throws if no descriptor is free, because callers would take a running process for an exited one
- */
-export function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (['EMFILE', 'ENFILE'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-    return undefined; // typically, the process exited during the read
-  }
-}
-
 /** Keeps the first process of each process group, and drops processes that have exited. */
 export function onePerProcessGroup<T extends { readonly outerPid: number }>(processes: readonly T[]): T[] {
   const groups = new Set<number | undefined>([undefined]);
@@ -177,9 +166,11 @@ export function onePerProcessGroup<T extends { readonly outerPid: number }>(proc
 
 /** Lists all PIDs in the caller's PID namespace. */
 export function listPids(): number[] {
-  return readdirSync('/proc')
+  const pids = readdirSync('/proc')
     .map(Number)
     .filter((pid) => pid > 0);
+  forgetOtherProcesses(pids);
+  return pids;
 }
 
 /**
@@ -213,8 +204,10 @@ export function parseStat(text: string): ProcStat {
   };
 }
 
+/** Reads /proc/PID/stat. The fields of a stalled process can be outdated; see `readStatText`. */
 export function readStat(pid: number): ProcStat | undefined {
-  return attempt(() => parseStat(readProcFile(`/proc/${pid}/stat`)));
+  const text = readStatText(pid);
+  return text === undefined ? undefined : parseStat(text);
 }
 
 /** Lists the thread IDs of a process. The list is empty if the process has exited. */
@@ -342,19 +335,22 @@ export function readArgs(pid: number): string[] {
 }
 
 /**
- * Returns the target of a link in /proc/PID, such as exe, cwd, root or ns/pid. Bytes that are not UTF-8 are
- * escaped as in byte-text.ts.
+ * Returns the target of a link in /proc/PID, such as exe, cwd, root or ns/pid. See `readProcLinks` for the
+ * encoding, and for the target in a stalled process.
  */
 export function readProcLink(pid: number | 'self', name: string): string | undefined {
-  return attempt(() => textOf(readlinkSync(`/proc/${pid}/${name}`, 'buffer')));
+  return pid === 'self'
+    ? attempt(() => textOf(readlinkSync(`/proc/self/${name}`, 'buffer')))
+    : readProcLinks(pid, [name])[0];
 }
 
 /**
- * Whether a link in /proc exists, regardless of its target. An existing link shows that the process is alive
+ * Whether a link in /proc/PID exists, regardless of its target. An existing link shows that the process is alive
  * and still has the file open.
  */
-export function hasLink(name: string): boolean {
-  return attempt(() => readlinkSync(name)) !== undefined;
+export function hasLink(path: string): boolean {
+  const [, pid, name = ''] = /^\/proc\/(\d+)\/(.+)$/.exec(path) ?? [];
+  return readProcLink(Number(pid), name) !== undefined;
 }
 
 /**
@@ -390,7 +386,7 @@ export function readCgroupPath(pid: number | 'self'): string | undefined {
 
 /** Returns the address at which the stack of the main thread starts, or 0 if the process has exited. */
 export function readStackStart(pid: number): number {
-  const text = attempt(() => readProcFile(`/proc/${pid}/stat`)) ?? '';
+  const text = readStatText(pid) ?? '';
   return Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[25] ?? 0); // field 28 in proc(5)
 }
 
@@ -411,12 +407,9 @@ function listFds(pid: number): string[] {
   }
 }
 
-/**
- * Whether any of the first 4096 descriptors of a process is a socket. The search stops at the first socket.
- */
+/** Whether any of the first 4096 descriptors of a process is a socket. */
 export function hasSocket(pid: number): boolean {
-  const names = attempt(() => listFds(pid)) ?? [];
-  return names.some((name) => readProcLink(pid, `fd/${name}`)?.startsWith('socket:[') === true);
+  return readFdLinks(pid).some(({ link }) => link.startsWith('socket:['));
 }
 
 /**
@@ -425,10 +418,11 @@ export function hasSocket(pid: number): boolean {
  */
 export function readFdLinks(pid: number): { fd: number; link: string }[] {
   const names = attempt(() => listFds(pid)) ?? [];
-  return names.map((name) => ({
-    fd: Number(name),
-    link: readProcLink(pid, `fd/${name}`) ?? '',
-  }));
+  const links = readProcLinks(
+    pid,
+    names.map((name) => `fd/${name}`),
+  );
+  return names.map((name, index) => ({ fd: Number(name), link: links[index] ?? '' }));
 }
 
 /**

@@ -2,7 +2,8 @@
 // kill the process and let another process take the PID, or have the process execute a setuid program. A
 // reference therefore includes the start time and the user, and root verifies both after each acquisition.
 // native/lib/process-handle.h is the counterpart for the helpers.
-import { readFileSync } from 'node:fs';
+import { readLockedFile } from './exec-locked-entries';
+import { lstatSync } from 'node:fs';
 import { ownerUid, type Owner } from '../../../../proto';
 import { treeUser } from './credentials';
 import { attempt, isNonDumpable, PF_EXITING, readStat, readStatusText } from './proc';
@@ -56,6 +57,12 @@ export function identifyProcesses(outerPids: readonly number[]): StartedProcess[
   });
 }
 
+/** Returns the start time of the process whose /proc/PID has the given inode, or undefined if it has exited. */
+export function readStartTicksOf(outerPid: number, procInode: number): number | undefined {
+  const startTicks = readStat(outerPid)?.startTicks;
+  return attempt(() => lstatSync(`/proc/${outerPid}`).ino) === procInode ? startTicks : undefined;
+}
+
 /** Returns whether a process has exited, or is exiting. */
 export function isDying({ outerPid, startTicks }: StartedProcess): boolean {
   const stat = readStat(outerPid);
@@ -96,7 +103,7 @@ export function isUnchanged(ref: ProcessRef): boolean {
  */
 export function wasStartedByUser(outerPid: number, uid: number): boolean {
   const [AT_EUID, AT_SECURE, ENTRY_BYTES] = [12, 23, 16];
-  const vector = attempt(() => readFileSync(`/proc/${outerPid}/auxv`)) ?? Buffer.alloc(0);
+  const vector = Buffer.from(readLockedFile(outerPid, 'auxv') ?? '', 'latin1');
   const values = new Map<number, number>();
   for (let at = 0; at + ENTRY_BYTES <= vector.length; at += ENTRY_BYTES)
     values.set(vector.readUInt32LE(at), vector.readUInt32LE(at + ENTRY_BYTES / 2));

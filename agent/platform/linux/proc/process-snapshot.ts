@@ -1,6 +1,7 @@
 // Reads the /proc files that describe the credentials and limits of a process. For remote exec, the agent
 // uses this snapshot to start a program on another node with the same settings as the requesting process.
 import { readFileSync } from 'node:fs';
+import { readLockedFile } from './exec-locked-entries';
 import { attempt, readProcLink } from './proc';
 import { readStatusFile } from './read-text';
 
@@ -23,8 +24,10 @@ export interface ProcessSnapshot {
  */
 export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
   const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, 'latin1');
+  const stat = readLockedFile(pid, 'stat');
+  if (stat === undefined) return undefined;
   const snapshot = attempt(() => ({
-    stat: read('stat'),
+    stat,
     limits: read('limits'),
     oomScoreAdj: read('oom_score_adj').trim(),
     cwd: readProcLink(pid, 'cwd') ?? '/',

@@ -12,6 +12,20 @@ const BUFFER_BYTES = 65_536;
 const sharedBuffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
 
 /**
+ * Returns the result of `read`, or undefined if `read` throws.
+ *
+ * @throws if no descriptor is free, because callers would take a running process for an exited one
+ */
+export function attempt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (['EMFILE', 'ENFILE'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    return undefined; // typically, the process exited during the read
+  }
+}
+
+/**
  * Reads a file that the kernel returns completely in one read, which is true of single-record files such as
  * stat and cgroup. Throws if the file cannot be opened or read.
  */

@@ -1,6 +1,6 @@
 // Reads the per-thread files of /proc for the agent: CPU times, signal masks and the current system call. The
 // functions that read one thread return undefined if the thread has exited.
-import { readFileSync } from 'node:fs';
+import { readLockedFile } from './exec-locked-entries';
 import { attempt, listTasks, type ProcStat } from './proc';
 import { readProcFile, readStatusFile } from './read-text';
 
@@ -66,7 +66,7 @@ export function readSignals(
  * if the process has exited.
  */
 export function readIoBytes(pid: number): number | undefined {
-  const text = attempt(() => readProcFile(`/proc/${pid}/io`));
+  const text = readLockedFile(pid, 'io');
   return text === undefined
     ? undefined
     : Number(/^rchar: (\d+)/m.exec(text)?.[1] ?? 0) + Number(/^wchar: (\d+)/m.exec(text)?.[1] ?? 0);
@@ -96,8 +96,7 @@ export function readThreadSyscall(
   tid: number,
   maxAttempts = OFF_CPU_TRIES,
 ): ThreadSyscall | undefined {
-  const readSyscallFile = (): string =>
-    attempt(() => readFileSync(`/proc/${pid}/task/${tid}/syscall`, 'latin1')) ?? '';
+  const readSyscallFile = (): string => readLockedFile(pid, `task/${tid}/syscall`) ?? '';
   let text = readSyscallFile();
   for (let tries = 1; text.startsWith('running') && tries < maxAttempts; tries++) {
     Atomics.wait(SLEEP_CELL, 0, 0, 1);

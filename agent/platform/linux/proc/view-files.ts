@@ -1,7 +1,9 @@
 // Reads the local /proc files that appear in krg's cluster-wide /proc (docs/design/pids-and-proc.md). The
 // files are allowlisted, because a future kernel may add a file that blocks or has side effects when read.
-import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
-import { opendir, readlink } from 'node:fs/promises';
+import { lstatSync, readFileSync } from 'node:fs';
+import { opendir } from 'node:fs/promises';
+import { bytesOf } from '../../../../proto/byte-text';
+import { readLockedFile, readProcLinks, readStatText } from './exec-locked-entries';
 import { attempt, listTasks, readStat } from './proc';
 import { readProcFile, readLongProcFile, readStatusFile } from './read-text';
 
@@ -41,10 +43,10 @@ export const EXTRA_MACHINE_FILES = ['cpuinfo', 'vmstat'] as const;
 export function readViewText(pid: number, name: string, tid = pid): string | undefined {
   const folder = tid === pid ? `/proc/${pid}` : `/proc/${pid}/task/${tid}`;
   // These two files account for most reads, so they are tested first.
-  if (name === 'stat') return attempt(() => readProcFile(`${folder}/stat`));
+  if (name === 'stat') return tid === pid ? readStatText(pid) : readLockedFile(pid, `task/${tid}/stat`);
   if (name === 'status') return attempt(() => readStatusFile(folder));
   if ((VIEW_LINKS as readonly string[]).includes(name))
-    return attempt(() => readlinkSync(`${folder}/${name}`));
+    return readProcLinks(pid, [tid === pid ? name : `task/${tid}/${name}`])[0];
   // These files can exceed one page and need several reads.
   if (name === 'environ' || name === 'cmdline') return attempt(() => readLongProcFile(`${folder}/${name}`));
   return attempt(() => readProcFile(`${folder}/${name}`));
@@ -53,18 +55,19 @@ export function readViewText(pid: number, name: string, tid = pid): string | und
 /**
  * Returns one line per descriptor of a thread, decoded as latin1, or undefined if the thread has exited. A user
  * chooses the number of descriptors and the length of their paths, so the function stops as soon as the text is
- * longer than `maxBytes`, and does its reads in the thread pool.
+ * longer than `maxBytes`, and yields to the event loop.
  */
 export async function listDescriptors(
   pid: number,
   tid: number,
   maxBytes: number,
 ): Promise<string | undefined> {
-  const folder = `/proc/${pid}/task/${tid}/fd`;
+  const folder = `task/${tid}/fd`;
   let text = '';
   try {
-    for await (const { name } of await opendir(folder)) {
-      text += `${name}\t${await readlink(`${folder}/${name}`, 'latin1').catch(() => '')}\n`;
+    for await (const { name } of await opendir(`/proc/${pid}/${folder}`)) {
+      const [target = ''] = readProcLinks(pid, [`${folder}/${name}`]);
+      text += `${name}\t${bytesOf(target).toString('latin1')}\n`;
       if (text.length > maxBytes) break;
     }
     return text;

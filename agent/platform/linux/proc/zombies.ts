@@ -1,4 +1,5 @@
 // Reads the exit statuses of a process's zombies, the children that have exited and have not been reaped.
+import { readLockedFile } from './exec-locked-entries';
 import { attempt, listTasks, parseStat, readStatus } from './proc';
 import { readProcFile } from './read-text';
 
@@ -24,7 +25,7 @@ export function readZombies(parentOuterPid: number): Zombie[] {
 
 // Returns undefined unless the process is a zombie whose threads have all exited.
 function readZombie(outerPid: number): Zombie | undefined {
-  const text = attempt(() => readProcFile(`/proc/${outerPid}/stat`));
+  const text = readLockedFile(outerPid, 'stat');
   if (text === undefined) return undefined;
   const { state, threads } = parseStat(text);
   if (state !== 'Z' || threads > 1) return undefined;

@@ -1,0 +1,55 @@
+// Decides how long the agent's main thread waits for a process that is inside execve(2), and remembers the
+// processes for which the wait has failed. See exec-locked-entries.ts. A `key` identifies a process. All times are monotonic milliseconds.
+
+/** An ordinary execve takes about a millisecond, but much longer on an overloaded machine. */
+export const MAX_WAIT_MS = 2000;
+// Each user has a token bucket for the waits, so that one user's processes can neither take much of the main
+// thread's time nor shorten the waits for other users' processes.
+const BURST_MS = 2 * MAX_WAIT_MS;
+const REFILL_SHARE = 0.05;
+/** How long a stall is remembered. Longer than a preflight, which may have used data from during the stall. */
+const RETENTION_MS = 15_000;
+
+export class StallTracker {
+  private readonly stalls = new Map<number, { readonly uid: number; readonly atMs: number }>();
+  /** For each user, the time at which the bucket is full again. */
+  private readonly fullAtMs = new Map<number, number>();
+  private prunedAtMs = 0;
+
+  /** `isBlocked` returns whether an abandoned read of a process is still waiting. */
+  constructor(private readonly isBlocked: (key: number) => boolean) {}
+
+  /** Returns how long to wait for a process of user `uid`. There is only one wait for each stall. */
+  allowedWaitMs(key: number, uid: number, nowMs: number): number {
+    this.prune(nowMs);
+    if (this.stalls.has(key)) return 0;
+    const spentMs = Math.max(0, (this.fullAtMs.get(uid) ?? 0) - nowMs) * REFILL_SHARE;
+    return Math.max(0, Math.min(MAX_WAIT_MS, BURST_MS - spentMs));
+  }
+
+  /** Charges a wait that has just ended to the user. */
+  charge(uid: number, waitedMs: number, nowMs: number): void {
+    const startMs = nowMs - waitedMs;
+    this.fullAtMs.set(uid, Math.max(this.fullAtMs.get(uid) ?? 0, startMs) + waitedMs / REFILL_SHARE);
+  }
+
+  markStalled(key: number, uid: number, nowMs: number): void {
+    this.stalls.set(key, { uid, atMs: nowMs });
+  }
+
+  /** Returns the key of a process of user `uid` that is stalled or has been stalled recently. */
+  findRecent(uid: number, nowMs: number): number | undefined {
+    this.prune(nowMs);
+    for (const [key, stall] of this.stalls) if (stall.uid === uid) return key;
+    return undefined;
+  }
+
+  // Runs at most once per second, because thousands of processes may be stalled.
+  private prune(nowMs: number): void {
+    if (nowMs - this.prunedAtMs < 1000) return;
+    this.prunedAtMs = nowMs;
+    for (const [key, { atMs }] of this.stalls)
+      if (nowMs - atMs > RETENTION_MS && !this.isBlocked(key)) this.stalls.delete(key);
+    for (const [uid, fullAtMs] of this.fullAtMs) if (fullAtMs < nowMs) this.fullAtMs.delete(uid);
+  }
+}
