@@ -4,6 +4,10 @@ import * as proc from '../../agent/platform/linux/proc/proc';
 import { ProcessTable } from '../../agent/platform/linux/process-table';
 
 jest.mock('../../agent/platform/linux/proc/proc'); // every read that is not set up below returns undefined
+jest.mock('../../agent/platform/linux/proc/exec-locked-entries', () => ({
+  readProcLinks: () => [],
+  unlessStalled: <T>(read: () => T): T => read(),
+}));
 
 // In this fake /proc, a process with a higher PID has started later.
 function tableOf(parents: ReadonlyMap<number, number>): ProcessTable {

@@ -2,7 +2,7 @@
 // cluster-wide PID. The agent refreshes the table frequently, so unchanging facts are read only once, and
 // idle processes are not reread.
 import { isDeepStrictEqual } from 'node:util';
-import { unlessStalled } from './proc/exec-locked-entries';
+import { readProcLinks, unlessStalled } from './proc/exec-locked-entries';
 import { findOutdatedChildren } from './ancestry';
 import { isClusterPid, localPid } from '../../../proto/pid';
 import { attempt, listPids, readProcLink, readStat, readStatus, type ProcStat } from './proc/proc';
@@ -275,11 +275,7 @@ export class ProcessTable {
     if (isSame && nowMs - old.sinceMs > RECHECK_PERIOD_MS) return old;
     const status = readStatus(outerPid);
     if (status === undefined) return undefined;
-    const identity = unlessStalled(() => {
-      const inGuest =
-        this.guestNamespace !== undefined && readProcLink(outerPid, 'ns/pid') === this.guestNamespace;
-      return { inGuest, kind: this.classify(outerPid, inGuest, stat) };
-    });
+    const identity = unlessStalled(() => this.identify(outerPid, stat));
     // A stalled guest must not pass for a local process.
     if (identity === undefined) return old?.startTicks === stat.startTicks ? old : undefined;
     const { inGuest, kind } = identity;
@@ -295,11 +291,16 @@ export class ProcessTable {
     };
   }
 
+  private identify(outerPid: number, stat: ProcStat): Pick<ProcessFacts, 'inGuest' | 'kind'> {
+    const [namespace, exe = ''] = readProcLinks(outerPid, ['ns/pid', 'exe']);
+    const inGuest = this.guestNamespace !== undefined && namespace === this.guestNamespace;
+    return { inGuest, kind: this.classify(exe, inGuest, stat) };
+  }
+
   // Classifies by the executable, not by the arguments, because reading cmdline blocks while the process's
   // memory is locked.
-  private classify(outerPid: number, inGuest: boolean, { comm, ppid }: ProcStat): ProcessKind {
+  private classify(exe: string, inGuest: boolean, { comm, ppid }: ProcStat): ProcessKind {
     if (inGuest && comm === PAUSED_LAUNCH_COMM) return 'guest';
-    const exe = readProcLink(outerPid, 'exe') ?? '';
     const program = this.krgProgramOf(exe);
     if (program !== undefined && !USER_OWNED_HELPERS.has(program)) return classifyKrgProgram(program, comm);
     if (CRIU.test(exe) && this.isCriuLauncher(ppid)) return 'krg';
