@@ -78,6 +78,7 @@ struct flow {
     uint32_t direct_flow;            /* ID of the other flow of a direct connection; else 0 */
     struct syn_fields handshake;     /* only for a direct connection */
     struct endpoints real_endpoints; /* home endpoint: the socket's addresses, once read */
+    const void *claim;               /* home endpoint: the claimed incoming socket; only compared */
     struct flow *next_queued, *older, *newer;
 };
 

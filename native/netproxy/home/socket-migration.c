@@ -127,10 +127,20 @@ bool claim_socket(struct flow *flow) {
     while (incoming != NULL && !matches_request(incoming, &flow->endpoints)) incoming = incoming->next;
     if (incoming == NULL) return false;
     incoming->flow = flow->id;
+    flow->claim = incoming;
     if (is_connecting(incoming->fd)) return true; /* answered later, with the result of the connect */
     ring_append(&flow->channel.sender.ring, incoming->bytes, incoming->header.unread);
     answer_flow(flow, -1, 0);
     return true;
+}
+
+/*
+ * Returns the flow that claimed the socket, or NULL if that flow has ended. The ID alone does not identify
+ * the flow, because the remote endpoint can reuse the ID for a flow that has a socket of its own.
+ */
+static struct flow *find_claimant(const struct incoming_socket *incoming) {
+    struct flow *flow = find_flow(incoming->flow);
+    return flow != NULL && flow->claim == incoming ? flow : NULL;
 }
 
 /* Resets socket options that the program may have set and that would interfere with relaying. */
@@ -160,7 +170,7 @@ static void offer_as_accepted(const struct incoming_socket *incoming) {
  * peeked data and starts relaying.
  */
 static void commit_incoming(const struct incoming_socket *incoming) {
-    struct flow *flow = find_flow(incoming->flow);
+    struct flow *flow = find_claimant(incoming);
     tune_connection(incoming->fd);
     for (size_t left = incoming->peeked; left > 0;) {
         ssize_t count = recv(incoming->fd, NULL, left, MSG_TRUNC | MSG_DONTWAIT);
@@ -184,7 +194,7 @@ static void commit_incoming(const struct incoming_socket *incoming) {
 }
 
 static void abort_incoming(const struct incoming_socket *incoming) {
-    struct flow *flow = find_flow(incoming->flow);
+    struct flow *flow = find_claimant(incoming);
     if (flow != NULL) abort_flow(flow);
     close(incoming->fd);
 }
