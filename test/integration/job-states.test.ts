@@ -84,7 +84,7 @@ test('a job stays lost until its restart is on disk, and no longer', async () =>
 });
 
 test("keeps a killed stream holder's socket until the loss is on disk", async () => {
-  const socket = streamSocketPath(scratch.path, PID);
+  const socket = streamSocketPath(scratch.path, PID, 0);
   writeFileSync(socket, '');
   const observations: boolean[] = [];
   jest.spyOn(JobStore.prototype, 'recordLoss').mockImplementation(() => {
@@ -194,7 +194,7 @@ test.each([
 ])(
   "the unread output in a lost job's %s precedes the output of the restarted job",
   async (kind, bytes) => {
-    const socket = streamSocketPath(scratch.path, PID);
+    const socket = streamSocketPath(scratch.path, PID, 0);
     const all = () =>
       listPids().flatMap((outerPid) => {
         const stat = readStat(outerPid);
@@ -219,7 +219,7 @@ test.each([
     makeJobsRunDirectory(scratch.path);
     await startHolder(`dd if=/dev/zero bs=${bytes} count=1 status=none; echo first >&2`);
     await eventually(
-      () => Promise.resolve(isRestartInProgress(agent, PID)),
+      () => Promise.resolve(isRestartInProgress(agent, PID, 0)),
       (isRunning) => !isRunning,
       30_000,
     );

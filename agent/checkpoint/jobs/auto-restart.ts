@@ -46,9 +46,13 @@ export function makeJobsRunDirectory(runDirectory: string): void {
   mkdirSync(join(runDirectory, 'jobs'), { recursive: true, mode: 0o700 });
 }
 
-/** Returns the path of the socket through which new streams are attached to the job's krg-job-streams. */
-export function streamSocketPath(runDirectory: string, pid: number): string {
-  return join(runDirectory, 'jobs', String(pid));
+/**
+ * Returns the path of the socket through which new streams are attached to the job's krg-job-streams. The name
+ * includes the job's user, because the socket keeps unread output after the job has exited. The next job at the
+ * same path takes that output over, and any user can give a job that PID.
+ */
+export function streamSocketPath(runDirectory: string, pid: number, uid: number): string {
+  return join(runDirectory, 'jobs', `${pid}.${uid}`);
 }
 
 /**
@@ -133,13 +137,12 @@ function parseReport(report: string, pid: number, keepsFiles: boolean): Result<s
 }
 
 // Returns the PIDs of the job's krg-job-streams processes.
-function findStreamHolders({ config, table }: Pick<AgentContext, 'config' | 'table'>, pid: number): number[] {
-  const socket = `socket=${streamSocketPath(config.paths.run, pid)}`;
+function findStreamHolders(table: AgentContext['table'], socket: string): number[] {
   return table
     .all()
     .filter(
       ({ outerPid, uid, stat }) =>
-        uid === 0 && stat.comm === STREAM_HOLDER_PROGRAM && readArgs(outerPid)[1] === socket,
+        uid === 0 && stat.comm === STREAM_HOLDER_PROGRAM && readArgs(outerPid)[1] === `socket=${socket}`,
     )
     .map(({ outerPid }) => outerPid);
 }
@@ -149,9 +152,13 @@ function findStreamHolders({ config, table }: Pick<AgentContext, 'config' | 'tab
  * restart, or if this agent stopped waiting for the restart. A stream holder without a child only keeps unread
  * output, which the next holder takes over.
  */
-export function isRestartInProgress(agent: Pick<AgentContext, 'config' | 'table'>, pid: number): boolean {
+export function isRestartInProgress(
+  agent: Pick<AgentContext, 'config' | 'table'>,
+  pid: number,
+  uid: number,
+): boolean {
   agent.table.refresh();
-  const holders = findStreamHolders(agent, pid);
+  const holders = findStreamHolders(agent.table, streamSocketPath(agent.config.paths.run, pid, uid));
   return agent.table.all().some(({ stat }) => holders.includes(stat.ppid));
 }
 
@@ -159,12 +166,16 @@ export function isRestartInProgress(agent: Pick<AgentContext, 'config' | 'table'
  * Returns whether the krg-job-streams of a restarted job was killed, which the job sees as EOF or SIGPIPE.
  * The holder leaves its socket behind only if the holder or the job's parent, krg-restart, was killed.
  */
-export function wasStreamHolderKilled(agent: Pick<AgentContext, 'config' | 'table'>, pid: number): boolean {
-  const socket = streamSocketPath(agent.config.paths.run, pid);
+export function wasStreamHolderKilled(
+  agent: Pick<AgentContext, 'config' | 'table'>,
+  pid: number,
+  uid: number,
+): boolean {
+  const socket = streamSocketPath(agent.config.paths.run, pid, uid);
   if (!existsSync(socket)) return false;
   agent.table.refresh();
   // Check the socket again, because the holder may just have exited normally.
-  return findStreamHolders(agent, pid).length === 0 && existsSync(socket);
+  return findStreamHolders(agent.table, socket).length === 0 && existsSync(socket);
 }
 
 // Resolves with krg-restart's report once the job runs or the restore has failed, or with undefined on a
@@ -174,7 +185,7 @@ async function spawnRestart(
   { pid, uid, channels }: Manifest,
   args: readonly string[],
 ): Promise<string | undefined> {
-  const socket = streamSocketPath(config.paths.run, pid);
+  const socket = streamSocketPath(config.paths.run, pid, uid);
   makeJobsRunDirectory(config.paths.run);
   const child = spawn(
     join(nativeDirectory, STREAM_HOLDER_PROGRAM),

@@ -16,9 +16,10 @@ const READ_SYSCALL_PATTERN = /^0 0x([\da-f]+) /; // /proc/PID/syscall: read(2) a
 export function describeBlockedInput(
   { config, table }: Pick<AgentContext, 'config' | 'table'>,
   pid: number,
+  uid: number,
 ): string | undefined {
   const root = table.byPid(pid);
-  if (root === undefined || !existsSync(streamSocketPath(config.paths.run, pid))) return undefined;
+  if (root === undefined || !existsSync(streamSocketPath(config.paths.run, pid, uid))) return undefined;
   // The job's parent, krg-restart, has the same standard input as the job had at the restart.
   const input = readProcLink(readStat(root.outerPid)?.ppid ?? 0, 'fd/0');
   const isBlocked = table.treeOf(root).some(({ outerPid }) => {

@@ -447,12 +447,12 @@ export class Jobs {
   }
 
   // The socket is the only evidence of the loss until the loss has been recorded.
-  private detectKilledStreamHolder({ record: { pid }, loss }: Job): void {
+  private detectKilledStreamHolder({ record: { pid }, checkpointUid, loss }: Job): void {
     const { config, peers } = this.agent;
-    if (!wasStreamHolderKilled(this.agent, pid)) return;
+    if (!wasStreamHolderKilled(this.agent, pid, checkpointUid)) return;
     if (loss === undefined)
       this.markAllLost([pid], peers.self.id, 'krg-job-streams or krg-restart was killed');
-    rmSync(streamSocketPath(config.paths.run, pid), { force: true });
+    rmSync(streamSocketPath(config.paths.run, pid, checkpointUid), { force: true });
   }
 
   // Keeps the checkpoints of a job that was killed for lack of memory, and removes any other job that has ended.
@@ -567,7 +567,7 @@ export class Jobs {
   // checkpoint.
   private async restart(job: Job): Promise<void> {
     const { record } = job;
-    if (isRestartInProgress(this.agent, record.pid) || this.isRestored(job))
+    if (isRestartInProgress(this.agent, record.pid, job.checkpointUid) || this.isRestored(job))
       return this.reschedule(job, 'busy', 'restart in progress');
     const checkpoints = await this.store.listCheckpoints(record);
     if (checkpoints.length === 0) return this.removeUnlessCheckpointed(job);
@@ -732,7 +732,7 @@ export class Jobs {
       job.state === 'pending'
         ? undefined
         : (remoteTrees.findByProcess(record.pid)?.describeOutage() ??
-          describeBlockedInput(this.agent, record.pid));
+          describeBlockedInput(this.agent, record.pid, job.checkpointUid));
     return {
       ...{ pid: record.pid, uid: record.uid, command, sizeBytes, treePids: [...members] },
       node:

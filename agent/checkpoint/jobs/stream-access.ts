@@ -2,10 +2,11 @@
 // confined, so only root can reach its socket. A caller that has passed the agent's check of local callers gets
 // a hard link to the socket, which has a secret name and expires.
 import { randomUUID } from 'node:crypto';
-import { linkSync, mkdirSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { linkSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { AttachReply } from '../../../proto';
 import { refusal } from '../../../proto/errors';
+import { attempt } from '../../platform/linux/proc/proc';
 import { streamSocketPath } from './auto-restart';
 
 const LINK_DIRECTORY = 'attach';
@@ -16,10 +17,11 @@ const links = new Map<string, { readonly path: string; readonly timer: NodeJS.Ti
 
 /** Serves the Attach RPC for the user `uid`. Revokes the job's previous link. */
 export function grantStreamAccess(runDirectory: string, pid: number, uid: number): AttachReply {
-  const socket = streamSocketPath(runDirectory, pid);
-  const owner = statSync(socket, { throwIfNoEntry: false })?.uid;
-  if (owner === undefined) return { refusal: refusal('job-has-no-streams') };
-  if (uid !== 0 && uid !== owner) return { refusal: refusal('job-of-other-user') };
+  const own = streamSocketPath(runDirectory, pid, uid);
+  const sockets = listSockets(dirname(own), pid);
+  if (sockets.length === 0) return { refusal: refusal('job-has-no-streams') };
+  const socket = uid === 0 ? sockets[0] : sockets.find((path) => path === own);
+  if (socket === undefined) return { refusal: refusal('job-of-other-user') };
   revoke(socket);
   const directory = join(runDirectory, LINK_DIRECTORY);
   const path = join(directory, randomUUID());
@@ -27,6 +29,15 @@ export function grantStreamAccess(runDirectory: string, pid: number, uid: number
   linkSync(socket, path);
   links.set(socket, { path, timer: setTimeout(() => revoke(socket), LINK_LIFETIME_MS).unref() });
   return { socket: path };
+}
+
+// Returns the sockets of all users' jobs that have had the PID, newest first.
+function listSockets(directory: string, pid: number): string[] {
+  const createdMs = (path: string): number => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  return (attempt(() => readdirSync(directory)) ?? [])
+    .filter((name) => name.startsWith(`${pid}.`))
+    .map((name) => join(directory, name))
+    .sort((left, right) => createdMs(right) - createdMs(left));
 }
 
 /** Removes the links that an earlier agent has granted, and that would never expire. Call at startup. */

@@ -156,7 +156,7 @@ test('does not restart a job again that was restored and has finished while no a
   await runInNode(`until pgrep -u ${CARL} -f '^/bin/sh /srv/criu'; do sleep 0.1; done
     agent=$(${FIND_AGENT}); kill -STOP $agent
     touch /srv/jobs/finish; rm /srv/hold.${CARL}
-    while [ -e /run/krg/jobs/${pid} ]; do sleep 0.1; done
+    while [ -e /run/krg/jobs/${pid}.${CARL} ]; do sleep 0.1; done
     kill -9 $agent; until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done`);
   await waitForJob(CARL, (found) => found === undefined);
   expect(await runInNode('ls /srv/jobs | grep -c ^finished')).toBe('1');

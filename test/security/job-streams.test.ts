@@ -1,0 +1,60 @@
+// Tests that the streams of a restarted job stay with the job's user. The holder of the streams keeps unread output
+// after the job has exited, and any other user can then give a job of their own the same PID.
+import { spawnSync } from 'node:child_process';
+import { symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { restartJob } from '../../agent/checkpoint/jobs/auto-restart';
+import { grantStreamAccess } from '../../agent/checkpoint/jobs/stream-access';
+import { ok } from '../../proto';
+import { scratchDirectory } from '../helpers/scratch';
+
+const PID = 4_194_304; // above every pid_max
+const [ANNA, MALLORY, BOB] = [51_101, 51_102, 51_103];
+const HOLDER = join(__dirname, '../../native/build/krg-job-streams');
+// Stands in for krg-restart and the job. The last argument is the job's output.
+const RESTART = '#!/bin/sh\nfor output; do :; done\necho "$output"\necho ok >&3\n';
+
+jest.mock('../../agent/checkpoint/jobs/accounts', () => ({
+  revalidateCredentials: (_directory: string, user: unknown) => Promise.resolve({ ok: true, value: user }),
+}));
+jest.mock('../../agent/migration/home/open-file-backups', () => ({
+  recreateOpenFiles: () => Promise.resolve(),
+}));
+
+let scratch: ReturnType<typeof scratchDirectory>;
+
+beforeAll(() => {
+  scratch = scratchDirectory();
+  symlinkSync(HOLDER, join(scratch.path, 'krg-job-streams'));
+  writeFileSync(join(scratch.path, 'krg-restart'), RESTART, { mode: 0o755 });
+});
+
+afterAll(() => scratch.remove());
+
+async function restartJobOf(uid: number, output: string): Promise<void> {
+  const agent = { config: { paths: { run: scratch.path } }, nativeDirectory: scratch.path };
+  const images = join(scratch.path, 'copy/images');
+  const restarts = { prepare: () => Promise.resolve(ok({ images, args: [output] })) };
+  const manifest = { pid: PID, uid, user: { uid }, channels: [{ fd: 1, kind: 'pipe', direction: 'out' }] };
+  const files = {
+    appended: [],
+    listOtherJobsFiles: () => Promise.resolve([]),
+    diedByMs: 1,
+    keepsFiles: true,
+  };
+  const checkpoint = { manifest, directory: scratch.path };
+  expect(await restartJob(agent as never, restarts, checkpoint as never, files)).toMatchObject({ ok: true });
+}
+
+// Returns the output that the user receives, or the code of the refusal.
+function attachAs(uid: number): string | undefined {
+  const { socket, refusal } = grantStreamAccess(scratch.path, PID, uid);
+  if (refusal) return refusal.code;
+  return spawnSync(HOLDER, ['attach'], { env: { KRG_JOB_SOCKET: socket }, encoding: 'utf8' }).stdout;
+}
+
+test("keeps a job's unread output from another user's later job with the same PID", async () => {
+  await restartJobOf(ANNA, 'secret');
+  await restartJobOf(MALLORY, 'other');
+  expect([BOB, MALLORY, ANNA].map(attachAs)).toEqual(['job-of-other-user', 'other\n', 'secret\n']);
+}, 60_000);
