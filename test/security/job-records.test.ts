@@ -3,6 +3,7 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkpointJob } from '../../agent/checkpoint/jobs/checkpoint-job';
+import { listWrittenFilesOfJobs } from '../../agent/checkpoint/jobs/file-rollback';
 import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
 import { scratchDirectory } from '../helpers/migration';
 
@@ -56,6 +57,21 @@ test.each([
     expect(await store.readAppended(RECORD, 1)).toEqual(stored);
   },
 );
+
+test("keeps only the restarted job's own paths from the file lists of other jobs", async () => {
+  const store = new JobStore(scratch.path);
+  const records = ['first', 'second'].map((id) => ({ ...RECORD, id }));
+  for (const record of records) {
+    await store.write(record);
+    await store.writeAppended(record, 1, FILES);
+  }
+  jest
+    .spyOn(store, 'listCheckpoints')
+    .mockResolvedValue([{ directory: scratch.path, manifest: { version: 1 } } as never]);
+  const shared = FILES[7]?.path ?? '';
+  const found = await listWrittenFilesOfJobs(store, records, new Set([shared, '/private']));
+  expect([found.length, found[0] === shared]).toEqual([1, true]);
+});
 
 test('keeps a list of appended files exactly as long as its checkpoint', async () => {
   const store = new JobStore(scratch.path);

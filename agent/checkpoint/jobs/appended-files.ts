@@ -20,6 +20,9 @@ const MAX_FILES = 256; // the same limit as in krg-restart
 /** A Unix time that precedes every change to a file, so that any change counts as another program's. */
 export const ANY_CHANGE_MS = 1;
 
+/** Returns the paths in `wanted` that other jobs have open for appending, or for reading and writing. */
+export type OtherJobsFiles = (wanted: ReadonlySet<string>) => Promise<readonly string[]>;
+
 export interface AppendedFile {
   readonly path: string;
   readonly inode: number;
@@ -126,9 +129,10 @@ export async function findAppendedFilesRemote(
  */
 export async function selectAppendedFiles(
   files: readonly AppendedFile[],
-  listOtherJobsFiles: () => Promise<readonly string[]>,
+  listOtherJobsFiles: OtherJobsFiles,
 ): Promise<AppendedFile[]> {
-  const others = new Set(files.length === 0 ? [] : await listOtherJobsFiles());
+  const paths = new Set(files.map(({ path }) => path));
+  const others = new Set(paths.size === 0 ? [] : await listOtherJobsFiles(paths));
   return files
     .map((file) => ({ ...file, isShared: file.isShared || others.has(file.path) }))
     .filter(({ isShared, isRedirection }) => isShared || isRedirection !== true);

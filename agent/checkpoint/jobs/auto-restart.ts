@@ -17,7 +17,12 @@ import { spawn } from '../../platform/linux/child-process';
 import { attempt, readArgs } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { revalidateCredentials } from './accounts';
-import { selectAppendedFiles, truncationArguments, type AppendedFile } from './appended-files';
+import {
+  selectAppendedFiles,
+  truncationArguments,
+  type AppendedFile,
+  type OtherJobsFiles,
+} from './appended-files';
 import { prepareFileRollback } from './file-rollback';
 import type { JobRecord } from './job-store';
 
@@ -33,8 +38,7 @@ const SUCCESS_PATTERN = /(?:^|\n)ok\n$/;
 export interface JobFiles {
   /** The files that the job had open for appending at the checkpoint. */
   readonly appended: readonly AppendedFile[];
-  /** Lists the files that other jobs have open for appending, or for reading and writing. */
-  readonly listOtherJobsFiles: () => Promise<readonly string[]>;
+  readonly listOtherJobsFiles: OtherJobsFiles;
   /** A Unix time by which the job had certainly died. Later changes to files were made by other programs. */
   readonly diedByMs: number;
   /** True if the job's user has chosen a restart without a rollback. */

@@ -8,14 +8,14 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import { findWrittenByOthers } from '../../migration/home/appended-files';
 import { formatUserArg } from '../../migration/home/open-file-backups';
 import type { AgentContext } from '../../context';
-import { ANY_CHANGE_MS } from './appended-files';
+import { ANY_CHANGE_MS, type OtherJobsFiles } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
 
 /**
  * Recreates the job's open files that have been deleted, because the restore would fail without them, and
  * plans the rollback of the other files.
  *
- * @param listOtherJobsFiles lists the files that other jobs rewrite or append to
+ * @param listOtherJobsFiles selects the files that other jobs rewrite or append to
  * @param diedByMs a Unix time by which the job had died; later changes were made by other programs
  * @returns arguments for krg-restart, which rolls the files back only once the job has been restored. A failed
  *   restart therefore leaves the files unchanged.
@@ -24,7 +24,7 @@ export async function prepareFileRollback(
   agent: Pick<AgentContext, 'files' | 'table'>,
   { directory, manifest }: StoredCheckpoint,
   user: FileUser,
-  listOtherJobsFiles: () => Promise<readonly string[]>,
+  listOtherJobsFiles: OtherJobsFiles,
   diedByMs: number,
 ): Promise<string[]> {
   const { copied, shared } = await readFileSnapshot(directory);
@@ -33,28 +33,31 @@ export async function prepareFileRollback(
   const recreateArgs = copied.map(({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`);
   // CRIU will report any file that is still missing
   await agent.files.run(['recreate', formatUserArg(user), copies, ...recreateArgs]).catch(() => undefined);
-  const currentlyShared = await findWrittenByOthers(
-    agent,
-    manifest.members,
-    new Set(copied.map(({ path }) => path)),
-  );
-  const sharedPaths = new Set([...shared, ...currentlyShared, ...(await listOtherJobsFiles())]);
+  const paths = new Set(copied.map(({ path }) => path));
+  const currentlyShared = await findWrittenByOthers(agent, manifest.members, paths);
+  const sharedPaths = new Set([...shared, ...currentlyShared, ...(await listOtherJobsFiles(paths))]);
   const sinceMs = (path: string): number => (sharedPaths.has(path) ? ANY_CHANGE_MS : Math.floor(diedByMs));
   return [`copies=${copies}`, ...copied.map(({ path }) => `rollback=${sinceMs(path)}:${path}`)];
 }
 
 /**
- * Lists the files that the given jobs had open at their last checkpoints for appending, or for reading and
- * writing. A scan of local processes would miss the files of jobs that ran on other nodes.
+ * Returns the paths in `wanted` that the given jobs had open at their last checkpoints for appending, or for reading
+ * and writing. A scan of local processes would miss the files of jobs that ran on other nodes. Keeps no other path,
+ * because users choose the number of jobs, and the lists of a few hundred jobs can exceed the agent's heap.
  */
-export async function listWrittenFilesOfJobs(store: JobStore, jobs: readonly JobRecord[]): Promise<string[]> {
-  const paths: string[] = [];
+export async function listWrittenFilesOfJobs(
+  store: JobStore,
+  jobs: readonly JobRecord[],
+  wanted: ReadonlySet<string>,
+): Promise<string[]> {
+  const paths = new Set<string>();
   for (const job of jobs)
     for (const { directory, manifest } of (await store.listCheckpoints(job)).slice(-1)) {
       // another job's damaged checkpoint must not block this job
       const snapshot = await readFileSnapshot(directory).catch(() => undefined);
       const appended = await store.readAppended(job, manifest.version).catch(() => null);
-      paths.push(...[...(snapshot?.copied ?? []), ...(appended ?? [])].map(({ path }) => path));
+      for (const { path } of [...(snapshot?.copied ?? []), ...(appended ?? [])])
+        if (wanted.has(path)) paths.add(path);
     }
-  return paths;
+  return [...paths];
 }

@@ -596,7 +596,8 @@ export class Jobs {
   private async restartFromNewest(job: Job, checkpoints: StoredCheckpoint[]): Promise<void> {
     const { record } = job;
     const otherJobs = [...this.jobs.values()].flatMap((other) => (other === job ? [] : other.record));
-    const listOtherJobsFiles = (): Promise<string[]> => listWrittenFilesOfJobs(this.store, otherJobs);
+    const listOtherJobsFiles = (wanted: ReadonlySet<string>): Promise<string[]> =>
+      listWrittenFilesOfJobs(this.store, otherJobs, wanted);
     const [diedByMs, { keepsFiles }] = [deathTimeOf(job), job];
     for (const checkpoint of (await this.withoutIncomplete(job, checkpoints)).reverse()) {
       const files = { listOtherJobsFiles, diedByMs, keepsFiles };
