@@ -43,6 +43,7 @@ import { DepartureImages } from './migration/common/departure-images';
 import { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
 import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
+import { loadInterfaceList } from './platform/linux/local-addresses';
 import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
 import { loadCertificateFilter } from './platform/native/certificate-filter';
 import { Dispatcher, endpointDirectory } from './platform/native/dispatcher';
@@ -158,6 +159,7 @@ export async function startRootAgent(
   extendStopTimeout: (ms: number) => void,
 ): Promise<() => Promise<void>> {
   loadCertificateFilter(nativeDirectory); // before the first TLS context
+  loadInterfaceList(nativeDirectory);
   const node = await openNode(liveConfig.config, nativeDirectory);
   const components = buildComponents(node);
   const reservedPids = await recover(components);

@@ -7,7 +7,7 @@
 // A server stops some time after the last process has left its sandbox. Children that outlive the migrated
 // process count too.
 import { createHash, randomBytes } from 'node:crypto';
-import { hostname, networkInterfaces } from 'node:os';
+import { hostname } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ok, type HomeFiles, type Result } from '../../../proto';
@@ -22,7 +22,7 @@ import {
   type FileServerSavepoint,
   type Taint,
 } from '../../platform/daemon/record-store';
-import { interfaceWith } from '../../platform/linux/local-addresses';
+import { globalAddresses, interfaceWith } from '../../platform/linux/local-addresses';
 import { attempt, readMounts } from '../../platform/linux/proc/proc';
 import { identifyProcesses, isDying, type StartedProcess } from '../../platform/linux/proc/process-ref';
 import type { FileUser } from '../../platform/linux/proc/credentials';
@@ -239,7 +239,7 @@ export class FileServers {
       hostName: hostname(),
       kernelId: await this.home.files.kernel(),
       mounts: visibleMounts(readMounts('self')),
-      addresses: localAddresses(),
+      addresses: globalAddresses(),
     };
   }
 
@@ -921,12 +921,6 @@ function idOf({ token }: Pick<FileServerRecord, 'token'>): string {
 /** Derives the ID that names a sandbox and its server in socket addresses, without revealing the token. */
 export function sandboxIdFromToken(token: string): string {
   return createHash('sha256').update(token).digest('hex').slice(0, 16);
-}
-
-// Returns the addresses that other machines can reach, which programs may therefore pass to their peers.
-function localAddresses(): string[] {
-  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-  return all.filter(({ internal, scopeid = 0 }) => !internal && scopeid === 0).map(({ address }) => address);
 }
 
 // For an account in a directory service, the name of the home directory stands in for the user's name.
