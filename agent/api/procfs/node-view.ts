@@ -11,6 +11,7 @@ import {
   type ProcViewReply,
   type ProcViewRequest__Output,
 } from '../../../proto';
+import { detachedPrefix } from '../../../proto/detach';
 import type { RootAgentContext } from '../../root-context';
 import { processRelationsOf } from '../../migration/trees/process-relations';
 import { argumentBytesLimit, type MemoryFile } from '../../platform/native/proc-memory-reader';
@@ -29,6 +30,7 @@ import {
   readOwnerStamp,
   readViewOwner,
   readViewText,
+  VIEW_LINKS,
 } from '../../platform/linux/proc/view-files';
 import { RowDeltaEncoder } from './row-deltas';
 import { hasSingleOwner, includesPrivateFiles, isPrivateKind, RESTRICTED_KIND } from './access';
@@ -55,6 +57,8 @@ const MAX_TOTAL_FILE_BYTES = 8 << 20; // for one file name, summed over all proc
  * or for the end of its execve(2).
  */
 const MEMORY_FILES = ['environ', 'io', 'wchan'] as const;
+/** The other files whose length a user chooses, up to a path of 4 KiB. */
+const PATH_FILES: ReadonlySet<string> = new Set([...VIEW_LINKS, 'cgroup', 'cpuset']);
 const MAX_ACTIVE_SERIES = 8; // different sets of kinds with a delta encoder
 // A series ID is the agent's epoch plus a fraction: the series counter divided by this value.
 const MAX_SERIES_PER_RUN = 2 ** 20;
@@ -89,6 +93,8 @@ type MemoryFileTexts = Map<string, ReadonlyMap<number, string | undefined>>;
 interface RequestedFiles {
   readonly names: readonly string[];
   readonly restricted: boolean;
+  /** Each row's share of `MAX_TOTAL_FILE_BYTES`. A longer path is omitted, and a longer list of groups is cut. */
+  readonly maxBytes: number;
 }
 
 /** One node's processes, uptime and machine-wide files such as meminfo. */
@@ -119,17 +125,19 @@ export class ViewSource {
   async snapshot(kinds: readonly string[]): Promise<NodeView> {
     this.agent.table.refreshChanged();
     this.scheduleCacheExpiry();
+    const withThreads = kinds.includes('threads');
+    const visible = this.listing.visibleProcesses();
+    const rowCount = visible.reduce((sum, { stat }) => sum + (withThreads ? stat.threads : 1), 0);
     const requested: RequestedFiles = {
       // Each name costs a read per process, and the caller may have repeated a name.
       names: [...new Set(kinds)].filter((kind) => partNumberOf(kind) !== undefined),
       restricted: kinds.includes(RESTRICTED_KIND),
+      maxBytes: MAX_TOTAL_FILE_BYTES / rowCount,
     };
-    const withThreads = kinds.includes('threads');
     const previousCache = this.cache;
     this.cache = new Map();
     const rows: ViewRow[] = [];
     const uptimeMs = readUptimeMs();
-    const visible = this.listing.visibleProcesses();
     const timeSlice = new TimeSlice();
     for (let index = 0; index < visible.length; index += BATCH_SIZE) {
       const batch = visible.slice(index, index + BATCH_SIZE);
@@ -149,7 +157,7 @@ export class ViewSource {
         if (processRow === undefined) continue;
         rows.push(withoutStaleFiles(processRow, process.outerPid, stamps?.get(process.outerPid)));
         if (withThreads && process.stat.threads > 1)
-          await this.addThreadRows(rows, process, processRow, timeSlice);
+          await this.addThreadRows(rows, process, processRow, requested, timeSlice);
       }
     }
     const files = kinds.includes('machine') ? [...MACHINE_FILES, ...EXTRA_MACHINE_FILES] : MACHINE_FILES;
@@ -289,7 +297,7 @@ export class ViewSource {
   ): ViewRow | undefined {
     const { outerPid } = process;
     const stat = readViewText(outerPid, 'stat');
-    const cached = stat === undefined ? undefined : this.readCachedTexts(process, previous, texts);
+    const cached = stat === undefined ? undefined : this.readCachedTexts(process, requested, previous, texts);
     if (stat === undefined || cached === undefined) return undefined;
     const relations = this.relationsOf(process, uptimeMs);
     const { uid, gid } = cached;
@@ -301,7 +309,7 @@ export class ViewSource {
             names
               .map((name) => [
                 name,
-                texts.has(name) ? texts.get(name)?.get(outerPid) : readViewText(outerPid, name),
+                texts.has(name) ? texts.get(name)?.get(outerPid) : readWithinShare(outerPid, name, requested),
               ])
               .filter((entry): entry is [string, string] => entry[1] !== undefined),
           );
@@ -319,12 +327,13 @@ export class ViewSource {
 
   private readCachedTexts(
     { outerPid, schedstat, stat }: NodeProcess,
+    requested: RequestedFiles,
     previous: CachedProcess | undefined,
     texts: MemoryFileTexts,
   ): CachedProcess | undefined {
     const cmdlines = texts.get('cmdline');
     const isCacheValid = previous !== undefined && cmdlines?.has(outerPid) !== true;
-    const status = isCacheValid ? previous.status : readViewText(outerPid, 'status');
+    const status = isCacheValid ? previous.status : readWithinShare(outerPid, 'status', requested);
     if (status === undefined) return undefined;
     const cached = isCacheValid
       ? previous
@@ -344,13 +353,14 @@ export class ViewSource {
     rows: ViewRow[],
     process: NodeProcess,
     leader: ViewRow,
+    requested: RequestedFiles,
     timeSlice: TimeSlice,
   ): Promise<void> {
     const processRelations = this.relationsOf(process, readUptimeMs());
     for (const outerPid of listOtherThreads(process.outerPid)) {
       await timeSlice.yieldIfExpired();
       const stat = readViewText(process.outerPid, 'stat', outerPid);
-      const status = readViewText(process.outerPid, 'status', outerPid);
+      const status = readWithinShare(process.outerPid, 'status', requested, outerPid);
       if (stat === undefined || status === undefined) continue;
       const relations = {
         ...processRelations,
@@ -415,6 +425,25 @@ function isCacheFresh({ schedstat, stat }: NodeProcess, previous: CachedProcess 
     stat.threads === 1 &&
     stat.state !== 'R' &&
     performance.now() - previous.readMs < MAX_CACHE_AGE_MS
+  );
+}
+
+// A snapshot keeps the texts of all processes and threads on the heap, and a fork copies long paths and lists of
+// groups at no cost.
+function readWithinShare(
+  pid: number,
+  name: string,
+  { maxBytes }: RequestedFiles,
+  tid = pid,
+): string | undefined {
+  const text = readViewText(pid, name, tid);
+  if (text === undefined || text.length <= maxBytes) return text;
+  if (PATH_FILES.has(name)) return undefined;
+  const [groups = ''] = name === 'status' ? (/^Groups:.*/m.exec(text) ?? []) : [];
+  if (groups.length <= maxBytes) return text;
+  return detachedPrefix(
+    text.replace(groups, groups.slice(0, groups.lastIndexOf(' ', maxBytes) + 1)),
+    text.length,
   );
 }
 

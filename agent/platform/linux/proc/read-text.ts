@@ -4,6 +4,7 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
 import { refusal } from '../../../../proto/errors';
 import { mainThreadLimit, TooLargeForMainThread } from '../../daemon/worker-jobs';
+import { findSubstituteStatus, MAX_USUAL_STATUS_BYTES, substituteLongStatus } from './long-statuses';
 
 /** `names` decodes UTF-8 and escapes all other bytes, as in byte-text.ts. */
 type Encoding = 'latin1' | 'utf8' | 'names';
@@ -43,11 +44,15 @@ export function readProcFile(path: string, encoding: Encoding = 'latin1'): strin
  *
  * Never read a status file in another way. The first line has the name that the process chose, in which the
  * kernel escapes only newlines. JavaScript's `^` also matches after a carriage return, so the name could forge
- * a field such as `Groups`.
+ * a field such as `Groups`. A user can also make the file expensive to read (long-statuses.ts).
  */
 export function readStatusFile(directory: string): string {
+  const substitute = findSubstituteStatus(directory);
+  if (substitute !== undefined) return substitute;
   const path = `${directory}/status`;
   const text = readProcFile(path);
+  const shortened = text.length > MAX_USUAL_STATUS_BYTES ? substituteLongStatus(directory) : undefined;
+  if (shortened !== undefined) return shortened;
   // A long list of groups would push the capabilities and the seccomp mode out of the buffer.
   return (text.length < BUFFER_BYTES ? text : readLongProcFile(path)).replaceAll('\r', '?');
 }

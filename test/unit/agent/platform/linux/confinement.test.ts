@@ -1,9 +1,7 @@
 // Tests the decisions about confinement and identity that a lab cannot reach: security labels, the owners of
 // subordinate UIDs, and groups from a directory service.
-import {
-  findSubordinateOwner,
-  parseSubordinateRanges,
-} from '../../../../../agent/platform/linux/subordinate-ids';
+import { findSubordinateOwner } from '../../../../../agent/platform/linux/subordinate-ids';
+import { parseSubordinateRanges } from '../../../../../agent/platform/linux/subordinate-ranges';
 import { groupMismatchReason } from '../../../../../agent/platform/native/account-check';
 import { isConfiningLabel } from '../../../../../agent/platform/native/security-labels';
 

@@ -1,0 +1,67 @@
+// Protects the agent against /proc/PID/status files that a user has made expensive. With newgidmap(1), a process in
+// a user namespace can give itself 65,536 groups. The kernel then needs 16 ms to format the 450 KB of the status,
+// and every fork and thread inherits the groups. The agent reads the status of every process on the main thread.
+//
+// After one such read, the agent stops reading the statuses of that account's processes in other user namespaces
+// for a while, and uses a substitute. Processes of other accounts, and in the agent's namespace, are not affected.
+import { readlinkSync, statSync } from 'node:fs';
+import { rangeOf, rangesIn, SUBUID } from '../subordinate-ranges';
+
+/** A usual status has 1.5 KB. This limit leaves room for more than 500 groups. */
+export const MAX_USUAL_STATUS_BYTES = 8192;
+const SUBSTITUTION_MS = 60_000;
+const ALL_CAPABILITIES = '000001ffffffffff';
+
+/** By account, the monotonic time in ms until which the statuses are not read. */
+const substitutedUntilMs = new Map<number | string, number>();
+
+interface Owner {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+/** Returns the substitute if the status in a process's or thread's directory must not be read. */
+export function findSubstituteStatus(directory: string): string | undefined {
+  for (const [account, untilMs] of substitutedUntilMs)
+    if (untilMs < performance.now()) substitutedUntilMs.delete(account);
+  const owner = substitutedUntilMs.size === 0 ? undefined : ownerInOtherNamespace(directory);
+  return owner && substitutedUntilMs.has(accountOf(owner)) ? formatSubstitute(directory, owner) : undefined;
+}
+
+/** Records a status above `MAX_USUAL_STATUS_BYTES`. Returns the substitute, unless root has assigned the groups. */
+export function substituteLongStatus(directory: string): string | undefined {
+  const owner = ownerInOtherNamespace(directory);
+  if (owner === undefined) return undefined;
+  substitutedUntilMs.set(accountOf(owner), performance.now() + SUBSTITUTION_MS);
+  return formatSubstitute(directory, owner);
+}
+
+// The directory belongs to the effective IDs, even if the process is non-dumpable.
+function ownerInOtherNamespace(directory: string): Owner | undefined {
+  try {
+    if (readlinkSync(`${directory}/ns/user`) === readlinkSync('/proc/self/ns/user')) return undefined;
+    const owner = statSync(directory);
+    return owner.uid === 0 ? undefined : owner;
+  } catch {
+    return undefined; // the process has exited, or a rootless agent may not inspect the process
+  }
+}
+
+// All subordinate UIDs of a user count as one account.
+function accountOf({ uid }: Owner): number | string {
+  return rangeOf(uid, rangesIn(SUBUID))?.owner ?? uid;
+}
+
+// Every unknown field has the value that makes the agent refuse most: the process has all capabilities, and is
+// confined. Such a process neither migrates nor controls anything.
+function formatSubstitute(directory: string, { uid, gid }: Owner): string {
+  const [, pid = '0', tid = pid] = /(\d+)(?:\/task\/(\d+))?$/.exec(directory) ?? [];
+  const fields = {
+    ...{ Name: '?', Tgid: pid, Pid: tid, PPid: 0, TracerPid: 0 },
+    ...{ Uid: Array(4).fill(uid).join('\t'), Gid: Array(4).fill(gid).join('\t'), Groups: '', NSpid: tid },
+    ...{ CapPrm: ALL_CAPABILITIES, CapEff: ALL_CAPABILITIES, NoNewPrivs: 1, Seccomp: 2, Seccomp_filters: 2 },
+  };
+  return Object.entries(fields)
+    .map(([name, value]) => `${name}:\t${value}\n`)
+    .join('');
+}

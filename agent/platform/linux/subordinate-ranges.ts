@@ -1,0 +1,37 @@
+// Reads the ID ranges in /etc/subuid and /etc/subgid. subordinate-ids.ts resolves their owners.
+import { readFileSync, statSync } from 'node:fs';
+
+export const SUBUID = '/etc/subuid';
+export const SUBGID = '/etc/subgid';
+
+/** A line of subuid(5). `owner` is a user name or a UID. */
+export interface SubordinateRange {
+  readonly owner: string;
+  readonly first: number;
+  readonly count: number;
+}
+
+const cache = new Map<string, { readonly changedMs: number; readonly ranges: readonly SubordinateRange[] }>();
+
+/** Parses the text of subuid(5), and skips malformed lines. Pure. */
+export function parseSubordinateRanges(text: string): SubordinateRange[] {
+  return [...text.matchAll(/^([^:\n#]+):(\d+):(\d+)[ \t]*$/gm)].map(([, owner = '', first, count]) => ({
+    owner,
+    first: Number(first),
+    count: Number(count),
+  }));
+}
+
+export function rangeOf(id: number, ranges: readonly SubordinateRange[]): SubordinateRange | undefined {
+  return ranges.find(({ first, count }) => id >= first && id - first < count);
+}
+
+/** Returns the ranges of a file, which is cached until it changes. */
+export function rangesIn(file: string): readonly SubordinateRange[] {
+  const changedMs = statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  const cached = cache.get(file);
+  if (cached?.changedMs === changedMs) return cached.ranges;
+  const ranges = changedMs === 0 ? [] : parseSubordinateRanges(readFileSync(file, 'utf8'));
+  cache.set(file, { changedMs, ranges });
+  return ranges;
+}
