@@ -175,7 +175,7 @@ test.each([
 
 test('no other module of the agent reads an entry that waits for execve', () => {
   const entry = String.raw`/proc/\$\{.*/(stat|io|auxv|syscall|personality)${'`'}`;
-  const pattern = String.raw`read\w*\(.*(${entry})|readlink(Sync)?\(.(/proc/\$|\$\{folder)`;
+  const pattern = String.raw`read\w*\(.*(${entry})|readlink(Sync)?\(.(/proc/)?\$`;
   const found = execFileSync('grep', ['-rlE', pattern, 'agent'], { cwd: join(__dirname, '../..') });
   expect(String(found)).toBe('agent/platform/linux/proc/exec-locked-entries.ts\n');
 });

@@ -4,7 +4,7 @@
 //
 // After one such read, the agent stops reading the statuses of that account's processes in other user namespaces
 // for a while, and uses a substitute. Processes of other accounts, and in the agent's namespace, are not affected.
-import { readlinkSync, statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { rangeOf, rangesIn, SUBUID } from '../subordinate-ranges';
 
 /** A usual status has 1.5 KB. This limit leaves room for more than 500 groups. */
@@ -39,11 +39,12 @@ export function substituteLongStatus(directory: string): string | undefined {
 // The directory belongs to the effective IDs, even if the process is non-dumpable.
 function ownerInOtherNamespace(directory: string): Owner | undefined {
   try {
-    if (readlinkSync(`${directory}/ns/user`) === readlinkSync('/proc/self/ns/user')) return undefined;
+    // The link ns/user would wait for an execve. Only root can give a new namespace the agent's own map.
+    if (readFileSync(`${directory}/uid_map`).equals(readFileSync('/proc/self/uid_map'))) return undefined;
     const owner = statSync(directory);
     return owner.uid === 0 ? undefined : owner;
   } catch {
-    return undefined; // the process has exited, or a rootless agent may not inspect the process
+    return undefined; // the process has exited
   }
 }
 
