@@ -46,6 +46,7 @@ import { NativeSockets } from './platform/native/native-sockets';
 import { loadInterfaceList } from './platform/linux/local-addresses';
 import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
 import { loadCertificateFilter } from './platform/native/certificate-filter';
+import { startLingerBreaker } from './platform/native/linger-breaker';
 import { Dispatcher, endpointDirectory } from './platform/native/dispatcher';
 import { DialingHelpers } from './cluster/rpc/data-route';
 import { resolveAddress } from './cluster/rpc/numeric-address';
@@ -160,6 +161,7 @@ export async function startRootAgent(
 ): Promise<() => Promise<void>> {
   loadCertificateFilter(nativeDirectory); // before the first TLS context
   loadInterfaceList(nativeDirectory);
+  startLingerBreaker(nativeDirectory);
   const node = await openNode(liveConfig.config, nativeDirectory);
   const components = buildComponents(node);
   const reservedPids = await recover(components);

@@ -10,6 +10,8 @@
  *
  * The addon links no OpenSSL library. It uses the one that Node.js has loaded.
  */
+#include "lib/node-api.h"
+
 #include <openssl/ssl.h>
 #include <stdbool.h>
 #include <string.h>
@@ -59,7 +61,6 @@ static void filter_context(void *context, void *value, CRYPTO_EX_DATA *data, int
 
 /* The entry point of a Node-API addon. The filter applies to every TLS context that the process creates
  * later. */
-void *napi_register_module_v1(void *environment, void *exports);
 void *napi_register_module_v1(void *environment, void *exports) {
     (void)environment;
     CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL_CTX, 0, NULL, filter_context, NULL, NULL);

@@ -6,6 +6,8 @@
  * lock indefinitely, by passing a stalled page to an ioctl such as SIOCGIFCONF. The call therefore runs in a
  * thread of this addon. A worker thread of Node.js would cost 10 MB.
  */
+#include "lib/node-api.h"
+
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <net/if.h>
@@ -15,14 +17,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
-
-/* The part of Node-API that the addon uses. Node.js packages do not always include the headers. */
-typedef void *callback(void *environment, void *call);
-int napi_create_function(void *environment, const char *name, size_t length, callback *function, void *data,
-                         void **result);
-int napi_create_string_utf8(void *environment, const char *text, size_t length, void **result);
-void *napi_register_module_v1(void *environment, void *exports);
-static const size_t AUTO_LENGTH = (size_t)-1;
 
 /* A listing normally takes less than a millisecond. */
 static const long WAIT_NS = 100000000, NS_PER_S = 1000000000;
@@ -101,7 +95,7 @@ static void *list_addresses(void *environment, void *call) {
     (void)call;
     pthread_mutex_lock(&mutex);
     if (!is_requested) refresh_listing();
-    if (latest != NULL) napi_create_string_utf8(environment, latest, AUTO_LENGTH, &result);
+    if (latest != NULL) napi_create_string_utf8(environment, latest, NAPI_AUTO_LENGTH, &result);
     pthread_mutex_unlock(&mutex);
     return result;
 }

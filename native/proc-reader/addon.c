@@ -10,6 +10,8 @@
  *
  * Only the agent's main thread may use the addon. See agent/platform/linux/proc/guarded-read.ts.
  */
+#include "lib/node-api.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/futex.h>
@@ -24,19 +26,6 @@
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
-
-/* The parts of Node-API that the addon uses. The ABI is stable, so the build needs no headers of Node.js. */
-typedef void *napi_env, *napi_value;
-int napi_get_cb_info(napi_env, void *call, size_t *count, napi_value *arguments, napi_value *self,
-                     void **data);
-int napi_get_value_uint32(napi_env, napi_value, uint32_t *);
-int napi_get_value_bool(napi_env, napi_value, bool *);
-int napi_get_value_string_utf8(napi_env, napi_value, char *text, size_t capacity, size_t *length);
-int napi_get_buffer_info(napi_env, napi_value, void **data, size_t *length);
-int napi_create_int32(napi_env, int32_t, napi_value *);
-int napi_create_function(napi_env, const char *name, size_t length, napi_value (*)(napi_env, void *),
-                         void *data, napi_value *);
-napi_value napi_register_module_v1(napi_env, napi_value exports);
 
 enum {
     KEY_LIMIT = 2 << 22, /* the PIDs of two namespaces */
@@ -205,6 +194,6 @@ static napi_value exported_read(napi_env environment, void *call) {
 
 /* The entry point of a Node-API addon. The module's export is the function itself. */
 napi_value napi_register_module_v1(napi_env environment, napi_value exports) {
-    napi_create_function(environment, "read", strlen("read"), exported_read, NULL, &exports);
+    napi_create_function(environment, "read", NAPI_AUTO_LENGTH, exported_read, NULL, &exports);
     return exports;
 }
