@@ -11,6 +11,7 @@ import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { textOf } from '../../../../proto/byte-text';
+import { accountOf } from '../subordinate-ranges';
 import { attempt, readProcFile, readStatusFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
@@ -203,9 +204,10 @@ function awaitExec({ stalls, onStall }: Addon, { key, directory }: Target, retry
   };
   const [, realUid = 0] = /^Uid:\t(\d+)/m.exec(attempt(() => readStatusFile(directory)) ?? '') ?? [];
   const [uid, startMs] = [Number(realUid), performance.now()];
-  const isDone = retryUntil(startMs + stalls.allowedWaitMs(key, uid, startMs));
+  const account = accountOf(uid);
+  const isDone = retryUntil(startMs + stalls.allowedWaitMs(key, account, startMs));
   const endMs = performance.now();
-  stalls.charge(uid, endMs - startMs, endMs);
+  stalls.charge(account, endMs - startMs, endMs);
   if (isDone) return true;
   if (stalls.findRecent(uid, endMs) === undefined) onStall(key % PID_LIMIT);
   stalls.markStalled(key, uid, endMs);

@@ -5,7 +5,7 @@
 // After one such read, the agent stops reading the statuses of that account's processes in other user namespaces
 // for a while, and uses a substitute. Processes of other accounts, and in the agent's namespace, are not affected.
 import { readFileSync, statSync } from 'node:fs';
-import { rangeOf, rangesIn, SUBUID } from '../subordinate-ranges';
+import { accountOf, type Account } from '../subordinate-ranges';
 
 /** A usual status has 1.5 KB. This limit leaves room for more than 500 groups. */
 export const MAX_USUAL_STATUS_BYTES = 8192;
@@ -13,7 +13,7 @@ const SUBSTITUTION_MS = 60_000;
 const ALL_CAPABILITIES = '000001ffffffffff';
 
 /** By account, the monotonic time in ms until which the statuses are not read. */
-const substitutedUntilMs = new Map<number | string, number>();
+const substitutedUntilMs = new Map<Account, number>();
 
 interface Owner {
   readonly uid: number;
@@ -25,14 +25,14 @@ export function findSubstituteStatus(directory: string): string | undefined {
   for (const [account, untilMs] of substitutedUntilMs)
     if (untilMs < performance.now()) substitutedUntilMs.delete(account);
   const owner = substitutedUntilMs.size === 0 ? undefined : ownerInOtherNamespace(directory);
-  return owner && substitutedUntilMs.has(accountOf(owner)) ? formatSubstitute(directory, owner) : undefined;
+  return owner && substitutedUntilMs.has(accountOf(owner.uid)) ? formatSubstitute(directory, owner) : undefined;
 }
 
 /** Records a status above `MAX_USUAL_STATUS_BYTES`. Returns the substitute, unless root has assigned the groups. */
 export function substituteLongStatus(directory: string): string | undefined {
   const owner = ownerInOtherNamespace(directory);
   if (owner === undefined) return undefined;
-  substitutedUntilMs.set(accountOf(owner), performance.now() + SUBSTITUTION_MS);
+  substitutedUntilMs.set(accountOf(owner.uid), performance.now() + SUBSTITUTION_MS);
   return formatSubstitute(directory, owner);
 }
 
@@ -46,11 +46,6 @@ function ownerInOtherNamespace(directory: string): Owner | undefined {
   } catch {
     return undefined; // the process has exited
   }
-}
-
-// All subordinate UIDs of a user count as one account.
-function accountOf({ uid }: Owner): number | string {
-  return rangeOf(uid, rangesIn(SUBUID))?.owner ?? uid;
 }
 
 // Every unknown field has the value that makes the agent refuse most: the process has all capabilities, and is

@@ -1,5 +1,6 @@
 // Decides how long the agent's main thread waits for a process that is inside execve(2), and remembers the
 // processes for which the wait has failed. See exec-locked-entries.ts. A `key` identifies a process. All times are monotonic milliseconds.
+import type { Account } from '../subordinate-ranges';
 
 /** An ordinary execve takes about a millisecond, but much longer on an overloaded machine. */
 export const MAX_WAIT_MS = 2000;
@@ -12,25 +13,25 @@ const RETENTION_MS = 15_000;
 
 export class StallTracker {
   private readonly stalls = new Map<number, { readonly uid: number; readonly atMs: number }>();
-  /** For each user, the time at which the bucket is full again. */
-  private readonly fullAtMs = new Map<number, number>();
+  /** For each account, the time at which the bucket is full again. */
+  private readonly fullAtMs = new Map<Account, number>();
   private prunedAtMs = 0;
 
   /** `isBlocked` returns whether an abandoned read of a process is still waiting. */
   constructor(private readonly isBlocked: (key: number) => boolean) {}
 
-  /** Returns how long to wait for a process of user `uid`. There is only one wait for each stall. */
-  allowedWaitMs(key: number, uid: number, nowMs: number): number {
+  /** Returns how long to wait for a process of `account`. There is only one wait for each stall. */
+  allowedWaitMs(key: number, account: Account, nowMs: number): number {
     this.prune(nowMs);
     if (this.stalls.has(key)) return 0;
-    const spentMs = Math.max(0, (this.fullAtMs.get(uid) ?? 0) - nowMs) * REFILL_SHARE;
+    const spentMs = Math.max(0, (this.fullAtMs.get(account) ?? 0) - nowMs) * REFILL_SHARE;
     return Math.max(0, Math.min(MAX_WAIT_MS, BURST_MS - spentMs));
   }
 
-  /** Charges a wait that has just ended to the user. */
-  charge(uid: number, waitedMs: number, nowMs: number): void {
+  /** Charges a wait that has just ended to the account. */
+  charge(account: Account, waitedMs: number, nowMs: number): void {
     const startMs = nowMs - waitedMs;
-    this.fullAtMs.set(uid, Math.max(this.fullAtMs.get(uid) ?? 0, startMs) + waitedMs / REFILL_SHARE);
+    this.fullAtMs.set(account, Math.max(this.fullAtMs.get(account) ?? 0, startMs) + waitedMs / REFILL_SHARE);
   }
 
   markStalled(key: number, uid: number, nowMs: number): void {
@@ -50,6 +51,6 @@ export class StallTracker {
     this.prunedAtMs = nowMs;
     for (const [key, { atMs }] of this.stalls)
       if (nowMs - atMs > RETENTION_MS && !this.isBlocked(key)) this.stalls.delete(key);
-    for (const [uid, fullAtMs] of this.fullAtMs) if (fullAtMs < nowMs) this.fullAtMs.delete(uid);
+    for (const [account, fullAtMs] of this.fullAtMs) if (fullAtMs < nowMs) this.fullAtMs.delete(account);
   }
 }
