@@ -246,7 +246,7 @@ export class ProcessTable {
   private readOne(outerPid: number): NodeProcess | undefined {
     const schedstat = this.schedstats.read(outerPid) ?? '';
     const stat = readStat(outerPid);
-    const facts = stat && this.factsOf(outerPid, stat, this.factsByPid.get(outerPid));
+    const facts = stat && this.factsOf(outerPid, stat);
     if (stat === undefined || facts === undefined) return void this.remove(outerPid);
     const old = this.processes.get(outerPid);
     const { startTicks } = old?.stat ?? stat;
@@ -269,15 +269,20 @@ export class ProcessTable {
     return entry;
   }
 
-  private factsOf(outerPid: number, stat: ProcStat, old: ProcessFacts | undefined): ProcessFacts | undefined {
-    const nowMs = performance.now();
-    const isSame = old?.startTicks === stat.startTicks && old.comm === stat.comm && old.kind !== 'deputy';
+  private cachedFactsOf(outerPid: number, { startTicks }: ProcStat): ProcessFacts | undefined {
+    const facts = this.factsByPid.get(outerPid);
+    return facts?.startTicks === startTicks ? facts : undefined;
+  }
+
+  private factsOf(outerPid: number, stat: ProcStat): ProcessFacts | undefined {
+    const [old, nowMs] = [this.cachedFactsOf(outerPid, stat), performance.now()];
+    const isSame = old !== undefined && old.comm === stat.comm && old.kind !== 'deputy';
     if (isSame && nowMs - old.sinceMs > RECHECK_PERIOD_MS) return old;
     const status = readStatus(outerPid);
     if (status === undefined) return undefined;
     const identity = unlessStalled(() => this.identify(outerPid, stat));
     // A stalled guest must not pass for a local process.
-    if (identity === undefined) return old?.startTicks === stat.startTicks ? old : undefined;
+    if (identity === undefined) return old;
     const { inGuest, kind } = identity;
     const pid = inGuest ? (status.nsPids[1] ?? outerPid) : localPid(this.node, outerPid);
     return {

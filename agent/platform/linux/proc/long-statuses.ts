@@ -25,7 +25,9 @@ export function findSubstituteStatus(directory: string): string | undefined {
   for (const [account, untilMs] of substitutedUntilMs)
     if (untilMs < performance.now()) substitutedUntilMs.delete(account);
   const owner = substitutedUntilMs.size === 0 ? undefined : ownerInOtherNamespace(directory);
-  return owner && substitutedUntilMs.has(accountOf(owner.uid)) ? formatSubstitute(directory, owner) : undefined;
+  return owner && substitutedUntilMs.has(accountOf(owner.uid))
+    ? formatSubstitute(directory, owner)
+    : undefined;
 }
 
 /** Records a status above `MAX_USUAL_STATUS_BYTES`. Returns the substitute, unless root has assigned the groups. */
