@@ -2,9 +2,12 @@
 // reads them at each start, so large records would crash the agent again after every restart.
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { checkpointJob } from '../../agent/checkpoint/jobs/checkpoint-job';
 import { listWrittenFilesOfJobs } from '../../agent/checkpoint/jobs/file-rollback';
 import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
+import { Jobs } from '../../agent/checkpoint/jobs/jobs';
+import { eventually } from '../helpers/eventually';
 import { scratchDirectory } from '../helpers/migration';
 
 const FILES = Array.from({ length: 256 }, (_, inode) => ({
@@ -71,6 +74,33 @@ test("keeps only the restarted job's own paths from the file lists of other jobs
   const shared = FILES[7]?.path ?? '';
   const found = await listWrittenFilesOfJobs(store, records, new Set([shared, '/private']));
   expect([found.length, found[0] === shared]).toEqual([1, true]);
+});
+
+test('reads the checkpoints of one job per user at a time when the agent starts', async () => {
+  const store = new JobStore(join(scratch.path, 'jobs'));
+  for (const [index, uid] of [1000, 1000, 1000, 1001].entries())
+    await store.write({ ...RECORD, id: `job${index}`, pid: RECORD.pid + index, uid, diedByMs: 1 });
+  const finish: ((bytes: number) => void)[] = [];
+  const prune = jest
+    .spyOn(JobStore.prototype, 'pruneCheckpoints')
+    .mockImplementation(() => new Promise((resolve) => finish.push(resolve)));
+  const agent = {
+    config: { paths: { lib: scratch.path }, survive: { interval: 'auto' } },
+    remoteTrees: { findByProcess: jest.fn() },
+    peers: { self: { id: 1 }, name: () => 'n1' },
+    ...{ fileServers: {}, departureImages: {} },
+  };
+  const users = (): number[] => prune.mock.calls.map(([{ uid }]) => uid).sort();
+  expect(new Jobs(agent as never, { restarts: {} } as never)).toBeDefined();
+  await setImmediate();
+  expect(users()).toEqual([1000, 1001]);
+  for (const resolve of finish) resolve(0);
+  const later = await eventually(
+    () => Promise.resolve(users()),
+    ({ length }) => length > 2,
+  );
+  expect(later).toEqual([1000, 1000, 1001]);
+  prune.mockRestore();
 });
 
 test('keeps a list of appended files exactly as long as its checkpoint', async () => {

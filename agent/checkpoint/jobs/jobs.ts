@@ -214,7 +214,9 @@ export class Jobs {
     agent.remoteTrees.hasJobCheckpoint = (pid) => (this.jobs.get(pid)?.lastCheckpointMs ?? 0) > 0;
     // Load the jobs now, because a tree can be found lost as soon as the agent reconnects to the remote
     // nodes.
-    for (const record of this.store.readAll()) this.adoptRecord(record);
+    const records = this.store.readAll();
+    for (const record of records) this.adoptRecord(record);
+    this.readCheckpointsOf(records);
   }
 
   private onTreeLost(tree: RemoteTree, reason: string): void {
@@ -265,9 +267,20 @@ export class Jobs {
     const hasRebooted = record.bootId !== this.bootId;
     if (job !== undefined && hasRebooted) this.recordDeathTime(job);
     if (job !== undefined && (hasRebooted || this.isRestored(job))) markPending(job);
-    this.refreshCheckpointInfo(record).catch((error: unknown) =>
-      this.agent.log.error({ error: String(error), pid: record.pid }, "cannot read a job's checkpoints"),
-    );
+  }
+
+  // Reads one job per user at a time. A user chooses the number of jobs, and the size of their manifests and file
+  // lists, which together can exceed the heap of every new agent.
+  private readCheckpointsOf(records: readonly JobRecord[]): void {
+    const lastReads = new Map<number, Promise<void>>();
+    for (const record of records) {
+      const read = (lastReads.get(record.uid) ?? Promise.resolve())
+        .then(() => this.refreshCheckpointInfo(record))
+        .catch((error: unknown) =>
+          this.agent.log.error({ error: String(error), pid: record.pid }, "cannot read a job's checkpoints"),
+        );
+      lastReads.set(record.uid, read);
+    }
   }
 
   // Records the time of the first boot after the job's death. The restart may be delayed past another reboot,
