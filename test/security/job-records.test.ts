@@ -86,7 +86,7 @@ test('reads the checkpoints of one job per user at a time when the agent starts'
     .mockImplementation(() => new Promise((resolve) => finish.push(resolve)));
   const agent = {
     config: { paths: { lib: scratch.path }, survive: { interval: 'auto' } },
-    remoteTrees: { findByProcess: jest.fn() },
+    remoteTrees: { findByProcess: jest.fn(), hasJobCheckpoint: (_pid: number) => false },
     peers: { self: { id: 1 }, name: () => 'n1' },
     ...{ fileServers: {}, departureImages: {} },
   };
@@ -94,6 +94,7 @@ test('reads the checkpoints of one job per user at a time when the agent starts'
   expect(new Jobs(agent as never, { restarts: {} } as never)).toBeDefined();
   await setImmediate();
   expect(users()).toEqual([1000, 1001]);
+  expect(agent.remoteTrees.hasJobCheckpoint(RECORD.pid + 2)).toBe(true); // although its turn has not come
   for (const resolve of finish) resolve(0);
   const later = await eventually(
     () => Promise.resolve(users()),

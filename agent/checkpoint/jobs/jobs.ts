@@ -170,6 +170,8 @@ function markPending(job: Job): void {
 
 export class Jobs {
   private readonly jobs = new Map<number, Job>();
+  /** The stored jobs whose checkpoints this agent has not read yet. Such a job must not pass for one without any. */
+  private readonly unreadPids = new Set<number>();
   private readonly store: JobStore;
   private readonly uptimeHistory: UptimeHistory;
   private readonly bootId = readBootId();
@@ -211,7 +213,8 @@ export class Jobs {
     agent.remoteTrees.beforeLoss = (tree, reason) => this.onTreeLost(tree, reason);
     agent.remoteTrees.onLostAtHome = (pids, reason, needsDecision) =>
       void this.markAllLost(pids, agent.peers.self.id, reason, needsDecision);
-    agent.remoteTrees.hasJobCheckpoint = (pid) => (this.jobs.get(pid)?.lastCheckpointMs ?? 0) > 0;
+    agent.remoteTrees.hasJobCheckpoint = (pid) =>
+      this.unreadPids.has(pid) || (this.jobs.get(pid)?.lastCheckpointMs ?? 0) > 0;
     // Load the jobs now, because a tree can be found lost as soon as the agent reconnects to the remote
     // nodes.
     const records = this.store.readAll();
@@ -274,11 +277,13 @@ export class Jobs {
   private readCheckpointsOf(records: readonly JobRecord[]): void {
     const lastReads = new Map<number, Promise<void>>();
     for (const record of records) {
+      this.unreadPids.add(record.pid);
       const read = (lastReads.get(record.uid) ?? Promise.resolve())
         .then(() => this.refreshCheckpointInfo(record))
         .catch((error: unknown) =>
           this.agent.log.error({ error: String(error), pid: record.pid }, "cannot read a job's checkpoints"),
-        );
+        )
+        .then(() => void this.unreadPids.delete(record.pid));
       lastReads.set(record.uid, read);
     }
   }
@@ -449,7 +454,7 @@ export class Jobs {
   // outcome of a dump must be known too, because a dump can damage the job.
   private async detectExit(job: Job): Promise<void> {
     const { pid } = job.record;
-    if (this.deps.frozenTrees.containsProcess({ pid, outerPid: pid })) return;
+    if (this.unreadPids.has(pid) || this.deps.frozenTrees.containsProcess({ pid, outerPid: pid })) return;
     const isAlive = this.isProcessAlive(job);
     const hasExited = !isAlive && job.wasMissing && job.state !== 'checkpointing';
     job.wasMissing = !isAlive;
