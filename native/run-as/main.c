@@ -16,6 +16,7 @@
 #include "lib/launch-spec.h"
 #include "lib/linux-calls.h"
 #include "lib/text-files.h"
+#include "run-as/agent-sockets.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -50,6 +51,7 @@ int main(int argc, char **argv) {
     program_name = "krg-run-as";
     if (argc < 3) die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
     const RunAs *request = decode_request(argv[1]);
+    for (int fd = STDOUT_FILENO; fd < FIRST_UNUSED_FD; fd++) disable_fd_passing_to_parent(fd);
     enter_cgroup(request);
     ignore_signals(0);
     join_new_keyring();

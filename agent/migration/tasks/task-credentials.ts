@@ -128,9 +128,13 @@ function whyTaskNotIdle(start: TaskIdentity): Refusal | undefined {
   );
 }
 
-// A task arrives without credentials if its home node has a rootless agent. Such an agent could claim any
-// credentials, so the task gets only a user ID and a group ID. Throws if the credentials are malformed.
-function runAsRequestOf({ uid, gid, credentials }: TaskIdentity): RunAs {
+/**
+ * Returns the request for krg-run-as. Throws if the credentials are malformed.
+ *
+ * A task arrives without credentials if its home node has a rootless agent. Such an agent could claim any
+ * credentials, so the task gets only a user ID and a group ID.
+ */
+export function runAsRequestOf({ uid, gid, credentials }: TaskIdentity): RunAs {
   if (credentials.length > 0) return decodeControl('RunAs', credentials);
   const [none, all] = [toBits64(0n), toBits64(2n ** 64n - 1n)];
   return {
