@@ -1,5 +1,5 @@
 // Writes this machine's hardware and software inventory to stdout as JSON. The agent (inventory.ts) runs this
-// script as a separate process. A root agent runs the script as the user nobody, because the
+// script as a separate process. A root agent runs the script without privileges, because the
 // systeminformation package starts about a dozen of the distribution's programs.
 import { totalmem } from 'node:os';
 import { blockDevices, cpu, graphics, networkInterfaces, osInfo, system } from 'systeminformation';

@@ -11,9 +11,11 @@ import type { Peers } from '../../cluster/rpc/peers';
 const CACHE_TTL_MS = 600_000;
 const GATHER_TIMEOUT_MS = 30_000; // takes about 1 s on an idle machine
 const INVENTORY_RPC_TIMEOUT_MS = 10_000; // a late result is still cached for the next request
+// Distributions leave this UID unassigned. Any other process with the child's UID could take over the child's pipes,
+// and block the agent by holding a pipe's lock with splice(2). Many services run as the user nobody.
+const INVENTORY_UID = '65527';
 
-// The schemas validate the output of inventory-main.ts, which other processes of the user nobody could have
-// written to.
+// The schemas validate the output of inventory-main.ts, which comes from the distribution's programs.
 const shortText = v.pipe(v.string(), v.maxLength(200));
 const nonNegativeInteger = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const boundedArray = <Item extends v.GenericSchema>(item: Item): v.GenericSchema<v.InferOutput<Item>[]> =>
@@ -77,9 +79,8 @@ export class Inventory {
 async function gatherInventory(): Promise<InventoryMessage> {
   const command = [process.execPath, join(__dirname, 'inventory-main.js')];
   const [program = '', ...args] =
-    process.getuid?.() === 0 ? [...dropPrivilegesPrefix(), ...command] : command;
-  // Any other process of the user nobody can stop the child with SIGSTOP, and only SIGKILL ends a stopped
-  // process.
+    process.getuid?.() === 0 ? [...dropPrivilegesPrefix(INVENTORY_UID), ...command] : command;
+  // Only SIGKILL ends a stopped process.
   const { stdout } = await execFile(program, args, { timeout: GATHER_TIMEOUT_MS, killSignal: 'SIGKILL' });
   return v.parse(inventorySchema, JSON.parse(stdout));
 }

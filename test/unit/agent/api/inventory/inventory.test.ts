@@ -1,5 +1,4 @@
-// Tests the timeout of the child process that gathers a node's hardware inventory. The child runs as the user
-// nobody, so any other process of that user can stop the child with SIGSTOP.
+// Tests the timeout of the child process that gathers a node's hardware inventory.
 import { Inventory } from '../../../../../agent/api/inventory/inventory';
 import type { Peers } from '../../../../../agent/cluster/rpc/peers';
 import type * as Processes from '../../../../../agent/platform/linux/child-process';
