@@ -12,6 +12,7 @@ import type { Cgroups } from './platform/linux/cgroups';
 import type { CriuFeatures } from './platform/criu/features';
 import type { CriuHealth } from './platform/criu/health';
 import type { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
+import type { KillRelay } from './platform/native/kill-relay';
 import type { SupervisedNamespace } from './platform/linux/guest-namespace';
 import type { RemoteTrees } from './migration/trees/remote-trees';
 import type { ClusterContext } from './cluster/membership/cluster-context';
@@ -34,6 +35,7 @@ export interface AgentContext extends ClusterContext {
   readonly idlePriority: IdlePriority;
   readonly pidCursor: PidCursor;
   readonly guestNamespace: SupervisedNamespace;
+  readonly killRelay: KillRelay;
   readonly sleepTimes: SleepTimes;
   /** Accesses users' files through the helper krg-user-files, so that the agent never blocks. */
   readonly files: UserFiles;

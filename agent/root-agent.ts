@@ -9,6 +9,7 @@ import { isIPv6, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { localRange } from '../proto';
 import { mayRunOn } from '../proto/node-sets';
+import { GuestKills } from './api/processes/guest-kills';
 import { Signals } from './api/processes/signals';
 import type { RootAgentContext } from './root-context';
 import { ProcessWaits } from './api/processes/waits';
@@ -58,6 +59,7 @@ import { drainIfSystemStops, watchLogind } from './scheduling/drain/system-event
 import { PostcopyServer } from './migration/source/postcopy-server';
 import { FrozenTrees } from './migration/source/frozen-trees';
 import { InDoubtResolver } from './migration/recovery/in-doubt-resolver';
+import { KillRelay, killRelayEnvironment } from './platform/native/kill-relay';
 import { SupervisedNamespace } from './platform/linux/guest-namespace';
 import { IdlePriority } from './platform/linux/idle-priority';
 import { Workstation } from './scheduling/workstation/workstation';
@@ -195,17 +197,24 @@ async function openNode(config: Config, nativeDirectory: string) {
   // keep the PIDs of checkpointed jobs free
   pidCursor.avoid(openJobStore(config.paths).neededPids(readBootId()));
   setProgramStarter(new Spawner(nativeDirectory, undefined, member.log).start);
-  const guestNamespace = await SupervisedNamespace.open(config.paths.run, nativeDirectory, config.node.id);
+  const nativeSockets = new NativeSockets(nativeDirectory, config.paths.state, member.log);
+  const guestNamespace = await SupervisedNamespace.open(
+    config.paths.run,
+    nativeDirectory,
+    config.node.id,
+    (id) => killRelayEnvironment(nativeSockets, id),
+  );
   const table = new ProcessTable(nativeDirectory, config.node.id);
   table.setGuestNamespace(guestNamespace.pidNamespace);
   const cgroups = new Cgroups();
   return {
     ...member,
     nativeDirectory,
-    nativeSockets: new NativeSockets(nativeDirectory, config.paths.state, member.log),
+    nativeSockets,
     dialingHelpers: new DialingHelpers(member.peers),
     pidCursor,
     guestNamespace,
+    killRelay: new KillRelay(nativeSockets, guestNamespace, config.node.id),
     table,
     cgroups,
     idlePriority: new IdlePriority(cgroups.idleRoot),
@@ -455,6 +464,7 @@ function closeComponents({ agent, accounting, runServer, postcopyClient, postcop
     agent.fileServers,
     postcopyClient,
     postcopyServer,
+    agent.killRelay,
     agent.nativeSockets,
   ])
     part.close();
@@ -552,6 +562,8 @@ async function serve(
     jobs,
     netboot,
   };
+  // Before the first tree arrives, which would otherwise get no filter.
+  await agent.killRelay.start(new GuestKills(agent, services.signals, components.callers).handle);
   const clusterProcfs = new ClusterProcfs(agent, components.listing, components.callers);
   const peerServer = await servePeers(
     { ...components, ...services, viewSource: clusterProcfs.source, roster: membership.exchange },
@@ -721,7 +733,7 @@ function periodicWork(
     { intervalMs: 1000, work: () => queue.exchange.exchangeReports() },
     { intervalMs: 1000, work: () => queue.adoptArrivals(), isActive: () => agent.guests.all().length > 0 },
     { intervalMs: 250, work: () => queue.measure(), isActive: () => queue.hasJobs },
-    { intervalMs: 2000, work: () => superviseGuestNamespace(agent) },
+    { intervalMs: 2000, work: () => superviseGuestNamespace(agent).then(() => agent.killRelay.reconnect()) },
     {
       intervalMs: 1000,
       work: () => agent.departureImages.removeUnused(agent.remoteTrees),

@@ -1,7 +1,8 @@
 /*
- * krg-confinement landlock|all TID...: detects the confinement of a process that /proc does not show. The
- * agent (krgd) runs this helper as root, with thread IDs of one process. `all` also checks that each thread's
- * only seccomp filter is krgrun's. The exit status is an `enum verdict`.
+ * krg-confinement landlock|all|guest TID...: detects the confinement of a process that /proc does not show.
+ * The agent (krgd) runs this helper as root, with thread IDs of one process. `all` also checks that each
+ * thread's only seccomp filter is krgrun's. `guest` is like `all`, but skips the oldest filter, which the
+ * shim has installed (lib/kill-filter.h). The exit status is an `enum verdict`.
  *
  * krg-confinement cgroup PATH AGENT_PATH: detects BPF programs that apply to a cgroup but not to the agent's.
  *
@@ -53,7 +54,7 @@ enum {
     SYSCALL_INSTRUCTION = 0x050f,
 };
 
-static bool has_timed_out;
+static bool has_timed_out, has_kill_filter;
 
 static void interrupt_wait(int signal_number) {
     (void)signal_number;
@@ -185,7 +186,7 @@ static enum verdict try_thread(pid_t tid, pid_t outsider, bool checks_filter) {
     ptrace(PTRACE_SETOPTIONS, tid, 0, PTRACE_O_TRACESYSGOOD | PTRACE_O_SUSPEND_SECCOMP);
     enum verdict verdict = VERDICT_UNKNOWN;
     if (intercepted_signal(status) == 0) verdict = probe_landlock(tid, outsider, &status);
-    if (verdict == VERDICT_FREE && checks_filter && !has_only_krgrun_filter(tid))
+    if (verdict == VERDICT_FREE && checks_filter && !has_only_krgrun_filter(tid, has_kill_filter))
         verdict = VERDICT_FOREIGN_FILTER;
     ptrace(PTRACE_DETACH, tid, 0, intercepted_signal(status));
     return verdict;
@@ -212,16 +213,17 @@ int main(int argc, char **argv) {
     if (argc == 4 && strcmp(argv[1], "cgroup") == 0)
         return has_added_cgroup_program(argv[2], argv[3], VERDICT_UNKNOWN) ? VERDICT_CGROUP_PROGRAM
                                                                            : VERDICT_FREE;
-    if (argc < 3 || (strcmp(argv[1], "landlock") != 0 && strcmp(argv[1], "all") != 0))
+    has_kill_filter = argc >= 3 && strcmp(argv[1], "guest") == 0;
+    if (argc < 3 || (strcmp(argv[1], "landlock") != 0 && strcmp(argv[1], "all") != 0 && !has_kill_filter))
         die(EXIT_USAGE,
-            "usage: krg-confinement landlock|all TID... | cgroup PATH AGENT_PATH (internal to krgd)");
+            "usage: krg-confinement landlock|all|guest TID... | cgroup PATH AGENT_PATH (internal to krgd)");
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
     alarm(THREAD_TIMEOUT_S);
     pid_t outer_pid, outsider = create_outsider(parse_thread(argv[2]), &outer_pid);
     enum verdict verdict = VERDICT_FREE;
     for (int i = 2; i < argc && verdict == VERDICT_FREE; i++) {
         const pid_t tid = parse_thread(argv[i]);
-        verdict = inspect_thread(tid, outsider, strcmp(argv[1], "all") == 0);
+        verdict = inspect_thread(tid, outsider, strcmp(argv[1], "landlock") != 0);
         if (verdict != VERDICT_UNKNOWN || i == 2 || kill(tid, 0) == 0) continue;
         verdict = VERDICT_FREE; /* a further thread has exited */
         clear_failure();

@@ -7,9 +7,11 @@
  * no ordering and no logging.
  *
  *   krg-init [--pids LOW:HIGH] [--first-pid N] [--pid-max N] [--pid-file FILE]
- *            [--mount-proc] [--flock-hook FILE] [--ready FD] [--respawn] [-- COMMAND [ARGS...]]
+ *            [--mount-proc] [--flock-hook FILE] [--kill-relay] [--ready FD] [--respawn] [-- COMMAND
+ * [ARGS...]]
  */
 #include "init/flock-hook.h"
+#include "init/kill-relay.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/text-files.h"
@@ -40,6 +42,7 @@ struct init_options {
     int ready_fd;         /* -1: none */
     bool mount_proc;
     const char *flock_hook_file; /* created if the hook of flock-hook.h is attached; NULL: no hook */
+    bool kill_relay;             /* serve the guests' kill(2) calls; see kill-relay.h */
     bool respawn;
     char **command; /* NULL-terminated argv; NULL: no command */
 };
@@ -65,15 +68,11 @@ static void parse_range(char *text, struct init_options *options) {
 /* Parses argv. On invalid usage, prints a message and exits with status 2. */
 static void parse_options(int argc, char **argv, struct init_options *options) {
     static const struct option long_options[] = {
-        {"pids", required_argument, NULL, 'p'},
-        {"first-pid", required_argument, NULL, 'F'},
-        {"pid-max", required_argument, NULL, 'm'},
-        {"pid-file", required_argument, NULL, 'f'},
-        {"ready", required_argument, NULL, 'r'},
-        {"mount-proc", no_argument, NULL, 'M'},
-        {"respawn", no_argument, NULL, 'R'},
-        {"flock-hook", required_argument, NULL, 'L'},
-        {0},
+        {"pids", required_argument, NULL, 'p'},    {"first-pid", required_argument, NULL, 'F'},
+        {"pid-max", required_argument, NULL, 'm'}, {"pid-file", required_argument, NULL, 'f'},
+        {"ready", required_argument, NULL, 'r'},   {"mount-proc", no_argument, NULL, 'M'},
+        {"respawn", no_argument, NULL, 'R'},       {"flock-hook", required_argument, NULL, 'L'},
+        {"kill-relay", no_argument, NULL, 'K'},    {0},
     };
     long number;
     *options = (struct init_options){.ready_fd = -1};
@@ -96,6 +95,7 @@ static void parse_options(int argc, char **argv, struct init_options *options) {
             break;
         case 'M': options->mount_proc = true; break;
         case 'L': options->flock_hook_file = optarg; break;
+        case 'K': options->kill_relay = true; break;
         case 'R': options->respawn = true; break;
         default: exit(EXIT_USAGE);
         }
@@ -285,7 +285,7 @@ _Noreturn static void run(struct init *init) {
     for (;;) {
         run_due_timers(init);
         long due = next_deadline_ms(init), remaining_ms = due - now_ms();
-        poll(&pollfds, 1, due == LONG_MAX ? -1 : remaining_ms > 0 ? (int)remaining_ms : 0);
+        poll_with_kill_relay(pollfds, due == LONG_MAX ? -1 : remaining_ms > 0 ? (int)remaining_ms : 0);
         handle_signals(init);
     }
 }
@@ -314,6 +314,7 @@ int main(int argc, char **argv) {
         die(EXIT_USAGE, "--ready %d: no such descriptor", init.options.ready_fd);
     /* Before the PID file, which admits guests. */
     if (init.options.flock_hook_file != NULL) start_flock_hook(init.options.flock_hook_file);
+    if (init.options.kill_relay) start_kill_relay();
     if (init.options.pid_file != NULL) write_pid_file(init.options.pid_file);
     if (init.options.mount_proc) mount_private_proc();
     if (init.options.pid_max != 0) raise_pid_max(init.options.pid_max);

@@ -47,11 +47,11 @@ bool install_confinement_filter(void) {
     return install(CONFINEMENT_FILTER, sizeof CONFINEMENT_FILTER);
 }
 
-bool has_only_krgrun_filter(pid_t pid) {
+bool has_only_krgrun_filter(pid_t pid, long skipped) {
     struct sock_filter found[BPF_MAXINSNS];
-    return ptrace(PTRACE_SECCOMP_GET_FILTER, pid, 0, found) == sizeof KRGRUN_FILTER / sizeof *found &&
+    return ptrace(PTRACE_SECCOMP_GET_FILTER, pid, skipped, found) == sizeof KRGRUN_FILTER / sizeof *found &&
            memcmp(found, KRGRUN_FILTER, sizeof KRGRUN_FILTER) == 0 &&
-           ptrace(PTRACE_SECCOMP_GET_FILTER, pid, 1, NULL) < 0 && errno == ENOENT;
+           ptrace(PTRACE_SECCOMP_GET_FILTER, pid, skipped + 1, NULL) < 0 && errno == ENOENT;
 }
 
 bool is_seccomp_filter_active(void) {

@@ -26,6 +26,8 @@ bool install_confinement_filter(void);
  */
 bool is_seccomp_filter_active(void);
 
-/* Returns whether a thread that the caller has stopped with ptrace has this filter and no other. Needs root.
+/*
+ * Returns whether a thread that the caller has stopped with ptrace has this filter and no other, apart from
+ * its `skipped` oldest filters. Needs root.
  */
-bool has_only_krgrun_filter(pid_t pid);
+bool has_only_krgrun_filter(pid_t pid, long skipped);

@@ -11,6 +11,7 @@
 #include "lib/cgroup-files.h"
 #include "lib/criu-worker.h"
 #include "lib/errors.h"
+#include "lib/kill-filter.h"
 #include "lib/linux-calls.h"
 #include "lib/root-opened-file.h"
 #include "lib/text-files.h"
@@ -201,6 +202,8 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     if (!open_streams(ends, log)) return "cannot open the log";
     const char *problem = guard_user_restore(&plan->criu, -1);
     if (problem != NULL) return problem;
+    if (plan->kill_filter != NULL && !install_kill_filter(plan->kill_filter))
+        return "cannot install the seccomp filter for kill";
     if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
     pid_t holder = ptys->holder > 0 ? ptys->holder : shim;
     if (!internal_ptys_export(ptys, plan, holder, ends->pty.channel == NULL ? -1 : ends->pty.channel->io.fd))

@@ -156,6 +156,16 @@ test('keeps the export list and the network filter on every later node, and acro
   }
 }, 180_000);
 
+test("lets a tainted tree signal none of its user's processes at home, on any node", async () => {
+  const bystander = await startShell('');
+  const shell = await startShell('krgrun --home --allow-untrusted');
+  for (const node of ['n2', 'n3', 'n1']) {
+    await migrateTo(lab, shell.pid, node);
+    expect(await shell.run(`kill -9 ${bystander.pid}`)).toMatch(/No such process$/);
+  }
+  expect(await bystander.run('echo alive')).toBe('alive');
+}, 120_000);
+
 test('gives a tree its own temporary files on every node, and no others', async () => {
   await asUser(lab, 'n1', 'echo CANARY | tee /tmp/ticket /var/tmp/ticket /dev/shm/ticket');
   // The test runner's own TMPDIR is an existing directory, which no restricted server exports.

@@ -9,6 +9,7 @@ import type {
   ControlRequest__Output,
   ControlResult,
   ControlTarget__Output,
+  Result,
 } from '../../../proto';
 import { failure } from '../../../proto/errors';
 import { execFile } from '../../platform/linux/child-process';
@@ -107,16 +108,21 @@ export class Signals {
   }
 
   private async actOnNode(node: number, request: ControlRequest__Output): Promise<ResultsByTarget> {
-    const { peers } = this.agent;
     const { targets } = request;
-    if (node === peers.self.id) return zipResults(targets, (await this.actLocally(request)).results ?? []);
+    const answer = await this.request(node, request);
+    return answer.ok
+      ? zipResults(targets, answer.value.results ?? [])
+      : new Map(targets.map((target) => [target, { message: answer.error.message }]));
+  }
+
+  /** Performs a request on one node, without a search. The result is an error if the node does not answer. */
+  async request(node: number, request: ControlRequest__Output): Promise<Result<ControlReply>> {
+    const { peers } = this.agent;
+    if (node === peers.self.id) return { ok: true, value: await this.actLocally(request) };
     // A process that a guest has forked has no deputy, so its signal bypasses the relay and the relay's barrier.
     if (request.action === 'kill' && request.actor !== null)
       await this.agent.fileServers.passBarriers(node, request.actor.uid);
-    const answer = await peers.call(node, 'Control', request, PROCESS_CONTROL_TIMEOUT_MS);
-    return answer.ok
-      ? zipResults(targets, answer.value.results)
-      : new Map(targets.map((target) => [target, { message: answer.error.message }]));
+    return peers.call(node, 'Control', request, PROCESS_CONTROL_TIMEOUT_MS);
   }
 
   /** Performs a kill or renice request on this node, without searching other nodes for the targets. */

@@ -162,6 +162,8 @@ export interface PreflightContext {
    * even while the process is temporarily in a freeze cgroup.
    */
   readonly record: (proc: NodeProcess) => CapabilityRecord | undefined;
+  /** The number of seccomp filters that the shim has installed for kill(2) in each process. By default 0. */
+  readonly killFilters?: number;
   /** By default, no lock is ignored. */
   readonly ignoresLock?: ((...lock: Parameters<IgnoredLocks>) => boolean | Promise<boolean>) | undefined;
   /**
@@ -869,7 +871,7 @@ export function assertNoneKilled({ processes }: Pick<TreeFacts, 'processes'>): v
 
 function singleProcessReason(
   proc: NodeProcess,
-  { table, reference, record, isCheckpoint = false }: PreflightContext,
+  { table, reference, record, killFilters, isCheckpoint = false }: PreflightContext,
 ): Refusal | undefined {
   const { pid } = proc;
   if ((proc.stat.flags & PF_KTHREAD) !== 0) return refusal('kernel-thread', { pid });
@@ -878,7 +880,14 @@ function singleProcessReason(
   if (proc.stat.state === 'Z') return refusal('zombie-process', { pid });
   const capabilities = record(proc);
   if (capabilities?.locked === true && !isCheckpoint) return userLockReason(proc.pid);
-  return statusReason(proc, table, capabilities?.filtered ?? false) ?? namespaceReason(proc, reference);
+  return (
+    statusReason(proc, table, countKnownFilters(capabilities, killFilters)) ??
+    namespaceReason(proc, reference)
+  );
+}
+
+function countKnownFilters(capabilities: CapabilityRecord | undefined, killFilters = 0): number {
+  return killFilters + (capabilities?.filtered === true ? 1 : 0);
 }
 
 /** Builds the refusal for a process that its user has locked to the current node. */
@@ -887,9 +896,9 @@ export function userLockReason(pid: number): Refusal {
 }
 
 // Checks ptrace and seccomp. krgrun's seccomp filter is known to allow the deputy's system calls, but any
-// other filter might kill the deputy at its first call. Filters cannot be removed, so if krgrun installed a
-// filter (`filtered`) and the process has exactly one, that filter is krgrun's.
-function statusReason(proc: NodeProcess, table: ProcessTable, filtered: boolean): Refusal | undefined {
+// other filter might kill the deputy at its first call. Filters cannot be removed, so a process that has no more
+// filters than krgrun and the shim have installed (`knownFilters`) has no other filter.
+function statusReason(proc: NodeProcess, table: ProcessTable, knownFilters: number): Refusal | undefined {
   const status = readStatus(proc.outerPid);
   if (status === undefined) return refusal('exited-during-preflight', { pid: proc.pid });
   const tracer = table.byOuterPid(status.tracerPid);
@@ -901,7 +910,7 @@ function statusReason(proc: NodeProcess, table: ProcessTable, filtered: boolean)
     });
   const { seccomp } = status;
   if (seccomp.strict) return refusal('seccomp-strict', { pid: proc.pid });
-  return seccomp.filters > (filtered ? 1 : 0)
+  return seccomp.filters > knownFilters
     ? refusal('seccomp-filter', { pid: proc.pid })
     : coreDumpReason(proc, table);
 }

@@ -3,7 +3,7 @@
 //
 // An unprivileged process needs no_new_privs to enter a domain, and krgrun's seccomp filter blocks Landlock.
 // Only a process with no_new_privs and without a filter therefore needs a probe. The preflight refuses all
-// other filters.
+// other filters, except the shim's filter for kill(2), which does not block Landlock and so does not count.
 import { refusal, RefusalError } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { TimeSlice } from '../../platform/daemon/time-slice';
@@ -11,9 +11,10 @@ import { listTasks, readStatusText } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { probeCgroup, probeConfinement } from '../../platform/native/confinement-probe';
 import { hasEnded } from '../preflight/tree-facts';
+import { countKillFilters } from '../trees/nested-trees';
 import { recordRunningWait } from './thread-waits';
 
-type Dependencies = Pick<AgentContext, 'cgroups' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
+type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
 
 /**
  * Probes the cgroups of a tree that has not left them for a freeze cgroup yet.
@@ -40,11 +41,12 @@ export async function checkCgroups(agent: Dependencies, root: NodeProcess): Prom
 export async function checkForLandlock(agent: Dependencies, root: NodeProcess): Promise<() => void> {
   const probed = new Set<string>();
   const timeSlice = new TimeSlice();
+  const killFilters = root.kind === 'guest' ? countKillFilters(agent, root.outerPid) : 0;
   for (const process of agent.table.treeOf(root)) {
     const tids: number[] = [];
     for (const tid of listTasks(process.outerPid)) {
       await timeSlice.yieldIfExpired();
-      if (needsProbe(tid)) tids.push(tid);
+      if (needsProbe(tid, killFilters)) tids.push(tid);
     }
     if (tids.length === 0) continue;
     await probeThreads(agent, process, tids);
@@ -53,7 +55,10 @@ export async function checkForLandlock(agent: Dependencies, root: NodeProcess): 
   return () => {
     const missed = agent.table
       .treeOf(root)
-      .find((process) => !probed.has(keyOf(process)) && needsProbe(process.outerPid) && !hasEnded(process));
+      .find(
+        (process) =>
+          !probed.has(keyOf(process)) && needsProbe(process.outerPid, killFilters) && !hasEnded(process),
+      );
     if (missed !== undefined)
       throw new RefusalError(
         refusal('landlock-unknown', { pid: missed.pid, error: 'the process started during the check' }),
@@ -72,8 +77,9 @@ async function probeThreads(agent: Dependencies, process: NodeProcess, tids: num
     throw new RefusalError(refusal('process-confined', { pid, confinement: found.confinement }));
 }
 
-function needsProbe(tid: number): boolean {
-  return /^NoNewPrivs:\t1\nSeccomp:\t0$/m.test(readStatusText(tid) ?? '');
+function needsProbe(tid: number, killFilters: number): boolean {
+  const pattern = /^NoNewPrivs:\t1\nSeccomp:\t[02]\nSeccomp_filters:\t(\d+)$/m;
+  return Number(pattern.exec(readStatusText(tid) ?? '')?.[1]) <= killFilters;
 }
 
 function keyOf({ outerPid, stat }: NodeProcess): string {

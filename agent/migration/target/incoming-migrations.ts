@@ -80,6 +80,7 @@ type Dependencies = Pick<
   | 'guestNamespace'
   | 'guests'
   | 'idlePriority'
+  | 'killRelay'
   | 'homeLocks'
   | 'identity'
   | 'journal'

@@ -23,6 +23,7 @@ import {
   decodeControl,
   encodeControl,
   type CriuPlan,
+  type KillFilter,
   type PlannedChannel,
   type TerminalSettings,
 } from '../../platform/native/control';
@@ -32,7 +33,14 @@ import type { ClocksUs } from '../../platform/linux/proc/clocks';
 
 type Dependencies = Pick<
   AgentContext,
-  'cgroups' | 'config' | 'failpoints' | 'guestNamespace' | 'nativeDirectory' | 'nativeSockets'
+  | 'cgroups'
+  | 'config'
+  | 'failpoints'
+  | 'guestNamespace'
+  | 'killRelay'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
 >;
 
 // Channel N uses descriptor 200 + N. CRIU's own descriptors are far above or below this range.
@@ -72,6 +80,7 @@ export interface ShimPlan {
 export interface PlannedShim {
   readonly link: NativeLink;
   readonly payload: Buffer;
+  readonly killFilter: KillFilter | undefined;
 }
 
 /**
@@ -90,14 +99,15 @@ export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<Pla
   const restoreBytes = RESTORE_MEMORY_FACTOR * plan.description.rssBytes;
   if (limits !== null)
     agent.cgroups.enableAccounting(`guests/${plan.pid}.${plan.generation}`, limits, restoreBytes);
-  const payload = planPayload(agent, plan, agent.cgroups.make(restoreCgroupName(plan)));
+  const killFilter = planKillFilter(agent, plan);
+  const payload = planPayload(agent, plan, agent.cgroups.make(restoreCgroupName(plan)), killFilter);
   const link = await startShim(agent, plan);
   try {
     const answer = link.expect([FRAME.planned, FRAME.failed], PLAN_TIMEOUT_MS);
     link.send(FRAME.plan, payload);
     const { type, payload: output } = await answer;
     if (type === FRAME.failed) throw new Error(decodeControl('ShimFailure', output).reason);
-    return { link, payload };
+    return { link, payload, killFilter };
   } catch (error) {
     link.send(FRAME.abort);
     await waitForClose(link); // The next shim needs the same socket name.
@@ -115,9 +125,11 @@ export async function reuseOrStartShim(
   earlyShim: PlannedShim | undefined,
 ): Promise<PlannedShim> {
   if (earlyShim === undefined) return planShim(agent, plan);
+  // The early filter lacks the PIDs of newer processes, which only makes the calls for those PIDs slower.
+  const cgroup = agent.cgroups.path(restoreCgroupName(plan));
   if (
     !earlyShim.link.closed &&
-    earlyShim.payload.equals(planPayload(agent, plan, agent.cgroups.path(restoreCgroupName(plan))))
+    earlyShim.payload.equals(planPayload(agent, plan, cgroup, earlyShim.killFilter))
   )
     return earlyShim;
   earlyShim.link.send(FRAME.abort);
@@ -179,7 +191,23 @@ function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
   return `guests/${pid}.${generation}/${description.processes[0]?.capabilities || 'none'}`;
 }
 
-function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffer {
+// Root's CRIU cannot restore a tree's own filters while it has a filter itself. Tainted trees, mapped users and
+// untrusted nodes may not signal the processes of other nodes.
+function planKillFilter(
+  { killRelay, peers }: Dependencies,
+  { description: { processes, ppid, hasStandIn }, owner, sandbox }: ShimPlan,
+): KillFilter | undefined {
+  const isRestricted = sandbox?.isConfined === true || sandbox?.mappedUid !== undefined;
+  if (owner.kind === 'root' || isRestricted || peers.self.isUntrusted === true) return undefined;
+  return killRelay.filterFor([standInPid(hasStandIn ? ppid : 0), ...processes.map(({ pid }) => pid)]);
+}
+
+function planPayload(
+  agent: Dependencies,
+  plan: ShimPlan,
+  cgroup: string,
+  killFilter: KillFilter | undefined,
+): Buffer {
   const {
     description: { channels, terminals },
     program,
@@ -192,6 +220,7 @@ function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffe
     sandboxHolder: sandbox && holderArgument(sandbox),
     isConfined: sandbox?.isConfined,
     mappedUid: sandbox?.mappedUid,
+    killFilter,
     channels: channels.filter(({ fd }) => fd >= 0).map(planChannel),
     ...(terminals && {
       ptys: terminals.internal,

@@ -19,6 +19,7 @@ import { readProcLink, readStat } from '../../platform/linux/proc/proc';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { probeCgroup, probeConfinement, type ProbeResult } from '../../platform/native/confinement-probe';
 import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';
+import { countKillFilters } from './nested-trees';
 import { namespaceReferenceOf } from './tree-sandbox';
 import { reportedUserName } from '../../platform/linux/user-names';
 import { guestUserName } from '../../platform/linux/visiting-users';
@@ -89,7 +90,7 @@ export class CallerCheck {
       return admitsOutsideCallers(this.agent.config.paths.run)
         ? undefined
         : refusal('caller-confined', { confinement: "a PID namespace outside the agent's" });
-    const context = readSecurityContext(pid);
+    const context = this.contextOf(pid);
     if (context === undefined) return exited();
     const reason =
       this.whyVisiblyConfined(peer, context, access) ??
@@ -106,7 +107,7 @@ export class CallerCheck {
    */
   async mayBeConfined(tid: number, uid: number, access: Access): Promise<boolean> {
     if ((await this.whyLabeled({ pid: tid, uid })) !== undefined) return true;
-    const context = readSecurityContext(tid);
+    const context = this.contextOf(tid);
     if (context === undefined || this.whyVisiblyConfined({ pid: tid, uid }, context, access) !== undefined)
       return true;
     const isRestricted = context.hasNoNewPrivs || this.hasAddedFilter(context);
@@ -119,6 +120,13 @@ export class CallerCheck {
     return tid === 0
       ? admitsOutsideCallers(this.agent.config.paths.run)
       : !(await this.mayBeConfined(tid, uid, access));
+  }
+
+  // The result counts only the seccomp filters that the program has chosen.
+  private contextOf(pid: number): SecurityContext | undefined {
+    const context = readSecurityContext(pid);
+    if (context === undefined || context.seccompFilters === 0) return context;
+    return { ...context, seccompFilters: context.seccompFilters - countKillFilters(this.agent, pid) };
   }
 
   private async whyLabeled({ pid, uid }: Pick<Peer, 'pid' | 'uid'>): Promise<Refusal | undefined> {
@@ -162,7 +170,8 @@ export class CallerCheck {
   ): Promise<Refusal | undefined> {
     const isHarmless = access === 'list' || access === 'submit';
     if (isHarmless && !context.hasNoNewPrivs) return undefined;
-    const scope = access === 'control' && this.hasAddedFilter(context) ? 'all' : 'landlock';
+    const checksFilter = access === 'control' && this.hasAddedFilter(context);
+    const scope = !checksFilter ? 'landlock' : countKillFilters(this.agent, pid) > 0 ? 'guest' : 'all';
     const results = await Promise.all([
       ...(this.hasVerifiedFilter(pid, context)
         ? []

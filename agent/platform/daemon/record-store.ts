@@ -308,6 +308,8 @@ export interface GuestRecord {
   readonly rootEnded?: boolean;
   /** Undefined if the guest uses this node's own files and network. */
   readonly sandbox?: SandboxRecord;
+  /** The shim has given every process the seccomp filter for kill(2) (native/lib/kill-filter.h). */
+  readonly hasKillFilter?: boolean;
   /** The node that serves the guest's files. Undefined for the home node. */
   readonly filesNode?: number;
   /** The node that still holds part of the guest's memory during a post-copy migration. */

@@ -1,10 +1,12 @@
 // Starts or finds the guest namespace: one PID and mount namespace per node, in which all guests run. A guest
 // is a process that migrated to this node. krg-init is PID 1 of the namespace, and the namespace outlives the
 // agent.
+import { randomUUID } from 'node:crypto';
 import { openSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { guestRange, pidMax } from '../../../proto/pid';
+import { replaceFile, tryReadFile } from '../daemon/replace-file';
 import { spawn } from './child-process';
 import { attempt, readProcLink, readStat, readStatus } from './proc/proc';
 import { hasPid, identifyProcesses, refSuffix, type StartedProcess } from './proc/process-ref';
@@ -23,11 +25,15 @@ export interface GuestNamespace {
   readonly commandPrefix: readonly string[];
 }
 
+/** Returns the environment variables for a new krg-init, given the namespace's `id`. */
+type InitEnvironment = (id: string) => Record<string, string>;
+
 /** The node's guest namespace, which a new namespace replaces after the death of krg-init. */
 export class SupervisedNamespace implements GuestNamespace {
   private constructor(
     private current: GuestNamespace,
     private readonly open: () => Promise<GuestNamespace>,
+    private readonly runDirectory: string,
   ) {}
 
   /** Finds the running guest namespace, or starts one. Rejects if krg-init does not start within 5 s. */
@@ -35,9 +41,16 @@ export class SupervisedNamespace implements GuestNamespace {
     runDirectory: string,
     nativeDirectory: string,
     node: number,
+    environment: InitEnvironment,
   ): Promise<SupervisedNamespace> {
-    const open = (): Promise<GuestNamespace> => openGuestNamespace(runDirectory, nativeDirectory, node);
-    return new SupervisedNamespace(await open(), open);
+    const open = (): Promise<GuestNamespace> =>
+      openGuestNamespace(runDirectory, nativeDirectory, node, environment);
+    return new SupervisedNamespace(await open(), open, runDirectory);
+  }
+
+  /** A random text that differs for each krg-init, for the addresses of its sockets. */
+  get id(): string {
+    return tryReadFile(idFile(this.runDirectory)) ?? '';
   }
 
   /** Starts a new namespace if krg-init has died, and returns whether it did so. Calls must not overlap. */
@@ -69,16 +82,23 @@ export function flockHookFile(runDirectory: string): string {
   return join(runDirectory, 'flock-hook');
 }
 
+function idFile(runDirectory: string): string {
+  return join(runDirectory, 'guest.id');
+}
+
 async function openGuestNamespace(
   runDirectory: string,
   nativeDirectory: string,
   node: number,
+  environment: InitEnvironment,
 ): Promise<GuestNamespace> {
   const pidFile = join(runDirectory, 'guest.pid');
   const running = inspectNamespace(readPid(pidFile), nativeDirectory);
   if (running !== undefined) return running;
   rmSync(pidFile, { force: true });
-  startInit(pidFile, join(nativeDirectory, 'krg-init'), node);
+  const id = randomUUID();
+  replaceFile(idFile(runDirectory), id);
+  startInit(pidFile, join(nativeDirectory, 'krg-init'), node, environment(id));
   for (let attemptsLeft = START_TRIES; attemptsLeft > 0; attemptsLeft--) {
     const started = inspectNamespace(readPid(pidFile), nativeDirectory);
     if (started !== undefined) return started;
@@ -87,7 +107,7 @@ async function openGuestNamespace(
   throw new Error('the guest namespace did not start: krg-init wrote no PID file');
 }
 
-function startInit(pidFile: string, init: string, node: number): void {
+function startInit(pidFile: string, init: string, node: number, variables: Record<string, string>): void {
   const range = guestRange(node);
   // Start at a random PID to make collisions unlikely. A program that ran here before the last reboot can
   // return with threads whose IDs came from this same range.
@@ -97,6 +117,7 @@ function startInit(pidFile: string, init: string, node: number): void {
     '--mount-proc',
     '--flock-hook',
     flockHookFile(dirname(pidFile)),
+    '--kill-relay',
     '--pid-max',
     String(pidMax()),
     '--pids',
@@ -106,8 +127,9 @@ function startInit(pidFile: string, init: string, node: number): void {
     '--pid-file',
     pidFile,
   ];
+  const env = { ...process.env, ...variables };
   // The namespace must outlive this agent, so krg-init is detached and shares no streams with the agent.
-  spawn('unshare', [...unshare, init, ...options], { detached: true, stdio: 'ignore', cwd: '/' })
+  spawn('unshare', [...unshare, init, ...options], { detached: true, stdio: 'ignore', cwd: '/', env })
     .on('error', () => undefined) // the caller reports the missing PID file
     .unref();
 }

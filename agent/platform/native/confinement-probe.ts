@@ -49,12 +49,13 @@ export function rememberLandlocked({ outerPid, startTicks }: ProcessIdentity): v
  * Probes threads of a process, by default the main thread. Never rejects. Probes of one process run one at a
  * time, because a thread can have only one tracer.
  *
- * @param scope `all` also requires that krgrun's filter is the only seccomp filter
+ * @param scope `all` also requires that krgrun's filter is the only seccomp filter. `guest` does the
+ *   same for a process that also has the filter for kill(2).
  */
 export async function probeConfinement(
   nativeDirectory: string,
   process: ProcessIdentity,
-  scope: 'landlock' | 'all',
+  scope: 'landlock' | 'all' | 'guest',
   tids: readonly number[] = [process.outerPid],
 ): Promise<ProbeResult> {
   const { outerPid, startTicks } = process;

@@ -29,6 +29,8 @@ const MAX_RESTART_DELAY_MS = 100; // short, because a frozen process may be wait
 /** The kinds of helper sockets. docs/design/overview.md describes the helpers. */
 export type NativeKind =
   | 'deputy'
+  | 'init'
+  | 'init-filters'
   | 'shim'
   | 'pages-serve'
   | 'pages-fetch'

@@ -15,6 +15,7 @@ import { localOnlyReason } from '../../../scheduler/rules/placement';
 import { homeNode } from '../../../proto/pid';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
+import { countKillFilters } from '../../migration/trees/nested-trees';
 import type { AgentContext } from '../../context';
 import type { ExecPlacement } from './exec-placement';
 import type { Balancer } from '../balancing/balancer';
@@ -183,7 +184,7 @@ export class RunServer {
       client,
       {
         ...runRequest,
-        filtered: hasClaimedFilter(runRequest, process),
+        filtered: hasClaimedFilter(this.agent, runRequest, process),
         pid: process.pid,
         caller,
       },
@@ -274,7 +275,7 @@ export class RunServer {
     // The program may have confined itself since krgrun forked the helper.
     const program = { ...caller, pid: process.outerPid, startTicks: process.stat.startTicks };
     const filtered =
-      hasClaimedFilter(runRequest, process) &&
+      hasClaimedFilter(this.agent, runRequest, process) &&
       (await this.callers.whyConfined(program, 'control')) === undefined;
     // Skip descendants that belong to another user, such as those started through sudo.
     const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller));
@@ -691,8 +692,8 @@ function isOwnedByCaller({ outerPid }: NodeProcess, { uid }: Caller): boolean {
 
 // The check of the caller refuses every seccomp filter but krgrun's, so any filter of a checked process is that
 // filter. A claim without a filter would let a filter that is added later pass for krgrun's.
-function hasClaimedFilter({ filtered }: RunRequest, { outerPid }: NodeProcess): boolean {
-  return filtered && readStatus(outerPid)?.seccomp.filters === 1;
+function hasClaimedFilter(agent: Dependencies, { filtered }: RunRequest, { outerPid }: NodeProcess): boolean {
+  return filtered && readStatus(outerPid)?.seccomp.filters === 1 + countKillFilters(agent, outerPid);
 }
 
 // In a different PID namespace, the same PID denotes a different process.

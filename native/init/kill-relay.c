@@ -1,0 +1,204 @@
+/* Relays the guests' kill(2) calls to the agent. See kill-relay.h. */
+#include "init/kill-relay.h"
+
+#include "lib/agent-connection.h"
+#include "lib/daemon.h"
+#include "lib/kill-filter.h"
+#include "lib/passed-descriptor.h"
+#include "lib/proc.h"
+#include "lib/root-socket.h"
+
+#include <errno.h>
+#include <linux/seccomp.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* Linux 6.6. Flag 1 wakes krg-init on the caller's CPU, which leaves a signal less time to interrupt. */
+#define SET_LISTENER_FLAGS _IOW('!', 4, uint64_t)
+
+/* A tree with MAX_CALLS_PER_FILTER unanswered calls must wait, so that the tree cannot fill the memory. */
+enum { MAX_FILTERS = 16384, MAX_CALLS_PER_FILTER = 256, MAX_SIGNAL_NUMBER = 64, PERFORM_LOCALLY = -1 };
+enum { WATCH_OWN = AGENT_POLLS, WATCH_NEW_FILTERS, WATCH_FILTERS };
+
+/* A call that waits for the agent. */
+struct call {
+    struct call *next;
+    uint64_t notification;
+    KillCall message;
+    bool is_sent;
+};
+
+struct filter {
+    int fd;           /* -1: closed */
+    bool is_listener; /* otherwise `fd` is the connection on which the listener arrives */
+    int call_count;
+    struct call *calls;
+};
+
+static struct agent agent = {.listener = -1, .connection.fd = -1};
+static struct filter filters[MAX_FILTERS];
+static int filter_count, filter_socket = -1;
+static ino_t guest_namespace;
+
+static ino_t pid_namespace_of(pid_t tid) {
+    char path[48];
+    struct stat status;
+    snprintf(path, sizeof path, "/proc/%d/ns/pid", tid);
+    return stat(path, &status) == 0 ? status.st_ino : 0;
+}
+
+void start_kill_relay(void) {
+    struct stat status;
+    if (stat("/proc/self/ns/pid", &status) != 0 || !can_install_kill_filter()) return;
+    guest_namespace = status.st_ino;
+    raise_descriptor_limit();
+    filter_socket = listen_for_descriptors(getenv("KRG_FILTER_ADDRESS"));
+    if (filter_socket >= 0) agent.listener = listen_abstract(getenv("KRG_ADDRESS"));
+}
+
+/* `result` is 0, an errno value, or PERFORM_LOCALLY. The kernel ignores the answer if the caller was killed.
+ */
+static void answer(const struct filter *filter, uint64_t notification, int result) {
+    struct seccomp_notif_resp response = {.id = notification};
+    if (result == PERFORM_LOCALLY) response.flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE;
+    else response.error = -result;
+    ioctl(filter->fd, SECCOMP_IOCTL_NOTIF_SEND, &response);
+}
+
+static void finish_call(struct filter *filter, struct call **link, int result) {
+    struct call *call = *link;
+    answer(filter, call->notification, result);
+    *link = call->next;
+    filter->call_count--;
+    free(call);
+}
+
+static void send_call(struct call *call) {
+    call->is_sent = is_connected(&agent.connection);
+    agent_queue(&agent, FRAME_KILL_CALL, &call->message);
+}
+
+/* A stand-in only has the PID of a process at home. The filter allows the calls for the tree's own parent. */
+static bool is_local_process(pid_t pid) {
+    char name[32];
+    return kill(pid, 0) == 0 &&
+           (read_proc(pid, "comm", name, sizeof name) <= 0 || strcmp(name, "krg-stand-in\n") != 0);
+}
+
+/* Fills in the caller's process and real user. The result is valid only if the thread still waits afterward.
+ */
+static bool identify_caller(pid_t tid, KillCall *message) {
+    char text[4096];
+    if (read_proc(tid, "status", text, sizeof text) <= 0) return false;
+    const char *process = strstr(text, "\nTgid:"), *users = strstr(text, "\nUid:");
+    if (process == NULL || users == NULL || sscanf(process, "\nTgid: %u", &message->pid) != 1 ||
+        sscanf(users, "\nUid: %u", &message->uid) != 1)
+        return false;
+    message->start_ticks = read_start_ticks((pid_t)message->pid);
+    return true;
+}
+
+static void receive_call(struct filter *filter) {
+    static uint32_t last_id;
+    struct seccomp_notif notification = {0};
+    if (ioctl(filter->fd, SECCOMP_IOCTL_NOTIF_RECV, &notification) != 0) return;
+    const pid_t tid = (pid_t)notification.pid;
+    KillCall message = *CONTROL(kill_call, .id = ++last_id, .target = (uint32_t)notification.data.args[0],
+                                .signal = (uint32_t)notification.data.args[1]);
+    /* In a nested PID namespace, the target is no cluster-wide PID. */
+    if (message.signal > MAX_SIGNAL_NUMBER || is_local_process((pid_t)message.target) ||
+        pid_namespace_of(tid) != guest_namespace) {
+        answer(filter, notification.id, PERFORM_LOCALLY);
+        return;
+    }
+    const bool is_identified = identify_caller(tid, &message) &&
+                               ioctl(filter->fd, SECCOMP_IOCTL_NOTIF_ID_VALID, &notification.id) == 0;
+    struct call *call = is_identified ? malloc(sizeof *call) : NULL;
+    if (call == NULL) {
+        answer(filter, notification.id, EIO);
+        return;
+    }
+    *call = (struct call){.next = filter->calls, .notification = notification.id, .message = message};
+    filter->calls = call;
+    filter->call_count++;
+    send_call(call);
+}
+
+static void handle_agent_frame(void *context, const struct frame *frame) {
+    (void)context;
+    KillResult *result = frame->type == FRAME_KILL_RESULT ? UNPACK(kill_result, frame) : NULL;
+    for (struct filter *filter = filters; result != NULL && filter < filters + filter_count; filter++)
+        for (struct call **link = &filter->calls; *link != NULL; link = &(*link)->next)
+            if ((*link)->message.id == result->id) {
+                finish_call(filter, link, result->has_error ? (int)result->error : PERFORM_LOCALLY);
+                break;
+            }
+    free_control(result);
+}
+
+/* The previous agent may or may not have sent a signal. Such a call fails, instead of signaling twice. */
+static void resend_calls(struct filter *filter) {
+    for (struct call **link = &filter->calls; *link != NULL;) {
+        if ((*link)->is_sent && (*link)->message.signal != 0) {
+            finish_call(filter, link, EIO);
+            continue;
+        }
+        send_call(*link);
+        link = &(*link)->next;
+    }
+}
+
+static void receive_listener(struct filter *filter) {
+    char byte;
+    int listener;
+    if (receive_with_fd(filter->fd, &byte, sizeof byte, &listener) == 0 && listener >= 0) {
+        ioctl(listener, SET_LISTENER_FLAGS, 1UL);
+        send(filter->fd, &byte, sizeof byte, MSG_NOSIGNAL);
+    }
+    close(filter->fd);
+    *filter = (struct filter){.fd = listener, .is_listener = true};
+}
+
+/* A listener reports a hangup when the last process with its filter has exited. */
+static void serve_filter(struct filter *filter, short events) {
+    if (!filter->is_listener) receive_listener(filter);
+    else if ((events & POLLIN) != 0) receive_call(filter);
+    else if ((events & POLLHUP) != 0) {
+        while (filter->calls != NULL) finish_call(filter, &filter->calls, EIO);
+        close(filter->fd);
+        filter->fd = -1;
+    }
+}
+
+static void accept_filters(void) {
+    for (int fd; (fd = accept_root(filter_socket)) >= 0;)
+        if (filter_count < MAX_FILTERS) filters[filter_count++] = (struct filter){.fd = fd};
+        else close(fd);
+}
+
+void poll_with_kill_relay(struct pollfd own, int timeout_ms) {
+    static struct pollfd pollfds[WATCH_FILTERS + MAX_FILTERS];
+    agent_watch(&agent, pollfds);
+    pollfds[WATCH_OWN] = own;
+    pollfds[WATCH_NEW_FILTERS] = (struct pollfd){.fd = filter_socket, .events = POLLIN};
+    for (int i = 0; i < filter_count; i++)
+        pollfds[WATCH_FILTERS + i] = (struct pollfd){
+            .fd = filters[i].fd, .events = filters[i].call_count < MAX_CALLS_PER_FILTER ? POLLIN : 0};
+    if (poll(pollfds, (nfds_t)(WATCH_FILTERS + filter_count), timeout_ms) <= 0) return;
+    const bool is_new_agent = agent_receive(&agent, pollfds, handle_agent_frame, NULL);
+    int kept = 0;
+    for (int i = 0; i < filter_count; i++) {
+        if (is_new_agent) resend_calls(&filters[i]);
+        if (pollfds[WATCH_FILTERS + i].revents != 0)
+            serve_filter(&filters[i], pollfds[WATCH_FILTERS + i].revents);
+        if (filters[i].fd >= 0) filters[kept++] = filters[i];
+    }
+    filter_count = kept;
+    if (pollfds[WATCH_NEW_FILTERS].revents != 0) accept_filters();
+    agent_flush(&agent);
+}

@@ -1,0 +1,89 @@
+/* Builds and installs the seccomp filter for a guest's kill(2). See kill-filter.h. */
+#include "lib/kill-filter.h"
+
+#include "lib/passed-descriptor.h"
+#include "lib/root-socket.h"
+
+#include <errno.h>
+#include <linux/audit.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <poll.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum {
+    PID_LIMIT = 4194304,
+    MAX_LOCAL_PIDS = 1100,       /* the largest tree and its parent */
+    WAIT_KILLABLE_RECV = 1 << 5, /* once krg-init has received a call, only a fatal signal interrupts it */
+    CONNECT_ATTEMPTS = 2000,
+    CONNECT_RETRY_MS = 5,
+};
+
+#define LOAD(member) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, member))
+#define ALLOW_CALL BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
+#define ALLOW_IF(comparison, value) BPF_JUMP(BPF_JMP | comparison | BPF_K, value, 0, 1), ALLOW_CALL
+#define ALLOW_UNLESS(comparison, value) BPF_JUMP(BPF_JMP | comparison | BPF_K, value, 1, 0), ALLOW_CALL
+
+/*
+ * Returns the listener, or -1. A signal can interrupt a reported call before krg-init has received the call,
+ * so the filter itself allows the calls for the PIDs that are known to be local.
+ */
+static int load_filter(const KillFilter *spec) {
+    const struct sock_filter head[] = {
+        LOAD(arch),
+        ALLOW_UNLESS(BPF_JEQ, AUDIT_ARCH_X86_64),
+        LOAD(nr),
+        ALLOW_UNLESS(BPF_JEQ, SYS_kill),
+        LOAD(args[0]), /* the low half; as an unsigned number, a process group exceeds the limit */
+        ALLOW_UNLESS(BPF_JGT, 1),
+        ALLOW_IF(BPF_JGE, PID_LIMIT),
+        BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, spec->first_guest_pid, 0, 2),
+        ALLOW_UNLESS(BPF_JGT, spec->last_guest_pid),
+    };
+    static struct sock_filter code[sizeof head / sizeof *head + 2 * MAX_LOCAL_PIDS + 1];
+    struct sock_fprog program = {sizeof head / sizeof *head, code};
+    memcpy(code, head, sizeof head);
+    for (size_t i = 0; i < spec->n_local_pids && i < MAX_LOCAL_PIDS; i++, program.len += 2) {
+        const struct sock_filter rule[] = {ALLOW_IF(BPF_JEQ, spec->local_pids[i])};
+        memcpy(code + program.len, rule, sizeof rule);
+    }
+    code[program.len++] = (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF);
+    const unsigned flags =
+        SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_SPEC_ALLOW | WAIT_KILLABLE_RECV;
+    return (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
+}
+
+bool can_install_kill_filter(void) {
+    int status = 1;
+    const pid_t child = fork();
+    if (child == 0) _exit(load_filter(CONTROL(kill_filter, .n_local_pids = 0)) < 0);
+    return child > 0 && waitpid(child, &status, 0) == child && status == 0;
+}
+
+/* The socket's backlog is full while many trees arrive at once. */
+static int connect_to_init(const char *address) {
+    int socket;
+    for (int attempt = 0;
+         (socket = connect_to_root(address)) < 0 && errno == EAGAIN && attempt < CONNECT_ATTEMPTS; attempt++)
+        poll(NULL, 0, CONNECT_RETRY_MS);
+    return socket;
+}
+
+/* Without a listener, the reported calls would fail with ENOSYS, so krg-init must confirm the receipt. */
+static bool pass_listener(int socket, int listener) {
+    char byte = 0;
+    if (send_with_fd(socket, &byte, sizeof byte, listener) != 0) return false;
+    while (poll(&(struct pollfd){.fd = socket, .events = POLLIN}, 1, -1) < 0) continue;
+    errno = ECONNRESET;
+    return read(socket, &byte, sizeof byte) == sizeof byte;
+}
+
+bool install_kill_filter(const KillFilter *spec) {
+    const int listener = load_filter(spec), socket = listener < 0 ? -1 : connect_to_init(spec->address);
+    if (socket < 0 || !pass_listener(socket, listener)) return false;
+    close(socket);
+    close(listener);
+    return true;
+}

@@ -1,0 +1,22 @@
+/*
+ * A seccomp filter that reports a guest's kill(2) to krg-init (init/kill-relay.h) if the PID may belong to a
+ * process on another node. The guests' PID namespace lacks those processes, so the kernel would fail with
+ * ESRCH.
+ *
+ * The filter is the guest's oldest. The filter never leaves the node: the agent removes all filters from a
+ * user's images, and the next shim installs a new one.
+ */
+#pragma once
+#include "lib/control.h"
+
+#include <stdbool.h>
+
+/* Returns whether the kernel can install the filter. That needs Linux 5.19, and no other filter's listener.
+ */
+bool can_install_kill_filter(void);
+
+/*
+ * Installs the filter for this process and its descendants, and passes the filter's listener to krg-init.
+ * Requires root. Returns false with errno, after which the process must not become a guest.
+ */
+bool install_kill_filter(const KillFilter *spec);
