@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 /* Linux 6.6. Flag 1 wakes krg-init on the caller's CPU, which leaves a signal less time to interrupt. */
@@ -43,19 +43,9 @@ struct filter {
 static struct agent agent = {.listener = -1, .connection.fd = -1};
 static struct filter filters[MAX_FILTERS];
 static int filter_count, filter_socket = -1;
-static ino_t guest_namespace;
-
-static ino_t pid_namespace_of(pid_t tid) {
-    char path[48];
-    struct stat status;
-    snprintf(path, sizeof path, "/proc/%d/ns/pid", tid);
-    return stat(path, &status) == 0 ? status.st_ino : 0;
-}
 
 void start_kill_relay(void) {
-    struct stat status;
-    if (stat("/proc/self/ns/pid", &status) != 0 || !can_install_kill_filter()) return;
-    guest_namespace = status.st_ino;
+    if (!can_install_kill_filter()) return;
     raise_descriptor_limit();
     filter_socket = listen_for_descriptors(getenv("KRG_FILTER_ADDRESS"));
     if (filter_socket >= 0) agent.listener = listen_abstract(getenv("KRG_ADDRESS"));
@@ -90,17 +80,27 @@ static bool is_local_process(pid_t pid) {
            (read_proc(pid, "comm", name, sizeof name) <= 0 || strcmp(name, "krg-stand-in\n") != 0);
 }
 
-/* Fills in the caller's process and real user. The result is valid only if the thread still waits afterward.
+enum caller { CALLER_UNKNOWN, CALLER_NESTED, CALLER_IDENTIFIED };
+
+/*
+ * Fills in the caller's process and real user. The result is valid only if the thread still waits afterward.
+ * Reads only the status, because the stat and the links of a process can wait for an execve(2) indefinitely.
  */
-static bool identify_caller(pid_t tid, KillCall *message) {
-    char text[4096];
-    if (read_proc(tid, "status", text, sizeof text) <= 0) return false;
-    const char *process = strstr(text, "\nTgid:"), *users = strstr(text, "\nUid:");
-    if (process == NULL || users == NULL || sscanf(process, "\nTgid: %u", &message->pid) != 1 ||
-        sscanf(users, "\nUid: %u", &message->uid) != 1)
-        return false;
-    message->start_ticks = read_start_ticks((pid_t)message->pid);
-    return true;
+static enum caller identify_caller(pid_t tid, KillCall *message) {
+    enum { TICKS_PER_S = 100, NS_PER_TICK = 10000000 };
+    static char text[1 << 20]; /* a list of 65,536 groups precedes NSpid */
+    struct timespec now;
+    char separator;
+    if (read_proc(tid, "status", text, sizeof text) <= 0) return CALLER_UNKNOWN;
+    const char *process = strstr(text, "\nTgid:"), *users = strstr(text, "\nUid:"),
+               *pids = strstr(text, "\nNSpid:");
+    if (process == NULL || users == NULL || pids == NULL ||
+        sscanf(process, "\nTgid: %u", &message->pid) != 1 || sscanf(users, "\nUid: %u", &message->uid) != 1 ||
+        sscanf(pids, "\nNSpid: %*u%c", &separator) != 1)
+        return CALLER_UNKNOWN;
+    clock_gettime(CLOCK_BOOTTIME, &now);
+    message->call_ticks = now.tv_sec * TICKS_PER_S + now.tv_nsec / NS_PER_TICK;
+    return separator == '\n' ? CALLER_IDENTIFIED : CALLER_NESTED;
 }
 
 static void receive_call(struct filter *filter) {
@@ -110,14 +110,15 @@ static void receive_call(struct filter *filter) {
     const pid_t tid = (pid_t)notification.pid;
     KillCall message = *CONTROL(kill_call, .id = ++last_id, .target = (uint32_t)notification.data.args[0],
                                 .signal = (uint32_t)notification.data.args[1]);
+    const bool is_local = message.signal > MAX_SIGNAL_NUMBER || is_local_process((pid_t)message.target);
+    const enum caller caller = is_local ? CALLER_UNKNOWN : identify_caller(tid, &message);
     /* In a nested PID namespace, the target is no cluster-wide PID. */
-    if (message.signal > MAX_SIGNAL_NUMBER || is_local_process((pid_t)message.target) ||
-        pid_namespace_of(tid) != guest_namespace) {
+    if (is_local || caller == CALLER_NESTED) {
         answer(filter, notification.id, PERFORM_LOCALLY);
         return;
     }
-    const bool is_identified = identify_caller(tid, &message) &&
-                               ioctl(filter->fd, SECCOMP_IOCTL_NOTIF_ID_VALID, &notification.id) == 0;
+    const bool is_identified =
+        caller == CALLER_IDENTIFIED && ioctl(filter->fd, SECCOMP_IOCTL_NOTIF_ID_VALID, &notification.id) == 0;
     struct call *call = is_identified ? malloc(sizeof *call) : NULL;
     if (call == NULL) {
         answer(filter, notification.id, EIO);

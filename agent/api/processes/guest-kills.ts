@@ -74,7 +74,8 @@ export class GuestKills {
     if (caller === undefined || guest === undefined || route === undefined) return undefined;
 
     const { outerPid } = caller;
-    const isWaiting = (): boolean => isAwaited() && readStat(outerPid)?.startTicks === call.startTicks;
+    const isWaiting = (): boolean =>
+      isAwaited() && (readStat(outerPid)?.startTicks ?? Infinity) <= call.callTicks;
     const actor = { uid, gid: NOBODY_GID, pid, userName: this.callers.userNameOf({ uid, pid: outerPid }) };
     const send = (number: number): Promise<Outcome> =>
       this.requestMutex.runExclusive(uid * (MAX_NODE + 1) + route.node, async () =>
