@@ -70,13 +70,15 @@ static const char *status_field(pid_t tid, const char *name) {
 /*
  * Creates the process outside the domain, and returns its PID in the PID namespace of `tid`. The process is a
  * zombie, so the user can neither attack it nor make another process take its PID. The user can trace the
- * process just before it exits, so the process first gives up nearly all system calls.
+ * process just before it exits, so the process first gives up nearly all system calls. Root's process
+ * keeps the thread's capabilities, which shut out confined services with UID 0.
  */
 static pid_t create_outsider(pid_t tid, pid_t *outer_pid) {
     static const struct syscall_rule RULES[] = {ALLOW(setresgid), ALLOW(setresuid), ALLOW(capset),
                                                 ALLOW_IF(prctl, 0, PR_SET_DUMPABLE)};
     const uid_t uid = (uid_t)strtoul(status_field(tid, "\nUid:"), NULL, 10);
     const gid_t gid = (gid_t)strtoul(status_field(tid, "\nGid:"), NULL, 10);
+    const uint64_t capabilities = uid == 0 ? strtoull(status_field(tid, "\nCapPrm:"), NULL, 16) : 0;
     char path[64], *next;
     siginfo_t exit_info;
     snprintf(path, sizeof path, "/proc/%d/ns/pid", tid);
@@ -84,10 +86,14 @@ static pid_t create_outsider(pid_t tid, pid_t *outer_pid) {
         die(VERDICT_UNKNOWN, "cannot start a process in its PID namespace: %m");
     if (*outer_pid == 0) {
         struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-        struct __user_cap_data_struct none[2] = {{0}};
+        struct __user_cap_data_struct own[2] = {{0}};
+        syscall(SYS_capget, &header, own);
+        struct __user_cap_data_struct kept[2] = {
+            {.permitted = own[0].permitted & (uint32_t)capabilities},
+            {.permitted = own[1].permitted & (uint32_t)(capabilities >> 32)}};
         close_from(0);
         _exit(!ALLOW_ONLY_SYSCALLS(RULES) || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0 ||
-              syscall(SYS_capset, &header, none) != 0 || prctl(PR_SET_DUMPABLE, 1) != 0);
+              syscall(SYS_capset, &header, kept) != 0 || prctl(PR_SET_DUMPABLE, 1) != 0);
     }
     if (waitid(P_PID, (id_t)*outer_pid, &exit_info, WEXITED | WNOWAIT) != 0 || exit_info.si_status != 0)
         die(VERDICT_UNKNOWN, "cannot start a process with its credentials");

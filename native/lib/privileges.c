@@ -27,7 +27,7 @@ bool read_user(const User *message, struct user *user) {
 bool keep_capabilities(uint64_t capabilities) {
     struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct sets[2];
-    if (syscall(SYS_capget, &head, sets) != 0) return false;
+    if (prctl(PR_SET_DUMPABLE, 0) != 0 || syscall(SYS_capget, &head, sets) != 0) return false;
     for (int half = 0; half < 2; half++) {
         uint32_t bits = sets[half].permitted & (uint32_t)(capabilities >> (32 * half));
         sets[half] = (struct __user_cap_data_struct){.effective = bits, .permitted = bits};
@@ -39,6 +39,5 @@ bool switch_credentials(const struct user *user, uint64_t capabilities) {
     join_new_keyring();
     return setgroups(user->group_count, user->groups) == 0 &&
            setresgid(user->gid, user->gid, user->gid) == 0 && prctl(PR_SET_KEEPCAPS, 1) == 0 &&
-           setresuid(user->uid, user->uid, user->uid) == 0 && keep_capabilities(capabilities) &&
-           prctl(PR_SET_DUMPABLE, 0) == 0;
+           setresuid(user->uid, user->uid, user->uid) == 0 && keep_capabilities(capabilities);
 }

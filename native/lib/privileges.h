@@ -36,5 +36,9 @@ bool read_user(const User *message, struct user *user);
  */
 bool switch_credentials(const struct user *user, uint64_t capabilities);
 
-/* Drops all capabilities outside the bit mask. Returns false with errno. */
+/*
+ * Drops all capabilities outside the bit mask, and makes the process non-dumpable. Otherwise a confined
+ * service with UID 0 and the same capabilities could leave its mount namespace through /proc/PID/root.
+ * Returns false with errno.
+ */
 bool keep_capabilities(uint64_t capabilities);

@@ -266,6 +266,7 @@ static bool confine_monitor(void) {
     /* clang-format off */
     static const struct syscall_rule RULES[] = {
         ALLOW(recvfrom), ALLOW(sendmsg), ALLOW(wait4), ALLOW(capget), ALLOW(capset),
+        ALLOW_IF_BOTH(prctl, 0, PR_SET_DUMPABLE, 1, 0),
         /* /proc and the guest's cgroups. */
         ALLOW_IF_MASKED(openat, 2, O_CREAT | O_TRUNC, 0), ALLOW(newfstatat), ALLOW(getdents64), ALLOW(getpgid),
         ALLOW(process_vm_readv), ALLOW(pidfd_open), ALLOW(pidfd_getfd),

@@ -4,13 +4,13 @@
  * recorded credentials and the root directory of the listening process.
  */
 #include "lib/errors.h"
+#include "lib/privileges.h"
 #include "lib/sock-diag.h"
 #include "user-files/user-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <linux/capability.h>
 #include <linux/openat2.h>
 #include <linux/stat.h>
 #include <sched.h>
@@ -24,12 +24,6 @@
 
 enum { GROUP_OTHER_MODE = 077 };
 
-static bool drop_capabilities(void) {
-    struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct none[2] = {0};
-    return syscall(SYS_capset, &head, none) == 0;
-}
-
 /*
  * Opens a directory as the process sees it. Links can neither escape the process's root directory nor lead
  * into another process through /proc.
@@ -38,8 +32,8 @@ static int open_directory(const struct process_handle *process, const char *path
     struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
                            .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
     int root_fd = openat(process->directory, "root", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    return root_fd < 0 || !drop_capabilities() ? -1
-                                               : (int)syscall(SYS_openat2, root_fd, path, &how, sizeof how);
+    return root_fd < 0 || !keep_capabilities(0) ? -1
+                                                : (int)syscall(SYS_openat2, root_fd, path, &how, sizeof how);
 }
 
 /*
