@@ -90,7 +90,7 @@ test('reads the checkpoints of one job per user at a time when the agent starts'
     peers: { self: { id: 1 }, name: () => 'n1' },
     ...{ fileServers: {}, departureImages: {} },
   };
-  const users = (): number[] => prune.mock.calls.map(([{ uid }]) => uid).sort();
+  const users = (): number[] => prune.mock.calls.map(([job]) => (job as JobRecord).uid).sort();
   expect(new Jobs(agent as never, { restarts: {} } as never)).toBeDefined();
   await setImmediate();
   expect(users()).toEqual([1000, 1001]);
