@@ -114,6 +114,7 @@ static struct reader *start_reader(void) {
     pthread_attr_t attributes;
     sigset_t all;
     sigfillset(&all);
+    sigdelset(&all, SIGURG); /* see run_request() */
     pthread_attr_init(&attributes);
     pthread_attr_setsigmask_np(&attributes, &all);
     pthread_attr_setstacksize(&attributes, STACK_BYTES);
@@ -148,6 +149,8 @@ static bool run_request(void) {
         if (reader->state == BUSY) wait_while(reader, BUSY, &(struct timespec){.tv_nsec = POLL_INTERVAL_NS});
         if (reader->state == IDLE) return true;
         share_priority(reader->thread);
+        /* Ends the last close of a lingering socket. native/linger-breaker/addon.c installs the handler. */
+        pthread_kill(reader->thread, SIGURG);
         if (is_blocked(reader->tid)) break;
     }
     uint32_t key = reader->key;

@@ -1,11 +1,11 @@
-// Loads the addon that interrupts the agent's main thread if a user's lingering socket blocks the thread
+// Loads the addon that interrupts a thread of the agent if a user's lingering socket blocks the thread
 // (native/linger-breaker/addon.c).
 import { join } from 'node:path';
 
 /**
- * Starts the addon's thread, which lasts as long as the process. The addon installs a handler for SIGURG.
+ * Starts the addon's threads, which last as long as the process. The addon installs a handler for SIGURG.
  *
- * @throws if the addon cannot be loaded, or its thread cannot be started
+ * @throws if the addon cannot be loaded, or its threads cannot be started
  */
 export function startLingerBreaker(nativeDirectory: string): void {
   process.dlopen({ exports: {} }, join(nativeDirectory, 'krg-linger-breaker.node'));
