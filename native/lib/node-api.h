@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -17,7 +16,6 @@ typedef napi_value napi_callback(napi_env, void *call);
 int napi_get_cb_info(napi_env, void *call, size_t *count, napi_value *arguments, napi_value *self,
                      void **data);
 int napi_get_value_uint32(napi_env, napi_value, uint32_t *);
-int napi_get_value_bool(napi_env, napi_value, bool *);
 int napi_get_value_string_utf8(napi_env, napi_value, char *text, size_t capacity, size_t *length);
 int napi_get_buffer_info(napi_env, napi_value, void **data, size_t *length);
 int napi_create_int32(napi_env, int32_t, napi_value *);

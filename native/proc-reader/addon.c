@@ -8,10 +8,14 @@
  * ends only with SIGKILL, and Node.js cannot abandon a thread. The addon therefore makes the system calls in
  * a thread of its own, and abandons that thread as soon as the thread waits for a lock.
  *
+ * An access to /proc/PID/fd can block too. The kernel holds each open file for a moment, and so the reader
+ * makes the last close if the process closes its descriptor in that moment.
+ *
  * Only the agent's main thread may use the addon. See agent/platform/linux/proc/guarded-read.ts.
  */
 #include "lib/node-api.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/futex.h>
@@ -24,6 +28,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -32,9 +37,13 @@ enum {
     MAX_ENTRIES = 64,
     MAX_ENTRY_BYTES = 4096, /* the longest link target; the files that the agent reads here are shorter */
     MAX_RESULT_BYTES = MAX_ENTRIES * (sizeof(int32_t) + MAX_ENTRY_BYTES),
+    MAX_NAMES = 4096, /* of a directory */
     STACK_BYTES = 64 << 10,
     POLL_INTERVAL_NS = 200000,
 };
+
+/* What to read from each path. As in exec-locked-entries.ts. */
+enum entry_kind { KIND_FILE, KIND_LINK, KIND_DIRECTORY, KIND_MODE, KIND_COUNT };
 
 enum reader_state { IDLE, BUSY, ABANDONED };
 
@@ -44,7 +53,7 @@ struct reader {
     pthread_t thread;
     _Atomic pid_t tid; /* 0 until the thread has started */
     uint32_t key;
-    bool is_link;
+    uint32_t kind;                /* an enum entry_kind */
     char paths[MAX_ENTRIES * 64]; /* separated by spaces */
     size_t result_bytes;
     char result[MAX_RESULT_BYTES];
@@ -77,12 +86,37 @@ static ssize_t read_link(const char *path, char *text, size_t capacity) {
     return length < 0 ? -errno : length;
 }
 
+/* Writes the first names of a directory, each followed by a space. */
+static ssize_t read_directory(const char *path, char *text, size_t capacity) {
+    DIR *directory = opendir(path);
+    if (directory == NULL) return -errno;
+    size_t length = 0, count = 0;
+    for (const struct dirent *entry;
+         count < MAX_NAMES && capacity - length > NAME_MAX + 1 && (entry = readdir(directory)) != NULL;) {
+        if (entry->d_name[0] == '.') continue;
+        length += (size_t)snprintf(text + length, capacity - length, "%s ", entry->d_name);
+        count++;
+    }
+    closedir(directory);
+    return (ssize_t)length;
+}
+
+/* Writes the mode of a link as a decimal number. */
+static ssize_t read_mode(const char *path, char *text, size_t capacity) {
+    struct stat status;
+    return lstat(path, &status) != 0 ? -errno : snprintf(text, capacity, "%u", status.st_mode);
+}
+
 static void read_entries(struct reader *reader) {
+    static ssize_t (*const READERS[KIND_COUNT])(const char *, char *, size_t) = {read_file, read_link,
+                                                                                 read_directory, read_mode};
+    /* A directory gets the whole buffer. */
+    const int max_count = reader->kind == KIND_DIRECTORY ? 1 : MAX_ENTRIES;
+    const size_t capacity = MAX_RESULT_BYTES / (size_t)max_count - sizeof(int32_t);
     char *rest = NULL, *end = reader->result;
     char *path = strtok_r(reader->paths, " ", &rest);
-    for (int count = 0; path != NULL && count < MAX_ENTRIES; count++, path = strtok_r(NULL, " ", &rest)) {
-        int32_t length =
-            (int32_t)(reader->is_link ? read_link : read_file)(path, end + sizeof length, MAX_ENTRY_BYTES);
+    for (int count = 0; path != NULL && count < max_count; count++, path = strtok_r(NULL, " ", &rest)) {
+        int32_t length = (int32_t)READERS[reader->kind](path, end + sizeof length, capacity);
         memcpy(end, &length, sizeof length);
         end += sizeof length + (length > 0 ? (size_t)length : 0);
     }
@@ -172,7 +206,8 @@ static int32_t handle_call(napi_env environment, void *call) {
         napi_get_value_uint32(environment, arguments[0], &current->key) != 0 ||
         napi_get_value_string_utf8(environment, arguments[1], current->paths, sizeof current->paths,
                                    &length) != 0 ||
-        napi_get_value_bool(environment, arguments[2], &current->is_link) != 0 ||
+        napi_get_value_uint32(environment, arguments[2], &current->kind) != 0 ||
+        current->kind >= KIND_COUNT ||
         napi_get_buffer_info(environment, arguments[3], &buffer, &capacity) != 0 ||
         current->key >= KEY_LIMIT || length == sizeof current->paths - 1 || capacity < MAX_RESULT_BYTES)
         return -EINVAL;
@@ -182,9 +217,9 @@ static int32_t handle_call(napi_env environment, void *call) {
 }
 
 /*
- * read(key, paths, isLink, buffer) reads up to 64 files or links of the process that `key` identifies. Spaces
- * separate the paths. For each path, the buffer receives a 32-bit length or negative errno, followed by that
- * many bytes, at most 4096.
+ * read(key, paths, kind, buffer) reads one directory, or up to 64 other entries, of the process that `key`
+ * identifies. Spaces separate the paths. For each path, the buffer receives a 32-bit length or negative
+ * errno, followed by that many bytes.
  *
  * Returns 0, or a negative errno. EWOULDBLOCK means that this read waits for a lock, or that an earlier read
  * for the same process still does. ENOMEM means that no thread could be started.

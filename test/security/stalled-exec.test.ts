@@ -2,7 +2,7 @@
 // kernel lock that some of its files in /proc need. Needs no lab.
 import { execFileSync, spawn, type ChildProcessByStdio } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { closeSync, openSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { ViewSource } from '../../agent/api/procfs/node-view';
@@ -16,6 +16,7 @@ import {
 import { limitWaitsForExec, loadProcReader } from '../../agent/platform/linux/proc/exec-locked-entries';
 import {
   listTasks,
+  readFdAccess,
   readFdLinks,
   readProcLink,
   readStat,
@@ -25,6 +26,7 @@ import { wasStartedByUser } from '../../agent/platform/linux/proc/process-ref';
 import { readIoBytes, readThreadSyscall } from '../../agent/platform/linux/proc/threads';
 import { VIEW_FILES, VIEW_LINKS } from '../../agent/platform/linux/proc/view-files';
 import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
+import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { ProcMemoryReader } from '../../agent/platform/native/proc-memory-reader';
 import { SecurityLabels } from '../../agent/platform/native/security-labels';
 import { UserFiles } from '../../agent/platform/native/user-files';
@@ -93,6 +95,24 @@ describe('a process that waits inside execve', () => {
     expect(wasStartedByUser(process.ppid, 0)).toBe(true);
   });
 
+  test("has no readable descriptors, whereas other processes' descriptors stay readable", () => {
+    expect([readFdLinks(pid), readFdAccess(pid, 1)]).toEqual([[], { reads: false, writes: false }]);
+    const file = openSync('/dev/null', 'w');
+    const [links, access] = [readFdLinks(process.pid), readFdAccess(process.pid, file)];
+    closeSync(file);
+    expect(links).toContainEqual({ fd: file, link: '/dev/null' });
+    expect(access).toEqual({ reads: false, writes: true });
+  });
+
+  test('does not delay the connections to helpers', async () => {
+    const sockets = new NativeSockets(NATIVE_DIRECTORY, scratch.path);
+    const connect = jest.spyOn(sockets as unknown as { connect: () => void }, 'connect');
+    await expect(sockets.open('deputy', '1', { outerPid: pid, tries: 2 })).rejects.toThrow(
+      'is not listening',
+    );
+    expect(connect).not.toHaveBeenCalled();
+  });
+
   test('costs one thread, however often the process is read', () => {
     for (let count = 0; count < 100; count++)
       expect([readIoBytes(pid), readThreadSyscall(pid, pid, 1)]).toEqual([undefined, undefined]);
@@ -103,7 +123,7 @@ describe('a process that waits inside execve', () => {
     table.refresh();
     const { startTicks, ppid } = before.stat;
     expect(table.byOuterPid(pid)).toMatchObject({ kind: 'guest', stat: { startTicks, ppid, state: 'D' } });
-    expect(readFdLinks(pid)).toContainEqual({ fd: 1, link: `stalled:[${pid}]` });
+    expect(readProcLink(pid, 'fd/1')).toBe(`stalled:[${pid}]`);
     table.invalidate(pid);
     table.refresh();
     expect([table.byOuterPid(pid), isStalled()]).toEqual([undefined, true]);

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { tryReadFile, replaceFile } from '../daemon/replace-file';
 import { spawn } from '../linux/child-process';
+import { unlessStalled } from '../linux/proc/exec-locked-entries';
 import { readProcLink } from '../linux/proc/proc';
 import { decodeControl, encodeControl, type AbstractAddress } from './control';
 import { FRAME } from './frames';
@@ -24,6 +25,7 @@ const NAME_BYTES = 107;
 // few retries are normally needed.
 const CONNECT_TRIES = 100;
 const MAX_RETRY_DELAY_MS = 20;
+const NAMESPACE_TIMEOUT_MS = 5000; // for a connection in another process's network namespace
 const MAX_RESTART_DELAY_MS = 100; // short, because a frozen process may be waiting for the connection
 
 /** The kinds of helper sockets. docs/design/overview.md describes the helpers. */
@@ -102,16 +104,14 @@ export class NativeSockets {
   ): Promise<NativeLink> {
     const isExpectedPeer = (peer: Caller): boolean =>
       outerPid === undefined ? isRootPeer(peer) : peer.pid === outerPid;
-    // undefined if the process has exited
-    const network = outerPid === undefined ? undefined : readProcLink(outerPid, 'ns/net');
-    const isOtherNamespace = network !== undefined && network !== readProcLink('self', 'ns/net');
-    const address = { name: this.address(kind, id), outerPid: isOtherNamespace ? outerPid : undefined };
     for (
       let attemptsLeft = tries, pauseMs = 1;
       ;
       attemptsLeft--, pauseMs = Math.min(2 * pauseMs, MAX_RETRY_DELAY_MS)
     ) {
-      const socket = await this.connect(address, isExpectedPeer);
+      // krg-listener would wait for a stalled process, and delay all other connections.
+      const address = unlessStalled(() => locate(this.address(kind, id), outerPid));
+      const socket = address && (await this.connect(address, isExpectedPeer));
       if (socket !== undefined) return new NativeLink(socket);
       if (attemptsLeft <= 1) throw new Error(`krg-${kind} for ${id} is not listening`);
       await delay(pauseMs);
@@ -145,9 +145,17 @@ export class NativeSockets {
     const connector = (this.connector ??= this.startConnector());
     return new Promise((resolve) => {
       const finish = (result?: ConnectResult): void => {
+        clearTimeout(timer);
         connector.off('message', onMessage).off('exit', onExit).off('error', onExit);
         resolve(result);
       };
+      // The process may have stalled inside execve(2) since the agent has read its namespace.
+      const giveUp = (): void => {
+        this.connector = undefined;
+        connector.kill('SIGKILL');
+        finish('not-listening');
+      };
+      const timer = address.outerPid === undefined ? undefined : setTimeout(giveUp, NAMESPACE_TIMEOUT_MS);
       const onExit = (): void => finish();
       const onMessage = (message: unknown, socket: unknown): void => {
         if (!(socket instanceof Socket)) return finish('not-listening');
@@ -183,4 +191,12 @@ export class NativeSockets {
   close(): void {
     if (this.connector?.connected === true) this.connector.disconnect();
   }
+}
+
+// Returns the address in the network namespace of a process, by default in the agent's.
+function locate(name: string, outerPid: number | undefined): AbstractAddress {
+  // undefined if the process has exited
+  const network = outerPid === undefined ? undefined : readProcLink(outerPid, 'ns/net');
+  const isOtherNamespace = network !== undefined && network !== readProcLink('self', 'ns/net');
+  return { name, outerPid: isOtherNamespace ? outerPid : undefined };
 }

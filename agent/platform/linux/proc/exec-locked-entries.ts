@@ -7,7 +7,7 @@
 // one, so its stat is the last one read, and its links have a target that equals no real target.
 //
 // Worker threads, rootless agents and commands do not load the addon, and simply wait.
-import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
+import { lstatSync, opendirSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { textOf } from '../../../../proto/byte-text';
@@ -15,8 +15,12 @@ import { accountOf } from '../subordinate-ranges';
 import { attempt, readProcFile, readStatusFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
+/** In the order of `enum entry_kind` in native/proc-reader/addon.c. */
+const ENTRY_KINDS = ['file', 'link', 'directory', 'mode'] as const;
+type EntryKind = (typeof ENTRY_KINDS)[number];
+
 /** `read` in native/proc-reader/addon.c. */
-type AddonRead = (key: number, paths: string, isLink: boolean, buffer: Buffer) => number;
+type AddonRead = (key: number, paths: string, kind: number, buffer: Buffer) => number;
 
 /** A process's directory in a /proc, and the number under which the addon and `StallTracker` know the process. */
 interface Target {
@@ -26,7 +30,7 @@ interface Target {
 
 const { EWOULDBLOCK, ENFILE } = constants.errno;
 // As in native/proc-reader/addon.c.
-const [MAX_ENTRIES, LENGTH_BYTES, MAX_ENTRY_BYTES] = [64, 4, 4096];
+const [MAX_ENTRIES, LENGTH_BYTES, MAX_ENTRY_BYTES, MAX_NAMES] = [64, 4, 4096, 4096];
 const PID_LIMIT = 1 << 22; // the kernel's PID_MAX_LIMIT
 const RETRY_INTERVAL_MS = 1;
 const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4)); // for a synchronous sleep with Atomics.wait
@@ -56,7 +60,7 @@ export function loadProcReader(nativeDirectory: string, onStall: (pid: number) =
   process.dlopen(module, join(nativeDirectory, 'krg-proc-reader.node'));
   const buffer = Buffer.allocUnsafeSlow(MAX_ENTRIES * (LENGTH_BYTES + MAX_ENTRY_BYTES));
   const read = module.exports as AddonRead;
-  const isBlocked = (key: number): boolean => read(key, '', false, buffer) === -EWOULDBLOCK;
+  const isBlocked = (key: number): boolean => read(key, '', 0, buffer) === -EWOULDBLOCK;
   addon = { read, buffer, stalls: new StallTracker(isBlocked), onStall };
 }
 
@@ -87,8 +91,20 @@ export function findStalledProcess(uid: number): number | undefined {
  * @param name relative to /proc/PID, such as `io` or `task/TID/syscall`
  */
 export function readLockedFile(pid: number, name: string): string | undefined {
-  const texts = readEntries(targetOf(pid), [name], false);
-  return texts === 'stalled' ? undefined : texts[0];
+  return readEntry(targetOf(pid), name, 'file');
+}
+
+/**
+ * Lists the first 4096 descriptors of a process. The list is empty if the process has exited or is stalled. A
+ * listing can make the last close of a user's file, which can block like a read during an execve.
+ */
+export function listFds(pid: number): string[] {
+  return readEntry(targetOf(pid), 'fd', 'directory')?.match(/\d+/g) ?? [];
+}
+
+/** Returns the mode of a descriptor's link, or 0 if the descriptor is closed or the process is stalled. */
+export function readFdMode(pid: number, fd: number): number {
+  return Number(readEntry(targetOf(pid), `fd/${fd}`, 'mode') ?? 0);
 }
 
 /**
@@ -97,8 +113,7 @@ export function readLockedFile(pid: number, name: string): string | undefined {
  */
 export function readGuestStatText(initPid: number, pid: number): string | undefined {
   const target = { key: PID_LIMIT + pid, directory: `/proc/${initPid}/root/proc/${pid}` };
-  const texts = readEntries(target, ['stat'], false);
-  return texts === 'stalled' ? undefined : texts[0];
+  return readEntry(target, 'stat', 'file');
 }
 
 /**
@@ -108,7 +123,7 @@ export function readGuestStatText(initPid: number, pid: number): string | undefi
 export function readProcLinks(pid: number, names: readonly string[]): (string | undefined)[] {
   const targets: (string | undefined)[] = [];
   for (let start = 0; start < names.length; start += MAX_ENTRIES) {
-    const batch = readEntries(targetOf(pid), names.slice(start, start + MAX_ENTRIES), true);
+    const batch = readEntries(targetOf(pid), names.slice(start, start + MAX_ENTRIES), 'link');
     if (batch === 'stalled') return names.map(() => `stalled:[${pid}]`);
     targets.push(...batch);
   }
@@ -122,7 +137,7 @@ export function readProcLinks(pid: number, names: readonly string[]): (string | 
 export function readStatText(pid: number): string | undefined {
   if (addon === undefined) return attempt(() => readProcFile(`/proc/${pid}/stat`));
   const directory = identifyDirectory(pid); // first, so that a reused PID can only cause a mismatch
-  const texts = directory === undefined ? [] : readEntries(targetOf(pid), ['stat'], false);
+  const texts = directory === undefined ? [] : readEntries(targetOf(pid), ['stat'], 'file');
   if (texts === 'stalled') return lastStatOf(pid);
   const [text] = texts;
   if (text === undefined) lastStats.delete(pid);
@@ -153,24 +168,49 @@ function identifyDirectory(pid: number): string | undefined {
   return found && `${found.ino} ${found.ctimeMs}`;
 }
 
+// Without the addon. The results have the addon's format.
+const DIRECT_READS: Readonly<Record<EntryKind, (path: string) => Buffer>> = {
+  file: (path) => readFileSync(path),
+  link: (path) => readlinkSync(path, 'buffer'),
+  directory: (path) => Buffer.from(listFirstNames(path).join(' ')),
+  mode: (path) => Buffer.from(String(lstatSync(path).mode)),
+};
+
+// Since Linux 6.2, the size of the fd directory is the number of descriptors.
+function listFirstNames(path: string): string[] {
+  const count = lstatSync(path).size;
+  if (count > 0 && count <= MAX_NAMES) return readdirSync(path);
+  const directory = opendirSync(path);
+  try {
+    const names: string[] = [];
+    for (let entry = directory.readSync(); entry !== null; entry = directory.readSync())
+      if (names.push(entry.name) === MAX_NAMES) break;
+    return names;
+  } finally {
+    directory.closeSync();
+  }
+}
+
 function targetOf(pid: number): Target {
   return { key: pid, directory: `/proc/${pid}` };
+}
+
+function readEntry(target: Target, name: string, kind: EntryKind): string | undefined {
+  const texts = readEntries(target, [name], kind);
+  return texts === 'stalled' ? undefined : texts[0];
 }
 
 function readEntries(
   target: Target,
   names: readonly string[],
-  isLink: boolean,
+  kind: EntryKind,
 ): (string | undefined)[] | 'stalled' {
   const paths = names.map((name) => `${target.directory}/${name}`);
-  const result = readWithAddon(target, paths.join(' '), isLink);
+  const result = readWithAddon(target, paths.join(' '), kind);
   if (result === 'stalled') return (stalledReads++, result);
   const decode = (bytes: Buffer | undefined): string | undefined =>
-    bytes && (isLink ? textOf(bytes) : bytes.toString('latin1'));
-  if (result === undefined)
-    return paths.map((path) =>
-      decode(attempt(() => (isLink ? readlinkSync(path, 'buffer') : readFileSync(path)))),
-    );
+    bytes && (kind === 'link' ? textOf(bytes) : bytes.toString('latin1'));
+  if (result === undefined) return paths.map((path) => decode(attempt(() => DIRECT_READS[kind](path))));
   let offset = 0;
   return paths.map((path) => {
     const length = result.readInt32LE(offset);
@@ -182,12 +222,13 @@ function readEntries(
 }
 
 // Returns the addon's buffer, or undefined if the addon is missing or fails, for example for lack of a thread.
-function readWithAddon(target: Target, paths: string, isLink: boolean): Buffer | 'stalled' | undefined {
+function readWithAddon(target: Target, paths: string, kind: EntryKind): Buffer | 'stalled' | undefined {
   if (addon === undefined) return undefined;
   const { read, buffer } = addon;
-  let status = read(target.key, paths, isLink, buffer);
+  let status = read(target.key, paths, ENTRY_KINDS.indexOf(kind), buffer);
   if (status === -EWOULDBLOCK) {
-    const retry = (): boolean => (status = read(target.key, paths, isLink, buffer)) !== -EWOULDBLOCK;
+    const retry = (): boolean =>
+      (status = read(target.key, paths, ENTRY_KINDS.indexOf(kind), buffer)) !== -EWOULDBLOCK;
     if (!awaitExec(addon, target, retry)) return 'stalled';
   }
   return status === 0 ? buffer : undefined;

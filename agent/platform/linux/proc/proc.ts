@@ -2,9 +2,15 @@
 // parsers. Unless stated otherwise, a function returns undefined, false or an empty result if the process has
 // exited.
 import type { OpenDescriptor } from '../../../../proto/generated/control';
-import { lstatSync, opendirSync, readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
+import { lstatSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
-import { forgetOtherProcesses, readProcLinks, readStatText } from './exec-locked-entries';
+import {
+  forgetOtherProcesses,
+  listFds,
+  readFdMode,
+  readProcLinks,
+  readStatText,
+} from './exec-locked-entries';
 import { attempt, OpenProcFile, readProcFile, readStatusFile, requireProcTable } from './read-text';
 
 export { attempt };
@@ -148,7 +154,6 @@ export interface ProcMap {
 export const MAX_WATCHED = 32;
 export const TICK_MS = 10;
 const PAGE_BYTES = 4096;
-const MAX_FDS = 4096;
 const NOBODY = 65_534;
 const NO_USER = 0xffff_ffff;
 const uptime = new OpenProcFile('/proc/uptime');
@@ -390,23 +395,6 @@ export function readStackStart(pid: number): number {
   return Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[25] ?? 0); // field 28 in proc(5)
 }
 
-// Lists at most `MAX_FDS` descriptors, so that a process with very many descriptors cannot stall the agent.
-// Since Linux 6.2, the size of the fd directory is the number of descriptors.
-function listFds(pid: number): string[] {
-  const path = `/proc/${pid}/fd`;
-  const count = statSync(path).size;
-  if (count > 0 && count <= MAX_FDS) return readdirSync(path);
-  const directory = opendirSync(path);
-  try {
-    const names: string[] = [];
-    for (let entry = directory.readSync(); entry !== null; entry = directory.readSync())
-      if (names.push(entry.name) === MAX_FDS) break;
-    return names;
-  } finally {
-    directory.closeSync();
-  }
-}
-
 /** Whether any of the first 4096 descriptors of a process is a socket. */
 export function hasSocket(pid: number): boolean {
   return readFdLinks(pid).some(({ link }) => link.startsWith('socket:['));
@@ -417,7 +405,7 @@ export function hasSocket(pid: number): boolean {
  * holders of a pipe, and never accesses the underlying file systems.
  */
 export function readFdLinks(pid: number): { fd: number; link: string }[] {
-  const names = attempt(() => listFds(pid)) ?? [];
+  const names = listFds(pid);
   const links = readProcLinks(
     pid,
     names.map((name) => `fd/${name}`),
@@ -429,7 +417,7 @@ export function readFdLinks(pid: number): { fd: number; link: string }[] {
  * Returns the access mode of a descriptor, which /proc shows as the permission bits of the descriptor's link.
  */
 export function readFdAccess(pid: number, fd: number): { reads: boolean; writes: boolean } {
-  const mode = attempt(() => lstatSync(`/proc/${pid}/fd/${fd}`).mode) ?? 0;
+  const mode = readFdMode(pid, fd);
   return { reads: (mode & 0o400) !== 0, writes: (mode & 0o200) !== 0 };
 }
 
