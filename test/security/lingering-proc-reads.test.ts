@@ -43,6 +43,7 @@ while time.monotonic() < deadline:
     signal.setitimer(signal.ITIMER_REAL, 0)
     if time.monotonic() - began < 0.0002: break
     peer.close()
+else: print('not tested: the race was never won, for lack of a second free CPU', file=sys.stderr)
 print('done', flush=True)
 sys.stdin.read()`;
 
