@@ -8,6 +8,7 @@
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import { Cgroups } from '../../platform/linux/cgroups';
+import { unlessStalled } from '../../platform/linux/proc/exec-locked-entries';
 import { listTasks, PF_EXITING, readStat, type ProcStat } from '../../platform/linux/proc/proc';
 
 type Lineage = Pick<ProcStat, 'ppid' | 'startTicks'>;
@@ -22,10 +23,13 @@ export function uncheckedChildReason(
   checked: readonly { readonly outerPid: number }[],
 ): Refusal | undefined {
   const checkedPids = new Set(checked.map(({ outerPid }) => outerPid));
-  const others = Cgroups.pidsInSubtree(freezeCgroup).filter(
-    (member) => !checkedPids.has(member) && hasLiveThread(member),
-  );
-  const hidden = findDescendant(others, checkedPids, readStat);
+  const others = Cgroups.pidsInSubtree(freezeCgroup).filter((member) => !checkedPids.has(member));
+  const found = unlessStalled(() => ({
+    hidden: findDescendant(others.filter(hasLiveThread), checkedPids, readStat),
+  }));
+  // The agent may have no stat of a stalled process, which would then pass for an exited one.
+  if (found === undefined) return refusal('unchecked-child', { pid, comm: '?' });
+  const { hidden } = found;
   return hidden === undefined
     ? undefined
     : refusal('unchecked-child', { pid, comm: readStat(hidden)?.comm ?? '?' });
