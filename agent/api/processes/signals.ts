@@ -12,6 +12,7 @@ import type {
   Result,
 } from '../../../proto';
 import { failure } from '../../../proto/errors';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import { execFile } from '../../platform/linux/child-process';
 import type { AgentContext } from '../../context';
 import type { PrioritySync } from '../../migration/trees/priority-sync';
@@ -131,10 +132,14 @@ export class Signals {
     if (actor === null)
       return { results: targets.map(() => ({ message: 'the request has no user credentials' })) };
     const results = new Map<ControlTarget__Output, ControlResult>();
+    // A request can have 65,536 targets, and a refresh for each target would take minutes.
+    const [isTableCurrent, timeSlice] = [targets.length > 1, new TimeSlice()];
+    if (isTableCurrent) this.agent.table.refreshChanged();
     for (const kind of action === 'kill' ? KILL_TARGET_KINDS : RENICE_TARGET_KINDS) {
       const kernelIds = new Map<ControlTarget__Output, number>();
-      for (const target of targets) {
-        const kernelId = target.kind === kind ? this.kernelIdOf(target) : undefined;
+      for (const target of targets.filter((candidate) => candidate.kind === kind)) {
+        await timeSlice.yieldIfExpired();
+        const kernelId = this.kernelIdOf(target, isTableCurrent);
         if (kernelId !== undefined) kernelIds.set(target, kernelId);
       }
       if (kernelIds.size === 0) continue;
@@ -156,9 +161,9 @@ export class Signals {
       guest.isKillRequested = true;
   }
 
-  private kernelIdOf({ kind, id }: ControlTarget__Output): number | undefined {
+  private kernelIdOf({ kind, id }: ControlTarget__Output, isTableCurrent: boolean): number | undefined {
     if (kind === 'user') return id;
-    return kind === 'group' ? outerGroupOf(this.agent, id) : outerPidOf(this.agent, id);
+    return (kind === 'group' ? outerGroupOf : outerPidOf)(this.agent, id, isTableCurrent);
   }
 
   // Runs krg-procctl, which prints one line per ID: the errno and, for renice, the previous priority.
@@ -180,7 +185,7 @@ export class Signals {
       const { stdout } = await execFile(
         join(this.agent.nativeDirectory, 'krg-procctl'),
         [action, ...credentials, ...args].map(String),
-        { timeout: PROCESS_CONTROL_TIMEOUT_MS },
+        { timeout: PROCESS_CONTROL_TIMEOUT_MS, killSignal: 'SIGKILL' }, // the user can stop the helper
       );
       return stdout
         .trim()

@@ -90,8 +90,9 @@ export class ProcessWaits {
     const args = ['wait', actor.uid, actor.gid, outerPid].map(String);
     startProgram(join(this.agent.nativeDirectory, 'krg-procctl'), args, { streams: ['stdout'] })
       .then(async ({ stdout, kill }) => {
-        call.on('cancelled', () => kill('SIGTERM'));
-        if (call.cancelled) kill('SIGTERM');
+        // The user can stop the helper, and only SIGKILL ends a stopped process.
+        call.on('cancelled', () => kill('SIGKILL'));
+        if (call.cancelled) kill('SIGKILL');
         respond(null, parseWaitOutput(pid, await text(stdout)));
       })
       .catch((error: unknown) =>

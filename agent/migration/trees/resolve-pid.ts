@@ -21,13 +21,14 @@ export function responsibleNodeOf(agent: Pick<AgentContext, 'peers'>, pid: numbe
 export function outerPidOf(
   agent: Pick<AgentContext, 'remoteTrees' | 'table'>,
   pid: number,
+  isTableCurrent = false,
 ): number | undefined {
   const aliasedPid = parseAlias(pid)?.pid;
   if (aliasedPid === undefined && homeNode(pid) === undefined)
     return readStat(pid) === undefined ? undefined : pid;
   const tree = agent.remoteTrees.all().find(({ record }) => record.pids.includes(pid));
   if (tree !== undefined) return tree.outerPid(pid);
-  agent.table.refreshChanged();
+  if (!isTableCurrent) agent.table.refreshChanged();
   if (aliasedPid === undefined) return agent.table.byPid(pid)?.outerPid;
   const process = agent.table.byOuterPid(aliasedPid);
   // A process whose PID already identifies its home node has no alias.
@@ -42,13 +43,14 @@ export function outerPidOf(
 export function outerGroupOf(
   agent: Pick<AgentContext, 'peers' | 'table'>,
   group: number,
+  isTableCurrent = false,
 ): number | undefined {
   const aliasedPid = parseAlias(group)?.pid;
   const number = aliasedPid ?? group;
   const { id } = agent.peers.self;
   if (aliasedPid !== undefined || ((homeNode(number) ?? id) === id && !isGuestRangePid(number, id)))
     return number;
-  agent.table.refreshChanged();
+  if (!isTableCurrent) agent.table.refreshChanged();
   const groupMember = agent.table
     .all()
     .find((process) => process.kind !== 'local' && readInnerGroup(process.outerPid) === number);

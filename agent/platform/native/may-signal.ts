@@ -39,7 +39,7 @@ export async function checkSignalPermission(
     const { stdout } = await execFile(
       join(nativeDirectory, 'krg-procctl'),
       ['kill', String(actor.uid), String(actor.gid), NO_SENDER, NO_SIGNAL, ...pidArguments],
-      { timeout: CHECK_TIMEOUT_MS },
+      { timeout: CHECK_TIMEOUT_MS, killSignal: 'SIGKILL' }, // the user can stop the helper
     );
     const errors = stdout
       .trim()
