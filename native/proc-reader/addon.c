@@ -43,7 +43,7 @@ enum {
 };
 
 /* What to read from each path. As in exec-locked-entries.ts. */
-enum entry_kind { KIND_FILE, KIND_LINK, KIND_DIRECTORY, KIND_MODE, KIND_COUNT };
+enum entry_kind { KIND_FILE, KIND_LINK, KIND_DIRECTORY, KIND_MODE, KIND_COUNT, FORGET_KEY = KIND_COUNT };
 
 enum reader_state { IDLE, BUSY, ABANDONED };
 
@@ -206,11 +206,11 @@ static int32_t handle_call(napi_env environment, void *call) {
         napi_get_value_uint32(environment, arguments[0], &current->key) != 0 ||
         napi_get_value_string_utf8(environment, arguments[1], current->paths, sizeof current->paths,
                                    &length) != 0 ||
-        napi_get_value_uint32(environment, arguments[2], &current->kind) != 0 ||
-        current->kind >= KIND_COUNT ||
+        napi_get_value_uint32(environment, arguments[2], &current->kind) != 0 || current->kind > FORGET_KEY ||
         napi_get_buffer_info(environment, arguments[3], &buffer, &capacity) != 0 ||
         current->key >= KEY_LIMIT || length == sizeof current->paths - 1 || capacity < MAX_RESULT_BYTES)
         return -EINVAL;
+    if (current->kind == FORGET_KEY) return is_blocking[current->key] = false;
     if (is_blocking[current->key] || !run_request()) return -EWOULDBLOCK;
     memcpy(buffer, current->result, current->result_bytes);
     return 0;
@@ -220,6 +220,9 @@ static int32_t handle_call(napi_env environment, void *call) {
  * read(key, paths, kind, buffer) reads one directory, or up to 64 other entries, of the process that `key`
  * identifies. Spaces separate the paths. For each path, the buffer receives a 32-bit length or negative
  * errno, followed by that many bytes.
+ *
+ * With FORGET_KEY as the kind, reads nothing, and lets the key pass to another process while a thread still
+ * waits.
  *
  * Returns 0, or a negative errno. EWOULDBLOCK means that this read waits for a lock, or that an earlier read
  * for the same process still does. ENOMEM means that no thread could be started.

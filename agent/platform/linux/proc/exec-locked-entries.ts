@@ -18,6 +18,7 @@ import { StallTracker } from './stall-tracker';
 /** In the order of `enum entry_kind` in native/proc-reader/addon.c. */
 const ENTRY_KINDS = ['file', 'link', 'directory', 'mode'] as const;
 type EntryKind = (typeof ENTRY_KINDS)[number];
+const FORGET_KEY = ENTRY_KINDS.length;
 
 /** `read` in native/proc-reader/addon.c. */
 type AddonRead = (key: number, paths: string, kind: number, buffer: Buffer) => number;
@@ -136,7 +137,7 @@ export function readProcLinks(pid: number, names: readonly string[]): (string | 
  */
 export function readStatText(pid: number): string | undefined {
   if (addon === undefined) return attempt(() => readProcFile(`/proc/${pid}/stat`));
-  const directory = identifyDirectory(pid); // first, so that a reused PID can only cause a mismatch
+  const directory = identifyDirectory(`/proc/${pid}`); // first, so that a reused PID can only cause a mismatch
   const texts = directory === undefined ? [] : readEntries(targetOf(pid), ['stat'], 'file');
   if (texts === 'stalled') return lastStatOf(pid);
   const [text] = texts;
@@ -156,15 +157,15 @@ function lastStatOf(pid: number): string | undefined {
   const last = lastStats.get(pid);
   const status = attempt(() => readStatusFile(`/proc/${pid}`)) ?? '';
   const [, state, ppid] = /^State:\t(\S)[^]*^PPid:\t(\d+)$/m.exec(status) ?? [];
-  if (last === undefined || state === undefined || last.directory !== identifyDirectory(pid))
+  if (last === undefined || state === undefined || last.directory !== identifyDirectory(`/proc/${pid}`))
     return undefined;
   return last.text.replace(/\) \S \d+(?=[^)]*$)/, `) ${state} ${ppid}`);
 }
 
 // Each process gets a new inode for /proc/PID. The kernel keeps the inode at least while a file below the directory
 // is open, as in schedstat.ts. Inode numbers repeat after 2^32 allocations, hence the time.
-function identifyDirectory(pid: number): string | undefined {
-  const found = attempt(() => lstatSync(`/proc/${pid}`, { throwIfNoEntry: false }));
+function identifyDirectory(directory: string): string | undefined {
+  const found = attempt(() => lstatSync(directory, { throwIfNoEntry: false }));
   return found && `${found.ino} ${found.ctimeMs}`;
 }
 
@@ -235,7 +236,11 @@ function readWithAddon(target: Target, paths: string, kind: EntryKind): Buffer |
 }
 
 // Calls `retry` until it returns true. Returns false if the process is stalled.
-function awaitExec({ stalls, onStall }: Addon, { key, directory }: Target, retry: () => boolean): boolean {
+function awaitExec(
+  { read, buffer, stalls, onStall }: Addon,
+  { key, directory }: Target,
+  retry: () => boolean,
+): boolean {
   const retryUntil = (deadlineMs: number): boolean => {
     while (performance.now() < deadlineMs) {
       Atomics.wait(SLEEP_CELL, 0, 0, RETRY_INTERVAL_MS);
@@ -243,6 +248,12 @@ function awaitExec({ stalls, onStall }: Addon, { key, directory }: Target, retry
     }
     return false;
   };
+  // A blocked last close outlasts its process, and must not make the PID's next holder count as stalled.
+  const identity = identifyDirectory(directory);
+  if (stalls.forgetIfReplaced(key, identity) || identity === undefined) {
+    read(key, '', FORGET_KEY, buffer);
+    if (retry()) return true;
+  }
   const [, realUid = 0] = /^Uid:\t(\d+)/m.exec(attempt(() => readStatusFile(directory)) ?? '') ?? [];
   const [uid, startMs] = [Number(realUid), performance.now()];
   const account = accountOf(uid);
@@ -251,6 +262,6 @@ function awaitExec({ stalls, onStall }: Addon, { key, directory }: Target, retry
   stalls.charge(account, endMs - startMs, endMs);
   if (isDone) return true;
   if (stalls.findRecent(uid, endMs) === undefined) onStall(key % PID_LIMIT);
-  stalls.markStalled(key, uid, endMs);
+  stalls.markStalled(key, { uid, identity, atMs: endMs });
   return !areWaitsLimited && retryUntil(Infinity);
 }

@@ -11,8 +11,16 @@ const REFILL_SHARE = 0.05;
 /** How long a stall is remembered. Longer than a preflight, which may have used data from during the stall. */
 const RETENTION_MS = 15_000;
 
+interface Stall {
+  readonly uid: number;
+  /** Tells the process from a later holder of its key. */
+  readonly identity?: string | undefined;
+  /** The time of the last failed read. */
+  readonly atMs: number;
+}
+
 export class StallTracker {
-  private readonly stalls = new Map<number, { readonly uid: number; readonly atMs: number }>();
+  private readonly stalls = new Map<number, Stall>();
   /** For each account, the time at which the bucket is full again. */
   private readonly fullAtMs = new Map<Account, number>();
   private prunedAtMs = 0;
@@ -34,8 +42,13 @@ export class StallTracker {
     this.fullAtMs.set(account, Math.max(this.fullAtMs.get(account) ?? 0, startMs) + waitedMs / REFILL_SHARE);
   }
 
-  markStalled(key: number, uid: number, nowMs: number): void {
-    this.stalls.set(key, { uid, atMs: nowMs });
+  markStalled(key: number, stall: Stall): void {
+    this.stalls.set(key, stall);
+  }
+
+  /** Forgets the stall of a key's earlier holder. Returns whether there was such a stall. */
+  forgetIfReplaced(key: number, identity: string | undefined): boolean {
+    return this.stalls.get(key)?.identity !== identity && this.stalls.delete(key);
   }
 
   /** Returns the key of a process of user `uid` that is stalled or has been stalled recently. */

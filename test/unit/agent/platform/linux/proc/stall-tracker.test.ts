@@ -20,7 +20,7 @@ test("limits one user's waits to a small share of the time, and leaves other use
 test('waits only once for a stall, and remembers the stall for as long as a read is blocked', () => {
   let isBlocked = true;
   const tracker = new StallTracker(() => isBlocked);
-  tracker.markStalled(7, ATTACKER, 0);
+  tracker.markStalled(7, { uid: ATTACKER, atMs: 0 });
   expect(tracker.allowedWaitMs(7, ATTACKER, 60_000)).toBe(0);
   expect([ATTACKER, VICTIM].map((uid) => tracker.findRecent(uid, 60_000))).toEqual([7, undefined]);
   isBlocked = false;
@@ -30,6 +30,6 @@ test('waits only once for a stall, and remembers the stall for as long as a read
 
 test('remembers a stall that has ended for longer than a preflight may take', () => {
   const tracker = new StallTracker(() => false);
-  tracker.markStalled(7, ATTACKER, 0);
+  tracker.markStalled(7, { uid: ATTACKER, atMs: 0 });
   expect(tracker.findRecent(ATTACKER, 12_000)).toBe(7);
 });
