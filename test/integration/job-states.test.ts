@@ -45,7 +45,7 @@ afterEach(() => {
 });
 
 // Loads the stored job, as a new agent does.
-function startAgent(processes: readonly { readonly outerPid: number }[] = []) {
+async function startAgent(processes: readonly { readonly outerPid: number }[] = []) {
   const agent = {
     config: { paths: { lib: scratch.path, run: scratch.path }, survive: { interval: '1h' } },
     departureImages: {},
@@ -67,6 +67,10 @@ function startAgent(processes: readonly { readonly outerPid: number }[] = []) {
     agent as never,
     { restarts: {}, frozenTrees: { containsProcess: () => false } } as never,
   );
+  await eventually(
+    () => Promise.resolve(jobs['unreadPids'].size),
+    (count) => count === 0,
+  );
   const job = jobs['jobs'].get(PID);
   if (job === undefined) throw new Error('the job is not stored');
   return { jobs, job };
@@ -74,13 +78,13 @@ function startAgent(processes: readonly { readonly outerPid: number }[] = []) {
 
 test('a job stays lost until its restart is on disk, and no longer', async () => {
   store.recordLoss(RECORD, LOSS);
-  const { jobs, job } = startAgent();
+  const { jobs, job } = await startAgent();
   jest.spyOn(JobStore.prototype, 'write').mockRejectedValueOnce(new Error('the agent dies here'));
   await expect(jobs['markRunning'](job, 2)).rejects.toThrow('dies');
-  const next = startAgent();
+  const next = await startAgent();
   expect(next.job.loss).toMatchObject(LOSS);
   await next.jobs['markRunning'](next.job, 2);
-  expect(startAgent().job.loss).toBeUndefined();
+  expect((await startAgent()).job.loss).toBeUndefined();
 });
 
 test("keeps a killed stream holder's socket until the loss is on disk", async () => {
@@ -90,7 +94,7 @@ test("keeps a killed stream holder's socket until the loss is on disk", async ()
   jest.spyOn(JobStore.prototype, 'recordLoss').mockImplementation(() => {
     observations.push(existsSync(socket));
   });
-  const { jobs, job } = startAgent();
+  const { jobs, job } = await startAgent();
   for (let poll = 0; poll < 2; poll++) await jobs['detectExit'](job);
   expect([job.state, observations, existsSync(socket)]).toEqual(['pending', [true], false]);
 });
@@ -98,7 +102,7 @@ test("keeps a killed stream holder's socket until the loss is on disk", async ()
 test('does not restore a lost job again that has been restored and has finished without an agent', async () => {
   store.recordLoss(RECORD, LOSS);
   symlinkSync('2', restoreMarkPath(scratch.path, RECORD));
-  const { jobs, job } = startAgent();
+  const { jobs, job } = await startAgent();
   await jobs['restart'](job);
   expect(job.reason).toBe('restart in progress');
   await jobs['detectRestart'](job);
@@ -108,13 +112,13 @@ test('does not restore a lost job again that has been restored and has finished 
 
 test('removes a pending job without checkpoints, but keeps checkpoints that are unreadable', async () => {
   const manifest = join(store.directoryOf(RECORD), String(PID), 'v1', 'manifest.json');
-  const first = startAgent();
+  const first = await startAgent();
   await first.jobs['restart'](first.job);
   expect(store.readAll()).toEqual([]);
   await store.write(RECORD);
   mkdirSync(dirname(manifest), { recursive: true });
   writeFileSync(manifest, '{"format": "of a newer version"}');
-  const { jobs, job } = startAgent();
+  const { jobs, job } = await startAgent();
   await jobs['restart'](job);
   expect(existsSync(manifest)).toBe(true);
   expect(job.reason).toContain('checkpoint-manifest-unreadable');
@@ -125,7 +129,7 @@ test('a restart after a reboot skips every checkpoint without a list of appended
   jest
     .spyOn(JobStore.prototype, 'readAppended')
     .mockImplementation((_record, version) => Promise.resolve(version === 1 ? [] : null));
-  const { jobs, job } = startAgent();
+  const { jobs, job } = await startAgent();
   expect(await jobs['withoutIncomplete'](job, checkpoints as never)).toEqual(checkpoints.slice(0, 1));
 });
 
@@ -153,7 +157,7 @@ test.each([
 ])(
   "%s with a lost job's command counts as a rerun: %p",
   async (_title, isRerun, otherJobTicks, processes) => {
-    const { jobs, job } = startAgent(processes);
+    const { jobs, job } = await startAgent(processes);
     jobs['withCurrentCgroup'] = (record) => record;
     if (otherJobTicks !== undefined) jobs['addDiscovered'](processOf(OTHER, otherJobTicks) as never);
     expect(await jobs['isRerun'](job, { ...LOSS, timeMs: startedMs(AT_LOSS) })).toBe(isRerun);
