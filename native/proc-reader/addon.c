@@ -11,7 +11,7 @@
  * An access to /proc/PID/fd can block too. The kernel holds each open file for a moment, and so the reader
  * makes the last close if the process closes its descriptor in that moment.
  *
- * Only the agent's main thread may use the addon. See agent/platform/linux/proc/guarded-read.ts.
+ * Only the agent's main thread may use the addon. See agent/platform/linux/proc/exec-locked-entries.ts.
  */
 #include "lib/node-api.h"
 

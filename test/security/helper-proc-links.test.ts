@@ -35,7 +35,8 @@ test('a helper without capabilities hides its root directory', async () => {
   }
 });
 
-// The outsider must be dumpable. It remains a zombie while the helper waits for the probed thread, which is blocked
+// The outsider is the process against which krg-confinement tests a thread's ptrace access, and must be dumpable.
+// The outsider remains a zombie while the helper waits for the probed thread, which is blocked
 // in vfork and so cannot stop.
 test("the outsider of the Landlock probe keeps the capabilities of root's process", async () => {
   const program = `import ctypes

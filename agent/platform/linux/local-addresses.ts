@@ -1,5 +1,5 @@
-// Lists the addresses of this machine. The kernel can block that query indefinitely, so a root agent uses an
-// addon that runs the query in another thread (native/interface-list/addon.c).
+// Lists the local IP addresses. The kernel can block the query indefinitely, so a root agent uses an
+// addon to run the query in another thread (native/interface-list/addon.c).
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 

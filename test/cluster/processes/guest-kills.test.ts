@@ -83,7 +83,7 @@ for node in (None, "n3", "n2"):
     result = kill(sender, receiver.pid, "signal.SIGUSR1")
     print(result, result == "ok" and ask(receiver, f"signal.sigwaitinfo([signal.SIGUSR1])[3:5] == ({sender.pid}, 51000)"))
 print(kill(sender, int(subprocess.check_output(["pgrep", "-o", "-f", "^krgd --config"])), "signal.SIGCONT"))
-victim = start(); print(kill(sender, victim.pid, "signal.SIGKILL")); victim.stdin.close(); print(victim.wait())
+target = start(); print(kill(sender, target.pid, "signal.SIGKILL")); target.stdin.close(); print(target.wait())
 end(sender, receiver)`);
       expect(lines).toEqual(['ok True', 'ok True', 'ok True', 'EPERM', 'ok', '-9']);
     }, 120_000);

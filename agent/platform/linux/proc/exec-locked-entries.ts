@@ -1,6 +1,7 @@
 // Reads the entries of /proc/PID that wait while the process is inside execve(2): stat, io, auxv, syscall,
 // personality and all links. A user or an untrusted node can keep a process there for any time, so the agent's main
 // thread must read these entries only through this module. See docs/design/threat-model.md.
+// The same holds for a listing of /proc/PID/fd, which can block in the last close of a user's file.
 //
 // The addon in native/proc-reader/addon.c reports a read that would block, and this module repeats the read for a
 // limited time. After that time, the process counts as *stalled*. A stalled process must not look like an exited

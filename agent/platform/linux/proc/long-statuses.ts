@@ -7,7 +7,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { accountOf, type Account } from '../subordinate-ranges';
 
-/** A usual status has 1.5 KB. This limit leaves room for more than 500 groups. */
+/** A usual status has 1.5 KB. This limit allows more than 500 groups. */
 export const MAX_USUAL_STATUS_BYTES = 8192;
 const SUBSTITUTION_MS = 60_000;
 const ALL_CAPABILITIES = '000001ffffffffff';
