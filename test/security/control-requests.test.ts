@@ -11,11 +11,12 @@ jest.setTimeout(60_000);
 const ACTOR = { uid: 1000, gid: 1000, pid: 0, userName: 'attacker' };
 const scratch = scratchDirectory();
 const refreshChanged = jest.fn();
+const listProcesses = jest.fn(() => []);
 const agent = {
   nativeDirectory: scratch.path,
   peers: { self: { id: 1, name: 'n1' } },
   remoteTrees: { all: () => [] },
-  table: { refreshChanged, byPid: () => undefined },
+  table: { refreshChanged, all: listProcesses, byPid: () => undefined },
 };
 
 function kill(targets: { kind: string; id: number }[]): ReturnType<Signals['actLocally']> {
@@ -31,6 +32,13 @@ test('refreshes the process table once for any number of targets', async () => {
   );
   expect(results).toHaveLength(1000);
   expect(refreshChanged).toHaveBeenCalledTimes(1);
+});
+
+test('reads the groups of the guests once for any number of groups', async () => {
+  const group = { kind: 'group', id: localRange(2).low };
+  const { results } = await kill(Array.from({ length: 1000 }, () => ({ ...group })));
+  expect(results).toHaveLength(1000);
+  expect(listProcesses).toHaveBeenCalledTimes(1);
 });
 
 test('ends a helper that its user has stopped', async () => {

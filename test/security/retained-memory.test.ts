@@ -16,6 +16,7 @@ import {
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { LocalService } from '../../agent/api/services/local-service';
+import { MAX_RUNNING_HANDLERS } from '../../agent/api/services/running-handlers';
 import { ClusterWatch } from '../../agent/api/watch/cluster-watch';
 import { streamSender, type WatchStream } from '../../agent/api/watch/subscribers';
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
@@ -209,6 +210,50 @@ describe('decoded requests', () => {
 });
 
 describe('a canceled call', () => {
+  test.each([
+    ['number', '', MAX_RUNNING_HANDLERS],
+    ['size', LONG_TEXT, 63], // each request is charged at a little over 0.5 MiB
+  ])("of a local user counts in its %s until the call's handler responds", async (_limit, token, limit) => {
+    jest.spyOn(RequestBudget.prototype, 'trySpend').mockReturnValue(true); // a patient user
+    const responders: (() => void)[] = [];
+    let onStart = (): void => undefined;
+    const Checkpoint = unary(() => new Promise((resolve) => (responders.push(() => resolve({})), onStart())));
+    const local = new LocalService(() => [
+      { service: packageDefinition['krg.Local'] ?? {}, handlers: { Checkpoint } } as never,
+    ]);
+    cleanups.push(
+      () => local.close(),
+      () => responders.forEach((respond) => respond()),
+    );
+    const request = packageDefinition['krg.Local']?.['Checkpoint']?.requestSerialize({
+      token,
+      previousToken: token,
+    });
+    const connectAs = (uid: number): Promise<number> =>
+      listen((socket) => local.serve(socket, uncheckedCaller({ uid, gid: uid, pid: 0 })));
+    // Resolves with whether the handler has started, and then disconnects.
+    const abandonCall = async (port: number): Promise<boolean> => {
+      const session = openSession(port);
+      const started = new Promise<boolean>((resolve) => (onStart = () => resolve(true)));
+      const refused = once(openCall(session, '/krg.Local/Checkpoint', request).end(), 'response');
+      const hasStarted = await Promise.race([
+        started,
+        refused.then(
+          () => false,
+          () => false,
+        ),
+      ]);
+      await nextTurn();
+      session.destroy();
+      return hasStarted;
+    };
+    const attacker = await connectAs(1234);
+    for (let count = 0; count < limit; count++) expect(await abandonCall(attacker)).toBe(true);
+    expect([await abandonCall(attacker), await abandonCall(await connectAs(1235))]).toEqual([false, true]);
+    responders[0]?.();
+    expect(await abandonCall(attacker)).toBe(true);
+  });
+
   test("leaves the queue of its sender's overdrawn budget", async () => {
     const { sender, port } = await serve({});
     const budget = budgetOf(sender);

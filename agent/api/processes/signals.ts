@@ -16,7 +16,7 @@ import { TimeSlice } from '../../platform/daemon/time-slice';
 import { execFile } from '../../platform/linux/child-process';
 import type { AgentContext } from '../../context';
 import type { PrioritySync } from '../../migration/trees/priority-sync';
-import { outerGroupOf, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
+import { createGroupResolver, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 
 type Dependencies = Pick<
@@ -135,11 +135,16 @@ export class Signals {
     // A request can have 65,536 targets, and a refresh for each target would take minutes.
     const [isTableCurrent, timeSlice] = [targets.length > 1, new TimeSlice()];
     if (isTableCurrent) this.agent.table.refreshChanged();
+    const outerGroupOf = createGroupResolver(this.agent);
+    const kernelIdOf = ({ kind, id }: ControlTarget__Output): number | undefined => {
+      if (kind === 'user') return id;
+      return kind === 'group' ? outerGroupOf(id) : outerPidOf(this.agent, id, isTableCurrent);
+    };
     for (const kind of action === 'kill' ? KILL_TARGET_KINDS : RENICE_TARGET_KINDS) {
       const kernelIds = new Map<ControlTarget__Output, number>();
       for (const target of targets.filter((candidate) => candidate.kind === kind)) {
         await timeSlice.yieldIfExpired();
-        const kernelId = this.kernelIdOf(target, isTableCurrent);
+        const kernelId = kernelIdOf(target);
         if (kernelId !== undefined) kernelIds.set(target, kernelId);
       }
       if (kernelIds.size === 0) continue;
@@ -159,11 +164,6 @@ export class Signals {
     const guest = this.agent.guests.get(pid);
     if (guest !== undefined && (actorUid === 0 || actorUid === this.agent.table.byPid(pid)?.uid))
       guest.isKillRequested = true;
-  }
-
-  private kernelIdOf({ kind, id }: ControlTarget__Output, isTableCurrent: boolean): number | undefined {
-    if (kind === 'user') return id;
-    return (kind === 'group' ? outerGroupOf : outerPidOf)(this.agent, id, isTableCurrent);
   }
 
   // Runs krg-procctl, which prints one line per ID: the errno and, for renice, the previous priority.

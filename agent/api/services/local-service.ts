@@ -34,6 +34,7 @@ import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { Restarts } from '../../checkpoint/restarts';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
+import { limitRunningHandlers } from './running-handlers';
 import { limitLocalRequests } from '../../cluster/rpc/heap-shares';
 import { limitOpenCalls } from '../../cluster/rpc/open-calls';
 import type { ClusterWatch } from '../watch/cluster-watch';
@@ -170,15 +171,15 @@ export function viewerOf({ uid }: Actor__Output, refused: RefusedCall[] = refuse
 }
 
 /**
- * Wraps a service with the caller's request budget, the check of the caller, and the queue for expensive calls.
- * The check precedes the queue, which merges the calls of different processes of one user.
+ * Wraps a service with the caller's request budget, the check of the caller, the queue for expensive calls, and
+ * the limit on running handlers. The check precedes the queue, which merges the calls of different processes of one user.
  */
 export function withCallerLimits(
   service: ServiceBinding,
   caller: LocalCaller,
   budget: RequestBudget,
 ): ServiceBinding {
-  const queued = limitExpensiveCalls(service, caller.limitsUid);
+  const queued = limitExpensiveCalls(limitRunningHandlers(service, caller.limitsUid), caller.limitsUid);
   return budget.withRateLimit(guardCaller(queued, caller), caller.limitsUid);
 }
 

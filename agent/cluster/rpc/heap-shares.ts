@@ -70,11 +70,12 @@ export class HeapPool {
   }
 }
 
-const LOCAL_USERS = new HeapPool({
+export const LOCAL_USER_LIMITS: HeapLimits = {
   totalBytes: 96 << 20,
   perCallerBytes: 32 << 20,
   guaranteedBytes: 256 << 10,
-});
+};
+const LOCAL_USERS = new HeapPool(LOCAL_USER_LIMITS);
 
 /**
  * Creates the interceptor that charges a local user for the largest request of each call, until the call's stream

@@ -11,8 +11,8 @@ import {
 /** High enough for a tool that waits for a hundred processes with one call each. */
 export const MAX_OPEN_CALLS = 128;
 
-// These calls can wait for weeks and have tiny responses, so they count only until the request has ended.
-const LONG_POLL_METHOD = /\/AwaitExit$/;
+/** These calls can wait for weeks and have tiny responses, so they count only until the request has ended. */
+export const LONG_POLL_METHOD = /\/AwaitExit$/;
 
 type Call = Parameters<ServerInterceptor>[1];
 

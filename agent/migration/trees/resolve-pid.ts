@@ -36,23 +36,26 @@ export function outerPidOf(
 }
 
 /**
- * Returns the outer ID of a process group, or undefined if the group is not found. Groups created by migrated
- * processes have their cluster-wide ID only inside the guest PID namespace, so those groups are looked up
- * through a member.
+ * Creates a function that returns the outer ID of a process group, or undefined if the group is not found. Groups
+ * created by migrated processes have their cluster-wide ID only inside the guest PID namespace, so those groups are
+ * looked up through a member. The function reads the members only once, so use it for a single request.
  */
-export function outerGroupOf(
+export function createGroupResolver(
   agent: Pick<AgentContext, 'peers' | 'table'>,
-  group: number,
-  isTableCurrent = false,
-): number | undefined {
-  const aliasedPid = parseAlias(group)?.pid;
-  const number = aliasedPid ?? group;
+): (group: number) => number | undefined {
   const { id } = agent.peers.self;
-  if (aliasedPid !== undefined || ((homeNode(number) ?? id) === id && !isGuestRangePid(number, id)))
-    return number;
-  if (!isTableCurrent) agent.table.refreshChanged();
-  const groupMember = agent.table
-    .all()
-    .find((process) => process.kind !== 'local' && readInnerGroup(process.outerPid) === number);
-  return groupMember?.stat.pgrp;
+  let outerGroups: Map<number, number> | undefined;
+  return (group) => {
+    const aliasedPid = parseAlias(group)?.pid;
+    if (aliasedPid !== undefined) return aliasedPid;
+    if ((homeNode(group) ?? id) === id && !isGuestRangePid(group, id)) return group;
+    return (outerGroups ??= mapInnerGroups(agent.table)).get(group);
+  };
+}
+
+// The first member of a group decides.
+function mapInnerGroups(table: AgentContext['table']): Map<number, number> {
+  table.refreshChanged();
+  const members = table.all().filter(({ kind }) => kind !== 'local');
+  return new Map(members.reverse().map(({ outerPid, stat }) => [readInnerGroup(outerPid), stat.pgrp]));
 }
