@@ -420,6 +420,7 @@ export class CheckpointWriter {
       areSameFiles: false,
       foreignMountFiles: facts.foreignMountFiles,
       transferredLocks: [],
+      procMemory: agent.files.procMemory,
       locks: [],
       serviceSocketInodes: new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode)),
     };

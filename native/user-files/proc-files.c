@@ -1,13 +1,16 @@
 /*
  * The `proc-files` query of krg-user-files, which reads /proc files that the kernel generates from a
  * process's memory, such as maps. The agent does not read these files itself, because any process that shares
- * the memory can hold the memory lock indefinitely and block the reader.
+ * the memory can hold the memory lock indefinitely and block the reader. A reader of fd or fdinfo can block
+ * too, in the last close of a file that the process has just closed.
  */
 #include "lib/mappings.h"
 #include "user-files/user-files.h"
 
+#include <dirent.h>
 #include <elf.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,6 +48,25 @@ static void print_file(struct output *output, int file, size_t max_bytes) {
         max_bytes -= (size_t)count;
     }
     if (file >= 0) close(file);
+}
+
+/* Prints the number and the target of each descriptor, until the output has more than `max_bytes`. */
+static void print_descriptor_links(struct output *output, int fd, size_t max_bytes) {
+    DIR *directory = fd < 0 ? NULL : fdopendir(fd);
+    size_t total_bytes = 0;
+    for (const struct dirent *entry;
+         directory != NULL && total_bytes <= max_bytes && (entry = readdir(directory)) != NULL;) {
+        if (entry->d_name[0] == '.') continue;
+        char line[NAME_MAX + PATH_MAX + 2];
+        size_t length = (size_t)snprintf(line, sizeof line, "%s\t", entry->d_name);
+        const ssize_t target_length = readlinkat(fd, entry->d_name, line + length, PATH_MAX);
+        if (target_length > 0) length += (size_t)target_length;
+        line[length++] = '\n';
+        append_output(output, line, length);
+        total_bytes += length;
+    }
+    if (directory != NULL) closedir(directory);
+    else if (fd >= 0) close(fd);
 }
 
 /* Prints the lines of maps that have an inode or a path. If `shared` is set, prints only shared mappings. */
@@ -224,6 +246,7 @@ void query_proc_files(const ProcFilesQuery *query) {
         if (wants_importer) print_semaphore_importer(&output, fd, open_proc_file(query, output.index, "mem"));
         else if (strcmp(name, "maps") == 0 && !wants_all_maps)
             print_mappings(&output, fd, query->max_bytes, shared);
+        else if (strcmp(name, "fd") == 0) print_descriptor_links(&output, fd, query->max_bytes);
         else if (wants_setting) print_memory_setting(&output, fd);
         else if (wants_pair) print_directory_pair(&output, fd, open_proc_file(query, output.index, "mem"));
         else print_file(&output, fd, query->max_bytes);

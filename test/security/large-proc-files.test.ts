@@ -3,9 +3,11 @@
 // cannot fill the agent's memory with such files. Needs no lab.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, readFileSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { ViewSource } from '../../agent/api/procfs/node-view';
 import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
@@ -230,6 +232,7 @@ describe('a single file of the cluster-wide /proc', () => {
   function readViewFile(pid: number, name: string): ReturnType<ViewSource['readFile']> {
     const process = { pid, outerPid: pid };
     const source = Object.assign(Object.create(ViewSource.prototype) as object, {
+      agent: { files },
       findProcess: () => process,
     });
     return (source as unknown as ViewSource).readFile({ pid, tid: 0, name });
@@ -239,6 +242,24 @@ describe('a single file of the cluster-wide /proc', () => {
     const pid = await start(`for _ in range(14): os.mkdir('d' * 255); os.chdir('d' * 255)
 kept = [os.open('.', os.O_RDONLY) for _ in range(900)]`);
     expect((await readViewFile(pid, 'fd')).error).toBe(constants.errno.EFBIG);
+  });
+
+  // A listing can block in the last close of a user's file, and must not keep a thread of the pool.
+  test('lists descriptors without the thread pool', async () => {
+    const pid = await start("os.mkfifo('fifo'); os.dup2(os.open(b'odd\\xff', os.O_CREAT), 70)");
+    const fifo = join(scratch.path, 'fifo');
+    const blockedOpens = Array.from({ length: 128 }, () => open(fifo, 'r'));
+    try {
+      const { text } = await Promise.race([
+        readViewFile(pid, 'fd'),
+        delay(30_000, { text: '' }, { ref: false }),
+      ]);
+      expect(text?.toString('latin1')).toContain(`\n70\t${scratch.path}/odd\xff\n`);
+    } finally {
+      const writer = openSync(fifo, 'r+');
+      for (const file of await Promise.all(blockedOpens)) await file.close();
+      closeSync(writer);
+    }
   });
 
   const DUMPABLE = 'libc.prctl(4, 1, 0, 0, 0)';

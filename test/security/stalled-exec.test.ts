@@ -193,8 +193,8 @@ test.each([
   }
 });
 
-test('no other module of the agent reads an entry that waits for execve', () => {
-  const entry = String.raw`/proc/\$\{.*/(stat|io|auxv|syscall|personality)${'`'}`;
+test('no other module of the agent reads an entry that waits for execve or for a last close', () => {
+  const entry = String.raw`/proc/\$\{.*/(stat|io|auxv|syscall|personality|fd|fdinfo/.*)${'`'}`;
   const pattern = String.raw`read\w*\(.*(${entry})|readlink(Sync)?\(.(/proc/)?\$`;
   const found = execFileSync('grep', ['-rlE', pattern, 'agent'], { cwd: join(__dirname, '../..') });
   expect(String(found)).toBe('agent/platform/linux/proc/exec-locked-entries.ts\n');

@@ -21,7 +21,6 @@ import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import {
-  listDescriptors,
   listOtherThreads,
   MACHINE_FILES,
   EXTRA_MACHINE_FILES,
@@ -256,11 +255,11 @@ export class ViewSource {
   }
 
   private async readText(process: NodeProcess, outerTid: number, name: string): Promise<string | undefined> {
-    if (name === 'fd') return listDescriptors(process.outerPid, outerTid, MAX_FD_LIST_BYTES);
-    const memoryFile = MEMORY_FILES.find((file) => file === name);
+    const memoryFile = name === 'fd' ? name : MEMORY_FILES.find((file) => file === name);
     if (memoryFile === undefined) return readViewText(process.outerPid, name, outerTid);
     const thread = { outerPid: outerTid, uid: process.uid };
-    const [bytes] = await this.agent.files.procMemory.read(memoryFile, [thread], MAX_ENVIRONMENT_BYTES);
+    const maxBytes = name === 'fd' ? MAX_FD_LIST_BYTES : MAX_ENVIRONMENT_BYTES;
+    const [bytes] = await this.agent.files.procMemory.read(memoryFile, [thread], maxBytes);
     return bytes?.toString('latin1');
   }
 

@@ -23,12 +23,13 @@ import { withFreezerLink } from './freezer-link';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 import { Cgroups } from '../../platform/linux/cgroups';
 import type { FileUser } from '../../platform/linux/proc/credentials';
-import { readDescriptorPosixLocks } from '../../platform/linux/proc/lock-table';
+import { parseDescriptorPosixLocks } from '../../platform/linux/proc/lock-table';
 import { listTasks } from '../../platform/linux/proc/proc';
 import { readSignals } from '../../platform/linux/proc/threads';
 import { readZombies } from '../../platform/linux/proc/zombies';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
+import type { ProcMemoryReader } from '../../platform/native/proc-memory-reader';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { patchWaitsInImages, type ThreadWait } from './thread-waits';
 import { uncheckedChildReason } from './unchecked-children';
@@ -39,6 +40,7 @@ const DUMP_TIMEOUT_MS = 120_000; // A dump that takes longer is considered stuck
 const MAX_PENDING_SIGNALS = 1000;
 // As in native/preload/posix-locks.c. Each duplicate of a descriptor lists the descriptor's locks again.
 const MAX_POSIX_LOCKS = 65_536;
+const MAX_FDINFO_BYTES = 8 << 20; // more than the lines of that many locks
 
 /** The facts about a frozen tree that the dump needs in addition to the tree's record. */
 export interface DumpInputs {
@@ -62,6 +64,8 @@ export interface DumpInputs {
    */
   readonly transferredLocks: readonly ProcessFd[];
   readonly locks: readonly ImageLock[];
+  /** Reads the ranges of the transferred locks. */
+  readonly procMemory: ProcMemoryReader;
   /** The inodes of the tree's Unix socket connections to services on the home node. */
   readonly serviceSocketInodes: ReadonlySet<number>;
 }
@@ -92,6 +96,7 @@ export async function runDump(
     foreignMountFiles,
     transferredLocks,
     locks,
+    procMemory,
     serviceSocketInodes,
   }: DumpInputs,
   stepTimer: StepTimer,
@@ -127,7 +132,7 @@ export async function runDump(
     ) && !locks.some((lock) => lock.pid === holderPid && lock.fd === fd);
   changeFileLocks(tree.directory, isTransferable, [
     ...locks,
-    ...(await readTreePosixLocks(tree, transferredLocks)),
+    ...(await readTreePosixLocks(procMemory, tree, root.uid, transferredLocks)),
   ]);
   nameExternalFiles(tree.directory, foreignMountFiles);
   clearAcceptedSocketNames(tree.directory);
@@ -286,14 +291,20 @@ function hasPosixLock({ fd }: ProcessFd): boolean {
 // CRIU records the locks of an open file description only for the first process that has the description, and
 // would thus drop a child's POSIX lock on an inherited descriptor.
 async function readTreePosixLocks(
+  procMemory: ProcMemoryReader,
   { record }: FrozenTree,
+  uid: number,
   descriptors: readonly ProcessFd[],
 ): Promise<ImageLock[]> {
   const outerPids = new Map(record.processes.map(({ pid, outerPid }) => [pid, outerPid]));
   const locks: ImageLock[] = [];
   for (const { pid, fd } of descriptors.filter(hasPosixLock)) {
-    const ranges = await readDescriptorPosixLocks(outerPids.get(pid) ?? 0, fd.fd);
-    if (locks.length + ranges.length > MAX_POSIX_LOCKS)
+    const holder = { outerPid: outerPids.get(pid) ?? 0, uid };
+    const [info] = await procMemory.read(`fdinfo/${fd.fd}`, [holder], MAX_FDINFO_BYTES);
+    if (info === undefined) throw new RefusalError(refusal('file-query-timeout'));
+    if (info.length === 0) throw new Error(`cannot read the locks of descriptor ${fd.fd} of process ${pid}`);
+    const ranges = parseDescriptorPosixLocks(info.toString('latin1'));
+    if (info.length === MAX_FDINFO_BYTES || locks.length + ranges.length > MAX_POSIX_LOCKS)
       throw new RefusalError(refusal('lock-table-too-long'));
     for (const range of ranges) locks.push({ ...range, pid, fd: fd.fd, kind: 'POSIX' });
   }

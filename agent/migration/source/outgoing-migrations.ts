@@ -427,6 +427,7 @@ export class OutgoingMigrations {
       areSameFiles,
       foreignMountFiles,
       transferredLocks,
+      procMemory: this.agent.files.procMemory,
       locks: toAcquire,
       serviceSocketInodes,
     };

@@ -1,7 +1,8 @@
 // Reads the /proc files that the kernel generates from a process's memory, such as cmdline, environ and maps.
 // Any process that shares the memory can hold the memory lock indefinitely and block the reader. Some other
-// files wait for the process's execve(2), which can wait for that lock. The agent therefore delegates these
-// reads to the helper krg-user-files, which is killed on a timeout.
+// files wait for the process's execve(2), which can wait for that lock. A reader of fd or fdinfo can block in the
+// last close of a user's file. The agent therefore delegates these reads to the helper krg-user-files, which is
+// killed on a timeout.
 import type { ProcessRef } from '../linux/proc/process-ref';
 
 /**
@@ -9,6 +10,8 @@ import type { ProcessRef } from '../linux/proc/process-ref';
  * mappings that other processes may share, `memory-setting` names a setting in smaps that CRIU drops,
  * `semop-importer` names a mapped file that can use System V semaphores, and
  * `directory-pair` is empty unless the main thread's stack holds the `struct stat` of two directories.
+ * `fd` has one line per descriptor, with the number, a tab and the target, and ends with the first line that
+ * exceeds the limit on bytes.
  */
 export type MemoryFile =
   | 'all-maps'
@@ -16,6 +19,8 @@ export type MemoryFile =
   | 'cmdline'
   | 'directory-pair'
   | 'environ'
+  | 'fd'
+  | `fdinfo/${number}`
   | 'io'
   | 'maps'
   | 'memory-setting'

@@ -1,7 +1,7 @@
 // Reads the kernel's table of file locks, /proc/locks. Any user can make the table arbitrarily long, and the
 // time for reading it grows with the square of its length. The reads are therefore asynchronous, bounded, and
 // shared among all callers.
-import { open, readFile } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { refusal, RefusalError } from '../../../../proto/errors';
 
 /** About 70,000 locks. */
@@ -77,14 +77,10 @@ export async function readPosixLockedFiles(): Promise<{ pid: number; file: strin
 }
 
 /**
- * Lists the POSIX locks that a process has taken through a descriptor. A length of 0 means up to the end of
- * the file. Call only after `readPosixLocks` has succeeded, which bounds the number of locks.
+ * Lists the POSIX locks in the text of /proc/PID/fdinfo/FD, which the process has taken through that descriptor.
+ * A length of 0 means up to the end of the file.
  */
-export async function readDescriptorPosixLocks(
-  outerPid: number,
-  fd: number,
-): Promise<{ write: boolean; start: bigint; length: bigint }[]> {
-  const info = await readFile(`/proc/${outerPid}/fdinfo/${fd}`, 'latin1');
+export function parseDescriptorPosixLocks(info: string): { write: boolean; start: bigint; length: bigint }[] {
   const lines = info.matchAll(/^lock:\t\d+: POSIX +\S+ +(\S+) +\S+ \S+ (\d+) (\d+|EOF)$/gm);
   return [...lines].map(([, type, start = '', end = '']) => ({
     write: type === 'WRITE',

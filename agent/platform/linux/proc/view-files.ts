@@ -1,8 +1,6 @@
 // Reads the local /proc files that appear in krg's cluster-wide /proc (docs/design/pids-and-proc.md). The
 // files are allowlisted, because a future kernel may add a file that blocks or has side effects when read.
 import { lstatSync, readFileSync } from 'node:fs';
-import { opendir } from 'node:fs/promises';
-import { bytesOf } from '../../../../proto/byte-text';
 import { readLockedFile, readProcLinks, readStatText } from './exec-locked-entries';
 import { attempt, listTasks, readStat } from './proc';
 import { readProcFile, readLongProcFile, readStatusFile } from './read-text';
@@ -50,30 +48,6 @@ export function readViewText(pid: number, name: string, tid = pid): string | und
   // These files can exceed one page and need several reads.
   if (name === 'environ' || name === 'cmdline') return attempt(() => readLongProcFile(`${folder}/${name}`));
   return attempt(() => readProcFile(`${folder}/${name}`));
-}
-
-/**
- * Returns one line per descriptor of a thread, decoded as latin1, or undefined if the thread has exited. A user
- * chooses the number of descriptors and the length of their paths, so the function stops as soon as the text is
- * longer than `maxBytes`, and yields to the event loop.
- */
-export async function listDescriptors(
-  pid: number,
-  tid: number,
-  maxBytes: number,
-): Promise<string | undefined> {
-  const folder = `task/${tid}/fd`;
-  let text = '';
-  try {
-    for await (const { name } of await opendir(`/proc/${pid}/${folder}`)) {
-      const [target = ''] = readProcLinks(pid, [`${folder}/${name}`]);
-      text += `${name}\t${bytesOf(target).toString('latin1')}\n`;
-      if (text.length > maxBytes) break;
-    }
-    return text;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Returns the owner of a file in /proc/PID. The owner is root if the process is non-dumpable. */
