@@ -16,6 +16,7 @@ export const MESSAGE = {
   datagram: 12,
   departure: 15,
   departureCanceled: 16,
+  portDeparture: 17,
   services: 18,
   log: 19,
   echo: 20,

@@ -3,11 +3,11 @@
 // commit. In between, the node can end the flow and give the flow's ID to another connection.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from '../helpers/cluster-port';
-import { runUserFiles, socketArg, startConnected, TREE_PID, UID } from '../helpers/netproxy';
+import { Program, runUserFiles, socketArg, startConnected, TREE_PID, UID } from '../helpers/netproxy';
 import { encodeUint64, loopbackEndpoints, MESSAGE, RawNetwork } from '../helpers/raw-network';
 import { SandboxEndpoint } from '../helpers/sandbox';
 
@@ -69,4 +69,34 @@ test('does not replace the socket of a flow that has reused the ID of a claim', 
     once(peerSocket, 'data').then(() => 'the claimed connection'),
   ]);
   expect(receiver).toBe('the new connection');
+});
+
+// The endpoint would take the tree's connections before the commit, and then block in accept4(2).
+test('ignores a canceled departure of a port whose listener is arriving', async () => {
+  const program = await Program.start();
+  cleanups.push(() => program.end());
+  await program.evaluate("it = socket.create_server(('127.0.0.1', 0))");
+  const port = Number(await program.evaluate('it.getsockname()[1]'));
+  await runUserFiles(
+    'hand-over-local',
+    sockets,
+    String(TREE_PID),
+    socketArg(program, await program.evaluate('it.fileno()')),
+  );
+  const [noDeparture, address, tcp] = [
+    Buffer.alloc(16),
+    loopbackEndpoints(port).subarray(20),
+    Buffer.of(6, 0),
+  ];
+  await request(MESSAGE.portDeparture, 0, Buffer.concat([noDeparture, address, tcp]));
+  const client = connect(port, '127.0.0.1');
+  cleanups.push(() => client.destroy());
+  await once(
+    client.on('error', () => undefined),
+    'connect',
+  );
+  await request(MESSAGE.usedPorts, 0, EMPTY);
+  await request(MESSAGE.usedPorts, 0, EMPTY);
+  const { localPort } = client;
+  expect(await program.evaluate('it.accept()[1][1]')).toBe(String(localPort));
 });

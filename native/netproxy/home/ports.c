@@ -30,6 +30,7 @@ struct bound_port {
     ino_t inode;
     uint32_t tree_pid; /* root PID of the migrating process tree, for which forwarding is paused; else 0 */
     bool is_wanted;
+    bool is_arriving;    /* the tree still owns the socket, which may be a blocking one */
     bool is_handed_over; /* another endpoint has a copy, and may own the socket */
     bool is_source; /* opened to send a datagram; kept while a guest has a UDP port with the same number */
     struct endpoints last_datagram; /* addresses of the last datagram sent */
@@ -319,7 +320,7 @@ void poll_used_ports(void) {
 int adopt_port(uint32_t tree_pid, int fd) {
     struct port port;
     if (!is_network_restricted() && count < MAX_PORTS && read_socket_port(fd, &port)) {
-        add_bound_port(&port, fd, tree_pid);
+        add_bound_port(&port, fd, tree_pid)->is_arriving = true;
         return 0;
     }
     close(fd);
@@ -335,7 +336,7 @@ void handle_port_departure(struct reader *reader) {
     if (!reader->ok) return;
     for (int i = 0; i < count; i++) {
         bool changes = (ports[i]->tree_pid == 0) != (departure.tree_pid == 0);
-        if (!changes || !is_same_port(&ports[i]->port, &port)) continue;
+        if (!changes || ports[i]->is_arriving || !is_same_port(&ports[i]->port, &port)) continue;
         watch_port(ports[i], departure.tree_pid == 0);
         ports[i]->tree_pid = departure.tree_pid;
     }
@@ -366,7 +367,7 @@ void finish_port_migration(uint32_t tree_pid, bool is_on_remote) {
         fcntl(bound->fd, F_SETFL, O_NONBLOCK);
         bound->adoption = last_adoption = adoption;
         bound->tree_pid = 0;
-        bound->is_handed_over = false;
+        bound->is_handed_over = bound->is_arriving = false;
         watch_port(bound, true);
     }
     if (last_adoption == adoption) announce_adopted_ports();
