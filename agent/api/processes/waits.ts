@@ -43,7 +43,7 @@ export class ProcessWaits {
     const { cgroups, guests, peers } = this.agent;
     const guest = callerOuterPid > 0 ? guests.ofCgroup(cgroups.nameOf(callerOuterPid))?.record : undefined;
     // An untrusted node may not ask for barriers, nor wait for the processes of other nodes.
-    if (guest?.sandbox?.hasFiles !== true || !peers.isTrusted(peers.self.id))
+    if (guest?.sandbox?.hasFiles !== true || peers.self.isUntrusted === true)
       return this.waitAnywhere(call, actor, respond);
     const barrier = { target: peers.self.id, uid: actor.uid };
     this.waitAnywhere(call, actor, (error, reply) => {

@@ -23,7 +23,7 @@ export class QueueExchange {
   /** Exchanges reports with some other homes, if jobs wait here. Never rejects. */
   async exchangeReports(): Promise<void> {
     const { peers, queue } = this;
-    if (queue.waitingCount === 0 || !peers.isTrusted(peers.self.id)) return;
+    if (queue.waitingCount === 0 || peers.self.isUntrusted === true) return;
     const homes = this.balancer
       .nodes()
       .filter(({ id = 0, state }) => state === 'online' && id !== peers.self.id && peers.isTrusted(id))
