@@ -219,7 +219,7 @@ describe('a canceled call', () => {
     let onStart = (): void => undefined;
     const Checkpoint = unary(() => new Promise((resolve) => (responders.push(() => resolve({})), onStart())));
     const local = new LocalService(() => [
-      { service: packageDefinition['krg.Local'] ?? {}, handlers: { Checkpoint } } as never,
+      { service: packageDefinition['krg.Local'] ?? {}, handlers: { Checkpoint } },
     ]);
     cleanups.push(
       () => local.close(),
