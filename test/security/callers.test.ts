@@ -119,6 +119,18 @@ describe('a confined process', () => {
     expect(stderr).toBe(`cat: ${TASK}: Permission denied\n`);
   });
 
+  test("does not pass its own filter off as krgrun's, in a task that a filtered program has started", async () => {
+    const escape = `${CONFINE} seccomp krgrun --node n2 echo escaped 2>&1; true`;
+    const task = `import { execSync } from 'node:child_process'; import { defineTask } from 'krg/task';
+      export default defineTask({ init: () => 0, run: () => String(execSync('${escape}')) });`;
+    await lab.output('n1', ['tee', '/var/tmp/sandboxing.mjs'], { stdin: task });
+    // As in a service or a login session, krgrun's record is a child of the caller's cgroup.
+    const { stdout } = await shell(`
+      cgroup=$(findmnt -nt cgroup2 -o TARGET | tail -1)/session; mkdir $cgroup; echo $$ >$cgroup/cgroup.procs
+      exec ${AS_USER} krgrun --home --no-io-uring sh -c 'krgrun --home --task /var/tmp/sandboxing.mjs'`);
+    expect(stdout).toContain('confined by a seccomp filter');
+  });
+
   test('cannot hide from the check behind a tracer', async () => {
     const line = `${CONFINE} privileged-landlock ${AS_USER} strace -o /dev/null krgrun --node n2 echo escaped`;
     expect(await shell(line)).toMatchObject({

@@ -12,6 +12,7 @@ import {
   type Result,
   type TaskStart__Output,
 } from '../../../proto';
+import { decodeSets } from '../../../proto/capability-cgroup';
 import { refusal } from '../../../proto/errors';
 import { UNKNOWN_USER_NAME, userMismatchReason } from '../../platform/linux/user-names';
 import { whyAccountRefused } from '../../platform/native/account-check';
@@ -42,7 +43,10 @@ export const RUN_AS_VARIABLE_PREFIX = 'KRG_ENV_';
 export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Buffer> {
   // Read the cgroup first. If the process is then found to belong entirely to the caller's user, the same was
   // true when the cgroup was read.
-  const cgroup = preferredCgroupOf(cgroups, krgrun.pid);
+  const callerCgroup = cgroups.pathOf(krgrun.pid);
+  const cgroup = preferredCgroupOf(cgroups, krgrun.pid, callerCgroup);
+  // If the record promised a filter that the task lacks, a sandbox's filter would pass for that of krgrun.
+  const hasFilter = decodeSets(cgroups.recordAt(callerCgroup))?.filtered === true;
   const procTexts = readProcessSnapshot(krgrun.pid);
   if (procTexts === undefined) return refuse('task-caller-exited', { pid: krgrun.pid });
   const credentials = kernelCredentials(procTexts, krgrun);
@@ -53,7 +57,7 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Bu
     });
   return ok(
     encodeControl('RunAs', {
-      credentials: credentials.value,
+      credentials: { ...credentials.value, hasFilter },
       resources: kernelResources(procTexts),
       cgroups: cgroup === undefined ? [] : [cgroup],
       umask: Number.parseInt(/^Umask:\t([0-7]+)$/m.exec(procTexts.status)?.[1] ?? '77', 8),
@@ -62,9 +66,13 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Bu
 }
 
 // The task of a guest that has idle priority gets idle priority too.
-function preferredCgroupOf(cgroups: Cgroups, pid: number): string | undefined {
+function preferredCgroupOf(
+  cgroups: Cgroups,
+  pid: number,
+  callerCgroup: string | undefined,
+): string | undefined {
   if (cgroups.isIdle(pid)) return makeIdleTasksCgroup(cgroups);
-  return cgroups.nameOf(pid) === undefined ? cgroups.pathOf(pid) : undefined;
+  return cgroups.nameOf(pid) === undefined ? callerCgroup : undefined;
 }
 
 function makeIdleTasksCgroup(cgroups: Cgroups): string {
