@@ -275,7 +275,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     criuHealth: createCriuHealth(node, (problem) => balancer.setCriuProblem(problem)),
     taskHost,
     tasks: new HomeTasks(
-      { peers, localHost: taskHost },
+      { config, peers, localHost: taskHost },
       journal,
       (spec) => balancer.place(spec),
       taskMemory,
@@ -553,7 +553,7 @@ async function serve(
     ),
     membership: membership.requests,
     signals: new Signals(agent, priorities),
-    history: new HistoryRequests(agent.peers, components.accounting.history),
+    history: new HistoryRequests(agent.config, agent.peers, components.accounting.history),
     waits: new ProcessWaits(agent),
     power: new PowerControl(agent, drainService, () => jobs.checkpointAll()),
     inventory: new Inventory(agent.peers, (id) => gossip.failureDetector.isReachable(id)),

@@ -114,7 +114,7 @@ export async function startRootlessAgent(
     memory,
   );
   const tasks = new HomeTasks(
-    { peers, localHost: taskHost },
+    { config, peers, localHost: taskHost },
     journal,
     (spec) => balancer.place(spec),
     memory,

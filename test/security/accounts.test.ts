@@ -144,3 +144,20 @@ print(agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), so
     });
   });
 });
+
+test("does not let a visitor's task pass for a user of a directory service", async () => {
+  const UID = 2111;
+  // Like a user of a directory service, this user is in no /etc/passwd.
+  const asUnnamed = ['setpriv', `--reuid=${UID}`, `--regid=${UID}`, '--clear-groups'];
+  await lab.output('n3', [...asUnnamed, 'krgrun', '--node', 'n2', 'true'], { cwd: '/' });
+  await asRoot('n1', `groupadd -g ${UID} frank; useradd -u ${UID} -g ${UID} frank`);
+  const script = `krgrun --node n2 --files node id; krgrun --node n2 --task ${TASK}
+    sleep 600 </dev/null >/dev/null 2>&1 & migrate $! n2; kill $!; krgrun --node n1 --files node id -un`;
+  const task = `import { execSync } from 'node:child_process'; import { defineTask } from 'krg/task';
+    export default defineTask({ init: () => 0, run: () => String(execSync('sh /srv/visit.sh 2>&1; true')) });`;
+  await lab.output('n1', ['tee', '/srv/visit.mjs'], { stdin: task });
+  await lab.output('n3', ['tee', '/srv/visit.sh'], { stdin: script });
+  await lab.output('n3', ['tee', TASK], { stdin: await asRoot('n1', `cat ${TASK}`) });
+  const { stdout } = await asUser('frank', 'krgrun --node n3 --task /srv/visit.mjs');
+  expect(stdout).toMatch(/^(.*uid-mismatch\]\n){3}frank\n/);
+});

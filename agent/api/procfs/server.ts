@@ -4,7 +4,6 @@
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { unlessStalled } from '../../platform/linux/proc/exec-locked-entries';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import type { ProcFileReply } from '../../../proto';
 import { formatRefusal } from '../../../proto/errors';
@@ -91,10 +90,8 @@ export class ViewServer {
   // Tells root's krg-procfs whether a thread may read the process data in /run/krg/proc.
   private async mayRead({ tid: pid, uid, node }: ViewReader, caller: LocalCaller): Promise<boolean> {
     const access = node === 0 ? 'list' : 'inspect';
-    const isSameUser = async (): Promise<boolean> => {
-      const userName = unlessStalled(() => this.callers.userNameOf({ pid, uid }));
-      return userName !== undefined && (await this.cluster.isSameUserOn(node, { uid, gid: 0, userName }));
-    };
+    const isSameUser = (): Promise<boolean> =>
+      this.cluster.isSameUserOn(node, { uid, gid: 0, userName: this.callers.userNameOf(uid) });
     return (
       caller.uid === 0 &&
       (await this.callers.mayRead(pid, uid, access)) &&

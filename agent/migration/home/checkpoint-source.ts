@@ -14,7 +14,7 @@ import {
 } from '../../platform/daemon/record-store';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import type { FileUser } from '../../platform/linux/proc/credentials';
-import { reportedUserName } from '../../platform/linux/user-names';
+import { userNameOf } from '../../platform/linux/visiting-users';
 import { pagesId } from '../../platform/native/native-link';
 import type { PagesLink } from '../../platform/native/pages-link';
 import type { AgentContext } from '../../context';
@@ -80,7 +80,7 @@ export class CheckpointSource implements MigrationSource {
     await this.fenceAndRollBackFiles(userOf(description));
     const processes = description.processes.map((process) => ({
       ...process,
-      userName: reportedUserName(process.uid),
+      userName: userNameOf(this.agent.config, process.uid),
     }));
     return { ...description, tree: this.plan.before, processes };
   }

@@ -13,12 +13,10 @@ import type { MigrationPlan } from '../protocol/home-record';
 import { refusalIn, refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
 import type { MigrationOptions } from '../common/operations';
 import { isUserListed } from '../../platform/linux/account-names';
-import { reportedUserName } from '../../platform/linux/user-names';
 import type { StreamPosition } from '../../platform/daemon/record-store';
 import { applyHomeRecord } from '../common/sanitize-description';
 import type { AgentContext } from '../../context';
-import { guestUserName } from '../../platform/linux/visiting-users';
-import { isGuestRangePid } from '../../../proto/pid';
+import { userNameOf } from '../../platform/linux/visiting-users';
 import type { OwnerFields } from '../../../proto/owner';
 
 const RPC_TIMEOUT_MS = 5_000;
@@ -72,9 +70,7 @@ export function readDescription(
     record === undefined ? description : applyHomeRecord(description, record, peers.isTrusted(source));
   const processes = sanitized.processes.map((process) => ({
     ...process,
-    userName: isGuestRangePid(pid, peers.self.id)
-      ? guestUserName(config, process.uid)
-      : reportedUserName(process.uid),
+    userName: userNameOf(config, process.uid),
   }));
   return { ...sanitized, processes };
 }

@@ -26,7 +26,8 @@ import { globalAddresses, interfaceWith } from '../../platform/linux/local-addre
 import { attempt, readMounts } from '../../platform/linux/proc/proc';
 import { identifyProcesses, isDying, type StartedProcess } from '../../platform/linux/proc/process-ref';
 import type { FileUser } from '../../platform/linux/proc/credentials';
-import { homeDirectory, reportedUserName, userNames } from '../../platform/linux/user-names';
+import { homeDirectory, userNames } from '../../platform/linux/user-names';
+import { userNameOf } from '../../platform/linux/visiting-users';
 import { endpointDirectory } from '../../platform/native/dispatcher';
 import {
   decodeControl,
@@ -364,7 +365,7 @@ export class FileServers {
       return refuse('files-not-exported-to-untrusted');
     const home = this.home.peers.self.id;
     const files = { ...(await this.describe()), home };
-    const userName = reportedUserName(Number.parseInt(sourceServer.user));
+    const userName = userNameOf(this.home.config, Number.parseInt(sourceServer.user));
     if (target === home) return ok({ files, userName });
     const server = await this.serverFor({
       target,

@@ -35,7 +35,9 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { terminalName } from '../../platform/linux/terminal';
 import { failure } from '../../../proto/errors';
-import { reportedGroupNames, reportedUserName } from '../../platform/linux/user-names';
+import { reportedGroupNames } from '../../platform/linux/user-names';
+import { userNameOf } from '../../platform/linux/visiting-users';
+import type { Config } from '../../platform/config/config';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 import type { TaskMemoryQuota } from './task-memory';
 import { ChunkReader, sendInChunks, type TaskMessage } from './task-messages';
@@ -78,7 +80,7 @@ export class HomeTasks {
 
   /** @param choosePlacement asks the scheduler for a node when the user has not specified one */
   constructor(
-    private readonly hostContext: TaskHostContext,
+    private readonly hostContext: TaskHostContext & { readonly config: Config },
     private readonly journal: Journal,
     private readonly choosePlacement: (spec: PlacementSpec) => Promise<PlacedDecision>,
     private readonly procMemory: TaskMemoryQuota,
@@ -146,7 +148,8 @@ export class HomeTasks {
     // A rootless agent sends its owner's UID and GID on the cluster's machines, instead of the caller's.
     const { uid, gid } = this.hostContext.peers.self.owner ?? caller;
     const key = requested.key.length > 0 ? requested.key : randomBytes(KEY_BYTES);
-    const userName = this.hostContext.peers.self.owner === undefined ? reportedUserName(uid) : '';
+    const userName =
+      this.hostContext.peers.self.owner === undefined ? userNameOf(this.hostContext.config, uid) : '';
     if (!credentials.ok) return credentials;
     const start = { ...requested, pid, uid, gid, userName, credentials: credentials.value, key };
     return ok({ ...start, groupNames: reportedGroupNames({ groups: groupsOf(start) }) });

@@ -15,14 +15,13 @@ import {
   type Access,
   type SecurityContext,
 } from '../../platform/linux/proc/confinement';
-import { readProcLink, readStat } from '../../platform/linux/proc/proc';
+import { readStat } from '../../platform/linux/proc/proc';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { probeCgroup, probeConfinement, type ProbeResult } from '../../platform/native/confinement-probe';
 import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';
 import { countKillFilters } from './nested-trees';
 import { namespaceReferenceOf } from './tree-sandbox';
-import { reportedUserName } from '../../platform/linux/user-names';
-import { guestUserName } from '../../platform/linux/visiting-users';
+import { userNameOf } from '../../platform/linux/visiting-users';
 import { homeIdentityOf, isMappedId } from '../../platform/linux/mapped-users';
 
 type Dependencies = Pick<
@@ -45,7 +44,7 @@ export class CallerCheck {
   identify(peer: Peer): LocalCaller {
     const verdicts = new Map<Access, Promise<Refusal | undefined>>();
     const account = unlessStalled(() => ({
-      userName: this.userNameOf(peer),
+      userName: this.userNameOf(peer.uid),
       limitsUid: this.limitsUidOf(peer),
     }));
     const whyDenied = async (access: Access): Promise<Refusal | undefined> => {
@@ -62,12 +61,9 @@ export class CallerCheck {
     return { uid, gid, pid, userName: '', limitsUid: NOBODY, ...account, whyDenied };
   }
 
-  /** Returns the name that other nodes compare for a local process. A guest may belong to a visitor. */
-  userNameOf({ uid, pid }: Pick<Peer, 'pid' | 'uid'>): string {
-    const { config, guestNamespace } = this.agent;
-    return readProcLink(pid, 'ns/pid') === guestNamespace.pidNamespace
-      ? guestUserName(config, uid)
-      : reportedUserName(uid);
+  /** Returns the name that other nodes compare for a local process with this UID. */
+  userNameOf(uid: number): string {
+    return userNameOf(this.agent.config, uid);
   }
 
   // `access.mapped_users` has admitted a mapped user.

@@ -100,10 +100,7 @@ export function loginUsers(): { uid: number; name: string }[] {
     .slice(0, MAX_REPORTED_USERS);
 }
 
-/**
- * Returns the local name of a UID, or "-" if there is none, for other nodes to compare with their own
- * accounts.
- */
+/** Returns the local name of a UID, or "-" if there is none. Other nodes get the name from `userNameOf`. */
 export function reportedUserName(uid: number): string {
   return userNames().get(uid) ?? UNKNOWN_USER_NAME;
 }

@@ -26,8 +26,11 @@ function readVisitor(config: Paths, uid: number): string | undefined {
   return attempt(() => readFileSync(visitorFile(config, uid), 'utf8'));
 }
 
-/** Returns the name of the user to whom the guests with this UID belong, or "-" if the name is unknown. */
-export function guestUserName(config: Paths, uid: number): string {
+/**
+ * Returns the name that other nodes compare for this node's processes with this UID. A visitor's processes must
+ * all have the visitor's name, because the name "-" stands for the user of a directory service.
+ */
+export function userNameOf(config: Paths, uid: number): string {
   return userNames().get(uid) ?? readVisitor(config, uid) ?? UNKNOWN_USER_NAME;
 }
 

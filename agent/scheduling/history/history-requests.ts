@@ -3,13 +3,15 @@
 import type { Actor__Output, FinishedJobsReply, FinishedJobsRequest__Output } from '../../../proto';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 import type { Peers } from '../../cluster/rpc/peers';
-import { reportedUserName } from '../../platform/linux/user-names';
+import type { Config } from '../../platform/config/config';
+import { userNameOf } from '../../platform/linux/visiting-users';
 import type { JobHistory } from './job-history';
 
 const RPC_TIMEOUT_MS = 5000;
 
 export class HistoryRequests {
   constructor(
+    private readonly config: Config,
     private readonly peers: Peers,
     private readonly history: JobHistory,
   ) {}
@@ -26,7 +28,7 @@ export class HistoryRequests {
   /** Returns a page of this node's jobs. Arguments can hold secrets, and so are only for their user and root. */
   queryLocal({ reader, ...filter }: FinishedJobsRequest__Output): FinishedJobsReply {
     const { jobs, hasMore } = this.history.query(filter);
-    const ownUid = reader?.userName === reportedUserName(reader?.uid ?? 0) ? reader.uid : undefined;
+    const ownUid = reader?.userName === userNameOf(this.config, reader?.uid ?? 0) ? reader.uid : undefined;
     const mayRead = (uid: number): boolean => reader?.uid === 0 || uid === ownUid;
     return { jobs: jobs.map((job) => (mayRead(job.uid) ? job : { ...job, arguments: '' })), hasMore };
   }
