@@ -273,29 +273,35 @@ describe('a caller that changes its credentials during a remote exec', () => {
   /**
    * Takes krgrun's place, and runs `command` on n2 unless the agent refuses. Returns the command's output. The
    * Python statements `first` and `second` run before the request and before the description of the program.
-   * The saved UID 0 stands for a setuid program that later executes the user's program, as sg(1) does.
+   * The saved UID 0 stands for a setuid program that later executes the user's program, as sg(1) does. If
+   * `second` executes a program, /srv/resume.py continues with the description.
    */
   async function launch(command: string, first: string, second: string): Promise<string> {
     const output = `/var/tmp/launched-${++launches}`;
     const args = ['/bin/sh', '-c', `{ ${command}; } >$0.new 2>&1; mv $0.new $0`, output];
     const program = encodeControl('LaunchClaims', launchClaims({ program: programState({ args }) }));
     const size = encodeFrame(FRAME.runProgram, encodeControl('ProgramSize', { bytes: program.length }));
-    const client = `
+    const prelude = `
 import ctypes, os, signal, socket, time
 signal.signal(signal.SIGUSR2, signal.SIG_IGN) # reports that the fallback, a migration, was refused too
 libc = ctypes.CDLL(None)
 def call(text):
     agent.sendall(bytes.fromhex(text))
-    return agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), socket.MSG_WAITALL)[0]
-os.setgroups([]); os.setgid(${ATTACKER}); os.setresuid(${ATTACKER}, ${ATTACKER}, 0)
-agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/run.sock")
-${first}
-if call("${runFrame({ connection: 3, placement: 'node', node: 'n2' }).toString('hex')}") != ${FRAME.runDescribe}: exit(print("refused"))
-${second}
+    return agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), socket.MSG_WAITALL)[0]`;
+    const rest = `
 if call("${Buffer.concat([size, program]).toString('hex')}") != ${FRAME.runReady}: exit(print("refused"))
 assert call("${encodeFrame(FRAME.runWaiting).toString('hex')}") == ${FRAME.runAway}
 while not os.path.exists("${output}"): time.sleep(0.05)
 print(open("${output}").read(), end="")`;
+    const client = `${prelude}
+os.setgroups([]); os.setgid(${ATTACKER}); os.setresuid(${ATTACKER}, ${ATTACKER}, 0)
+agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/run.sock")
+${first}
+if call("${runFrame({ connection: 3, placement: 'node', node: 'n2' }).toString('hex')}") != ${FRAME.runDescribe}: exit(print("refused"))
+${second}${rest}`;
+    await lab.output('n1', ['tee', '/srv/resume.py'], {
+      stdin: `${prelude}\nagent = socket.socket(fileno=3)${rest}`,
+    });
     const { stdout, stderr } = await shell(`cp $(readlink -f /usr/bin/python3) /srv/krgrun
       timeout 40 setpriv --bounding-set -sys_time /srv/krgrun -c '${client}' </dev/null`);
     return stdout + stderr;
@@ -312,6 +318,16 @@ print(open("${output}").read(), end="")`;
     const unshare = `assert libc.unshare(0x10000000) == 0 # CLONE_NEWUSER
 assert libc.capset(bytes.fromhex("2205082000000000"), bytes(24)) == 0`;
     expect(await launch('grep CapBnd /proc/self/status', BECOME_USER, unshare)).toBe('refused\n');
+  });
+
+  test('does not get a group that the target has not compared', async () => {
+    // Without SYSLOG_SG_ENAB, sg does not fork.
+    await shell(`id ${ATTACKER} || useradd -u ${ATTACKER} -U mallory; sed -i /^SYSLOG_SG_ENAB/d /etc/login.defs
+      groupadd -g 2990 krg-scanner; usermod -aG krg-scanner $(id -un ${ATTACKER})`);
+    await shell('groupadd -g 2990 krg-docker', 'n2');
+    const joinGroup = `os.set_inheritable(3, True)
+os.execlp("sg", "sg", "krg-scanner", "exec sg $(id -gn ${ATTACKER}) \\"exec /srv/krgrun /srv/resume.py\\"")`;
+    expect(await launch('id -G', BECOME_USER, joinGroup)).toBe('refused\n');
   });
 });
 

@@ -630,6 +630,8 @@ export class RunServer {
       return { needsMigration: false, refusal: refuse('launch-canceled', { pid: process.pid }).error };
     const program = await receiveProgram(client, process.outerPid, runRequest.caller, this.procMemory);
     if (!program.ok) return needsMigrationFailure(program.error);
+    if (!hasCheckedGroups(facts.value, program.value))
+      return needsMigrationFailure(refuse('mixed-credentials').error);
     const missing =
       runRequest.placement === 'node' ? undefined : await this.whyNotExecutable(facts.value, program.value);
     if (missing !== undefined)
@@ -720,6 +722,11 @@ function commandNameOf(args: readonly string[]): string {
       (arg, index) => index > 0 && !arg.startsWith('-') && !OPTIONS_WITH_VALUE.has(args[index - 1] ?? ''),
     ) ?? '';
   return basename(command);
+}
+
+// The target checks the groups in the facts. The process can have joined another group since, through sg(1).
+function hasCheckedGroups({ user }: LaunchFacts, { privileged }: ProgramSpec): boolean {
+  return user === 'root' || (privileged.credentials.groups ?? []).join() === user.groups.join();
 }
 
 function needsMigrationFailure(cause: Refusal): LaunchFailure {
