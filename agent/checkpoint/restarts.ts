@@ -281,7 +281,7 @@ export class Restarts {
       };
     const userMismatch =
       userMismatchReason(uid, userName) ??
-      (user === null ? undefined : await whyAccountRefused(this.agent, user, groupNames));
+      (user === null ? undefined : await whyAccountRefused(this.agent, user, groupNames, true));
     if (userMismatch !== undefined) return { ...userMismatch, kind: 'not-permitted' };
     return isOlderVersion(installedVersion, checkpointVersion)
       ? refusal('checkpoint-from-newer-criu', { checkpointVersion, node: peers.self.name, installedVersion })

@@ -1,5 +1,6 @@
 // Security tests for accounts. A node runs a process from another node, or from a checkpoint, only if its own
 // `access.users` and PAM accept the user, and if the process's group IDs denote the same groups on both nodes.
+import { readFileSync } from 'node:fs';
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
 import type { CommandResult } from '../helpers/running';
@@ -161,3 +162,27 @@ test("does not let a visitor's task pass for a user of a directory service", asy
   const { stdout } = await asUser('frank', 'krgrun --node n3 --task /srv/visit.mjs');
   expect(stdout).toMatch(/^(.*uid-mismatch\]\n){3}frank\n/);
 });
+
+const HAS_USERDB = /^group:.*\bsystemd\b/m.test(readFileSync('/etc/nsswitch.conf', 'utf8'));
+if (!HAS_USERDB) console.warn('krg-skip-ok: this machine has no nss-systemd');
+
+(HAS_USERDB ? test : test['skip'])(
+  "does not let a node without a group pass the group off as a directory service's",
+  async () => {
+    await asRoot('n1', 'groupadd -g 2991 krg-plotter; usermod -aG krg-plotter emil');
+    await asRoot('n3', `groupadd -g ${USERS.emil} emil; useradd -u ${USERS.emil} -g emil emil`);
+    const record = JSON.stringify({ groupName: 'krg-staff', gid: 2991 });
+    await asRoot(
+      'n2',
+      `mkdir -p /etc/userdb; cd /etc/userdb; echo '${record}' >krg-staff.group; ln -s krg-staff.group 2991.group`,
+    );
+    await setUsers('n2', ['*']);
+    const line = 'krgrun --node n2 --files node id -G';
+    expect(await asUser('emil', line)).toMatchObject(refusedWith('GID 2991 is krg-staff on this node'));
+    const task = `import { execSync } from 'node:child_process'; import { defineTask } from 'krg/task';
+      export default defineTask({ init: () => 0, run: () => String(execSync('${line} 2>&1; true')) });`;
+    await lab.output('n1', ['tee', '/srv/detour.mjs'], { stdin: task });
+    const { stdout } = await asUser('emil', 'krgrun --node n3 --task /srv/detour.mjs');
+    expect(stdout).toContain('GID 2991 is krg-staff on this node');
+  },
+);

@@ -39,7 +39,7 @@ test.each([
 
 test.each([
   ['the same name', { 50: 'staff' }, true, false, undefined],
-  ['a group from a directory service on both nodes', {}, false, false, undefined],
+  ['a group from a directory service, in a restart', {}, false, false, undefined],
   ['another name, if the account is a member here too', { 50: 'audio' }, true, true, undefined],
   ['another name in a directory service', { 50: 'audio' }, false, false, 'gid-mismatch'],
   ['a local group that the home node lacks', {}, true, false, 'gid-mismatch'],
@@ -47,4 +47,11 @@ test.each([
   const groupNames = new Map([[50, 'staff']]);
   const account = { groupNames, memberships: new Set(isMember ? [50] : []) };
   expect(groupMismatchReason(account, namesAtHome, isLocal ? groupNames : new Map())?.code).toBe(code);
+});
+
+test("accepts another node's unnamed GID only for a member of the group", () => {
+  const codeFor = (memberships: number[]): string | undefined =>
+    groupMismatchReason({ groupNames: new Map([[50, 'staff']]), memberships: new Set(memberships) }, {})
+      ?.code;
+  expect([codeFor([50]), codeFor([])]).toEqual([undefined, 'gid-mismatch']);
 });
