@@ -22,7 +22,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -48,12 +47,14 @@ bool parse_hard_limits(const char *text, struct hard_limits *limits) {
     return true;
 }
 
-/* Returns 0 for a thread that has exited. */
+/* Returns 0 for a thread that has exited. stat(2) would make the kernel create and destroy an inode. */
 static ino_t time_namespace_of(pid_t tid) {
-    char path[64];
-    struct stat status;
+    static const char PREFIX[] = "time:[";
+    char path[64], target[64] = "";
     snprintf(path, sizeof path, "/proc/%d/ns/time_for_children", tid);
-    return stat(path, &status) == 0 ? status.st_ino : 0;
+    if (readlink(path, target, sizeof target - 1) < 0 || strncmp(target, PREFIX, strlen(PREFIX)) != 0)
+        return 0;
+    return strtoul(target + strlen(PREFIX), NULL, 10);
 }
 
 /*
@@ -145,11 +146,21 @@ static bool check_process(const struct guard *guard, pid_t pid) {
     return is_complete && !is_privileged;
 }
 
+/*
+ * Whether the main thread is in another time namespace, as for almost all processes of the node. The other
+ * threads then need no check: all threads of a process share the user namespace and the last execve(2), and a
+ * change of the time namespace needs a new user namespace or a setuid program.
+ */
+static bool is_unrelated(const struct guard *guard, pid_t pid) {
+    ino_t time_namespace = time_namespace_of(pid);
+    return time_namespace != 0 && time_namespace != guard->time_namespace;
+}
+
 static bool check_all_processes(const struct guard *guard) {
     DIR *processes = opendir("/proc");
     bool is_clean = processes != NULL;
     for (pid_t pid; processes != NULL && (pid = next_id(processes)) > 0;)
-        is_clean = check_process(guard, pid) && is_clean;
+        is_clean = (is_unrelated(guard, pid) || check_process(guard, pid)) && is_clean;
     if (processes != NULL) closedir(processes);
     return is_clean;
 }
