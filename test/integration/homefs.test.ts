@@ -276,6 +276,23 @@ test('does not read a file that a process only looks up', async () => {
   expect(names.map((name) => statSync(join(directory, name)).atimeMs)).toEqual([0, 0]);
 });
 
+test("tells a dumping CRIU the type of its files' file system with one request", async () => {
+  const { directory } = createOldFiles(1);
+  const script = `
+import ctypes, os
+fstatfs = ctypes.CDLL(None).fstatfs64
+fds, types = [os.open('${directory}/file0', os.O_RDONLY), os.pipe()[0]], set()
+for fd in fds * 1000:
+    result = (ctypes.c_long * 15)()
+    types.add((fds.index(fd), fstatfs(fd, result), hex(result[0])))
+print(sorted(types))`;
+  const command = `LD_PRELOAD=${join(NATIVE, 'krg-skip.so')} /usr/bin/python3 - <<'END'${script}\nEND`;
+  await countRequests(command); // fills the cache
+  const { output, requests } = await countRequests(command);
+  expect(output.trim()).toBe("[(0, 0, '0x65735546'), (1, 0, '0x50495045')]"); // FUSE and pipefs
+  expect(requests).toBeLessThan(500);
+});
+
 test('finds the end of a listing without a further request', async () => {
   const directory = createUserDirectory();
   const paths = Array.from({ length: 200 }, (_, index) => `${index + 100}/entry`);
