@@ -8,12 +8,14 @@ import { Stopwatch } from './stopwatch';
 import { LAN_LATENCY_MS, UserLab } from './user-lab';
 
 const HIGH_LATENCY_MS = 5;
+// The downtime varies by tens of milliseconds, which would be several round trips at HIGH_LATENCY_MS.
+const DOWNTIME_LATENCY_MS = 50;
+const MAX_DOWNTIME_ROUND_TRIPS = 6;
 const IMPORT = 'python3 -c "import ssl, json, asyncio"';
 const CREATE_PROJECT = `mkdir project; cd project; echo 'all: f1.o f2.o f3.o f4.o f5.o f6.o' >Makefile
   for i in $(seq 6); do printf '#include <stdio.h>\\nvoid f%d(void) { puts("x"); }\\n' $i >f$i.c; done`;
 
 const OPERATIONS = {
-  downtime: { what: 'the downtime of a small process', limit: 6 },
   launch: { what: 'a warm remote start', limit: undefined },
   coldImport: { what: 'import ssl, json, asyncio on a new node', limit: 100 },
   warmImport: { what: 'import ssl, json, asyncio, repeated immediately', limit: 20 },
@@ -28,13 +30,10 @@ function timeOperations(latencyMs: number, budgetMs: number): Promise<Record<Ope
     // The remote shell takes the time, so that the remote start is not included.
     const timeRemotely = async (command: string): Promise<number> =>
       1000 * Number(await lab.shell(`krgrun --node n2 bash -ec 'TIMEFORMAT=%R; time ${command}' 2>&1`));
-    await lab.installFixture('stopwatch');
     await lab.shell(CREATE_PROJECT);
     const coldImport = [await timeRemotely(IMPORT)];
     await timeRemotely('make -sBC project');
-    const stopwatch = await Stopwatch.start(lab, 1);
     const warm = await interleave(budgetMs, {
-      downtime: () => stopwatch.migrateTo('n2').finally(() => stopwatch.migrateTo('n1')),
       launch: async () => (await lab.measure('krgrun --node n2 true')).wallMs,
       warmImport: () => timeRemotely(IMPORT),
       make: () => timeRemotely('make -sBC project'),
@@ -44,15 +43,38 @@ function timeOperations(latencyMs: number, budgetMs: number): Promise<Record<Ope
   });
 }
 
+// Returns the downtimes of a small process that leaves home, in milliseconds.
+function timeDowntime(latencyMs: number, budgetMs: number): Promise<number[]> {
+  return UserLab.with({ latencyMs }, async (lab) => {
+    await lab.installFixture('stopwatch');
+    const stopwatch = await Stopwatch.start(lab, 1);
+    const downtime = (): Promise<number> =>
+      stopwatch.migrateTo('n2').finally(() => stopwatch.migrateTo('n1'));
+    await downtime(); // fills the cache of homefs
+    return (await interleave(budgetMs, { downtime })).downtime;
+  });
+}
+
+function countRow(what: string, near: readonly number[], far: readonly number[], farLatencyMs: number): Row {
+  const nearMs = spreadOf(near).median;
+  const counts = far.map((farMs) => (farMs - nearMs) / (2 * (farLatencyMs - LAN_LATENCY_MS)));
+  return valueRow(`round trips of ${what}`, '', counts);
+}
+
 /** Returns one row per operation. */
 export async function countRoundTrips(budgetMs: number): Promise<Row[]> {
-  const near = await timeOperations(LAN_LATENCY_MS, budgetMs / 4);
-  const far = await timeOperations(HIGH_LATENCY_MS, (3 * budgetMs) / 4);
-  return (Object.keys(OPERATIONS) as Operation[]).map((operation) => {
+  const downtime = countRow(
+    'the downtime of a small process',
+    await timeDowntime(LAN_LATENCY_MS, budgetMs / 20),
+    await timeDowntime(DOWNTIME_LATENCY_MS, (3 * budgetMs) / 20),
+    DOWNTIME_LATENCY_MS,
+  );
+  const near = await timeOperations(LAN_LATENCY_MS, budgetMs / 5);
+  const far = await timeOperations(HIGH_LATENCY_MS, (3 * budgetMs) / 5);
+  const others = (Object.keys(OPERATIONS) as Operation[]).map((operation) => {
     const { what, limit } = OPERATIONS[operation];
-    const nearMs = spreadOf(near[operation]).median;
-    const counts = far[operation].map((farMs) => (farMs - nearMs) / (2 * (HIGH_LATENCY_MS - LAN_LATENCY_MS)));
-    const row = valueRow(`round trips of ${what}`, '', counts);
+    const row = countRow(what, near[operation], far[operation], HIGH_LATENCY_MS);
     return limit === undefined ? row : atMost(limit, row);
   });
+  return [atMost(MAX_DOWNTIME_ROUND_TRIPS, downtime), ...others];
 }
