@@ -14,6 +14,13 @@ const BUILD_ON_FAST_NETWORK: Shortfall = {
   nextStep: 'the same remedy as for the CPU time of a warm remote start.',
 };
 
+const DOWNTIME_FROM_SANDBOX: Shortfall = {
+  cause:
+    "Profiled at 1 and 512 MiB on a busy machine. A source other than the home node queries the home node for locks, and its CRIU runs in a sandbox and has the images copied afterward. Two of the three nodes also share a CPU here. Kept: CRIU's `fstatfs` for each file no longer reaches the home node, which saves four round trips for this program. At 512 MiB, the downtimes for leaving home, onward and homeward went from 105, 120 and 136 ms to 99, 124 and 120 ms (medians of ten interleaved rounds), which is close to the noise. Tried and not kept: discarding the source's copy only after the resume (92, 115 and 124 ms), which also delays the streams.",
+  nextStep:
+    'overlap the query for locks with the preflight when a process returns home, and measure with one CPU per node.',
+};
+
 const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
   'krgrun --node n2 true': {
     cause:
@@ -82,6 +89,25 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
       'Both nodes share two CPUs here, and each migration starts CRIU and `krg-pages` twice, with a TLS handshake for 112 KiB.',
     nextStep:
       "fork CRIU from a preloaded process, and send the images of small process trees over the agents' existing connection.",
+  },
+  'draining 50 small processes, over plain CRIU': {
+    cause:
+      "Profiled on a busy machine. One migration takes about 210 ms of CPU time: 62 and 65 ms in the two agents, 25 ms in CRIU, 23 ms in `krg-pages`, and the rest in other helpers. The agents' profiles are flat: refreshing the process table takes 12 ms in total, garbage collection 7 ms, and the search for traced processes 5 ms. Kept: `krg-criu-guard` skips an unrelated process with one system call, and takes 6 ms instead of 88 ms. In three interleaved rounds, a drain then took 11.9 to 13.8 s of CPU time instead of 16.8 to 18.9 s. Leftover guards had also slowed the baseline, so the earlier ratio of 1.8 was too low. Tried and not kept: eight concurrent migrations instead of four (11.9 to 14.3 s), and two refreshes fewer with a search that omits krg's helpers (11.9 to 13.5 s).",
+    nextStep: 'migrate several trees with one set of RPCs, one process scan and one `krg-pages` connection.',
+  },
+  'downtime at 1 MiB, over plain CRIU': {
+    cause:
+      "Profiled on a busy machine. During a downtime of 68 ms, the source's agent uses 31 ms of CPU time, the target's agent 12 ms, CRIU 16 ms and `krg-pages` 8 ms. Each node has one CPU, so little of that work overlaps. The source repeats the preflight, describes the tree and edits the images, and no step exceeds 3 ms. About 70 reads through `krg-proc-reader` take 4 ms. Tried and not kept, with 24 interleaved migrations each, against 77 ms: ending the target's `krg-pages` only after the resume (76 ms), and describing the tree after the dump instead of beside it (84 ms).",
+    nextStep:
+      'run the preflight of the frozen tree and the image edits in C, and forward one message from source to target to home node.',
+  },
+  'downtime at 1024 MiB, onward over leaving home': DOWNTIME_FROM_SANDBOX,
+  'downtime at 1024 MiB, homeward over leaving home': DOWNTIME_FROM_SANDBOX,
+  'round trips of the downtime of a small process': {
+    cause:
+      'Traced at 50 ms each way on a busy machine. Sending 1.1 MiB over a new TCP connection takes about seven round trips because of slow start. The vote takes one, and `Resume` half of one. Tried, in three interleaved rounds against 970 ms: sending 3 MiB of padding before the freeze, to open the congestion window, gave 343 ms, or under three round trips. The prototype was not kept, because it multiplies the traffic and lengthens the migration, and could save only about 1 ms at 0.1 ms each way. Requesting the vote before the dump gave 842 ms, but no gain onward or homeward, and was not kept either.',
+    nextStep:
+      "send a small process's memory over the `krg-pages` connection before the freeze, which opens the window with useful data.",
   },
   'idle agent, over an idle Node.js timer loop': {
     cause:
