@@ -95,6 +95,12 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
       "Profiled on a busy machine. One migration takes about 210 ms of CPU time: 62 and 65 ms in the two agents, 25 ms in CRIU, 23 ms in `krg-pages`, and the rest in other helpers. The agents' profiles are flat: refreshing the process table takes 12 ms in total, garbage collection 7 ms, and the search for traced processes 5 ms. Kept: `krg-criu-guard` skips an unrelated process with one system call, and takes 6 ms instead of 88 ms. In three interleaved rounds, a drain then took 11.9 to 13.8 s of CPU time instead of 16.8 to 18.9 s. Leftover guards had also slowed the baseline, so the earlier ratio of 1.8 was too low. Tried and not kept: eight concurrent migrations instead of four (11.9 to 14.3 s), and two refreshes fewer with a search that omits krg's helpers (11.9 to 13.5 s).",
     nextStep: 'migrate several trees with one set of RPCs, one process scan and one `krg-pages` connection.',
   },
+  '200 jobs of 0.2 s, over parallel -M with ssh': {
+    cause:
+      'Profiled with 60 jobs on a busy machine, of which about half ran remotely. A job took 324 ms of CPU time, including 200 ms for the job itself and 19 ms for GNU parallel. The home agent used 47 ms per job, the remote agent 30 ms, and homefs 15 ms. The profiles of the agents are flat. In the home agent, reads through `krg-proc-reader` take 12 % and garbage collection 10 %. The balancer also runs the preflight for trees that are too young to migrate. No remedy has been tried.',
+    nextStep:
+      'postpone the preflight until a tree is old enough to migrate, and read the links of one process with one call.',
+  },
   'downtime at 1 MiB, over plain CRIU': {
     cause:
       "Profiled on a busy machine. During a downtime of 68 ms, the source's agent uses 31 ms of CPU time, the target's agent 12 ms, CRIU 16 ms and `krg-pages` 8 ms. Each node has one CPU, so little of that work overlaps. The source repeats the preflight, describes the tree and edits the images, and no step exceeds 3 ms. About 70 reads through `krg-proc-reader` take 4 ms. Tried and not kept, with 24 interleaved migrations each, against 77 ms: ending the target's `krg-pages` only after the resume (76 ms), and describing the tree after the dump instead of beside it (84 ms).",
