@@ -172,7 +172,8 @@ export function viewerOf({ uid }: Actor__Output, refused: RefusedCall[] = refuse
 
 /**
  * Wraps a service with the caller's request budget, the check of the caller, the queue for expensive calls, and
- * the limit on running handlers. The check precedes the queue, which merges the calls of different processes of one user.
+ * the limit on running handlers. The check precedes the queue, which merges the calls of different processes of
+ * one user.
  */
 export function withCallerLimits(
   service: ServiceBinding,

@@ -1,6 +1,6 @@
-// Limits the unary handlers that run for each local user, and the heap that their requests occupy. The limits on
+// Limits each local user's running unary handlers, by number and by the heap size of the requests. The limits on
 // open calls (open-calls.ts and heap-shares.ts) end when the caller cancels or disconnects, but a handler then
-// keeps running, for example behind the user's own slow checkpoint. gate.ts has the same limit for other nodes.
+// keeps running, for example behind the user's own slow checkpoint. gate.ts has a similar limit for untrusted nodes.
 import { status, type UntypedHandleCall } from '@grpc/grpc-js';
 import { toInternalError, type CallError, type ServiceBinding } from '../../cluster/rpc/handlers';
 import { estimateHeapBytes, HeapPool, LOCAL_USER_LIMITS } from '../../cluster/rpc/heap-shares';
@@ -17,7 +17,7 @@ const runningByUid = new Map<number, number>();
 
 /**
  * Wraps a service so that a call fails with RESOURCE_EXHAUSTED while too many handlers run for user `uid`. Root is
- * exempt, and so are streams and long polls, whose handlers end with their calls.
+ * exempt. Streams and long polls are exempt too, because canceling such a call ends the handler.
  */
 export function limitRunningHandlers({ service, handlers }: ServiceBinding, uid: number): ServiceBinding {
   const limited = Object.entries(handlers).map(([name, handle]): [string, UntypedHandleCall] => {

@@ -40,7 +40,7 @@ const DUMP_TIMEOUT_MS = 120_000; // A dump that takes longer is considered stuck
 const MAX_PENDING_SIGNALS = 1000;
 // As in native/preload/posix-locks.c. Each duplicate of a descriptor lists the descriptor's locks again.
 const MAX_POSIX_LOCKS = 65_536;
-const MAX_FDINFO_BYTES = 8 << 20; // more than the lines of that many locks
+const MAX_FDINFO_BYTES = 8 << 20; // holds the fdinfo lines of MAX_POSIX_LOCKS locks
 
 /** The facts about a frozen tree that the dump needs in addition to the tree's record. */
 export interface DumpInputs {

@@ -53,7 +53,7 @@ export function createGroupResolver(
   };
 }
 
-// The first member of a group decides.
+// Maps each group's ID in the guest PID namespace to the outer group ID of the group's first member in the table.
 function mapInnerGroups(table: AgentContext['table']): Map<number, number> {
   table.refreshChanged();
   const members = table.all().filter(({ kind }) => kind !== 'local');
