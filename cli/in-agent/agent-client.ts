@@ -162,7 +162,8 @@ export interface Deadlines {
   readonly otherMs: number;
   /** Deadline for signal and renice requests and other slow calls. Defaults to `otherMs`. */
   readonly controlMs?: number;
-  readonly netbootMs?: number;
+  /** Deadline for calls that can change the agent's persistent state. Defaults to `controlMs`. */
+  readonly changeMs?: number;
 }
 
 const DEADLINES: Deadlines = {
@@ -175,7 +176,9 @@ const DEADLINES: Deadlines = {
   otherMs: 5_000, // Small queries; the slowest of them contacts every node.
   // The agent waits five seconds for other nodes, then reports which nodes did not respond.
   controlMs: 12_000,
-  netbootMs: 30_000, // The agent listens for eight seconds for another DHCP server, then starts two programs.
+  // A change takes effect even if the caller has given up. An approval of a node takes 14 calls of fsync, each
+  // of which waits for a busy disk. Netboot first listens for eight seconds for another DHCP server.
+  changeMs: 60_000,
 };
 
 type RpcCallback<T> = (error: ServiceError | null, reply?: T) => void;
@@ -191,7 +194,7 @@ export interface AgentEndpoint {
 export function createAgentClient(
   client: LocalClient,
   endpoint: AgentEndpoint,
-  { listMs, migrateMs, otherMs, controlMs = otherMs, netbootMs = controlMs }: Deadlines = DEADLINES,
+  { listMs, migrateMs, otherMs, controlMs = otherMs, changeMs = controlMs }: Deadlines = DEADLINES,
 ): LocalAgent {
   const call = <T>(
     timeoutMs: number,
@@ -239,43 +242,45 @@ export function createAgentClient(
     inventories: () => call(controlMs, (options, callback) => client.inventories({}, options, callback)),
     log: (request) => call(otherMs, (options, callback) => client.log(request, options, callback)),
     config: () => call(otherMs, (options, callback) => client.config({}, options, callback)),
-    balance: (on) => call(otherMs, (options, callback) => client.balance({ on }, options, callback)),
+    balance: (on) => call(changeMs, (options, callback) => client.balance({ on }, options, callback)),
     scheduler: async (request) =>
-      unwrapRefusal(await call(otherMs, (options, callback) => client.scheduler(request, options, callback))),
+      unwrapRefusal(
+        await call(changeMs, (options, callback) => client.scheduler(request, options, callback)),
+      ),
     reclaim: async (request) =>
       unwrapRefusal(await call(migrateMs, (options, callback) => client.reclaim(request, options, callback))),
     why: async (pid) =>
       unwrapRefusal(await call(otherMs, (options, callback) => client.why({ pid }, options, callback))),
     createToken: async (request) =>
       unwrapRefusal(
-        await call(otherMs, (options, callback) => client.createToken(request, options, callback)),
+        await call(changeMs, (options, callback) => client.createToken(request, options, callback)),
       ),
     listTokens: async () =>
       unwrapRefusal(await call(otherMs, (options, callback) => client.listTokens({}, options, callback))),
     revokeToken: async (id) =>
       unwrapRefusal(
-        await call(otherMs, (options, callback) => client.revokeToken({ id }, options, callback)),
+        await call(changeMs, (options, callback) => client.revokeToken({ id }, options, callback)),
       ),
     pendingJoins: async (request) =>
       unwrapRefusal(
-        await call(otherMs, (options, callback) => client.pendingJoins(request, options, callback)),
+        await call(changeMs, (options, callback) => client.pendingJoins(request, options, callback)),
       ),
     remove: async (node) =>
-      unwrapRefusal(await call(controlMs, (options, callback) => client.remove({ node }, options, callback))),
+      unwrapRefusal(await call(changeMs, (options, callback) => client.remove({ node }, options, callback))),
     authority: async (request) =>
       unwrapRefusal(
-        await call(netbootMs, (options, callback) => client.authority(request, options, callback)),
+        await call(changeMs, (options, callback) => client.authority(request, options, callback)),
       ),
     address: async (request) =>
-      unwrapRefusal(await call(controlMs, (options, callback) => client.address(request, options, callback))),
+      unwrapRefusal(await call(changeMs, (options, callback) => client.address(request, options, callback))),
     power: async (action, node = '', next) =>
       unwrapRefusal(
-        await call(controlMs, (options, callback) =>
+        await call(changeMs, (options, callback) =>
           client.power({ action, node, ...next }, options, callback),
         ),
       ),
     netboot: async (request) =>
-      unwrapRefusal(await call(netbootMs, (options, callback) => client.netboot(request, options, callback))),
+      unwrapRefusal(await call(changeMs, (options, callback) => client.netboot(request, options, callback))),
     control: (request) => call(controlMs, (options, callback) => client.control(request, options, callback)),
     awaitExit: async (pid) =>
       unwrapRefusal(

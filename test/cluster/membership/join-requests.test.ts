@@ -65,7 +65,10 @@ test('admits a machine when root approves its code, despite a flood of other req
       code: 1,
       stderr: expect.stringMatching(refusalStderr('krgadm', 'unknown-approval-code', wrong)) as string,
     });
-  expect((await netboot('approve', approvalCode)).stdout).toBe('n2 (10.77.0.2) joins as node 2.\n');
+  expect(await netboot('approve', approvalCode)).toMatchObject({
+    stdout: 'n2 (10.77.0.2) joins as node 2.\n',
+    stderr: '',
+  });
   expect(await machine.result()).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('n2 is connected: 2 of 2 nodes are online.') as string,

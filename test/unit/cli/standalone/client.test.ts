@@ -85,6 +85,19 @@ test('applies the migration timeout to a restart, which is also slow for large p
   expect(reply).toEqual({ ok: false, error: refusalLike('agent-timeout', '0.2 s') });
 });
 
+test.each<[keyof AgentStubs, (agent: ReturnType<typeof connect>) => Promise<unknown>]>([
+  ['balance', (agent) => agent.balance(true)],
+  ['scheduler', (agent) => agent.scheduler({})],
+  ['createToken', (agent) => agent.createToken({})],
+  ['revokeToken', (agent) => agent.revokeToken('id')],
+  ['joinRequests', (agent) => agent.pendingJoins({})],
+  ['remove', (agent) => agent.remove(2)],
+])('gives %s, which waits for the disk, more time than a query', async (method, call) => {
+  const deadlines = { listMs: 1, migrateMs: 1, otherMs: 1, controlMs: 1, changeMs: 20_000 };
+  const stubs = { [method]: async () => await delay(50, {}) };
+  expect(await callFakeAgent(stubs, call, deadlines)).toMatchObject({ ok: true });
+});
+
 test('returns a refusal in a reply as an error, and maps an unknown kind to "failed"', async () => {
   const refusal = { kind: 'cannot-move', message: 'it has a socket to the X server' };
   expect(await callFakeAgent({ migrate: () => ({ refusal }) }, (agent) => agent.migrate({ pid: 1 }))).toEqual(
