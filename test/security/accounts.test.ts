@@ -144,6 +144,24 @@ print(agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), so
       stdout: 'SECRET=canary\n',
     });
   });
+
+  test("stays the first visitor's after a reboot, because checkpoints and the job history stay", async () => {
+    const asCarol = (line: string): Promise<CommandResult> =>
+      lab.exec('n2', login('carol', `krgrun --node n3 ${line}`), { cwd: '/' });
+    expect(await asCarol('true')).toMatchObject({ code: 0 });
+    await lab.kill('n3');
+    await lab.boot('n3');
+    for (const node of ['n1', 'n2'])
+      await eventually(
+        () => lab.exec(node, ['krgrun', '--node', 'n3', 'true'], { cwd: '/' }),
+        ({ code }) => code === 0,
+      );
+    for (const command of ['id', `--task ${TASK}`])
+      expect(await asUser('eve', `krgrun --node n3 ${command}`)).toMatchObject(refusedWith('uid-mismatch]'));
+    expect(await asCarol('true')).toMatchObject({ code: 0 });
+    await asRoot('n3', `rm /run/krg/lib/visitors/${UID}`);
+    expect(await asUser('eve', 'krgrun --node n3 true')).toMatchObject({ code: 0 });
+  });
 });
 
 test("does not let a visitor's task pass for a user of a directory service", async () => {

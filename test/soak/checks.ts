@@ -166,7 +166,7 @@ const LASTING: readonly (readonly [RegExp, number])[] = [
   [/ process user-files$/, 16], // a pool
   [/ process listener(-helper)?$/, 2],
   [/ cgroup \/krg(\/[a-z]+)?$/, 1],
-  [/ file \/run\/krg\/(reserve|(state|lib|lib\/jobs)\/[a-z.-]+|state\/visitors\/\d+)$/, 1],
+  [/ file \/run\/krg\/(reserve|(state|lib|lib\/jobs)\/[a-z.-]+|lib\/visitors\/\d+)$/, 1],
   [/ file \/run\/krg\/endpoints\/\*$/, 32], // each new endpoint removes the sockets of those that have ended
   [/ file \/run\/krg\/state\/stand-ins\/\*$/, 3], // likewise, for stand-ins that were killed
 ];

@@ -106,7 +106,7 @@ function cpuMismatchReason({ cpuFeatures }: TreeDescription__Output): Refusal | 
 // A tree may always return to its home node, where the tree would still run without krg. A guest's
 // child may likewise go to the guest's home node, which serves the child's files. A mapped user has no account.
 async function accountRefusal(
-  agent: Pick<AgentContext, 'config' | 'nativeDirectory' | 'peers' | 'table'>,
+  agent: Pick<AgentContext, 'config' | 'nativeDirectory' | 'peers'>,
   { tree, user, groupNames, sandbox, processes }: TreeDescription__Output,
 ): Promise<Refusal | undefined> {
   return user === null ||
@@ -114,7 +114,7 @@ async function accountRefusal(
     [homeNode(tree?.pid ?? 0), sandbox?.home].includes(agent.peers.self.id)
     ? undefined
     : ((await whyAccountRefused(agent, user, groupNames)) ??
-        claimUid(agent, user.uid, processes[0]?.userName ?? ''));
+        claimUid(agent.config, user.uid, processes[0]?.userName ?? ''));
 }
 
 function userMismatchRefusal({ processes }: TreeDescription__Output): Refusal | undefined {

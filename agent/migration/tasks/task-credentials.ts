@@ -109,7 +109,7 @@ export function groupsOf(start: TaskIdentity): number[] {
  * group of a rootless agent's task is not compared, because the administrator has assigned that group.
  */
 export async function whyTaskUserRefused(
-  agent: Parameters<typeof whyAccountRefused>[0] & Parameters<typeof claimUid>[0],
+  agent: Parameters<typeof whyAccountRefused>[0],
   start: TaskStart__Output,
 ): Promise<Refusal | undefined> {
   const { pid, uid, gid, userName, groupNames, credentials } = start;
@@ -125,7 +125,7 @@ export async function whyTaskUserRefused(
     credentials.length > 0 ? groupNames : undefined,
   );
   const realTimeReason = mustRunIdle(agent.config, pid) ? whyTaskNotIdle(start) : undefined;
-  return accountReason ?? realTimeReason ?? claimUid(agent, uid, userName);
+  return accountReason ?? realTimeReason ?? claimUid(agent.config, uid, userName);
 }
 
 function whyTaskNotIdle(start: TaskIdentity): Refusal | undefined {

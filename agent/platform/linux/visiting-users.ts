@@ -1,29 +1,34 @@
 // Decides whether a user of another node is the user whom the same UID denotes on this node. A UID without a
 // local account belongs to the first *visitor* who brings a process here, because the kernel lets processes
-// with equal UIDs trace each other. Each visitor's name is a file in the state directory, so the names outlive
-// the agent but not a reboot.
-import { mkdirSync, readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+// with equal UIDs trace each other. The UID never passes to another visitor, because checkpoints, jobs, the job
+// history and files belong to a UID and outlive its processes. Each visitor's name is therefore a file on the
+// same disk as that data, and only the administrator removes the file.
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { Refusal } from '../../../proto/errors';
-import type { Config } from '../config/config';
-import { replaceFile } from '../daemon/replace-file';
+import { replaceFile, syncDirectory } from '../daemon/replace-file';
 import { lookUpAccountNames } from './account-names';
-import { attempt } from './proc/proc';
-import type { ProcessTable } from './process-table';
 import { UNKNOWN_USER_NAME, userMismatchReason, userNames } from './user-names';
 
-// A visitor keeps the UID for this long after an arrival has started, even without a process here. Exceeds the
-// timeout of a migration.
-const ARRIVAL_GRACE_MS = 900_000;
-
-type Paths = Pick<Config, 'paths'>;
-
-function visitorFile({ paths }: Paths, uid: number): string {
-  return join(paths.state, 'visitors', String(uid));
+interface Paths {
+  readonly paths: { readonly lib: string };
 }
 
+function visitorFile({ paths }: Paths, uid: number): string {
+  return join(paths.lib, 'visitors', String(uid));
+}
+
+// Throws if the file is unreadable, because the UID must not look free then.
 function readVisitor(config: Paths, uid: number): string | undefined {
-  return attempt(() => readFileSync(visitorFile(config, uid), 'utf8'));
+  const file = visitorFile(config, uid);
+  return existsSync(file) ? readFileSync(file, 'utf8') : undefined;
+}
+
+function writeVisitor(config: Paths, uid: number, name: string): void {
+  const file = visitorFile(config, uid);
+  mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+  replaceFile(file, name, { sync: true });
+  for (const directory of [dirname(file), config.paths.lib]) syncDirectory(directory);
 }
 
 /**
@@ -46,6 +51,16 @@ async function whyOtherAccount(uid: number, name: string): Promise<Refusal | und
     : compareWith(uid, name, (await lookUpAccountNames(uid)).name);
 }
 
+// A user of this node's directory service has two names: "-", and the account's name on nodes that have the
+// account in /etc/passwd.
+async function whyOtherVisitor(config: Paths, uid: number, name: string): Promise<Refusal | undefined> {
+  const visitor = userNames().has(uid) ? undefined : readVisitor(config, uid);
+  const reason = compareWith(uid, name, visitor);
+  const names = [name, visitor];
+  if (reason === undefined || !names.includes(UNKNOWN_USER_NAME)) return reason;
+  return names.includes((await lookUpAccountNames(uid)).name) ? undefined : reason;
+}
+
 /**
  * Returns a refusal if `uid` belongs to another account or visitor here. Rejects if the account lookup fails.
  *
@@ -53,27 +68,22 @@ async function whyOtherAccount(uid: number, name: string): Promise<Refusal | und
  */
 export async function whyOtherUser(config: Paths, uid: number, name: string): Promise<Refusal | undefined> {
   if (uid === 0 || name === '') return undefined;
-  const visitor = userNames().has(uid) ? undefined : readVisitor(config, uid);
-  return compareWith(uid, name, visitor) ?? whyOtherAccount(uid, name);
+  return (await whyOtherVisitor(config, uid, name)) ?? whyOtherAccount(uid, name);
 }
 
-/** Like `whyOtherUser`, for an arriving process. On success, a UID without an account becomes the user's. */
-export async function claimUid(
-  { config, table }: { readonly config: Paths; readonly table: Pick<ProcessTable, 'all' | 'refreshChanged'> },
-  uid: number,
-  name: string,
-): Promise<Refusal | undefined> {
+/**
+ * Like `whyOtherUser`, for an arriving process. On success, a UID without an account becomes the user's. Also
+ * rejects on a disk error.
+ */
+export async function claimUid(config: Paths, uid: number, name: string): Promise<Refusal | undefined> {
   if (uid === 0 || name === '') return undefined;
   const accountReason = await whyOtherAccount(uid, name);
   if (accountReason !== undefined || userNames().has(uid)) return accountReason;
-  const file = visitorFile(config, uid);
-  const visitorReason = compareWith(uid, name, readVisitor(config, uid));
-  if (visitorReason !== undefined) {
-    table.refreshChanged();
-    const isRecent = Date.now() - statSync(file).mtimeMs < ARRIVAL_GRACE_MS;
-    if (isRecent || table.all().some((process) => process.uid === uid)) return visitorReason;
-  }
-  mkdirSync(join(file, '..'), { recursive: true, mode: 0o700 });
-  replaceFile(file, name);
-  return undefined;
+  // No await between the check and the write, so that only one of two concurrent visitors gets the UID.
+  if (readVisitor(config, uid) === undefined) writeVisitor(config, uid, name);
+  const visitorReason = await whyOtherVisitor(config, uid, name);
+  // Every node accepts the account's name, but only nodes with the directory service accept "-".
+  if (visitorReason === undefined && name !== UNKNOWN_USER_NAME && readVisitor(config, uid) !== name)
+    writeVisitor(config, uid, name);
+  return visitorReason;
 }
