@@ -63,6 +63,13 @@ export const AUTHORIZATION_REFUSALS = {
     summary: 'The process has a subordinate GID that has no name.',
     remedy: 'Start the program without that group.',
   },
+  'subordinate-id-on-target': {
+    kind: 'not-permitted',
+    message: ({ type, id, node }: { type: 'UID' | 'GID'; id: number; node: string }) =>
+      `${type} ${id} is a subordinate ID (/etc/sub${type.toLowerCase()}) of a user of ${node}`,
+    summary: 'A user of the target may assume the UID or a GID of the process.',
+    remedy: 'Move the ranges in /etc/subuid and /etc/subgid on the target away from the IDs of accounts.',
+  },
   'subordinate-uid': {
     kind: 'not-permitted',
     message: ({ uid }: { uid: number }) =>

@@ -164,6 +164,15 @@ print(agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), so
   });
 });
 
+test.each([
+  ['UID', 'gina', 2112, '/etc/subuid'],
+  ['GID', 'hugo', 2113, '/etc/subgid'],
+])('refuses a %s that is a subordinate ID on the target', async (kind, name, id, file) => {
+  await asRoot('n1', `groupadd -g ${id} ${name}; useradd -u ${id} -g ${id} ${name}`);
+  await asRoot('n2', `echo anna:${id}:1 >>${file}`);
+  await expectRefusedOnN2(name, `${kind} ${id} is a subordinate ID`);
+});
+
 test("does not let a visitor's task pass for a user of a directory service", async () => {
   const UID = 2111;
   // Like a user of a directory service, this user is in no /etc/passwd.

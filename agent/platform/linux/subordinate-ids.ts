@@ -42,6 +42,28 @@ export function subordinateGroupReason(
   { gid, groups }: FileUser,
   ranges = rangesIn(SUBGID),
 ): Refusal | undefined {
-  const found = [gid, ...groups].find((id) => rangeOf(id, ranges) !== undefined && !groupNames().has(id));
+  const found = findSubordinateGroup([gid, ...groups], ranges);
   return found === undefined ? undefined : refusal('subordinate-gid', { gid: found });
+}
+
+/**
+ * Returns a refusal if a process that is to start on this node, `node`, has one of the node's subordinate IDs. The
+ * owner of that ID could signal or trace the process, and the two users would reach each other's files.
+ */
+export function subordinateArrivalReason(
+  node: string,
+  uid: number,
+  gids: readonly number[],
+): Refusal | undefined {
+  if (subordinateOwnerOf(uid) !== undefined)
+    return refusal('subordinate-id-on-target', { type: 'UID', id: uid, node });
+  const id = findSubordinateGroup(gids, rangesIn(SUBGID));
+  return id === undefined ? undefined : refusal('subordinate-id-on-target', { type: 'GID', id, node });
+}
+
+function findSubordinateGroup(
+  gids: readonly number[],
+  ranges: readonly SubordinateRange[],
+): number | undefined {
+  return gids.find((id) => rangeOf(id, ranges) !== undefined && !groupNames().has(id));
 }

@@ -1,6 +1,7 @@
 // Decides whether this node may run a process for a user from another node, or restart one from a checkpoint:
 // `access.users` must list the user, PAM must accept the account, and the process's group IDs must not denote
-// other groups here. The helper krg-account queries PAM and the name service switch.
+// other groups here. No ID may be a subordinate ID here. The helper krg-account queries PAM and the name
+// service switch.
 //
 // A UID without an account on this node passes, unless `access.users` excludes it. Nodes that only compute,
 // such as netboot machines, have no accounts, and such a UID owns nothing on the node.
@@ -10,6 +11,7 @@ import type { Config } from '../config/config';
 import { whyNotListed } from '../linux/account-names';
 import { execFile, ProgramFailure } from '../linux/child-process';
 import type { FileUser } from '../linux/proc/credentials';
+import { subordinateArrivalReason } from '../linux/subordinate-ids';
 import { groupNames } from '../linux/user-names';
 
 const CACHE_TTL_MS = 5_000;
@@ -84,6 +86,8 @@ export async function whyAccountRefused(
   if (unlisted !== undefined) return unlisted;
   const node = config.node.name;
   const gids = namesAtHome === undefined ? [] : [gid, ...groups];
+  const subordinateReason = subordinateArrivalReason(node, uid, gids);
+  if (subordinateReason !== undefined) return subordinateReason;
   try {
     const account = await lookUpAccount(nativeDirectory, uid, gids);
     return account.denial === undefined
