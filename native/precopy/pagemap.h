@@ -30,7 +30,7 @@ void pagemap_add(struct pagemap *pagemap, uint64_t start, uint64_t end, unsigned
 
 /*
  * Appends the entries of the image `name` in `dir_fd` to `pagemap`. Returns false on error, with the reason
- * in failure().
+ * in failure(). Entries that overlap, descend, wrap around or start inside a page are an error.
  */
 bool pagemap_read(struct pagemap *pagemap, int dir_fd, const char *name);
 /* Writes the image `name` in `dir_fd`. Returns false on error, with the reason in failure(). */

@@ -1,11 +1,13 @@
 /*
  * Fuzzes the pagemap image that krg-precopy reads from a CRIU that a user controls. An image that is accepted
- * must be accepted again after krg-precopy has rewritten the image.
+ * must consist of ascending ranges of whole pages, and must be accepted again after krg-precopy has rewritten
+ * the image.
  *
  * Links: precopy
  * Covers: precopy/pagemap.c
  */
 #include "isolation.h"
+#include "lib/page-flags.h"
 #include "precopy/pagemap.h"
 
 #include <fcntl.h>
@@ -15,6 +17,11 @@ static void play(struct reader input) {
     struct pagemap first = {0}, second = {0};
     write(open("image", O_WRONLY | O_CREAT, 0600), input.pos, bytes_left(&input));
     if (!pagemap_read(&first, AT_FDCWD, "image")) return;
+    for (size_t i = 0; i < first.count; i++) {
+        const struct pagemap_entry *entry = &first.entries[i];
+        REQUIRE(entry->start % KRG_PAGE_BYTES == 0 && entry->start <= entry->end);
+        REQUIRE(i == 0 || entry[-1].end <= entry->start);
+    }
     REQUIRE(pagemap_write(&first, AT_FDCWD, "image") && pagemap_read(&second, AT_FDCWD, "image"));
 }
 
