@@ -58,7 +58,7 @@ void clear_query_policies(void);
 /*
  * Writes the argument list `krgrun --distant FILE -- ARGUMENTS` into the unused memory below the tracee's
  * stack pointer, and sets `registers` up for the execve call. The call reuses the tracee's existing argument
- * strings and environment, and a syscall instruction in the vDSO. Returns false after fail().
+ * strings and environment, and a syscall instruction in the vDSO. Returns false after fail_redirect().
  */
 bool prepare_krgrun_execve(pid_t pid, bool is_script, const char *krgrun, struct user_regs_struct *registers);
 
@@ -268,9 +268,12 @@ struct redirect {
 
 enum redirect_result { REDIRECT_PENDING, REDIRECT_DONE, REDIRECT_FAILED };
 
+/* Records why the calling tracer thread's program stays on this node. Returns false. */
+__attribute__((format(printf, 1, 2))) bool fail_redirect(const char *format, ...);
+
 /*
  * Advances the redirect after waitpid() has reported `status` for the process. Returns REDIRECT_FAILED after
- * fail(); the process then runs the original program or has exited. If krg-exec-watch dies at any step, the
- * process is left running either the original program or krgrun.
+ * fail_redirect(); the process then runs the original program or has exited. If krg-exec-watch dies at any
+ * step, the process is left running either the original program or krgrun.
  */
 enum redirect_result advance_redirect(struct redirect *redirect, int status, const char *krgrun);

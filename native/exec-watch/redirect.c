@@ -5,8 +5,6 @@
  */
 #include "exec-watch/exec-watch.h"
 
-#include "lib/errors.h"
-
 #include <errno.h>
 #include <signal.h>
 #include <stddef.h>
@@ -34,7 +32,7 @@ static enum redirect_result detach_tracee(const struct redirect *redirect, int s
 static enum redirect_result continue_to_syscall(const struct redirect *redirect, int signal_number) {
     if (ptrace(PTRACE_SYSCALL, redirect->pid, NULL, (void *)(long)signal_number) == 0)
         return REDIRECT_PENDING;
-    fail("process %d was killed", redirect->pid);
+    fail_redirect("process %d was killed", redirect->pid);
     return REDIRECT_FAILED;
 }
 
@@ -45,12 +43,12 @@ static enum redirect_result continue_to_syscall(const struct redirect *redirect,
 static enum redirect_result inject_krgrun_execve(struct redirect *redirect, const char *krgrun) {
     struct user_regs_struct registers;
     if (ptrace(PTRACE_GETREGS, redirect->pid, NULL, &registers) != 0)
-        return fail("cannot read the registers: %m"), detach_tracee(redirect, 0, REDIRECT_FAILED);
+        return fail_redirect("cannot read the registers: %m"), detach_tracee(redirect, 0, REDIRECT_FAILED);
     redirect->registers = registers;
     if (!prepare_krgrun_execve(redirect->pid, redirect->is_script, krgrun, &registers))
         return detach_tracee(redirect, 0, REDIRECT_FAILED);
     if (ptrace(PTRACE_SETREGS, redirect->pid, NULL, &registers) != 0)
-        return fail("cannot set the registers: %m"), detach_tracee(redirect, 0, REDIRECT_FAILED);
+        return fail_redirect("cannot set the registers: %m"), detach_tracee(redirect, 0, REDIRECT_FAILED);
     redirect->step = STEP_AWAIT_KRGRUN_CALL;
     return continue_to_syscall(redirect, 0);
 }
@@ -60,7 +58,7 @@ static enum redirect_result roll_back_redirect(const struct redirect *redirect) 
     struct user_regs_struct registers;
     long error = ptrace(PTRACE_GETREGS, redirect->pid, NULL, &registers) == 0 ? -(long)registers.rax : EIO;
     ptrace(PTRACE_SETREGS, redirect->pid, NULL, &redirect->registers);
-    fail("cannot execute krgrun: %s", strerror((int)error));
+    fail_redirect("cannot execute krgrun: %s", strerror((int)error));
     return detach_tracee(redirect, 0, REDIRECT_FAILED);
 }
 
@@ -77,7 +75,7 @@ static enum redirect_result handle_syscall_stop(struct redirect *redirect, const
 static enum redirect_result handle_exec_stop(struct redirect *redirect) {
     if (redirect->step != STEP_AWAIT_EXEC) return detach_tracee(redirect, 0, REDIRECT_DONE);
     if (redirect->is_cancelled) {
-        fail("process %d went on to execute another program", redirect->pid);
+        fail_redirect("process %d went on to execute another program", redirect->pid);
         return detach_tracee(redirect, 0, REDIRECT_FAILED);
     }
     redirect->step = STEP_AWAIT_EXEC_RETURN;
@@ -86,7 +84,7 @@ static enum redirect_result handle_exec_stop(struct redirect *redirect) {
 
 enum redirect_result advance_redirect(struct redirect *redirect, int status, const char *krgrun) {
     if (!WIFSTOPPED(status)) {
-        fail("process %d exited", redirect->pid);
+        fail_redirect("process %d exited", redirect->pid);
         return REDIRECT_FAILED;
     }
     int signal_number = WSTOPSIG(status);
@@ -95,7 +93,8 @@ enum redirect_result advance_redirect(struct redirect *redirect, int status, con
         return handle_syscall_stop(redirect, krgrun);
     bool is_signal = !is_event(status, PTRACE_EVENT_STOP);
     if (redirect->step == STEP_AWAIT_EXEC) {
-        fail("the execve of process %d failed, or completed before ptrace could attach", redirect->pid);
+        fail_redirect("the execve of process %d failed, or completed before ptrace could attach",
+                      redirect->pid);
         return detach_tracee(redirect, is_signal ? signal_number : 0, REDIRECT_FAILED);
     }
     if (is_stop_signal(signal_number)) redirect->stop_signal = signal_number;

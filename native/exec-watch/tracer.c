@@ -5,12 +5,12 @@
 #include "exec-watch/exec-watch.h"
 
 #include "lib/clock.h"
-#include "lib/errors.h"
 
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ptrace.h>
@@ -33,8 +33,8 @@ static struct tracer {
     char reason[128]; /* why the program stays on this node; empty after a redirect */
 } tracers[MAX_PENDING];
 
-/* Serializes advance_redirect(), which uses static buffers. */
-static pthread_mutex_t step_lock = PTHREAD_MUTEX_INITIALIZER;
+/* The tracer threads share no lock and no buffer, because an access to a tracee's memory can block. */
+static _Thread_local struct tracer *own_tracer;
 static const char *krgrun;
 static bool can_attach_before_exec;
 
@@ -49,6 +49,14 @@ void init_tracers(const char *krgrun_path) {
     can_attach_before_exec = major > 6 || (major == 6 && minor >= 8);
     krgrun = krgrun_path;
     sigaction(TIMEOUT_SIGNAL, &(struct sigaction){.sa_handler = ignore_signal}, NULL);
+}
+
+bool fail_redirect(const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(own_tracer->reason, sizeof own_tracer->reason, format, arguments);
+    va_end(arguments);
+    return false;
 }
 
 static bool has_exited(const struct tracer *tracer) {
@@ -93,16 +101,12 @@ static void follow_tracee(struct tracer *tracer) {
             ptrace(PTRACE_INTERRUPT, tracer->redirect.pid, NULL, NULL);
             continue;
         }
-        pthread_mutex_lock(&step_lock);
-        clear_failure();
         result = advance_redirect(&tracer->redirect, status, krgrun);
-        if (result == REDIRECT_FAILED) snprintf(tracer->reason, sizeof tracer->reason, "%s", failure());
-        pthread_mutex_unlock(&step_lock);
     }
 }
 
 static void *run_tracer(void *argument) {
-    struct tracer *tracer = argument;
+    struct tracer *tracer = own_tracer = argument;
     int error = attach_and_allow(tracer);
     if (error == 0) follow_tracee(tracer);
     else

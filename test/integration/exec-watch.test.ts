@@ -20,6 +20,22 @@ test('lets programs start while the monitor hangs and cannot be killed', () => {
   expect(output).toBe('started\n');
 });
 
+test('redirects a program while the redirect of another program is blocked', () => {
+  const scratch = scratchDirectory();
+  try {
+    const fixture = join(__dirname, '../fixtures/exec-watch-stalls.py');
+    const output = execFileSync('setarch', ['x86_64', ...NAMESPACES, 'python3', fixture, MONITOR], {
+      cwd: scratch.path,
+      encoding: 'utf8',
+      timeout: 60_000,
+      killSignal: 'SIGKILL',
+    });
+    expect(output).toBe('krgrun --distant /bin/echo -- /bin/echo second\n');
+  } finally {
+    scratch.remove();
+  }
+});
+
 test.each([
   ['on this kernel', []],
   ['on a kernel that reports a version before 6.8', ['--uname-2.6']],
