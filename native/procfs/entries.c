@@ -225,7 +225,7 @@ static int read_descriptor_link(const struct view_row *row, uint32_t number, uin
                                 size_t size) {
     uint32_t owner, group;
     const char *list = live_descriptors(row, &owner, &group);
-    if (list == NULL) return ENOENT;
+    if (list == NULL) return errno;
     if (uid != 0 && uid != owner) return EACCES;
     for (const char *line = list; *line != '\0'; line += strcspn(line, "\n"), line += *line == '\n') {
         char *rest;
@@ -329,6 +329,14 @@ static bool next_file(struct node directory, uint64_t *cookie, char *name, size_
     if (i < builtin_count) found->kind = BUILTIN_FILES[i].kind;
     else *found = file_node(directory, (unsigned)(i - builtin_count));
     return true;
+}
+
+int check_listing(struct node directory) {
+    uint32_t uid, gid;
+    if (directory.kind != NODE_DESCRIPTORS) return 0;
+    const struct view_row *row =
+        view_find(live_view(CONTINUED_LIST_MAX_AGE_MS), directory.pid, directory.pid);
+    return row == NULL || live_descriptors(row, &uid, &gid) != NULL ? 0 : errno;
 }
 
 bool next_entry(struct node directory, uint64_t *cookie, char *name, size_t size, struct node *found) {

@@ -136,9 +136,10 @@ const char *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t
         pid = row->pid;
         cached_ms = now;
     }
-    if (file == NULL) return NULL;
+    if (file == NULL) return errno = EIO, NULL;
     *uid = file->uid;
     *gid = file->gid;
-    errno = (int)file->error;
-    return errno == 0 ? text : NULL;
+    /* Another node chooses the error, and some numbers have a special meaning for FUSE. */
+    errno = file->error == ENOENT || file->error == ESRCH ? ENOENT : EIO;
+    return file->error == 0 ? text : NULL;
 }

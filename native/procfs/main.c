@@ -213,9 +213,10 @@ static void handle_readdir(int device, const struct fuse_in_header *request,
         reply(device, request, EACCES, NULL, 0);
         return;
     }
-    while (next_entry(decode_node(request->nodeid), &cookie, name, sizeof name, &found))
+    const int error = check_listing(decode_node(request->nodeid));
+    while (error == 0 && next_entry(decode_node(request->nodeid), &cookie, name, sizeof name, &found))
         if (!append_dirent(list, capacity, &used, name, found, cookie, plus)) break;
-    reply(device, request, 0, list, used);
+    reply(device, request, error, list, used);
 }
 
 static void handle_statfs(int device, const struct fuse_in_header *request) {

@@ -94,6 +94,9 @@ int read_node_link(struct node node, uint32_t uid, char *target, size_t size);
  */
 bool next_entry(struct node directory, uint64_t *cookie, char *name, size_t size, struct node *found);
 
+/* Returns 0, or an errno if the entries of the directory are unknown, so that it must not look empty. */
+int check_listing(struct node directory);
+
 /* live-view.c: caches the latest view, and refreshes the view on access when it is too old. */
 
 /*
@@ -116,7 +119,8 @@ const struct view *live_view_with(unsigned kind);
 
 /*
  * Returns the process's descriptor list, one line per descriptor, and stores the owner of the list. Returns
- * NULL with errno on failure. The result is valid until the next call.
+ * NULL on failure, with errno ENOENT if the process has exited and EIO otherwise. The result is valid until
+ * the next call.
  */
 const char *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid);
 

@@ -24,7 +24,8 @@ import { readOtherSockets } from '../../agent/platform/linux/sockets';
 import type { ProcessFd } from '../../agent/platform/native/channel';
 import { encodeControl } from '../../agent/platform/native/control';
 import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
-import { UserFiles } from '../../agent/platform/native/user-files';
+import { ProcMemoryReader } from '../../agent/platform/native/proc-memory-reader';
+import { HelperTimeout, UserFiles } from '../../agent/platform/native/user-files';
 import { scratchDirectory } from '../helpers/scratch';
 
 jest.setTimeout(60_000);
@@ -229,10 +230,14 @@ file = os.open('file', os.O_RDONLY | os.O_CREAT)`;
 });
 
 describe('a single file of the cluster-wide /proc', () => {
-  function readViewFile(pid: number, name: string): ReturnType<ViewSource['readFile']> {
+  function readViewFile(
+    pid: number,
+    name: string,
+    helpers: object = files,
+  ): ReturnType<ViewSource['readFile']> {
     const process = { pid, outerPid: pid };
     const source = Object.assign(Object.create(ViewSource.prototype) as object, {
-      agent: { files },
+      agent: { files: helpers },
       findProcess: () => process,
     });
     return (source as unknown as ViewSource).readFile({ pid, tid: 0, name });
@@ -242,6 +247,11 @@ describe('a single file of the cluster-wide /proc', () => {
     const pid = await start(`for _ in range(14): os.mkdir('d' * 255); os.chdir('d' * 255)
 kept = [os.open('.', os.O_RDONLY) for _ in range(900)]`);
     expect((await readViewFile(pid, 'fd')).error).toBe(constants.errno.EFBIG);
+  });
+
+  test('does not look like the file of an exited process after a timeout', async () => {
+    const procMemory = new ProcMemoryReader(() => Promise.reject(new HelperTimeout([])));
+    expect((await readViewFile(process.pid, 'fd', { procMemory })).error).toBe(constants.errno.ETIMEDOUT);
   });
 
   // A listing can block in the last close of a user's file, and must not keep a thread of the pool.

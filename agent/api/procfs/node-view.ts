@@ -66,6 +66,7 @@ const ENOENT = 2;
 const ESRCH = 3;
 const EINVAL = 22;
 const EFBIG = 27;
+const ETIMEDOUT = 110;
 
 /** The /proc data of a process, which is reused while `isCacheFresh` holds. */
 interface CachedProcess {
@@ -246,6 +247,7 @@ export class ViewSource {
     const stamp = readOwnerStamp(process.outerPid);
     const outerTid = tid === 0 || tid === pid ? process.outerPid : this.outerThreadId(process, tid);
     const text = await this.readText(process, outerTid, name);
+    if (text === null) return { error: ETIMEDOUT, ...emptyFile };
     const owner = readOwnerForAccess(process.outerPid, outerTid, name);
     if (owner === undefined || text === undefined || stamp !== readOwnerStamp(process.outerPid))
       return { error: ENOENT, ...emptyFile };
@@ -254,13 +256,18 @@ export class ViewSource {
       : { error: 0, uid: owner.uid, gid: owner.gid, text: Buffer.from(text, 'latin1') };
   }
 
-  private async readText(process: NodeProcess, outerTid: number, name: string): Promise<string | undefined> {
+  // Resolves with undefined if the file does not exist, and with null if a read has timed out.
+  private async readText(
+    process: NodeProcess,
+    outerTid: number,
+    name: string,
+  ): Promise<string | undefined | null> {
     const memoryFile = name === 'fd' ? name : MEMORY_FILES.find((file) => file === name);
     if (memoryFile === undefined) return readViewText(process.outerPid, name, outerTid);
     const thread = { outerPid: outerTid, uid: process.uid };
     const maxBytes = name === 'fd' ? MAX_FD_LIST_BYTES : MAX_ENVIRONMENT_BYTES;
     const [bytes] = await this.agent.files.procMemory.read(memoryFile, [thread], maxBytes);
-    return bytes?.toString('latin1');
+    return bytes?.toString('latin1') ?? null;
   }
 
   private findProcess(pid: number): NodeProcess | undefined {

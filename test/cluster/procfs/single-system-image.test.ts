@@ -224,6 +224,16 @@ test("applies the same read permissions as the /proc of the process's own node",
   ).toBe('no');
 });
 
+test('fails the listing of descriptors that it cannot get, instead of showing none', async () => {
+  const program = `import os, tempfile
+with tempfile.TemporaryDirectory() as directory:
+    os.chdir(directory)
+    for _ in range(14): os.mkdir('d' * 255); os.chdir('d' * 255)
+    kept = [os.open('.', os.O_RDONLY) for _ in range(900)]
+    os.system('until [ -d /run/krg/proc/$PPID ]; do sleep 0.1; done; ls /run/krg/proc/$PPID/fd 2>&1')`;
+  expect(await lab.output('n1', ['python3', '-c', program])).toContain('Input/output error');
+});
+
 test('names an unresponsive node and marks its stale data instead of hanging', async () => {
   const runUntilN2Replies = (command: readonly string[]): Promise<CommandResult> =>
     eventually(
