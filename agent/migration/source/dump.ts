@@ -288,9 +288,12 @@ function hasPosixLock({ fd }: ProcessFd): boolean {
   return fd.locks.includes('POSIX');
 }
 
-// CRIU records the locks of an open file description only for the first process that has the description, and
-// would thus drop a child's POSIX lock on an inherited descriptor.
-async function readTreePosixLocks(
+/**
+ * Reads the POSIX locks of a frozen tree. CRIU records the locks of an open file description only for the first
+ * process that has the description, and would thus drop a child's POSIX lock on an inherited descriptor. Rejects
+ * unless all locks are known.
+ */
+export async function readTreePosixLocks(
   procMemory: ProcMemoryReader,
   { record }: FrozenTree,
   uid: number,
