@@ -610,6 +610,39 @@ test('restores the original name of a hard-linked file on the same inode', async
   expect(lstatSync(join(directory, 'old')).ino).toBe(ino);
 });
 
+test.each([
+  ['running', rollBackTo],
+  ['dead', rollBackAfterDeath],
+])(
+  'opens a recreated file to nobody who could not read the original (%s server)',
+  async (_server, rollBack) => {
+    const directory = createUserDirectory();
+    const [NAMED, INHERITED, STRANGER, OTHER_GROUP] = [4321, 4322, 5555, 777];
+    // The entries are those of linux/posix_acl.h: owner, named user, group, mask and others.
+    const setUp = `import os, struct
+def acl(user): return struct.pack('<I' + 'HHi' * 5, 2, 1, 7, -1, 2, 4, user, 4, 0, -1, 16, 4, -1, 32, 0, -1)
+for name, gid, mode in ('acl', ${UID}, 0o640), ('plain', ${UID}, 0o640), ('group', ${OTHER_GROUP}, 0o640), ('public', ${OTHER_GROUP}, 0o644):
+    open(name, 'w').write(name + ' '); os.chown(name, ${UID}, gid); os.chmod(name, mode)
+os.setxattr('acl', 'system.posix_acl_access', acl(${NAMED}))
+os.setxattr('.', 'system.posix_acl_default', acl(${INHERITED}))
+os.chmod('.', 0o755)`;
+    execFileSync(PYTHON, ['-c', setUp], { cwd: directory });
+    const readAs = (uid: number, gid: number): string =>
+      execFileSync('sh', ['-c', 'cat * 2>/dev/null; true'], { cwd: directory, uid, gid, encoding: 'utf8' });
+    const readable = (): string[] => [
+      readAs(NAMED, NAMED),
+      readAs(INHERITED, INHERITED),
+      readAs(STRANGER, UID),
+    ];
+    const expected = ['acl public ', 'public ', 'plain public '];
+    expect(readable()).toEqual(expected);
+    await setSavepoint(1);
+    expect(await run(directory, 'rm *')).toBe('');
+    expect(await rollBack(1)).toBe('ROLLED_BACK');
+    expect(readable()).toEqual(expected);
+  },
+);
+
 test('restores a file that was deleted under all its names', async () => {
   const directory = createUserDirectory();
   await setSavepoint(1);

@@ -28,6 +28,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 enum { MAX_CHANGES = 4096, MAX_PINNED = 1024, MAX_PINNED_BYTES = 1 << 28 };
@@ -345,20 +346,45 @@ static bool copy_back(int removed, int directory, const char *name, size_t size)
     return count == 0;
 }
 
+/* Gives `copy` the ACL `name` of `original`, or removes the ACL that `copy` has inherited from its directory.
+ */
+static bool copy_acl(int original, int copy, const char *name) {
+    char acl[XATTR_SIZE_MAX];
+    ssize_t size = getxattr(proc_path(original), name, acl, sizeof acl);
+    if (size >= 0) return setxattr(proc_path(copy), name, acl, (size_t)size, 0) == 0;
+    if (errno != ENODATA && errno != EOPNOTSUPP) return false;
+    return removexattr(proc_path(copy), name) == 0 || errno == ENODATA || errno == EOPNOTSUPP;
+}
+
+/*
+ * Copies the ACLs, and returns the part of `mode` that gives nobody but the owner more access to `copy` than
+ * to `original`. With another group, users move between the group class and the other class, so both classes
+ * keep only their common permissions.
+ */
+static mode_t copy_access(int original, int copy, mode_t mode, bool has_same_group) {
+    static const char ACCESS_ACL[] = "system.posix_acl_access";
+    const mode_t owner_only = mode & ~(mode_t)(S_IRWXG | S_IRWXO), common = mode >> 3 & mode & S_IRWXO;
+    if (!has_same_group && getxattr(proc_path(original), ACCESS_ACL, NULL, 0) > 0) return owner_only;
+    if (S_ISDIR(mode) && !copy_acl(original, copy, "system.posix_acl_default")) return owner_only;
+    if (!copy_acl(original, copy, ACCESS_ACL)) return owner_only;
+    return has_same_group ? mode : owner_only | common << 3 | common;
+}
+
 /*
  * A remote node that is not fenced can put another file under the name at any time. The mode is therefore
  * limited according to the file that actually gets the mode.
  */
-static bool restore_mode(int directory, const char *name, mode_t mode) {
+static bool restore_mode(int removed, int directory, const char *name, mode_t mode, bool has_same_group) {
     struct stat copy;
     int fd = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    bool done = fd >= 0 && fstat(fd, &copy) == 0 && !S_ISLNK(copy.st_mode) &&
-                chmod(proc_path(fd), permitted_mode(mode, S_ISDIR(copy.st_mode))) == 0;
+    bool done = fd >= 0 && fstat(fd, &copy) == 0 && !S_ISLNK(copy.st_mode);
+    if (done) mode = copy_access(removed, fd, mode, has_same_group) & 07777;
+    done = done && chmod(proc_path(fd), permitted_mode(mode, S_ISDIR(copy.st_mode))) == 0;
     if (fd >= 0) close(fd);
     return done;
 }
 
-/* Recreates a removed file under a new name, with its contents, owner, mode and timestamps. */
+/* Recreates a removed file under a new name, with its contents, owner, mode, ACLs and timestamps. */
 static bool make_copy(int removed, int directory, const char *name, const struct stat *file) {
     char target[PATH_MAX] = "";
     bool done = false;
@@ -370,7 +396,10 @@ static bool make_copy(int removed, int directory, const char *name, const struct
     if (S_ISREG(file->st_mode)) done = copy_back(removed, directory, name, (size_t)file->st_size);
     if (!done) return false;
     bool owned = fchownat(directory, name, file->st_uid, file->st_gid, AT_SYMLINK_NOFOLLOW) == 0;
-    if (!S_ISLNK(file->st_mode)) done = restore_mode(directory, name, file->st_mode & (owned ? 07777 : 0777));
+    /* The user may be a member of the group of another user's file. */
+    bool has_group = owned || fchownat(directory, name, (uid_t)-1, file->st_gid, AT_SYMLINK_NOFOLLOW) == 0;
+    const mode_t mode = file->st_mode & (S_IFMT | (owned ? 07777 : 0777));
+    if (!S_ISLNK(mode)) done = restore_mode(removed, directory, name, mode, has_group);
     utimensat(directory, name, (struct timespec[]){file->st_atim, file->st_mtim}, AT_SYMLINK_NOFOLLOW);
     return done;
 }
