@@ -47,6 +47,9 @@ const BLOCKER_TTL_MS = 5000; // Blockers are cached this long. The migration its
 // The delay before the second measurement of a network traffic rate, and between the checks for a safe point.
 const RECHECK_MS = 1000;
 const NOT_INSPECTED_YET = 'it became busy too recently to be inspected';
+// A younger tree is inspected only if it needs to leave this node, because most short jobs exit before they may
+// migrate. The result of the inspection arrives by the scheduler's default `minAgeMs`.
+const MIN_INSPECTION_AGE_MS = 750;
 const BUSY_CPUS = 0.05; // Below this load, a tree is inspected only if it needs to leave this node.
 // Every local process is the root of a tree, so a sample visits a process once for each of its ancestors that
 // is a candidate. Without this limit, a chain of nested processes would take quadratic time.
@@ -169,12 +172,14 @@ export class MigratableProcesses {
     );
     const fileWaitShare = this.fileWaitShare(root.pid);
     const needsToLeave = !mayRunOn(nodes, this.agent.peers.self.id) || isFileBound(fileWaitShare, cpus);
+    const ageMs = uptimeMs - root.stat.startTicks * TICK_MS;
     const blockedReason =
       runnable >= BUSY_CPUS || needsToLeave
-        ? this.findBlocker(root, tree, { load, nodes }, () => this.cachedBlocker(root, nowMs, index))
+        ? this.findBlocker(root, tree, { load, nodes }, () =>
+            this.cachedBlocker(root, ageMs < MIN_INSPECTION_AGE_MS && !needsToLeave, nowMs, index),
+          )
         : undefined;
     const guest = this.agent.guests.get(root.pid)?.record;
-    const ageMs = uptimeMs - root.stat.startTicks * TICK_MS;
     const rssBytes = tree.reduce((sum, treeProcess) => sum + treeProcess.stat.rssBytes, 0);
     return {
       pid: root.pid,
@@ -287,13 +292,18 @@ export class MigratableProcesses {
 
   // Returns the cached blocker, and refreshes an expired entry in the background. Sampling never waits, so a
   // new result takes effect in a later sample.
-  private cachedBlocker(root: NodeProcess, nowMs: number, index: () => DescriptorIndex): string | undefined {
+  private cachedBlocker(
+    root: NodeProcess,
+    isTooYoung: boolean,
+    nowMs: number,
+    index: () => DescriptorIndex,
+  ): string | undefined {
     if (this.capabilities.isLocked(root)) return formatRefusal(userLockReason(root.pid));
     const { startTicks } = root.stat;
     const last = this.blockerCache.get(root.outerPid);
     const cached = last?.startTicks === startTicks ? last : undefined;
     const text = cached === undefined ? NOT_INSPECTED_YET : cached.text;
-    if (cached !== undefined && cached.expiresAtMs > nowMs) return text;
+    if (isTooYoung || (cached !== undefined && cached.expiresAtMs > nowMs)) return text;
     const storeBlocker = (found: string | undefined, expiresAtMs: number, traffic = cached?.traffic): void =>
       void this.blockerCache.set(root.outerPid, {
         startTicks,
