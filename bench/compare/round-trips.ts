@@ -1,6 +1,7 @@
 // Counts the network round trips for which an operation waits. Each operation runs at a low and at a high
 // latency, and the count is the additional time divided by the additional round-trip time. Requests that
 // overlap therefore count once, and background traffic does not count.
+import { DISABLE_CACHE_SCRIPT } from '../measures/lab';
 import { spreadOf } from '../report/format';
 import type { Row } from '../report/rows';
 import { atMost, interleave, valueRow } from './rounds';
@@ -18,6 +19,7 @@ const CREATE_PROJECT = `mkdir project; cd project; echo 'all: f1.o f2.o f3.o f4.
 const OPERATIONS = {
   launch: { what: 'a warm remote start', limit: undefined },
   coldImport: { what: 'import ssl, json, asyncio on a new node', limit: 100 },
+  laterImport: { what: 'import ssl, json, asyncio on a node that ran it yesterday', limit: 20 },
   warmImport: { what: 'import ssl, json, asyncio, repeated immediately', limit: 20 },
   make: { what: 'a warm make of 6 files', limit: 60 },
   write: { what: 'writing 2.7 MB in 4 KiB pieces', limit: 10 },
@@ -39,7 +41,10 @@ function timeOperations(latencyMs: number, budgetMs: number): Promise<Record<Ope
       make: () => timeRemotely('make -sBC project'),
       write: () => timeRemotely('dd if=/dev/zero of=zeros bs=4096 count=660 status=none'),
     });
-    return { ...warm, coldImport };
+    // An unused sandbox ends after a minute and leaves nothing behind, so its end stands in for a day.
+    await lab.onAllNodes(DISABLE_CACHE_SCRIPT);
+    await lab.root.shell('n2', "timeout 60 sh -c 'while pgrep -x krg-homefs; do sleep 0.5; done'");
+    return { ...warm, coldImport, laterImport: [await timeRemotely(IMPORT)] };
   });
 }
 

@@ -5,19 +5,13 @@
 import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import { formatDifference, type Row, type Target } from '../report/rows';
-import { BenchLab, pollUntil, fixturePath } from './lab';
+import { BenchLab, DISABLE_CACHE_SCRIPT, pollUntil, fixturePath } from './lab';
 import { repeatUntil } from './migrations';
 
 const WORK_DIR = '/root/home-files';
 const FILE_COUNT = 100_000;
 const ROUND_TRIP_MS = 0.2; // network latency added with netem
 const COLD_CACHE_NOTE = 'Each run uses a new sandbox with a cold cache.';
-/**
- * Makes the agent discard a sandbox, and with it the file cache, as soon as the sandbox's last process exits.
- * By default an unused sandbox is kept for a minute.
- */
-const DISABLE_CACHE_SCRIPT =
-  "sed -i 's/^cache_ttl_s.*/cache_ttl_s = 0/' /run/krg/krg.toml; kill -HUP $(pgrep -P 1 -x krgd)";
 const NO_NETEM_REASON = 'not measured: this kernel has no netem';
 const WORK_SHARE = 0.7; // fraction of the budget for file workloads; the rest is for migrations
 

@@ -6,6 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
+/**
+ * Makes the agent discard a sandbox, and with it the file cache, as soon as the sandbox's last process exits.
+ * By default an unused sandbox is kept for a minute.
+ */
+export const DISABLE_CACHE_SCRIPT =
+  "sed -i 's/^cache_ttl_s.*/cache_ttl_s = 0/' /run/krg/krg.toml; kill -HUP $(pgrep -P 1 -x krgd)";
+
 const run = promisify(execFile);
 const REPO_ROOT = join(__dirname, '../../..');
 const KRGLAB = join(REPO_ROOT, 'bin', 'krglab');

@@ -21,6 +21,13 @@ const DOWNTIME_FROM_SANDBOX: Shortfall = {
     'overlap the query for locks with the preflight when a process returns home, and measure with one CPU per node.',
 };
 
+const FILE_CREATION: Shortfall = {
+  cause:
+    "Each file costs five requests under tar: lookup, creation, write, change of times and release. In a profile of tar that includes the lab's switch (26 %), krg-homefs took 60 %, the agents 7 % and tar 6 %; git's profile is similar. The kernel took 67 % and OpenSSL 8 %, and creating and writing the files at home took 4 %. Two prototypes were measured in three interleaved rounds on a busy machine, against 5.7 s for tar and 5.2 s for git (0.26 and 0.31 s at home). Write-behind, together with a local answer to git's second lookup of each name, gave 5.9 and 5.0 s. Also executing short requests in the server's receiving thread gave 5.4 and 5.2 s, but lets one slow file system block all requests. All differences are within the noise, and neither prototype was kept.",
+  nextStep:
+    'delegate a new directory to its creator, and send its files in batches. The target leaves the CPU time of about one request per file.',
+};
+
 const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
   'krgrun --node n2 true': {
     cause:
@@ -97,9 +104,8 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
   },
   '200 jobs of 0.2 s, over parallel -M with ssh': {
     cause:
-      'Profiled with 60 jobs on a busy machine, of which about half ran remotely. A job took 324 ms of CPU time, including 200 ms for the job itself and 19 ms for GNU parallel. The home agent used 47 ms per job, the remote agent 30 ms, and homefs 15 ms. The profiles of the agents are flat. In the home agent, reads through `krg-proc-reader` take 12 % and garbage collection 10 %. The balancer also runs the preflight for trees that are too young to migrate. No remedy has been tried.',
-    nextStep:
-      'postpone the preflight until a tree is old enough to migrate, and read the links of one process with one call.',
+      'Profiled with 60 jobs on a busy machine, of which about half ran remotely. A job took 324 ms of CPU time, including 200 ms for the job itself and 19 ms for GNU parallel. The home agent used 47 ms per job, the remote agent 30 ms, and homefs 15 ms. The profiles of the agents are flat. In the home agent, reads through `krg-proc-reader` take 12 % and garbage collection 10 %. Two approaches were measured in five interleaved rounds of 50 jobs on an idle machine, against 8.5 s and 313 ms of CPU time per job. Kept: the balancer runs no preflight for a tree younger than 750 ms, which gave 8.3 s and 300 ms, and cut the home agent from 43 to 35 ms. Tried and not kept: resuming TLS sessions for the relay (8.7 s and 311 ms), which also skips the check of the certificate.',
+    nextStep: 'the same remedy as for the CPU time of a warm remote start.',
   },
   'downtime at 1 MiB, over plain CRIU': {
     cause:
@@ -117,7 +123,7 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
   },
   'idle agent, over an idle Node.js timer loop': {
     cause:
-      'Profiled with 200 sleeping processes and two nodes: the load sample takes 42 % of the time, a third of which reads one file per process. Receiving gossip takes 15 %. An agent without any sample would therefore still miss the target.',
+      "Profiled with 200 sleeping processes and two nodes: the load sample takes 42 % of the time, a third of which reads one file per process. Receiving gossip takes 15 %. Three prototypes were measured in seven interleaved rounds with three nodes on a busy machine, against 1.14 % of a CPU. Skipping the process scan altogether gave 0.94 %, load gossip every 5 s gave 1.03 %, and running all periodic tasks every 5 s gave 0.82 %. All three together gave 0.71 %, which is still several times the target. The failure detector's probes remain, and each gRPC message costs about 1 ms. None was kept, because each delays the reaction to new load.",
     nextStep: 'the same remedies as for the absolute CPU use of an idle agent.',
   },
   'CPU time of a warm remote start, both nodes': {
@@ -139,25 +145,31 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
     nextStep:
       'compute the column only on request, and list the descriptors of all processes in `krg-user-files`.',
   },
-  'CPU time of tar x with 5,000 files, over home': {
-    cause:
-      'The profile is flat. Each creation, write and change of attributes is a separate request to the home node.',
-    nextStep: 'delegate files and directories to their only user, and send the changes in batches.',
-  },
+  'CPU time of tar x with 5,000 files, over home': FILE_CREATION,
+  'CPU time of git clone with 5,000 files, over home': FILE_CREATION,
   'round trips of import ssl, json, asyncio on a new node': {
     cause:
       "A trace counts 256 requests: 184 lookups (42 of missing names), 13 opens, 27 reads of large files, 25 requests for listings and 7 for symbolic links. The import needs 142 existing names, so no protocol that fetches one name per request can reach the target. Kept: a small file in the reply to its open (from 511 round trips to 358), the open in the reply to its lookup (91 of 359 requests fewer), and a mark on the last entry of a listing (12 fewer). Recognizing an open costs 0.11 ms of CPU time per lookup, so lookups are sampled while no process opens files. Tried and not kept: sending files of up to 1 MiB with the open, which saved 11 requests but transfers a whole file for a program that reads only the header. Rejected without a trial: failing lookups from a list of the directory's names, which would save at most 42 requests and is wrong for case-insensitive directories.",
-    nextStep: 'prefetch the files that the same executable opened on another node or at home.',
+    nextStep:
+      'the same remedy as for a node that ran the import yesterday, whose prototype also applies here.',
+  },
+  'round trips of import ssl, json, asyncio on a node that ran it yesterday': {
+    cause:
+      "A node keeps no file after its sandbox has ended, so the requests are those of a new node. Two approaches were measured at 50 ms each way on a busy machine, where the import took 26 to 29 s, or about 280 round trips (n=3). A prototype that first requests the 273 paths of an earlier run concurrently took 1.7 to 2.1 s including the import, or about 20 round trips (n=3). The prototype got its paths from strace; krg does not record them yet. With `sandbox.cache_ttl_s = 86400`, the import took 1.7 and 0.3 s after pauses of 75 s. That setting is not the default, because the node then keeps access to the user's files for a day, and cached names still expire after an hour.",
+    nextStep:
+      'record on the home node which paths each executable has used, and request those paths concurrently from a new sandbox.',
   },
   'round trips of a warm make of 6 files': {
     cause:
-      'In a trace, each source file took 8 writes, and two each of lookups, creations, opens, reads and removals. Every change waits for the home node.',
-    nextStep: 'the same remedy as for the CPU time of tar x.',
+      "In a trace, the build made 48 writes, 42 requests for attributes, 12 each of lookups, creations, opens, reads, removals and closes, and 6 requests for an ACL. The assembler asks for its file's attributes after most writes. Three prototypes were measured in three interleaved rounds at 20 ms and at 0.1 ms, against 144 round trips. Write-behind left the count at 144. Also caching missing ACLs, and the attributes of directories across removals, gave 131. Also answering the requests for attributes locally after a write gave 99, but reports a wrong modification time. None was kept.",
+    nextStep:
+      "keep a compiler's temporary files on the remote node, and delegate new files with their times to their creator.",
   },
   'round trips of writing 2.7 MB in 4 KiB pieces': {
-    cause: 'Every write waits for the home node, so that no channel can reveal a write before its bytes.',
+    cause:
+      "Each of the 660 writes waits for the home node, so that no channel can reveal a write before its bytes. Two approaches reach the target, but gave wrong results and were not kept. The kernel's `FUSE_WRITEBACK_CACHE` took 5 to 11 round trips (n=3), but the kernel then trusts its own file size, and a remote `cat` missed a line that was appended at home. Write-behind in homefs, with barriers before output, packets, signals and freezes, took 1.6 round trips. In a review, a late `ENOSPC` let a shell exit with status 0 and a truncated file. The only remedy found was to kill all guests of the sandbox, and a `rename` that was already sent could still replace a good file.",
     nextStep:
-      'buffer the writes, and flush the buffer before output, packets, signals, calls to the agent and freezes.',
+      'reserve the space on the home node before a write is deferred, and make the server fail every request that follows a failed write.',
   },
   'task downtime, 1 MB': {
     cause:
