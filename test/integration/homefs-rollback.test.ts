@@ -617,7 +617,7 @@ test.each([
   'opens a recreated file to nobody who could not read the original (%s server)',
   async (_server, rollBack) => {
     const directory = createUserDirectory();
-    const [NAMED, INHERITED, STRANGER, OTHER_GROUP] = [4321, 4322, 5555, 777];
+    const [NAMED, INHERITED, GROUP_MEMBER, OTHER_GROUP] = [4321, 4322, 5555, 777];
     // The entries are those of linux/posix_acl.h: owner, named user, group, mask and others.
     const setUp = `import os, struct
 def acl(user): return struct.pack('<I' + 'HHi' * 5, 2, 1, 7, -1, 2, 4, user, 4, 0, -1, 16, 4, -1, 32, 0, -1)
@@ -632,7 +632,7 @@ os.chmod('.', 0o755)`;
     const readable = (): string[] => [
       readAs(NAMED, NAMED),
       readAs(INHERITED, INHERITED),
-      readAs(STRANGER, UID),
+      readAs(GROUP_MEMBER, UID),
     ];
     const expected = ['acl public ', 'public ', 'plain public '];
     expect(readable()).toEqual(expected);

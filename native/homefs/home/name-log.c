@@ -346,7 +346,7 @@ static bool copy_back(int removed, int directory, const char *name, size_t size)
     return count == 0;
 }
 
-/* Gives `copy` the ACL `name` of `original`, or removes the ACL that `copy` has inherited from its directory.
+/* Copies the ACL `name` from `original` to `copy`. If `original` has no such ACL, removes the inherited ACL.
  */
 static bool copy_acl(int original, int copy, const char *name) {
     char acl[XATTR_SIZE_MAX];
