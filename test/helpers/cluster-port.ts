@@ -4,10 +4,11 @@ import { spawn } from 'node:child_process';
 import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync } from 'node:fs';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
+import { freePort } from './free-port';
 
 // Strip a trailing /dist, because the benchmarks load the compiled copy of this file from dist/.
 export const NATIVE_DIRECTORY = join(join(__dirname, '../..').replace(/\/dist$/, ''), 'native/build');
@@ -19,15 +20,6 @@ export interface ClusterPort {
   readonly port: number;
   /** The directory in which an endpoint registers with this port. */
   readonly endpoints: string;
-}
-
-/** Returns a TCP port on 127.0.0.1 that is currently unused. */
-export async function freePort(): Promise<number> {
-  const probe = createServer().listen(0, '127.0.0.1');
-  await once(probe, 'listening');
-  const { port } = probe.address() as AddressInfo;
-  await once(probe.close(), 'close');
-  return port;
 }
 
 async function start(): Promise<ClusterPort> {

@@ -9,8 +9,6 @@ import { servePeers, type PeerServiceDeps } from '../../agent/api/services/peer-
 import { bindPort, type PeerListener } from '../../agent/cluster/rpc/peer-listener';
 import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
 
-export { freePort } from './cluster-port';
-
 /** The gRPC status code and message of a call. The status is `closed` if the stream ended without a reply. */
 export interface RpcStatus {
   readonly status: number | 'closed';

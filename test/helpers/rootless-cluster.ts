@@ -2,11 +2,11 @@
 // JavaScript tasks. All agents run on this machine, each with its own temporary home directory. The cluster
 // is set up with the documented commands, and is removed completely when stopped.
 import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { TestProcess, type CommandResult } from './running';
 import { parseJoinCommand, type JoinCommand } from './join-command';
+import { freePort } from './free-port';
 
 const BIN = join(__dirname, '../../bin');
 const NOBODY = 65534;
@@ -156,19 +156,4 @@ export function writeReadableFile(directory: string, name: string, text: string)
   const file = join(directory, name);
   writeFileSync(file, text, { mode: 0o644 });
   return file;
-}
-
-// Returns a free port whose successor is also free, because an agent accepts join requests on the next port.
-async function freePort(): Promise<number> {
-  for (;;) {
-    const port = 20_000 + Math.floor(Math.random() * 10_000);
-    if ((await isFree(port)) && (await isFree(port + 1))) return port;
-  }
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer().once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
-  });
 }

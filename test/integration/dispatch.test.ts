@@ -15,9 +15,10 @@ import { isPortTaken } from '../../agent/platform/linux/listening-port';
 import { Dispatcher } from '../../agent/platform/native/dispatcher';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
-import { dialEndpoint, NATIVE_DIRECTORY, preambleFor, freePort } from '../helpers/cluster-port';
+import { dialEndpoint, NATIVE_DIRECTORY, preambleFor } from '../helpers/cluster-port';
 import { eventually, scratchDirectory } from '../helpers/migration';
 import { SandboxEndpoint } from '../helpers/sandbox';
+import { freePort } from '../helpers/free-port';
 
 const ROUTER_UID = 65_532;
 const USER = { uid: 1234, gid: 1234 };

@@ -27,9 +27,9 @@ import { signChallenge } from '../../agent/cluster/membership/sealed-key';
 import { WaitingList } from '../../agent/cluster/membership/waiting-list';
 import type { Config } from '../../agent/platform/config/config';
 import type { Result } from '../../proto/errors';
-import { freePort } from '../helpers/peer-server';
 import { refusalLike, refusalText } from '../helpers/refusal-matchers';
 import { formatRefusal, refusal } from '../../proto/errors';
+import { freePort } from '../helpers/free-port';
 
 type JoinCall = Parameters<JoinRequests['serve']>[0];
 

@@ -3,9 +3,10 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
+import { freePort } from '../helpers/free-port';
 
 const PROGRAM = join(__dirname, '../../dist/agent/cluster/netboot/file-server-main.js');
 const directory = scratchDirectory();
@@ -15,10 +16,7 @@ let port: number;
 beforeAll(async () => {
   writeFileSync(join(directory.path, 'initrd.img'), '0123456789');
   writeFileSync(join(directory.path, 'secret'), 'not to be served');
-  const portProbe = createServer().listen(0, '127.0.0.1');
-  await once(portProbe, 'listening');
-  ({ port } = portProbe.address() as AddressInfo);
-  await new Promise((resolve) => portProbe.close(resolve));
+  port = await freePort();
   server = spawn(process.execPath, [PROGRAM, '127.0.0.1', String(port)], { cwd: directory.path });
   if (server.stderr !== null) await once(server.stderr, 'data');
 });

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { certifyNode, createSigningRequest, parseSigningRequest } from '../../agent/cluster/rpc/certificates';
-import { freePort } from '../helpers/peer-server';
 import { parseJoinCommand } from '../helpers/join-command';
+import { freePort } from '../helpers/free-port';
 
 const BIN = join(__dirname, '../../bin');
 const directory = mkdtempSync(join(tmpdir(), 'krg-members-'));

@@ -1,17 +1,9 @@
 // Tests that a client of the metrics port, which has no authentication, cannot keep the agent busy. Needs no lab.
-import { once } from 'node:events';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect } from 'node:net';
 import { serveMetrics } from '../../agent/api/services/metrics-server';
+import { freePort } from '../helpers/free-port';
 
 const ADDRESS = '127.0.0.1';
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, ADDRESS);
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
-}
 
 test('collects the metrics once for a connection with many pipelined requests', async () => {
   const port = await freePort();

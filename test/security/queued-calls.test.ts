@@ -4,7 +4,8 @@ import { status } from '@grpc/grpc-js';
 import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
 import type { MemberKind } from '../../agent/cluster/rpc/member-names';
 import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
-import { callUnary, freePort, methodsOf, openSession, serveStubAgent } from '../helpers/peer-server';
+import { callUnary, methodsOf, openSession, serveStubAgent } from '../helpers/peer-server';
+import { freePort } from '../helpers/free-port';
 
 const TRUSTED_SOURCE = 3;
 const PID = (TRUSTED_SOURCE << 16) + 100;

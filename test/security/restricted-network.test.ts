@@ -11,12 +11,13 @@ import { constants, networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
-import { clusterPort, freePort, NATIVE_DIRECTORY } from '../helpers/cluster-port';
+import { clusterPort, NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { injectSyscall } from '../helpers/inject-syscall';
 import { scratchDirectory } from '../helpers/migration';
 import { ProxiedNetwork, UID } from '../helpers/netproxy';
 import { encodeUint64, MESSAGE, RawNetwork, serviceEndpoints } from '../helpers/raw-network';
 import { PYTHON, Sandbox, SandboxEndpoint } from '../helpers/sandbox';
+import { freePort } from '../helpers/free-port';
 
 const { ECONNREFUSED, EHOSTUNREACH } = constants.errno;
 const [TCP, UDP, DNS_PORT, AF_UNIX, SOCK_STREAM] = [6, 17, 53, 1, 1];

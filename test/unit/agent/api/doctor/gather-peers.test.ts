@@ -10,7 +10,8 @@ import type { MemberKind } from '../../../../../agent/cluster/rpc/member-names';
 import type { TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';
 import type { Peers } from '../../../../../agent/cluster/rpc/peers';
 import { packageDefinition } from '../../../../../proto';
-import { freePort, serveStubAgent } from '../../../../helpers/peer-server';
+import { serveStubAgent } from '../../../../helpers/peer-server';
+import { freePort } from '../../../../helpers/free-port';
 
 const ALICE = { uid: 1000, name: 'alice' };
 // The machine that runs the test may have no accounts of people.

@@ -12,7 +12,8 @@ import type { Authority } from '../../../../../agent/cluster/membership/authorit
 import { JoinServer } from '../../../../../agent/cluster/membership/join-server';
 import { JoinTokens } from '../../../../../agent/cluster/membership/join-tokens';
 import type { ClusterContext } from '../../../../../agent/cluster/membership/cluster-context';
-import { callUnary, freePort, methodsOf, openSession } from '../../../../helpers/peer-server';
+import { callUnary, methodsOf, openSession } from '../../../../helpers/peer-server';
+import { freePort } from '../../../../helpers/free-port';
 
 test('accepts a classroom of 200 machines, and withstands a connection flood with a single warning', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-join-'));

@@ -17,7 +17,8 @@ import { Peers } from '../../../../../agent/cluster/rpc/peers';
 import { isRenewalDue, CertificateRenewal } from '../../../../../agent/cluster/membership/renewal';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
 import type { GossipMessage__Output, RenewRequest__Output } from '../../../../../proto';
-import { freePort, serveStubAgent } from '../../../../helpers/peer-server';
+import { serveStubAgent } from '../../../../helpers/peer-server';
+import { freePort } from '../../../../helpers/free-port';
 
 const DAY_MS = 86_400_000;
 const now = new Date();

@@ -35,12 +35,12 @@ import { alias } from '../../../../../proto/pid';
 import {
   callUnary,
   recordingProxy,
-  freePort,
   methodsOf,
   serveStubAgent,
   openSession,
   type RpcStatus,
 } from '../../../../helpers/peer-server';
+import { freePort } from '../../../../helpers/free-port';
 
 const now = new Date();
 const SKIP_SERVER_CHECK = { ALPNProtocols: ['h2'], checkServerIdentity: () => undefined };

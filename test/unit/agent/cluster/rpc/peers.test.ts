@@ -5,9 +5,10 @@ import type { Config } from '../../../../../agent/platform/config/config';
 import { Peers } from '../../../../../agent/cluster/rpc/peers';
 import { callWithDeadline, type TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';
 import type { NodeStatus__Output } from '../../../../../proto';
-import { freePort, serveStubAgent } from '../../../../helpers/peer-server';
+import { serveStubAgent } from '../../../../helpers/peer-server';
 import { refusalText } from '../../../../helpers/refusal-matchers';
 import { formatRefusal } from '../../../../../proto/errors';
+import { freePort } from '../../../../helpers/free-port';
 
 test('reaches a node immediately after its reconnection backoff is reset', async () => {
   const [port, authority, now] = [await freePort(), await createAuthority('ours', new Date()), new Date()];

@@ -19,6 +19,7 @@ import { bindPort, listenForPeers, type PeerListener } from '../../../../../agen
 import { RelaySocket } from '../../../../../agent/cluster/rpc/relay-socket';
 import type { TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';
 import { eventually } from '../../../../helpers/eventually';
+import { freePort } from '../../../../helpers/free-port';
 
 const now = new Date();
 const TREE_REF = { pid: 65602, generation: 3 };
@@ -40,7 +41,7 @@ async function nextEvent(relay: RelaySocket, event: 'frame' | 'close'): Promise<
 }
 
 describe('over TLS', () => {
-  const port = 20_000 + (process.pid % 20_000);
+  let port: number;
   const kinds: string[] = [];
   let home: TlsFiles, remote: TlsFiles, foreignTls: TlsFiles, listener: PeerListener;
   let accepted: RelaySocket | undefined;
@@ -49,6 +50,7 @@ describe('over TLS', () => {
     const authority = await createAuthority('a cluster', now);
     [home, remote] = [await tlsOf(authority, 1), await tlsOf(authority, 2)];
     foreignTls = { ...(await tlsOf(await createAuthority('another', now), 1)), ca: remote.ca };
+    port = await freePort();
     listener = await listenForPeers(bindPort('127.0.0.1', port), remote, undefined, {
       call: () => kinds.push('call'),
       relay: (socket) => {
