@@ -31,6 +31,12 @@ enum { SLOT_LISTENER = MAX_CLIENTS, SLOT_EVENTS, SLOT_MOUNTS, SLOT_PROGRESS, SLO
  */
 static const long long DISCONNECTED_TIMEOUT_MS = 10000;
 static const int RECHECK_INTERVAL_MS = 250;
+/*
+ * fanotify also reports this server's own changes, which would wake the thread after every write of a guest.
+ * After events that caused no invalidation, the thread therefore lets events accumulate for this long. A
+ * barrier does not wait for the pause, because a barrier reads the events itself.
+ */
+static const int EVENT_PAUSE_MS = 2;
 
 struct barrier {
     bool is_waiting, has_indicator;
@@ -114,7 +120,8 @@ static void *serve_barriers(void *unused) {
     struct pollfd slots[SLOT_COUNT] = {[SLOT_LISTENER] = {.fd = listener, .events = POLLIN},
                                        [SLOT_MOUNTS] = {.fd = mount_table, .events = POLLPRI},
                                        [SLOT_PROGRESS] = {.fd = progress, .events = POLLIN}};
-    for (;;) {
+    uint64_t invalidation_count = 0;
+    for (bool is_paused = false;;) {
         bool is_waiting = false;
         eventfd_t count;
         for (int i = 0; i < MAX_CLIENTS; i++) {
@@ -124,10 +131,17 @@ static void *serve_barriers(void *unused) {
         settle_invalidations();
         bool is_behind = has_backlog();
         is_waiting |= is_behind; /* the end of the connection ends the backlog, and wakes nobody */
-        slots[SLOT_EVENTS] = (struct pollfd){.fd = is_behind ? -1 : fanotify_indicator(), .events = POLLIN};
-        if (poll(slots, SLOT_COUNT, is_waiting ? RECHECK_INTERVAL_MS : -1) <= 0) continue;
+        slots[SLOT_EVENTS] =
+            (struct pollfd){.fd = is_behind || is_paused ? -1 : fanotify_indicator(), .events = POLLIN};
+        const int timeout_ms = is_paused ? EVENT_PAUSE_MS : is_waiting ? RECHECK_INTERVAL_MS : -1;
+        is_paused = false;
+        if (poll(slots, SLOT_COUNT, timeout_ms) <= 0) continue;
         if (slots[SLOT_PROGRESS].revents != 0) eventfd_read(progress, &count);
-        if (slots[SLOT_EVENTS].revents != 0 || slots[SLOT_MOUNTS].revents != 0) read_changes();
+        if (slots[SLOT_EVENTS].revents != 0 || slots[SLOT_MOUNTS].revents != 0) {
+            const uint64_t previous_count = invalidation_count;
+            invalidation_count = read_changes();
+            is_paused = invalidation_count == previous_count;
+        }
         for (int i = 0; i < MAX_CLIENTS; i++)
             if (slots[i].revents != 0) begin_barrier(i, slots[i].revents);
         if (slots[SLOT_LISTENER].revents != 0) accept_client();

@@ -111,7 +111,12 @@ static int accept_events(const char *at, const char *end, pid_t self) {
 static void read_groups_locked(void) {
     static char buffer[1 << 16];
     int groups[MAX_FANOTIFY_GROUPS];
-    for (size_t i = 0, count = list_fanotify_groups(groups, 0); i < count; i++) {
+    struct pollfd polled[MAX_FANOTIFY_GROUPS];
+    const size_t count = list_fanotify_groups(groups, 0);
+    for (size_t i = 0; i < count; i++) polled[i] = (struct pollfd){.fd = groups[i], .events = POLLIN};
+    const bool is_polled = poll(polled, count, 0) >= 0; /* most groups are spare, and have no events */
+    for (size_t i = 0; i < count; i++) {
+        if (is_polled && polled[i].revents == 0) continue;
         int queued = 0; /* FIONREAD counts FAN_EVENT_METADATA_LEN for each event */
         ioctl(groups[i], FIONREAD, &queued);
         for (ssize_t length; queued > 0 && (length = read(groups[i], buffer, sizeof buffer)) > 0;)
