@@ -933,9 +933,9 @@ function foreignNamespaceReason(proc: NodeProcess, reference: number | 'self'): 
 
 function mapsReason(pid: number, maps: readonly ProcMap[]): Refusal | undefined {
   for (const { path } of maps) {
-    if (path.startsWith('anon_inode:')) return unsupportedObjectReason(path, { pid });
-    if (/^\/dev\/(?!zero|shm\/)/.test(path)) return refusal('device-mapped', { path });
-    if (path.startsWith('/sys/')) return refusal('device-mapped', { path });
+    // The kernel names an object without a path TYPE:NAME, as in anon_inode:[io_uring] or socket:[1234].
+    if (/^\w+:/.test(path)) return unsupportedObjectReason(path, { pid });
+    if (/^\/(dev\/(?!zero|shm\/)|sys\/)/.test(path)) return refusal('device-mapped', { path });
   }
   return undefined;
 }

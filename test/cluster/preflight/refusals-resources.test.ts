@@ -160,6 +160,11 @@ ready(pid)`,
     "f = os.open('/dev/loop0', os.O_RDONLY); libc.mmap.restype = ctypes.c_void_p; assert libc.mmap(None, 4096, 1, 1, f, 0) != ctypes.c_void_p(-1).value; os.close(f); ready()",
     refusalText('device-mapped', '/dev/loop0'),
   ],
+  [
+    'a mapped TCP socket',
+    'import socket; s = socket.socket(); libc.mmap.restype = ctypes.c_void_p; assert libc.mmap(None, 4096, 1, 1, s.fileno(), 0) != ctypes.c_void_p(-1).value; s.close(); ready()',
+    refusalText('unsupported-kernel-object', /socket:\[\d+\]/),
+  ],
   ['a changed root directory', 'os.chroot(D); ready()', refusalText('uses-chroot')],
   [
     'a network namespace of its own',
