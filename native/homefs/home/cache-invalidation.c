@@ -170,6 +170,14 @@ void invalidate_mount_name(uint32_t directory, const char *name, bool is_unmount
     (is_unmounted ? drop_entry : invalidate_entry)(directory, name);
 }
 
+void invalidate_names_below(uint32_t top) {
+    char name[NAME_MAX + 1];
+    for (uint32_t id = FUSE_ROOT_ID; id <= highest_node(); id++) {
+        uint32_t directory = is_node_below(id, top) ? name_of_node(id, name) : 0;
+        if (directory != 0) invalidate_mount_name(directory, name, false);
+    }
+}
+
 static void *run_invalidate_all(void *unused) {
     invalidate_all();
     return unused;

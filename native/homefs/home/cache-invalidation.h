@@ -81,6 +81,9 @@ void invalidate_all_in_background(void);
  */
 void invalidate_mount_name(uint32_t directory, const char *name, bool is_unmounted);
 
+/* Makes the remote kernel look up every file below the directory `top` again. Scans the inode table. */
+void invalidate_names_below(uint32_t top);
+
 /*
  * Remembers that `name` does not exist in `directory`. Returns true if the remote kernel may cache the
  * negative entry with a long timeout.

@@ -476,6 +476,13 @@ bool has_node_on_device(uint64_t dev) {
     return is_found;
 }
 
+bool is_node_below(uint32_t id, uint32_t directory) {
+    pthread_mutex_lock(&state_lock);
+    bool is_below = id != directory && nodes->entries[id].used && is_ancestor(directory, id);
+    pthread_mutex_unlock(&state_lock);
+    return is_below;
+}
+
 size_t find_named_nodes(uint32_t parent, const char *name, uint32_t *into, size_t capacity) {
     size_t count = 0;
     pthread_mutex_lock(&state_lock);

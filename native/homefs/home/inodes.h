@@ -58,6 +58,9 @@ uint32_t find_node(const struct stat *file);
 /* Whether the table has any file of this device. Scans the table. */
 bool has_node_on_device(uint64_t dev);
 
+/* Whether the remote kernel last found the node somewhere below `directory`. */
+bool is_node_below(uint32_t id, uint32_t directory);
+
 /*
  * Lists the nodes that the remote kernel last found as `name` in `parent`, latest first. The name may refer
  * to another file by now. Returns the number of IDs stored in `into`.

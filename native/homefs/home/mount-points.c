@@ -25,7 +25,7 @@
 #include <unistd.h>
 
 static const int PATH_FLAGS = O_PATH | O_NOFOLLOW | O_CLOEXEC;
-enum { CACHED_LOOKUP_ATTEMPTS = 8 };
+enum { CACHED_LOOKUP_ATTEMPTS = 8, MAX_COVERED_DIRECTORIES = 16 };
 
 /* ---- lookups ---- */
 
@@ -138,8 +138,24 @@ static bool has_mount_point(const struct mount_table *table, const char *mount_p
     return false;
 }
 
-/* `remaining` is the table that has lost the mount, or NULL for a new mount. */
-static void invalidate_mount_point(const struct mount_line *line, const struct mount_table *remaining) {
+/*
+ * Invalidates the names inside the directories that a removed mount has covered. Those files' descriptors may
+ * belong to a detached shield, which shows no mounts, and only a lookup replaces a descriptor. And while the
+ * cover or its shield existed, find_directory() attributed the mount changes below to the wrong file system.
+ */
+static void invalidate_uncovered(uint32_t directory, const char *name, uint64_t removed_device) {
+    uint32_t found[MAX_COVERED_DIRECTORIES];
+    size_t count = find_named_nodes(directory, name, found, MAX_COVERED_DIRECTORIES);
+    for (size_t i = 0; i < count; i++)
+        if (device_of(found[i]) != removed_device) invalidate_names_below(found[i]);
+}
+
+/*
+ * `remaining` is the table that has lost the mount, or NULL for a new mount. `removed_device` is the file
+ * system that has left the mount point, or 0.
+ */
+static void invalidate_mount_point(const struct mount_line *line, const struct mount_table *remaining,
+                                   uint64_t removed_device) {
     char path[4 * PATH_MAX];
     struct stat now = {0};
     snprintf(path, sizeof path, "%s", mount_point_of(line));
@@ -156,6 +172,7 @@ static void invalidate_mount_point(const struct mount_line *line, const struct m
         remaining != NULL && line->device != parent_dev &&
         (error == 0 ? now.st_dev == parent_dev : !has_mount_point(remaining, mount_point_of(line)));
     invalidate_mount_name(directory, name, is_unmounted);
+    if (remaining != NULL) invalidate_uncovered(directory, name, removed_device);
 }
 
 static bool has_mount(const struct mount_table *table, const struct mount_line *line) {
@@ -188,13 +205,25 @@ static bool may_be_cached(const struct mount_table *table, const struct mount_li
     return true;
 }
 
+/* Whether a mount has outlived its shield: the only trace of a cover that came and went between two reads. */
+static bool has_lost_shield(const struct mount_table *before, const struct mount_table *after,
+                            const struct mount_line *shield) {
+    const struct mount_line *now = find_mount(after, shield->id);
+    return (now == NULL || !is_shield(after, now)) && has_mount(after, find_mount(before, shield->parent));
+}
+
 /* Invalidates the mount points of the mounts that `table` has and `other` lacks. */
 static void invalidate_difference(const struct mount_table *table, const struct mount_table *other,
                                   bool is_removed) {
     for (const struct mount_line *line = table->lines; line < table->lines + table->count; line++) {
-        if (is_shield(table, line) || has_mount(other, line) || is_copy(table, other, line)) continue;
+        bool is_same = is_shield(table, line) ? !is_removed || !has_lost_shield(table, other, line)
+                                              : has_mount(other, line) || is_copy(table, other, line);
+        if (is_same) continue;
         if (is_removed) supersede_descriptors();
-        if (may_be_cached(table, line)) invalidate_mount_point(line, is_removed ? other : NULL);
+        if (!may_be_cached(table, line)) continue;
+        const struct mount_line *parent = find_mount(table, line->parent);
+        bool is_device_kept = parent != NULL && parent->device == line->device;
+        invalidate_mount_point(line, is_removed ? other : NULL, is_device_kept ? 0 : line->device);
     }
 }
 

@@ -433,6 +433,27 @@ test("gives each of the home's file systems its own device, and follows mounts i
   await runAsRoot(`cd ${top}; umount c/1 c b scratch/disk`);
 });
 
+test.each([
+  ['has seen', 'ls $PWD'],
+  ['has not seen', ':'],
+])('follows mounts below a working directory after a covering mount that the program %s', async (_, look) => {
+  const disk = await runAsRoot(`mktemp -d -p ${HOME}`);
+  await runAsRoot(`${mountDisks(disk)}; mkdir -p ${disk}/cwd/inner; ${mountDisks(`${disk}/cwd/old`)}
+    touch ${disk}/cwd/old/kept`);
+  const script = `cd ${disk}/cwd; ls $PWD/inner $PWD/old >/dev/null; echo entered; read line
+    ${look} 2>/dev/null; echo covered; read line; ls $PWD/inner; ls $PWD/old`;
+  const alice = ['setpriv', '--reuid', ALICE, '--regid', ALICE, '--clear-groups'];
+  const run = lab.spawn('n1', [...alice, 'krgrun', '--node', 'n2', 'sh', '-c', script], { cwd: '/' });
+  await run.waitForOutput(/entered/);
+  await runAsRoot(mountDisks(disk));
+  run.stdin.write('\n');
+  await run.waitForOutput(/covered/);
+  await runAsRoot(`umount ${disk}; ${mountDisks(`${disk}/cwd/inner`)}; touch ${disk}/cwd/inner/new`);
+  run.stdin.end('\n');
+  expect(await run.result()).toEqual(success('entered\ncovered\nnew\nkept\n'));
+  await runAsRoot(`umount -R ${disk}`);
+});
+
 test('never makes umount fail for file systems that no remote program has entered', async () => {
   const run = runAsAlice('idle', `krgrun --node n2 sh -c 'echo started; until [ -e end ]; do sleep 1; done'`);
   await run.waitForOutput(/started/);
