@@ -24,7 +24,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { MAX_SHIELDS = 4096 };
+enum { MAX_SHIELDS = 4096, SHIELD_ATTEMPTS = 4 };
 
 /* ---- the helper, which assumes that the server is compromised ---- */
 
@@ -73,6 +73,43 @@ static void remove_orphans(int table_fd) {
     free_mount_table(&table);
 }
 
+static size_t count_mounts_below(const struct mount_table *table, unsigned id) {
+    size_t count = 0;
+    for (const struct mount_line *line = table->lines; line < table->lines + table->count; line++) {
+        const struct mount_line *at = line;
+        for (size_t depth = 0; at != NULL && at->parent != id && depth < table->count; depth++)
+            at = find_mount(table, at->parent);
+        count += at != NULL && at->parent == id;
+    }
+    return count;
+}
+
+/* Whether the base has more submounts than its shield. The base's count includes the shield's whole tree. */
+static bool lacks_submount(int table_fd, const struct shield *shield) {
+    struct mount_table table = read_mount_table(table_fd);
+    const struct mount_line *line = find_mount(&table, shield->id);
+    bool is_lacking =
+        line != NULL && line->parent == shield->base_id &&
+        count_mounts_below(&table, shield->base_id) > 1 + 2 * count_mounts_below(&table, shield->id);
+    free_mount_table(&table);
+    return is_lacking;
+}
+
+/*
+ * The kernel propagates no mount to a clone that is not attached yet, so a shield that has missed a mount is
+ * replaced. The attempts are limited, because no clone ever contains an unbindable mount.
+ */
+static void add_complete_shield(int base, int table_fd) {
+    for (int attempt = 1;; attempt++) {
+        size_t index = shield_count;
+        add_shield(base);
+        if (index == shield_count || attempt == SHIELD_ATTEMPTS || !lacks_submount(table_fd, &shields[index]))
+            return;
+        shields[index].base_id = 0;
+        remove_orphans(table_fd);
+    }
+}
+
 static _Noreturn void run_helper(int server) {
     static const struct user HELPER_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
     close_all_except(STDERR_FILENO + 1, &server, 1);
@@ -88,7 +125,7 @@ static _Noreturn void run_helper(int server) {
             continue;
         }
         if (receive_with_fd(server, &request, sizeof request, &base) != 0) _exit(0);
-        add_shield(base);
+        add_complete_shield(base, polled[1].fd);
         close(base);
         send_with_fd(server, &request, sizeof request, -1);
     }

@@ -454,6 +454,34 @@ test.each([
   await runAsRoot(`umount -R ${disk}`);
 });
 
+test('shows a mount that appears while the file server first enters the enclosing file system', async () => {
+  const disk = await runAsRoot(`mktemp -d -p ${HOME}`);
+  await runAsRoot(`${mountDisks(disk)}; mkdir ${disk}/inner`);
+  const script = `ls ${HOME} >/dev/null; echo started; read line; cd ${disk}; read line; ls inner`;
+  const alice = ['setpriv', '--reuid', ALICE, '--regid', ALICE, '--clear-groups'];
+  const run = lab.spawn('n1', [...alice, 'krgrun', '--node', 'n2', 'sh', '-c', script], { cwd: '/' });
+  await run.waitForOutput(/started/);
+  // Stops the shield helper between the creation and the attachment of its clone.
+  const helper = await runAsRoot(
+    `pgrep -n -u 65533 -P $(pgrep -d , -u ${ALICE} -f 'krg-homef[s] home') -x krg-homefs`,
+  );
+  const trace = `echo $$; exec strace -p ${helper} -e trace=open_tree -e inject=open_tree:signal=STOP:when=1 2>&1`;
+  const tracer = lab.spawn('n1', ['sh', '-c', trace], { cwd: '/' });
+  const [, tracerPid = ''] = await tracer.waitForOutput(/^(\d+)\n.*attached/);
+  try {
+    run.stdin.write('\n');
+    await tracer.waitForOutput(/stopped by SIGSTOP/);
+    await runAsRoot(`${mountDisks(`${disk}/inner`)}; touch ${disk}/inner/new`);
+  } finally {
+    await runAsRoot(`kill ${tracerPid}`);
+    await tracer.result();
+    await runAsRoot(`kill -CONT ${helper}`);
+    run.stdin.end('\n');
+  }
+  expect(await run.result()).toEqual(success('started\nnew\n'));
+  await runAsRoot(`umount -R ${disk}`);
+});
+
 test('never makes umount fail for file systems that no remote program has entered', async () => {
   const run = runAsAlice('idle', `krgrun --node n2 sh -c 'echo started; until [ -e end ]; do sleep 1; done'`);
   await run.waitForOutput(/started/);
