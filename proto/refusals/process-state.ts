@@ -684,8 +684,8 @@ export const PROCESS_STATE_REFUSALS = {
     kind: 'cannot-move',
     message: ({ path, mib }: { path: string; mib: number }) =>
       `the process tree cannot be checked, because ${path} has more than ${mib} MiB`,
-    summary: 'The node has too many raw, ping, packet or netlink sockets.',
-    remedy: 'Find their holder with ss, and retry after the holder has closed them.',
+    summary: 'The node has too many raw, ping, packet or netlink sockets, or its mount paths are too long.',
+    remedy: 'Find the sockets with ss, or the mounts with findmnt, and retry after they are gone.',
   },
   'too-much-to-inspect': {
     kind: 'cannot-move',

@@ -980,7 +980,8 @@ function mountTableDigest(): string {
 // guest. A new sandbox needs a new worker, which only the supervisor can start.
 function isReusable({ exportedPaths, jobPid, gpuPid, mounts, supervisor }: FileServerRecord): boolean {
   if (supervisor !== undefined && isDying(supervisor)) return false;
-  return exportedPaths === undefined && (jobPid ?? gpuPid) === undefined && mounts === mountTableDigest();
+  if (exportedPaths !== undefined || (jobPid ?? gpuPid) !== undefined) return false;
+  return attempt(() => mounts === mountTableDigest()) === true; // the table may be too large
 }
 
 function formatUserArg(user: FileUser | 'root'): string {

@@ -1,6 +1,5 @@
 // Compares the mount tables of two nodes to find the file systems that both nodes share. A migrated process
 // accesses shared file systems directly, instead of through its home node's file server. No I/O.
-import { posix } from 'node:path';
 import type { HomeMount__Output } from '../../../proto';
 import type { Mount } from '../../platform/linux/proc/proc';
 
@@ -29,38 +28,50 @@ export function visibleMounts(all: ReadonlyMap<number, Mount>): HomeMount__Outpu
   for (const [id, { parent, path }] of all)
     if (parent !== id) children.set(parent, (children.get(parent) ?? new Set()).add(path));
   const isCovered = (id: number, { path }: Mount): boolean => children.get(id)?.has(path) === true;
+  const hidden = new Map([...children].map(([parent, paths]) => [parent, findNestedPaths(paths)]));
   return [...all]
     .filter(([id, mount]) => !NODE_LOCAL_PATTERN.test(mount.path) && !isCovered(id, mount))
-    .filter(([, mount]) => !isShadowed(mount, all, children))
+    .filter(([, mount]) => !isShadowed(mount, all, hidden))
     .map(([, { path, type, source, root, device }]) => ({ path, type, source, root, device }))
     .sort((a, b) => (a.path < b.path ? -1 : 1));
 }
 
 // Returns whether the mount, or one of its ancestors, is hidden by a mount on a directory above its mount
-// point.
+// point. `hidden` has the paths of each mount's children that are below another child.
 function isShadowed(
   mount: Mount,
   all: ReadonlyMap<number, Mount>,
-  children: ReadonlyMap<number, ReadonlySet<string>>,
+  hidden: ReadonlyMap<number, ReadonlySet<string>>,
 ): boolean {
   for (let current: Mount | undefined = mount; current !== undefined; current = all.get(current.parent)) {
     const parentMount = all.get(current.parent);
     if (parentMount === undefined || parentMount === current) return false;
-    const siblings = children.get(current.parent);
-    if (
-      current.path !== parentMount.path &&
-      ancestorPaths(current.path, parentMount.path).some((path) => siblings?.has(path))
-    )
-      return true;
+    if (hidden.get(current.parent)?.has(current.path) === true) return true;
   }
   return false;
 }
 
-/** Returns the ancestor directories of `path`, up to and including `top`. */
-function ancestorPaths(path: string, top: string): string[] {
-  const parent = posix.dirname(path);
-  return parent === path || parent === top ? [parent] : [parent, ...ancestorPaths(parent, top)];
+/** Returns those of `paths` that are below another one of them. */
+function findNestedPaths(paths: Iterable<string>): Set<string> {
+  const nested = new Set<string>();
+  let top: string | undefined;
+  for (const path of sortAsTree(paths))
+    if (top !== undefined && isBelow(path, top)) nested.add(path);
+    else top = path;
+  return nested;
 }
+
+// Sorts so that the paths below a directory follow that directory immediately. Users choose the number and the depth
+// of mount points, so this file neither compares all pairs of paths nor lists a path's ancestors.
+function sortAsTree(paths: Iterable<string>): string[] {
+  return [...paths]
+    .map((path) => ({ path, key: withSlash(path) }))
+    .sort((a, b) => (a.key < b.key ? -1 : 1))
+    .map(({ path }) => path);
+}
+
+const withSlash = (path: string): string => (path === '/' ? path : `${path}/`);
+const isBelow = (path: string, directory: string): boolean => path.startsWith(withSlash(directory));
 
 /**
  * Returns the mounts that are identical on a process's home node and on a remote node.
@@ -83,8 +94,11 @@ export function findSharedMounts(home: NodeMounts, remote: NodeMounts): 'everyth
   if (shared.has('/') && shared.size === homeMounts.size && shared.size === remote.mounts.length)
     return 'everything';
   // Skip a shared mount that would hide a mount that only the home node has below the same path.
-  const homeOnlyPaths = [...homeMounts.keys()].filter((path) => !shared.has(path));
-  return [...shared].filter((path) => path !== '/' && !homeOnlyPaths.some((b) => b.startsWith(`${path}/`)));
+  let nextHomeOnlyPath = '';
+  for (const path of sortAsTree(homeMounts.keys()).reverse())
+    if (!shared.has(path)) nextHomeOnlyPath = path;
+    else if (path === '/' || isBelow(nextHomeOnlyPath, path)) shared.delete(path);
+  return [...shared];
 }
 
 /**

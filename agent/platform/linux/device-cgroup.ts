@@ -7,6 +7,7 @@ import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findV1Mount } from './idle-priority';
 import { attempt } from './proc/proc';
+import { readMountTable } from './proc/read-text';
 
 const RESULT_TTL_MS = 5000;
 
@@ -33,7 +34,7 @@ function readDevicesPath(pid: number): string | undefined {
 }
 
 async function isStricter(path: string, agentPath: string): Promise<boolean> {
-  const mount = findV1Mount(await readFile('/proc/self/mountinfo', 'utf8'), 'devices');
+  const mount = findV1Mount(readMountTable().text, 'devices');
   if (mount === undefined || path.startsWith('/..')) throw new Error('its device cgroup is not visible');
   if (await permitsAllDevices(join(mount, path))) return false;
   if (await permitsAllDevices(join(mount, agentPath))) return true;

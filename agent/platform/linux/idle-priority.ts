@@ -10,6 +10,7 @@ import type { Config } from '../config/config';
 import { Cgroups, IDLE_CGROUP } from './cgroups';
 import { attempt } from './proc/proc';
 import { identifyProcesses } from './proc/process-ref';
+import { readMountTable } from './proc/read-text';
 
 const RLIMIT_RTPRIO = 14;
 const REAL_TIME_POLICIES = new Set([1, 2, 6]); // SCHED_FIFO, SCHED_RR, SCHED_DEADLINE
@@ -119,7 +120,7 @@ export class IdlePriority {
 }
 
 function findV1Paths(controllers: readonly string[]): string[] {
-  const mountinfo = readFileSync('/proc/self/mountinfo', 'utf8');
+  const mountinfo = readMountTable().text;
   return controllers
     .flatMap((name) => findV1Mount(mountinfo, name) ?? [])
     .map((mount) => join(mount, IDLE_CGROUP));

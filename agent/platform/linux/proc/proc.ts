@@ -2,8 +2,9 @@
 // parsers. Unless stated otherwise, a function returns undefined, false or an empty result if the process has
 // exited.
 import type { OpenDescriptor } from '../../../../proto/generated/control';
-import { lstatSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
+import { lstatSync, readdirSync, readlinkSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
+import { RefusalError } from '../../../../proto/errors';
 import {
   forgetOtherProcesses,
   listFds,
@@ -11,7 +12,14 @@ import {
   readProcLinks,
   readStatText,
 } from './exec-locked-entries';
-import { attempt, OpenProcFile, readProcFile, readStatusFile, requireProcTable } from './read-text';
+import {
+  attempt,
+  OpenProcFile,
+  readMountTable,
+  readProcFile,
+  readStatusFile,
+  requireProcTable,
+} from './read-text';
 
 export { attempt };
 
@@ -458,9 +466,14 @@ export interface Mount {
 // A migration reads the same table several times, also while the tree is frozen, and parsing is the slow part.
 let lastMounts = { text: '', mounts: new Map<number, Mount>() };
 
-/** Returns the mounts of a process by mount ID, including mounts that other mounts cover. */
+/**
+ * Returns the mounts of a process by mount ID, including mounts that other mounts cover.
+ *
+ * @throws {RefusalError} if the table is too large
+ */
 export function readMounts(pid: number | 'self' = 'self'): ReadonlyMap<number, Mount> {
-  const text = attempt(() => readFileSync(`/proc/${pid}/mountinfo`, 'utf8')) ?? '';
+  const { text = '', tooLarge } = attempt(() => readMountTable(pid)) ?? {};
+  if (tooLarge !== undefined) throw new RefusalError(tooLarge);
   if (text !== lastMounts.text) lastMounts = { text, mounts: parseMounts(text) };
   return lastMounts.mounts;
 }
@@ -491,7 +504,7 @@ function unescapeOctal(text: string): string {
  * /sys/fs/cgroup/unified on hybrid systems.
  */
 export function findCgroup2Mount(): string | undefined {
-  const text = readFileSync('/proc/self/mountinfo', 'utf8');
+  const { text } = readMountTable();
   const lines = text.split('\n').filter((line) => / - cgroup2 /.test(line));
   return lines.at(-1)?.split(' ')[4]; // a later mount covers an earlier mount
 }

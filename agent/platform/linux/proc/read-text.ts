@@ -2,7 +2,7 @@
 // is expensive for an agent that reads hundreds of files per second.
 import { closeSync, openSync, readSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
-import { refusal } from '../../../../proto/errors';
+import { refusal, type Refusal } from '../../../../proto/errors';
 import { mainThreadLimit, TooLargeForMainThread } from '../../daemon/worker-jobs';
 import { findSubstituteStatus, MAX_USUAL_STATUS_BYTES, substituteLongStatus } from './long-statuses';
 
@@ -131,4 +131,23 @@ export function readLongProcFile(path: string, maxBytes = Infinity): string {
   } finally {
     closeSync(file);
   }
+}
+
+// A user with FUSE can add 1000 mounts, and can then lengthen their paths without limit by renaming a directory.
+const MAX_MOUNT_TABLE_BYTES = 8 << 20;
+
+/**
+ * Reads a process's mountinfo. Never read that file in another way. Throws if the file cannot be opened or read.
+ *
+ * @returns the whole lines that fit the limit, and the refusal if there are more. The oldest mounts come first, so
+ *   the text suffices to find the mounts that the system made at boot.
+ */
+export function readMountTable(pid: number | 'self' = 'self'): { text: string; tooLarge?: Refusal } {
+  const path = `/proc/${pid}/mountinfo`;
+  const bytes = Buffer.from(readLongProcFile(path, MAX_MOUNT_TABLE_BYTES), 'latin1');
+  if (bytes.length <= MAX_MOUNT_TABLE_BYTES) return { text: bytes.toString() };
+  return {
+    text: bytes.toString('utf8', 0, bytes.lastIndexOf('\n', MAX_MOUNT_TABLE_BYTES) + 1),
+    tooLarge: refusal('kernel-table-too-large', { path, mib: MAX_MOUNT_TABLE_BYTES >> 20 }),
+  };
 }
