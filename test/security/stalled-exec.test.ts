@@ -8,6 +8,7 @@ import type { Readable, Writable } from 'node:stream';
 import { ViewSource } from '../../agent/api/procfs/node-view';
 import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { gatherTreeFacts } from '../../agent/migration/preflight/large-trees';
+import { TaskHost } from '../../agent/migration/tasks/task-host';
 import {
   describeConfinement,
   readSecurityContext,
@@ -117,6 +118,17 @@ describe('a process that waits inside execve', () => {
     for (let count = 0; count < 100; count++)
       expect([readIoBytes(pid), readThreadSyscall(pid, pid, 1)]).toEqual([undefined, undefined]);
     expect(readerThreads()).toHaveLength(2); // the abandoned thread and its successor
+  });
+
+  test('does not occupy the thread pool if the process is a task', () => {
+    const send = jest.fn();
+    const task = { processId: pid, usage: { cpuMs: 0, atMs: 0 } };
+    const host = Object.assign(Object.create(TaskHost.prototype) as object, {
+      hosted: new Map([[task, send]]),
+    });
+    (host as unknown as TaskHost).reportUsage();
+    // Only a read that bypasses the pool can have finished by now.
+    expect([send.mock.calls, isStalled()]).toEqual([[[expect.objectContaining({ kind: 'figures' })]], true]);
   });
 
   test('passes neither for an exited process nor for a local process', () => {

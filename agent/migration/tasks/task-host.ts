@@ -5,7 +5,6 @@
 import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { ServerDuplexStream, ServerInterceptor } from '@grpc/grpc-js';
-import pidusage from 'pidusage';
 import {
   homeOf,
   type Refusal,
@@ -24,6 +23,7 @@ import { HostedTask, type BundleCache, type RunningTask } from './hosted-task';
 import { guardMessages } from '../../cluster/rpc/message-validation';
 import type { Owner } from '../../cluster/rpc/member-names';
 import { taskDenialReason } from '../../cluster/rpc/peer-authorization';
+import { readStat, TICK_MS } from '../../platform/linux/proc/proc';
 import type { Usage } from '../../../scheduler/load/samples';
 import { taskSample } from './task-sample';
 import type { TaskMemoryQuota } from './task-memory';
@@ -32,10 +32,6 @@ import type { RunAsCommand } from './task-credentials';
 
 /** How often each home node receives the resource usage of its tasks. */
 export const USAGE_REPORT_INTERVAL_MS = 1000;
-
-// pidusage keeps a descriptor open for each process that it has measured. The descriptor of an ended task is
-// closed after this time.
-const USAGE_OPTIONS = { maxage: 5 * USAGE_REPORT_INTERVAL_MS };
 
 // Total for all bundles. A bundle is typically a few kilobytes, and an evicted bundle is simply sent again.
 const MAX_BUNDLE_CACHE_BYTES = 64 << 20;
@@ -182,17 +178,16 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
   /**
    * Measures each task's resource usage and sends the result to the task's home node. Called periodically.
    */
-  async reportUsage(): Promise<void> {
-    await Promise.all([...this.hosted].map(([task, send]) => this.reportUsageOf(task, send)));
+  reportUsage(): void {
+    for (const [task, send] of this.hosted) this.reportUsageOf(task, send);
   }
 
-  private async reportUsageOf(task: HostedTask, send: MessageHandler): Promise<void> {
-    if (task.processId === undefined) return;
-    const measured = await pidusage(task.processId, USAGE_OPTIONS).catch(() => undefined);
-    if (measured === undefined || !this.hosted.has(task)) return; // the task has just exited or migrated
-    const { ctime: cpuMs, memory: rssBytes } = measured;
+  private reportUsageOf(task: HostedTask, send: MessageHandler): void {
+    // Not an asynchronous read: a task that waits inside execve would keep a thread of the pool.
+    const stat = task.processId === undefined ? undefined : readStat(task.processId);
+    if (stat === undefined) return;
+    const [cpuMs, rssBytes] = [stat.cpuTicks * TICK_MS, stat.rssBytes];
     const nowMs = performance.now();
-    // The percentage from pidusage is 0 for a first measurement, so a new task would look idle.
     const cpus = Math.max(0, cpuMs - task.usage.cpuMs) / Math.max(1, nowMs - task.usage.atMs);
     task.usage = { cpuMs, rssBytes, cpus, atMs: nowMs };
     send({ kind: 'figures', cpuMs, rssBytes });
