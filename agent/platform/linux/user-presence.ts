@@ -17,6 +17,9 @@ const LINE_BYTES = 32;
 const USER_PROCESS = 7;
 const UTMP = '/run/utmp';
 const SESSIONS = '/run/systemd/sessions';
+// A user can make ttyname(3) in logind or su return a path such as /dev/shm/link. The lookup of such a path could
+// wait forever for the user's file system.
+const TERMINAL_NAME = /^(\w+|pts\/\d+)$/;
 
 /** Caches the detection result. `setting` is the value of balance.interactive in krg.toml. */
 export class UserPresence {
@@ -58,8 +61,9 @@ async function detectLastInput(): Promise<number | undefined> {
     ...loginTerminals(attempt(() => readFileSync(UTMP)) ?? Buffer.alloc(0)),
     ...sessions.map(({ terminal }) => terminal),
   ]);
-  terminals.delete('');
-  const times = [...terminals].flatMap((name) => attempt(() => statSync(`/dev/${name}`).atimeMs) ?? []);
+  const times = [...terminals]
+    .filter((name) => TERMINAL_NAME.test(name))
+    .flatMap((name) => attempt(() => statSync(`/dev/${name}`).atimeMs) ?? []);
   return times.length === 0 ? undefined : times.reduce((latest, time) => Math.max(latest, time));
 }
 

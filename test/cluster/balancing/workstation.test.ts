@@ -133,11 +133,14 @@ test('sends a guest away that outgrows the memory cap, and does not let the gues
 
 test('sends guests away while a user types, and accepts guests again after the idle time', async () => {
   await ws.configure({ owner_policy: 'leave', idle_time_s: 600 });
-  const login = `mkdir -p /run/systemd/sessions; touch -a -d '1 hour ago' /dev/shm/tty
-    printf 'ACTIVE=1\\nTYPE=tty\\nCLASS=user\\nTTY=shm/tty\\n' >/run/systemd/sessions/1`;
+  const holdPty = `import os, time; print(os.ttyname(os.openpty()[1])[5:], flush=True)
+if os.fork() == 0: os.closerange(0, 3); time.sleep(600)`;
+  const tty = await ws.output('n2', 'root', `python3 -c '${holdPty}'`);
+  const login = `mkdir -p /run/systemd/sessions; touch -a -d '1 hour ago' /dev/${tty}
+    printf 'ACTIVE=1\\nTYPE=tty\\nCLASS=user\\nTTY=${tty}\\n' >/run/systemd/sessions/1`;
   await ws.output('n2', 'root', login);
   const guest = await startGuest();
-  await ws.output('n2', 'root', 'touch -a /dev/shm/tty');
+  await ws.output('n2', 'root', `touch -a /dev/${tty}`);
   await guest.waitForNode('n1');
   await ws.waitForState('online,in-use');
   await ws.waitFor('n1', `krgadm why ${guest.pid}`, 'n2 accepts no guests, because its owner needs the node');
