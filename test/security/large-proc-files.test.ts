@@ -16,6 +16,7 @@ import { anyFileDeniedToRoot } from '../../agent/migration/preflight/restricted-
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
 import { readMaps } from '../../agent/migration/preflight/tree-facts';
 import { killUnreachablePages } from '../../agent/migration/recovery/leftovers';
+import { SchedulerRequests } from '../../agent/scheduling/balancing/scheduler-requests';
 import { readStat } from '../../agent/platform/linux/proc/proc';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
@@ -160,10 +161,24 @@ file = os.open('file', os.O_RDONLY | os.O_CREAT)`;
 
   test("the mappings of a tree's processes are limited in total", async () => {
     const pid = await start(MAPPINGS);
-    const read = (count: number) => readMaps(files, entriesOf(pid, 2003, count), { kind: 'root' });
+    const read = (count: number) => readMaps(files, entriesOf(pid, 2003, count), { kind: 'root' }, Infinity);
     expect((await read(2)).isComplete).toBe(true);
     const { isComplete, maps } = await read(40);
     expect([isComplete, maps.length]).toEqual([false, 0]);
+  });
+
+  test("`krgadm why` does not parse a guest's many mappings", async () => {
+    const tree = entriesOf(await start(MAPPINGS), 2004, 2);
+    const requests = Object.assign(Object.create(SchedulerRequests.prototype) as object, {
+      agent: {
+        files,
+        guests: { get: () => ({ record: { home: 1 } }) },
+        peers: { name: String },
+        table: { treeOf: () => tree },
+      },
+      balancer: { featuresOf: () => ['fpu'] }, // parsed mappings would cause a warning about the CPU
+    }) as unknown as SchedulerRequests;
+    expect(await requests['describeCpuMismatch'](tree[0] as NodeProcess)).toEqual([]);
   });
 
   test('the check for files that root cannot open looks up a limited number of files at a time', async () => {

@@ -248,7 +248,7 @@ export async function readMaps(
   files: Pick<UserFiles, 'procMemory'>,
   processes: readonly NodeProcess[],
   owner: Owner,
-  maxBytes = Infinity,
+  maxBytes = maxMapsBytes(),
 ): Promise<{ readonly maps: readonly ProcMap[]; readonly isComplete: boolean }> {
   const texts = await files.procMemory.read('maps', ownedBy(owner, processes), MAX_MAPS_BYTES);
   const totalBytes = texts.reduce((sum, text) => sum + (text?.length ?? 0), 0);
@@ -334,7 +334,7 @@ async function gatherFacts(
   const descriptors = await Promise.all(
     all.map((item) => withoutLocks(withLocalMountId(item, foreignMountFiles), context.ignoresLock)),
   );
-  const { maps, isComplete } = await readMaps(context.files, processes, owner, maxMapsBytes());
+  const { maps, isComplete } = await readMaps(context.files, processes, owner);
   const directoryPairs = await readDirectoryPairs(context.files, processes, owner);
   const sockets = await index.unixSockets(root, descriptors);
   const sharing = await sharingOf({ processes, descriptors, maps }, user, sockets);

@@ -255,7 +255,9 @@ export class SchedulerRequests extends SettingsRequests {
     const homeFeatures = guest === undefined ? [] : this.balancer.featuresOf(guest.home);
     if (guest === undefined || homeFeatures.length === 0) return [];
     const processes = table.treeOf(process);
-    const code = encodeCodeMappings((await readMaps(files, processes, { kind: 'root' })).maps);
+    const found = await readMaps(files, processes, { kind: 'root' }).catch(() => undefined);
+    if (found === undefined) return []; // too many mappings for the main thread
+    const code = encodeCodeMappings(found.maps);
     const lacking = describeMissingFeatures(
       requiredCpuFeatures({ processes, code }, guest, localCpuFeatures()),
       homeFeatures,
