@@ -30,15 +30,23 @@ const mountAt = (path: string, parent = 1): Mount => ({
   device: '0:1',
 });
 
-test('a huge mount table is refused, and its oldest mounts stay readable', async () => {
+test('a huge mount table is refused and rarely read, and its oldest mounts stay readable', async () => {
   const child = spawn('unshare', ['--mount', 'python3', '-c', PROGRAM, scratch.path], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   try {
     await once(child.stdout, 'data');
-    expect(() => void readMounts(child.pid)).toThrow('mountinfo has more than 8 MiB');
+    const clock = jest.spyOn(performance, 'now').mockReturnValueOnce(0).mockReturnValue(100);
+    const first = readMountTable(child.pid);
+    const isReusedAt = (nowMs: number): boolean => (
+      clock.mockReturnValue(nowMs),
+      readMountTable(child.pid) === first
+    );
+    expect([isReusedAt(900), isReusedAt(1200)]).toEqual([true, false]);
+    clock.mockRestore();
+    expect(() => void readMounts(child.pid)).toThrow('mountinfo has more than 4 MiB');
     const { text } = readMountTable(child.pid);
-    expect([text.length <= 8 << 20, text.includes(' - cgroup2 '), text.at(-1)]).toEqual([true, true, '\n']);
+    expect([text.length <= 4 << 20, text.includes(' - cgroup2 '), text.at(-1)]).toEqual([true, true, '\n']);
   } finally {
     child.stdin.end();
     await once(child, 'exit');

@@ -19,11 +19,20 @@ export interface NodeMounts {
   readonly mounts: readonly HomeMount__Output[];
 }
 
+// `readMounts` returns the same object for as long as the table is unchanged.
+const visibleByTable = new WeakMap<object, HomeMount__Output[]>();
+
 /**
  * Returns the mounts that are reachable by path, with parents first. Omits mounts that later mounts cover,
- * and the node-local /proc, /sys, /dev and /run.
+ * and the node-local /proc, /sys, /dev and /run. Do not modify the result.
  */
 export function visibleMounts(all: ReadonlyMap<number, Mount>): HomeMount__Output[] {
+  const visible = visibleByTable.get(all) ?? findVisibleMounts(all);
+  visibleByTable.set(all, visible);
+  return visible;
+}
+
+function findVisibleMounts(all: ReadonlyMap<number, Mount>): HomeMount__Output[] {
   const children = new Map<number, Set<string>>();
   for (const [id, { parent, path }] of all)
     if (parent !== id) children.set(parent, (children.get(parent) ?? new Set()).add(path));

@@ -134,16 +134,39 @@ export function readLongProcFile(path: string, maxBytes = Infinity): string {
 }
 
 // A user with FUSE can add 1000 mounts, and can then lengthen their paths without limit by renaming a directory.
-const MAX_MOUNT_TABLE_BYTES = 8 << 20;
+const MAX_MOUNT_TABLE_BYTES = 4 << 20;
+// The kernel needs up to 80 ms per MiB. A larger table than this is reused, so that its reads take about a tenth of
+// the time at most.
+const MAX_FRESH_MOUNT_TABLE_BYTES = 256 << 10;
+const REUSE_FACTOR = 10;
+
+interface MountTable {
+  /** The whole lines that fit the limit. The oldest mounts come first, such as those that the system made at boot. */
+  readonly text: string;
+  /** Set if the table has further lines. */
+  readonly tooLarge?: Refusal;
+}
+
+const largeMountTables = new Map<string, { readonly table: MountTable; readonly expiresAtMs: number }>();
 
 /**
- * Reads a process's mountinfo. Never read that file in another way. Throws if the file cannot be opened or read.
- *
- * @returns the whole lines that fit the limit, and the refusal if there are more. The oldest mounts come first, so
- *   the text suffices to find the mounts that the system made at boot.
+ * Reads a process's mountinfo. Never read that file in another way. A large table can be outdated by a few seconds.
+ * Throws if the file cannot be opened or read.
  */
-export function readMountTable(pid: number | 'self' = 'self'): { text: string; tooLarge?: Refusal } {
-  const path = `/proc/${pid}/mountinfo`;
+export function readMountTable(pid: number | 'self' = 'self'): MountTable {
+  const [path, startMs] = [`/proc/${pid}/mountinfo`, performance.now()];
+  for (const [key, { expiresAtMs }] of largeMountTables)
+    if (expiresAtMs <= startMs) largeMountTables.delete(key);
+  const cached = largeMountTables.get(path);
+  if (cached !== undefined) return cached.table;
+  const table = readCurrentMountTable(path);
+  const nowMs = performance.now();
+  if (table.tooLarge !== undefined || table.text.length > MAX_FRESH_MOUNT_TABLE_BYTES)
+    largeMountTables.set(path, { table, expiresAtMs: nowMs + REUSE_FACTOR * (nowMs - startMs) });
+  return table;
+}
+
+function readCurrentMountTable(path: string): MountTable {
   const bytes = Buffer.from(readLongProcFile(path, MAX_MOUNT_TABLE_BYTES), 'latin1');
   if (bytes.length <= MAX_MOUNT_TABLE_BYTES) return { text: bytes.toString() };
   return {
