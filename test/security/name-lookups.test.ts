@@ -1,4 +1,5 @@
-// Tests that the host name of an untrusted node cannot occupy all of the agent's slots for name lookups.
+// Tests that the host name of an untrusted node can neither occupy all of the agent's slots for name
+// lookups, nor make the agent dial thousands of addresses.
 import dns from 'node:dns';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
@@ -53,5 +54,32 @@ test("queues the lookups of sockets and helpers, but not those of a trusted node
   } finally {
     [dns.lookup, dns.promises.lookup] = [lookup, lookupAsync];
     server.close();
+  }
+});
+
+test.each([
+  ['an untrusted node', [untrusted('a.test')]],
+  ['a former member', []],
+])('dials only a few of the addresses in the DNS answer for %s', async (_holder, members) => {
+  const [lookup, lookupAsync] = [dns.lookup, dns.promises.lookup];
+  const answer = [
+    ...Array.from({ length: 100 }, (_, index) => ({ address: `::ffff:127.0.1.${index + 1}`, family: 6 })),
+    ...Array.from({ length: 100 }, (_, index) => ({ address: `127.0.0.${index + 1}`, family: 4 })),
+  ];
+  installLookupQueue(
+    () => members,
+    () => Promise.resolve(answer),
+  );
+  try {
+    // The resolver of grpc-js makes this call.
+    expect(await dns.promises.lookup('a.test', { all: true })).toEqual([
+      ...answer.slice(0, 4),
+      ...answer.slice(100, 104),
+    ]);
+    const socket = connect({ host: 'a.test', port: 1, autoSelectFamily: true });
+    const [{ errors }] = (await once(socket, 'error')) as [AggregateError];
+    expect(errors).toHaveLength(8);
+  } finally {
+    [dns.lookup, dns.promises.lookup] = [lookup, lookupAsync];
   }
 });
