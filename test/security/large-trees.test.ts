@@ -1,6 +1,6 @@
 // Tests that the size of a user's process tree cannot occupy the agent's main thread, and that the preflight in
 // a worker thread reaches the same results. A worker loads JavaScript, so the tests use the modules in dist/.
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -127,6 +127,19 @@ kept = [os.open('file', os.O_RDONLY | os.O_CREAT) for _ in range(400)]`,
       built<typeof Probe>('platform/native/confinement-probe').rememberLandlocked({ ...root, ...root.stat });
     expect(await compare({})).toBe('process-confined');
   });
+});
+
+test.each([
+  ['semget(0, 1, 0o600)', 'readSemaphoreSets'],
+  ['msgget(0, 0o600)', 'readIpcUsers'],
+])('the main thread leaves the table to a worker after many calls of %s', (call, reader) => {
+  const create = `import ctypes; libc = ctypes.CDLL(None); [libc.${call} for _ in range(3000)]`;
+  const read = `try { require('./dist/agent/platform/linux/proc/sysvipc').${reader}() }
+    catch (error) { console.log(error.constructor.name) }`;
+  const script = ['sh', '-ec', 'python3 -c "$1"; "$0" -e "$2"', process.execPath, create, read];
+  expect(String(execFileSync('unshare', ['--ipc', ...script], { cwd: ROOT }))).toBe(
+    'TooLargeForMainThread\n',
+  );
 });
 
 test("a user's large tree migrates, and so does a tree on a node with a huge table of sockets", () =>

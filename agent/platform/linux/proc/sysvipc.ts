@@ -1,7 +1,10 @@
 // Finds the processes that use System V IPC in the agent's IPC namespace, from /proc/sysvipc. The agent
-// checks this before a migration.
-import { readFileSync } from 'node:fs';
-import { attempt } from './proc';
+// checks this before a migration. Each function throws `TooLargeForMainThread` for a large table.
+import { mainThreadLimit, TooLargeForMainThread } from '../../daemon/worker-jobs';
+import { readProcTable } from './read-text';
+
+// About 1000 objects. Any user can create 32,000 of each kind.
+const MAX_TABLE_BYTES = 128 << 10;
 
 /**
  * Each entry has a table in /proc/sysvipc, a description, and the columns that contain PIDs: the creator and
@@ -41,7 +44,8 @@ export function readSemaphoreSets(): SemaphoreSet[] {
 }
 
 function readTable(table: string): string[][] {
-  const text = attempt(() => readFileSync(`/proc/sysvipc/${table}`, 'latin1')) ?? '';
+  const text = readProcTable(`/proc/sysvipc/${table}`, mainThreadLimit(MAX_TABLE_BYTES));
+  if (text === undefined) throw new TooLargeForMainThread();
   const [, ...lines] = text.trim().split('\n');
   return lines.map((line) => line.trim().split(/\s+/));
 }
