@@ -96,7 +96,7 @@ test('the agent reads only the start of a huge table of sockets', async () => {
   const pid = await start(`import resource, socket
 libc.unshare(0x40000000); resource.setrlimit(resource.RLIMIT_NOFILE, (10000, 10000))
 sockets = [socket.socket(socket.AF_INET, socket.SOCK_RAW, 253) for _ in range(9900)]`);
-  expect(() => readOtherSockets(pid)).toThrow('/net/raw has more than 1 MiB');
+  expect(() => readOtherSockets(pid)).toThrow('/net/raw has more than 0.25 MiB');
 });
 
 const MANY_MAPPINGS = `import mmap

@@ -104,13 +104,16 @@ export function readProcTable(path: string, maxBytes: number): string | undefine
 }
 
 // The kernel walks a table of sockets from its start for each page, so the time for a read grows quadratically.
-const MAX_TABLE_BYTES = 1 << 20;
+// Each of a user's parallel requests repeats the read.
+const MAX_TABLE_BYTES = 256 << 10;
 
 /** Reads a table of sockets. @throws {TooLargeForMainThread} if the table exceeds `MAX_TABLE_BYTES` */
 export function requireProcTable(path: string): string {
   const text = readProcTable(path, mainThreadLimit(MAX_TABLE_BYTES));
   if (text !== undefined) return text;
-  throw new TooLargeForMainThread(refusal('kernel-table-too-large', { path, mib: MAX_TABLE_BYTES >> 20 }));
+  throw new TooLargeForMainThread(
+    refusal('kernel-table-too-large', { path, mib: MAX_TABLE_BYTES / 2 ** 20 }),
+  );
 }
 
 /**
