@@ -8,16 +8,22 @@
  * the decoding. This addon therefore registers an OpenSSL callback, which only searches and overwrites the
  * message and parses nothing. See docs/design/transport.md.
  *
+ * After the handshake, OpenSSL processes any number of key updates and session tickets without a call to
+ * JavaScript, and so outside every budget. The same callback rejects those floods.
+ *
  * The addon links no OpenSSL library. It uses the one that Node.js has loaded.
  */
 #include "lib/node-api.h"
 
 #include <openssl/ssl.h>
 #include <stdbool.h>
+#include <stdint.h>
 #include <string.h>
 
 /* A node sends its own certificate and that of the CA. Both have P-256 keys and names of limited length. */
 #define MAX_MEMBER_CHAIN_BYTES 2048
+/* OpenSSL sends two tickets per connection. */
+#define MAX_SESSION_TICKETS 16
 /* From RFC 8879 and OpenSSL 3.2. The headers of OpenSSL 3.0 define neither value. */
 #define COMPRESSED_CERTIFICATE 25
 #define NO_RX_CERTIFICATE_COMPRESSION (UINT64_C(1) << 34)
@@ -28,7 +34,17 @@
  */
 static const unsigned char FIELD_TYPE[] = {0x2a, 0x86, 0x48, 0xce, 0x3d, 0x01};
 
-static bool is_expensive(const SSL *connection, const unsigned char *message, size_t length) {
+static int ticket_count_index;
+
+/* Counts a ticket, and returns the number of tickets that the connection has received. */
+static uintptr_t count_ticket(SSL *connection) {
+    uintptr_t count = (uintptr_t)SSL_get_ex_data(connection, ticket_count_index) + 1;
+    return SSL_set_ex_data(connection, ticket_count_index, (void *)count) == 1 ? count : UINTPTR_MAX;
+}
+
+static bool is_expensive(SSL *connection, const unsigned char *message, size_t length) {
+    if (message[0] == SSL3_MT_KEY_UPDATE) return true; /* Node.js never sends one */
+    if (message[0] == SSL3_MT_NEWSESSION_TICKET) return count_ticket(connection) > MAX_SESSION_TICKETS;
     if (message[0] == COMPRESSED_CERTIFICATE) return true;
     if (message[0] != SSL3_MT_CERTIFICATE) return false;
     // The agent presents a certificate only to other nodes. The chain of a web server, such as the server of
@@ -39,8 +55,8 @@ static bool is_expensive(const SSL *connection, const unsigned char *message, si
 
 /*
  * OpenSSL calls this function with each complete handshake message, just before it processes the message. The
- * function cannot return an error. It overwrites the message instead, so that the first length field is
- * invalid and the handshake fails with a decode_error alert.
+ * function cannot return an error. It overwrites the message instead, so that a field is
+ * invalid and the connection fails with an alert.
  */
 static void filter_message(int is_sent, int version, int type, const void *message, size_t length,
                            SSL *connection, void *unused) {
@@ -63,6 +79,7 @@ static void filter_context(void *context, void *value, CRYPTO_EX_DATA *data, int
  * later. */
 void *napi_register_module_v1(void *environment, void *exports) {
     (void)environment;
+    ticket_count_index = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL, 0, NULL, NULL, NULL, NULL);
     CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL_CTX, 0, NULL, filter_context, NULL, NULL);
     return exports;
 }

@@ -145,7 +145,9 @@ export class JoinServer {
       ALPNProtocols: ['h2'],
     });
     listener.on('connection', (socket: Socket) => connectionLimiter.add(socket));
-    listener.on('secureConnection', (socket) => injector.injectConnection(new FrameFilter(socket, 'client')));
+    listener.on('secureConnection', (socket) =>
+      injector.injectConnection(new FrameFilter(socket, 'client', { unknownAt: socket.remoteAddress ?? '' })),
+    );
     this.listener = listener;
     try {
       await new Promise<void>((resolve, reject) =>

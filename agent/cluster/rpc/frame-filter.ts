@@ -6,6 +6,8 @@ import type { Http2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
+import type { Sender } from './peer-budget';
+import { limitShortRecords } from './record-floods';
 
 // The constants are from RFC 9113, sections 3.4, 4 and 6.
 const CLIENT_PREFACE_BYTES = 24;
@@ -76,13 +78,16 @@ export class FrameFilter extends Duplex {
   /** Runs during a write, and after the last one. */
   private writeTimer: NodeJS.Timeout | undefined;
 
+  /** @param sender whose short TLS records are limited; undefined for a local caller */
   constructor(
     readonly socket: Socket,
     peer: Role,
+    sender?: Sender,
   ) {
     // The filter queues the parts of one chunk at most, because a high-water mark counts bytes and not objects.
     super({ readableHighWaterMark: 0 });
     coalesceQueuedChunks(socket);
+    if (sender !== undefined) limitShortRecords(socket, sender);
     const check = createFrameCheck(peer);
     socket.setNoDelay();
     socket.on('data', (chunk: Buffer) => {

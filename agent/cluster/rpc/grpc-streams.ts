@@ -81,7 +81,9 @@ function guardClients(): void {
 function filterIfRestricted(socket: Duplex): Duplex {
   if (!(socket instanceof TLSSocket)) return socket;
   const member = memberOf(socket.getPeerCertificate()?.subject?.CN);
-  return member === undefined || isRestricted(member) ? new FrameFilter(socket, 'server') : socket;
+  return member === undefined || isRestricted(member)
+    ? new FrameFilter(socket, 'server', member ?? { unknownAt: socket.remoteAddress ?? '' })
+    : socket;
 }
 
 // A stream can outlive its call, and keeps some headers. Header compression repeats 4 KiB with a single byte.

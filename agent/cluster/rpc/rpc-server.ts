@@ -124,7 +124,7 @@ export class RpcServer {
     cachePeerCertificate(socket);
     this.connections.set(name, connection);
     socket.once('close', () => this.connections.get(name) === connection && this.connections.delete(name));
-    if (isRestricted(sender)) this.injectors[1]?.injectConnection(new FrameFilter(socket, 'client'));
+    if (isRestricted(sender)) this.injectors[1]?.injectConnection(new FrameFilter(socket, 'client', sender));
     else this.injectors[0]?.injectConnection(socket);
   }
 

@@ -1,0 +1,76 @@
+// Tests that a peer cannot occupy the agent's main thread with TLS messages and records that carry no request.
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { Socket } from 'node:net';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { createAuthority } from '../../agent/cluster/rpc/certificates';
+import { FrameFilter } from '../../agent/cluster/rpc/frame-filter';
+import { withLab } from '../helpers/lab';
+import { scratchDirectory } from '../helpers/scratch';
+
+// The command `k` of s_client sends a KeyUpdate. The input stays open, so only the agent can end the client.
+const KEY_UPDATE = `mkfifo /run/input; exec 3<>/run/input; echo k >&3
+  openssl s_client -connect "$(hostname -I | cut -d' ' -f1):7701" -alpn h2 <&3 2>&1`;
+
+test(
+  'the join port closes a connection that updates its keys',
+  () =>
+    withLab({ nodes: 1, bare: true }, async (lab) => {
+      await lab.output('n1', ['sh', '-c', 'krgadm init && krgadm token create']);
+      const { stdout } = await lab.exec('n1', ['bash', '-c', KEY_UPDATE]);
+      expect(stdout).toContain('KEYUPDATE');
+      expect(stdout).toContain('alert illegal parameter');
+    }),
+  120_000,
+);
+
+const TICKET_SERVER = `import socket, ssl, sys
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain(sys.argv[1])
+context.num_tickets = int(sys.argv[2])
+server = socket.create_server(('127.0.0.1', 0))
+print(server.getsockname()[1], flush=True)
+link = context.wrap_socket(server.accept()[0], server_side=True)
+link.sendall(b'accepted')
+link.recv(1)`;
+
+const TICKET_CLIENT = `const [, root, ...args] = process.argv;
+require(root + '/dist/agent/platform/native/certificate-filter').loadCertificateFilter(root + '/native/build');
+const server = require('child_process').spawn('python3', ['-c', ...args]);
+const report = (result) => (console.log(result), server.kill(), process.exit());
+server.stdout.once('data', (port) => require('tls')
+  .connect({ host: '127.0.0.1', port: Number(port), rejectUnauthorized: false })
+  .on('data', (bytes) => report(String(bytes)))
+  .on('error', ({ code }) => report(/LENGTH_MISMATCH/.test(code) ? 'rejected' : code)));`;
+
+test.each([
+  [2, 'accepted'],
+  [100, 'rejected'],
+])('a server that sends %d session tickets is %s', async (tickets, expected) => {
+  const { certPem, keyPem } = await createAuthority('server', new Date());
+  const scratch = scratchDirectory();
+  const file = join(scratch.path, 'server.pem');
+  writeFileSync(file, certPem + keyPem);
+  const args = ['-e', TICKET_CLIENT, join(__dirname, '../..'), TICKET_SERVER, file, String(tickets)];
+  try {
+    expect(execFileSync(process.execPath, args, { encoding: 'utf8' }).trim()).toBe(expected);
+  } finally {
+    scratch.remove();
+  }
+});
+
+test("closes a peer's connections when they deliver too many short records in one turn", async () => {
+  const survives = (unknownAt: string, recordBytes: number): boolean => {
+    const { socket } = new FrameFilter(new Socket(), 'server', { unknownAt });
+    const record = Buffer.alloc(recordBytes);
+    for (let count = 0; count < 10_000; count++) socket.push(record);
+    const isOpen = !socket.destroyed;
+    socket.destroy();
+    return isOpen;
+  };
+  expect([survives('attacker', 1), survives('attacker', 1)]).toEqual([true, false]);
+  expect([survives('other', 512), survives('other', 1)]).toEqual([true, true]);
+  await nextTurn();
+  expect(survives('attacker', 1)).toBe(true);
+});
