@@ -46,6 +46,23 @@ async function expectCleanExit(status: number): Promise<string> {
   return screen;
 }
 
+/**
+ * Presses `key` until the migration prompt names the loop. The cursor is on the first row, and a busy agent can
+ * take that row at any refresh, also between a check of the screen and the keystroke.
+ */
+async function openPrompt(key: string, pid: number): Promise<void> {
+  const prompt = /migrate (\d+) \(.*\) to: _/;
+  const tryPrompt = async (): Promise<boolean> => {
+    await terminal.waitForScreen(new RegExp(` COMMAND\\n *${pid} `));
+    terminal.type(key);
+    if (prompt.exec(await terminal.waitForScreen(prompt))?.[1] === String(pid)) return true;
+    terminal.type('Escape');
+    await terminal.waitForScreen((screen) => !prompt.test(screen));
+    return false;
+  };
+  await eventually(tryPrompt, (isOpen) => isOpen);
+}
+
 beforeAll(async () => {
   lab = await sharedLab();
   await terminal.open(lab, 'n1');
@@ -112,15 +129,13 @@ test("lists a node's processes, migrates one from the keyboard, and shows the mi
   expect(await terminal.waitForScreen(new RegExp(`^n1  node 1 .*online\\n[^]*\\n *${pid} n1 .*awk`))).toMatch(
     /from guests[^]* CANTMOVE +COMMAND\n/,
   );
-  // Wait until the loop is the first row. The agent has also used CPU time, and sorts first for a moment.
-  await terminal.waitForScreen(
-    new RegExp(`^n1 [^]*, (?!0\\.00)\\d+\\.\\d\\d busy\\n[^]* COMMAND\\n *${pid} `),
-  );
-  terminal.type('M');
+  await terminal.waitForScreen(/^n1 [^]*, (?!0\.00)\d+\.\d\d busy\n/);
+  await openPrompt('M', pid);
   await terminal.waitForScreen(new RegExp(`migrate ${pid} \\(awk\\) to: _`));
   terminal.type('n9', 'Enter');
   await terminal.waitForScreen(/there is no node named "n9"\. Known nodes: 1 \(n1\), 2 \(n2\), 3 \(n3\)/);
-  terminal.type('m', 'n2', 'Enter');
+  await openPrompt('m', pid);
+  terminal.type('n2', 'Enter');
   await terminal.waitForScreen(new RegExp(`${pid} runs on n2, frozen for \\d+ ms of \\d+ ms`));
   expect(await locateProcess(lab, pid)).toBe('n2');
   await terminal.waitForScreen((screen) => !/ awk\n/.test(screen));
@@ -142,7 +157,8 @@ test("lists a node's processes, migrates one from the keyboard, and shows the mi
   );
   terminal.type('Right', 'Enter');
   await terminal.waitForScreen(new RegExp(`^n3  node 3 [^]* COMMAND\\n *${pid} n1 +2 .*awk`));
-  terminal.type('m', 'h', 'Enter');
+  await openPrompt('m', pid);
+  terminal.type('h', 'Enter');
   await terminal.waitForScreen(new RegExp(`${pid} runs on n1, frozen`));
   terminal.type('q');
   await expectCleanExit(0);
