@@ -46,7 +46,7 @@ function findVisibleMounts(all: ReadonlyMap<number, Mount>): HomeMount__Output[]
 }
 
 // Returns whether the mount, or one of its ancestors, is hidden by a mount on a directory above its mount
-// point. `hidden` has the paths of each mount's children that are below another child.
+// point. `hidden` maps a mount's ID to the mount points of the children that a sibling mount hides.
 function isShadowed(
   mount: Mount,
   all: ReadonlyMap<number, Mount>,
@@ -60,7 +60,7 @@ function isShadowed(
   return false;
 }
 
-/** Returns those of `paths` that are below another one of them. */
+/** Returns each path that has an ancestor directory in `paths`. */
 function findNestedPaths(paths: Iterable<string>): Set<string> {
   const nested = new Set<string>();
   let top: string | undefined;
@@ -70,7 +70,7 @@ function findNestedPaths(paths: Iterable<string>): Set<string> {
   return nested;
 }
 
-// Sorts so that the paths below a directory follow that directory immediately. Users choose the number and the depth
+// Sorts in preorder: each directory, and then its descendants. Users choose the number and the depth
 // of mount points, so this file neither compares all pairs of paths nor lists a path's ancestors.
 function sortAsTree(paths: Iterable<string>): string[] {
   return [...paths]

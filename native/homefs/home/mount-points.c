@@ -205,7 +205,10 @@ static bool may_be_cached(const struct mount_table *table, const struct mount_li
     return true;
 }
 
-/* Whether a mount has outlived its shield: the only trace of a cover that came and went between two reads. */
+/*
+ * Whether a mount still exists, but has lost its shield. If a covering mount is added and removed between two
+ * reads of the mount table, the lost shield is the only evidence.
+ */
 static bool has_lost_shield(const struct mount_table *before, const struct mount_table *after,
                             const struct mount_line *shield) {
     const struct mount_line *now = find_mount(after, shield->id);

@@ -138,13 +138,13 @@ export function readLongProcFile(path: string, maxBytes = Infinity): string {
 
 // A user with FUSE can add 1000 mounts, and can then lengthen their paths without limit by renaming a directory.
 const MAX_MOUNT_TABLE_BYTES = 4 << 20;
-// The kernel needs up to 80 ms per MiB. A larger table than this is reused, so that its reads take about a tenth of
-// the time at most.
+// The kernel needs up to 80 ms per MiB. A table above this size is cached for REUSE_FACTOR times the duration of the
+// read, which limits the reads to about a tenth of the main thread's time.
 const MAX_FRESH_MOUNT_TABLE_BYTES = 256 << 10;
 const REUSE_FACTOR = 10;
 
 interface MountTable {
-  /** The whole lines that fit the limit. The oldest mounts come first, such as those that the system made at boot. */
+  /** The whole lines that fit the limit. The oldest mounts come first, starting with the mounts made at boot. */
   readonly text: string;
   /** Set if the table has further lines. */
   readonly tooLarge?: Refusal;
@@ -153,7 +153,7 @@ interface MountTable {
 const largeMountTables = new Map<string, { readonly table: MountTable; readonly expiresAtMs: number }>();
 
 /**
- * Reads a process's mountinfo. Never read that file in another way. A large table can be outdated by a few seconds.
+ * Reads a process's mountinfo. All readers must use this function. A large table can be outdated by a few seconds.
  * Throws if the file cannot be opened or read.
  */
 export function readMountTable(pid: number | 'self' = 'self'): MountTable {
