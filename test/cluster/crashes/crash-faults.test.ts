@@ -111,7 +111,7 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (migrati
     // The killer is double-forked, so that it does not become a child for which CRIU would wait.
     const path = wrapper(
       `${migration}-${step}-${afterMs}`,
-      `( ( sleep ${afterMs / 1000}; kill -9 $$; : > "$0".done ) & ); exec "$REAL" "$@"`,
+      `( ( sleep ${afterMs / 1000}; kill -9 $$ ) & ); exec "$REAL" "$@"`,
     );
     return `REAL=${CRIU} KRG_CRIU_COMMAND=${path}`;
   };
@@ -152,14 +152,18 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (migrati
   // kill has happened. If the restore has succeeded by then, the failpoint is released only after the home
   // node has reached the failpoint, so that the home node always confirms the target's vote.
   test.each([3, 8, 15])('rolls back when criu restore is killed after %d ms', async (afterMs) => {
-    const done = join(scratch.path, `${migration}-criu-restore-${afterMs}.done`);
+    // The killer is the only process that still runs the wrapper. It cannot report the kill itself, because
+    // the cleanup of the failed restore may end it first.
+    const findKiller = ['bash', '-c', `pgrep -f '${migration}-[c]riu-restore-${afterMs}' || true`];
+    const isKillerGone = async (): Promise<boolean> =>
+      (await crashLab.lab.output(nodeOf(migration, 'target'), findKiller)).trim() === '';
     let killed: Promise<unknown> | undefined;
     const holdCommit = (fixture: JournalFixture): void => {
       const setupResult = fixture.migrationResult;
       const hasEnded = (): boolean => ![setupResult, undefined].includes(fixture.migrationResult);
       crashLab.arm('n1', 'home-restored', 'pause');
       killed = eventually(
-        () => Promise.resolve(existsSync(done) && (crashLab.isReached('n1', 'home-restored') || hasEnded())),
+        async () => (crashLab.isReached('n1', 'home-restored') || hasEnded()) && (await isKillerGone()),
         (isTrue) => isTrue,
       ).finally(() => crashLab.disarm('n1', 'home-restored'));
     };
