@@ -392,23 +392,32 @@ static bool is_in_private_sandbox(int directory, struct stat *process) {
            found.st_uid == process->st_uid && fstatat(directory, "root", &found, 0) != 0 && errno == EACCES;
 }
 
-static void print_descriptors(const struct process_handle *process, const struct mount_set *unresponsive) {
+static bool is_requested(const DescriptorsQuery *query, int number) {
+    for (size_t i = 0; i < query->n_only_fds; i++)
+        if (query->only_fds[i] == number) return true;
+    return query->n_only_fds == 0;
+}
+
+static void print_descriptors(const struct process_handle *process, const DescriptorsQuery *query,
+                              const struct mount_set *unresponsive) {
     long announced = LONG_MIN;
     int fd = openat(process->directory, "fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *descriptors = fd < 0 ? NULL : fdopendir(fd);
     for (struct dirent *entry; descriptors != NULL && (entry = readdir(descriptors)) != NULL;)
-        if (entry->d_name[0] != '.') print_descriptor(process, entry->d_name, unresponsive, &announced);
+        if (entry->d_name[0] != '.' && is_requested(query, atoi(entry->d_name)))
+            print_descriptor(process, entry->d_name, unresponsive, &announced);
     if (descriptors != NULL) closedir(descriptors);
     else if (fd >= 0) close(fd);
 }
 
-static void print_descriptors_as_owner(const struct process_handle *process,
+static void print_descriptors_as_owner(const struct process_handle *process, const DescriptorsQuery *query,
                                        const struct mount_set *unresponsive) {
     struct stat owner;
     int status;
-    if (!is_in_private_sandbox(process->directory, &owner)) return print_descriptors(process, unresponsive);
+    if (!is_in_private_sandbox(process->directory, &owner))
+        return print_descriptors(process, query, unresponsive);
     if (fork_and_wait(&status)) {
-        if (become_owner(&owner)) print_descriptors(process, unresponsive);
+        if (become_owner(&owner)) print_descriptors(process, query, unresponsive);
         exit(0);
     }
     if (status != 0)
@@ -444,11 +453,12 @@ static bool has_private_thread(const struct process_handle *process) {
     return is_found;
 }
 
-static void print_process(const ExpectedProcess *expected, const struct mount_set *unresponsive) {
+static void print_process(const ExpectedProcess *expected, const DescriptorsQuery *query,
+                          const struct mount_set *unresponsive) {
     struct process_handle process;
     print_result(CONTROL(descriptors_result, .has_outer_pid = true, .outer_pid = expected->outer_pid));
     bool is_open = open_expected_process(&process, expected);
-    if (is_open) print_descriptors_as_owner(&process, unresponsive);
+    if (is_open) print_descriptors_as_owner(&process, query, unresponsive);
     if (is_open && has_private_thread(&process))
         print_result(CONTROL(descriptors_result, .has_has_private_thread = true, .has_private_thread = true));
     if (!is_open || !verify_process(&process))
@@ -465,5 +475,5 @@ void query_descriptors(const DescriptorsQuery *query) {
         left -= count_descriptors(query->processes[i]->outer_pid, left);
     if (left <= 0)
         return print_result(CONTROL(descriptors_result, .has_is_too_many = true, .is_too_many = true));
-    for (size_t i = 0; i < query->n_processes; i++) print_process(query->processes[i], &unresponsive);
+    for (size_t i = 0; i < query->n_processes; i++) print_process(query->processes[i], query, &unresponsive);
 }

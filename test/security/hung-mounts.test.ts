@@ -2,8 +2,9 @@
 // hang must not have an innocent mount skipped, nor any mount or query for other users. Needs no lab.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { channelsAfterRestore } from '../../agent/migration/target/restored-guest';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { ATTACKER } from '../helpers/attacker';
@@ -20,30 +21,44 @@ children = [server, hold(${ATTACKER}, far, null, far), hold(${ATTACKER}, null), 
 print(' '.join(str(child.pid) for child in children), flush=True); sys.stdin.read()
 for child in children: child.kill()`;
 
-test('skips only the mount that has hung, and only for the user whose process had it open', async () => {
+/** Runs PROGRAM, and passes the PIDs that it prints to `body`. */
+async function withHungMount(body: (files: UserFiles, pids: number[]) => Promise<void>): Promise<void> {
   const scratch = scratchDirectory();
   const files = new UserFiles(join(__dirname, '../../native/build'));
   const mountPoint = join(scratch.path, 'far');
   writeFileSync(mountPoint, '');
   const args = ['--mount', 'python3', '-c', PROGRAM, compileFixture('silent-fs', scratch.path), mountPoint];
   const parent = spawn('unshare', args, { stdio: ['pipe', 'pipe', 'inherit'] });
-  const outcomeOf = async (pid = 0): Promise<string | undefined> => {
-    const found = await files.descriptors(identifyProcesses([pid]).map((ref) => ({ ...ref, uid: 0 })));
-    return 'reason' in found ? found.reason.code : 'listed';
-  };
   try {
     const pids = String(await once(parent.stdout, 'data')).split(' ');
-    const [server, attacker, sameUser, otherUser] = pids.map(Number);
-    expect(await outcomeOf(attacker)).toBe('file-system-timeout');
-    process.kill(server ?? Number.NaN, 'SIGCONT');
-    expect([await outcomeOf(sameUser), await outcomeOf(otherUser)]).toEqual(['listed', 'listed']);
+    await body(files, pids.map(Number));
   } finally {
     parent.stdin.end();
     await once(parent, 'exit');
     files.close();
     scratch.remove();
   }
-});
+}
+
+test('skips only the mount that has hung, and only for the user whose process had it open', () =>
+  withHungMount(async (files, [server, attacker, sameUser, otherUser]) => {
+    const outcomeOf = async (pid = 0): Promise<string | undefined> => {
+      const found = await files.descriptors(identifyProcesses([pid]).map((ref) => ({ ...ref, uid: 0 })));
+      return 'reason' in found ? found.reason.code : 'listed';
+    };
+    expect(await outcomeOf(attacker)).toBe('file-system-timeout');
+    process.kill(server ?? Number.NaN, 'SIGCONT');
+    expect([await outcomeOf(sameUser), await outcomeOf(otherUser)]).toEqual(['listed', 'listed']);
+  }));
+
+test("identifies a restored process's channels without waiting for its other open files", () =>
+  withHungMount(async (files, [, pid = 0]) => {
+    const tree = { description: { channels: [{ kind: 'sock', pid, fd: 0 }] } };
+    const restored = new Map(identifyProcesses([pid]).map((ref) => [pid, { ...ref, uid: ATTACKER }]));
+    expect(await channelsAfterRestore({ files }, tree as never, restored)).toMatchObject([
+      { key: `unix[${statSync(`/proc/${pid}/fd/0`).ino}]` },
+    ]);
+  }));
 
 // Prints the PIDs of a process that has a file open whose server ignores FLUSH, and of another user's process.
 const FLUSH_PROGRAM = `import subprocess, sys

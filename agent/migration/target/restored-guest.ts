@@ -15,7 +15,7 @@ import { readStatus, type ProcFd } from '../../platform/linux/proc/proc';
 import type { ChannelRecord } from '../../platform/daemon/record-store';
 import type { UserFiles } from '../../platform/native/user-files';
 import type { AgentContext } from '../../context';
-import type { ProcessRef, StartedProcess } from '../../platform/linux/proc/process-ref';
+import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 
 interface RestoredTree {
   readonly pid: number;
@@ -89,7 +89,7 @@ export async function channelsAfterRestore(
 ): Promise<ChannelRecord[]> {
   const { channels } = tree.description;
   if (channels.length === 0) return [];
-  const descriptors = await readDescriptors(files, [...restored.values()]);
+  const descriptors = await readChannelDescriptors(files, channels, restored);
   return channels.map((channel) => {
     const { id, kind, direction, fd, pid, path, shared } = channel;
     const descriptor = descriptors
@@ -108,13 +108,19 @@ export async function channelsAfterRestore(
   });
 }
 
-// CRIU has just opened these files, so a failure to inspect them is unexpected and throws.
-async function readDescriptors(
+// Inspects only the channels, because a stat(2) of each of the tree's other files could wait for the home
+// node while the tree is frozen. CRIU has just opened the channels, so a failure is unexpected and throws.
+async function readChannelDescriptors(
   files: UserFiles,
-  processes: readonly StartedProcess[],
+  channels: TreeDescription__Output['channels'],
+  restored: RestoredProcesses,
 ): Promise<Map<number, readonly ProcFd[]>> {
+  const holders = [...new Set(channels.flatMap(({ pid }) => restored.get(pid) ?? []))];
   // Root reopens none of these files, so the credentials do not matter.
-  const found = await files.descriptors(processes.map((process) => ({ ...process, uid: 0 })));
+  const found = await files.descriptors(
+    holders.map((holder) => ({ ...holder, uid: 0 })),
+    [...new Set(channels.map(({ fd }) => fd))],
+  );
   if ('reason' in found) throw new Error(found.reason.message);
-  return new Map(processes.map(({ outerPid }, index) => [outerPid, found.open[index] ?? []]));
+  return new Map(holders.map(({ outerPid }, index) => [outerPid, found.open[index] ?? []]));
 }

@@ -127,11 +127,14 @@ export class UserFiles {
    * Lists the open descriptors of each process, in order. The helper verifies each process before and
    * after the listing. On a timeout, returns a refusal and skips the responsible mount for a while,
    * but only for the same user, who may have stopped the helper.
+   *
+   * @param onlyFds if not empty, the helper neither lists nor accesses descriptors with other numbers
    */
-  async descriptors(processes: readonly ProcessRef[]): Promise<OpenFiles> {
+  async descriptors(processes: readonly ProcessRef[], onlyFds: readonly number[] = []): Promise<OpenFiles> {
     const { uid } = readFileCredentials(processes[0]?.outerPid ?? 0);
     const request = encodeControl('DescriptorsQuery', {
       processes,
+      onlyFds,
       maxDescriptors: MAX_DESCRIPTORS,
       unresponsiveMounts: this.unresponsiveMounts(uid),
     });
