@@ -31,8 +31,6 @@ import { NumberMap } from '../../proto/number-set';
 const KRGPS_OPTION =
   /^(-[op].*|--(format|pid|sort)(=.*)?|--no-headers|--all|-w|--wide|-e|-A|--every|-h|--help|--version|--json)$/;
 const PS_OPTION = /^(-[aCdfFGgHjNsTtUux].*|--(user|User|group|Group|ppid|quick-pid|tty|sid|deselect)(=.*)?)$/;
-// Columns and sort keys multiply the time to format a listing, for which the agent charges only by its size.
-const MAX_COLUMNS_IN_AGENT = 32;
 
 interface Options {
   readonly format: readonly string[];
@@ -122,6 +120,10 @@ function splitArguments(argv: readonly string[]): { krgpsArgs: string[]; psArgs:
 const selectedColumns = (options: Options, parsed: ListOptions['columns']): ListOptions['columns'] =>
   options.json === true && options.format.length === 0 ? PROCESS_COLUMNS : parsed;
 
+// Repeating a column multiplies the time to format a listing, for which the agent charges only by its size.
+const hasRepeats = (columns: readonly ProcessColumn[]): boolean =>
+  new Set(columns.map(({ key }) => key)).size < columns.length;
+
 function parseListOptions(
   options: Options,
   psSelectors: readonly string[],
@@ -132,7 +134,7 @@ function parseListOptions(
   if (!columns.ok) return columns;
   const sort = options.sort === undefined ? ok([]) : parseSortKeys(options.sort);
   if (!sort.ok) return sort;
-  if (columns.value.length + sort.value.length > MAX_COLUMNS_IN_AGENT) terminal.standalone();
+  if ([columns.value, sort.value.map(({ column }) => column)].some(hasRepeats)) terminal.standalone();
   const pids = options.pid.length > 0 ? parsePidList(options.pid) : ok([]);
   if (!pids.ok) return pids;
   return ok({
