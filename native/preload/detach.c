@@ -4,6 +4,7 @@
  * process, before CRIU has detached from the rest. This file makes CRIU tolerate that. The file also
  * prepares each thread's blocked system call, so that a signal can still interrupt the call.
  */
+#include "preload/downtime.h"
 #include "preload/no-libc.h"
 
 #include <errno.h>
@@ -18,6 +19,8 @@ __attribute__((visibility("default"))) long ptrace(enum __ptrace_request request
 
 /* The upper bits of r11 in a marked thread; see withRestartMark in agent/platform/criu/syscall-restart.ts. */
 static const unsigned long long RESTART_MARK = 0x6b72677273740000ULL;
+/* A flag in the mark: rcx has the time at which the agent computed the remaining timeout. */
+static const unsigned long long HAS_TIMESTAMP = 0x8000;
 enum { ERESTARTSYS = 512, ERESTARTNOHAND = 514, SYSCALL_INSTRUCTION_BYTES = 2 };
 
 /*
@@ -28,12 +31,14 @@ enum { ERESTARTSYS = 512, ERESTARTNOHAND = 514, SYSCALL_INSTRUCTION_BYTES = 2 };
 static void reenter_marked_call(pid_t tid) {
     struct user_regs_struct registers;
     if (preload_syscall(SYS_ptrace, PTRACE_GETREGS, tid, 0, (long)&registers) != 0) return;
-    unsigned long long code = registers.r11 ^ RESTART_MARK;
+    unsigned long long code = (registers.r11 ^ RESTART_MARK) & ~HAS_TIMESTAMP;
     if (code != ERESTARTSYS && code != ERESTARTNOHAND) return;
+    if ((registers.r11 & HAS_TIMESTAMP) != 0) deduct_downtime(tid, &registers, registers.rcx);
     registers.r11 = registers.eflags;
     registers.orig_rax = registers.rax;
     registers.rax = -code;
     registers.rip += SYSCALL_INSTRUCTION_BYTES;
+    registers.rcx = registers.rip;
     preload_syscall(SYS_ptrace, PTRACE_SETREGS, tid, 0, (long)&registers);
 }
 

@@ -35,16 +35,22 @@ static inline long preload_set_errno(long result) {
 
 enum { PRELOAD_PATH_BYTES = 32 };
 
-/* Writes "/proc/self/fd/FD" into `path` and returns `path`. */
-static inline const char *preload_fd_path(char path[PRELOAD_PATH_BYTES], int fd) {
-    static const char FD_DIR[] = "/proc/self/fd/";
+/* Writes `prefix`, `number` in decimal and `suffix` into `path`, where they must fit. Returns `path`. */
+static inline const char *preload_numbered_path(char path[PRELOAD_PATH_BYTES], const char *prefix, int number,
+                                                const char *suffix) {
     size_t end = 0;
     int divisor = 1;
-    for (; FD_DIR[end] != '\0'; end++) path[end] = FD_DIR[end];
-    while (fd / divisor >= 10) divisor *= 10;
-    for (; divisor > 0; divisor /= 10) path[end++] = (char)('0' + fd / divisor % 10);
+    while (*prefix != '\0') path[end++] = *prefix++;
+    while (number / divisor >= 10) divisor *= 10;
+    for (; divisor > 0; divisor /= 10) path[end++] = (char)('0' + number / divisor % 10);
+    while (*suffix != '\0') path[end++] = *suffix++;
     path[end] = '\0';
     return path;
+}
+
+/* Writes "/proc/self/fd/FD" into `path` and returns `path`. */
+static inline const char *preload_fd_path(char path[PRELOAD_PATH_BYTES], int fd) {
+    return preload_numbered_path(path, "/proc/self/fd/", fd, "");
 }
 
 /*

@@ -13,6 +13,7 @@ import {
   type FrozenThread,
 } from '../../platform/criu/syscall-restart';
 import { TimeSlice } from '../../platform/daemon/time-slice';
+import { clocksOf } from '../../platform/linux/proc/clocks';
 import { listTasks, readProcLink } from '../../platform/linux/proc/proc';
 import {
   readThreadSyscall,
@@ -131,6 +132,7 @@ export async function readWaits(
   sleepStartsMs?: ReadonlyMap<number, number>,
 ): Promise<Map<number, ThreadWait>> {
   const nowMs = performance.now();
+  const { monotonicUs } = clocksOf(outerPids[0] ?? 0); // a tree has one time namespace
   const waits = new Map<number, ThreadWait>();
   for (const outerPid of outerPids) {
     for (const tid of listTasks(outerPid)) {
@@ -140,6 +142,7 @@ export async function readWaits(
       waits.set(signals.innerTid, {
         ...wait,
         asleepMs: Math.max(wait.asleepMs, nowMs - (sleepStartsMs?.get(tid) ?? nowMs)),
+        monotonicUs,
         outerPid,
         tid,
         ip: wait.call?.args.at(-1),

@@ -12,6 +12,7 @@ const FIELDS: Readonly<Record<keyof Registers, number>> = {
   r11: 7,
   r10: 8,
   ax: 11,
+  cx: 12,
   dx: 13,
   si: 14,
   di: 15,

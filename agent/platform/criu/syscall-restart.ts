@@ -13,13 +13,16 @@ export interface Registers {
   readonly si: bigint;
   readonly dx: bigint;
   readonly r10: bigint;
-  /** The syscall instruction overwrites this register, so the register can carry a restart mark. */
+  /** The syscall instruction overwrites these two registers, so they can carry a restart mark. */
   readonly r11?: bigint;
+  readonly cx?: bigint;
 }
 
 export interface FrozenThread {
   /** A lower bound of the time that the thread had already waited, or 0 if unknown. */
   readonly asleepMs: number;
+  /** The thread's CLOCK_MONOTONIC in microseconds, read just after `asleepMs` was computed. */
+  readonly monotonicUs: number;
   /**
    * The instruction pointer, just after the syscall instruction. Undefined if the thread is not in a system
    * call.
@@ -99,6 +102,8 @@ const FUTEX_WAIT_BITSET = 9n; // takes an absolute timeout
 const UNINTERRUPTIBLE_FUTEX_COMMANDS: ReadonlySet<bigint> = new Set([6n, 11n, 13n]);
 /** The upper bits of a restart mark. Must match RESTART_MARK in native/preload/detach.c. */
 const RESTART_MARK = 0x6b72_6772_7374_0000n;
+/** The mark's flag for a time in `cx`. Must match HAS_TIMESTAMP in native/preload/detach.c. */
+const HAS_TIMESTAMP = 0x8000n;
 const ERESTARTSYS = 512n;
 const ERESTARTNOHAND = 514n;
 
@@ -266,14 +271,16 @@ export function registersToResumeSyscall(
  * a call that signals interrupt. A signal can also arrive after the dump, for example from a restored timer.
  * The handler would run before the repeated call, and the call would then block. For a marked thread,
  * krg-ctty.so lets the kernel decide between EINTR and a restart at the moment when the thread resumes.
+ * The mark of a reissued wait includes the time, so that krg-ctty.so can deduct the downtime from the timeout.
  */
 export function withRestartMark(
   image: Registers,
   thread: FrozenThread,
   changes: Partial<Registers> | undefined,
 ): Partial<Registers> | undefined {
+  if (changes?.ax === EINTR) return changes;
   if (changes !== undefined)
-    return changes.ax === EINTR ? changes : { ...changes, r11: RESTART_MARK | ERESTARTNOHAND };
+    return { ...changes, r11: RESTART_MARK | HAS_TIMESTAMP | ERESTARTNOHAND, cx: BigInt(thread.monotonicUs) };
   const code = isRewound(image, thread) ? restartCodeOf(image) : undefined;
   return code === undefined ? undefined : { r11: RESTART_MARK | code };
 }

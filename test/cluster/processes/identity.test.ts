@@ -278,6 +278,42 @@ print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()
   expect(lines).toEqual(['True True', 'True']);
 }, 120_000);
 
+// A failpoint prolongs the downtime. The kernel shows the timeout with which each call was repeated.
+test('deducts the downtime from the timeouts of polls and sleeps, and never too much', async () => {
+  const failpoint = '/run/krg/failpoints/target-resuming';
+  await lab.output('n2', ['sh', '-c', `rm -f ${failpoint}.reached; echo pause > ${failpoint}`]);
+  const delay = `until [ -e ${failpoint}.reached ]; do sleep 0.02; done; sleep 3; rm ${failpoint}*`;
+  const delaying = lab.spawn('n2', ['sh', '-c', delay]);
+  const lines = await drive(`
+began = time.monotonic()
+child = start("""
+import ctypes, select, threading
+libc, epoll = ctypes.CDLL(None), select.epoll()
+def longs(*values): return (ctypes.c_long * len(values))(*values)
+def wait(argument, *call):
+    thread = threading.Thread(target=libc.syscall, args=call, daemon=True); thread.start()
+    return thread, argument
+def remaining_ms(thread, argument):
+    while (call := open(f"/proc/self/task/{thread.native_id}/syscall").read().split())[0] not in ("7", "35", "230", "232"):
+        time.sleep(0.01)
+    if call[0] == "7": return ctypes.c_int(int(call[3], 16)).value
+    if call[0] == "232": return int(call[4], 16)
+    seconds, nanoseconds = (ctypes.c_long * 2).from_address(int(call[argument], 16))
+    return seconds * 1000 + nanoseconds // 10**6
+request = longs(1000, 0)
+waits = [wait(0, 7, None, 0, -1), wait(0, 7, None, 0, 1000000), wait(0, 232, epoll.fileno(), longs(0, 0), 1, 1000000),
+         wait(1, 35, request, None), wait(1, 35, request, longs(0, 0)), wait(3, 230, 1, 0, request, longs(0, 0))]
+while input() == "": print(*(remaining_ms(*each) for each in waits), *request)""")
+ask(child); move(child, "n2")
+unlimited, *timeouts, seconds, nanoseconds = map(int, ask(child).split())
+print(unlimited, seconds, nanoseconds)
+print(*(3000 <= 1000000 - ms <= 1000 * (time.monotonic() - began) for ms in timeouts)); child.kill()`).finally(
+    () => lab.output('n2', ['rm', '-f', failpoint]),
+  );
+  await delaying.result();
+  expect(lines).toEqual(['-1 1000 0', 'True True True True True']);
+}, 120_000);
+
 test('shortens the timeouts that are in memory, leaves the originals alone, and lets a signal end the wait', async () => {
   const lines = await drive(`
 began = time.monotonic()

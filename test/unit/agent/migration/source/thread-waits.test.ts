@@ -14,6 +14,7 @@ const waitOf = (outerPid: number): ThreadWait => ({
     tid: outerPid,
     blocked: 0n,
     asleepMs: 0,
+    monotonicUs: 0,
     ip: 0n,
     sleepMs: undefined,
     restartedSyscall: undefined,
