@@ -1,8 +1,8 @@
 // Tests the lifecycle of a lab (virtual nodes on one machine, started by krglab): running two labs
 // concurrently, error messages, and complete cleanup however a lab ends.
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { destroyCgroup, makeCgroup } from '../../lab/cgroups';
@@ -13,6 +13,7 @@ import { canConnect, serve } from '../helpers/lab-network';
 import { hostLinks, leftoversOf } from '../helpers/lab-leftovers';
 import { TestProcess, type CommandResult } from '../helpers/running';
 import { refusalStderr, refusalText } from '../helpers/refusal-matchers';
+import { scratchDirectory } from '../helpers/scratch';
 
 const krglab = async (...args: string[]): Promise<CommandResult> => spawnKrglab(args, { stdin: '' }).result();
 
@@ -49,18 +50,25 @@ test('stop cleans up everything, including frozen processes and processes that i
   expect(hostLinks()).toEqual(links);
 });
 
+// The last column names a program that is replaced with one that hangs, so that a late signal still finds the
+// start unfinished. Every node runs `mount` while it boots.
 test.each([
-  ['before its folder exists', ''],
-  ['as soon as its folder exists', '.'],
-  ['when its network is up', 'hub/init.json'],
-  ['when its first node is up', 'n1/init.json'],
-])('leaves nothing behind when start is interrupted %s', async (_when, file) => {
+  ['before its folder exists', '', 'node'],
+  ['as soon as its folder exists', '.', 'mount'],
+  ['when its network is up', 'hub/init.json', 'mount'],
+  ['when its first node is up', 'n1/init.json', 'mount'],
+])('leaves nothing behind when start is interrupted %s', async (_when, file, hangingProgram) => {
   const name = freshLabName();
-  const start = spawnKrglab(['start', '--name', name, '--nodes', '4', '--no-agent'], { stdin: '' });
+  const programs = scratchDirectory();
+  writeFileSync(join(programs.path, hangingProgram), '#!/bin/bash\nexec sleep 60\n', { mode: 0o755 });
+  const start = spawnKrglab(['start', '--name', name, '--nodes', '4', '--no-agent'], {
+    stdin: '',
+    env: { ...process.env, PATH: `${programs.path}:${process.env['PATH'] ?? ''}` },
+  });
   while (!start.hasEnded && file !== '' && !existsSync(join('/run', `krglab-${name}`, file)))
     await new Promise(setImmediate);
   start.kill('SIGINT');
-  const result = await start.result();
+  const result = await start.result().finally(programs.remove);
   expect(result.code ?? result.signal).toBe(file === '' ? 'SIGINT' : 130);
   expect(leftoversOf(name)).toEqual([]);
 });
@@ -87,20 +95,19 @@ test('leaves nothing behind when krgview --demo is killed', async () => {
   );
 });
 
-// A process with 300 MiB of memory, which the kernel needs a while to tear down.
-const LARGE_PROCESS = 'import time; large = b"x" * (300 << 20); print("up", flush=True); time.sleep(60)';
-
 test("kills a process that joins a node's cgroup while the cgroup is being destroyed", async () => {
   const cgroup = join(cgroup2Mount(), freshLabName());
   makeCgroup(cgroup);
-  const [inside, late] = [spawn('python3', ['-c', LARGE_PROCESS]), spawn('sleep', ['60'])];
-  await once(inside.stdout, 'data');
-  const joinCgroup = ({ pid }: ChildProcess): void =>
-    writeFileSync(join(cgroup, 'cgroup.procs'), String(pid));
-  joinCgroup(inside);
-  const ended = destroyCgroup(cgroup);
-  joinCgroup(late);
-  expect(await ended).toBe(true);
+  const late = spawn('sleep', ['600']);
+  const exited = once(late, 'exit');
+  // The process joins immediately after the first write to cgroup.kill.
+  const write = jest.spyOn(fs, 'writeFileSync').mockImplementationOnce((path, data) => {
+    write.mockRestore();
+    writeFileSync(path, data);
+    writeFileSync(join(cgroup, 'cgroup.procs'), String(late.pid));
+  });
+  expect(await destroyCgroup(cgroup)).toBe(true);
+  expect(await exited).toEqual([null, 'SIGKILL']);
   expect(existsSync(cgroup)).toBe(false);
 });
 
