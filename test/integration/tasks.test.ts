@@ -157,6 +157,7 @@ describe('task behaviors', () => {
   test('reports progress, and prints the result as one line of JSON', async () => {
     const running = startTask(bundle, ['half']);
     expect(await nextEvent(running.runner, 'progress')).toEqual({ fraction: 0.5 });
+    running.runner.requestCheckpoint('periodic'); // lets the task end
     expect(await running.stdout).toBe('{"big":18446744073709551616,"seen":["a"]}\n');
   });
 
