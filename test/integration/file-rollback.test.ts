@@ -109,13 +109,12 @@ test('refuses to copy a file that another process has locked for writing', () =>
 });
 
 test('refuses to copy a file that another process writes to during the copy', () => {
-  const delayPrefix = 'strace -o /dev/null -e inject=sendfile:delay_exit=1s';
+  const stopPrefix = 'strace -D -o trace -e trace=sendfile -e inject=sendfile:signal=STOP:when=1';
   const copy = `${REPO_ROOT}/native/build/krg-user-files snapshot 0:0: new 4:$PWD/base`;
-  expect(
-    runScript(
-      `mkdir new; ${delayPrefix} ${copy} & while kill -0 $! 2> /dev/null; do echo new 1<> base; sleep 0.02; done`,
-    ),
-  ).toMatch(/^krg-user-files: another process is writing to \S+\n$/);
+  const script = `mkdir new; ${stopPrefix} ${copy} &
+    until grep -qs 'stopped by SIGSTOP' trace || ! kill -0 $!; do sleep 0.02; done
+    echo new 1<> base; kill -CONT $!; wait`;
+  expect(runScript(script)).toMatch(/^krg-user-files: another process is writing to \S+\n$/);
 });
 
 test.each([1, 2, 3, 4])(
