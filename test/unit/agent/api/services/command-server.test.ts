@@ -52,6 +52,7 @@ beforeAll(async () => {
 beforeEach(() => {
   calls = [];
 });
+afterEach(() => jest.restoreAllMocks());
 afterAll(() => {
   server.close();
   rmSync(directory, { recursive: true, force: true });
@@ -130,6 +131,7 @@ test('falls back to a standalone process for a list that would keep the agent bu
 });
 
 test('temporarily falls back for all commands of a user who keeps requesting lists', async () => {
+  jest.spyOn(performance, 'now').mockReturnValue(performance.now()); // the backoff must not expire
   uid = 1002;
   processes = Array.from({ length: 2000 }, (_, pid) => ({
     pid: pid + 1,
