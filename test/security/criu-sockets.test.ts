@@ -1,7 +1,11 @@
 // Security test for the socket on which a dumping CRIU talks to the parasite code in the dumped process.
 // The socket is abstract, so every user can connect. CRIU must not mistake such a peer for the process.
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
+import { scratchDirectory } from '../helpers/scratch';
 import { sharedLab } from '../helpers/shared-lab';
 
 // Prints the number of descriptors that CRIU sends to a peer that connects during a dump.
@@ -14,18 +18,34 @@ while True:
     if found and peer.connect_ex(chr(0) + found[1]) == 0: break
 print("received", len(socket.recv_fds(peer, 100, 10)[1]))`;
 
+const scratch = scratchDirectory();
 let lab: Lab;
 
 beforeAll(async () => {
   lab = await sharedLab();
 });
 
-afterAll(() => lab.stop());
+afterAll(async () => {
+  await lab.stop();
+  scratch.remove();
+});
+
+/** Makes the dumps on n1 wait for the intruder's connection. */
+async function holdDumps(): Promise<void> {
+  const [library, wrapper] = [join(scratch.path, 'await-intruder.so'), join(scratch.path, 'criu')];
+  execFileSync('gcc', ['-shared', '-fPIC', '-o', library, join(__dirname, '../fixtures/await-intruder.c')]);
+  const criu = /command = "(.*)"/.exec(await lab.output('n1', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
+  writeFileSync(wrapper, `#!/bin/sh\nLD_PRELOAD="${library} $LD_PRELOAD" exec ${criu} "$@"\n`, {
+    mode: 0o755,
+  });
+  // The agent creates this directory when it prestarts CRIU, which the failpoint prevents.
+  await lab.output('n1', ['mkdir', '-pm', '700', '/run/krg/images']);
+  await lab.output('n1', ['tee', '/run/krg/failpoints/criu-dump'], { stdin: `KRG_CRIU_COMMAND=${wrapper}` });
+}
 
 test("another user cannot answer CRIU in place of root's process", async () => {
-  // CRIU accepts one connection per process, so a large tree gives the intruder time.
-  const tree = 'for i in $(seq 40); do sleep 1000 & done; echo $$; wait';
-  const victim = lab.spawn('n1', ['krgrun', 'sh', '-c', tree]);
+  await holdDumps();
+  const victim = lab.spawn('n1', ['krgrun', 'sh', '-c', 'sleep 1000 & echo $$; wait']);
   const [, pid = ''] = await victim.waitForOutput(/^(\d+)$/m);
   const intruder = startAsUser(lab, 'n1', `exec python3 -c '${INTRUDER}'`);
   await intruder.waitForOutput(/ready/);
