@@ -4,7 +4,7 @@ import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
-import { eventually } from '../helpers/migration';
+import { eventually, untilExecuted } from '../helpers/migration';
 import type { TestProcess } from '../helpers/running';
 import { scratchDirectory } from '../helpers/scratch';
 import { sharedLab } from '../helpers/shared-lab';
@@ -78,6 +78,7 @@ test.each([
     }
     const [, child = ''] = await type(shell, 'end\n', /child (\d+)\.[^]*ready $/);
     await type(shell, 'echo "status $?."\n', /status 5\./);
+    await onNode(untilExecuted('sleep', child)); // the child redirects its input first
     expect(await onNode(`readlink /proc/${child}/fd/0; kill -9 ${child}`)).toMatch(/\(deleted\)$/);
     if (command === 'restart PID' && start === 'sh') {
       await type(shell, `${restart}\nthree\n`, /got three/);
