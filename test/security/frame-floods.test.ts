@@ -2,6 +2,7 @@
 // frames to a gated server, and answers a gated client with raw frames.
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
 import { credentials, Metadata, ServerCredentials } from '@grpc/grpc-js';
 import { createGatedClient, createGatedServer } from '../../agent/cluster/rpc/gate';
 import { packageDefinition } from '../../proto';
@@ -28,12 +29,12 @@ const FRAGMENTS = Buffer.concat([frame(DATA, 0, 1, [0, 0, 0, 16, 0]), repeat(fra
 const GOODBYES = repeat(frame(GOAWAY, 0, 0, [0, 0, 0, 1, 0, 0, 0, 0]));
 const CONTENT_TYPE = { 'content-type': 'application/grpc' };
 
-function isDisconnected(socket: Socket): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(() => resolve(false), 3000);
-    socket.on('error', () => undefined).resume();
-    socket.once('close', () => (clearTimeout(timer), resolve(true)));
-  });
+// Both ends run in this process, so the limit counts polls. A single timer could expire while the process waits
+// for a CPU, before either end has read anything.
+async function isDisconnected(socket: Socket): Promise<boolean> {
+  socket.on('error', () => undefined).resume();
+  for (let poll = 0; poll < 300 && !socket.closed; poll++) await delay(10);
+  return socket.closed;
 }
 
 async function listen(accept: (socket: Socket) => void): Promise<{ port: number; close: () => void }> {
