@@ -1,7 +1,7 @@
 // Tests the command-line tools (krgrun, krgcapset, krgadm, krgps, migrate and krgwait) from a shell, against
 // real agents on two virtual nodes.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, locateProcess } from '../../helpers/migration';
+import { eventually, locateProcess, untilExecuted } from '../../helpers/migration';
 import { refusalStderr } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
@@ -63,6 +63,8 @@ test('balances two loops automatically, leaves the locked loop in place, and log
     .split('\n')
     .map(Number);
   const [locked = 0, unlocked = 0] = pids;
+  // With balancing on, krgrun could launch a loop on n2, and that loop would never migrate.
+  await shell(pids.map((pid) => untilExecuted('awk', pid)).join('; '));
   expect((await shell('krgadm cluster start')).stdout).toBe('Starting cluster... done\n');
   await eventually(
     () => locateProcess(lab, unlocked),
