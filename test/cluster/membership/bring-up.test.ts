@@ -4,7 +4,13 @@
 import { cpSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
+import {
+  eventually,
+  migrateTo,
+  scratchDirectory,
+  locateProcess,
+  untilExecuted,
+} from '../../helpers/migration';
 import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 import { nodeStates } from '../../helpers/node-states';
 import { createJoinCommand, parseJoinCommand, type JoinCommand } from '../../helpers/join-command';
@@ -390,6 +396,8 @@ const waitUntilDown = async (...nodes: string[]): Promise<void> =>
 test('brings all programs home, reboots only the nodes, and forms the cluster again', async () => {
   const program = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
   const pid = Number((await program.waitForOutput(/^(\d+)\n/))[1]);
+  // The output below shows the name that the process has when it leaves its home node.
+  await lab.output('n1', ['sh', '-c', untilExecuted('sleep', pid)]);
   await eventually(
     () => lab.exec('n1', ['migrate', String(pid), 'n2']),
     ({ code }) => code === 0,
