@@ -92,9 +92,10 @@ test('passes the window size and Ctrl-C to a remote program', async () => {
   await terminal.waitForScreen(/row 1 end\n(row \d+ end\n){21,}/);
   expect(await locateProcess(lab, await pidOf(lab, 'less'))).toBe('n2');
   terminal.resize(60, 12);
-  await terminal.waitForScreen(/^(row \d+ end\n){11}/);
+  // Until less redraws, tmux shows the last rows of the page. A size that is restored unnoticed causes no redraw.
+  await terminal.waitForScreen(/^row 1 end\n(row \d+ end\n){10}[:/]/);
   terminal.resize(90, 24);
-  await terminal.waitForScreen(/^(row \d+ end\n){23}/);
+  await terminal.waitForScreen(/^(row \d+ end\n){23}[:/]/);
   terminal.type('q');
   await terminal.waitForPrompt();
   await terminal.run('rm /tmp/krg-exec-rows; krgrun --node n2 sh -c "stty size; tty; exec sleep 12347"');
@@ -154,7 +155,8 @@ test('delivers keyboard signals to a remote script and its children', async () =
     (state) => state.startsWith('T'),
   );
   terminal.type('fg', 'Enter');
-  await terminal.waitForScreen(/slept/);
+  // The shell's job messages also contain the word. A line typed before the shell has left raw mode has no end.
+  await terminal.waitForScreen(/^slept$/m);
   terminal.type('word', 'Enter');
   await terminal.waitForScreen(/got word/);
 });
