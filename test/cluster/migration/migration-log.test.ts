@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { eventually, migrateTo } from '../../helpers/migration';
+import { eventually, migrateTo, untilExecuted } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 let lab: Lab;
@@ -42,6 +42,7 @@ const entriesOf = async (
 test('logs a migration under one ID on the home node, the source and the target', async () => {
   const sleeper = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
   const pid = Number((await sleeper.waitForOutput(/^(\d+)\n/))[1]);
+  await lab.output('n1', ['sh', '-c', untilExecuted('sleep', pid)]);
   await migrateTo(lab, pid, 'n2');
   await migrateTo(lab, pid, 'n3'); // n1 is the home node, n2 the source, n3 the target
   // Older entries may concern an earlier process with this PID, because the lab is shared.
@@ -81,6 +82,7 @@ test('logs a migration under one ID on the home node, the source and the target'
 test('follows only the entries about one process with krgadm log -f PID', async () => {
   const sleeper = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
   const pid = Number((await sleeper.waitForOutput(/^(\d+)\n/))[1]);
+  await lab.output('n1', ['sh', '-c', untilExecuted('sleep', pid)]);
   const follower = lab.spawn('n2', ['krgadm', 'log', '-f', String(pid)]);
   await migrateTo(lab, pid, 'n3');
   await follower.waitForOutput(
