@@ -25,7 +25,7 @@
 #include <unistd.h>
 
 static const int PATH_FLAGS = O_PATH | O_NOFOLLOW | O_CLOEXEC;
-enum { CACHED_LOOKUP_ATTEMPTS = 8, MAX_COVERED_DIRECTORIES = 16 };
+enum { CACHED_LOOKUP_ATTEMPTS = 8, ENTER_ATTEMPTS = 3, MAX_COVERED_DIRECTORIES = 16 };
 
 /* ---- lookups ---- */
 
@@ -48,6 +48,29 @@ static bool needs_lookup(int fd, uint32_t directory, const struct statx *file) {
              (file->stx_dev_major == 0 && file->stx_size == 0 && has_type(fd, AUTOFS_SUPER_MAGIC))));
 }
 
+static uint64_t mount_id_of(int fd) {
+    struct statx file = {0};
+    statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &file);
+    return file.stx_mnt_id;
+}
+
+/*
+ * Shields the mount at `name`, and closes `root`, which is the result of a first lookup. Returns a descriptor
+ * or a negative errno. A lookup can find an obsolete shield, which the helper detaches before it replies. The
+ * next lookup then finds a mount without a shield, so the lookups continue until two of them agree.
+ */
+static int enter_mount(int directory, const char *name, int root) {
+    for (int attempt = 1;; attempt++) {
+        shield_mount(root);
+        int next = openat(directory, name, PATH_FLAGS);
+        if (next < 0) next = -errno;
+        bool is_final = next < 0 || attempt == ENTER_ATTEMPTS || mount_id_of(next) == mount_id_of(root);
+        close(root);
+        if (is_final) return next;
+        root = next;
+    }
+}
+
 int open_child(int fd, uint32_t directory, const char *name, bool is_for_listing) {
     struct statx file = {0};
     /* With O_PATH, only O_DIRECTORY triggers an automount. */
@@ -58,9 +81,7 @@ int open_child(int fd, uint32_t directory, const char *name, bool is_for_listing
     if (S_ISSOCK(file.stx_mode) && is_session_socket(fd, name)) return close(child), -ENOENT;
     if (is_for_listing && needs_lookup(child, directory, &file)) return close(child), -EXDEV;
     if ((file.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0) return child;
-    shield_mount(child);
-    close(child);
-    if ((child = openat(fd, name, PATH_FLAGS)) < 0) return -errno;
+    if ((child = enter_mount(fd, name, child)) < 0) return child;
     /* A procfs gives access to this process. Those that existed at the start are masked. */
     return has_type(child, PROC_SUPER_MAGIC) ? (close(child), -EACCES) : child;
 }

@@ -454,6 +454,29 @@ test.each([
   await runAsRoot(`umount -R ${disk}`);
 });
 
+test('does not keep a covering mount busy that a program enters while the shield helper is delayed', async () => {
+  const disk = await runAsRoot(`mktemp -d -p ${HOME}`);
+  await runAsRoot(mountDisks(disk));
+  const script = `ls ${disk}; echo entered; read line; test -e ${disk}/cover && echo cover; read line`;
+  const alice = ['setpriv', '--reuid', ALICE, '--regid', ALICE, '--clear-groups'];
+  const run = lab.spawn('n1', [...alice, 'krgrun', '--node', 'n2', 'sh', '-c', script], { cwd: '/' });
+  await run.waitForOutput(/entered/);
+  const signalHelpers = (signal: string): Promise<string> =>
+    runAsRoot(`pkill -${signal} -u 65533 -x krg-homefs`);
+  await signalHelpers('STOP');
+  try {
+    await runAsRoot(`${mountDisks(disk)}; touch ${disk}/cover`);
+    run.stdin.write('\n');
+    await runAsRoot('sleep 1'); // a longer delay of the lookup only makes the test less strict
+  } finally {
+    await signalHelpers('CONT');
+  }
+  await run.waitForOutput(/cover/);
+  await runAsRoot(`umount ${disk}; umount --lazy ${disk}`);
+  run.stdin.end('\n');
+  expect(await run.result()).toEqual(success('entered\ncover\n'));
+});
+
 test('shows a mount that appears while the file server first enters the enclosing file system', async () => {
   const disk = await runAsRoot(`mktemp -d -p ${HOME}`);
   await runAsRoot(`${mountDisks(disk)}; mkdir ${disk}/inner`);
