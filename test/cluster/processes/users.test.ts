@@ -18,6 +18,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { withLab, type Lab } from '../../helpers/lab';
 import { eventually, scratchDirectory, locateProcess } from '../../helpers/migration';
+import { waitUntilConnected } from '../../helpers/node-client';
 import type { CommandResult, TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
 import { RUN_HERE_HEX, runFrame } from '../../helpers/run-options';
@@ -347,6 +348,7 @@ test('restarts krg-listener and the agent when they are killed', async () => {
       (code) => code === 0,
     );
   }
+  await waitUntilConnected(lab, ['n1', 'n2', 'n3']); // for the next test
 });
 
 test('lets only the owner migrate a program, and preserves its credentials and limits', async () => {
