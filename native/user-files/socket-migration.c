@@ -130,7 +130,8 @@ static void await_reply(int proxy, const char *subject) {
     if (error == 0) return;
     if (error > 0) errno = error;
     if (errno == ENOTCONN)
-        die(EXIT_REFUSED, "cannot hand over %s: disconnected, or connected to another process on this node",
+        die(EXIT_REFUSED,
+            "cannot hand over %s: still connecting, disconnected, or connected to another process on this node",
             subject);
     if (error == EACCES)
         die(EXIT_REFUSED,
@@ -203,7 +204,6 @@ void disconnect_sockets(char *const *sockets, size_t count) {
 struct restored_connection {
     int fd, flags;
     bool is_write_closed; /* the process had shut the socket down for writing */
-    bool is_connecting;   /* the connection was not yet established at the dump */
 };
 
 /* Parses "10.0.0.1:80" or "[fd00::1]:80". Returns the size of the address, or 0 if the text is empty. */
@@ -274,9 +274,7 @@ static void restore_ping(int fd, char *const *args) {
 static struct restored_connection start_connection(int fd, char *const *args) {
     static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
     struct sockaddr_storage local, remote;
-    struct restored_connection connection = {.fd = fd,
-                                             .is_write_closed = strstr(args[0], ":w") != NULL,
-                                             .is_connecting = strstr(args[0], ":c") != NULL};
+    struct restored_connection connection = {.fd = fd, .is_write_closed = strstr(args[0], ":w") != NULL};
     connection.flags = fcntl(connection.fd, F_GETFL);
     fcntl(connection.fd, F_SETFL, connection.flags | O_NONBLOCK);
     connect(connection.fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS); /* undoes CRIU's shutdown */
@@ -291,23 +289,22 @@ static struct restored_connection start_connection(int fd, char *const *args) {
 }
 
 /*
- * Waits for the connection unless `is_connecting` is set, and restores the socket's flags. The process may
- * have been frozen inside connect(2), which restarts on resume. The result is therefore not checked with
- * connect(2): only the first caller gets success, and later callers get EISCONN.
+ * Waits for the connection, and restores the socket's flags. The commit would close a real socket that no
+ * connection has claimed yet. The process may have been frozen inside connect(2), which restarts on resume.
+ * The result is therefore not checked with connect(2): only the first caller gets success, and later callers
+ * get EISCONN.
  */
 static void finish_connection(const struct restored_connection *connection, long long deadline_ms) {
     struct pollfd state = {.fd = connection->fd, .events = POLLOUT};
     int error = 0;
     socklen_t size = sizeof error;
-    if (!connection->is_connecting) {
-        long long left_ms = deadline_ms - now_ms();
-        int ready = poll(&state, 1, left_ms > 0 ? (int)left_ms : 0);
-        if (ready == 0) error = ETIMEDOUT;
-        if (ready == 1) getsockopt(connection->fd, SOL_SOCKET, SO_ERROR, &error, &size);
-        errno = error;
-        if (error != 0) die(EXIT_REFUSED, "cannot restore a connection on the target: %m");
-        if (connection->is_write_closed) shutdown(connection->fd, SHUT_WR);
-    }
+    long long left_ms = deadline_ms - now_ms();
+    int ready = poll(&state, 1, left_ms > 0 ? (int)left_ms : 0);
+    if (ready == 0) error = ETIMEDOUT;
+    if (ready == 1) getsockopt(connection->fd, SOL_SOCKET, SO_ERROR, &error, &size);
+    errno = error;
+    if (error != 0) die(EXIT_REFUSED, "cannot restore a connection on the target: %m");
+    if (connection->is_write_closed) shutdown(connection->fd, SHUT_WR);
     fcntl(connection->fd, F_SETFL, connection->flags);
     close(connection->fd);
 }

@@ -111,7 +111,6 @@ int *copy_sockets(char *const *args, size_t count, size_t stride);
  * Reconnects sockets that CRIU has recreated. Each socket takes three arguments: PID:DESCRIPTOR, the local
  * address and the remote address. The first argument may have a suffix:
  * - ":w": the process had shut the socket down for writing
- * - ":c": the connection was not yet established
  * - ":r": the peer was left behind, so the connection is reset
  * - ":p": a ping socket, whose port is the ICMP identifier
  *

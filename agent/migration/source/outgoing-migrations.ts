@@ -384,6 +384,7 @@ export class OutgoingMigrations {
       { target, isServed: files !== null },
       homeLockQuery,
     );
+    await this.agent.failpoints.trigger('source-inspected');
     const socketHandover = handOverSockets(this.agent, root, facts, ref);
     socketHandover.catch(() => undefined); // awaited after the dump
     tree.socketHandover = socketHandover;

@@ -12,7 +12,6 @@ import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 // The suffix for each socket state in the arguments of krg-user-files.
 const STATE_SUFFIXES: Readonly<Record<string, string>> = {
   closed: ':w',
-  connecting: ':c',
   ping: ':p',
   lost: ':r',
 };

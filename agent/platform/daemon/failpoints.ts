@@ -28,6 +28,7 @@ export type Failpoint =
   | 'source-scanned'
   | 'source-round'
   | 'source-detaching'
+  | 'source-inspected'
   | 'source-frozen'
   | 'source-dumped'
   | 'source-sent'

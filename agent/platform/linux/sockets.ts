@@ -48,12 +48,9 @@ export function describeSocket({ local, remote, state }: Record<keyof NetworkSoc
 }
 
 const LISTENING = 10;
-// The keys are the kernel's TCP states: 2 is SYN_SENT; 4, 5, 9 and 11 are FIN_WAIT1, FIN_WAIT2, LAST_ACK and
-// CLOSING.
-const STATES = new Map<number, NetworkSocket['state']>([
-  [2, 'connecting'],
-  ...[4, 5, 9, 11].map((state) => [state, 'closed'] as const),
-]);
+// The kernel's TCP states FIN_WAIT1, FIN_WAIT2, LAST_ACK and CLOSING. SYN_SENT needs no state of its own,
+// because the socket handover fails unless the connection has been established by then.
+const WRITE_CLOSED_STATES: readonly number[] = [4, 5, 9, 11];
 
 /** Describes a TCP or UDP socket that the helper krg-user-files has reported. */
 export function parseInternetSocket({ tcpState: state, local, remote }: BoundSocket): InternetSocket {
@@ -62,7 +59,7 @@ export function parseInternetSocket({ tcpState: state, local, remote }: BoundSoc
   return {
     local,
     remote,
-    state: STATES.get(state) ?? '',
+    state: WRITE_CLOSED_STATES.includes(state) ? 'closed' : '',
     description: state !== 0 ? `a TCP ${connection}` : `a UDP socket on ${local}`,
   };
 }

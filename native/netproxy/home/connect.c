@@ -60,7 +60,7 @@ static int open_socket(const struct flow *flow, bool keeps_port) {
     return open_socket(flow, false);
 }
 
-void await_connection(struct flow *flow, int epoll_fd) {
+static void await_connection(struct flow *flow, int epoll_fd) {
     struct epoll_event event = {.events = EPOLLOUT | EPOLLONESHOT, .data.ptr = &flow->connect_handler};
     loop_epoll_fd = epoll_fd;
     flow->connect_handler.handle = handle_connect_event;

@@ -10,6 +10,3 @@
  * `epoll_fd` is the event loop's descriptor.
  */
 void connect_flow(struct flow *flow, int epoll_fd);
-
-/* Waits for a connect that is already in progress on `flow->socket`, and then answers the flow. */
-void await_connection(struct flow *flow, int epoll_fd);

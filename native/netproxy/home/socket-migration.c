@@ -13,7 +13,6 @@
 #include "lib/root-socket.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/home/address-filter.h"
-#include "netproxy/home/connect.h"
 #include "netproxy/home/flow-pairs.h"
 #include "netproxy/home/ports.h"
 #include "netproxy/sockets.h"
@@ -47,7 +46,7 @@ struct incoming_socket {
 
 static struct incoming_socket *incoming_sockets;
 static struct event_handler listener_handler;
-static int loop_epoll_fd, listener;
+static int listener;
 
 /* ---- arriving process trees ---- */
 
@@ -116,19 +115,12 @@ static int add_incoming_socket(const struct migrated_socket *header, int fd, uns
     return error;
 }
 
-static bool is_connecting(int fd) {
-    struct tcp_info info = {0};
-    socklen_t size = sizeof info;
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_state == TCP_SYN_SENT;
-}
-
 bool claim_socket(struct flow *flow) {
     struct incoming_socket *incoming = incoming_sockets;
     while (incoming != NULL && !matches_request(incoming, &flow->endpoints)) incoming = incoming->next;
     if (incoming == NULL) return false;
     incoming->flow = flow->id;
     flow->claim = incoming;
-    if (is_connecting(incoming->fd)) return true; /* answered later, with the result of the connect */
     ring_append(&flow->channel.sender.ring, incoming->bytes, incoming->header.unread);
     answer_flow(flow, -1, 0);
     return true;
@@ -181,10 +173,6 @@ static void commit_incoming(const struct incoming_socket *incoming) {
         offer_as_accepted(incoming);
     } else if (flow == NULL) {
         close(incoming->fd); /* the flow has already ended */
-    } else if (!flow->is_answered) {
-        flow->is_shared = true;
-        flow->socket = incoming->fd;
-        await_connection(flow, loop_epoll_fd);
     } else {
         if (incoming->header.unsent > 0)
             ring_prepend(&flow->channel.receiver.ring, incoming->bytes + incoming->header.unread,
@@ -349,7 +337,6 @@ bool open_migration_listener(const char *address) {
 
 void watch_migration_listener(int epoll_fd) {
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = &listener_handler};
-    loop_epoll_fd = epoll_fd;
     listener_handler.handle = handle_listener_event;
     epoll_ctl(epoll_fd, EPOLL_CTL_ADD, listener, &event);
 }

@@ -474,7 +474,7 @@ print('corrupt', flush=True)`;
   server.kill();
 });
 
-withTun('migrates unconnected, connecting and netlink sockets', async () => {
+withTun('migrates unconnected, newly connected and netlink sockets', async () => {
   const open = `
 import os, socket, time
 IP_RECVERR = 11
@@ -491,6 +491,39 @@ print('started', started.connect_ex(('10.77.0.3', 7000)), started.connect_ex(('1
   await migrateTo(lab, Number(run.stdout), 'n2');
   await run.waitForOutput(/\n10\.77\.0\.1 1 1\n/);
   await run.waitForOutput(/started 0 106\n$/); // connected; then EISCONN
+});
+
+// The server's full backlog keeps the connection from being established until the frozen client has been
+// inspected. The target's proxy is then stopped, so that it could see the restored client only after the commit.
+withTun('keeps a connection that is established during the freeze', async () => {
+  const serve = `
+import socket
+server = socket.create_server(('127.0.0.1', 7020), backlog=0); filler = socket.create_connection(('127.0.0.1', 7020))
+print('ready', flush=True); input(); server.accept()
+client = server.accept()[0]; print('accepted', flush=True); print(client.recv(9))`;
+  const connect = `
+import os, socket
+client = socket.socket(); client.setblocking(False); client.connect_ex(('127.0.0.1', 7020))
+print(os.getpid(), flush=True); input(); client.setblocking(True); client.sendall(b'hello')`;
+  const failpoint = '/run/krg/failpoints/source-inspected';
+  const server = lab.spawn('n1', python(serve));
+  await server.waitForOutput(/ready/);
+  const client = lab.spawn('n1', python(connect));
+  await client.waitForOutput(/^\d+\n/);
+  await lab.output('n1', ['sh', '-c', `echo pause > ${failpoint}`]);
+  const migration = tryMigrate(lab, Number(client.stdout), 'n2');
+  try {
+    await lab.output('n1', ['sh', '-c', `until [ -e ${failpoint}.reached ]; do sleep 0.02; done`]);
+    server.stdin.write('\n');
+    await server.waitForOutput(/accepted/);
+    await lab.output('n2', ['pkill', '-STOP', '-x', 'krg-netproxy']);
+  } finally {
+    await lab.output('n1', ['sh', '-c', `rm ${failpoint}*`]);
+    await lab.exec('n2', ['sh', '-c', 'sleep 2; pkill -CONT -x krg-netproxy']);
+  }
+  expect(await migration).toMatchObject({ ok: true });
+  client.stdin.write('\n');
+  expect((await server.result()).stdout).toBe("ready\naccepted\nb'hello'\n");
 });
 
 withTun('migrates a connection to a service in /run, wherever it was opened', async () => {
@@ -610,7 +643,9 @@ for number in range(2000): syslog.syslog('nobody hears it')
 print('ended', flush=True)`;
   const orphaned = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(last)]);
   await orphaned.waitForOutput(/started\n$/);
-  await lab.output('n1', ['pkill', '-KILL', '-f', '[k]rg-netproxy home'], { cwd: '/' });
+  const killProxies = `pids=$(pgrep -f '[k]rg-netproxy home') || exit; kill -9 $pids
+    for pid in $pids; do while kill -0 $pid 2>/dev/null; do sleep 0.02; done; done`;
+  await lab.output('n1', ['sh', '-c', killProxies], { cwd: '/' });
   const next = await lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]);
   expect(next.stdout).toContain("b'hello you'"); // served by a new krg-netproxy
   await orphaned.waitForOutput(/ended\n$/);

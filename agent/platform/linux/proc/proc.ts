@@ -73,11 +73,10 @@ export interface NetworkSocket {
   /**
    * The special states, if any:
    * - `closed`: the program has shut down its side of the connection.
-   * - `connecting`: the connection is not established yet.
    * - `ping`: a ping socket, which is recreated on the target node.
    * - `lost`: the peer no longer exists, as after a restart from a checkpoint.
    */
-  readonly state: '' | 'closed' | 'connecting' | 'ping' | 'lost';
+  readonly state: '' | 'closed' | 'ping' | 'lost';
 }
 
 /** A TCP or UDP socket that is bound to a port. */

@@ -18,7 +18,7 @@ test('describes a socket by protocol, state and addresses', () => {
   expect(parseInternetSocket(fields)).toEqual({
     local: '10.77.0.1:80',
     remote: '[::1]:5000',
-    state: 'connecting',
+    state: '',
     description: 'a TCP connection from 10.77.0.1:80 to [::1]:5000',
   });
   expect(parseInternetSocket({ tcpState: 11, local: 'a:1', remote: 'b:2' }).state).toBe('closed');
