@@ -144,12 +144,8 @@ static long syscall6(long number, const long *a) {
  * -errno.
  */
 static long open_proc(long pid, const char *name) {
-    char path[48] = "/proc/", digits[20];
-    size_t length = sizeof "/proc/" - 1, count = 0;
-    for (; pid > 0 && count < sizeof digits; pid /= 10) digits[count++] = (char)('0' + pid % 10);
-    while (count > 0) path[length++] = digits[--count];
-    for (const char *rest = name; *rest != '\0'; rest++) path[length++] = *rest;
-    path[length] = '\0';
+    char path[PRELOAD_PATH_BYTES];
+    preload_numbered_path(path, "/proc/", (int)pid, name);
     return preload_syscall(SYS_open, (long)path, O_RDONLY | O_CLOEXEC, 0, 0);
 }
 
