@@ -14,8 +14,8 @@
 enum { US_PER_MS = 1000, NS_PER_US = 1000, US_PER_S = 1000000, NS_PER_S = 1000000000, NAME_BYTES = 32 };
 
 /*
- * Whether this process and the thread are in the same time namespace. A user's CRIU is. Root's CRIU creates a
- * namespace, whose clocks exclude most of the downtime.
+ * Whether this process and the thread are in the same time namespace. A user's CRIU inherits the tree's
+ * namespace. Root's CRIU stays outside, so root's waits still end late by the downtime.
  */
 static bool has_same_clock(pid_t tid) {
     char path[PRELOAD_PATH_BYTES], own[NAME_BYTES], other[NAME_BYTES];
@@ -34,8 +34,7 @@ static void shorten_register(unsigned long long *timeout, long elapsed_us) {
     if (timeout_ms > 0) *timeout = timeout_ms > elapsed_ms ? (unsigned long)(timeout_ms - elapsed_ms) : 0;
 }
 
-/* The kernel wrote the remainder buffer when the freeze interrupted the sleep, so the buffer may change
- * again. */
+/* Writing the remainder buffer is safe, because the kernel also wrote that buffer at the freeze. */
 static void shorten_remainder(pid_t tid, unsigned long long address, long elapsed_us) {
     const long seconds_at = (long)address, ns_at = seconds_at + (long)sizeof(long);
     long seconds = 0, ns = 0;

@@ -45,12 +45,12 @@ async function holdDumps(): Promise<void> {
 
 test("another user cannot answer CRIU in place of root's process", async () => {
   await holdDumps();
-  const victim = lab.spawn('n1', ['krgrun', 'sh', '-c', 'sleep 1000 & echo $$; wait']);
-  const [, pid = ''] = await victim.waitForOutput(/^(\d+)$/m);
+  const rootProgram = lab.spawn('n1', ['krgrun', 'sh', '-c', 'sleep 1000 & echo $$; wait']);
+  const [, pid = ''] = await rootProgram.waitForOutput(/^(\d+)$/m);
   const intruder = startAsUser(lab, 'n1', `exec python3 -c '${INTRUDER}'`);
   await intruder.waitForOutput(/ready/);
   const checkpoint = lab.exec('n1', ['checkpoint', '--kill', pid]);
   expect((await intruder.result()).stdout).toContain('received 0');
   expect(await checkpoint).toMatchObject({ code: 0, stderr: '' });
-  await victim.result();
+  await rootProgram.result();
 });

@@ -21,8 +21,8 @@ children = [server, hold(${ATTACKER}, far, null, far), hold(${ATTACKER}, null), 
 print(' '.join(str(child.pid) for child in children), flush=True); sys.stdin.read()
 for child in children: child.kill()`;
 
-/** Runs PROGRAM, and passes the PIDs that it prints to `body`. */
-async function withHungMount(body: (files: UserFiles, pids: number[]) => Promise<void>): Promise<void> {
+/** Runs PROGRAM, and passes the PIDs that it prints to `check`. */
+async function withHungMount(check: (files: UserFiles, pids: number[]) => Promise<void>): Promise<void> {
   const scratch = scratchDirectory();
   const files = new UserFiles(join(__dirname, '../../native/build'));
   const mountPoint = join(scratch.path, 'far');
@@ -31,7 +31,7 @@ async function withHungMount(body: (files: UserFiles, pids: number[]) => Promise
   const parent = spawn('unshare', args, { stdio: ['pipe', 'pipe', 'inherit'] });
   try {
     const pids = String(await once(parent.stdout, 'data')).split(' ');
-    await body(files, pids.map(Number));
+    await check(files, pids.map(Number));
   } finally {
     parent.stdin.end();
     await once(parent, 'exit');

@@ -152,8 +152,8 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (migrati
   // kill has happened. If the restore has succeeded by then, the failpoint is released only after the home
   // node has reached the failpoint, so that the home node always confirms the target's vote.
   test.each([3, 8, 15])('rolls back when criu restore is killed after %d ms', async (afterMs) => {
-    // The killer is the only process that still runs the wrapper. It cannot report the kill itself, because
-    // the cleanup of the failed restore may end it first.
+    // The killer is the only process that still runs the wrapper. A marker file would be unreliable, because
+    // the cleanup of the failed restore can end the killer immediately after the kill.
     const findKiller = ['bash', '-c', `pgrep -f '${migration}-[c]riu-restore-${afterMs}' || true`];
     const isKillerGone = async (): Promise<boolean> =>
       (await crashLab.lab.output(nodeOf(migration, 'target'), findKiller)).trim() === '';

@@ -92,7 +92,7 @@ test('passes the window size and Ctrl-C to a remote program', async () => {
   await terminal.waitForScreen(/row 1 end\n(row \d+ end\n){21,}/);
   expect(await locateProcess(lab, await pidOf(lab, 'less'))).toBe('n2');
   terminal.resize(60, 12);
-  // Until less redraws, tmux shows the last rows of the page. A size that is restored unnoticed causes no redraw.
+  // Until less redraws, tmux shows the last rows of the page. less must redraw before the size is restored.
   await terminal.waitForScreen(/^row 1 end\n(row \d+ end\n){10}[:/]/);
   terminal.resize(90, 24);
   await terminal.waitForScreen(/^(row \d+ end\n){23}[:/]/);
@@ -155,7 +155,7 @@ test('delivers keyboard signals to a remote script and its children', async () =
     (state) => state.startsWith('T'),
   );
   terminal.type('fg', 'Enter');
-  // The shell's job messages also contain the word. A line typed before the shell has left raw mode has no end.
+  // The shell's job messages also contain "slept". Input typed in raw mode would lack its newline.
   await terminal.waitForScreen(/^slept$/m);
   terminal.type('word', 'Enter');
   await terminal.waitForScreen(/got word/);

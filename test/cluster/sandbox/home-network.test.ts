@@ -494,7 +494,7 @@ print('started', started.connect_ex(('10.77.0.3', 7000)), started.connect_ex(('1
 });
 
 // The server's full backlog keeps the connection from being established until the frozen client has been
-// inspected. The target's proxy is then stopped, so that it could see the restored client only after the commit.
+// inspected. The target's proxy is then stopped, to delay the restored client's SYN until after an early commit.
 withTun('keeps a connection that is established during the freeze', async () => {
   const serve = `
 import socket
