@@ -136,6 +136,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   isReplayBufferFull = false;
   /** The PIDs that were killed before the checkpoint in progress. */
   killedBeforeCheckpoint: readonly number[] = [];
+  /** The Terminate requests that await a reply, by `PID.GENERATION`. */
+  readonly exitReports = new Map<string, Promise<boolean>>();
   /** Set from the `gone` event until the relay is up again. */
   gone: { readonly generation: number; readonly reason: string } | undefined;
   /** True if the guest is gone and the deputies are being killed. */

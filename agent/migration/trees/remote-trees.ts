@@ -433,8 +433,18 @@ export class RemoteTrees {
     this.forget(tree);
   }
 
-  // Returns false if the remote node did not answer.
-  private async reportExit(tree: RemoteTree, processPid: number): Promise<boolean> {
+  // Returns false if the remote node did not answer. Concurrent callers share one request, because only the reply to
+  // the first request has the tree's totals, and a later reply could overtake that reply.
+  private reportExit(tree: RemoteTree, processPid: number): Promise<boolean> {
+    const { exitReports, record } = tree;
+    const key = `${processPid}.${record.generation}`;
+    const report =
+      exitReports.get(key) ?? this.sendExit(tree, processPid).finally(() => exitReports.delete(key));
+    exitReports.set(key, report);
+    return report;
+  }
+
+  private async sendExit(tree: RemoteTree, processPid: number): Promise<boolean> {
     const { node, pid, generation, killedGroups } = tree.record;
     const request = {
       tree: { pid, generation },

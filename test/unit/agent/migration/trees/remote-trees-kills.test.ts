@@ -1,4 +1,4 @@
-// Tests that the home node kills a tree's remote descendants after a kill of the deputies' whole cgroup.
+// Tests the Terminate requests that the home node sends after a tree's deputies have ended.
 import { RemoteTrees } from '../../../../../agent/migration/trees/remote-trees';
 import { eventually } from '../../../../helpers/eventually';
 import { scratchDirectory } from '../../../../helpers/scratch';
@@ -7,6 +7,14 @@ const [ROOT, CHILD] = [2 ** 22, 2 ** 22 + 1]; // above every PID
 
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
+
+function newTrees(call: (...args: never[]) => Promise<unknown>): RemoteTrees {
+  const peers = { name: String, call } as never;
+  const services = { add: () => undefined, isJobCgroupEmpty: () => true } as never;
+  const limits = { remote_timeout_s: 60 };
+  const never = (): boolean => false;
+  return new RemoteTrees(scratch.path, services, never, services, peers, limits, services, services, never);
+}
 
 // The remote node reports status 0 for a child, whose true status goes to its parent there.
 test.each([
@@ -18,21 +26,7 @@ test.each([
     if (job === true) jobKills.push(node);
     return Promise.resolve({ ok: true, value: { usage: null } });
   };
-  const peers = { name: String, call } as never;
-  const services = { add: () => undefined, isJobCgroupEmpty: () => true } as never;
-  const limits = { remote_timeout_s: 60 };
-  const never = (): boolean => false;
-  const trees = new RemoteTrees(
-    scratch.path,
-    services,
-    never,
-    services,
-    peers,
-    limits,
-    services,
-    services,
-    never,
-  );
+  const trees = newTrees(call);
   const record = { pid: ROOT, pids: [ROOT, CHILD], generation: 1, channels: [], node: 3, visited: [2, 3] };
   const tree = trees.commit(record as never);
   tree.deputyCgroups.set(knownDeputy, { cgroup: '/job', user: 1000 });
@@ -46,4 +40,22 @@ test.each([
     3000,
   );
   expect(jobKills).toEqual([2, 3]);
+});
+
+test('receives the totals if the periodic check runs while the exit report awaits its reply', async () => {
+  const usage = { userMs: 1000 };
+  const replies: ((reply: unknown) => void)[] = [];
+  const trees = newTrees(() => new Promise((resolve) => replies.push(resolve)));
+  const totals = new Promise((resolve) => (trees.onRootEnded = (_record, reported) => resolve(reported)));
+  const tree = trees.commit({ pid: ROOT, pids: [ROOT], generation: 1, channels: [], node: 3 } as never);
+  jest.spyOn(tree, 'isJoined', 'get').mockReturnValue(true);
+
+  tree.emit('ended', ROOT, 0, false);
+  const check = trees.check(0);
+  // The remote node forgets the guest at the first request, and answers any further request sooner.
+  for (const reply of replies.slice(1)) reply({ ok: true, value: { usage: null, fileRoundTrips: null } });
+  replies[0]?.({ ok: true, value: { usage, fileRoundTrips: null } });
+
+  expect(await totals).toEqual(usage);
+  await check;
 });
