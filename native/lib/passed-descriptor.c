@@ -51,8 +51,9 @@ int send_with_fd(int socket, const void *message, size_t size, int fd) {
 int receive_with_fd(int socket, void *message, size_t size, int *fd) {
     union control control;
     struct iovec part = {message, size};
+    /* The kernel would put a second descriptor into the padding that CMSG_SPACE adds. */
     struct msghdr msg = {
-        .msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control};
+        .msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = CMSG_LEN(sizeof *fd)};
     *fd = -1;
     ssize_t count;
     do count = recvmsg(socket, &msg, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);

@@ -8,7 +8,7 @@
  */
 int send_with_fd(int socket, const void *message, size_t size, int fd);
 /*
- * Receives a message of exactly `size` bytes, and sets `*fd` to the attached descriptor or -1. Waits at most
- * one second. Returns 0, or -1 with errno.
+ * Receives a message of exactly `size` bytes, and sets `*fd` to the attached descriptor or -1. Discards any
+ * further descriptors. Waits at most one second. Returns 0, or -1 with errno.
  */
 int receive_with_fd(int socket, void *message, size_t size, int *fd);

@@ -63,7 +63,7 @@ static bool receive_uffd(struct criu_socket *criu, struct spaces *spaces) {
     char byte, control[CMSG_SPACE(sizeof(int))];
     struct iovec vector = {&byte, sizeof byte};
     struct msghdr message = {
-        .msg_iov = &vector, .msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof control};
+        .msg_iov = &vector, .msg_iovlen = 1, .msg_control = control, .msg_controllen = CMSG_LEN(sizeof(int))};
     if (!check_received(criu, recvmsg(criu->connection, &message, MSG_CMSG_CLOEXEC))) return false;
     struct cmsghdr *header = CMSG_FIRSTHDR(&message);
     if (header == NULL || header->cmsg_type != SCM_RIGHTS) return true;
