@@ -155,7 +155,7 @@ export class ClusterView {
     const rows = answer.ok ? await this.acceptRows(node, receiver, answer.value) : undefined;
     if (!answer.ok || rows === undefined) return void this.unresponsiveNodes.add(node.id);
     this.unresponsiveNodes.delete(node.id);
-    this.clocks.recordSample(node.id, answer.value.uptimeMs, sentMs, receivedMs);
+    this.clocks.recordSample(node, answer.value.uptimeMs, sentMs, receivedMs);
     const machine = budgetOf(node).measure(
       () => new Map(answer.value.machine.map(({ name, text }) => [name, machineText(node, name, text)])),
     );

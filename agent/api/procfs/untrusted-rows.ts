@@ -11,6 +11,8 @@ type Owner = Pick<ViewRow, 'uid' | 'gid'>;
 
 const STAT_HEAD = /^\d+ \((?<name>[^]{0,64})\) (?<fields>[A-Za-z]( -?\d{1,20}){18})$/;
 const STAT_NUMBERS = /^[\d -]*$/;
+const STAT_FIELD = /^-?\d{1,20}$/;
+const [MIDDLE_FIELDS, TAIL_FIELDS] = [16, 13]; // fields 23 to 38 and 40 to 52 in proc(5)
 const STATUS_LINE = /^(?<key>\w+):\t/;
 const MAX_STATUS_LINES = 200;
 const MAX_TEXT_LENGTH = 65_536; // of a command line or a status file
@@ -51,9 +53,20 @@ function rebuildRow(row: ViewRow, confirmedOwner: Owner | undefined): Buffer | u
     uid,
     gid,
     head: `${row.pid} (${maskCharacters(name, /[^ -~\x80-\xff]/g)}) ${fields}`,
+    middle: rebuildFields(row.middle, MIDDLE_FIELDS),
+    tail: rebuildFields(row.tail, TAIL_FIELDS),
     status: rebuildStatus(row, confirmedOwner),
     cmdline: maskCharacters(row.cmdline.slice(0, MAX_TEXT_LENGTH), CONTROL_BYTES),
   });
+}
+
+// Returns exactly `count` numbers, because some versions of htop do not check for the end of a stat line.
+function rebuildFields(text: string, count: number): string {
+  const fields = text.split(' ', count);
+  return Array.from(
+    { length: count },
+    (_none, index) => STAT_FIELD.exec(fields[index] ?? '')?.[0] ?? '0',
+  ).join(' ');
 }
 
 // Keeps only lines of the form KEY:<tab>VALUE, and replaces the values that identify the process. Every such

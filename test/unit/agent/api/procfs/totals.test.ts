@@ -59,20 +59,28 @@ describe('node clocks', () => {
   test('shifts start times to the clock of the node with the longest uptime', () => {
     const clocks = new ViewClocks();
     expect([clocks.aheadMs, clocks.shiftMs(2)]).toEqual([0, 0]);
-    clocks.recordSample(2, 9_005, 1_000, 1_010); // uptime 8 s longer than this node's
-    clocks.recordSample(3, 505, 1_000, 1_010); // uptime 0.5 s shorter than this node's
+    clocks.recordSample({ id: 2 }, 9_005, 1_000, 1_010); // uptime 8 s longer than this node's
+    clocks.recordSample({ id: 3 }, 505, 1_000, 1_010); // uptime 0.5 s shorter than this node's
     expect(clocks.aheadMs).toBe(8_000);
     expect([1, 2, 3].map((id) => clocks.shiftMs(id))).toEqual([8_000, 0, 8_500]);
   });
 
+  test('does not let an untrusted node set the uptime', () => {
+    const clocks = new ViewClocks();
+    clocks.recordSample({ id: 2 }, 9_005, 1_000, 1_010);
+    clocks.recordSample({ id: 3, isUntrusted: true }, 1_001_005, 1_000, 1_010);
+    expect(clocks.aheadMs).toBe(8_000);
+    expect([1, 2, 3].map((id) => clocks.shiftMs(id))).toEqual([8_000, 0, -992_000]);
+  });
+
   test('uses the sample with the fastest round trip until the node reboots', () => {
     const clocks = new ViewClocks();
-    clocks.recordSample(2, 5_005, 1_000, 1_010);
+    clocks.recordSample({ id: 2 }, 5_005, 1_000, 1_010);
     // The offset differs from the first sample, but within the error of a 400 ms round trip.
-    clocks.recordSample(2, 6_300, 2_000, 2_400);
+    clocks.recordSample({ id: 2 }, 6_300, 2_000, 2_400);
     expect(clocks.shiftMs(2)).toBe(0);
     expect(clocks.aheadMs).toBe(4_000);
-    clocks.recordSample(2, 30, 9_000, 9_400);
+    clocks.recordSample({ id: 2 }, 30, 9_000, 9_400);
     expect(clocks.aheadMs).toBe(0);
     expect(clocks.shiftMs(2)).toBe(9_170);
   });
