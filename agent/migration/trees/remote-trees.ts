@@ -425,10 +425,13 @@ export class RemoteTrees {
   // file changes that the tree requests in the meantime are rejected.
   private async reportExits(tree: RemoteTree): Promise<void> {
     const unreported: number[] = [];
-    for (const processPid of killsToReport(tree.record))
+    const ended = killsToReport(tree.record);
+    for (const processPid of ended)
       if (!(await this.reportExit(tree, processPid))) unreported.push(processPid);
     const { pid, pids, killed = [] } = tree.record;
     if (pids.length > 0) return;
+    // The root has ended during this call. The call for the root removes the record, once it has the tree's totals.
+    if (!ended.includes(pid) && killsToReport(tree.record).includes(pid)) return;
     if (unreported.includes(pid) && killed.includes(pid)) await this.fenceFiles(tree.record);
     this.forget(tree);
   }

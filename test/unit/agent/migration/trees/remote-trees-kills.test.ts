@@ -1,4 +1,5 @@
 // Tests the Terminate requests that the home node sends after a tree's deputies have ended.
+import { setImmediate as immediate } from 'node:timers/promises';
 import { RemoteTrees } from '../../../../../agent/migration/trees/remote-trees';
 import { eventually } from '../../../../helpers/eventually';
 import { scratchDirectory } from '../../../../helpers/scratch';
@@ -58,4 +59,19 @@ test('receives the totals if the periodic check runs while the exit report await
 
   expect(await totals).toEqual(usage);
   await check;
+});
+
+test("receives the totals if the root ends while a child's exit report awaits its reply", async () => {
+  const usage = { userMs: 1000 };
+  const trees = newTrees((_node, _method, { pid }: { pid: number }) =>
+    immediate({ ok: true, value: { usage: pid === ROOT ? usage : null, fileRoundTrips: null } }),
+  );
+  const totals = new Promise((resolve) => (trees.onRootEnded = (_record, reported) => resolve(reported)));
+  const record = { pid: ROOT, pids: [ROOT, CHILD], generation: 1, channels: [], node: 3 };
+  const tree = trees.commit(record as never);
+
+  tree.emit('ended', CHILD, 0, false);
+  tree.emit('ended', ROOT, 0, false);
+
+  expect(await totals).toEqual(usage);
 });
