@@ -522,7 +522,7 @@ async function serve(
     guests.allWithLeftBehind().length + remoteTrees.all().length + tasks.count + taskHost.count === 0;
   const membership = await startMembership(agent, isIdle, onRemoved);
   const priorities = new PrioritySync(agent);
-  const homeLimits = new LimitSync(agent);
+  const homeLimits = new LimitSync(agent, components.frozenTrees);
   const checkpoints = new Checkpoints(agent, components);
   revokeStaleStreamAccess(agent.config.paths.run);
   const jobs = new Jobs(agent, { ...components, checkpoints, requests });

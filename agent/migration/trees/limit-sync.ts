@@ -6,12 +6,16 @@ import { refusal } from '../../../proto/errors';
 import { limitLevels, limitTexts, type CgroupLimits } from '../../platform/linux/cgroup-limits';
 import type { RemoteTree } from './remote-tree';
 import type { AgentContext } from '../../context';
+import type { FrozenTrees } from '../source/frozen-trees';
 
 const RPC_TIMEOUT_MS = 2_000;
 
 /** Sends changed limits from the home node, and applies received limits on the remote node. */
 export class LimitSync {
-  constructor(private readonly agent: Pick<AgentContext, 'remoteTrees' | 'guests' | 'cgroups' | 'peers'>) {}
+  constructor(
+    private readonly agent: Pick<AgentContext, 'remoteTrees' | 'guests' | 'cgroups' | 'peers'>,
+    private readonly frozen: Pick<FrozenTrees, 'containsProcess'>,
+  ) {}
 
   /**
    * Sends the new limits for each deputy whose cgroup limits have changed. A failed call is retried by the
@@ -23,7 +27,10 @@ export class LimitSync {
     const limitsByCgroup = new Map<string, CgroupLimits | undefined>();
     const updates = remoteTrees.all().map(async (tree) => {
       const { pid, pids: processes, limits } = tree.record;
-      const cgroup = processes.includes(pid) ? cgroups.pathOf(tree.outerPid(pid)) : undefined;
+      const outerPid = tree.outerPid(pid);
+      // An original that is not a deputy yet is in a freezer cgroup, which lacks the limits of a user's own cgroups.
+      if (!processes.includes(pid) || this.frozen.containsProcess({ pid, outerPid })) return;
+      const cgroup = cgroups.pathOf(outerPid);
       if (cgroup === undefined) return;
       if (!limitsByCgroup.has(cgroup)) limitsByCgroup.set(cgroup, cgroups.limitsAt(cgroup));
       const current = limitsByCgroup.get(cgroup);

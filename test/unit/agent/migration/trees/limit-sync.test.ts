@@ -14,6 +14,7 @@ const [PID, REMOTE_NODE] = [65_602, 2];
 async function sentLimits(
   limitsPerPoll: readonly (CgroupLimits | undefined)[],
   isReached = true,
+  isFrozen = false,
 ): Promise<unknown[]> {
   const sent: unknown[] = [];
   let current: CgroupLimits | undefined;
@@ -31,11 +32,14 @@ async function sentLimits(
     {} as never,
   );
   const commit = (next: HomeRecord): void => void (tree.record = next);
-  const homeLimits = new LimitSync({
-    remoteTrees: { all: () => [tree], get: () => tree, commit },
-    cgroups: { pathOf: () => '/user.slice', limitsAt: () => current },
-    peers: { call },
-  } as never);
+  const homeLimits = new LimitSync(
+    {
+      remoteTrees: { all: () => [tree], get: () => tree, commit },
+      cgroups: { pathOf: () => '/user.slice', limitsAt: () => current },
+      peers: { call },
+    } as never,
+    { containsProcess: () => isFrozen },
+  );
   for (current of limitsPerPoll) await homeLimits.poll();
   return sent;
 }
@@ -50,4 +54,8 @@ test('sends each change once, including the removal of all limits', async () => 
 
 test('retries a failed update at the next poll', async () => {
   expect(await sentLimits([{ cpus: 1 }, { cpus: 1 }], false)).toHaveLength(2);
+});
+
+test('does not send the limits of the freezer cgroup, in which the original awaits its replacement', async () => {
+  expect(await sentLimits([undefined], true, true)).toEqual([]);
 });
