@@ -1,0 +1,41 @@
+// Tests when a job's next checkpoint is due. Stand-ins replace the checkpoint itself and the remote tree.
+import { checkpointJob } from '../../../../../agent/checkpoint/jobs/checkpoint-job';
+import { Jobs } from '../../../../../agent/checkpoint/jobs/jobs';
+import { pickNextJob } from '../../../../../agent/checkpoint/policy/checkpoint-schedule';
+import { ok } from '../../../../../proto';
+import { scratchDirectory } from '../../../../helpers/scratch';
+
+jest.mock('../../../../../agent/checkpoint/jobs/checkpoint-job');
+
+const PID = 2 ** 22; // above every PID
+const RECORD = { id: 'job', pid: PID, comm: 'cat', uid: 0, bootId: '', startTicks: 1, costMs: 1 };
+
+const scratch = scratchDirectory();
+afterAll(() => scratch.remove());
+
+test.each([true, false])(
+  'another checkpoint is due if the replay buffer has filled while the last one was being recorded: %p',
+  async (isFull) => {
+    const tree = { record: { pid: PID, pids: [PID], node: 2 }, isReplayBufferFull: false };
+    const agent = {
+      config: { paths: { lib: scratch.path, run: scratch.path }, survive: { interval: '1h' } },
+      departureImages: {},
+      fileServers: {},
+      journal: { add: () => undefined },
+      log: { error: () => undefined },
+      remoteTrees: { get: () => tree, findByProcess: () => tree },
+      peers: { name: String, self: { id: 1 } },
+    };
+    const jobs = new Jobs(agent as never, { restarts: {} } as never);
+    jobs['add'](RECORD);
+    jest.mocked(checkpointJob).mockImplementation(() => {
+      tree.isReplayBufferFull = isFull;
+      if (isFull) jobs['checkpointSoon'](PID);
+      return Promise.resolve(ok({ record: RECORD, downtimeMs: 1, note: '' }));
+    });
+
+    for (const job of jobs['jobs'].values()) await jobs['takeCheckpoint'](job);
+
+    expect(pickNextJob(jobs['jobs'].values(), performance.now(), new Map()) !== undefined).toBe(isFull);
+  },
+);
