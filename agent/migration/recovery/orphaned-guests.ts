@@ -11,6 +11,12 @@ import type { FrozenTrees } from '../source/frozen-trees';
 const QUERY_HOME_AFTER_MS = 2000; // A home node whose agent restarts normally reconnects within this time.
 const RPC_TIMEOUT_MS = 1000;
 
+// Children that outlive the root keep running without a relay and without a home record. A suspended guest always
+// needs a verdict, because nothing else resumes or kills such a guest.
+function needsVerdict({ isSuspended, detachedSinceMs, record }: Guest): boolean {
+  return isSuspended || (detachedSinceMs !== undefined && record.rootEnded !== true);
+}
+
 /** Polls the home nodes of disconnected guests and applies the verdict of `decideGuest`. */
 export class OrphanedGuests {
   constructor(
@@ -38,13 +44,13 @@ export class OrphanedGuests {
 
   private async checkGuest(guest: Guest, nowMs: number): Promise<void> {
     const detachedMs = guest.detachedSinceMs === undefined ? 0 : nowMs - guest.detachedSinceMs;
-    if (guest.record.rootEnded === true || (detachedMs < QUERY_HOME_AFTER_MS && !guest.isSuspended)) return;
+    if (!needsVerdict(guest) || (detachedMs < QUERY_HOME_AFTER_MS && !guest.isSuspended)) return;
     const { pid, home } = guest.record;
     const { peers, guests, config } = this.agent;
     const timeoutS = config.limits.home_timeout_s;
     const answer = await queryLocation(this.agent, guest.record, RPC_TIMEOUT_MS);
-    // The guest has reconnected or exited during the query.
-    if (guests.get(pid) !== guest || (guest.detachedSinceMs === undefined && !guest.isSuspended)) return;
+    // The guest has reconnected, or the guest or its root has exited during the query.
+    if (guests.get(pid) !== guest || !needsVerdict(guest)) return;
     const verdict = decideGuest(this.describeCopy(guest), answer, detachedMs, 1000 * timeoutS);
     if (verdict === 'run') await this.resume(guest);
     else if (verdict === 'suspend')

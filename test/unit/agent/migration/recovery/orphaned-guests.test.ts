@@ -1,0 +1,38 @@
+// Tests what happens to the surviving children of a disconnected guest when the home node reports the root's end.
+import { OrphanedGuests } from '../../../../../agent/migration/recovery/orphaned-guests';
+import { localRange } from '../../../../../proto';
+
+const [HOME, SELF] = [1, 2];
+const NOW_MS = 10_000;
+
+function setUp(isSuspended: boolean, locate: () => object) {
+  const record = { pid: localRange(HOME).low, home: HOME, generation: 1, rootEnded: false };
+  const guest = { record, isSuspended, detachedSinceMs: 0 };
+  const guests = { all: () => [guest], get: () => guest, kill: jest.fn(), resume: jest.fn() };
+  const agent = {
+    guests,
+    config: { limits: { home_timeout_s: 60 } },
+    peers: { self: { id: SELF }, name: String, call: () => Promise.resolve({ ok: true, value: locate() }) },
+    table: { refreshAfterFreeze: () => undefined, byPid: () => undefined },
+  };
+  return { record, guests, orphans: new OrphanedGuests(agent as never, { get: () => undefined }) };
+}
+
+test('spares the children if the home node reports the end and removes its record during the query', async () => {
+  const { record, guests, orphans } = setUp(false, () => ({ node: 0, generation: 0, migrating: false }));
+
+  const check = orphans.check(NOW_MS);
+  record.rootEnded = true;
+  await check;
+
+  expect(guests.kill).not.toHaveBeenCalled();
+});
+
+test('resumes suspended children if the report of the end precedes the query', async () => {
+  const { record, guests, orphans } = setUp(true, () => ({ node: SELF, generation: 1, migrating: false }));
+
+  record.rootEnded = true;
+  await orphans.check(NOW_MS);
+
+  expect(guests.resume).toHaveBeenCalledTimes(1);
+});
