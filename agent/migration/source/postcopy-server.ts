@@ -270,8 +270,9 @@ export class PostcopyServer {
     for (const memory of [...this.retained.values()]) {
       // A krg-pages of the previous agent may have exited before this agent started.
       await this.checkSender(memory);
-      if (!this.isStillFrozenTree(memory) && (await this.isObsolete(memory)))
-        await this.release(memory.record.pid);
+      if (this.isStillFrozenTree(memory) || !(await this.isObsolete(memory))) continue;
+      // In the meantime, the tree may have returned and left again, and needs the memory of that migration.
+      if (this.retained.get(memory.record.pid) === memory) await this.release(memory.record.pid);
     }
   }
 

@@ -20,11 +20,13 @@ const PID = localRange(1).low;
 const DATA = { id: `none-${process.pid}`, target: TARGET, token: '' };
 const scratch = mkdtempSync(join(tmpdir(), 'krg-test-'));
 let cleared: string[];
+const locate = jest.fn<unknown, []>();
 let frozen: FrozenTrees;
 let postcopyServer: PostcopyServer;
 
 beforeEach(() => {
   cleared = [];
+  locate.mockReturnValue({ node: TARGET, generation: 1, migrating: false });
   const cgroups = {
     path: (name: string) => join(scratch, name),
     pidsBelow: () => [],
@@ -41,7 +43,7 @@ beforeEach(() => {
         nodes: [{ id: TARGET, address: '127.0.0.1', port: 7700 }],
         name: String,
       },
-      remoteTrees: { locate: () => ({ node: TARGET, generation: 1, migrating: false }) },
+      remoteTrees: { locate },
       guests: { get: () => undefined, forget: () => undefined, dismissShim: () => undefined },
       bandwidth: { record: () => undefined },
       dialingHelpers: { add: () => undefined },
@@ -98,11 +100,11 @@ test('releases the memory after three failed attempts to start krg-pages', async
   ]);
 });
 
-function freezeGuest(): FrozenTree {
+function freezeGuest(generation = 3): FrozenTree {
   return frozen.register({
     pid: PID,
     comm: 'lazy',
-    generation: 3,
+    generation,
     migrationId: 1,
     target: TARGET,
     isOriginal: false,
@@ -135,4 +137,18 @@ test('closes the data connection only when the post-copy transfer is complete', 
   pages.emit('changed');
   await postcopyServer.waitUntilReleased(PID, 1000);
   expect([postcopyServer.isServing, end.mock.calls.length, cleared]).toEqual([false, 1, [`guests/${PID}.3`]]);
+});
+
+test('keeps the memory of a later migration when a delayed reply declares the earlier memory obsolete', async () => {
+  const retain = (generation: number): Promise<void> => {
+    const tree = freezeGuest(generation);
+    tree.pages = Object.assign(new EventEmitter(), { end: () => undefined }) as unknown as PagesLink;
+    return postcopyServer.takeOver(tree, []);
+  };
+  await retain(3);
+  locate.mockImplementation(() => retain(5).then(() => ({ node: TARGET, generation: 6, migrating: false })));
+
+  await postcopyServer.check();
+
+  expect([postcopyServer.isNeeded(PID, 5), cleared]).toEqual([true, [`guests/${PID}.3`]]);
 });
