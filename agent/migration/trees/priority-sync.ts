@@ -12,6 +12,7 @@ import { attempt } from '../../platform/linux/proc/proc';
 type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'peers' | 'remoteTrees' | 'table'>;
 
 const RPC_TIMEOUT_MS = 2_000;
+const UNKNOWN_PRIORITY = NaN; // differs from every priority, so that the next poll sends the current one
 
 /** Sends changed priorities from the home node, and applies received priorities on the remote node. */
 export class PrioritySync {
@@ -41,7 +42,7 @@ export class PrioritySync {
         else if (before !== current && tree.outerPid(processPid) === outerPid)
           changed.push(
             this.sendPriority(tree, processPid, current).then(
-              (isApplied) => void (isApplied && tree.priorities.set(processPid, current)),
+              (isApplied) => void tree.priorities.set(processPid, isApplied ? current : UNKNOWN_PRIORITY),
             ),
           );
       }
@@ -49,9 +50,16 @@ export class PrioritySync {
     await Promise.all(changed);
   }
 
+  // Returns false if the next poll must send the priority again. During a migration, the source may apply the
+  // priority to a copy that has already been dumped.
   private async sendPriority(tree: RemoteTree, processPid: number, priority: number): Promise<boolean> {
     const { pid, generation, node } = tree.record;
     const request = { tree: { pid, generation, migrationId: 0 }, pid: processPid, priority };
+    if (!(await this.callRenice(node, request))) return false;
+    return tree.record.generation === generation && !this.agent.remoteTrees.locate(pid).migrating;
+  }
+
+  private async callRenice(node: number, request: ReniceRequest__Output): Promise<boolean> {
     if (node === this.agent.peers.self.id) return this.applyPriority(request).refusal === undefined;
     const answer = await this.agent.peers.call(node, 'Renice', request, RPC_TIMEOUT_MS);
     return answer.ok && answer.value.refusal === null;
