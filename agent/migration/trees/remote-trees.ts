@@ -458,7 +458,8 @@ export class RemoteTrees {
     if (!reply.ok) return false;
     const { record } = tree;
     if (processPid === pid) this.publishTotals(record, reply.value);
-    if (record.generation === generation && this.trees.get(pid) === tree)
+    // During a migration, the source may have killed the process after the dump, so `check` repeats the report.
+    if (record.generation === generation && !this.lockedPids.has(pid) && this.trees.get(pid) === tree)
       this.commit({
         ...record,
         unreportedKills: record.unreportedKills?.filter((other) => other !== processPid) ?? [],

@@ -75,3 +75,25 @@ test("receives the totals if the root ends while a child's exit report awaits it
 
   expect(await totals).toEqual(usage);
 });
+
+test("reports a child's kill to the target too if the source has acknowledged the kill during a migration", async () => {
+  const nodes: number[] = [];
+  const trees = newTrees((node: number) => {
+    nodes.push(node);
+    return Promise.resolve({ ok: true, value: { usage: null, fileRoundTrips: null } });
+  });
+  const record = { pid: ROOT, pids: [ROOT, CHILD], generation: 1, channels: [], node: 3 };
+  const tree = trees.commit(record as never);
+  jest.spyOn(tree, 'isJoined', 'get').mockReturnValue(true);
+  jest.spyOn(tree, 'connectDeputies').mockResolvedValue();
+
+  trees.lock(ROOT);
+  tree.emit('ended', CHILD, undefined, false);
+  await immediate();
+  trees.commit({ ...tree.record, generation: 2, node: 4 });
+  trees.unlock(ROOT);
+  await trees.check(0);
+  await trees.check(0);
+
+  expect(nodes).toEqual([3, 4]);
+});
