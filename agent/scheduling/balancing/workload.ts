@@ -131,7 +131,11 @@ export class RootWorkload implements Workload {
   }
 
   has(pid: number): boolean {
-    return this.agent.table.byPid(pid) !== undefined || this.agent.taskHost.isRunning(pid);
+    const { guests, table, taskHost } = this.agent;
+    const guest = guests.get(pid);
+    // The table may lack a guest that has arrived since the last sample.
+    const isGuest = guest !== undefined && guest.record.rootEnded !== true;
+    return isGuest || table.byPid(pid) !== undefined || taskHost.isRunning(pid);
   }
 
   activeProcesses(): ActiveProcess[] {
