@@ -123,8 +123,12 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   // generation is paused or gone, and becomes current again if the start fails.
   private async commit(nextGeneration: TaskGeneration): Promise<Refusal | undefined> {
     if (this.hasEnded) return refuse('task-exited').error;
-    const before = { current: this.current, checkpointOutputBytes: this.checkpointOutputBytes };
+    const { current, checkpointOutputBytes, priorCpuMs, usage } = this;
+    const before = { current, checkpointOutputBytes, priorCpuMs, usage };
     this.current = nextGeneration;
+    // The new generation's periodic usage report can precede the reply to the start.
+    this.priorCpuMs = this.cpuMs;
+    this.usage = { cpuMs: 0, rssBytes: 0 };
     this.checkpointOutputBytes = this.pendingStateBytes = 0;
     const refusal = await nextGeneration.startFrom(this.state);
     if (refusal !== undefined) {
@@ -132,8 +136,6 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       return refusal;
     }
     before.current?.close();
-    this.priorCpuMs = this.cpuMs;
-    this.usage = { cpuMs: 0, rssBytes: 0 };
     this.overdueSinceMs = undefined;
     this.scheduleCheckpoint();
     return undefined;
