@@ -4,6 +4,7 @@
 // Each run of the task on a node is a generation; see task-generation.ts.
 import { EventEmitter } from 'node:events';
 import { refuse, type Refusal, type Result, type TaskStart__Output } from '../../../proto';
+import { isDelta } from '../../../task/delta';
 import { MAX_TIMER_MS } from '../../platform/daemon/bounded-wait';
 import { whyNotRestartable } from '../policy/task-loss';
 import { TaskGeneration, type TaskHostContext } from './task-generation';
@@ -70,6 +71,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private isMigrating = false;
   private unreadBytes = 0; // queued for krgrun since krgrun fell behind; 0 while krgrun keeps up
   private pendingStateBytes = 0; // size of a checkpoint that waits for the preceding output
+  private pendingFullState: Buffer | undefined; // the latest such checkpoint that is not a delta
   private hasEnded = false;
   private readonly stateWait = new StateWait();
   private timer: NodeJS.Timeout | undefined;
@@ -130,6 +132,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.priorCpuMs = this.cpuMs;
     this.usage = { cpuMs: 0, rssBytes: 0 };
     this.checkpointOutputBytes = this.pendingStateBytes = 0;
+    this.pendingFullState = undefined;
     const refusal = await nextGeneration.startFrom(this.state);
     if (refusal !== undefined) {
       Object.assign(this, before);
@@ -237,15 +240,22 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     }
   }
 
-  // A checkpoint takes effect only after all output written before the checkpoint has arrived.
+  // A checkpoint takes effect only after all output written before the checkpoint has arrived. A newer
+  // checkpoint replaces a waiting checkpoint, but a delta needs the waiting checkpoint as its base. That happens
+  // if a periodic checkpoint has ended the wait for the pre-copy checkpoint.
   private awaitOutputBeforeState(
     { data = Buffer.alloc(0), outputBytes = 0, stop = false }: TaskMessage,
     from: TaskGeneration,
   ): void {
-    this.pendingStateBytes = data.length;
+    const base = isDelta(data) ? this.pendingFullState : undefined;
+    this.pendingFullState = isDelta(data) ? base : data;
+    this.pendingStateBytes = data.length + (base?.length ?? 0);
     from.output.whenReceived(outputBytes, () => {
       this.pendingStateBytes = 0;
-      if (from === this.current) this.acceptState({ data, outputBytes, stop }, from);
+      this.pendingFullState = undefined;
+      if (from !== this.current) return;
+      if (base !== undefined) this.state.update(base);
+      this.acceptState({ data, outputBytes, stop }, from);
     });
   }
 

@@ -2,6 +2,7 @@
 import { HomeTask } from '../../../../../agent/migration/tasks/home-task';
 import { openTaskLink } from '../../../../../agent/migration/tasks/task-link';
 import type { TaskMessage } from '../../../../../agent/migration/tasks/task-messages';
+import { computeDelta } from '../../../../../task/delta';
 
 type Replies = (command: TaskMessage) => TaskMessage[] | undefined;
 
@@ -49,5 +50,30 @@ test.each([
   });
   await task.migrate(2);
   expect(task.cpuMs).toBe(cpuMs);
+  task.close();
+});
+
+test('applies the final delta to a pre-copy checkpoint that still waits for its output', async () => {
+  const [periodic, base] = [Buffer.alloc(5e6, 1), Buffer.alloc(5e6, 2)];
+  const final = Buffer.from(base).fill(3, 0, 4096);
+  const delta = computeDelta(base, final) ?? Buffer.alloc(0);
+  const source: Partial<Record<TaskMessage['kind'], TaskMessage[]>> = {
+    // The periodic checkpoint was already on its way, and so is the checkpoint that the home node pre-copies.
+    soon: [
+      { kind: 'checkpoint', data: periodic },
+      { kind: 'checkpoint', data: base, outputBytes: 1 },
+    ],
+    due: [
+      { kind: 'checkpoint', data: delta, outputBytes: 1, stop: true },
+      { kind: 'output', data: Buffer.from('x') },
+    ],
+  };
+  let received: Buffer | undefined;
+  const task = await startTask(
+    { 1: ({ kind }) => source[kind], 2: ({ data }) => void (received = data) },
+    periodic,
+  );
+  expect(await task.migrate(2)).toMatchObject({ ok: true });
+  expect(received?.equals(final)).toBe(true);
   task.close();
 });
