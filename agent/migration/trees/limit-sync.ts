@@ -6,7 +6,6 @@ import { refusal } from '../../../proto/errors';
 import { limitLevels, limitTexts, type CgroupLimits } from '../../platform/linux/cgroup-limits';
 import type { RemoteTree } from './remote-tree';
 import type { AgentContext } from '../../context';
-import type { FrozenTrees } from '../source/frozen-trees';
 
 const RPC_TIMEOUT_MS = 2_000;
 
@@ -14,7 +13,7 @@ const RPC_TIMEOUT_MS = 2_000;
 export class LimitSync {
   constructor(
     private readonly agent: Pick<AgentContext, 'remoteTrees' | 'guests' | 'cgroups' | 'peers'>,
-    private readonly frozen: Pick<FrozenTrees, 'containsProcess'>,
+    private readonly frozen: { containsProcess(process: { pid: number; outerPid: number }): boolean },
   ) {}
 
   /**
