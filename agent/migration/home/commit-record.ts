@@ -130,7 +130,7 @@ function restartFields(
 
 type CarriedFields = Pick<
   HomeRecord,
-  'migrationId' | 'pids' | 'unreportedKills' | 'channels' | 'outerPids' | 'killed' | 'kills'
+  'migrationId' | 'pids' | 'unreportedKills' | 'channels' | 'outerPids' | 'killed' | 'killedGroups' | 'kills'
 >;
 
 function initialFields(
@@ -164,6 +164,7 @@ function carriedFields(agent: Dependencies, previousRecord: HomeRecord): Carried
     pids: processes,
     unreportedKills,
     killed = [],
+    killedGroups = [],
     kills,
     outerPids,
   } = agent.remoteTrees.get(previousRecord.pid)?.record ?? previousRecord;
@@ -172,6 +173,7 @@ function carriedFields(agent: Dependencies, previousRecord: HomeRecord): Carried
     pids: processes,
     unreportedKills: unreportedKills ?? [],
     ...(killed.length === 0 ? {} : { killed }),
+    ...(killedGroups.length === 0 ? {} : { killedGroups }),
     ...(kills === undefined ? {} : { kills }),
     ...(outerPids === undefined ? {} : { outerPids }),
     channels: previousRecord.channels,

@@ -37,7 +37,7 @@ export function endGuestProcess(
   for (const process of targets) kill(process);
   if (guest === undefined || !belongsToTree(guest) || processPid !== guest.record.pid) return {};
   const usage = agent.guests.usageOf(processPid);
-  agent.guests.endWhenEmpty(guest);
+  if (guest.record.rootEnded !== true) agent.guests.endWhenEmpty(guest); // the request may be a repetition
   return { usage };
 }
 
