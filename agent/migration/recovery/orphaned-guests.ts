@@ -3,6 +3,7 @@
 // If the home node stays unreachable, the guest is suspended, and eventually killed.
 import { decideGuest } from '../protocol/in-doubt';
 import type { AgentContext } from '../../context';
+import type { NodeProcess } from '../../platform/linux/process-table';
 import type { Guest } from '../trees/guest';
 import { queryLocation } from '../common/query-location';
 import { continueCutCalls } from '../source/cut-calls';
@@ -37,9 +38,19 @@ export class OrphanedGuests {
     const { guests, table } = this.agent;
     if (!guest.isSuspended) return;
     table.refreshAfterFreeze();
-    const root = table.byPid(guest.record.pid);
-    if (root !== undefined) await continueCutCalls(this.agent, table.treeOf(root));
+    await continueCutCalls(this.agent, this.processesOf(guest));
     if (guests.get(guest.record.pid) === guest) guests.resume(guest);
+  }
+
+  // Returns the guest's tree, or the survivors of a root that has ended.
+  private processesOf({ record }: Guest): NodeProcess[] {
+    const { guests, table } = this.agent;
+    const root = table.byPid(record.pid);
+    if (root !== undefined) return table.treeOf(root);
+    return guests
+      .outerPidsOf(record)
+      .flatMap((outerPid) => table.byOuterPid(outerPid) ?? [])
+      .filter(({ kind }) => kind === 'guest');
   }
 
   private async checkGuest(guest: Guest, nowMs: number): Promise<void> {

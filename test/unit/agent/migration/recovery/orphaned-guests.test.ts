@@ -1,19 +1,29 @@
 // Tests what happens to the surviving children of a disconnected guest when the home node reports the root's end.
 import { OrphanedGuests } from '../../../../../agent/migration/recovery/orphaned-guests';
+import { continueCutCalls } from '../../../../../agent/migration/source/cut-calls';
 import { localRange } from '../../../../../proto';
 
+jest.mock('../../../../../agent/migration/source/cut-calls');
+
 const [HOME, SELF] = [1, 2];
+const CHILD = { outerPid: 77, kind: 'guest' };
 const NOW_MS = 10_000;
 
 function setUp(isSuspended: boolean, locate: () => object) {
   const record = { pid: localRange(HOME).low, home: HOME, generation: 1, rootEnded: false };
   const guest = { record, isSuspended, detachedSinceMs: 0 };
-  const guests = { all: () => [guest], get: () => guest, kill: jest.fn(), resume: jest.fn() };
+  const guests = {
+    all: () => [guest],
+    get: () => guest,
+    outerPidsOf: () => [CHILD.outerPid],
+    kill: jest.fn(),
+    resume: jest.fn(),
+  };
   const agent = {
     guests,
     config: { limits: { home_timeout_s: 60 } },
     peers: { self: { id: SELF }, name: String, call: () => Promise.resolve({ ok: true, value: locate() }) },
-    table: { refreshAfterFreeze: () => undefined, byPid: () => undefined },
+    table: { refreshAfterFreeze: () => undefined, byPid: () => undefined, byOuterPid: () => CHILD },
   };
   return { record, guests, orphans: new OrphanedGuests(agent as never, { get: () => undefined }) };
 }
@@ -28,11 +38,12 @@ test('spares the children if the home node reports the end and removes its recor
   expect(guests.kill).not.toHaveBeenCalled();
 });
 
-test('resumes suspended children if the report of the end precedes the query', async () => {
+test('repairs and resumes suspended children if the report of the end precedes the query', async () => {
   const { record, guests, orphans } = setUp(true, () => ({ node: SELF, generation: 1, migrating: false }));
 
   record.rootEnded = true;
   await orphans.check(NOW_MS);
 
+  expect(continueCutCalls).toHaveBeenCalledWith(expect.anything(), [CHILD]);
   expect(guests.resume).toHaveBeenCalledTimes(1);
 });
