@@ -10,7 +10,6 @@ import type { NodePart } from './sections';
 type Owner = Pick<ViewRow, 'uid' | 'gid'>;
 
 const STAT_HEAD = /^\d+ \((?<name>[^]{0,64})\) (?<fields>[A-Za-z]( -?\d{1,20}){18})$/;
-const STAT_NUMBERS = /^[\d -]*$/;
 const STAT_FIELD = /^-?\d{1,20}$/;
 const [MIDDLE_FIELDS, TAIL_FIELDS] = [16, 13]; // fields 23 to 38 and 40 to 52 in proc(5)
 const STATUS_LINE = /^(?<key>\w+):\t/;
@@ -46,7 +45,7 @@ export function filterUntrustedRows(
 
 function rebuildRow(row: ViewRow, confirmedOwner: Owner | undefined): Buffer | undefined {
   const { name, fields } = STAT_HEAD.exec(row.head)?.groups ?? {};
-  if (name === undefined || !STAT_NUMBERS.test(row.middle) || !STAT_NUMBERS.test(row.tail)) return undefined;
+  if (name === undefined) return undefined;
   const { uid, gid } = confirmedOwner ?? row;
   return encodeRow({
     ...row,
@@ -60,7 +59,7 @@ function rebuildRow(row: ViewRow, confirmedOwner: Owner | undefined): Buffer | u
   });
 }
 
-// Returns exactly `count` numbers, because some versions of htop do not check for the end of a stat line.
+// Returns exactly `count` numbers, because a reader such as htop may not expect a shorter stat line.
 function rebuildFields(text: string, count: number): string {
   const fields = text.split(' ', count);
   return Array.from(

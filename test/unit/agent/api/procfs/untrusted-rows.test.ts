@@ -9,6 +9,7 @@ test.each([
   ['keeps honest fields', HONEST, HONEST],
   ['adds missing fields', '7', `7${' 0'.repeat(15)}`],
   ['replaces empty and malformed fields', ` - 1-2 ${'9'.repeat(21)} 5`, `0 0 0 0 5${' 0'.repeat(11)}`],
+  ['replaces injected text', '1\n 2) \x1b[2J 4', `0 0 0 4${' 0'.repeat(12)}`],
   ['drops surplus fields', `${HONEST} 17 18`, HONEST],
 ])('%s', (_title, sent, expected) => {
   const pid = localRange(2).low;
