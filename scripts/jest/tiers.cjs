@@ -9,7 +9,7 @@ const path = require('node:path');
 
 /**
  * The privileged end-to-end tests that `npm test` runs. Every subject must have one, and together they must take
- * less than five minutes on two CPUs.
+ * about five minutes on two CPUs.
  */
 const QUICK = [
   'cluster/balancing/node-switches',

@@ -536,7 +536,7 @@ export class Jobs {
     job.record = record;
     await this.store.write(record);
     await this.refreshCheckpointInfo(record);
-    // The replay buffer may have filled again while the checkpoint was being recorded. A deputy reports that only once.
+    // The replay buffer may have filled again during the writes above. A deputy reports a full buffer only once.
     const isFullAgain = agent.remoteTrees.findByProcess(record.pid)?.isReplayBufferFull === true;
     this.reschedule(job, 'saved', note, isFullAgain ? 0 : undefined);
     if (isFirst) this.journalFirstCheckpoint(job, downtimeMs);

@@ -271,7 +271,7 @@ export class PostcopyServer {
       // A krg-pages of the previous agent may have exited before this agent started.
       await this.checkSender(memory);
       if (this.isStillFrozenTree(memory) || !(await this.isObsolete(memory))) continue;
-      // In the meantime, the tree may have returned and left again, and needs the memory of that migration.
+      // During the query, the tree may have returned and left again. The later migration's memory must stay.
       if (this.retained.get(memory.record.pid) === memory) await this.release(memory.record.pid);
     }
   }

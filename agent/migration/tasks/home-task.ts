@@ -71,7 +71,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private isMigrating = false;
   private unreadBytes = 0; // queued for krgrun since krgrun fell behind; 0 while krgrun keeps up
   private pendingStateBytes = 0; // size of a checkpoint that waits for the preceding output
-  private pendingFullState: Buffer | undefined; // the latest such checkpoint that is not a delta
+  private pendingFullState: Buffer | undefined; // the latest waiting checkpoint with a full state
   private hasEnded = false;
   private readonly stateWait = new StateWait();
   private timer: NodeJS.Timeout | undefined;
@@ -241,7 +241,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   }
 
   // A checkpoint takes effect only after all output written before the checkpoint has arrived. A newer
-  // checkpoint replaces a waiting checkpoint, but a delta needs the waiting checkpoint as its base. That happens
+  // checkpoint replaces a waiting checkpoint, but a delta needs the waiting checkpoint as a base. Both wait
   // if a periodic checkpoint has ended the wait for the pre-copy checkpoint.
   private awaitOutputBeforeState(
     { data = Buffer.alloc(0), outputBytes = 0, stop = false }: TaskMessage,

@@ -27,7 +27,7 @@ export class LimitSync {
     const updates = remoteTrees.all().map(async (tree) => {
       const { pid, pids: processes, limits } = tree.record;
       const outerPid = tree.outerPid(pid);
-      // An original that is not a deputy yet is in a freezer cgroup, which lacks the limits of a user's own cgroups.
+      // Until the deputy is injected, the frozen process is in a freezer cgroup without the user's own limits.
       if (!processes.includes(pid) || this.frozen.containsProcess({ pid, outerPid })) return;
       const cgroup = cgroups.pathOf(outerPid);
       if (cgroup === undefined) return;

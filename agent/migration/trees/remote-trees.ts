@@ -430,14 +430,14 @@ export class RemoteTrees {
       if (!(await this.reportExit(tree, processPid))) unreported.push(processPid);
     const { pid, pids, killed = [] } = tree.record;
     if (pids.length > 0) return;
-    // The root has ended during this call. The call for the root removes the record, once it has the tree's totals.
+    // If the root ended during the loop, the root's own report removes the record, after receiving the totals.
     if (!ended.includes(pid) && killsToReport(tree.record).includes(pid)) return;
     if (unreported.includes(pid) && killed.includes(pid)) await this.fenceFiles(tree.record);
     this.forget(tree);
   }
 
   // Returns false if the remote node did not answer. Concurrent callers share one request, because only the reply to
-  // the first request has the tree's totals, and a later reply could overtake that reply.
+  // the first request has the tree's totals, and a later reply could arrive first.
   private reportExit(tree: RemoteTree, processPid: number): Promise<boolean> {
     const { exitReports, record } = tree;
     const key = `${processPid}.${record.generation}`;
