@@ -392,9 +392,18 @@ static bool is_in_private_sandbox(int directory, struct stat *process) {
            found.st_uid == process->st_uid && fstatat(directory, "root", &found, 0) != 0 && errno == EACCES;
 }
 
-static bool is_requested(const DescriptorsQuery *query, int number) {
+/* Whether an entry of /proc/PID/fd is a deleted file or a memfd. */
+static bool is_unlinked(int directory, const char *name) {
+    static const char SUFFIX[] = " (deleted)";
+    char link[PATH_MAX + sizeof SUFFIX];
+    const ssize_t start = readlinkat(directory, name, link, sizeof link) - (ssize_t)strlen(SUFFIX);
+    return start > 0 && link[0] == '/' && memcmp(link + start, SUFFIX, strlen(SUFFIX)) == 0;
+}
+
+static bool is_requested(const DescriptorsQuery *query, int directory, const char *name) {
+    if (query->only_unlinked) return is_unlinked(directory, name);
     for (size_t i = 0; i < query->n_only_fds; i++)
-        if (query->only_fds[i] == number) return true;
+        if (query->only_fds[i] == atoi(name)) return true;
     return query->n_only_fds == 0;
 }
 
@@ -403,9 +412,13 @@ static void print_descriptors(const struct process_handle *process, const Descri
     long announced = LONG_MIN;
     int fd = openat(process->directory, "fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *descriptors = fd < 0 ? NULL : fdopendir(fd);
-    for (struct dirent *entry; descriptors != NULL && (entry = readdir(descriptors)) != NULL;)
-        if (entry->d_name[0] != '.' && is_requested(query, atoi(entry->d_name)))
-            print_descriptor(process, entry->d_name, unresponsive, &announced);
+    uint32_t count = 0;
+    for (struct dirent *entry;
+         descriptors != NULL && count < query->max_descriptors && (entry = readdir(descriptors)) != NULL;) {
+        if (entry->d_name[0] == '.' || !is_requested(query, fd, entry->d_name)) continue;
+        print_descriptor(process, entry->d_name, unresponsive, &announced);
+        if (query->only_unlinked) count++;
+    }
     if (descriptors != NULL) closedir(descriptors);
     else if (fd >= 0) close(fd);
 }
@@ -471,7 +484,7 @@ void query_descriptors(const DescriptorsQuery *query) {
     long left = (long)query->max_descriptors + 1;
     for (size_t i = 0; i < query->n_unresponsive_mounts; i++)
         add_mount(&unresponsive, query->unresponsive_mounts[i]);
-    for (size_t i = 0; i < query->n_processes && left > 0; i++)
+    for (size_t i = 0; i < query->n_processes && left > 0 && !query->only_unlinked; i++)
         left -= count_descriptors(query->processes[i]->outer_pid, left);
     if (left <= 0)
         return print_result(CONTROL(descriptors_result, .has_is_too_many = true, .is_too_many = true));

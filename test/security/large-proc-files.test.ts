@@ -129,6 +129,27 @@ test("a starting agent reads the helpers' command lines only through krg-user-fi
   expect(await exited).toEqual([null, 'SIGKILL']);
 });
 
+// The agent lists 4096 descriptors itself, and the helper's full listing ends at 8192.
+test('finds a shared deleted file behind thousands of other descriptors, and inspects only that file', async () => {
+  const holder = await start(`import resource
+resource.setrlimit(resource.RLIMIT_NOFILE, (10_000, 10_000))
+for _ in range(9000): os.dup(0)
+deleted = os.open('deleted', os.O_RDWR | os.O_CREAT)`);
+  const sharer = await start(`os.open('deleted', os.O_RDWR); os.unlink('deleted')`);
+  const [tree, outsider] = [sharer, holder].map(
+    (pid) => ({ pid, outerPid: pid, uid: 0, stat: readStat(pid) }) as NodeProcess,
+  ) as [NodeProcess, NodeProcess];
+  const { sharedResources } = new DescriptorIndex({ files, table: { all: () => [tree, outsider] } } as never);
+  const resources = { processes: [tree], descriptors: await descriptorsOf(sharer), maps: [] };
+  expect(await sharedResourceReason(resources, sharedResources)).toMatchObject({
+    code: 'shared-unlinked-file',
+  });
+  const inspected = [];
+  for await (const [, { link }] of sharedResources.unlinkedFilesOutside(new Set([sharer])))
+    inspected.push(link);
+  expect(inspected).toEqual([expect.stringMatching(/\/deleted \(deleted\)$/)]);
+});
+
 describe('many processes with long paths', () => {
   const LONG_PATH = `for _ in range(15): os.makedirs('d' * 250, exist_ok=True); os.chdir('d' * 250)
 file = os.open('file', os.O_RDONLY | os.O_CREAT)`;

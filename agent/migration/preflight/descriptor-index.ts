@@ -5,7 +5,7 @@ import type { ProcessFd } from '../../platform/native/channel';
 import { compareOpenFiles, type DescriptorRef } from '../../platform/native/open-files';
 import { readFdAccess, readFdLinks, readProcLink, type ProcFd } from '../../platform/linux/proc/proc';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
-import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
+import { isHomefs, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
 import { readOtherSockets, type OtherSockets, type UnixSockets } from '../../platform/linux/sockets';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -221,11 +221,12 @@ export function cacheLinks(process: NodeProcess, open: readonly Pick<ProcFd, 'fd
   );
 }
 
-// Adds to `omittedUsers` the UIDs whose processes are not all in the result.
+// Adds to `omittedUsers` the UIDs whose processes are not all in the result. Omits homefs, whose thousands of
+// descriptors would add to the downtime of every migration. homefs uses none of a tree's pipes, sockets or offsets.
 async function scanDescriptors(processes: readonly NodeProcess[], omittedUsers: Set<number>): Promise<Scan> {
   const scan: Scan = { holders: new Map(), unverified: [] };
   const timeSlice = new TimeSlice();
-  for (const process of processes) {
+  for (const process of processes.filter((other) => !isHomefs(other))) {
     await timeSlice.yieldIfExpired();
     const wasCached = linkCache.get(process) !== undefined;
     const needsRead = !wasCached && !omittedUsers.has(process.uid);

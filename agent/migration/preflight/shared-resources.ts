@@ -5,7 +5,7 @@ import { refusal, type Refusal } from '../../../proto/errors';
 import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
 import { assertScanned, ScanCache } from './scan-cache';
 import { type ProcessFd } from '../../platform/native/channel';
-import { isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
+import { isHomefs, isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
 import type { UserFiles } from '../../platform/native/user-files';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import {
@@ -16,12 +16,14 @@ import {
   type ProcFd,
   type ProcMap,
 } from '../../platform/linux/proc/proc';
+import { listFds } from '../../platform/linux/proc/exec-locked-entries';
 import { readPosixLockedFiles } from '../../platform/linux/proc/lock-table';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
 const PF_KTHREAD = 0x00200000; // a kernel thread has no memory map and no files
 const MAPS_BATCH_SIZE = 200; // processes per request to krg-user-files
 const MAX_MAPS_BYTES = 1 << 20; // per process
+const MAX_LINKS_READ_HERE = 256; // per process
 // Matches files that cannot be reopened by path. CRIU copies such files into its images.
 const UNLINKED_PATTERN = /^\/memfd:|^\/.* \(deleted\)$/;
 const MEMORY_FILE_PATTERN = /^\/(memfd:|dev\/zero )/;
@@ -100,16 +102,25 @@ export class SharedResources {
    * Skips processes that cannot be inspected.
    */
   async *unlinkedFilesOutside(treePids: ReadonlySet<number>): AsyncGenerator<readonly [NodeProcess, ProcFd]> {
+    // A file server holds the files of remote guests. Its worker process shares the parent's descriptor table.
+    const servers = new Set(this.processes.filter(isHomefs).map(({ outerPid }) => outerPid));
+    const isWorker = (other: NodeProcess): boolean => isHomefs(other) && servers.has(other.parentOuterPid);
     const holders = await this.mapProcesses(
-      ({ outerPid }) =>
-        !treePids.has(outerPid) && readFdLinks(outerPid).some(({ link }) => UNLINKED_PATTERN.test(link)),
+      (other) => !treePids.has(other.outerPid) && !isWorker(other) && mayHoldUnlinkedFile(other.outerPid),
     );
     for (const [holder] of holders.filter(([, holds]) => holds)) {
-      const files = await this.files.descriptors([anyUserRef(holder)]);
-      const fds = 'open' in files ? files.open.flat() : [];
-      yield* fds.filter(({ link }) => UNLINKED_PATTERN.test(link)).map((fd) => [holder, fd] as const);
+      const files = await this.files.descriptors([anyUserRef(holder)], { onlyUnlinked: true });
+      if ('open' in files) yield* files.open.flat().map((fd) => [holder, fd] as const);
     }
   }
+}
+
+// The helper reads many links faster than the agent, which also lists only the first 4096 descriptors.
+function mayHoldUnlinkedFile(outerPid: number): boolean {
+  return (
+    listFds(outerPid).length > MAX_LINKS_READ_HERE ||
+    readFdLinks(outerPid).some(({ link }) => UNLINKED_PATTERN.test(link))
+  );
 }
 
 const tracersOfWaitingJobs = new WeakMap<NodeProcess, number>();

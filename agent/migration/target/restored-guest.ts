@@ -119,7 +119,7 @@ async function readChannelDescriptors(
   // Root reopens none of these files, so the credentials do not matter.
   const found = await files.descriptors(
     holders.map((holder) => ({ ...holder, uid: 0 })),
-    [...new Set(channels.map(({ fd }) => fd))],
+    { onlyFds: [...new Set(channels.map(({ fd }) => fd))] },
   );
   if ('reason' in found) throw new Error(found.reason.message);
   return new Map(holders.map(({ outerPid }, index) => [outerPid, found.open[index] ?? []]));

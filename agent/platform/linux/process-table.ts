@@ -439,6 +439,11 @@ export function isWaitingJob({ kind, stat }: NodeProcess): boolean {
   return stat.comm === QUEUED_COMM && stat.state === 'S' && kind === 'local';
 }
 
+/** Whether a process belongs to homefs. A file server holds one descriptor for each file that its sandbox knows. */
+export function isHomefs({ kind, stat }: NodeProcess): boolean {
+  return kind === 'krg' && stat.comm === 'krg-homefs';
+}
+
 /** Whether a process is internal to krg and is omitted from process listings. */
 export function isHidden({ kind }: Pick<NodeProcess, 'kind'>): boolean {
   return kind === 'krg' || kind === 'task';

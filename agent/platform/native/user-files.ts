@@ -128,13 +128,17 @@ export class UserFiles {
    * after the listing. On a timeout, returns a refusal and skips the responsible mount for a while,
    * but only for the same user, who may have stopped the helper.
    *
-   * @param onlyFds if not empty, the helper neither lists nor accesses descriptors with other numbers
+   * @param filter the helper neither lists nor accesses other descriptors than those in a non-empty `onlyFds`,
+   *   or with `onlyUnlinked` than those of deleted files and memfds
    */
-  async descriptors(processes: readonly ProcessRef[], onlyFds: readonly number[] = []): Promise<OpenFiles> {
+  async descriptors(
+    processes: readonly ProcessRef[],
+    filter: { readonly onlyFds?: readonly number[]; readonly onlyUnlinked?: boolean } = {},
+  ): Promise<OpenFiles> {
     const { uid } = readFileCredentials(processes[0]?.outerPid ?? 0);
     const request = encodeControl('DescriptorsQuery', {
       processes,
-      onlyFds,
+      ...filter,
       maxDescriptors: MAX_DESCRIPTORS,
       unresponsiveMounts: this.unresponsiveMounts(uid),
     });

@@ -64,3 +64,21 @@ test("scans the holders of a pipe's ends only once per index", async () => {
   expect(await index.pipeEndsOutside([link], new Set([1]))).toEqual(before);
   expect(await index.pipeEndsOutside([link], new Set([outerPid]))).toEqual(new Set());
 });
+
+// A file server has one descriptor for each file that its sandbox knows, and the scan is part of the downtime.
+test('does not scan homefs, but does scan a program with the same name', async () => {
+  const child = spawn('sleep', ['60'], { stdio: ['pipe', 'ignore', 'ignore'] });
+  try {
+    const outerPid = child.pid ?? 0;
+    const [link = ''] = readFdLinks(outerPid).map((fd) => fd.link);
+    const findHeld = (kind: string): Promise<Set<string>> => {
+      const holder = { pid: outerPid, outerPid, kind, stat: { ...readStat(outerPid), comm: 'krg-homefs' } };
+      const index = new DescriptorIndex({ table: { all: () => [holder] } } as never);
+      return index.linksHeldOutside([link], new Set());
+    };
+    expect(await findHeld('krg')).toEqual(new Set());
+    expect(await findHeld('local')).toEqual(new Set([link]));
+  } finally {
+    child.kill();
+  }
+});
