@@ -60,6 +60,8 @@ const RESTORE_TIMEOUT_MS = 420_000;
 export interface FrozenOriginals {
   /** Returns the PID of a process of the tree that was killed while frozen, if any. */
   findKilledProcess(pid: number): number | undefined;
+  /** Returns the nice values that the dump has recorded, by PID. */
+  dumpedPriorities(pid: number): ReadonlyMap<number, number>;
   /**
    * After the commit, replaces each original with a deputy, the relay that keeps the PID on the home node.
    * Resolves with false if some replacements failed; those are retried later.
@@ -354,12 +356,16 @@ export class TreeMigration {
     );
     const taint = taintAfterPlacement(this.record?.taint, this.target, dumped.processes, this.fileServer);
     const privileges = { owner: ownerOf(description), hardLimits: description.hardLimits };
-    this.committedTree = this.agent.remoteTrees.commitMigration(this.plan, {
-      ...record,
-      ...privileges,
-      filesHome: this.filesHome(),
-      ...(taint === undefined ? {} : { taint }),
-    });
+    this.committedTree = this.agent.remoteTrees.commitMigration(
+      this.plan,
+      {
+        ...record,
+        ...privileges,
+        filesHome: this.filesHome(),
+        ...(taint === undefined ? {} : { taint }),
+      },
+      this.originals.dumpedPriorities(this.pid),
+    );
   }
 
   // The checkpoint from which the tree would restart. The dump of a job that leaves home replaces the checkpoint.

@@ -213,13 +213,17 @@ export class TreeSuspension {
     const { agent, plan, description, previousRecord } = this;
     const nodeOptions = { nodeFiles: false, nodeNetwork: previousRecord?.nodeNetwork ?? false };
     const noServer = { fileServer: undefined, savepoints: [], checkpoint: undefined };
-    this.committedTree = agent.remoteTrees.commitMigration(plan, {
-      ...buildCommitRecord(agent, plan, this.dumped, previousRecord, nodeOptions, noServer, undefined),
-      nmigs: previousRecord?.nmigs ?? 0, // the resumption counts as the migration
-      owner: ownerOf(description),
-      hardLimits: description.hardLimits,
-      suspension: this.suspension,
-    });
+    this.committedTree = agent.remoteTrees.commitMigration(
+      plan,
+      {
+        ...buildCommitRecord(agent, plan, this.dumped, previousRecord, nodeOptions, noServer, undefined),
+        nmigs: previousRecord?.nmigs ?? 0, // the resumption counts as the migration
+        owner: ownerOf(description),
+        hardLimits: description.hardLimits,
+        suspension: this.suspension,
+      },
+      this.originals.dumpedPriorities(this.pid),
+    );
   }
 
   private stopListening(): void {

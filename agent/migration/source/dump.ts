@@ -18,6 +18,7 @@ import { readProcessFlags, setProcessFlags } from '../../platform/criu/image-pro
 import { coreOf, isStopped, pendingSignals } from '../../platform/criu/image-signals';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../platform/criu/image-timers';
 import { setZombieStatus } from '../../platform/criu/image-zombies';
+import { dumpedNice } from '../../platform/criu/thread-scheduling';
 import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worker';
 import { withFreezerLink } from './freezer-link';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
@@ -139,7 +140,7 @@ export async function runDump(
   disconnectServices(tree.directory, serviceSocketInodes);
   clearFileSizes(tree.directory, areSameFiles);
   renamePipes(tree.directory, channels);
-  const rejection = isOriginal ? recordPendingSignals(frozen, tree, isGuest) : undefined;
+  const rejection = isOriginal ? recordDumpedState(frozen, tree, isGuest) : undefined;
   patchWaitsInImages(tree.directory, waits);
   makeTimersRelative(tree.directory);
   recordZombieStatuses(tree, isGuest);
@@ -264,14 +265,21 @@ function rearmDueTimers(
 }
 
 // Records the pending signals that travel in the images, so that the deputy does not forward them a second
-// time. Reads the images instead of /proc, because the deputy must still forward a signal that arrived after
-// the dump.
-function recordPendingSignals(frozen: FrozenTrees, tree: FrozenTree, isGuest: boolean): Refusal | undefined {
+// time, and the nice values. Reads the images instead of /proc, because a signal or a renice that arrives after
+// the dump must still be forwarded.
+function recordDumpedState(frozen: FrozenTrees, tree: FrozenTree, isGuest: boolean): Refusal | undefined {
   const processes = tree.record.processes.map((process) => {
     const core = coreOf(tree.directory, isGuest ? process.pid : process.outerPid);
-    return { ...process, dumpedSignals: pendingSignals(core), wasStopped: isStopped(core) };
+    return {
+      ...process,
+      dumpedSignals: pendingSignals(core),
+      wasStopped: isStopped(core),
+      nice: dumpedNice(core),
+    };
   });
-  if (processes.some((process) => process.dumpedSignals.length > 0 || process.wasStopped))
+  if (
+    processes.some((process) => process.dumpedSignals.length > 0 || process.wasStopped || process.nice !== 0)
+  )
     frozen.update(tree, { processes });
   const overLimit = processes.find((process) => process.dumpedSignals.length > MAX_PENDING_SIGNALS);
   return overLimit === undefined

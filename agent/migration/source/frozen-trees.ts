@@ -36,6 +36,8 @@ export interface FrozenProcess {
    * deputy.
    */
   readonly wasStopped?: boolean;
+  /** The nice value in the images. Undefined means 0. */
+  readonly nice?: number;
   /** Descriptors that the deputy keeps open to preserve their file locks. */
   readonly keptFds: readonly number[];
   /**

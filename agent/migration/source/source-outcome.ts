@@ -194,6 +194,12 @@ export class SourceOutcome {
     return this.frozen.get(pid)?.record.processes.find((process) => !isStillOriginal(process))?.pid;
   }
 
+  /** Returns the nice values in the images of a tree's frozen original processes, by PID. */
+  dumpedPriorities(pid: number): Map<number, number> {
+    const processes = this.frozen.get(pid)?.record.processes ?? [];
+    return new Map(processes.map((process) => [process.pid, process.nice ?? 0]));
+  }
+
   /** Returns the generation of the tree that is frozen here under this PID, if any. */
   frozenGeneration(pid: number): number | undefined {
     return this.frozen.get(pid)?.record.generation;

@@ -90,7 +90,8 @@ interface RemoteTreeEvents {
 /** The deputies and the relay of one migrated process tree. */
 export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements RemoteWriter {
   /**
-   * The nice value last sent to the remote node, by PID. Initially the value at the time of the migration.
+   * The nice value last sent to the remote node, by PID. Initially the value with which the guest started, or
+   * the deputy's value after a restart of the agent.
    */
   readonly priorities = new Map<number, number>();
   private readonly deputies = new Map<number, NativeLink>();

@@ -200,15 +200,24 @@ export class RemoteTrees {
    * The commit point of a migration. After the method returns, the tree belongs on the node in `record`,
    * whichever agent crashes later. If the method throws, nothing was committed. Before a first commit, the
    * caller must have just verified that the original processes still exist.
+   *
+   * @param priorities the nice values with which the guests start, by PID. Only a first commit uses the values,
+   *   so that `PrioritySync` forwards a renice between the dump and the commit.
    */
-  commitMigration(plan: Pick<MigrationPlan, 'before' | 'source'>, record: HomeRecord): RemoteTree {
+  commitMigration(
+    plan: Pick<MigrationPlan, 'before' | 'source'>,
+    record: HomeRecord,
+    priorities: ReadonlyMap<number, number>,
+  ): RemoteTree {
     const previous = this.trees.get(record.pid)?.record;
     if (!mayCommit(previous, plan))
       throw new Error(`the record of ${record.pid} changed during the migration`);
     if (record.taint !== undefined && previous?.taint === undefined) this.beforeTaint(record);
     const tree = this.commit({ ...record, startTicks: previous?.startTicks ?? readStartTicks(record) });
     if (record.suspension === undefined) this.onMigrated(tree.record);
-    if (previous === undefined) this.onDeparted(record.pids);
+    if (previous !== undefined) return tree;
+    for (const [pid, priority] of priorities) tree.priorities.set(pid, priority);
+    this.onDeparted(record.pids);
     return tree;
   }
 

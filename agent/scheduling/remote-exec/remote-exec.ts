@@ -132,7 +132,7 @@ class Launch {
       describe: () => this.describe(),
       prepare: () => this.prepare(),
       dump: () => this.acquireAppendedFiles(),
-      writeRecord: () => void agent.remoteTrees.commitMigration(plan, this.buildHomeRecord()),
+      writeRecord: () => this.writeRecord(),
       endSource: () => this.joinDeputy(),
       thawSource: () => Promise.resolve(), // krgrun receives the refusal from the caller
     }).run();
@@ -262,6 +262,11 @@ class Launch {
         keptFds: keptFds.join(','),
       }),
     );
+  }
+
+  private writeRecord(): void {
+    const priorities = new Map([[this.plan.after.pid, this.request.program.privileged.resources.nice]]);
+    this.agent.remoteTrees.commitMigration(this.plan, this.buildHomeRecord(), priorities);
   }
 
   private buildHomeRecord(): HomeRecord {

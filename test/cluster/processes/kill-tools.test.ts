@@ -216,6 +216,26 @@ test('krgpkill selects processes from another node by name, command line, user, 
   await run.result();
 });
 
+test.each([
+  ['its first migration', 'home-dumped', 'eval "$0"', true],
+  ['its launch', 'launch-paused', 'exec krgrun --node n2 sh -c "$0"', false],
+])('a renice of a process during %s reaches the guest', async (_name, step, start, migrates) => {
+  const failpoint = `/run/krg/failpoints/${step}`;
+  const program = 'read -r line; until [ "$(nice)" = 6 ]; do sleep 0.05; done; readlink /run/krg/node';
+  await lab.output('n1', ['sh', '-c', `echo pause > ${failpoint}`]);
+  const run = lab.spawn('n1', ['nice', '-n', '3', 'sh', '-c', `echo $$; ${start}`, program]);
+  await run.waitForOutput(/^\d+\n/);
+  const pid = Number(run.stdout);
+  const migration = migrates ? migrateTo(lab, pid, 'n2') : undefined;
+  await shell(
+    'n1',
+    `until [ -e ${failpoint}.reached ]; do sleep 0.02; done; renice 6 ${pid}; rm ${failpoint}*`,
+  );
+  await migration;
+  run.stdin.end();
+  expect((await run.result()).stdout).toBe(`${pid}\nn2\n`);
+});
+
 test('krgrenice on a third node and renice at home change the nice value of a guest, which survives migration', async () => {
   const run = lab.spawn('n1', ['sleep', '1000'], { stdin: '' });
   const pid = Number(
