@@ -28,7 +28,7 @@ enum { PEER_NAME = 28 };
 enum { PASS_PIDFD = 76 }; /* SO_PASSPIDFD, since Linux 6.5 */
 
 /* TCP states. Their header conflicts with linux/tcp.h, which has the complete struct tcp_info. */
-enum { TCP_CLOSE = 7, TCP_LISTEN = 10 };
+enum { TCP_SYN_SENT = 2, TCP_CLOSE = 7, TCP_LISTEN = 10 };
 
 /*
  * Returns the bytes transferred over a connection, plus a penalty per small segment. After a migration, all
@@ -185,4 +185,5 @@ void inspect_socket(int fd, struct socket_summary *summary) {
         summary->state = SOCKET_STATE__BOUND_PORT;
     else if (info.tcpi_state == TCP_CLOSE && (poll_events(fd) & POLLERR) != 0)
         summary->state = SOCKET_STATE__BROKEN;
+    else if (info.tcpi_state == TCP_SYN_SENT) summary->state = SOCKET_STATE__CONNECTING;
 }

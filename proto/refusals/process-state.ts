@@ -283,6 +283,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A socket is unconnected or of an unsupported type.',
     remedy: 'Retry after the program closes the descriptor.',
   },
+  'connect-in-progress': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd: number }) =>
+      `process ${pid} has a TCP socket (descriptor ${fd}) whose connection is not established yet`,
+    summary: 'A TCP socket waits for its peer to answer the connection request.',
+    remedy: 'Retry after the connection is established or has failed.',
+  },
   'connection-not-accepted': {
     kind: 'cannot-move',
     message: ({ pid, fd }: { pid: number; fd: number }) =>

@@ -423,6 +423,7 @@ function descriptorsReason(
     exhaustedLimitReason(processes, descriptors) ??
     socketQueueReason(descriptors, sockets) ??
     boundPortReason(descriptors, context) ??
+    connectingReason(descriptors, context) ??
     socketOptionReason(descriptors, context) ??
     unreadableDirectoryReason(user, descriptors)
   );
@@ -452,6 +453,16 @@ function boundPortReason(
   const found = descriptors.find(({ fd }) => fd.socketState === 'BOUND_PORT');
   const socket = 'a bound, non-listening TCP socket';
   return found && refusal('socket-not-migratable', { pid: found.pid, fd: found.fd.fd, socket });
+}
+
+// The network proxy takes over only established connections. A checkpoint hands over no sockets.
+function connectingReason(
+  descriptors: readonly ProcessFd[],
+  { isCheckpoint }: PreflightContext,
+): Refusal | undefined {
+  if (isCheckpoint === true) return undefined;
+  const found = descriptors.find(({ fd }) => fd.socketState === 'CONNECTING');
+  return found && refusal('connect-in-progress', { pid: found.pid, fd: found.fd.fd });
 }
 
 // Keeps a guest at home while the guest has a named pipe open, because any local process may open the other

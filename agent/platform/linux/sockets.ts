@@ -49,7 +49,7 @@ export function describeSocket({ local, remote, state }: Record<keyof NetworkSoc
 
 const LISTENING = 10;
 // The kernel's TCP states FIN_WAIT1, FIN_WAIT2, LAST_ACK and CLOSING. SYN_SENT needs no state of its own,
-// because the socket handover fails unless the connection has been established by then.
+// because the preflight refuses to migrate such a socket.
 const WRITE_CLOSED_STATES: readonly number[] = [4, 5, 9, 11];
 
 /** Describes a TCP or UDP socket that the helper krg-user-files has reported. */

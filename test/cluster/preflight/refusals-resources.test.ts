@@ -240,6 +240,11 @@ test.each(RESOURCES)('refuses to migrate a process with %s', (name, _script, mes
 test('finds the socket and pty queues that CRIU cannot dump, and accepts the others', async () => {
   const cases = [
     ['connection-not-accepted', 'c = socket(AF_UNIX); c.connect(outside.getsockname())'],
+    [
+      'connect-in-progress', // the first client fills the backlog
+      "s = create_server(('127.0.0.1', 0), backlog=0); a = create_connection(s.getsockname()); select([s], [], []); " +
+        'b = socket(); b.setblocking(False); b.connect_ex(s.getsockname())',
+    ],
     ['socket-queue-not-empty', "a, b = socketpair(); b.send(b'x'); a.send(b'x'); a.close()"],
     ['socket-queue-not-empty', "a, b = socketpair(); b.setsockopt(SOL_SOCKET, SO_PASSCRED, 1); a.send(b'x')"],
     ['socket-queue-not-empty', "a, b = socketpair(); send_fds(a, [b'x'], [1])"],
@@ -280,6 +285,7 @@ test('finds the socket and pty queues that CRIU cannot dump, and accepts the oth
   ];
   const driver = `
 import fcntl, os, re, signal, struct, subprocess, sys, time, tty
+from select import select
 from socket import *
 def await_unread(fd, count):
     while fcntl.ioctl(fd, tty.FIONREAD, bytes(4)) != struct.pack('i', count): time.sleep(0.01)

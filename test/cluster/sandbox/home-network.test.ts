@@ -493,8 +493,9 @@ print('started', started.connect_ex(('10.77.0.3', 7000)), started.connect_ex(('1
   await run.waitForOutput(/started 0 106\n$/); // connected; then EISCONN
 });
 
-// The server's full backlog keeps the connection from being established until the frozen client has been
-// inspected. The target's proxy is then stopped, to delay the restored client's SYN until after an early commit.
+// The client connects after the preflight, and the server's full backlog keeps the connection from being
+// established until the client is frozen. The target's proxy is then stopped, to delay the restored client's SYN
+// until after an early commit.
 withTun('keeps a connection that is established during the freeze', async () => {
   const serve = `
 import socket
@@ -503,22 +504,29 @@ print('ready', flush=True); input(); server.accept()
 client = server.accept()[0]; print('accepted', flush=True); print(client.recv(9))`;
   const connect = `
 import os, socket
+print(os.getpid(), flush=True); input()
 client = socket.socket(); client.setblocking(False); client.connect_ex(('127.0.0.1', 7020))
-print(os.getpid(), flush=True); input(); client.setblocking(True); client.sendall(b'hello')`;
-  const failpoint = '/run/krg/failpoints/source-inspected';
+print('connecting', flush=True); input(); client.setblocking(True); client.sendall(b'hello')`;
+  const [scanned, frozen] = ['/run/krg/failpoints/home-described', '/run/krg/failpoints/source-detaching'];
+  const reach = (failpoint: string): Promise<string> =>
+    lab.output('n1', ['sh', '-c', `until [ -e ${failpoint}.reached ]; do sleep 0.02; done`]);
   const server = lab.spawn('n1', python(serve));
   await server.waitForOutput(/ready/);
   const client = lab.spawn('n1', python(connect));
   await client.waitForOutput(/^\d+\n/);
-  await lab.output('n1', ['sh', '-c', `echo pause > ${failpoint}`]);
+  await lab.output('n1', ['sh', '-c', `echo pause | tee ${scanned} ${frozen}`]);
   const migration = tryMigrate(lab, Number(client.stdout), 'n2');
   try {
-    await lab.output('n1', ['sh', '-c', `until [ -e ${failpoint}.reached ]; do sleep 0.02; done`]);
+    await reach(scanned);
+    client.stdin.write('\n');
+    await client.waitForOutput(/connecting/);
+    await lab.output('n1', ['rm', scanned]);
+    await reach(frozen);
     server.stdin.write('\n');
     await server.waitForOutput(/accepted/);
     await lab.output('n2', ['pkill', '-STOP', '-x', 'krg-netproxy']);
   } finally {
-    await lab.output('n1', ['sh', '-c', `rm ${failpoint}*`]);
+    await lab.output('n1', ['sh', '-c', `rm -f ${scanned}* ${frozen}*`]);
     await lab.exec('n2', ['sh', '-c', 'sleep 2; pkill -CONT -x krg-netproxy']);
   }
   expect(await migration).toMatchObject({ ok: true });
