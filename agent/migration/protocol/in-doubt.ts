@@ -14,6 +14,13 @@ export type PausedVerdict = 'wait' | 'resume' | 'abort';
  */
 export type GuestVerdict = 'wait' | 'run' | 'suspend' | 'end-unknown' | 'end-silent';
 
+interface GuestCopy extends TreeCopy {
+  readonly isFrozen: boolean;
+  readonly isBeingDumped?: boolean;
+  /** True if the home node has reported the root's end, and the surviving children continue without a record. */
+  readonly mayOutliveRecord?: boolean;
+}
+
 /**
  * After this much silence, a node counts as permanently gone: a home node together with every process that
  * could be waiting for the program, or a remote node together with the program. The timeout is long, so that
@@ -72,7 +79,7 @@ export function decidePaused(
  * @param answer the home node's reply, or undefined if the home node is unreachable
  */
 export function decideGuest(
-  copy: TreeCopy & { readonly isFrozen: boolean; readonly isBeingDumped?: boolean },
+  copy: GuestCopy,
   answer: HomeAnswer | undefined,
   detachedMs: number,
   homeTimeoutMs: number,
@@ -83,7 +90,11 @@ export function decideGuest(
   }
   const isHere = answer.node === copy.node && answer.generation === copy.generation;
   if (answer.migrating || (copy.isFrozen && (isHere || copy.isBeingDumped !== true))) return 'wait';
-  return isHere ? 'run' : 'end-unknown';
+  return isHere || outlivesRecord(copy, answer) ? 'run' : 'end-unknown';
+}
+
+function outlivesRecord({ mayOutliveRecord }: GuestCopy, { generation }: HomeAnswer): boolean {
+  return mayOutliveRecord === true && generation === 0;
 }
 
 /**

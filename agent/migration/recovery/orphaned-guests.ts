@@ -73,10 +73,15 @@ export class OrphanedGuests {
   }
 
   // Builds the input of `decideGuest`.
-  private describeCopy({ record: { pid, generation } }: Guest): Parameters<typeof decideGuest>[0] {
+  private describeCopy({
+    record: { pid, generation, rootEnded },
+    isRestartable,
+  }: Guest): Parameters<typeof decideGuest>[0] {
     const node = this.agent.peers.self.id;
     const frozen = this.frozen.get(pid);
     const isFrozen = frozen?.record.generation === generation;
-    return { node, generation, isFrozen, isBeingDumped: frozen?.phase === 'dumping' };
+    // The shim has frozen a job too, and without a record nothing renews the job's lease.
+    const mayOutliveRecord = rootEnded === true && !isRestartable;
+    return { node, generation, isFrozen, isBeingDumped: frozen?.phase === 'dumping', mayOutliveRecord };
   }
 }

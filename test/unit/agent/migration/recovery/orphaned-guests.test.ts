@@ -9,9 +9,9 @@ const [HOME, SELF] = [1, 2];
 const CHILD = { outerPid: 77, kind: 'guest' };
 const NOW_MS = 10_000;
 
-function setUp(isSuspended: boolean, locate: () => object) {
+function setUp(isSuspended: boolean, locate: () => object, isRestartable = false) {
   const record = { pid: localRange(HOME).low, home: HOME, generation: 1, rootEnded: false };
-  const guest = { record, isSuspended, detachedSinceMs: 0 };
+  const guest = { record, isSuspended, isRestartable, detachedSinceMs: 0 };
   const guests = {
     all: () => [guest],
     get: () => guest,
@@ -46,4 +46,22 @@ test('repairs and resumes suspended children if the report of the end precedes t
 
   expect(continueCutCalls).toHaveBeenCalledWith(expect.anything(), [CHILD]);
   expect(guests.resume).toHaveBeenCalledTimes(1);
+});
+
+test.each([
+  ['resumes suspended children if the home node has removed its record', 'resume', true, 0, false],
+  ['kills a suspended tree without a record if the end was never reported', 'kill', false, 0, false],
+  ['kills suspended children if the record names another node', 'kill', true, 3, false],
+  ['kills the suspended children of a job, whose lease nobody renews', 'kill', true, 0, true],
+] as const)('%s', async (_title, action, rootEnded, node, isJob) => {
+  const { record, guests, orphans } = setUp(
+    true,
+    () => ({ node, generation: node, migrating: false }),
+    isJob,
+  );
+
+  record.rootEnded = rootEnded;
+  await orphans.check(NOW_MS);
+
+  expect(guests[action]).toHaveBeenCalledTimes(1);
 });
