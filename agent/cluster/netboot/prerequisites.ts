@@ -12,6 +12,9 @@ import { probeDhcp, type DhcpOffer } from './dhcp-probe';
 
 const SS_TIMEOUT_MS = 2000;
 const REQUIRED_PORTS = [67, FILE_PORT, 4011]; // 67: DHCP; FILE_PORT: TFTP and HTTP; 4011: proxy DHCP
+// The columns of ss(8): protocol, state, two queue lengths, HOST[%DEVICE]:PORT, peer and processes. Process names
+// are not escaped, so a local user controls whole lines, and the pattern must take linear time on any text.
+const SOCKET_LINE = /^(?:\S+ +){4}([^\s%]+)(?:%(\S+))?:(\d+) +\S+ *(.*)/s;
 
 /**
  * Finds the IPv4 interface named `wanted`. If `wanted` is empty, finds the interface with `ownAddress`, the
@@ -83,13 +86,14 @@ export function portConflictReason(
   ports: readonly number[],
 ): Refusal | undefined {
   for (const line of sockets.split('\n')) {
-    const [, host = '', device, port, program, pid] =
-      /^\S+ .*?(\S+?)(?:%(\S+))?:(\d+)\s+\S+:\*(?:.*?\("([^"]*)",pid=(\d+))?/.exec(line) ?? [];
+    const [, host = '', device, port, holders = ''] = SOCKET_LINE.exec(line) ?? [];
     const isSame =
       ['0.0.0.0', '*', bootInterface.address].includes(host) &&
       [undefined, bootInterface.interface].includes(device);
     if (!isSame || !ports.includes(Number(port))) continue;
-    const portOwner = program === undefined ? 'another program' : `${program} (PID ${pid})`;
+    const [, program, pid] = /^users:\(\("([^"]*)",pid=(\d+)/.exec(holders) ?? [];
+    const portOwner =
+      program === undefined ? 'another program' : `${program.replace(/\p{Cc}/gu, '?')} (PID ${pid})`;
     return refusal('netboot-port-in-use', { port: Number(port), program: portOwner });
   }
   return undefined;
