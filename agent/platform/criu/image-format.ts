@@ -11,6 +11,7 @@ const HEADER_BYTES = 8; // two 32-bit magic numbers
 const LENGTH_BYTES = 4; // before each entry
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
+const MAX_VARINT_BYTES = 10;
 const MAX_IMAGE_BYTES = 16 << 20; // the size limit of one message between nodes
 // Limits the entries of an image and the fields of a message. The edits visit one item at a time.
 const MAX_ITEMS = 1 << 20;
@@ -106,9 +107,17 @@ class Splicer {
 
 function readValue(reader: Reader, type: number): Field['value'] {
   if (type === VARINT) return readVarint(reader);
-  if (type === LENGTH_DELIMITED) return Buffer.from(reader.bytes());
+  if (type !== LENGTH_DELIMITED) return void skipValue(reader, type);
+  const { buffer, byteOffset, length } = reader.bytes();
+  return Buffer.from(buffer, byteOffset, length); // a view, because the work limit does not count copied bytes
+}
+
+// protobufjs scans a varint or a group of any length, but the work limit assumes a constant cost per field.
+function skipValue(reader: Reader, type: number): void {
+  const from = reader.pos;
   reader.skipType(type);
-  return undefined;
+  if (type !== LENGTH_DELIMITED && reader.pos - from > MAX_VARINT_BYTES)
+    throw new Error('a CRIU image has a malformed field');
 }
 
 // Skips the other fields without decoding them. The images of a program with a thousand connections consist
@@ -119,7 +128,7 @@ function valueIn(message: Buffer, fieldNumber: number): Field['value'] {
     const tag = reader.uint32();
     if (tag >>> 3 === fieldNumber) return readValue(reader, tag & 7);
     charge(WORK.skippedField);
-    reader.skipType(tag & 7);
+    skipValue(reader, tag & 7);
   }
   return undefined;
 }

@@ -1,0 +1,25 @@
+// Tests that the cost of reading a field of a CRIU image does not grow with the field's size. The agent's budget for
+// image edits counts fields, and the agent reads some fields of a process once for each of its threads.
+import { bytesIn, fieldsOf, numberIn } from '../../agent/platform/criu/image-format';
+
+const SECOND_FIELD = Buffer.of(2 << 3, 7);
+
+test.each([
+  ['an overlong varint', Buffer.of(1 << 3, ...Buffer.alloc(1000, 0x80), 0)],
+  ['a large group', Buffer.of((1 << 3) | 3, ...Buffer.alloc(1000, 1 << 3), (1 << 3) | 4)],
+])('rejects %s instead of skipping it for free', (_name, field) => {
+  const message = Buffer.concat([field, SECOND_FIELD]);
+  expect(() => numberIn(message, 2)).toThrow('malformed field');
+  expect(() => fieldsOf(message)).toThrow();
+});
+
+test('skips the longest valid varint', () => {
+  expect(numberIn(Buffer.of(1 << 3, ...Buffer.alloc(9, 0xff), 1, ...SECOND_FIELD), 2)).toBe(7);
+});
+
+test('does not copy a nested message', () => {
+  const message = Buffer.of((1 << 3) | 2, 1, 0);
+  const nested = bytesIn(message, 1);
+  message[2] = 5;
+  expect(nested).toEqual(Buffer.of(5));
+});
