@@ -217,23 +217,17 @@ int read_node(struct node node, char *buffer, size_t size, const char **text, si
     }
 }
 
-/*
- * Resolves /proc/PID/fd/NUMBER from the process's descriptor list, in which each line is a number, a tab and
- * the link target.
- */
+/* Resolves /proc/PID/fd/NUMBER from the process's descriptor list. */
 static int read_descriptor_link(const struct view_row *row, uint32_t number, uint32_t uid, char *target,
                                 size_t size) {
     uint32_t owner, group;
-    const char *list = live_descriptors(row, &owner, &group);
+    const struct descriptor_list *list = live_descriptors(row, &owner, &group);
     if (list == NULL) return errno;
     if (uid != 0 && uid != owner) return EACCES;
-    for (const char *line = list; *line != '\0'; line += strcspn(line, "\n"), line += *line == '\n') {
-        char *rest;
-        if (strtoul(line, &rest, 10) != number || *rest != '\t') continue;
-        snprintf(target, size, "%.*s", (int)strcspn(rest + 1, "\n"), rest + 1);
-        return 0;
-    }
-    return ENOENT;
+    const struct descriptor *descriptor = first_descriptor_from(list, number);
+    if (descriptor == NULL || descriptor->number != number) return ENOENT;
+    snprintf(target, size, "%s", descriptor->target);
+    return 0;
 }
 
 int read_node_link(struct node node, uint32_t uid, char *target, size_t size) {
@@ -303,14 +297,12 @@ static bool next_descriptor(struct node directory, uint64_t *cookie, char *name,
     uint32_t uid, gid;
     const struct view *view = live_view(CONTINUED_LIST_MAX_AGE_MS);
     const struct view_row *row = view_find(view, directory.pid, directory.pid);
-    const char *line = row == NULL ? NULL : live_descriptors(row, &uid, &gid);
-    for (uint64_t i = 0; line != NULL && i < *cookie && *line != '\0'; i++)
-        line += strcspn(line, "\n"), line += *line == '\n';
-    if (line == NULL || *line == '\0') return false;
-    *found = (struct node){
-        .pid = directory.pid, .tid = (uint32_t)strtoul(line, NULL, 10), .kind = NODE_DESCRIPTOR};
+    const struct descriptor_list *list = row == NULL ? NULL : live_descriptors(row, &uid, &gid);
+    const struct descriptor *descriptor = list == NULL ? NULL : first_descriptor_from(list, *cookie);
+    if (descriptor == NULL) return false;
+    *found = (struct node){.pid = directory.pid, .tid = descriptor->number, .kind = NODE_DESCRIPTOR};
     snprintf(name, size, "%u", found->tid);
-    ++*cookie;
+    *cookie = descriptor->number + 1;
     return true;
 }
 

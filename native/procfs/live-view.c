@@ -118,28 +118,28 @@ bool may_reader_access(uint32_t tid, uint32_t uid, uint32_t machine) {
     return cached->is_allowed;
 }
 
-const char *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid) {
+const struct descriptor_list *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid) {
     static ViewFile *file;
-    static char *text;
+    static struct descriptor_list list;
     static uint32_t pid;
     static long cached_ms;
-    long now = now_ms();
-    if (file == NULL || pid != row->pid || now - cached_ms > DESCRIPTOR_CACHE_MS) {
+    if (file == NULL || pid != row->pid || now_ms() - cached_ms > DESCRIPTOR_CACHE_MS) {
         const ViewFileRequest *request =
             CONTROL(view_file_request, .node = row->node->id, .pid = row->pid, .name = "fd");
         struct frame reply;
         free_control(file);
-        free(text);
         file = call_agent(FRAME_VIEW_FILE, request, &reply) ? UNPACK(view_file, &reply) : NULL;
-        text = file == NULL || file->text.len == 0 ? strdup("")
-                                                   : strndup((char *)file->text.data, file->text.len);
+        if (file != NULL && !parse_descriptors(&list, file->text.data, file->text.len)) {
+            free_control(file);
+            file = NULL;
+        }
         pid = row->pid;
-        cached_ms = now;
+        cached_ms = now_ms(); /* a slow reply must not expire at once */
     }
     if (file == NULL) return errno = EIO, NULL;
     *uid = file->uid;
     *gid = file->gid;
     /* Another node chooses the error, and some numbers have a special meaning for FUSE. */
     errno = file->error == ENOENT || file->error == ESRCH ? ENOENT : EIO;
-    return file->error == 0 ? text : NULL;
+    return file->error == 0 ? &list : NULL;
 }

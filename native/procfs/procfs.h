@@ -71,6 +71,27 @@ void confine_server(int device);
 /* Returns a new connection to the agent's view.sock, or -1. Exits if the broker has died. */
 int connect_through_broker(void);
 
+/* descriptors.c: the contents of /proc/PID/fd. */
+
+struct descriptor_list {
+    char *text; /* holds the targets */
+    struct descriptor {
+        uint32_t number;
+        const char *target;
+    } *items; /* in ascending order */
+    size_t count;
+};
+
+/*
+ * Replaces the contents of `list`. Each line of `bytes` is a number, a tab and the link target. The kernel
+ * lists descriptors in ascending order, so a line that is out of order is skipped like a malformed line.
+ * Returns false if memory is exhausted.
+ */
+bool parse_descriptors(struct descriptor_list *list, const void *bytes, size_t size);
+
+/* Returns the lowest descriptor that is at least `number`, or NULL. */
+const struct descriptor *first_descriptor_from(const struct descriptor_list *list, uint64_t number);
+
 /* entries.c: lookup, attributes, file contents and directory listings. */
 
 /* Looks up `name` in `directory`. Returns 0 or an errno. */
@@ -118,11 +139,11 @@ const struct view *live_view(long max_age_ms);
 const struct view *live_view_with(unsigned kind);
 
 /*
- * Returns the process's descriptor list, one line per descriptor, and stores the owner of the list. Returns
+ * Returns the process's descriptor list, and stores the owner of the list. Returns
  * NULL on failure, with errno ENOENT if the process has exited and EIO otherwise. The result is valid until
  * the next call.
  */
-const char *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid);
+const struct descriptor_list *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid);
 
 /* Returns the age of the current view in milliseconds. */
 long live_age_ms(void);

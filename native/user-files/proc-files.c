@@ -60,7 +60,8 @@ static void print_descriptor_links(struct output *output, int fd, size_t max_byt
         char line[NAME_MAX + PATH_MAX + 2];
         size_t length = (size_t)snprintf(line, sizeof line, "%s\t", entry->d_name);
         const ssize_t target_length = readlinkat(fd, entry->d_name, line + length, PATH_MAX);
-        if (target_length > 0) length += (size_t)target_length;
+        for (ssize_t left = target_length; left > 0; left--, length++)
+            if (line[length] == '\n') line[length] = '?'; /* a file name must not add a line */
         line[length++] = '\n';
         append_output(output, line, length);
         total_bytes += length;

@@ -32,6 +32,7 @@ import {
   statusOf,
 } from '../helpers/lone-shim';
 import { eventually, migrateTo, scratchDirectory } from '../helpers/migration';
+import { compileWithNative } from '../helpers/native-fixture';
 import { sharedLab } from '../helpers/shared-lab';
 
 const NO_CAPABILITIES = '0000000000000000';
@@ -75,22 +76,10 @@ function cgroupRoot(): string {
 
 const u32 = (...values: readonly number[]): Buffer => pack(...values.map((value) => [4, value] as const));
 
-/** Compiles a fixture that uses krg's own headers and the given files from the build, and returns its path. */
-function compileWithNative(name: string, objects: readonly string[] = []): string {
-  const program = join(scratch.path, name);
-  const sources = [
-    join(__dirname, `../fixtures/${name}.c`),
-    ...objects.map((path) => join(NATIVE_DIRECTORY, 'objects', path)),
-  ];
-  const includes = ['-I', join(NATIVE_DIRECTORY, '..'), '-I', NATIVE_DIRECTORY];
-  execFileSync('gcc', ['-D_GNU_SOURCE', ...includes, '-o', program, ...sources, '-lseccomp']);
-  return program;
-}
-
 test('a compromised deputy cannot reach files, sockets, programs or the memory of other processes', () => {
   const file = join(scratch.path, 'canary');
   writeFileSync(file, 'intact');
-  const deputy = compileWithNative('confined-deputy', ['deputy/confinement.o', 'shared.a']);
+  const deputy = compileWithNative(scratch.path, 'confined-deputy', ['deputy/confinement.o', 'shared.a']);
   const denied = ['read', 'write', 'truncate', 'unlink', 'memory', 'ptrace', 'socket', 'type', 'exec'];
   expect(execFileSync(deputy, [file], { encoding: 'utf8' }).trimEnd().split('\n')).toEqual([
     'comm allowed',
@@ -374,7 +363,7 @@ signal.sigwait([signal.SIGUSR2]); os.execv(sys.argv[1], sys.argv[1:])`;
   });
 
   test('limits a compromised relay to its own guest', async () => {
-    const forger = compileWithNative('forge-monitor-requests');
+    const forger = compileWithNative(scratch.path, 'forge-monitor-requests');
     await shim.run(['/bin/cat']);
     await sendSignal(1, 1, 0); // afterwards, the relay has no request in progress
     const [relay, bystander] = [shim.outerPidOf('krg-shim-relay'), shim.outerPidOf('sleep')];

@@ -5,7 +5,7 @@
  *
  * Links: procfs
  * Replaces: live_view live_view_with live_descriptors live_age_ms
- * Covers: procfs/entries.c procfs/paths.c cluster-proc/tree.c
+ * Covers: procfs/descriptors.c procfs/entries.c procfs/paths.c cluster-proc/tree.c
  */
 #include "cluster-proc/tree.h"
 #include "isolation.h"
@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 static struct view view;
-static char *descriptors;
+static struct descriptor_list descriptors;
 
 const struct view *__wrap_live_view(long max_age_ms) {
     return &view;
@@ -28,10 +28,11 @@ const struct view *__wrap_live_view_with(unsigned kind) {
     return &view;
 }
 
-const char *__wrap_live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid) {
+const struct descriptor_list *__wrap_live_descriptors(const struct view_row *row, uint32_t *uid,
+                                                      uint32_t *gid) {
     *uid = row->uid;
     *gid = row->gid;
-    return descriptors;
+    return &descriptors;
 }
 
 long __wrap_live_age_ms(void) {
@@ -73,7 +74,7 @@ static void write_snapshot(void) {
 static void play(struct reader input) {
     struct reader list;
     if (!next_message(&input, &list)) return;
-    descriptors = memcpy(calloc(bytes_left(&list) + 1, 1), list.pos, bytes_left(&list));
+    REQUIRE(parse_descriptors(&descriptors, list.pos, bytes_left(&list)));
     if (!view_parse(&view, input.pos, bytes_left(&input))) return;
     visit(node_number((struct node){.kind = NODE_DIRECTORY}));
     write_snapshot();
