@@ -14,6 +14,8 @@ enum { QUEUE_BYTES = 1 << 18, INPUT_BYTES = 1 << 20 };
  * could exhaust our memory: a 9-byte request can have a 90 KB reply.
  */
 enum { BACKPRESSURE_BYTES = 1 << 23 };
+/* Each read returns one TLS record of up to 16 KiB. The limit lets the event loop run during a flood. */
+enum { MAX_READS_PER_TURN = 64 };
 
 static bool is_backpressured(const struct link *link) {
     return link->output.length > BACKPRESSURE_BYTES;
@@ -90,14 +92,16 @@ static bool dispatch_messages(struct link *link, message_handler *handle) {
 }
 
 /*
- * Reads and dispatches messages until OpenSSL's buffer is empty. Data that reaches the socket in the meantime
- * is left for the next poll. Returns false if the link is broken.
+ * Reads and dispatches messages until OpenSSL's buffer is empty, and sets `has_unhandled` if it stops
+ * earlier. Data that reaches the socket in the meantime is left for the next poll. Returns false if the link
+ * is broken.
  */
 static bool receive(struct link *link, message_handler *handle) {
-    for (bool is_first = true;; is_first = false) {
+    for (int reads = 0;; reads++) {
         if (!dispatch_messages(link, handle)) return false;
-        if (link->fd < 0 || is_backpressured(link)) return true;
-        if (!is_first && SSL_has_pending(link->session) == 0) return true;
+        link->has_unhandled = is_backpressured(link) || reads == MAX_READS_PER_TURN;
+        if (link->fd < 0 || link->has_unhandled) return true;
+        if (reads > 0 && SSL_has_pending(link->session) == 0) return true;
         ssize_t count =
             tls_read(link->session, link->input + link->input_length, INPUT_BYTES - link->input_length);
         if (count <= 0) return count == 0;
@@ -127,7 +131,6 @@ bool link_transfer(struct link *link, bool is_ready, message_handler *handle) {
     if (link->input == NULL) link->input = malloc(INPUT_BYTES);
     if (link->input == NULL) kill_self();
     bool ok = !is_ready || receive(link, handle);
-    if (is_ready) link->has_unhandled = is_backpressured(link);
     if (ok && (link->fd < 0 || send_queue(link))) {
         /* wake up immediately to handle the backlog */
         if (link->has_unhandled && !is_backpressured(link)) link->events |= POLLOUT;

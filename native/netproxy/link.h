@@ -13,7 +13,7 @@ struct link {
     SSL *session;
     bool is_established; /* the link is open */
     bool has_hello;      /* MESSAGE_HELLO has been received */
-    bool has_unhandled;  /* backpressure may have left input undispatched */
+    bool has_unhandled;  /* input may be buffered, which poll(2) does not report */
     bool keeps_descriptor;
     short events; /* poll(2) events to wait for */
     struct ring output;

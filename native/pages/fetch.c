@@ -198,9 +198,8 @@ static const struct pollfd *wait_for_events(struct fetch *fetch) {
     criu_watch(&fetch->criu, &pollfds[POLL_CRIU]);
     for (int i = 0; i < fetch->spaces.count; i++)
         pollfds[POLL_SPACES + i] = (struct pollfd){.fd = fetch->spaces.items[i]->uffd, .events = POLLIN};
-    bool has_buffered_input = is_linked(&fetch->link) && SSL_has_pending(fetch->link.session);
     if (poll(pollfds, (nfds_t)count,
-             has_buffered_input          ? 0
+             fetch->link.may_have_input  ? 0
              : has_pending_faults(fetch) ? 1
                                          : 500) < 0 &&
         errno != EINTR)

@@ -15,6 +15,8 @@
 #include <unistd.h>
 
 enum { LOW_WATER_BYTES = 1 << 16 };
+/* A peer can stretch one message over any number of padded TLS records, and each read returns one record. */
+enum { MAX_READS_PER_CALL = 256 };
 static const long long PING_INTERVAL_MS = 2000, IDLE_TIMEOUT_MS = 8000;
 
 void replace_descriptor(int *slot, int fd) {
@@ -35,6 +37,7 @@ void link_open(struct link *link, SSL *session, int fd) {
     link->payload = malloc(MAX_PAYLOAD_BYTES);
     if (link->payload == NULL) kill_self();
     link->low_water = 1;
+    link->may_have_input = true; /* OpenSSL may have read beyond the handshake */
     link->stage = RECEIVE_HEADER;
     link->into = &link->header;
     link->remaining = sizeof link->header;
@@ -140,8 +143,10 @@ static bool advance_receive(struct link *link, const struct link_handlers *handl
 }
 
 int link_receive(struct link *link, const struct link_handlers *handlers, void *context) {
-    for (bool message_done = false; is_linked(link) && !message_done;) {
+    bool message_done = false;
+    for (int reads = 0; reads < MAX_READS_PER_CALL && is_linked(link) && !message_done; reads++) {
         ssize_t count = tls_read(link->session, link->into, link->remaining);
+        link->may_have_input = count > 0;
         if (count == 0) return 0;
         if (count < 0) {
             link_close(link, tls_last_error());

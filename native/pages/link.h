@@ -24,8 +24,9 @@ struct link {
     const char *close_reason; /* why the last connection closed */
     struct ring control;      /* small messages, sent before the next bulk message */
     struct outbox outbox;
-    int low_water; /* current SO_RCVLOWAT */
-    bool flushing; /* the TLS write buffer still holds data */
+    int low_water;       /* current SO_RCVLOWAT */
+    bool flushing;       /* the TLS write buffer still holds data */
+    bool may_have_input; /* OpenSSL may have buffered messages, which poll(2) does not report */
     uint64_t sent_bytes;
     long long last_received_ms, last_sent_ms;
     /* State of the message that is being received. */

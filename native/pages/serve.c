@@ -49,7 +49,6 @@ struct serve {
     struct images images;
     struct source source;
     bool welcome, opened, complete;
-    bool may_have_input; /* OpenSSL may have buffered messages, which poll(2) does not report */
     uint8_t outcome;
     long long deadline_ms;
 };
@@ -212,7 +211,7 @@ static void wait_for_events(struct serve *serve, struct pollfd *pollfds) {
     pollfds[POLL_LINK] = (struct pollfd){.fd = serve->link.fd, .events = events};
     pollfds[POLL_DIAL] = is_dialing(serve) ? serve->dialer.wanted : (struct pollfd){.fd = -1};
     int timeout_ms = is_dialing(serve) ? dialer_timeout_ms(&serve->dialer) : 500;
-    poll(pollfds, POLLS, serve->may_have_input ? 0 : timeout_ms);
+    poll(pollfds, POLLS, serve->link.may_have_input ? 0 : timeout_ms);
 }
 
 static void handle_events(struct serve *serve, const struct pollfd *pollfds) {
@@ -224,7 +223,6 @@ static void handle_events(struct serve *serve, const struct pollfd *pollfds) {
     if (is_dialing(serve)) dial(serve);
     do received = is_linked(&serve->link) ? link_receive(&serve->link, &HANDLERS, serve) : 0;
     while (received > 0 && now_ms() - now < RECEIVE_SLICE_MS);
-    serve->may_have_input = received > 0;
     if (received < 0 || !link_tick(&serve->link, now)) handle_link_lost(serve);
     fill_and_send(serve);
     agent_flush(&serve->agent);

@@ -19,6 +19,9 @@ static const char CIPHER[] = "TLS_AES_128_GCM_SHA256";
 /* Large buffers let one recv(2) or send(2) carry many TLS records. */
 enum { READ_AHEAD_BYTES = 1 << 18, WRITE_BUFFER_BYTES = 1 << 17 };
 
+/* A handshake has at most six messages per direction. krg sends neither session tickets nor key updates. */
+enum { MAX_HANDSHAKE_MESSAGES = 16 };
+
 static __thread char reason[256];
 
 const char *tls_last_error(void) {
@@ -34,6 +37,20 @@ static void record_error(const char *operation) {
                           : "connection closed");
 }
 
+/*
+ * OpenSSL processes any number of key updates and session tickets inside one call, so a peer could keep the
+ * caller from its other work forever. This callback cannot return an error, but OpenSSL reads no further
+ * record from a session that is marked as shut down.
+ */
+static void limit_handshake_messages(int is_sent, int version, int type, const void *bytes, size_t size,
+                                     SSL *session, void *context) {
+    (void)version, (void)bytes, (void)size, (void)context;
+    if (is_sent || type != SSL3_RT_HANDSHAKE) return;
+    const uintptr_t count = (uintptr_t)SSL_get_app_data(session) + 1;
+    if (SSL_set_app_data(session, (void *)count) != 1 || count > MAX_HANDSHAKE_MESSAGES)
+        SSL_set_shutdown(session, SSL_RECEIVED_SHUTDOWN);
+}
+
 static SSL_CTX *make_context(bool server) {
     /* Ignore the machine's openssl.cnf. */
     OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
@@ -45,6 +62,7 @@ static SSL_CTX *make_context(bool server) {
     SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 0);
+    SSL_CTX_set_msg_callback(context, limit_handshake_messages);
     SSL_CTX_set_read_ahead(context, 1);
     SSL_CTX_set_default_read_buffer_len(context, READ_AHEAD_BYTES);
     return context;

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { linkSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { createServer, type AddressInfo, type Server } from 'node:net';
+import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
@@ -220,14 +220,43 @@ describe('the receiver', () => {
     expect(acknowledged.length).toBeLessThan(chunkCount);
   });
 
-  test('has a memory limit', () => {
-    const read = (pid: string, name: string): string =>
-      attempt(() => readFileSync(`/proc/${pid}/${name}`, 'latin1')) ?? '';
-    const limits = readdirSync('/proc')
+  const read = (pid: string, name: string): string =>
+    attempt(() => readFileSync(`/proc/${pid}/${name}`, 'latin1')) ?? '';
+  const receiverPids = (): string[] =>
+    readdirSync('/proc')
       .filter((pid) => /^\d+$/.test(pid) && read(pid, 'comm').startsWith('krg-pages'))
-      .filter((pid) => read(pid, 'cmdline').includes(`\0${process.pid}.1.${transferCount}\0`))
-      .flatMap((pid) => /^Max data size +(\w+)/m.exec(read(pid, 'limits'))?.[1] ?? []);
+      .filter((pid) => read(pid, 'cmdline').includes(`\0${process.pid}.1.${transferCount}\0`));
+
+  test('has a memory limit', () => {
+    const limits = receiverPids().flatMap(
+      (pid) => /^Max data size +(\w+)/m.exec(read(pid, 'limits'))?.[1] ?? [],
+    );
     expect([...new Set(limits)]).toEqual([String(512 << 20)]);
+  });
+
+  test('sleeps while a TLS record is incomplete', async () => {
+    // A relay appends the start of another record to the source's first messages.
+    let suffix = Buffer.alloc(0);
+    const target = connect((await clusterPort()).port, '127.0.0.1').on('error', () => undefined);
+    const relay = createServer((source) => {
+      target.pipe(source.on('error', () => undefined));
+      source.on('data', (bytes: Buffer) => target.write(Buffer.concat([bytes, suffix])));
+    });
+    await once(relay.listen(0, '127.0.0.1'), 'listening');
+    const socket = await dialEndpoint((relay.address() as AddressInfo).port, 'pages', token);
+    socket.on('error', () => undefined).write(message(MESSAGE.hello, 0, token));
+    await pages.until(() => pages.isConnected, TIMEOUT_MS, 'not connected');
+    suffix = Buffer.of(23, 3, 3);
+    socket.write(message(MESSAGE.endImages));
+    await pages.until(() => pages.hasReceivedImages, TIMEOUT_MS, 'the images did not end');
+    const pids = receiverPids();
+    while (pids.some((pid) => /^State:\s+R/m.test(read(pid, 'status')))) await pause(10);
+    // A receiver that spins sleeps only after it has closed the idle connection.
+    await pause(100);
+    const { connectionError } = pages;
+    [socket, target].forEach((end) => end.destroy());
+    relay.close();
+    expect(connectionError).toBeUndefined();
   });
 
   // The worker passes every name on to the broker, as a compromised worker would.

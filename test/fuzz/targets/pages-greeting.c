@@ -4,7 +4,7 @@
  *
  * Links: pages
  * Replaces: receive_connection tls_session tls_handshake tls_read tls_write tls_flush
- * Replaces: SSL_has_pending SSL_free broker_widen_receive_window
+ * Replaces: SSL_free broker_widen_receive_window
  * Covers: transport/acceptor.c
  */
 #include "pages/fetch.c"
