@@ -191,6 +191,27 @@ test('admits no more machines than a bulk approval allows, despite a flood of re
   await runAction('deny');
 });
 
+test('admits a machine once if a manual approval coincides with another approval', async () => {
+  const admit = jest.spyOn(authority, 'admit');
+  const approvalCode = await submitRequest('twice', 'twice', 'twice');
+  await Promise.all([
+    runAction('approve', approvalCode),
+    runAction('approve', approvalCode),
+    joinRequests.handle({
+      action: 'approve',
+      approvalCode: '',
+      machineCount: 1,
+      seconds: 60,
+      remember: false,
+    }),
+    joinRequests.approvePending(),
+  ]);
+  const admissionCount = admit.mock.calls.length;
+  admit.mockRestore();
+  await runAction('deny');
+  expect(admissionCount).toBe(1);
+});
+
 test('keeps the IDs of machines that return with swapped addresses', async () => {
   const joinAndApprove = async (product: string, address: string): Promise<string | number> =>
     runAction('approve', await submitRequest(product, `pc-${product}`, address));

@@ -124,7 +124,9 @@ export class JoinRequests {
     else if (action === 'deny') return this.deny(approvalCode);
     else if (action === 'forget') return this.forget(approvalCode);
     else if (action === 'approve' && approvalCode !== '')
-      return this.approve(approvalCode, { description: 'by approval code', remember });
+      return this.mutex.runExclusive(0, () =>
+        this.approve(approvalCode, { description: 'by approval code', remember }),
+      );
     else if (action === 'approve') return this.approveAll(machineCount, seconds, remember);
     return ok(this.status());
   }
@@ -209,6 +211,7 @@ export class JoinRequests {
     return ok(this.status());
   }
 
+  // The caller must hold the mutex, because the machine stays in the waiting list during its admission.
   private async approve(
     number: string,
     { description, remember }: Approval,
@@ -284,7 +287,7 @@ export class JoinRequests {
   // Approves a machine that has a valid TPM proof or falls within the approval window. On failure the machine
   // keeps waiting, and root sees the reason on a manual approval.
   //
-  // Automatic approvals are serialized, so that a machine that disconnects before its turn gets no node ID. A
+  // Approvals are serialized, so that a machine that disconnects before its turn gets no node ID. A
   // machine that disconnects during its turn counts against the window, because its ID has been assigned.
   private autoApprove(number: string): Promise<void> {
     return this.mutex.runExclusive(0, async () => {
