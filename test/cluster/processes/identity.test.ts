@@ -1,5 +1,6 @@
 // Tests that an ordinary user's program keeps its identity across migrations: its parent, group and session,
 // the statuses of its unreaped children, the thread that receives a signal, and the remaining time of its waits.
+// Also tests the documented exceptions: CPU-time clocks and the start time.
 import { release } from 'node:os';
 import type { Lab } from '../../helpers/lab';
 import { refusalText } from '../../helpers/refusal-matchers';
@@ -34,8 +35,8 @@ def text(path):
     with open(path) as file: return file.read()
 `;
 
-async function drive(driver: string): Promise<string[]> {
-  const command = [...AS_USER, '/usr/bin/python3', '-uc', PRELUDE + driver];
+async function drive(driver: string, prefix: readonly string[] = AS_USER): Promise<string[]> {
+  const command = [...prefix, '/usr/bin/python3', '-uc', PRELUDE + driver];
   const { stdout, stderr } = await lab.exec('n1', command, { cwd: '/', timeoutMs: 110_000 });
   expect(stderr).toBe('');
   return stdout.trim().split('\n');
@@ -97,6 +98,72 @@ print("ready"); time.sleep(1000)""")
     try: print(child.wait(20), "main" if "<module>" in child.stdout.read() else "other")
     except subprocess.TimeoutExpired: print("ignored"); child.kill(); break`);
   expect(lines).toEqual(['3 main', '3 main', '3 main', '3 main']);
+}, 120_000);
+
+// A failpoint delays the dump until the signal is pending. Thousands of threads would keep the machine busy for
+// 15 s, so only the unit tests of image-signals.ts and criu.ts cover that size.
+test('gives a signal that arrives during the freeze to the main thread of 300, and keeps every thread', async () => {
+  const failpoint = '/run/krg/failpoints/source-frozen';
+  const driver = `
+child = start("""
+import ctypes
+libc, threads = ctypes.CDLL(None), [ctypes.c_ulong() for _ in range(300)]
+semaphore, attributes = (ctypes.c_long * 4)(), (ctypes.c_long * 8)()
+libc.sem_init(semaphore, 0, 0); libc.pthread_attr_init(attributes); libc.pthread_attr_setstacksize(attributes, 65536)
+for thread in threads: assert libc.pthread_create(ctypes.byref(thread), attributes, libc.sem_wait, semaphore) == 0
+signal.signal(signal.SIGTERM, signal.default_int_handler)
+os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+try: print("ready"); time.sleep(1000)
+except KeyboardInterrupt: print("interrupted")
+input()
+for thread in threads: libc.sem_post(semaphore)
+result = (ctypes.c_int * 2)() # sem_wait fails in a thread that runs the handler
+print(sum(libc.pthread_join(thread, result) == 0 and result[0] == 0 for thread in threads), "undisturbed")""", *${JSON.stringify(AS_USER)})
+read(child); until(lambda: text(f"/proc/{child.pid}/syscall").startswith("230 "))
+with open("${failpoint}", "w") as file: file.write("pause")
+moving = subprocess.Popen(["migrate", str(child.pid), "n2"])
+until(lambda: os.path.exists("${failpoint}.reached") or moving.poll() is not None)
+child.terminate(); os.remove("${failpoint}")
+print(moving.wait(), read(child)); print(ask(child), child.wait())`;
+  const lines = await drive(driver, []).finally(() => lab.output('n1', ['rm', '-f', failpoint]));
+  expect(lines).toEqual(['0 interrupted', '300 undisturbed 0']);
+}, 120_000);
+
+// The kernel has no setter for either value; see "Not preserved and not detected" in docs/reference/limitations.md.
+test('restarts the CPU-time clocks, also of reaped children, and lets the clocks advance again', async () => {
+  const lines = await drive(`
+child = start("""
+import resource
+def read_clocks():
+    return dict(process=time.process_time(), thread=time.thread_time(), times=sum(os.times()[:2]),
+                getrusage=sum(resource.getrusage(resource.RUSAGE_SELF)[:2]), children=sum(os.times()[2:4]))
+def compute(seconds):
+    end = time.process_time() + seconds
+    while time.process_time() < end: pass
+def compute_in_child(seconds):
+    if os.fork() == 0: compute(seconds); os._exit(0)
+    os.wait()
+compute(1); compute_in_child(0.3); before = read_clocks()
+print("ready"); input(); after = read_clocks()
+print(*(name for name in before if 0 <= after[name] < before[name]))
+compute(0.05); compute_in_child(0.05)
+print(*(name for name, later in read_clocks().items() if later > after[name]))""")
+read(child); move(child, "n2"); print(ask(child)); print(read(child)); child.wait()`);
+  const allClocks = 'process thread times getrusage children';
+  expect(lines).toEqual([allClocks, allClocks]);
+}, 120_000);
+
+test('shows a guest the time of the migration as its start time, and keeps the start time at home', async () => {
+  const lines = await drive(`
+def start_ticks(pid): return int(text(f"/proc/{pid}/stat").split()[21])
+child = start("""
+def now_ticks(): return int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
+def start_ticks(): return int(open("/proc/self/stat").read().split()[21])
+while (before := now_ticks()) <= start_ticks(): time.sleep(0.01)
+print("ready"); input(); print(before <= start_ticks() <= now_ticks()); input()""")
+read(child); at_home = start_ticks(child.pid); move(child, "n2")
+print(ask(child), start_ticks(child.pid) == at_home); ask(child); child.wait()`);
+  expect(lines).toEqual(['True True']);
 }, 120_000);
 
 const REPORTS_PARENT = `

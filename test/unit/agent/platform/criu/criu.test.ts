@@ -40,6 +40,7 @@ const FIELD = {
   ghostLimit: 35,
   external: 37,
   freezeCgroup: 44,
+  timeout: 45,
   imagesDir: 68,
 };
 
@@ -154,4 +155,11 @@ test('accepts a deleted file only if the file is small and has no other link', (
   expect(deletedFileReason('/f', 4096, 1, holder)).toEqual(
     refusalLike('deleted-file-has-other-link', 70, '/f', 3),
   );
+});
+
+test('gives CRIU more time to attach to thousands of threads', () => {
+  const dump = { pid: 5, directory: '/images', freezeCgroup: '/frozen', channels: [], hasFileLocks: false };
+  const timeoutFor = (threadCount: number): number | undefined =>
+    numberIn(optionsOf(dumpRequest({ ...dump, threadCount })), FIELD.timeout);
+  expect([timeoutFor(1), timeoutFor(3000)]).toEqual([10, 40]);
 });

@@ -127,6 +127,22 @@ describe('assigning process-wide signals to threads', () => {
     ]);
   });
 
+  test.each([
+    ['the main thread', 0],
+    ['the last thread, if all others block the signal', 2999],
+  ])('interrupts exactly one of 3,000 threads: %s', (_name, receiver) => {
+    const maskOf = (index: number): bigint => (index < receiver ? 1n << 14n : 0n);
+    const threads = withSignalsAssigned([
+      leaderImage({ shared: [15], blocked: maskOf(0) }),
+      ...Array.from({ length: 2999 }, (_unused, index) => ({ ...other(), blocked: maskOf(index + 1) })),
+    ]);
+    const [leader = other()] = threads;
+    const indexesOf = (matches: (thread: ThreadImage) => boolean): number[] =>
+      threads.flatMap((thread, index) => (matches(thread) ? [index] : []));
+    expect(indexesOf(({ core }) => pendingSignals(core).length > 0)).toEqual([receiver]);
+    expect(indexesOf((thread) => interruptionOf(thread, leader) !== 'none')).toEqual([receiver]);
+  });
+
   test('keeps both instances of a signal that is pending for the thread too', () => {
     const leader = leaderImage({ shared: [28, 15], threadSignals: [15] });
     expect(assigned(leader, other())).toEqual([[15, 28, 15], []]);
