@@ -27,6 +27,7 @@ enum {
 struct frame {
     uint64_t transferred, rdi, rsi, rdx, r10, rip, rsp;
 };
+_Static_assert(sizeof(struct frame) == CALL_STUB_FRAME_BYTES, "call-stub.h must have the size of the frame");
 
 /* An error after partial progress yields the partial count, as in the kernel. `syscall` clobbers rcx too. */
 static const unsigned char STUB[] = {

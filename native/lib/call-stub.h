@@ -11,6 +11,9 @@
 #include <sys/types.h>
 #include <sys/user.h>
 
+/* The size of the stub's own data. During the repeated call, the editor's last data is at rsp + this size. */
+enum { CALL_STUB_FRAME_BYTES = 56 };
+
 /*
  * Changes the first four arguments in `call`, or returns false if the call is not to be repeated. `memory` is
  * the thread's open /proc/TID/mem. An editor stores data by lowering `call->rsp`. The data of an earlier

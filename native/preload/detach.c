@@ -17,10 +17,11 @@
 
 __attribute__((visibility("default"))) long ptrace(enum __ptrace_request request, ...);
 
-/* The upper bits of r11 in a marked thread; see withRestartMark in agent/platform/criu/syscall-restart.ts. */
+/*
+ * The upper bits of r11 in a marked thread. rcx then has the time at which the call's timeout was correct.
+ * See withRestartMark in agent/platform/criu/syscall-restart.ts.
+ */
 static const unsigned long long RESTART_MARK = 0x6b72677273740000ULL;
-/* A flag in the mark: rcx has the time at which the agent computed the remaining timeout. */
-static const unsigned long long HAS_TIMESTAMP = 0x8000;
 enum { ERESTARTSYS = 512, ERESTARTNOHAND = 514, SYSCALL_INSTRUCTION_BYTES = 2 };
 
 /*
@@ -31,9 +32,9 @@ enum { ERESTARTSYS = 512, ERESTARTNOHAND = 514, SYSCALL_INSTRUCTION_BYTES = 2 };
 static void reenter_marked_call(pid_t tid) {
     struct user_regs_struct registers;
     if (preload_syscall(SYS_ptrace, PTRACE_GETREGS, tid, 0, (long)&registers) != 0) return;
-    unsigned long long code = (registers.r11 ^ RESTART_MARK) & ~HAS_TIMESTAMP;
+    unsigned long long code = registers.r11 ^ RESTART_MARK;
     if (code != ERESTARTSYS && code != ERESTARTNOHAND) return;
-    if ((registers.r11 & HAS_TIMESTAMP) != 0) deduct_downtime(tid, &registers, registers.rcx);
+    deduct_downtime(tid, &registers, registers.rcx);
     registers.r11 = registers.eflags;
     registers.orig_rax = registers.rax;
     registers.rax = -code;

@@ -5,8 +5,9 @@
 
 /*
  * Shortens the relative timeout of the call that the stopped, traced thread is about to repeat. `rax` has the
- * call's number. Supports poll, epoll_wait, epoll_pwait, and sleeps that continue from their remainder
- * buffer. Changes nothing for other calls, or if the caller cannot read the thread's clock.
+ * call's number. Supports the poll, select and epoll families, sleeps that continue from their remainder
+ * buffer, and the waits of lib/timed-waits.h. Changes nothing for other calls, or if the caller cannot read
+ * the thread's clock.
  *
  * `since_us` is the time on the thread's CLOCK_MONOTONIC at which the timeout was still correct.
  */

@@ -102,8 +102,6 @@ const FUTEX_WAIT_BITSET = 9n; // takes an absolute timeout
 const UNINTERRUPTIBLE_FUTEX_COMMANDS: ReadonlySet<bigint> = new Set([6n, 11n, 13n]);
 /** The upper bits of a restart mark. Must match RESTART_MARK in native/preload/detach.c. */
 const RESTART_MARK = 0x6b72_6772_7374_0000n;
-/** The mark's flag for a time in `cx`. Must match HAS_TIMESTAMP in native/preload/detach.c. */
-const HAS_TIMESTAMP = 0x8000n;
 const ERESTARTSYS = 512n;
 const ERESTARTNOHAND = 514n;
 
@@ -271,7 +269,7 @@ export function registersToResumeSyscall(
  * a call that signals interrupt. A signal can also arrive after the dump, for example from a restored timer.
  * The handler would run before the repeated call, and the call would then block. For a marked thread,
  * krg-ctty.so lets the kernel decide between EINTR and a restart at the moment when the thread resumes.
- * The mark of a reissued wait includes the time, so that krg-ctty.so can deduct the downtime from the timeout.
+ * The mark includes the time, so that krg-ctty.so can deduct the downtime from the call's timeout.
  */
 export function withRestartMark(
   image: Registers,
@@ -279,10 +277,10 @@ export function withRestartMark(
   changes: Partial<Registers> | undefined,
 ): Partial<Registers> | undefined {
   if (changes?.ax === EINTR) return changes;
-  if (changes !== undefined)
-    return { ...changes, r11: RESTART_MARK | HAS_TIMESTAMP | ERESTARTNOHAND, cx: BigInt(thread.monotonicUs) };
-  const code = isRewound(image, thread) ? restartCodeOf(image) : undefined;
-  return code === undefined ? undefined : { r11: RESTART_MARK | code };
+  if (changes === undefined && !isRewound(image, thread)) return undefined;
+  const code = changes === undefined ? restartCodeOf(image) : ERESTARTNOHAND;
+  if (code === undefined) return undefined;
+  return { ...changes, r11: RESTART_MARK | code, cx: BigInt(thread.monotonicUs) };
 }
 
 function isRewound({ ax, origAx, ip }: Registers, thread: FrozenThread): boolean {

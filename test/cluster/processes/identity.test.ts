@@ -345,41 +345,58 @@ print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()
   expect(lines).toEqual(['True True', 'True']);
 }, 120_000);
 
-// A failpoint prolongs the downtime. The kernel shows the timeout with which each call was repeated.
-test('deducts the downtime from the timeouts of polls and sleeps, and never too much', async () => {
-  const failpoint = '/run/krg/failpoints/target-resuming';
-  await lab.output('n2', ['sh', '-c', `rm -f ${failpoint}.reached; echo pause > ${failpoint}`]);
-  const delay = `until [ -e ${failpoint}.reached ]; do sleep 0.02; done; sleep 3; rm ${failpoint}*`;
-  const delaying = lab.spawn('n2', ['sh', '-c', delay]);
-  const lines = await drive(`
+// A failpoint prolongs the downtime. The kernel shows the timeout with which each call was repeated. Each wait
+// names its call's timeout argument, and the units per millisecond if the timeout is a structure in memory.
+test.each([
+  ["a user's", AS_USER],
+  ["root's", []],
+])(
+  'deducts the downtime from the timeouts of %s waits, and never too much',
+  async (_, prefix) => {
+    const failpoint = '/run/krg/failpoints/target-resuming';
+    await lab.output('n2', ['sh', '-c', `rm -f ${failpoint}.reached; echo pause > ${failpoint}`]);
+    const delay = `until [ -e ${failpoint}.reached ]; do sleep 0.02; done; sleep 3; rm ${failpoint}*`;
+    const delaying = lab.spawn('n2', ['sh', '-c', delay]);
+    const driver = `
 began = time.monotonic()
 child = start("""
 import ctypes, select, threading
-libc, epoll = ctypes.CDLL(None), select.epoll()
+libc, epoll, NS, US = ctypes.CDLL(None), select.epoll(), 10**6, 10**3
 def longs(*values): return (ctypes.c_long * len(values))(*values)
-def wait(argument, *call):
+def wait(argument, units, *call):
     thread = threading.Thread(target=libc.syscall, args=call, daemon=True); thread.start()
-    return thread, argument
-def remaining_ms(thread, argument):
-    while (call := open(f"/proc/self/task/{thread.native_id}/syscall").read().split())[0] not in ("7", "35", "230", "232"):
+    return thread, str(call[0]), argument, units
+def remaining_ms(thread, number, argument, units):
+    while (call := open(f"/proc/self/task/{thread.native_id}/syscall").read().split())[0] not in (number, "7"):
         time.sleep(0.01)
-    if call[0] == "7": return ctypes.c_int(int(call[3], 16)).value
-    if call[0] == "232": return int(call[4], 16)
-    seconds, nanoseconds = (ctypes.c_long * 2).from_address(int(call[argument], 16))
-    return seconds * 1000 + nanoseconds // 10**6
+    if call[0] == "7": argument, units = 3, None # a sleep without a remainder buffer continues as poll
+    value = int(call[argument], 16)
+    if units is None: return ctypes.c_int(value).value
+    seconds, fraction = (ctypes.c_long * 2).from_address(value)
+    return seconds * 1000 + fraction // units
 request = longs(1000, 0)
-waits = [wait(0, 7, None, 0, -1), wait(0, 7, None, 0, 1000000), wait(0, 232, epoll.fileno(), longs(0, 0), 1, 1000000),
-         wait(1, 35, request, None), wait(1, 35, request, longs(0, 0)), wait(3, 230, 1, 0, request, longs(0, 0))]
-while input() == "": print(*(remaining_ms(*each) for each in waits), *request)""")
+waits = dict(unlimited=wait(3, None, 7, None, 0, -1), poll=wait(3, None, 7, None, 0, 1000000),
+             epoll_wait=wait(4, None, 232, epoll.fileno(), longs(0, 0), 1, 1000000),
+             usleep=wait(1, NS, 35, request, None), nanosleep=wait(1, NS, 35, request, longs(0, 0)),
+             clock_nanosleep=wait(3, NS, 230, 1, 0, request, longs(0, 0)),
+             select=wait(5, US, 23, 0, None, None, None, longs(1000, 0)),
+             pselect=wait(5, NS, 270, 0, None, None, None, longs(1000, 0), None),
+             ppoll=wait(3, NS, 271, None, 0, longs(1000, 0), None, 8),
+             sigtimedwait=wait(3, NS, 128, longs(0), None, request, 8),
+             epoll_pwait2=wait(4, NS, 441, epoll.fileno(), longs(0, 0), 1, request, None, 8))
+while input() == "": print(({name: remaining_ms(*each) for name, each in waits.items()}, list(request)))""")
 ask(child); move(child, "n2")
-unlimited, *timeouts, seconds, nanoseconds = map(int, ask(child).split())
-print(unlimited, seconds, nanoseconds)
-print(*(3000 <= 1000000 - ms <= 1000 * (time.monotonic() - began) for ms in timeouts)); child.kill()`).finally(
-    () => lab.output('n2', ['rm', '-f', failpoint]),
-  );
-  await delaying.result();
-  expect(lines).toEqual(['-1 1000 0', 'True True True True True']);
-}, 120_000);
+timeouts, request = eval(ask(child))
+print(timeouts.pop("unlimited"), *request)
+print("late:", *(name for name, ms in timeouts.items() if 1000000 - ms < 3000))
+print("early:", *(name for name, ms in timeouts.items() if 1000000 - ms > 1000 * (time.monotonic() - began)))
+child.kill()`;
+    const lines = await drive(driver, prefix).finally(() => lab.output('n2', ['rm', '-f', failpoint]));
+    await delaying.result();
+    expect(lines).toEqual(['-1 1000 0', 'late:', 'early:']);
+  },
+  120_000,
+);
 
 test('shortens the timeouts that are in memory, leaves the originals alone, and lets a signal end the wait', async () => {
   const lines = await drive(`

@@ -203,5 +203,5 @@ test.each<[string, Registers, Interruption, bigint | undefined]>([
   const thread = frozenThread({ ip: 1000n });
   const changes = registersToResumeSyscall(registers, thread, interruption);
   const mark = withRestartMark(registers, thread, changes)?.r11;
-  expect(mark === undefined ? undefined : mark & 0x7fffn).toBe(code);
+  expect(mark === undefined ? undefined : mark & 0xffffn).toBe(code);
 });
