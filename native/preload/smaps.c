@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdbool.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/types.h>
 
@@ -60,6 +61,31 @@ static bool smaps_copy_path(int dir_fd, char *copy) {
     return true;
 }
 
+/*
+ * In a sandbox, opens an entry of /proc/PID/map_files with O_PATH if the entry is a regular file that the
+ * process has opened read-only. Returns -1 otherwise. CRIU uses O_PATH too, but not on FUSE, where a real
+ * open costs three requests for each library of each process.
+ *
+ * A writable file must really be opened: CRIU's close(2) makes the kernel write back the mapping's dirty
+ * pages, and the target would otherwise read stale data.
+ */
+static long open_mapped_path(int dir_fd, const char *name) {
+    struct stat link;
+    struct statx file;
+    if (preload_getenv("KRG_SANDBOX=") == NULL ||
+        preload_syscall(SYS_newfstatat, dir_fd, (long)name, (long)&link, AT_SYMLINK_NOFOLLOW) != 0 ||
+        (link.st_mode & S_IWUSR) != 0)
+        return -1;
+    const long fd = preload_syscall(SYS_openat, dir_fd, (long)name, O_PATH, 0);
+    if (fd < 0) return -1;
+    if (preload_syscall5(SYS_statx, fd, (long)"", AT_EMPTY_PATH | AT_STATX_DONT_SYNC,
+                         STATX_TYPE | STATX_NLINK, (long)&file) == 0 &&
+        S_ISREG(file.stx_mode) && file.stx_nlink > 0)
+        return fd;
+    preload_syscall(SYS_close, fd, 0, 0, 0);
+    return -1;
+}
+
 int openat64(int dir_fd, const char *path, int flags, ...) {
     char copy[MAX_PATH];
     va_list arguments;
@@ -70,7 +96,8 @@ int openat64(int dir_fd, const char *path, int flags, ...) {
                   ? preload_syscall(SYS_open, (long)copy, O_RDONLY | O_CLOEXEC, 0, 0)
                   : -1;
     if (fd >= 0) return (int)fd;
-    fd = preload_syscall(SYS_openat, dir_fd, (long)path, flags, mode);
+    if (flags == O_RDONLY && is_map_files_name(path)) fd = open_mapped_path(dir_fd, path);
+    if (fd < 0) fd = preload_syscall(SYS_openat, dir_fd, (long)path, flags, mode);
     if (fd == -EACCES && (is_map_files_name(path) || is_descriptor_name(path)))
         fd = reopen_own_file(preload_syscall(SYS_openat, dir_fd, (long)path, O_PATH | O_CLOEXEC, 0), flags);
     return (int)preload_set_errno(fd >= 0 && is_map_files_name(path) ? reopen_on_visible_mount((int)fd) : fd);

@@ -287,6 +287,26 @@ for node in n2 n3 n1 n2 n1; do migrate \${pids[a]} $node; put a $((++offset)) $o
   expect(stdout).toBe('a.......\na1......\na12.....\na123....\na1234...\na12345..\na 0\na12345..');
 });
 
+// A named semaphore is a mapped file without a descriptor. Post-copy keeps the remote copy of the program alive,
+// so only CRIU's close of the file writes the dirty page back in time.
+test('keeps the value of a named semaphore when a running program returns home', async () => {
+  const { stdout } = await runAsUser(`cat > counter.py <<'EOF'
+import multiprocessing, os, select
+semaphore, count, ballast = multiprocessing.get_context('spawn').Semaphore(0), 0, os.urandom(32 << 20)
+while semaphore.get_value() == count:
+    semaphore.release(); count += 1
+    if not select.select([0], [], [], 0.01)[0]: continue
+    if not os.read(0, 1): break
+    print('equal', flush=True)
+EOF
+coproc COUNTER { exec krgrun --home python3 counter.py; }
+pid=$COUNTER_PID
+compare() { echo >&\${COUNTER[1]}; read -r result <&\${COUNTER[0]}; echo $result; }
+compare; for node in n2 n1 n3 n1; do migrate --mode postcopy $pid $node >/dev/null && compare; done
+exec {COUNTER[1]}>&-; wait`);
+  expect(stdout).toBe('equal\n'.repeat(5));
+});
+
 test('brings the owner of a mapped file home when a local process maps the file', async () => {
   const { stdout } = await runAsUser(`${MAPPER_SETUP}
 start a n2; put a 0 a; start b n1; put b 1 b >/dev/null
