@@ -15,4 +15,9 @@ export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
     modes: ['remote', 'migrated'],
     reason: 'FUSE has no request for FS_IOC_FIEMAP, so the optional ioctl fails with EOPNOTSUPP',
   },
+  {
+    test: 'test_multiprocessing_forkserver.WithProcessesTestBarrier.test_timeout',
+    modes: ['migrated'],
+    reason: 'timers of 0.5 s and 1 s that both expire during one pause wake their processes in any order',
+  },
 ];
