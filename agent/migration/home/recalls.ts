@@ -11,6 +11,7 @@ const MAPPING_REASON = 'a process on the home node has opened a file that the pr
 const SPECIAL_FILE_REASON = 'the process uses a named pipe or a Unix socket, or locks a directory';
 // Transient refusals. The server keeps the tree waiting, and asks again.
 const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
+  'connect-in-progress',
   'exited-during-preflight',
   'lock-transfer-in-progress',
   'migration-in-progress',
