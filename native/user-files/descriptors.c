@@ -392,6 +392,9 @@ static bool is_in_private_sandbox(int directory, struct stat *process) {
            found.st_uid == process->st_uid && fstatat(directory, "root", &found, 0) != 0 && errno == EACCES;
 }
 
+/* Limits the search for deleted files in one process, which may belong to any user. */
+enum { MAX_SEARCHED = 1 << 17 };
+
 /* Whether an entry of /proc/PID/fd is a deleted file or a memfd. */
 static bool is_unlinked(int directory, const char *name) {
     static const char SUFFIX[] = " (deleted)";
@@ -412,12 +415,12 @@ static void print_descriptors(const struct process_handle *process, const Descri
     long announced = LONG_MIN;
     int fd = openat(process->directory, "fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *descriptors = fd < 0 ? NULL : fdopendir(fd);
-    uint32_t count = 0;
-    for (struct dirent *entry;
-         descriptors != NULL && count < query->max_descriptors && (entry = readdir(descriptors)) != NULL;) {
+    uint32_t searched = 0, printed = 0;
+    for (struct dirent *entry; descriptors != NULL && (entry = readdir(descriptors)) != NULL;) {
+        if (query->only_unlinked && (searched++ == MAX_SEARCHED || printed == query->max_descriptors)) break;
         if (entry->d_name[0] == '.' || !is_requested(query, fd, entry->d_name)) continue;
         print_descriptor(process, entry->d_name, unresponsive, &announced);
-        if (query->only_unlinked) count++;
+        printed++;
     }
     if (descriptors != NULL) closedir(descriptors);
     else if (fd >= 0) close(fd);

@@ -145,8 +145,8 @@ deleted = os.open('deleted', os.O_RDWR | os.O_CREAT)`);
     code: 'shared-unlinked-file',
   });
   const inspected = [];
-  for await (const [, { link }] of sharedResources.unlinkedFilesOutside(new Set([sharer])))
-    inspected.push(link);
+  for await (const [, { fd, link }] of sharedResources.unlinkedFilesOutside(new Set([sharer])))
+    if (fd > 2) inspected.push(link); // the inherited stderr may be a deleted file too
   expect(inspected).toEqual([expect.stringMatching(/\/deleted \(deleted\)$/)]);
 });
 
