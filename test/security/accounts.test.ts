@@ -126,10 +126,18 @@ agent = socket.socket(socket.AF_UNIX); agent.connect("/run/krg/view.sock")
 agent.sendall(${fileRequest(2, pid, 'environ')})
 print(agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), socket.MSG_WAITALL))`;
     const readers = `krgps -p ${pid} eww; cat /run/krg/proc/${pid}/environ; python3 -c '${client}'`;
-    expect((await asRoot('n1', readers)).split('SECRET=canary')).toHaveLength(4);
-    const { stdout } = await asUser('eve', readers);
-    expect(stdout).toContain('sleep 600');
-    expect(stdout).not.toContain('canary');
+    // n1 waits only 1 s for n2's files, so repeat each reading until n2 has answered.
+    await eventually(
+      () => lab.exec('n1', ['bash', '-c', readers]),
+      ({ stdout }) => stdout.split('SECRET=canary').length === 4,
+    );
+    const readAsEve = async (): Promise<string> => {
+      const { stdout } = await asUser('eve', readers);
+      expect(stdout).not.toContain('canary');
+      return stdout;
+    };
+    const denied = String.raw`\x08\r`; // the field `error` of the client's reply is EACCES
+    await eventually(readAsEve, (stdout) => stdout.includes('sleep 600') && stdout.includes(denied));
   });
 
   test('is used by only one of them on a node without the account', async () => {

@@ -186,15 +186,25 @@ describe('a program that a user starts on another node', () => {
       );
       return stdout;
     };
+    // n3 waits only 1 s for n2's files, so repeat each reading until n2 has answered.
     for (const uid of [0, OWNER])
-      expect((await reported(uid)).match(/SECRET=told|^0$/gm)).toEqual(['SECRET=told', 'SECRET=told', '0']);
+      await eventually(
+        () => reported(uid),
+        (text) => text.match(/SECRET=told|^0$/gm)?.join() === 'SECRET=told,SECRET=told,0',
+      );
     expect((await reported(OTHER)).match(/SECRET|^0$/gm)).toBeNull();
     const probeScript = `python3 -c '
 import socket
 s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/view.sock"); s.sendall(${fileRequest(2, remote.pid, 'environ')})
 print(s.recv(7, socket.MSG_WAITALL)[6])'`; // the first field of the ViewFile
-    expect((await shell('n3', OTHER, probeScript)).stdout).toBe('13\n'); // EACCES
-    expect((await shell('n3', OWNER, probeScript)).stdout).toBe('0\n');
+    // 113 is EHOSTUNREACH, the error after that timeout.
+    const probe = (uid: number): Promise<string> =>
+      eventually(
+        async () => (await shell('n3', uid, probeScript)).stdout,
+        (error) => error !== '113\n',
+      );
+    expect(await probe(OTHER)).toBe('13\n'); // EACCES
+    expect(await probe(OWNER)).toBe('0\n');
   });
 
   test('can be killed by its owner from any node, and its parent gets the exit status', async () => {
