@@ -552,7 +552,7 @@ async function serve(
       (process) => components.queue.waitReasonOf(process) ?? components.memoryGuard.holdReasonOf(process.pid),
     ),
     membership: membership.requests,
-    signals: new Signals(agent, priorities),
+    signals: new Signals(agent, priorities, components.outgoingMigrations.directSignals),
     history: new HistoryRequests(agent.config, agent.peers, components.accounting.history),
     waits: new ProcessWaits(agent),
     power: new PowerControl(agent, drainService, () => jobs.checkpointAll()),

@@ -2,6 +2,7 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Signals } from '../../agent/api/processes/signals';
+import { DirectSignals } from '../../agent/migration/source/direct-signals';
 import { checkSignalPermission } from '../../agent/platform/native/may-signal';
 import { localRange } from '../../proto';
 import { scratchDirectory } from '../helpers/scratch';
@@ -16,11 +17,11 @@ const agent = {
   nativeDirectory: scratch.path,
   peers: { self: { id: 1, name: 'n1' } },
   remoteTrees: { all: () => [] },
-  table: { refreshChanged, all: listProcesses, byPid: () => undefined },
+  table: { refreshChanged, all: listProcesses, byPid: () => undefined, byOuterPid: () => undefined },
 };
 
 function kill(targets: { kind: string; id: number }[]): ReturnType<Signals['actLocally']> {
-  const signals = Object.assign(Object.create(Signals.prototype) as Signals, { agent }) as unknown as Signals;
+  const signals = new Signals(agent as never, {} as never, new DirectSignals(agent as never, {} as never));
   return signals.actLocally({ action: 'kill', value: 0, actor: ACTOR, targets });
 }
 

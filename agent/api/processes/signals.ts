@@ -4,7 +4,9 @@
 // deputy (the stand-in on the home node) and is forwarded from there.
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type {
+  Actor__Output,
   ControlReply,
   ControlRequest__Output,
   ControlResult,
@@ -15,24 +17,44 @@ import { failure } from '../../../proto/errors';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { execFile } from '../../platform/linux/child-process';
 import type { AgentContext } from '../../context';
+import type { DirectSignals } from '../../migration/source/direct-signals';
 import type { PrioritySync } from '../../migration/trees/priority-sync';
 import { createGroupResolver, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 
 type Dependencies = Pick<
   AgentContext,
-  'fileServers' | 'guestNamespace' | 'guests' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+  | 'fileServers'
+  | 'gossip'
+  | 'guestNamespace'
+  | 'guests'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
 >;
 
 const PROCESS_CONTROL_TIMEOUT_MS = 5_000;
+const TRANSIT_TIMEOUT_MS = 3_000; // how long a request waits for the outcome of its target's migration
+const TRANSIT_POLL_INTERVAL_MS = 50;
+const MAX_SEARCHES = 5; // a target can migrate between a search and the request that follows
 const { ESRCH } = constants.errno;
 const NOBODY_ID = 65534;
 const NO_SUCH_PROCESS: ControlResult = { errno: ESRCH };
+const IN_TRANSIT: ControlResult = { message: 'the process is being migrated; try again' };
 const KILL_TARGET_KINDS = ['process', 'group'];
 const RENICE_TARGET_KINDS = [...KILL_TARGET_KINDS, 'user'];
 
 /** The result for each target. A target without an entry was not found. */
 type ResultsByTarget = ReadonlyMap<ControlTarget__Output, ControlResult>;
+
+/** A target on this node. */
+interface LocalTarget {
+  /** The PID, group ID or user ID for the kernel. */
+  readonly kernelId: number;
+  /** The outer PIDs of the guests that the target denotes directly, and not through a deputy. */
+  readonly guests: readonly number[];
+}
 
 export class Signals {
   readonly threadResolver: ThreadResolver;
@@ -40,6 +62,7 @@ export class Signals {
   constructor(
     private readonly agent: Dependencies,
     private readonly priorities: PrioritySync,
+    private readonly directSignals: DirectSignals,
   ) {
     this.threadResolver = new ThreadResolver(agent);
   }
@@ -51,42 +74,49 @@ export class Signals {
    */
   async actOnCluster(request: ControlRequest__Output): Promise<ControlReply> {
     const { targets } = request;
-    const results = await this.dispatch(request, targets, (target) =>
-      responsibleNodeOf(this.agent, target.id),
+    const results = new Map(
+      await this.dispatch(request, targets, ({ id }) => responsibleNodeOf(this.agent, id)),
     );
-    const missing = targets.filter(
-      (target) => target.kind !== 'user' && resultOf(results, target).errno === ESRCH,
-    );
-    const found = await this.locateTargets(request, missing);
-    const nodes = new Map([...found.values()].map(({ process, node }) => [process, node]));
-    const retryResults = await this.dispatch(request, [...nodes.keys()], (target) => nodes.get(target));
-    return {
-      results: targets.map((target) => {
-        const process = found.get(target)?.process;
-        return process === undefined ? resultOf(results, target) : resultOf(retryResults, process);
-      }),
-    };
+    const isMissing = (target: ControlTarget__Output): boolean =>
+      target.kind !== 'user' && resultOf(results, target).errno === ESRCH;
+    let missing = targets.filter(isMissing);
+    for (let count = 0; count < MAX_SEARCHES && missing.length > 0; count++) {
+      const searchResults = await this.searchAndAct(request, missing);
+      for (const [target, result] of searchResults) results.set(target, result);
+      missing = [...searchResults.keys()].filter(isMissing);
+    }
+    return { results: targets.map((target) => resultOf(results, target)) };
   }
 
-  // Searches the cluster for targets that their home nodes did not know. For each target found, returns the
-  // target to retry and the node to call: for a thread, its process and that process's home node; for a
-  // process, the node where the process runs.
-  private async locateTargets(
-    { action }: ControlRequest__Output,
+  // Searches the cluster for targets that their home nodes did not know, and performs the request where they
+  // are: for a thread, on its process's home node; otherwise on the node that has found the target. A target
+  // that no node knows gets no result.
+  private async searchAndAct(
+    request: ControlRequest__Output,
     targets: readonly ControlTarget__Output[],
-  ): Promise<Map<ControlTarget__Output, { process: ControlTarget__Output; node: number | undefined }>> {
-    const found =
-      targets.length === 0 ? [] : await this.threadResolver.resolveInCluster(targets.map(({ id }) => id));
-    return new Map(
-      targets.flatMap((target, index) => {
-        const { pid = 0, node } = found[index] ?? {};
-        if (pid === target.id) return [[target, { process: { ...target }, node }] as const];
-        if (pid === 0 || action !== 'kill' || target.kind !== 'process') return [];
-        return [
-          [target, { process: { ...target, id: pid }, node: responsibleNodeOf(this.agent, pid) }] as const,
-        ];
-      }),
+  ): Promise<ResultsByTarget> {
+    const searches = await this.threadResolver.resolveInCluster(targets.map(({ id }) => id));
+    const results = new Map<ControlTarget__Output, ControlResult>();
+    const retries = new Map<
+      ControlTarget__Output,
+      { target: ControlTarget__Output; node: number | undefined }
+    >();
+    for (const [index, target] of targets.entries()) {
+      const search = searches[index];
+      if (search?.ok === false) results.set(target, { message: search.error.message });
+      if (search?.ok !== true || search.value === undefined) continue;
+      const { pid, node } = search.value;
+      if (pid === target.id) retries.set(target, { target, node });
+      else if (request.action === 'kill' && target.kind === 'process')
+        retries.set({ ...target, id: pid }, { target, node: responsibleNodeOf(this.agent, pid) });
+    }
+    const retryResults = await this.dispatch(
+      request,
+      [...retries.keys()],
+      (retry) => retries.get(retry)?.node,
     );
+    for (const [retry, { target }] of retries) results.set(target, resultOf(retryResults, retry));
+    return results;
   }
 
   private async dispatch(
@@ -132,30 +162,77 @@ export class Signals {
     if (actor === null)
       return { results: targets.map(() => ({ message: 'the request has no user credentials' })) };
     const results = new Map<ControlTarget__Output, ControlResult>();
-    // A request can have 65,536 targets, and a refresh for each target would take minutes.
-    const [isTableCurrent, timeSlice] = [targets.length > 1, new TimeSlice()];
-    if (isTableCurrent) this.agent.table.refreshChanged();
-    const outerGroupOf = createGroupResolver(this.agent);
-    const kernelIdOf = ({ kind, id }: ControlTarget__Output): number | undefined => {
-      if (kind === 'user') return id;
-      return kind === 'group' ? outerGroupOf(id) : outerPidOf(this.agent, id, isTableCurrent);
-    };
+    const deadlineMs = performance.now() + TRANSIT_TIMEOUT_MS;
     for (const kind of action === 'kill' ? KILL_TARGET_KINDS : RENICE_TARGET_KINDS) {
-      const kernelIds = new Map<ControlTarget__Output, number>();
-      for (const target of targets.filter((candidate) => candidate.kind === kind)) {
-        await timeSlice.yieldIfExpired();
-        const kernelId = kernelIdOf(target);
-        if (kernelId !== undefined) kernelIds.set(target, kernelId);
+      let pending = targets.filter((target) => target.kind === kind);
+      while (pending.length > 0) {
+        pending = await this.actOnSettled({ ...request, actor, targets: pending }, kind, results);
+        if (pending.length === 0 || performance.now() > deadlineMs) break;
+        await sleep(TRANSIT_POLL_INTERVAL_MS);
       }
-      if (kernelIds.size === 0) continue;
-      for (const { id } of kernelIds.keys()) this.announceKill(request, id, actor.uid);
-      const helperResults = await this.runProcessControl(request, kind, [...kernelIds.values()]);
-      for (const [target, result] of zipResults([...kernelIds.keys()], helperResults))
-        results.set(target, result);
+      for (const target of pending) results.set(target, IN_TRANSIT);
     }
     // Propagate the new priorities from the deputies to the migrated processes before reporting success.
     if (action === 'renice') await this.priorities.poll();
     return { results: targets.map((target) => resultOf(results, target)) };
+  }
+
+  // Performs a request whose targets are all of one kind, and adds to `results`. Returns the targets that were
+  // skipped because they are migrating (see direct-signals.ts).
+  private async actOnSettled(
+    request: ControlRequest__Output & { readonly actor: Actor__Output },
+    kind: string,
+    results: Map<ControlTarget__Output, ControlResult>,
+  ): Promise<ControlTarget__Output[]> {
+    const { action, value, actor } = request;
+    const found = await this.findLocally(request.targets);
+    const isProbe = action === 'kill' && value === 0;
+    // Only a permitted request may delay a dump, because the user can stop the helper.
+    const isAffected = (outerPid: number): boolean =>
+      !isProbe && (actor.uid === 0 || actor.uid === this.agent.table.byOuterPid(outerPid)?.uid);
+    // The sets keep repeated targets from multiplying the work.
+    const memberLists = [...new Set([...found.values()].map(({ guests }) => guests))];
+    const affected = [...new Set(memberLists.flat())].filter(isAffected);
+    const inTransit = new Set(affected.filter((outerPid) => this.directSignals.isInTransit(outerPid)));
+    const blockedLists = new Set(memberLists.filter((guests) => guests.some((pid) => inTransit.has(pid))));
+    const skipped = [...found].filter(([, { guests }]) => blockedLists.has(guests)).map(([target]) => target);
+    for (const target of skipped) found.delete(target);
+    if (found.size === 0) return skipped;
+    for (const { id } of found.keys()) this.announceKill(request, id, actor.uid);
+    const kernelIds = [...found.values()].map(({ kernelId }) => kernelId);
+    const helperResults = await this.directSignals.track(
+      affected,
+      this.runProcessControl(request, kind, kernelIds),
+    );
+    for (const [target, result] of zipResults([...found.keys()], helperResults)) results.set(target, result);
+    return skipped;
+  }
+
+  private async findLocally(
+    targets: readonly ControlTarget__Output[],
+  ): Promise<Map<ControlTarget__Output, LocalTarget>> {
+    const { table } = this.agent;
+    // A request can have 65,536 targets, and a refresh for each target would take minutes.
+    const [isTableCurrent, timeSlice] = [targets.length > 1, new TimeSlice()];
+    if (isTableCurrent) table.refreshChanged();
+    const groupOf = createGroupResolver(this.agent);
+    const find = ({ kind, id }: ControlTarget__Output): LocalTarget | undefined => {
+      if (kind === 'user') return { kernelId: id, guests: [] };
+      if (kind === 'group') {
+        const group = groupOf(id);
+        return group && { kernelId: group.outerId, guests: group.guests };
+      }
+      const outerPid = outerPidOf(this.agent, id, isTableCurrent);
+      if (outerPid === undefined) return undefined;
+      return { kernelId: outerPid, guests: table.byOuterPid(outerPid)?.kind === 'guest' ? [outerPid] : [] };
+    };
+    const found = new Map<ControlTarget__Output, LocalTarget>();
+    for (const target of targets) {
+      await timeSlice.yieldIfExpired();
+      const local = find(target);
+      if (local !== undefined) found.set(target, local);
+    }
+    return found;
   }
 
   // A process group that a guest has created has no deputy, so its SIGKILL does not come through the home node.

@@ -29,7 +29,14 @@ export class ProcessWaits {
   constructor(
     private readonly agent: Pick<
       AgentContext,
-      'cgroups' | 'guests' | 'peers' | 'nativeDirectory' | 'remoteTrees' | 'table' | 'guestNamespace'
+      | 'cgroups'
+      | 'gossip'
+      | 'guests'
+      | 'peers'
+      | 'nativeDirectory'
+      | 'remoteTrees'
+      | 'table'
+      | 'guestNamespace'
     >,
   ) {
     this.threadResolver = new ThreadResolver(agent);
@@ -63,7 +70,9 @@ export class ProcessWaits {
     if (node === undefined) return respond(null, notFoundReply(pid));
     this.waitOnNode(node, call, actor, (error, reply, ...rest) => {
       if (reply?.refusal?.kind !== 'not-found') return respond(error, reply, ...rest);
-      void this.threadResolver.resolveInCluster([pid]).then(([found]) => {
+      void this.threadResolver.resolveInCluster([pid]).then(([search]) => {
+        if (search?.ok === false) return respond(null, { refusal: toRefusalMessage(search.error) });
+        const found = search?.value;
         if (found?.pid === pid && found.node !== node) this.waitOnNode(found.node, call, actor, respond);
         else respond(null, reply);
       });

@@ -44,6 +44,7 @@ import { endGuestProcess } from '../trees/end-process';
 import { isTreeRoot } from '../trees/nested-trees';
 import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import { checkAffinity } from '../preflight/node-affinity';
+import { DirectSignals } from './direct-signals';
 import { assertNoneKilled, type TreeFacts } from '../preflight/tree-facts';
 import { sandboxOf } from '../trees/tree-sandbox';
 import { anyFileDeniedToRoot } from '../preflight/restricted-files';
@@ -144,6 +145,7 @@ type OwnedCandidate = MigrationCandidate &
 
 /** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
+  readonly directSignals: DirectSignals;
   private readonly warmWorkers: WarmWorkers;
   /** Set while this node is about to go away. Post-copy is then refused, because it leaves memory here. */
   isNodeDeparting = false;
@@ -154,6 +156,7 @@ export class OutgoingMigrations {
     private readonly treeInspector: TreeInspector,
     private readonly sourceOutcome: SourceOutcome,
   ) {
+    this.directSignals = new DirectSignals(agent, frozen);
     this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));
   }
 
@@ -359,6 +362,7 @@ export class OutgoingMigrations {
     const homeLockQuery = new HomeLockQuery(this.agent, root);
     const findLock = await createBlockingLockFinder(this.agent, root, lockServer, homeLockQuery);
     await freezeTree(this.agent, this.frozen, tree, root, stepTimer, findLock);
+    await this.directSignals.beginDeparture(tree);
     await this.agent.failpoints.trigger('source-detaching');
     // The latest time that the tree can have seen. A later reading could make the target replace its shim.
     const clocks = clocksOf(root.outerPid);

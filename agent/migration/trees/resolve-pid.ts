@@ -4,7 +4,7 @@
 // range.
 import { homeNode, isGuestRangePid, parseAlias } from '../../../proto';
 import type { AgentContext } from '../../context';
-import { readInnerGroup, readStat } from '../../platform/linux/proc/proc';
+import { attempt, readGroupIds, readStat } from '../../platform/linux/proc/proc';
 import { hasHome } from '../../platform/linux/process-table';
 
 /**
@@ -35,27 +35,50 @@ export function outerPidOf(
   return process === undefined || hasHome(process) ? undefined : aliasedPid;
 }
 
+/** A process group on this node. */
+export interface LocalGroup {
+  /** The group's ID in the agent's PID namespace. */
+  readonly outerId: number;
+  /** The outer PIDs of the members, if the group is known only inside the guest PID namespace. */
+  readonly guests: readonly number[];
+}
+
 /**
- * Creates a function that returns the outer ID of a process group, or undefined if the group is not found. Groups
- * created by migrated processes have their cluster-wide ID only inside the guest PID namespace, so those groups are
- * looked up through a member. The function reads the members only once, so use it for a single request.
+ * Creates a function that returns a process group, or undefined if the group is not found. Groups created by
+ * migrated processes have their cluster-wide ID only inside the guest PID namespace, so those groups are looked up
+ * through their members. The function reads the members only once, so use it for a single request.
  */
 export function createGroupResolver(
   agent: Pick<AgentContext, 'peers' | 'table'>,
-): (group: number) => number | undefined {
+): (group: number) => LocalGroup | undefined {
   const { id } = agent.peers.self;
-  let outerGroups: Map<number, number> | undefined;
+  let guestGroups: Map<number, LocalGroup> | undefined;
   return (group) => {
     const aliasedPid = parseAlias(group)?.pid;
-    if (aliasedPid !== undefined) return aliasedPid;
-    if ((homeNode(group) ?? id) === id && !isGuestRangePid(group, id)) return group;
-    return (outerGroups ??= mapInnerGroups(agent.table)).get(group);
+    if (aliasedPid !== undefined) return { outerId: aliasedPid, guests: [] };
+    const isLocalId = (homeNode(group) ?? id) === id && !isGuestRangePid(group, id);
+    // A process that has returned home has a local PID, but its own group exists only in the guest namespace.
+    if (isLocalId && (homeNode(group) === undefined || isOuterGroup(group)))
+      return { outerId: group, guests: [] };
+    return (guestGroups ??= readGuestGroups(agent.table)).get(group);
   };
 }
 
-// Maps each group's ID in the guest PID namespace to the outer group ID of the group's first member in the table.
-function mapInnerGroups(table: AgentContext['table']): Map<number, number> {
+function isOuterGroup(group: number): boolean {
+  return attempt(() => process.kill(-group, 0)) === true;
+}
+
+// Returns the groups of guests and deputies by their innermost IDs. The table's own group IDs can be stale, because
+// a parent can change the group of a sleeping child.
+function readGuestGroups(table: AgentContext['table']): Map<number, LocalGroup> {
   table.refreshChanged();
-  const members = table.all().filter(({ kind }) => kind !== 'local');
-  return new Map(members.reverse().map(({ outerPid, stat }) => [readInnerGroup(outerPid), stat.pgrp]));
+  const groups = new Map<number, { outerId: number; guests: number[] }>();
+  for (const { kind, outerPid } of table.all()) {
+    const ids = kind === 'guest' || kind === 'deputy' ? readGroupIds(outerPid) : undefined;
+    if (ids === undefined) continue;
+    const group = groups.get(ids.inner) ?? { outerId: ids.outer, guests: [] };
+    group.guests.push(outerPid);
+    groups.set(ids.inner, group);
+  }
+  return groups;
 }

@@ -2,11 +2,13 @@
 // process or leaderless process group that a migrated tree created and then took to another node. Only the
 // node that runs the owner knows the ID, so all nodes are queried.
 import { isClusterPid, parseAlias, type ThreadsReply, type ThreadsRequest } from '../../../proto';
+import { ok, type Result } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { clusterVisiblePid } from './process-relations';
-import { readInnerGroup, readThreadGroup } from '../../platform/linux/proc/proc';
+import { readGroupIds, readThreadGroup } from '../../platform/linux/proc/proc';
 
-const RPC_TIMEOUT_MS = 1000;
+const RPC_TIMEOUT_MS = 4000; // below the deadlines of the command-line client
+const DEAD_NODE_TIMEOUT_MS = 1000;
 
 /** A process, and the node that runs the process. */
 export interface ThreadOwner {
@@ -16,7 +18,7 @@ export interface ThreadOwner {
 
 /** Finds the process that owns a thread ID, on this node or anywhere in the cluster. */
 export class ThreadResolver {
-  constructor(private readonly agent: Pick<AgentContext, 'table' | 'peers' | 'guestNamespace'>) {}
+  constructor(private readonly agent: Pick<AgentContext, 'table' | 'peers' | 'gossip' | 'guestNamespace'>) {}
 
   /**
    * Resolves each ID on this node. A thread ID yields the PID of its process. The ID of a guest process or of
@@ -26,25 +28,39 @@ export class ThreadResolver {
     const { table } = this.agent;
     table.refreshChanged();
     const guests = table.all().filter(({ kind }) => kind === 'guest');
-    const groups = new Set(guests.map(({ outerPid }) => readInnerGroup(outerPid)));
+    const groups = new Set(guests.map(({ outerPid }) => readGroupIds(outerPid)?.inner));
     const groupOf = (tid: number): number => (isClusterPid(tid) && groups.has(tid) ? tid : 0);
     return { pids: tids.map((tid) => this.processOf(tid) || groupOf(tid)) };
   }
 
-  /** Resolves each ID on all reachable nodes, as resolveLocally() does. An unknown ID yields undefined. */
-  async resolveInCluster(tids: readonly number[]): Promise<readonly (ThreadOwner | undefined)[]> {
-    const { peers } = this.agent;
+  /**
+   * Resolves each ID on all nodes, as resolveLocally() does, and returns as soon as every ID is found.
+   *
+   * @returns for each ID its owner, or undefined if the ID is unknown. If a node that counts as alive has not
+   *   answered, the owner may run there, so the result for an ID that was not found is that node's error.
+   */
+  async resolveInCluster(tids: readonly number[]): Promise<readonly Result<ThreadOwner | undefined>[]> {
+    const { peers, gossip } = this.agent;
     const request = { tids: [...tids] };
-    const peerReplies = await Promise.all(
-      peers.otherNodes.map(async ({ id }) => {
-        const answer = await peers.call(id, 'ResolveThreads', request, RPC_TIMEOUT_MS);
-        return { node: id, pids: answer.ok ? answer.value.pids : [] };
-      }),
-    );
-    const replies = [{ node: peers.self.id, pids: this.resolveLocally(request).pids ?? [] }, ...peerReplies];
-    return tids.map((_tid, index) =>
-      replies.map(({ node, pids }) => ({ node, pid: pids[index] ?? 0 })).find(({ pid }) => pid > 0),
-    );
+    const owners: (ThreadOwner | undefined)[] = tids.map(() => undefined);
+    let notFound: Result<undefined> = ok(undefined);
+    await new Promise<unknown>((resolve, reject) => {
+      const addReply = (node: number, { pids = [] }: ThreadsReply): void => {
+        for (const [index, pid] of pids.slice(0, tids.length).entries())
+          if (pid > 0) owners[index] ??= { node, pid };
+        if (!owners.includes(undefined)) resolve(undefined);
+      };
+      addReply(peers.self.id, this.resolveLocally(request));
+      const calls = peers.otherNodes.map(async ({ id }) => {
+        const isAlive = gossip.failureDetector.isReachable(id);
+        const timeoutMs = isAlive ? RPC_TIMEOUT_MS : DEAD_NODE_TIMEOUT_MS;
+        const answer = await peers.call(id, 'ResolveThreads', request, timeoutMs);
+        if (answer.ok) addReply(id, answer.value);
+        else if (isAlive) notFound = answer;
+      });
+      Promise.all(calls).then(resolve, reject);
+    });
+    return owners.map((owner) => (owner === undefined ? notFound : ok(owner)));
   }
 
   private processOf(tid: number): number {

@@ -23,6 +23,7 @@ type Dependencies = Pick<
   RootAgentContext,
   | 'cgroups'
   | 'files'
+  | 'gossip'
   | 'gpus'
   | 'guestNamespace'
   | 'guests'
@@ -52,7 +53,9 @@ export class SchedulerRequests extends SettingsRequests {
   async explain(pid: number): Promise<WhyReply> {
     const reply = await this.explainViaHome(pid);
     if (reply.refusal?.kind !== 'not-found') return reply;
-    const [found] = await new ThreadResolver(this.agent).resolveInCluster([pid]);
+    const [search] = await new ThreadResolver(this.agent).resolveInCluster([pid]);
+    if (search?.ok === false) return { refusal: toRefusalMessage(search.error) };
+    const found = search?.value;
     if (found?.pid !== pid) return reply;
     return this.explainOnNode(found.node, pid);
   }

@@ -316,9 +316,13 @@ export function isNonDumpable(pid: number, uid: number): boolean {
   return owner !== undefined && owner !== uid;
 }
 
-/** Returns the process group ID in the process's own PID namespace, or 0 if the process has exited. */
-export function readInnerGroup(pid: number): number {
-  return Number(/^NSpgid:.*?(\d+)$/m.exec(readStatusText(pid) ?? '')?.[1] ?? 0);
+/**
+ * Returns the ID of a process's group in the agent's PID namespace (`outer`) and in the process's own (`inner`),
+ * or undefined if the process has exited.
+ */
+export function readGroupIds(pid: number): { readonly outer: number; readonly inner: number } | undefined {
+  const ids = /^NSpgid:\t(.*)$/m.exec(readStatusText(pid) ?? '')?.[1]?.split('\t');
+  return ids && { outer: Number(ids[0]), inner: Number(ids.at(-1)) };
 }
 
 // Seccomp filters are per thread, so the main thread's status does not cover the other threads.

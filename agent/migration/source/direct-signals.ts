@@ -1,0 +1,58 @@
+// Keeps direct signals from reaching a copy of a process that is about to be discarded. Most signals for a guest
+// go to its deputy on the home node, which retransmits them across migrations. A process or a process group
+// that a guest has created has no deputy, so `krgkill` signals it directly on the node where it runs. Such a
+// signal would be lost if it reached the source's copy after the dump, or the target's copy before a rollback.
+// The same holds for a change of priority.
+import type { AgentContext } from '../../context';
+import type { FrozenTree, FrozenTrees } from './frozen-trees';
+
+/** Orders direct signals and the migrations of this node's guests. */
+export class DirectSignals {
+  /** The deliveries in progress, each with the root PIDs of the guests that it may affect. */
+  private readonly deliveries = new Map<Promise<unknown>, ReadonlySet<number>>();
+  private readonly leaving = new WeakSet<FrozenTree>();
+
+  constructor(
+    private readonly agent: Pick<AgentContext, 'cgroups' | 'guests'>,
+    private readonly frozen: FrozenTrees,
+  ) {}
+
+  /** Returns whether a process belongs to a guest that is leaving this node, or is not committed here yet. */
+  isInTransit(outerPid: number): boolean {
+    const guest = this.guestOf(outerPid);
+    // A negative generation marks the processes that a former guest has left behind.
+    if (guest === undefined || guest.generation < 0) return false;
+    if (this.agent.guests.get(guest.pid)?.record.generation !== guest.generation) return true;
+    const tree = this.frozen.get(guest.pid);
+    return (
+      tree !== undefined && !tree.record.isOriginal && (this.leaving.has(tree) || tree.isAdopted === true)
+    );
+  }
+
+  /**
+   * Makes the next dump of the processes' guests wait for `delivery`. Call in the same turn of the event loop as
+   * `isInTransit`.
+   */
+  track<T>(outerPids: readonly number[], delivery: Promise<T>): Promise<T> {
+    this.deliveries.set(
+      delivery,
+      new Set(outerPids.flatMap((outerPid) => this.guestOf(outerPid)?.pid ?? [])),
+    );
+    return delivery.finally(() => this.deliveries.delete(delivery));
+  }
+
+  /**
+   * Marks a frozen tree as in transit, until the tree is rolled back or discarded. Resolves when the earlier
+   * signals are pending in the tree, so that a dump includes them. Never rejects.
+   */
+  beginDeparture(tree: FrozenTree): Promise<unknown> {
+    this.leaving.add(tree);
+    const affecting = [...this.deliveries].filter(([, guestPids]) => guestPids.has(tree.record.pid));
+    return Promise.allSettled(affecting.map(([delivery]) => delivery));
+  }
+
+  private guestOf(outerPid: number): { readonly pid: number; readonly generation: number } | undefined {
+    const match = /^guests\/(\d+)\.(-?\d+)/.exec(this.agent.cgroups.nameOf(outerPid) ?? '');
+    return match === null ? undefined : { pid: Number(match[1]), generation: Number(match[2]) };
+  }
+}
