@@ -73,6 +73,8 @@ bool confine_deputy(const struct streams *streams) {
         /* Stopping and exiting like the guest. */
         ALLOW(kill), ALLOW(tgkill), ALLOW(rt_sigpending), ALLOW_IF(prctl, 0, PR_SET_DUMPABLE),
         ALLOW_IF_BOTH(prlimit64, 0, 0, 1, RLIMIT_CORE),
+        /* Following the guest into its own process group. */
+        ALLOW_IF_BOTH(setpgid, 0, 0, 1, 0),
         /* The sentinel and the stream holder. */
         ALLOW_FORK, ALLOW_IF_BOTH(socketpair, 0, AF_UNIX, 1, SOCK_SEQPACKET | SOCK_CLOEXEC),
         ALLOW_IF_BOTH(setsockopt, 1, SOL_SOCKET, 2, SO_RCVTIMEO), ALLOW_IF(prctl, 0, PR_SET_NAME),

@@ -173,3 +173,10 @@ void sentinel_stop(struct sentinel *sentinel, struct signal_queue *signals) {
     if (receive_signals(sentinel, signals, 0) || errno == EAGAIN) kill(sentinel->pid, SIGKILL);
     close_sentinel(sentinel);
 }
+
+void sentinel_restart(struct sentinel *sentinel, struct signal_queue *signals, int listener) {
+    signals->maybe_group_mask = 0; /* the earlier signals were not meant for the new group */
+    signals->represents_group = true;
+    sentinel->respawn_ms = 0;
+    sentinel_work(sentinel, signals, listener);
+}

@@ -36,3 +36,6 @@ int sentinel_timeout_ms(const struct sentinel *sentinel, const struct signal_que
  * deputy's process group or session.
  */
 void sentinel_stop(struct sentinel *sentinel, struct signal_queue *signals);
+
+/* Starts a sentinel after sentinel_stop(), once the deputy has created a new process group. */
+void sentinel_restart(struct sentinel *sentinel, struct signal_queue *signals, int listener);

@@ -152,6 +152,22 @@ static void handle_stopped(struct deputy *deputy, struct reader *reader) {
     deputy->tty.update_due = true;
 }
 
+/* Handles LEADER: the guest has called setpgid(2) or setsid(2), so signals for its former group must miss it.
+ */
+static void handle_leader(struct deputy *deputy, struct reader *reader) {
+    uint32_t pid = read_u32(reader), leads_session = read_u32(reader);
+    if (!reader->ok || pid != deputy->relay.own_pid || deputy->is_stream_holder || getpgrp() == getpid())
+        return;
+    read_signals(deputy);
+    sentinel_stop(&deputy->sentinel, &deputy->signals);
+    if (leads_session != 0) setsid();
+    else setpgid(0, 0);
+    sentinel_restart(&deputy->sentinel, &deputy->signals, deputy->relay.listener);
+    /* The new sentinel has missed the signals that arrived before its start. */
+    read_signals(deputy);
+    signals_assume_group(&deputy->signals);
+}
+
 static void handle_keep_append(struct deputy *deputy, const struct frame *frame) {
     KeepAppend *request = UNPACK(keep_append, frame);
     if (request != NULL && request->channel < MAX_CHANNELS)
@@ -179,6 +195,7 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
     case FRAME_SIGNAL_ACK: handle_signal_ack(deputy, &reader); break;
     case FRAME_TTY: home_tty_handle(&deputy->tty, frame); break;
     case FRAME_STOPPED: handle_stopped(deputy, &reader); break;
+    case FRAME_LEADER: handle_leader(deputy, &reader); break;
     case FRAME_KEEP_APPEND: handle_keep_append(deputy, frame); break;
     case FRAME_EXIT: handle_exit(deputy, &reader); break;
     case FRAME_DEMAND: handle_demand(deputy, &reader); break;

@@ -30,6 +30,11 @@ static const int RESTORED_STOP_GRACE_MS = 200;
 static const int STOP_POLL_INTERVAL_MS = 200;
 /* This long after the restore, every thread has resumed even on a busy node (resumed-threads.h). */
 static const int RESUME_PERIOD_MS = 5000;
+/*
+ * The kernel does not report setpgid(2) or setsid(2), so the shim polls. Most programs make those calls
+ * during their startup.
+ */
+static const int STARTUP_MS = 1000, STARTUP_GROUP_POLL_INTERVAL_MS = 50, GROUP_POLL_INTERVAL_MS = 1000;
 
 static void add_process(struct guest *guest, uint32_t pid) {
     guest->processes[guest->count++] = (struct guest_process){.pid = pid, .pidfd = -1, .has_deputy = true};
@@ -314,8 +319,29 @@ void guest_send_events(struct guest *guest, struct relay *relay) {
     }
 }
 
+/* The root's deputy must stay in its group if it forwards that group's signals for other deputies too. */
+static bool is_leader_due(const struct guest *guest) {
+    if (!guest->watched || guest->leader_sent || guest->processes[0].exited) return false;
+    for (int i = 1; i < guest->count; i++)
+        if (guest->processes[i].has_deputy && !guest->processes[i].exited) return false;
+    return true;
+}
+
+void guest_send_leader(struct guest *guest, const struct pty *pty, struct relay *relay) {
+    struct guest_process *root = &guest->processes[0];
+    const pid_t pid = (pid_t)root->pid;
+    if (!is_leader_due(guest) || !may_send(&relay->streams) || getpgid(pid) != pid) return;
+    const bool leads_session = getsid(pid) == pid;
+    guest->leader_sent = true;
+    /* A shell also takes the foreground of its terminal, whereas the deputy would fall into the background.
+     */
+    if (pty->channel != NULL && !leads_session) return;
+    root->group = pid;
+    send_pid_frame(relay, FRAME_LEADER, root->pid, leads_session);
+}
+
 void guest_rewind(struct guest *guest) {
-    guest->parent_signal_sent = false;
+    guest->parent_signal_sent = guest->leader_sent = false;
     for (int i = 0; i < guest->count; i++) guest->processes[i].exit_sent = false;
 }
 
@@ -351,9 +377,12 @@ static bool is_settled(const struct guest *guest, const struct ends *ends) {
 }
 
 int guest_timeout_ms(const struct guest *guest) {
-    if (guest->last_exit_ms == 0 || !has_unreported_exit(guest))
-        return has_stopped_deputy(guest) ? STOP_POLL_INTERVAL_MS : -1;
-    return guest->output_ends_known ? EXIT_RETRY_MS : PTY_SETTLE_MS;
+    if (guest->last_exit_ms != 0 && has_unreported_exit(guest))
+        return guest->output_ends_known ? EXIT_RETRY_MS : PTY_SETTLE_MS;
+    if (has_stopped_deputy(guest)) return STOP_POLL_INTERVAL_MS;
+    if (!is_leader_due(guest)) return -1;
+    return now_ms() - guest->running_ms < STARTUP_MS ? STARTUP_GROUP_POLL_INTERVAL_MS
+                                                     : GROUP_POLL_INTERVAL_MS;
 }
 
 /*

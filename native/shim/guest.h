@@ -42,6 +42,7 @@ struct guest {
     bool watched;            /* the guest runs and the pidfds are open */
     long long running_ms;    /* when the guest started running */
     bool parent_signal_sent; /* the unconfirmed PARENT_SIGNAL was sent on the current link */
+    bool leader_sent;        /* LEADER was sent on the current link */
     bool stop_due;
     uint32_t stop_signal;
     bool expects_deputy_stop;    /* the root stopped first, so its deputy's next stop is only a consequence */
@@ -82,8 +83,8 @@ void guest_handle_stop(struct guest *guest, const struct pty *pty, struct stream
                        const struct frame *frame);
 
 /*
- * Returns the milliseconds until the shim must check again for a stop or exit to report, or -1 for no
- * timeout.
+ * Returns the milliseconds until the shim must check again for a stop, an exit or a new process group to
+ * report, or -1 for no timeout.
  */
 int guest_timeout_ms(const struct guest *guest);
 
@@ -105,7 +106,13 @@ void guest_send_status(struct guest *guest, struct relay *relay);
  */
 void guest_send_events(struct guest *guest, struct relay *relay);
 
-/* Marks all exits for retransmission. Call on a new link. */
+/*
+ * Queues a LEADER frame once the root leads a process group, so that the root's deputy creates the same group
+ * at home. Call before sending output: a reader of the output may signal the new group.
+ */
+void guest_send_leader(struct guest *guest, const struct pty *pty, struct relay *relay);
+
+/* Marks all exits and LEADER for retransmission. Call on a new link. */
 void guest_rewind(struct guest *guest);
 
 /* Kills the root and each listed process that is still a descendant of the root. Call in the monitor. */

@@ -177,7 +177,9 @@ static void send_before_data(struct relay *relay) {
      * The relay is paused while the guest migrates onward, after which the guest is killed on this node. That
      * death must not be reported as an exit.
      */
-    if (!relay->paused) guest_send_status(&shim->guest, relay);
+    if (relay->paused) return;
+    guest_send_status(&shim->guest, relay);
+    guest_send_leader(&shim->guest, &shim->ends.pty, relay);
 }
 
 static void send_after_data(struct relay *relay) {

@@ -335,7 +335,8 @@ static bool confine_relay(pid_t monitor_pid) {
         ALLOW_IF(ioctl, 1, FIONREAD), ALLOW_IF(ioctl, 1, TIOCOUTQ), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
         ALLOW_IF(ioctl, 1, TCGETS), ALLOW_IF(ioctl, 1, TCSETS), ALLOW_IF(ioctl, 1, TIOCSWINSZ),
         ALLOW_IF(ioctl, 1, TIOCGPGRP), ALLOW_IF(ioctl, 1, TIOCSPGRP),
-        ALLOW(getpgid), ALLOW(getpgrp), ALLOW(pidfd_open), ALLOW(timerfd_create), ALLOW(timerfd_settime),
+        ALLOW(getpgid), ALLOW(getpgrp), ALLOW(getsid), ALLOW(pidfd_open),
+        ALLOW(timerfd_create), ALLOW(timerfd_settime),
         ALLOW_IF(kill, 0, getpid()), ALLOW(setsid),
     };
     /* clang-format on */

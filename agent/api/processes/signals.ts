@@ -235,7 +235,7 @@ export class Signals {
     return found;
   }
 
-  // A process group that a guest has created has no deputy, so its SIGKILL does not come through the home node.
+  // A process group that a guest has created may have no deputy. Its SIGKILL then bypasses the home node.
   private announceKill({ action, value }: ControlRequest__Output, pid: number, actorUid: number): void {
     if (action !== 'kill' || value !== constants.signals.SIGKILL) return;
     const guest = this.agent.guests.get(pid);

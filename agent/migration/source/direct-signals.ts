@@ -1,6 +1,6 @@
 // Keeps direct signals from reaching a copy of a process that is about to be discarded. Most signals for a guest
-// go to its deputy on the home node, which retransmits them across migrations. A process or a process group
-// that a guest has created has no deputy, so `krgkill` signals it directly on the node where it runs. Such a
+// go to its deputy on the home node, which retransmits them across migrations. A process that a guest has
+// forked has no deputy, so `krgkill` signals the process or its group directly on the remote node. Such a
 // signal would be lost if it reached the source's copy after the dump, or the target's copy before a rollback.
 // The same holds for a change of priority.
 import type { AgentContext } from '../../context';

@@ -16,7 +16,7 @@ const SHIM_FRAMES: ReadonlyMap<number, number> = new Map([
   ...[FRAME.data, FRAME.ack, FRAME.eof, FRAME.hup, FRAME.tty, FRAME.offset, FRAME.demand].map(
     (type) => [type, 2] as const,
   ),
-  ...[FRAME.signalAck, FRAME.stopped, FRAME.continued, FRAME.exit, FRAME.parentSignal].map(
+  ...[FRAME.signalAck, FRAME.stopped, FRAME.continued, FRAME.exit, FRAME.parentSignal, FRAME.leader].map(
     (type) => [type, 8] as const,
   ),
 ]);

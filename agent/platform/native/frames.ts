@@ -158,6 +158,7 @@ export function routeOf(frame: Frame): Route {
     case FRAME.exit:
     case FRAME.signalAck:
     case FRAME.parentSignal:
+    case FRAME.leader:
       return { pid: frame.payload.readUInt32LE(0) };
     default:
       return 'all';

@@ -9,13 +9,15 @@ const COUNTER = `
 import os, signal
 wanted = {${COUNTED_SIGNAL}, ${LAST_SIGNAL}}
 signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
-os.setpgrp()
 child = os.fork()
-if child: print(os.getpid(), child, flush=True)
-count = 0
-while signal.sigwaitinfo(wanted).si_signo == ${COUNTED_SIGNAL}: count += 1
-if child: os.wait()
-print('parent' if child else 'child', count, flush=True)
+if child:
+    os.setpgid(child, child)
+    print(os.getpid(), child, flush=True)
+    os.wait()
+else:
+    count = 0
+    while signal.sigwaitinfo(wanted).si_signo == ${COUNTED_SIGNAL}: count += 1
+    print('received', count)
 `;
 
 const crashLab = new CrashLab({});
@@ -32,19 +34,7 @@ interface Counter {
 }
 
 async function startCounter(): Promise<Counter> {
-  // The parent shell keeps the deputy from leading a process group.
-  const command = [
-    'sh',
-    '-c',
-    '"$@"; exit $?',
-    'sh',
-    'krgrun',
-    '--node',
-    'n2',
-    '/usr/bin/python3',
-    '-c',
-    COUNTER,
-  ];
+  const command = ['krgrun', '--node', 'n2', '/usr/bin/python3', '-c', COUNTER];
   const run = crashLab.lab.spawn('n1', command, { stdin: '', cwd: '/' });
   const [, pid, child] = await run.waitForOutput(/^(\d+) (\d+)\n/, 60_000);
   return { run, pid: Number(pid), child: Number(child) };
@@ -62,16 +52,24 @@ async function send(target: number): Promise<boolean> {
   return code === 0;
 }
 
-async function expectCounts({ run, pid, child }: Counter, ofParent: number, ofChild: number): Promise<void> {
-  await crashLab.lab.output('n1', ['krgkill', `-${LAST_SIGNAL}`, '--', `-${pid}`]);
-  expect((await run.result()).stdout).toBe(`${pid} ${child}\nchild ${ofChild}\nparent ${ofParent}\n`);
+async function expectCount({ run, pid, child }: Counter, count: number): Promise<void> {
+  await crashLab.lab.output('n1', ['krgkill', `-${LAST_SIGNAL}`, String(child)]);
+  expect((await run.result()).stdout).toBe(`${pid} ${child}\nreceived ${count}\n`);
 }
 
 test("finds a guest's own process group after the guest has returned home", async () => {
-  const counter = await startCounter();
-  await migrateTo(crashLab.lab, counter.pid, 'n1');
-  expect(await send(-counter.pid)).toBe(true);
-  await expectCounts(counter, 1, 1);
+  // The root's deputy does not create the group at home, because the tree has a second deputy.
+  const script =
+    '$| = 1; fork or exec "sleep", 1000; print "$$\\n"; <STDIN>; setpgrp; print "leader\\n"; wait';
+  const run = crashLab.lab.spawn('n1', ['sh', '-c', 'perl -e "$0"; echo "ended $?"', script], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+)\n/))[1]);
+  for (const node of ['n2', 'n1']) await migrateTo(crashLab.lab, pid, node);
+  run.stdin.end('\n');
+  await run.waitForOutput(/leader/);
+  await crashLab.lab.output('n1', ['krgkill', '--', `-${pid}`]);
+  await run.waitForOutput(/ended 143/);
+  await crashLab.lab.output('n1', ['krgpkill', '-x', 'sleep']);
+  await run.result();
 });
 
 test('refuses a signal while the outcome of a migration is open, instead of losing the signal', async () => {
@@ -83,11 +81,11 @@ test('refuses a signal while the outcome of a migration is open, instead of losi
     (isReached) => isReached,
     60_000,
   );
-  expect(await Promise.all([send(counter.child), send(-counter.pid)])).toEqual([false, false]);
+  expect(await Promise.all([send(counter.child), send(-counter.child)])).toEqual([false, false]);
   crashLab.disarm('n1', 'home-restored');
   await migration;
-  expect([await send(counter.child), await send(-counter.pid)]).toEqual([true, true]);
-  await expectCounts(counter, 1, 2);
+  expect([await send(counter.child), await send(-counter.child)]).toEqual([true, true]);
+  await expectCount(counter, 2);
 });
 
 test('delivers each signal once during repeated migrations', async () => {
@@ -103,8 +101,8 @@ test('delivers each signal once during repeated migrations', async () => {
   };
   const [toChild, toGroup] = await Promise.all([
     sendRepeatedly(counter.child),
-    sendRepeatedly(-counter.pid),
+    sendRepeatedly(-counter.child),
     migrateRepeatedly().finally(() => (isMigrating = false)),
   ]);
-  await expectCounts(counter, toGroup, toGroup + toChild);
+  await expectCount(counter, toGroup + toChild);
 });
