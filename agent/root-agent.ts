@@ -38,6 +38,7 @@ import { CriuHealth } from './platform/criu/health';
 import { runSelfTest } from './platform/criu/self-test';
 import { testedCriuRange } from './platform/daemon/version';
 import { executeMigrationDecision } from './scheduling/balancing/execute-migration';
+import { DirectSignals } from './migration/source/direct-signals';
 import { OutgoingMigrations } from './migration/source/outgoing-migrations';
 import { SourceOutcome } from './migration/source/source-outcome';
 import { DepartureImages } from './migration/common/departure-images';
@@ -308,9 +309,18 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   const postcopyClient = new PostcopyClient(agent);
   const treeInspector = new TreeInspector(agent, frozenTrees, postcopyClient, automaticMigrations);
   const sourceOutcome = new SourceOutcome(agent, frozenTrees, postcopyServer);
-  const outgoingMigrations = new OutgoingMigrations(agent, frozenTrees, treeInspector, sourceOutcome);
   const inDoubtResolver = new InDoubtResolver(agent, frozenTrees, sourceOutcome, postcopyServer);
   const incomingMigrations = new IncomingMigrations(agent, postcopyClient, postcopyServer, () => balancer);
+  const directSignals = new DirectSignals(agent, frozenTrees, (pid) =>
+    incomingMigrations.incomingPids.includes(pid),
+  );
+  const outgoingMigrations = new OutgoingMigrations(
+    agent,
+    frozenTrees,
+    treeInspector,
+    sourceOutcome,
+    directSignals,
+  );
 
   const usage = new SmoothedUsage();
   const workload = new RootWorkload(
@@ -414,6 +424,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     treeInspector,
     sourceOutcome,
     outgoingMigrations,
+    directSignals,
     inDoubtResolver,
     incomingMigrations,
     balancer,
@@ -552,7 +563,7 @@ async function serve(
       (process) => components.queue.waitReasonOf(process) ?? components.memoryGuard.holdReasonOf(process.pid),
     ),
     membership: membership.requests,
-    signals: new Signals(agent, priorities, components.outgoingMigrations.directSignals),
+    signals: new Signals(agent, priorities, components.directSignals),
     history: new HistoryRequests(agent.config, agent.peers, components.accounting.history),
     waits: new ProcessWaits(agent),
     power: new PowerControl(agent, drainService, () => jobs.checkpointAll()),

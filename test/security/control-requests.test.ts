@@ -16,12 +16,16 @@ const listProcesses = jest.fn(() => []);
 const agent = {
   nativeDirectory: scratch.path,
   peers: { self: { id: 1, name: 'n1' } },
-  remoteTrees: { all: () => [] },
+  remoteTrees: { all: () => [], get: () => undefined },
   table: { refreshChanged, all: listProcesses, byPid: () => undefined, byOuterPid: () => undefined },
 };
 
 function kill(targets: { kind: string; id: number }[]): ReturnType<Signals['actLocally']> {
-  const signals = new Signals(agent as never, {} as never, new DirectSignals(agent as never, {} as never));
+  const signals = new Signals(
+    agent as never,
+    {} as never,
+    new DirectSignals(agent as never, {} as never, () => false),
+  );
   return signals.actLocally({ action: 'kill', value: 0, actor: ACTOR, targets });
 }
 

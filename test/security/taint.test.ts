@@ -166,6 +166,27 @@ test("lets a tainted tree signal none of its user's processes at home, on any no
   expect(await bystander.run('echo alive')).toBe('alive');
 }, 120_000);
 
+test('lets only a trusted node take a deputy out of its process group', async () => {
+  for (const node of ['n2', 'n3']) {
+    const program = '$| = 1; print "pid $$\\n"; <STDIN>; setpgrp; print "leader\\n"; <STDIN>';
+    const command = [
+      'sh',
+      '-c',
+      'cd /srv/anna/job; krgrun --home --allow-untrusted perl -e "$0"; :',
+      program,
+    ];
+    const run = lab.spawn('n1', [...setprivFor(ANNA), ...command], { cwd: '/' });
+    started.push(run);
+    const [, pid] = await run.waitForOutput(/^pid (\d+)\n/m);
+    await migrateTo(lab, Number(pid), node);
+    run.stdin.write('\n');
+    await run.waitForOutput(/^leader$/m);
+    expect((await onHome(`ps -o pgid= -p ${pid}`)).trim() === pid).toBe(node === 'n3');
+    run.stdin.end();
+    await run.result();
+  }
+}, 120_000);
+
 test('gives a tree its own temporary files on every node, and no others', async () => {
   await asUser(lab, 'n1', 'echo CANARY | tee /tmp/ticket /var/tmp/ticket /dev/shm/ticket');
   // The test runner's own TMPDIR is an existing directory, which no restricted server exports.

@@ -79,9 +79,10 @@ export class Signals {
     );
     const isMissing = (target: ControlTarget__Output): boolean =>
       target.kind !== 'user' && resultOf(results, target).errno === ESRCH;
+    const lastNodes = new Map<ControlTarget__Output, number>();
     let missing = targets.filter(isMissing);
     for (let count = 0; count < MAX_SEARCHES && missing.length > 0; count++) {
-      const searchResults = await this.searchAndAct(request, missing);
+      const searchResults = await this.searchAndAct(request, missing, lastNodes);
       for (const [target, result] of searchResults) results.set(target, result);
       missing = [...searchResults.keys()].filter(isMissing);
     }
@@ -90,10 +91,12 @@ export class Signals {
 
   // Searches the cluster for targets that their home nodes did not know, and performs the request where they
   // are: for a thread, on its process's home node; otherwise on the node that has found the target. A target
-  // that no node knows gets no result.
+  // gets no result if no node knows the target, or if the previous search, recorded in `lastNodes`, has found the
+  // same node.
   private async searchAndAct(
     request: ControlRequest__Output,
     targets: readonly ControlTarget__Output[],
+    lastNodes: Map<ControlTarget__Output, number>,
   ): Promise<ResultsByTarget> {
     const searches = await this.threadResolver.resolveInCluster(targets.map(({ id }) => id));
     const results = new Map<ControlTarget__Output, ControlResult>();
@@ -106,6 +109,8 @@ export class Signals {
       if (search?.ok === false) results.set(target, { message: search.error.message });
       if (search?.ok !== true || search.value === undefined) continue;
       const { pid, node } = search.value;
+      if (lastNodes.get(target) === node) continue;
+      lastNodes.set(target, node);
       if (pid === target.id) retries.set(target, { target, node });
       else if (request.action === 'kill' && target.kind === 'process')
         retries.set({ ...target, id: pid }, { target, node: responsibleNodeOf(this.agent, pid) });
@@ -166,9 +171,9 @@ export class Signals {
     for (const kind of action === 'kill' ? KILL_TARGET_KINDS : RENICE_TARGET_KINDS) {
       let pending = targets.filter((target) => target.kind === kind);
       while (pending.length > 0) {
-        pending = await this.actOnSettled({ ...request, actor, targets: pending }, kind, results);
-        if (pending.length === 0 || performance.now() > deadlineMs) break;
-        await sleep(TRANSIT_POLL_INTERVAL_MS);
+        const skipped = await this.actOnSettled({ ...request, actor, targets: pending }, kind, results);
+        pending = skipped.targets;
+        if (!(await this.waitUntilSettled(skipped.outerPid, deadlineMs))) break;
       }
       for (const target of pending) results.set(target, IN_TRANSIT);
     }
@@ -178,12 +183,12 @@ export class Signals {
   }
 
   // Performs a request whose targets are all of one kind, and adds to `results`. Returns the targets that were
-  // skipped because they are migrating (see direct-signals.ts).
+  // skipped because they are migrating (see direct-signals.ts), and the outer PID of one such process.
   private async actOnSettled(
     request: ControlRequest__Output & { readonly actor: Actor__Output },
     kind: string,
     results: Map<ControlTarget__Output, ControlResult>,
-  ): Promise<ControlTarget__Output[]> {
+  ): Promise<{ targets: ControlTarget__Output[]; outerPid: number | undefined }> {
     const { action, value, actor } = request;
     const found = await this.findLocally(request.targets);
     const isProbe = action === 'kill' && value === 0;
@@ -195,8 +200,9 @@ export class Signals {
     const affected = [...new Set(memberLists.flat())].filter(isAffected);
     const inTransit = new Set(affected.filter((outerPid) => this.directSignals.isInTransit(outerPid)));
     const blockedLists = new Set(memberLists.filter((guests) => guests.some((pid) => inTransit.has(pid))));
-    const skipped = [...found].filter(([, { guests }]) => blockedLists.has(guests)).map(([target]) => target);
-    for (const target of skipped) found.delete(target);
+    const targets = [...found].filter(([, { guests }]) => blockedLists.has(guests)).map(([target]) => target);
+    const skipped = { targets, outerPid: [...inTransit][0] };
+    for (const target of targets) found.delete(target);
     if (found.size === 0) return skipped;
     for (const { id } of found.keys()) this.announceKill(request, id, actor.uid);
     const kernelIds = [...found.values()].map(({ kernelId }) => kernelId);
@@ -206,6 +212,15 @@ export class Signals {
     );
     for (const [target, result] of zipResults([...found.keys()], helperResults)) results.set(target, result);
     return skipped;
+  }
+
+  // Returns false after a timeout, or if there is no process to wait for.
+  private async waitUntilSettled(outerPid: number | undefined, deadlineMs: number): Promise<boolean> {
+    while (outerPid !== undefined && performance.now() < deadlineMs) {
+      await sleep(TRANSIT_POLL_INTERVAL_MS);
+      if (!this.directSignals.isInTransit(outerPid)) return true;
+    }
+    return false;
   }
 
   private async findLocally(

@@ -4,6 +4,7 @@
 // signal would be lost if it reached the source's copy after the dump, or the target's copy before a rollback.
 // The same holds for a change of priority.
 import type { AgentContext } from '../../context';
+import { readStat } from '../../platform/linux/proc/proc';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 
 /** Orders direct signals and the migrations of this node's guests. */
@@ -15,6 +16,8 @@ export class DirectSignals {
   constructor(
     private readonly agent: Pick<AgentContext, 'cgroups' | 'guests'>,
     private readonly frozen: FrozenTrees,
+    /** Whether a tree with this root PID is arriving, and is not committed yet. */
+    private readonly isArriving: (pid: number) => boolean,
   ) {}
 
   /** Returns whether a process belongs to a guest that is leaving this node, or is not committed here yet. */
@@ -22,7 +25,8 @@ export class DirectSignals {
     const guest = this.guestOf(outerPid);
     // A negative generation marks the processes that a former guest has left behind.
     if (guest === undefined || guest.generation < 0) return false;
-    if (this.agent.guests.get(guest.pid)?.record.generation !== guest.generation) return true;
+    if (this.agent.guests.get(guest.pid)?.record.generation !== guest.generation)
+      return this.isArriving(guest.pid) || readStat(outerPid)?.state === 'Z'; // a discarded copy, not yet reaped
     const tree = this.frozen.get(guest.pid);
     return (
       tree !== undefined && !tree.record.isOriginal && (this.leaving.has(tree) || tree.isAdopted === true)

@@ -44,7 +44,7 @@ import { endGuestProcess } from '../trees/end-process';
 import { isTreeRoot } from '../trees/nested-trees';
 import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import { checkAffinity } from '../preflight/node-affinity';
-import { DirectSignals } from './direct-signals';
+import type { DirectSignals } from './direct-signals';
 import { assertNoneKilled, type TreeFacts } from '../preflight/tree-facts';
 import { sandboxOf } from '../trees/tree-sandbox';
 import { anyFileDeniedToRoot } from '../preflight/restricted-files';
@@ -145,7 +145,6 @@ type OwnedCandidate = MigrationCandidate &
 
 /** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
-  readonly directSignals: DirectSignals;
   private readonly warmWorkers: WarmWorkers;
   /** Set while this node is about to go away. Post-copy is then refused, because it leaves memory here. */
   isNodeDeparting = false;
@@ -155,8 +154,8 @@ export class OutgoingMigrations {
     private readonly frozen: FrozenTrees,
     private readonly treeInspector: TreeInspector,
     private readonly sourceOutcome: SourceOutcome,
+    private readonly directSignals: DirectSignals,
   ) {
-    this.directSignals = new DirectSignals(agent, frozen);
     this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));
   }
 

@@ -115,6 +115,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   readonly deputyCgroups = new Map<number, { readonly cgroup: string; readonly user: number }>();
   /** Deputies that were killed individually, and not with their process group. */
   private readonly killedAlone = new Set<number>();
+  /** True if the root has created a process group as a guest, which its deputy has copied. */
+  hasCopiedGroup = false;
   private relay: RelaySocket | undefined;
   private toGuest = new BarrierQueue();
   private toDeputies = new BarrierQueue();
@@ -413,6 +415,15 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return readStat(this.outerPid(pid))?.state === 'T';
   }
 
+  // An untrusted node must not take a deputy out of the group that the user's shell stops or kills.
+  private acceptLeader({ payload }: ReceivedFrame): boolean {
+    const { pid, taint } = this.record;
+    if (taint !== undefined || payload.readUInt32LE(0) !== pid) return false;
+    const outerPid = this.outerPid(pid);
+    this.hasCopiedGroup ||= (readStat(outerPid)?.pgrp ?? outerPid) !== outerPid;
+    return true;
+  }
+
   private pauseDeputies(): void {
     for (const deputyLink of this.deputies.values()) deputyLink.pause();
   }
@@ -648,6 +659,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (frame.type === FRAME.parentSignal) return void this.onParentSignal(frame);
     if (frame.type === FRAME.continued) return this.recordContinued(frame);
     if (frame.type === FRAME.stopped && this.isDeputyStopped(frame)) return;
+    if (frame.type === FRAME.leader && !this.acceptLeader(frame)) return;
     if (frame.type === FRAME.exit) this.recordExit(frame);
     for (const deputyLink of this.receivers(frame)) this.windows.get(deputyLink)?.forward(frame);
   }

@@ -4,7 +4,7 @@
 // range.
 import { homeNode, isGuestRangePid, parseAlias } from '../../../proto';
 import type { AgentContext } from '../../context';
-import { attempt, readGroupIds, readStat } from '../../platform/linux/proc/proc';
+import { attempt, readGuestGroup, readStat } from '../../platform/linux/proc/proc';
 import { hasHome } from '../../platform/linux/process-table';
 
 /**
@@ -39,7 +39,7 @@ export function outerPidOf(
 export interface LocalGroup {
   /** The group's ID in the agent's PID namespace. */
   readonly outerId: number;
-  /** The outer PIDs of the members, if the group is known only inside the guest PID namespace. */
+  /** The outer PIDs of the guests among the members, if the group is known only inside the guest PID namespace. */
   readonly guests: readonly number[];
 }
 
@@ -49,23 +49,25 @@ export interface LocalGroup {
  * through their members. The function reads the members only once, so use it for a single request.
  */
 export function createGroupResolver(
-  agent: Pick<AgentContext, 'peers' | 'table'>,
+  agent: Pick<AgentContext, 'peers' | 'remoteTrees' | 'table'>,
 ): (group: number) => LocalGroup | undefined {
-  const { id } = agent.peers.self;
   let guestGroups: Map<number, LocalGroup> | undefined;
   return (group) => {
     const aliasedPid = parseAlias(group)?.pid;
     if (aliasedPid !== undefined) return { outerId: aliasedPid, guests: [] };
-    const isLocalId = (homeNode(group) ?? id) === id && !isGuestRangePid(group, id);
-    // A process that has returned home has a local PID, but its own group exists only in the guest namespace.
-    if (isLocalId && (homeNode(group) === undefined || isOuterGroup(group)))
-      return { outerId: group, guests: [] };
-    return (guestGroups ??= readGuestGroups(agent.table)).get(group);
+    // The deputy's copy of a guest's group does not pass on a renice, or a SIGKILL after the leader's exit.
+    const isCopy = agent.remoteTrees.get(group)?.hasCopiedGroup === true;
+    if (!isCopy && isOuterGroup(group, agent.peers.self.id)) return { outerId: group, guests: [] };
+    const found = (guestGroups ??= readGuestGroups(agent.table)).get(group);
+    return isCopy && found?.guests.length === 0 ? undefined : found;
   };
 }
 
-function isOuterGroup(group: number): boolean {
-  return attempt(() => process.kill(-group, 0)) === true;
+// A process that has returned home has a local PID, but its own group may exist only in the guest namespace.
+function isOuterGroup(group: number, node: number): boolean {
+  const home = homeNode(group);
+  if (home === undefined) return true;
+  return home === node && !isGuestRangePid(group, node) && attempt(() => process.kill(-group, 0)) === true;
 }
 
 // Returns the groups of guests and deputies by their innermost IDs. The table's own group IDs can be stale, because
@@ -74,10 +76,10 @@ function readGuestGroups(table: AgentContext['table']): Map<number, LocalGroup> 
   table.refreshChanged();
   const groups = new Map<number, { outerId: number; guests: number[] }>();
   for (const { kind, outerPid } of table.all()) {
-    const ids = kind === 'guest' || kind === 'deputy' ? readGroupIds(outerPid) : undefined;
+    const ids = kind === 'guest' || kind === 'deputy' ? readGuestGroup(outerPid) : undefined;
     if (ids === undefined) continue;
     const group = groups.get(ids.inner) ?? { outerId: ids.outer, guests: [] };
-    group.guests.push(outerPid);
+    if (kind === 'guest') group.guests.push(outerPid);
     groups.set(ids.inner, group);
   }
   return groups;

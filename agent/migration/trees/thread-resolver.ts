@@ -5,10 +5,10 @@ import { isClusterPid, parseAlias, type ThreadsReply, type ThreadsRequest } from
 import { ok, type Result } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { clusterVisiblePid } from './process-relations';
-import { readGroupIds, readThreadGroup } from '../../platform/linux/proc/proc';
+import { readGuestGroup, readThreadGroup } from '../../platform/linux/proc/proc';
 
 const RPC_TIMEOUT_MS = 4000; // below the deadlines of the command-line client
-const DEAD_NODE_TIMEOUT_MS = 1000;
+const SHORT_RPC_TIMEOUT_MS = 1000; // for a dead or untrusted node, which must not hold up every search
 
 /** A process, and the node that runs the process. */
 export interface ThreadOwner {
@@ -28,39 +28,46 @@ export class ThreadResolver {
     const { table } = this.agent;
     table.refreshChanged();
     const guests = table.all().filter(({ kind }) => kind === 'guest');
-    const groups = new Set(guests.map(({ outerPid }) => readGroupIds(outerPid)?.inner));
+    const groups = new Set(guests.map(({ outerPid }) => readGuestGroup(outerPid)?.inner));
     const groupOf = (tid: number): number => (isClusterPid(tid) && groups.has(tid) ? tid : 0);
     return { pids: tids.map((tid) => this.processOf(tid) || groupOf(tid)) };
   }
 
   /**
-   * Resolves each ID on all nodes, as resolveLocally() does, and returns as soon as every ID is found.
+   * Resolves each ID on all nodes, as resolveLocally() does. A trusted node's answer takes precedence.
    *
-   * @returns for each ID its owner, or undefined if the ID is unknown. If a node that counts as alive has not
-   *   answered, the owner may run there, so the result for an ID that was not found is that node's error.
+   * @returns for each ID its owner, or undefined if the ID is unknown. If a living trusted node has not answered,
+   *   the owner may run there, so the result for an ID that was not found is that node's error.
    */
   async resolveInCluster(tids: readonly number[]): Promise<readonly Result<ThreadOwner | undefined>[]> {
     const { peers, gossip } = this.agent;
     const request = { tids: [...tids] };
-    const owners: (ThreadOwner | undefined)[] = tids.map(() => undefined);
+    // Read at the same time as the other nodes, so that a migrating process is seen on at least one node.
+    const localPids = this.resolveLocally(request).pids ?? [];
     let notFound: Result<undefined> = ok(undefined);
-    await new Promise<unknown>((resolve, reject) => {
-      const addReply = (node: number, { pids = [] }: ThreadsReply): void => {
-        for (const [index, pid] of pids.slice(0, tids.length).entries())
-          if (pid > 0) owners[index] ??= { node, pid };
-        if (!owners.includes(undefined)) resolve(undefined);
-      };
-      addReply(peers.self.id, this.resolveLocally(request));
-      const calls = peers.otherNodes.map(async ({ id }) => {
-        const isAlive = gossip.failureDetector.isReachable(id);
-        const timeoutMs = isAlive ? RPC_TIMEOUT_MS : DEAD_NODE_TIMEOUT_MS;
-        const answer = await peers.call(id, 'ResolveThreads', request, timeoutMs);
-        if (answer.ok) addReply(id, answer.value);
-        else if (isAlive) notFound = answer;
-      });
-      Promise.all(calls).then(resolve, reject);
+    const peerReplies = await Promise.all(
+      peers.otherNodes.map(async ({ id }) => {
+        const isNeeded = peers.isTrusted(id) && gossip.failureDetector.isReachable(id);
+        const answer = await peers.call(
+          id,
+          'ResolveThreads',
+          request,
+          isNeeded ? RPC_TIMEOUT_MS : SHORT_RPC_TIMEOUT_MS,
+        );
+        if (!answer.ok && isNeeded) notFound = answer;
+        return { node: id, pids: answer.ok ? answer.value.pids : [] };
+      }),
+    );
+    peerReplies.sort(
+      (left, right) => Number(peers.isTrusted(right.node)) - Number(peers.isTrusted(left.node)),
+    );
+    const replies = [{ node: peers.self.id, pids: localPids }, ...peerReplies];
+    return tids.map((_tid, index) => {
+      const owner = replies
+        .map(({ node, pids }) => ({ node, pid: pids[index] ?? 0 }))
+        .find(({ pid }) => pid > 0);
+      return owner === undefined ? notFound : ok(owner);
     });
-    return owners.map((owner) => (owner === undefined ? notFound : ok(owner)));
   }
 
   private processOf(tid: number): number {

@@ -21,9 +21,12 @@ else:
 `;
 
 const crashLab = new CrashLab({});
+/** The requests that have timed out, whose signals may or may not have arrived. */
+let unknownCount = 0;
 
 jest.setTimeout(120_000);
 beforeAll(() => crashLab.ensureReady());
+beforeEach(() => void (unknownCount = 0));
 afterEach(() => crashLab.releaseAll());
 afterAll(() => crashLab.stop());
 
@@ -49,12 +52,15 @@ async function send(target: number): Promise<boolean> {
     String(target),
   ]);
   expect(stderr).toMatch(/^$|is being migrated|did not answer/);
+  if (stderr.includes('did not answer')) unknownCount++;
   return code === 0;
 }
 
-async function expectCount({ run, pid, child }: Counter, count: number): Promise<void> {
+async function expectCount({ run, child }: Counter, count: number): Promise<void> {
   await crashLab.lab.output('n1', ['krgkill', `-${LAST_SIGNAL}`, String(child)]);
-  expect((await run.result()).stdout).toBe(`${pid} ${child}\nreceived ${count}\n`);
+  const received = Number(/^received (\d+)$/m.exec((await run.result()).stdout)?.[1]);
+  expect(received).toBeGreaterThanOrEqual(count);
+  expect(received).toBeLessThanOrEqual(count + unknownCount);
 }
 
 test("finds a guest's own process group after the guest has returned home", async () => {

@@ -1,5 +1,6 @@
 // Tests that a process group or session that a remote program creates also exists on the home node.
 import type { Lab } from '../../helpers/lab';
+import { eventually } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 // The child leaves its parent's group and forks. Both processes then print the first signal that they receive.
@@ -58,5 +59,23 @@ test.each([
   ];
   expect(await lab.output('n1', command, { cwd: '/' })).toBe(
     `session ${call === 'setsid' ? 'True' : 'False'}\nSIGTERM\nSIGTERM\n0`,
+  );
+});
+
+test("krgrenice and krgkill reach the group's remote members, also after the leader's exit", async () => {
+  const script = 'echo $$; sleep 1000 & echo child $!; read line';
+  const run = lab.spawn('n1', ['sh', '-c', 'krgrun --node n2 setsid sh -c "$0"; echo exited', script], {
+    cwd: '/',
+  });
+  const [, pid = '', child = ''] = await run.waitForOutput(/^(\d+)\nchild (\d+)\n/);
+  await lab.output('n1', ['krgrenice', '7', '-g', pid]);
+  expect(await lab.output('n2', ['sh', '-c', `krgps --no-headers -o ni -p ${child}`])).toMatch(/^ *7$/);
+  run.stdin.end();
+  await run.waitForOutput(/exited/);
+  await lab.output('n1', ['krgkill', '-KILL', '--', `-${pid}`]);
+  await run.result();
+  await eventually(
+    () => lab.exec('n1', ['krgkill', '-0', child]),
+    ({ stderr }) => stderr.includes('No such process'),
   );
 });

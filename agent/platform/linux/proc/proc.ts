@@ -317,12 +317,12 @@ export function isNonDumpable(pid: number, uid: number): boolean {
 }
 
 /**
- * Returns the ID of a process's group in the agent's PID namespace (`outer`) and in the process's own (`inner`),
- * or undefined if the process has exited.
+ * Returns the ID of a process's group in the agent's PID namespace (`outer`) and in the process's own (`inner`).
+ * Returns undefined if the process has exited, or is in the agent's namespace.
  */
-export function readGroupIds(pid: number): { readonly outer: number; readonly inner: number } | undefined {
-  const ids = /^NSpgid:\t(.*)$/m.exec(readStatusText(pid) ?? '')?.[1]?.split('\t');
-  return ids && { outer: Number(ids[0]), inner: Number(ids.at(-1)) };
+export function readGuestGroup(pid: number): { readonly outer: number; readonly inner: number } | undefined {
+  const ids = /^NSpgid:\t(\d+)\t(?:.*\t)?(\d+)$/m.exec(readStatusText(pid) ?? '');
+  return ids === null ? undefined : { outer: Number(ids[1]), inner: Number(ids[2]) };
 }
 
 // Seccomp filters are per thread, so the main thread's status does not cover the other threads.

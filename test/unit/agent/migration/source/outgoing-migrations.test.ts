@@ -1,4 +1,5 @@
 // Tests how the source node starts CRIU in advance when another node announces the dump of a process tree.
+import type { DirectSignals } from '../../../../../agent/migration/source/direct-signals';
 import type { FrozenTrees } from '../../../../../agent/migration/source/frozen-trees';
 import { OutgoingMigrations } from '../../../../../agent/migration/source/outgoing-migrations';
 import type { SourceOutcome } from '../../../../../agent/migration/source/source-outcome';
@@ -22,6 +23,7 @@ test('starts CRIU for the root process of a guest tree, but not for a descendant
     {} as FrozenTrees,
     {} as TreeInspector,
     {} as SourceOutcome,
+    {} as DirectSignals,
   );
   migrations.expectDump(CHILD);
   expect(isOverridden).not.toHaveBeenCalled();
