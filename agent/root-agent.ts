@@ -574,7 +574,9 @@ async function serve(
     netboot,
   };
   // Before the first tree arrives, which would otherwise get no filter.
-  await agent.killRelay.start(new GuestKills(agent, services.signals, components.callers).handle);
+  await agent.killRelay.start(
+    new GuestKills(agent, services.signals, components.callers, components.directSignals).handle,
+  );
   const clusterProcfs = new ClusterProcfs(agent, components.listing, components.callers);
   const peerServer = await servePeers(
     { ...components, ...services, viewSource: clusterProcfs.source, roster: membership.exchange },

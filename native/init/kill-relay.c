@@ -3,6 +3,7 @@
 
 #include "lib/agent-connection.h"
 #include "lib/daemon.h"
+#include "lib/guest-cgroup.h"
 #include "lib/kill-filter.h"
 #include "lib/passed-descriptor.h"
 #include "lib/proc.h"
@@ -80,6 +81,20 @@ static bool is_local_process(pid_t pid) {
            (read_proc(pid, "comm", name, sizeof name) <= 0 || strcmp(name, "krg-stand-in\n") != 0);
 }
 
+static char status_text[1 << 20]; /* a list of 65,536 groups precedes NSpid */
+
+/*
+ * A signal would be lost in a copy of a process that a migration then discards. Such a copy is frozen or
+ * traced by CRIU, and the agent knows whether the reason is a migration.
+ */
+static bool may_be_migrating(pid_t pid) {
+    if (!is_connected(&agent.connection)) return false;
+    /* CRIU attaches before it thaws the cgroup, and freezes the cgroup again before it detaches. */
+    if (is_being_frozen((uint32_t)pid)) return true;
+    if (read_proc(pid, "status", status_text, sizeof status_text) <= 0) return true;
+    return strstr(status_text, "\nTracerPid:\t0\n") == NULL || is_being_frozen((uint32_t)pid);
+}
+
 enum caller { CALLER_UNKNOWN, CALLER_NESTED, CALLER_IDENTIFIED };
 
 /*
@@ -88,10 +103,10 @@ enum caller { CALLER_UNKNOWN, CALLER_NESTED, CALLER_IDENTIFIED };
  */
 static enum caller identify_caller(pid_t tid, KillCall *message) {
     enum { TICKS_PER_S = 100, NS_PER_TICK = 10000000 };
-    static char text[1 << 20]; /* a list of 65,536 groups precedes NSpid */
+    char *text = status_text;
     struct timespec now;
     char separator;
-    if (read_proc(tid, "status", text, sizeof text) <= 0) return CALLER_UNKNOWN;
+    if (read_proc(tid, "status", text, sizeof status_text) <= 0) return CALLER_UNKNOWN;
     const char *process = strstr(text, "\nTgid:"), *users = strstr(text, "\nUid:"),
                *pids = strstr(text, "\nNSpid:");
     if (process == NULL || users == NULL || pids == NULL ||
@@ -110,7 +125,9 @@ static void receive_call(struct filter *filter) {
     const pid_t tid = (pid_t)notification.pid;
     KillCall message = *CONTROL(kill_call, .id = ++last_id, .target = (uint32_t)notification.data.args[0],
                                 .signal = (uint32_t)notification.data.args[1]);
-    const bool is_local = message.signal > MAX_SIGNAL_NUMBER || is_local_process((pid_t)message.target);
+    const pid_t target = (pid_t)message.target;
+    const bool is_local = message.signal > MAX_SIGNAL_NUMBER ||
+                          (is_local_process(target) && (message.signal == 0 || !may_be_migrating(target)));
     const enum caller caller = is_local ? CALLER_UNKNOWN : identify_caller(tid, &message);
     /* In a nested PID namespace, the target is no cluster-wide PID. */
     if (is_local || caller == CALLER_NESTED) {

@@ -7,7 +7,7 @@ const [MALLORY, ANNA] = [51_102, 51_101];
 
 test("limits one user's unanswered calls, and still serves other users", async () => {
   const table = { refreshChanged: jest.fn(), byPid: jest.fn() };
-  const { handle } = new GuestKills({ table } as never, {} as never, {} as never);
+  const { handle } = new GuestKills({ table } as never, {} as never, {} as never, {} as never);
   const killAs = (uid: number) => handle({ pid: 2, uid, target: 3, signal: 0 } as never, () => true);
   const flood = Array.from({ length: 3000 }, () => killAs(MALLORY));
   expect(await killAs(ANNA)).toBeUndefined();

@@ -6,6 +6,7 @@ import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promi
 import { homeNode, isGuestRangePid, MAX_NODE, type Actor__Output } from '../../../proto';
 import type { AgentContext } from '../../context';
 import { passForeignBarrier } from '../../migration/sandbox/tree-barriers';
+import type { DirectSignals } from '../../migration/source/direct-signals';
 import type { CallerCheck } from '../../migration/trees/caller-check';
 import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
@@ -62,6 +63,7 @@ export class GuestKills {
     private readonly agent: Dependencies,
     private readonly signals: Signals,
     private readonly callers: CallerCheck,
+    private readonly directSignals: DirectSignals,
   ) {}
 
   readonly handle: KillHandler = async (call, isAwaited) => {
@@ -107,6 +109,9 @@ export class GuestKills {
     const { peers } = this.agent;
     // The deputy of a process of the tree can outlast the process.
     if (guest.hasKillFilter !== true || guest.pids.includes(target)) return undefined;
+    // A migrating guest of this node gets the signal through its deputy.
+    const local = this.agent.table.byPid(target);
+    if (local?.kind === 'guest' && !this.directSignals.isInTransit(local.outerPid)) return undefined;
     const node = homeNode(target) ?? originOf(guest);
     const isHome = node === guest.home || node === originOf(guest);
     const isForkedElsewhere =

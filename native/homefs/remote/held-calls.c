@@ -8,6 +8,7 @@
 #include "lib/byte-queue.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
+#include "lib/guest-cgroup.h"
 #include "lib/text-files.h"
 
 #include <poll.h>

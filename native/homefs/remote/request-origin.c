@@ -7,6 +7,7 @@
 
 #include "homefs/protocol.h"
 #include "lib/clock.h"
+#include "lib/guest-cgroup.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -18,11 +19,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/*
- * Every process that a migrated tree starts is in the tree's cgroup, guests/PID.GENERATION (see
- * agent/platform/linux/cgroups.ts).
- */
-static const char GUEST_CGROUP_PREFIX[] = "/krg/guests/";
 /* Ends the cgroup name of the orphans that a checkpoint has omitted (OMITTED_SUFFIX in cgroups.ts). */
 static const char OMITTED_CGROUP_SUFFIX[] = ".omitted\n";
 /* How long a thread's result is cached. Short, so that a thread ID is not reused meanwhile. */
@@ -96,34 +92,6 @@ uint32_t request_tree_pid(const struct fuse_in_header *in) {
         read_us = now_us();
     }
     return tree_pid;
-}
-
-/* Copies the path of a guest's cgroup into `cgroup`. Returns false if the thread is not a guest's. */
-static bool read_guest_cgroup(uint32_t thread, char cgroup[PATH_MAX]) {
-    char path[40], text[8192] = "\n";
-    snprintf(path, sizeof path, "/proc/%u/cgroup", thread);
-    const char *line = read_text(path, text + 1, sizeof text - 1) > 0 ? strstr(text, "\n0::") : NULL;
-    if (line == NULL) return false;
-    line += strlen("\n0::");
-    snprintf(cgroup, PATH_MAX, "%.*s", (int)strcspn(line, "\n"), line);
-    return strstr(cgroup, GUEST_CGROUP_PREFIX) != NULL;
-}
-
-bool is_guest_thread(uint32_t thread) {
-    char cgroup[PATH_MAX];
-    return read_guest_cgroup(thread, cgroup);
-}
-
-bool is_being_frozen(uint32_t thread) {
-    static const char *const MOUNTS[] = {"/sys/fs/cgroup", "/sys/fs/cgroup/unified"};
-    char cgroup[PATH_MAX], path[PATH_MAX + 64], state[4];
-    if (!read_guest_cgroup(thread, cgroup)) return false;
-    for (; strstr(cgroup, GUEST_CGROUP_PREFIX) != NULL; *strrchr(cgroup, '/') = '\0')
-        for (size_t i = 0; i < sizeof MOUNTS / sizeof *MOUNTS; i++) {
-            snprintf(path, sizeof path, "%s%s/cgroup.freeze", MOUNTS[i], cgroup);
-            if (read_text(path, state, sizeof state) > 0 && state[0] == '1') return true;
-        }
-    return false;
 }
 
 bool is_thread_killed(uint32_t pid) {

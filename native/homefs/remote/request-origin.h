@@ -14,12 +14,6 @@ uint32_t request_tree_pid(const struct fuse_in_header *in);
 /* Returns the thread's tree, possibly with ORPHAN_BIT, or NO_TREE or UNKNOWN_TREE. */
 uint32_t find_tree_pid(uint32_t thread);
 
-/* Whether the thread belongs to a guest or to an orphaned descendant, and not to one of krg's helpers. */
-bool is_guest_thread(uint32_t thread);
-
-/* Whether the cgroup of a guest's thread is frozen, or is waiting for its threads to freeze. */
-bool is_being_frozen(uint32_t thread);
-
 /*
  * Whether a thread is gone or has SIGKILL pending. Even a killed thread cannot exit before its FUSE request
  * gets a reply.

@@ -1,9 +1,11 @@
-// Tests krgkill for a child and a process group that a guest has created. Neither has a deputy, so the signal goes
-// directly to the node where the target runs. See agent/migration/source/direct-signals.ts.
+// Tests the signals that bypass the deputy: those of krgkill for a child or a process group that a guest has
+// created, and those between the guests of one node. See agent/migration/source/direct-signals.ts.
+import { release } from 'node:os';
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, migrateTo } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
 
+const AS_USER = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-groups'];
 const [COUNTED_SIGNAL, LAST_SIGNAL] = [35, 36]; // real-time signals, which the kernel queues
 const COUNTER = `
 import os, signal
@@ -43,6 +45,18 @@ async function startCounter(): Promise<Counter> {
   return { run, pid: Number(pid), child: Number(child) };
 }
 
+/** Starts a migration to n3, and returns once the tree is restored there but not committed. */
+async function pauseMigration(pid: number): Promise<TestProcess> {
+  crashLab.arm('n1', 'home-restored');
+  const migration = crashLab.lab.spawn('n1', ['migrate', String(pid), 'n3'], { stdin: '', cwd: '/' });
+  await eventually(
+    () => Promise.resolve(crashLab.isReached('n1', 'home-restored')),
+    (isReached) => isReached,
+    60_000,
+  );
+  return migration;
+}
+
 /** Returns whether krgkill has reported success. */
 async function send(target: number): Promise<boolean> {
   const { code, stderr } = await crashLab.lab.exec('n1', [
@@ -80,16 +94,10 @@ test("finds a guest's own process group after the guest has returned home", asyn
 
 test('refuses a signal while the outcome of a migration is open, instead of losing the signal', async () => {
   const counter = await startCounter();
-  crashLab.arm('n1', 'home-restored');
-  const migration = migrateTo(crashLab.lab, counter.pid, 'n3');
-  await eventually(
-    () => Promise.resolve(crashLab.isReached('n1', 'home-restored')),
-    (isReached) => isReached,
-    60_000,
-  );
+  const migration = await pauseMigration(counter.pid);
   expect(await Promise.all([send(counter.child), send(-counter.child)])).toEqual([false, false]);
   crashLab.disarm('n1', 'home-restored');
-  await migration;
+  expect((await migration.result()).code).toBe(0);
   expect([await send(counter.child), await send(-counter.child)]).toEqual([true, true]);
   await expectCount(counter, 2);
 });
@@ -112,3 +120,23 @@ test('delivers each signal once during repeated migrations', async () => {
   ]);
   await expectCount(counter, toGroup + toChild);
 });
+
+// The seccomp filter that reports a guest's kill needs Linux 5.19.
+if (release().localeCompare('5.19', 'en', { numeric: true }) >= 0)
+  test("delivers a guest's signal for another guest that is leaving the same node", async () => {
+    const { lab } = crashLab;
+    const start = (script: string): TestProcess =>
+      lab.spawn('n1', [...AS_USER, 'krgrun', '--node', 'n2', 'perl', '-e', `$| = 1; ${script}`], {
+        cwd: '/',
+      });
+    const receiver = start('$SIG{USR1} = sub { exit 7 }; print "$$\\n"; sleep 1 while 1');
+    const pid = Number((await receiver.waitForOutput(/^(\d+)\n/, 60_000))[1]);
+    const sender = start(`print "ready\\n"; <STDIN>; print kill("USR1", ${pid})`);
+    await sender.waitForOutput(/ready/, 60_000);
+    const migration = await pauseMigration(pid);
+    sender.stdin.end();
+    expect((await sender.result()).stdout).toBe('ready\n1');
+    crashLab.disarm('n1', 'home-restored');
+    await migration.result();
+    expect((await receiver.result()).code).toBe(7);
+  });
