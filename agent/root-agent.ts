@@ -97,7 +97,7 @@ import { PidCursor } from './platform/linux/pid-cursor';
 import { PowerControl } from './scheduling/drain/power';
 import { Netboot } from './cluster/netboot/netboot';
 import { LimitSync } from './migration/trees/limit-sync';
-import { PrioritySync } from './migration/trees/priority-sync';
+import { AttributeSync } from './migration/trees/attribute-sync';
 import { ProcessTable, type NodeProcess } from './platform/linux/process-table';
 import { MigrationRequests } from './api/processes/migration-requests';
 import { ProcessRequests } from './api/processes/process-requests';
@@ -532,7 +532,7 @@ async function serve(
   const isIdle = (): boolean =>
     guests.allWithLeftBehind().length + remoteTrees.all().length + tasks.count + taskHost.count === 0;
   const membership = await startMembership(agent, isIdle, onRemoved);
-  const priorities = new PrioritySync(agent);
+  const attributeSync = new AttributeSync(agent);
   const homeLimits = new LimitSync(agent, components.frozenTrees);
   const checkpoints = new Checkpoints(agent, components);
   revokeStaleStreamAccess(agent.config.paths.run);
@@ -553,7 +553,6 @@ async function serve(
     migrations,
     drainService,
     workstation,
-    priorities,
     homeLimits,
     scheduler: new SchedulerRequests(
       agent,
@@ -563,7 +562,7 @@ async function serve(
       (process) => components.queue.waitReasonOf(process) ?? components.memoryGuard.holdReasonOf(process.pid),
     ),
     membership: membership.requests,
-    signals: new Signals(agent, priorities, components.directSignals),
+    signals: new Signals(agent, attributeSync, components.directSignals),
     history: new HistoryRequests(agent.config, agent.peers, components.accounting.history),
     waits: new ProcessWaits(agent),
     power: new PowerControl(agent, drainService, () => jobs.checkpointAll()),
@@ -624,8 +623,8 @@ async function serve(
   });
   const stopWatchingLogind = watchLogind(agent, drainService);
   const stops = [
-    ...periodicWork(components, reservedPids, priorities, homeLimits).map(({ intervalMs, work, isActive }) =>
-      every(intervalMs, agent.log, work, isActive),
+    ...periodicWork(components, reservedPids, attributeSync, homeLimits).map(
+      ({ intervalMs, work, isActive }) => every(intervalMs, agent.log, work, isActive),
     ),
     ...membership.loops,
     jobs.start(),
@@ -693,7 +692,7 @@ function periodicWork(
     execPlacement,
   }: Components,
   reservedPids: ReservedPids,
-  priorities: PrioritySync,
+  attributeSync: AttributeSync,
   homeLimits: LimitSync,
 ): PeriodicWork[] {
   const { remoteTrees, fileServers, peers, sandboxes, taskHost } = agent;
@@ -724,8 +723,8 @@ function periodicWork(
       work: () => inDoubtResolver.check(performance.now()),
       isActive: () => frozenTrees.all().length > 0,
     },
-    // Bounds how long a deputy's renice takes to reach the guest.
-    { intervalMs: 1000, work: () => priorities.poll() },
+    // Bounds how long a change of a deputy's attributes takes to reach the guest.
+    { intervalMs: 1000, work: () => attributeSync.poll() },
     { intervalMs: 2000, work: () => homeLimits.poll(), isActive: () => remoteTrees.all().length > 0 },
     { intervalMs: 1000, work: () => remoteTrees.check(awakeMs()) },
     { intervalMs: 1000, work: () => orphans.check(awakeMs()) },

@@ -105,7 +105,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   ResolveThreads: limits(PID_LOOKUPS, MEDIUM),
   CheckActor: limits(SMALL),
   AwaitExit: openEnded(SMALL),
-  Renice: limits(SMALL),
+  ChangeAttributes: limits(SMALL),
   SetLimits: limits(SMALL),
   Checkpoint: limits(SMALL, LARGE),
   Jobs: limits(SMALL, LARGE),

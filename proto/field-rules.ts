@@ -14,6 +14,8 @@ const KIB = 1 << 10;
 const MAX_DATE_MS = 8.64e15; // the range of `Date`
 const MAX_UPTIME_MS = 100 * 365 * 86_400_000;
 const MAX_ERRNO = 4095;
+const MAX_SCHEDULING_POLICY = 7; // SCHED_EXT
+const RESOURCE_COUNT = 16; // RLIM_NLIMITS
 
 const matches =
   (pattern: RegExp, expected: string): Validator =>
@@ -36,6 +38,7 @@ const processName: Validator = (value) =>
 const date = between(0, MAX_DATE_MS);
 const duration = between(0, MAX_UPTIME_MS);
 const cpuCount = between(0, 65_536);
+const resourceLimit = between(-1, Number.MAX_SAFE_INTEGER);
 const speed = between(0, 1e6);
 const migrationId: Validator = (value) =>
   Number.isSafeInteger(value) && Number(value) >= 0 ? undefined : 'is not a valid migration ID';
@@ -95,6 +98,13 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'ProcViewReply.machine': machineFile,
   'ProcFileReply.error': between(0, MAX_ERRNO),
   'ControlResult.errno': between(0, MAX_ERRNO),
+  'AttributeChanges.nice': between(-20, 19),
+  'AttributeChanges.policy': between(0, MAX_SCHEDULING_POLICY),
+  'AttributeChanges.priority': between(0, 99),
+  'AttributeChanges.oomScoreAdj': between(-1000, 1000),
+  'LimitChange.resource': between(0, RESOURCE_COUNT - 1),
+  'LimitChange.soft': resourceLimit,
+  'LimitChange.hard': resourceLimit,
   'AwaitExitReply.status': between(0, 0xffff),
   'NodeFacts.cpus': cpuCount,
   'NodeFacts.speed': speed,
@@ -159,6 +169,7 @@ export const LIST_LENGTHS: Readonly<Record<string, number | undefined>> = {
   'DumpReply.channels': MAX_CHANNELS,
   'DumpReply.steps': MAX_STEPS,
   'Outcome.steps': MAX_STEPS,
+  'AttributeChanges.limits': RESOURCE_COUNT,
 };
 
 /**

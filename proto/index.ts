@@ -191,7 +191,7 @@ export type * from './generated/krg/RemoveRequest';
 export type * from './generated/krg/RenewReply';
 export type * from './generated/krg/RenewRequest';
 export type * from './generated/krg/SetLimitsRequest';
-export type * from './generated/krg/ReniceRequest';
+export type * from './generated/krg/AttributeChanges';
 export type * from './generated/krg/ReserveReply';
 export type * from './generated/krg/ReserveRequest';
 export type * from './generated/krg/RestartReply';

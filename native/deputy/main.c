@@ -29,7 +29,6 @@
 #include "lib/append-mode.h"
 #include "lib/clock.h"
 #include "lib/control.h"
-#include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
@@ -309,6 +308,22 @@ static int listen_with_retry(void) {
     return fd;
 }
 
+/*
+ * Raises a low soft limit on open files, but not to the hard limit. The agent forwards prlimit(2) to the
+ * guest by comparing values, and could not see a user raise the limit to the value that the deputy already
+ * has. agent/migration/trees/process-attributes.ts computes the same limit.
+ */
+static void reserve_descriptors(void) {
+    enum { DEPUTY_DESCRIPTORS = 509 }; /* a few for each channel, and no value that a user would pick */
+    const char *kept = getenv("KRG_KEPT");
+    rlim_t needed = DEPUTY_DESCRIPTORS;
+    for (const char *at = kept; at != NULL && *at != '\0'; at = strchr(at + 1, ',')) needed++;
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= needed) return;
+    limit.rlim_cur = needed < limit.rlim_max ? needed : limit.rlim_max;
+    setrlimit(RLIMIT_NOFILE, &limit);
+}
+
 int main(int argc, char **argv) {
     static struct deputy deputy;
     struct streams *streams = &deputy.relay.streams;
@@ -327,7 +342,7 @@ int main(int argc, char **argv) {
      * last process leaves, and the guest has its own copy.
      */
     if (getenv("KRG_OWN_IPC") != NULL) unshare(CLONE_NEWIPC);
-    raise_descriptor_limit();
+    reserve_descriptors();
     open_channels(streams);
     home_files_prepare(streams);
     home_tty_prepare(&deputy.tty, streams);

@@ -1,12 +1,13 @@
 /*
- * krg-procctl: sends signals, changes priorities and waits for processes on behalf of a user. The agent
- * (krgd) runs this helper as root, and the helper assumes the user's credentials, so that the kernel checks
- * the permissions. All PIDs are in this process's own PID namespace.
+ * krg-procctl: sends signals, changes priorities and limits, and waits for processes on behalf of a user. The
+ * agent (krgd) runs this helper as root, and the helper assumes the user's credentials, so that the kernel
+ * checks the permissions. All PIDs are in this process's own PID namespace.
  */
 #include "lib/errors.h"
 #include "lib/exit-status.h"
 #include "lib/linux-calls.h"
 #include "lib/text-files.h"
+#include "procctl/attributes.h"
 
 #include <errno.h>
 #include <grp.h>
@@ -65,7 +66,7 @@ static int wait_for_exit(uid_t user, pid_t pid) {
 }
 
 static const char USAGE[] =
-    "krg-procctl kill UID GID SENDER SIGNAL PID|-PGID... | renice UID GID process|group|user PRIORITY NUMBER... | wait UID GID PID";
+    "krg-procctl kill UID GID SENDER SIGNAL PID|-PGID... | renice UID GID process|group|user PRIORITY NUMBER... | wait UID GID PID | set GID PID@START_TICKS/UID CHANGE...";
 
 static long parse_argument(const char *text, long low, long high) {
     long value;
@@ -146,6 +147,9 @@ int main(int argc, char **argv) {
     if (argc == 5 && strcmp(argv[1], "wait") == 0)
         return wait_for_exit((uid_t)parse_argument(argv[2], 0, UINT_MAX - 1),
                              (pid_t)parse_argument(argv[4], 1, INT_MAX));
+    struct process_ref ref;
+    if (argc >= 4 && strcmp(argv[1], "set") == 0 && parse_process_ref(atoi(argv[3]), argv[3], &ref))
+        return set_attributes(ref, (gid_t)parse_argument(argv[2], 0, UINT_MAX - 1), argv + 4);
     if (argc < 7) die(EXIT_USAGE, "%s", USAGE);
     if (strcmp(argv[1], "kill") == 0) run_kill(argv + 2);
     else if (strcmp(argv[1], "renice") == 0) run_renice(argv + 2);

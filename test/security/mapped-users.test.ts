@@ -1,5 +1,6 @@
 // Security tests for mapped users. UID 52110 is alice on n1 and bob on n2. If n2 allows it, alice's programs run
 // there with IDs that have no rights on n2, and still see their own IDs. See docs/design/mapped-users.md.
+import { eventually } from '../helpers/eventually';
 import { WorkstationLab, type Program } from '../helpers/workstation';
 
 const ID = 52_110;
@@ -68,6 +69,16 @@ test("the guest and krg's helpers have none of the owner's IDs", async () => {
   expect(await guest.ask(`python3 -c '${listener}'`)).toBe('True');
   const holders = `grep -lP '^(Uid|Gid|Groups):.*\\b(${ID}|${SHARED_GID})\\b' /proc/*/status; true`;
   expect(await ws.output('n2', 'root', holders)).toBe('');
+  await guest.finish();
+});
+
+test("the guest receives its user's changes of the deputy", async () => {
+  const guest = await startGuest();
+  await ws.output('n1', 'alice', `renice 19 ${guest.pid}; prlimit --pid ${guest.pid} --nofile=600:600`);
+  await eventually(
+    () => guest.ask('echo $(nice) $(ulimit -n)'),
+    (values) => values === '19 600',
+  );
   await guest.finish();
 });
 

@@ -520,6 +520,18 @@ describe('a tainted tree at home', () => {
     expect(await (await startTainted()).run(script)).toBe('');
   }, 120_000);
 
+  test('gets no privileged scheduling attributes from its deputy', async () => {
+    const shell = await startTainted();
+    const before = await shell.run('nice');
+    await onHome(`chrt -r -p 1 ${shell.pid}; renice -n -3 -p ${shell.pid}`);
+    await eventually(
+      () => onHome('krgadm log'),
+      (log) =>
+        /new values of its deputy: scheduling policy/.test(log) && /of its deputy: .*nice value/.test(log),
+    );
+    expect(await shell.run('echo $(nice) $(chrt -p $$ | cut -d: -f2)')).toBe(`${before} SCHED_OTHER 0`);
+  }, 120_000);
+
   // The tree could hold the kernel lock of such a directory, by listing the directory into a stalled page.
   test('shares no directory with the node', async () => {
     const listDevices = 'cut -d" " -f3 /proc/self/mountinfo';

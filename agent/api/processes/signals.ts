@@ -18,7 +18,7 @@ import { TimeSlice } from '../../platform/daemon/time-slice';
 import { execFile } from '../../platform/linux/child-process';
 import type { AgentContext } from '../../context';
 import type { DirectSignals } from '../../migration/source/direct-signals';
-import type { PrioritySync } from '../../migration/trees/priority-sync';
+import type { AttributeSync } from '../../migration/trees/attribute-sync';
 import { createGroupResolver, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 
@@ -61,7 +61,7 @@ export class Signals {
 
   constructor(
     private readonly agent: Dependencies,
-    private readonly priorities: PrioritySync,
+    private readonly priorities: AttributeSync,
     private readonly directSignals: DirectSignals,
   ) {
     this.threadResolver = new ThreadResolver(agent);

@@ -31,7 +31,7 @@ import type { Checkpoints } from '../../checkpoint/checkpoints';
 import type { DrainService } from '../../scheduling/drain/drain-service';
 import type { PowerControl } from '../../scheduling/drain/power';
 import type { LimitSync } from '../../migration/trees/limit-sync';
-import type { PrioritySync } from '../../migration/trees/priority-sync';
+import { changeGuestAttributes } from '../../migration/trees/guest-attributes';
 import type { Inventory } from '../inventory/inventory';
 import type { HistoryRequests } from '../../scheduling/history/history-requests';
 import type { QueueService } from '../../scheduling/queue/queue-service';
@@ -65,6 +65,7 @@ import { guardActors } from './actor-guard';
 
 type Dependencies = Pick<
   RootAgentContext,
+  | 'cgroups'
   | 'config'
   | 'fileServers'
   | 'gossip'
@@ -72,7 +73,9 @@ type Dependencies = Pick<
   | 'homeLocks'
   | 'homeSockets'
   | 'identity'
+  | 'journal'
   | 'log'
+  | 'nativeDirectory'
   | 'peers'
   | 'remoteTrees'
   | 'roster'
@@ -102,7 +105,6 @@ export interface PeerServiceDeps {
   readonly viewSource: ViewSource;
   readonly signals: Signals;
   readonly waits: ProcessWaits;
-  readonly priorities: PrioritySync;
   readonly homeLimits: LimitSync;
   readonly roster: RosterExchange;
   readonly power: PowerControl;
@@ -173,7 +175,6 @@ function createPeerHandlers({
   queue,
   signals,
   waits,
-  priorities,
   homeLimits,
   roster,
   power,
@@ -289,7 +290,7 @@ function createPeerHandlers({
     CheckActor: unary(() => ({})), // guardActors does the work
     ResolveThreads: unary((request) => signals.threadResolver.resolveLocally(request)),
     AwaitExit: (call, answer) => waits.waitLocally(call, call.request.actor, answer),
-    Renice: unary((request) => priorities.applyPriority(request)),
+    ChangeAttributes: unary((request) => changeGuestAttributes(agent, request)),
     SetLimits: unary((request) => homeLimits.applyLimits(request)),
     FileLocks: unary(async ({ id }) => ({ locks: await agent.homeLocks.listInSandbox(id) })),
     TransferLocks: outcomeHandler(({ tree, target, treePids, locks }) =>

@@ -74,7 +74,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   AwaitMemory: 'home',
   WriteCheckpoint: 'home',
   Terminate: 'home',
-  Renice: 'home',
+  ChangeAttributes: 'home',
   SetLimits: 'home',
   Transfer: 'source',
   FinishTransfer: 'source',

@@ -12,6 +12,7 @@ import { userOf, ownerOf } from '../../../proto/owner';
 import type { MigrationPlan } from '../protocol/home-record';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import type {
+  AttributesByPid,
   CheckpointRecord,
   HomeRecord,
   NodeLocalResources,
@@ -60,8 +61,8 @@ const RESTORE_TIMEOUT_MS = 420_000;
 export interface FrozenOriginals {
   /** Returns the PID of a process of the tree that was killed while frozen, if any. */
   findKilledProcess(pid: number): number | undefined;
-  /** Returns the nice values that the dump has recorded, by PID. */
-  dumpedPriorities(pid: number): ReadonlyMap<number, number>;
+  /** Returns the attributes that the deputies start with, unless someone has changed those since the dump. */
+  deputyAttributes(pid: number): AttributesByPid;
   /**
    * After the commit, replaces each original with a deputy, the relay that keeps the PID on the home node.
    * Resolves with false if some replacements failed; those are retried later.
@@ -364,7 +365,7 @@ export class TreeMigration {
         filesHome: this.filesHome(),
         ...(taint === undefined ? {} : { taint }),
       },
-      this.originals.dumpedPriorities(this.pid),
+      this.originals.deputyAttributes(this.pid),
     );
   }
 

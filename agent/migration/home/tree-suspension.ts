@@ -222,7 +222,7 @@ export class TreeSuspension {
         hardLimits: description.hardLimits,
         suspension: this.suspension,
       },
-      this.originals.dumpedPriorities(this.pid),
+      this.originals.deputyAttributes(this.pid),
     );
   }
 

@@ -18,7 +18,6 @@ import { readProcessFlags, setProcessFlags } from '../../platform/criu/image-pro
 import { coreOf, isStopped, pendingSignals } from '../../platform/criu/image-signals';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../platform/criu/image-timers';
 import { setZombieStatus } from '../../platform/criu/image-zombies';
-import { dumpedNice } from '../../platform/criu/thread-scheduling';
 import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worker';
 import { withFreezerLink } from './freezer-link';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
@@ -32,6 +31,7 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { ProcMemoryReader } from '../../platform/native/proc-memory-reader';
 import type { StepTimer } from '../../platform/daemon/step-timer';
+import { asDeputy, readAttributes } from '../trees/process-attributes';
 import { patchWaitsInImages, type ThreadWait } from './thread-waits';
 import { uncheckedChildReason } from './unchecked-children';
 
@@ -218,6 +218,7 @@ async function requestDump(
   tree: FrozenTree,
   options: Omit<DumpOptions, 'directory' | 'freezeCgroup' | 'isUnprivileged'>,
 ): Promise<number | null> {
+  recordDeputyAttributes(tree);
   const { directory, freezeCgroup } = tree;
   const { sandbox } = criu;
   if (sandbox === undefined)
@@ -264,9 +265,19 @@ function rearmDueTimers(
   if (lateMask !== 0n) rearmTimers(directory, imageTidOf(first), lateMask);
 }
 
+// Runs before the dump, so that a change that the images may have missed counts as a change of the deputy.
+function recordDeputyAttributes(tree: FrozenTree): void {
+  if (!tree.record.isOriginal) return;
+  tree.deputyAttributes = Object.fromEntries(
+    tree.record.processes.flatMap(({ pid, outerPid, keptFds }) => {
+      const attributes = readAttributes(outerPid);
+      return attributes === undefined ? [] : [[pid, asDeputy(attributes, keptFds.length)]];
+    }),
+  );
+}
+
 // Records the pending signals that travel in the images, so that the deputy does not forward them a second
-// time, and the nice values. Reads the images instead of /proc, because a signal or a renice that arrives after
-// the dump must still be forwarded.
+// time. Reads the images instead of /proc, because a signal that arrives after the dump must still be forwarded.
 function recordDumpedState(frozen: FrozenTrees, tree: FrozenTree, isGuest: boolean): Refusal | undefined {
   const processes = tree.record.processes.map((process) => {
     const core = coreOf(tree.directory, isGuest ? process.pid : process.outerPid);
@@ -274,12 +285,9 @@ function recordDumpedState(frozen: FrozenTrees, tree: FrozenTree, isGuest: boole
       ...process,
       dumpedSignals: pendingSignals(core),
       wasStopped: isStopped(core),
-      nice: dumpedNice(core),
     };
   });
-  if (
-    processes.some((process) => process.dumpedSignals.length > 0 || process.wasStopped || process.nice !== 0)
-  )
+  if (processes.some((process) => process.dumpedSignals.length > 0 || process.wasStopped))
     frozen.update(tree, { processes });
   const overLimit = processes.find((process) => process.dumpedSignals.length > MAX_PENDING_SIGNALS);
   return overLimit === undefined

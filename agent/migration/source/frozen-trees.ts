@@ -12,7 +12,7 @@ import type { PrecopyHelper } from '../../platform/criu/precopy-helper';
 import type { CriuWorker } from '../../platform/criu/worker';
 import type { PagesLink } from '../../platform/native/pages-link';
 import { isDeputy, readStat } from '../../platform/linux/proc/proc';
-import { RecordStore } from '../../platform/daemon/record-store';
+import { RecordStore, type AttributesByPid } from '../../platform/daemon/record-store';
 import type { DumpedWaits } from './thread-waits';
 import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 
@@ -36,8 +36,6 @@ export interface FrozenProcess {
    * deputy.
    */
   readonly wasStopped?: boolean;
-  /** The nice value in the images. Undefined means 0. */
-  readonly nice?: number;
   /** Descriptors that the deputy keeps open to preserve their file locks. */
   readonly keptFds: readonly number[];
   /**
@@ -149,6 +147,8 @@ export interface FrozenTree {
   sleepStartsMs?: ReadonlyMap<number, number>;
   /** The threads' blocked system calls. Set when the dump starts. */
   waits: DumpedWaits | undefined;
+  /** The attributes that the deputies of original processes will start with. Set when the dump starts. */
+  deputyAttributes?: AttributesByPid;
   /** The worker that was taken for the dump. Stopped with the tree if a failure precedes the dump. */
   criu?: CriuWorker;
   /** Resolves when CRIU has detached from the processes. */

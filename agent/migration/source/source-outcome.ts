@@ -5,6 +5,7 @@
 import type { TreeRef__Output } from '../../../proto';
 import { acceptsDiscard, acceptsThaw } from '../protocol/source-copy';
 import type { AgentContext } from '../../context';
+import type { AttributesByPid } from '../../platform/daemon/record-store';
 import { Cgroups } from '../../platform/linux/cgroups';
 import type { PostcopyServer } from './postcopy-server';
 import {
@@ -194,10 +195,9 @@ export class SourceOutcome {
     return this.frozen.get(pid)?.record.processes.find((process) => !isStillOriginal(process))?.pid;
   }
 
-  /** Returns the nice values in the images of a tree's frozen original processes, by PID. */
-  dumpedPriorities(pid: number): Map<number, number> {
-    const processes = this.frozen.get(pid)?.record.processes ?? [];
-    return new Map(processes.map((process) => [process.pid, process.nice ?? 0]));
+  /** Returns the attributes that the deputies of a dumped tree start with, unless someone changes those. */
+  deputyAttributes(pid: number): AttributesByPid {
+    return this.frozen.get(pid)?.deputyAttributes ?? {};
   }
 
   /** Returns the generation of the tree that is frozen here under this PID, if any. */

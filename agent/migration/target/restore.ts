@@ -208,7 +208,8 @@ function buildGuestRecord(
   plan: RestorePlan,
   channels: ChannelRecord[],
 ): GuestRecord {
-  const { description } = plan;
+  const { description, owner } = plan;
+  const { uid, gid } = owner.kind === 'root' ? { uid: 0, gid: 0 } : owner.credentials;
   return {
     ...(hasPostcopyMemory(plan) ? { postcopySource: source } : {}),
     ...(plan.sandbox === undefined ? {} : { sandbox: plan.sandbox }),
@@ -223,6 +224,7 @@ function buildGuestRecord(
     home: homeNode(pid) ?? 0,
     ppid: description.ppid,
     isPaused: true,
+    user: { uid, gid },
     openDirectories: description.openDirectories,
     cpuFeatures: description.cpuFeatures,
     codeAddresses: description.code,

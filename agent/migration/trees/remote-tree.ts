@@ -7,7 +7,7 @@
 // failure, the module renews the lease without which the remote node freezes the tree.
 import { EventEmitter } from 'node:events';
 import { detachedPrefix } from '../../../proto/detach';
-import { constants, getPriority } from 'node:os';
+import { constants } from 'node:os';
 import type { UserCredentials__Output } from '../../../proto';
 import { formatAge } from '../../../cli/format/time';
 import { printable } from '../../../proto/printable';
@@ -30,7 +30,6 @@ import type { AppendedFiles, RemoteWriter } from '../../platform/native/open-fil
 import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import type { Peers } from '../../cluster/rpc/peers';
 import {
-  attempt,
   onePerProcessGroup,
   isDeputy,
   readCgroupPath,
@@ -89,11 +88,6 @@ interface RemoteTreeEvents {
 
 /** The deputies and the relay of one migrated process tree. */
 export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements RemoteWriter {
-  /**
-   * The nice value last sent to the remote node, by PID. Initially the value with which the guest started, or
-   * the deputy's value after a restart of the agent.
-   */
-  readonly priorities = new Map<number, number>();
   private readonly deputies = new Map<number, NativeLink>();
   private readonly windows = new WeakMap<NativeLink, RelayWindow>();
   private readonly keptAppendChannels = new WeakMap<NativeLink, Set<number>>();
@@ -165,10 +159,6 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     private readonly log: Logger,
   ) {
     super();
-    for (const pid of record.pids) {
-      const priority = attempt(() => getPriority(this.outerPid(pid)));
-      if (priority !== undefined) this.priorities.set(pid, priority);
-    }
   }
 
   /**
@@ -186,6 +176,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   /** Like `outerPid`, but without the cost of the check. For polls, which must verify before they act. */
   recordedOuterPid(pid: number): number {
     return this.record.outerPids?.[pid] ?? pid;
+  }
+
+  /** Returns whether the process has become a deputy, and is connected. */
+  hasDeputy(pid: number): boolean {
+    return this.deputies.has(pid);
   }
 
   /** The tree's credentials according to the record. Undefined if the record has no owner. */

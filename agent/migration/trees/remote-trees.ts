@@ -20,7 +20,12 @@ import { effectiveSetsFor } from '../../../proto/capability-cgroup';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Cgroups } from '../../platform/linux/cgroups';
 import { readStat, readStatus } from '../../platform/linux/proc/proc';
-import { RecordStore, type HomeRecord, type CheckpointRecord } from '../../platform/daemon/record-store';
+import {
+  RecordStore,
+  type AttributesByPid,
+  type HomeRecord,
+  type CheckpointRecord,
+} from '../../platform/daemon/record-store';
 
 const END_TIMEOUT_MS = 5000;
 const DISCARD_TIMEOUT_MS = 5000;
@@ -201,22 +206,25 @@ export class RemoteTrees {
    * whichever agent crashes later. If the method throws, nothing was committed. Before a first commit, the
    * caller must have just verified that the original processes still exist.
    *
-   * @param priorities the nice values with which the guests start, by PID. Only a first commit uses the values,
-   *   so that `PrioritySync` forwards a renice between the dump and the commit.
+   * @param attributes the deputies' attributes at the guests' start, by PID. Only a first commit uses the values,
+   *   so that `AttributeSync` forwards a change between the dump and the commit.
    */
   commitMigration(
     plan: Pick<MigrationPlan, 'before' | 'source'>,
     record: HomeRecord,
-    priorities: ReadonlyMap<number, number>,
+    attributes: AttributesByPid,
   ): RemoteTree {
     const previous = this.trees.get(record.pid)?.record;
     if (!mayCommit(previous, plan))
       throw new Error(`the record of ${record.pid} changed during the migration`);
     if (record.taint !== undefined && previous?.taint === undefined) this.beforeTaint(record);
-    const tree = this.commit({ ...record, startTicks: previous?.startTicks ?? readStartTicks(record) });
+    const tree = this.commit({
+      ...record,
+      startTicks: previous?.startTicks ?? readStartTicks(record),
+      attributes: previous?.attributes ?? attributes,
+    });
     if (record.suspension === undefined) this.onMigrated(tree.record);
     if (previous !== undefined) return tree;
-    for (const [pid, priority] of priorities) tree.priorities.set(pid, priority);
     this.onDeparted(record.pids);
     return tree;
   }

@@ -12,7 +12,6 @@ import { isUnchanged, type ListedProcess } from '../linux/proc/process-ref';
 
 const STAT = { first: 3, nice: 19, priority: 40, policy: 41 } as const; // field numbers of proc_pid_stat(5)
 const CORE_THREAD = 5; // core_entry and thread_core_entry of CRIU's images/core.proto
-const THREAD_NICE = 3;
 const THREAD_POLICY = 4;
 const REAL_TIME = new Set([1, 2]); // SCHED_FIFO, SCHED_RR
 const RESET_ON_FORK = 0x40000000;
@@ -53,12 +52,6 @@ export function privilegedSchedulingIn(stat: string, oomScore: number): Attribut
     Number(fields[field - STAT.first]),
   );
   return nice < 0 || REAL_TIME.has(policy) || oomScore < 0 ? { nice, policy, priority, oomScore } : undefined;
-}
-
-/** Returns the nice value in a thread's core_entry message. A user's CRIU may have written any value. */
-export function dumpedNice(core: Buffer): number {
-  const zigzag = numberIn(bytesIn(core, CORE_THREAD) ?? Buffer.alloc(0), THREAD_NICE) ?? 0; // a sint32
-  return (zigzag >>> 1) ^ -(zigzag & 1);
 }
 
 function resetFlagIn(directory: string, tid: number): number {

@@ -181,6 +181,19 @@ export interface SuspensionRecord {
   readonly handledSignals: Readonly<Record<number, number>>;
 }
 
+/** The attributes that one process can change in another. The scheduling attributes are the main thread's. */
+export interface ProcessAttributes {
+  readonly nice: number;
+  /** This field and the next are those of sched_setscheduler(2). */
+  readonly policy: number;
+  readonly priority: number;
+  readonly oomScoreAdj: number;
+  /** In the order of the RLIMIT_* numbers. -1 means unlimited. */
+  readonly limits: readonly (readonly [soft: number, hard: number])[];
+}
+
+export type AttributesByPid = Readonly<Record<number, ProcessAttributes>>;
+
 /**
  * The home node's record of a tree that runs or ran remotely. Writing this record is the commit of a
  * migration.
@@ -212,6 +225,8 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   readonly outerPids?: Readonly<Record<number, number>>;
   /** The start time of each deputy by cluster PID, which tells a deputy from a later holder of its PID. */
   readonly startTicks?: Readonly<Record<number, number>>;
+  /** The attributes of each deputy when its guest started, or last received a change. See attribute-sync.ts. */
+  readonly attributes?: AttributesByPid;
   /** Processes whose deputy has died, and about which the remote node has not been notified yet. */
   readonly unreportedKills?: readonly number[];
   /** Processes whose deputy was killed together with its whole process group. */
@@ -306,6 +321,8 @@ export interface GuestRecord {
   readonly isRestartable?: boolean;
   /** The root process has exited and the home node has forgotten the tree. Only orphaned children remain. */
   readonly rootEnded?: boolean;
+  /** The IDs on this node with which the tree was restored or launched. */
+  readonly user?: { readonly uid: number; readonly gid: number };
   /** Undefined if the guest uses this node's own files and network. */
   readonly sandbox?: SandboxRecord;
   /** The shim has given every process the seccomp filter for kill(2) (native/lib/kill-filter.h). */

@@ -105,7 +105,11 @@ function parseCredentials(status: string): LaunchCredentials {
 }
 
 /** Returns the resource limits, scheduling attributes and OOM score of a process. */
-export function kernelResources({ stat, limits, oomScoreAdj }: ProcessSnapshot): ResourceSettings {
+export function kernelResources({
+  stat,
+  limits,
+  oomScoreAdj,
+}: Pick<ProcessSnapshot, 'stat' | 'limits' | 'oomScoreAdj'>): ResourceSettings {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const field = (number: number): number => Number(fields[number - 3] ?? 0);
   const rows = limits

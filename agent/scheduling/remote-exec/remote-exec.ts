@@ -22,6 +22,7 @@ import { failure, refusal, RefusalError } from '../../../proto/errors';
 import { encodeControl } from '../../platform/native/control';
 import { encodeFrame, FRAME } from '../../platform/native/frames';
 import type { RunClient } from './run-client';
+import { asDeputy, toAttributes } from '../../migration/trees/process-attributes';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { processRef } from '../../platform/linux/proc/process-ref';
 
@@ -265,8 +266,11 @@ class Launch {
   }
 
   private writeRecord(): void {
-    const priorities = new Map([[this.plan.after.pid, this.request.program.privileged.resources.nice]]);
-    this.agent.remoteTrees.commitMigration(this.plan, this.buildHomeRecord(), priorities);
+    const { program, facts } = this.request;
+    const attributes = asDeputy(toAttributes(program.privileged.resources), facts.keptFds.length);
+    this.agent.remoteTrees.commitMigration(this.plan, this.buildHomeRecord(), {
+      [this.plan.after.pid]: attributes,
+    });
   }
 
   private buildHomeRecord(): HomeRecord {

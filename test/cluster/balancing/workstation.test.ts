@@ -114,6 +114,14 @@ test('refuses a real-time program, which idle priority cannot restrain', async (
   await program.finish();
 });
 
+test('does not give a guest the real-time policy of its deputy', async () => {
+  const guest = await startGuest();
+  await ws.output('n1', 'root', `chrt -r -p 1 ${guest.pid}`);
+  await ws.waitFor('n1', 'krgadm log', 'new values of its deputy: scheduling policy');
+  expect(await guest.ask(PRINT_PRIORITIES)).toContain('SCHED_OTHER');
+  await guest.finish();
+});
+
 test('sends a guest away that outgrows the memory cap, and does not let the guest back', async () => {
   await ws.configure({ guest_memory_percent: 3 });
   const [small, large] = [await startGuest(), await startGuest()];

@@ -69,7 +69,7 @@ const HOME_ONLY_METHODS = [
   'AwaitMemory',
   'WriteCheckpoint',
   'Terminate',
-  'Renice',
+  'ChangeAttributes',
   'SetLimits',
 ];
 const COUNTERPART_ONLY_METHODS = ['Transfer', 'FinishTransfer', 'CheckSourcePages'];

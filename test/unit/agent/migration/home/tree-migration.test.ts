@@ -121,7 +121,7 @@ async function runMigration(
   } as unknown as AgentContext;
   const originals = {
     findKilledProcess: () => (faults.isKilled === true ? PID : undefined),
-    dumpedPriorities: () => new Map<number, number>(),
+    deputyAttributes: () => ({}),
     becomeDeputies: () => Promise.resolve(actions.push('deputies') > 0),
   };
   const plan = planMigration(1, oldRecord, { pid: PID, target: 3, migrationId: 40 });

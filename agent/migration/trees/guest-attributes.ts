@@ -1,0 +1,108 @@
+// Applies the changes of a deputy's attributes (attribute-sync.ts) to the guest, on the node that runs the guest.
+// A change never grants more than a migration would. The node's journal names each change that was not applied.
+import { join } from 'node:path';
+import type { AttributeChanges, Outcome, TreeRef__Output } from '../../../proto';
+import { failure, refusal } from '../../../proto/errors';
+import type { AgentContext } from '../../context';
+import { execFile } from '../../platform/linux/child-process';
+import { whyNotIdle } from '../../platform/linux/idle-priority';
+import { refSuffix } from '../../platform/linux/proc/process-ref';
+import { enclosingGuestOf } from './nested-trees';
+
+export type GuestDependencies = Pick<
+  AgentContext,
+  'cgroups' | 'guests' | 'journal' | 'nativeDirectory' | 'table'
+>;
+
+const HELPER_TIMEOUT_MS = 2_000;
+/** The options of prlimit(1), in the order of the RLIMIT_* numbers. */
+const LIMIT_NAMES =
+  'cpu fsize data stack core rss nproc nofile memlock as locks sigpending msgqueue nice rtprio rttime'.split(
+    ' ',
+  );
+
+/** The change of one attribute. */
+interface Change {
+  readonly name: string;
+  /** The change as an argument of `krg-procctl set`. */
+  readonly argument: string;
+  /** A tree that has run on an untrusted node loses such a value when the tree migrates. */
+  readonly isPrivileged: boolean;
+  /** With such a value, the guest could escape the idle priority on a workstation. */
+  readonly isRealTime: boolean;
+}
+
+/**
+ * Handles a ChangeAttributes request from the home node of a guest. A refusal means that the home node should
+ * retry. A change that is not permitted is final, and causes no refusal.
+ */
+export async function changeGuestAttributes(
+  agent: GuestDependencies,
+  { tree, pid, changes }: { tree: TreeRef__Output | null; pid: number; changes: AttributeChanges | null },
+): Promise<Outcome> {
+  const guest = tree === null ? undefined : agent.guests.get(tree.pid);
+  agent.table.refreshChanged();
+  const found = agent.table.byPid(pid);
+  if (
+    guest === undefined ||
+    guest.record.generation !== tree?.generation ||
+    found?.kind !== 'guest' ||
+    enclosingGuestOf(agent, found) !== guest
+  )
+    return { refusal: refusal('guest-not-found', { pid }) };
+  const { user, sandbox } = guest.record;
+  if (user === undefined) return { refusal: refusal('owner-unknown') };
+  const isIdle = agent.cgroups.isIdleGuest(`guests/${tree.pid}.${tree.generation}`);
+  const requested = listChanges(changes ?? {});
+  const allowed = requested.filter(
+    ({ isPrivileged, isRealTime }) =>
+      !(isPrivileged && sandbox?.isConfined === true) && !(isRealTime && isIdle),
+  );
+  const { outerPid, stat } = found;
+  const target = `${outerPid}${refSuffix({ outerPid, startTicks: stat.startTicks, uid: user.uid })}`;
+  let errnos: string[];
+  try {
+    const { stdout } = await execFile(
+      join(agent.nativeDirectory, 'krg-procctl'),
+      ['set', String(user.gid), target, ...allowed.map(({ argument }) => argument)],
+      { timeout: HELPER_TIMEOUT_MS, killSignal: 'SIGKILL' }, // the user can stop the helper
+    );
+    errnos = stdout.split('\n');
+  } catch (error) {
+    return { refusal: failure('krg-procctl failed', error) };
+  }
+  const denied = requested
+    .filter((change) => errnos[allowed.indexOf(change)] !== '0')
+    .map(({ name }) => name);
+  if (denied.length > 0)
+    agent.journal.add(
+      'note',
+      `${pid} (${stat.comm}) may not have these new values of its deputy: ${denied.join(', ')}`,
+      { pid },
+    );
+  return {};
+}
+
+function listChanges({ nice, policy, priority = 0, oomScoreAdj, limits = [] }: AttributeChanges): Change[] {
+  const changes = limits.map(({ resource = 0, soft, hard }): Change => {
+    const hardLimits = LIMIT_NAMES.map((_, other) => (other === resource ? Number(hard ?? 0) : 0));
+    return {
+      name: `${LIMIT_NAMES[resource]} limit`,
+      argument: `limit:${resource}:${String(soft ?? 'keep')}:${String(hard ?? 'keep')}`,
+      isPrivileged: false, // the helper sets limits with only the user's privileges
+      isRealTime: whyNotIdle(hardLimits, []) !== undefined,
+    };
+  });
+  if (policy !== undefined) {
+    const isRealTime = whyNotIdle([], [policy]) !== undefined;
+    const argument = `policy:${policy}:${priority}`;
+    changes.push({ name: 'scheduling policy', argument, isPrivileged: isRealTime, isRealTime });
+  }
+  if (nice !== undefined)
+    changes.push({ name: 'nice value', argument: `nice:${nice}`, isPrivileged: nice < 0, isRealTime: false });
+  if (oomScoreAdj !== undefined) {
+    const argument = `oom:${oomScoreAdj}`;
+    changes.push({ name: 'oom_score_adj', argument, isPrivileged: oomScoreAdj < 0, isRealTime: false });
+  }
+  return changes;
+}

@@ -1,0 +1,95 @@
+/*
+ * Changes the attributes of a guest; see attributes.h.
+ *
+ * Each change is first made with the credentials of the guest's user. The kernel thus protects a guest that
+ * has become another user, and does not take a higher oom_score_adj for a new minimum, as it would from root.
+ *
+ * The home node's kernel has already permitted the change, so root repeats a denied change if the guest still
+ * has only the user's credentials. Limits are the exception. No restore grants a higher hard limit than the
+ * tree had before its dump, and lib/criu-guard.c would kill a guest that gained one soon after a restore.
+ */
+#include "procctl/attributes.h"
+
+#include "lib/errors.h"
+#include "lib/exit-status.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+static rlim_t parse_limit(const char *text, rlim_t current) {
+    return strcmp(text, "keep") == 0 ? current : (rlim_t)strtoll(text, NULL, 10);
+}
+
+/* If the hard limit is too low and cannot be raised, sets the soft limit as high as possible, and fails. */
+static int set_limit(pid_t pid, unsigned resource, const char *soft, const char *hard) {
+    struct rlimit current;
+    if (prlimit(pid, resource, NULL, &current) != 0) return errno;
+    const struct rlimit wanted = {parse_limit(soft, current.rlim_cur), parse_limit(hard, current.rlim_max)};
+    if (prlimit(pid, resource, &wanted, NULL) == 0) return 0;
+    const int error = errno;
+    const rlim_t highest = wanted.rlim_max < current.rlim_max ? wanted.rlim_max : current.rlim_max;
+    prlimit(pid, resource, &(struct rlimit){wanted.rlim_cur < highest ? wanted.rlim_cur : highest, highest},
+            NULL);
+    return error;
+}
+
+/* Keeps the flag SCHED_RESET_ON_FORK, which the home node cannot read from /proc. */
+static int set_policy(pid_t pid, int policy, int priority) {
+    const int current = sched_getscheduler(pid);
+    if (current < 0) return errno;
+    const struct sched_param parameters = {.sched_priority = priority};
+    return sched_setscheduler(pid, policy | (current & SCHED_RESET_ON_FORK), &parameters) == 0 ? 0 : errno;
+}
+
+static int set_oom_score(const struct process_handle *process, int score) {
+    const int file = openat(process->directory, "oom_score_adj", O_WRONLY | O_CLOEXEC);
+    if (file < 0) return errno;
+    const int error = dprintf(file, "%d", score) > 0 ? 0 : errno;
+    close(file);
+    return error;
+}
+
+/* Returns 0 or an errno. */
+static int apply_change(const struct process_handle *process, const char *change) {
+    const pid_t pid = process->ref.pid;
+    char soft[24], hard[24];
+    unsigned resource;
+    int value, priority;
+    if (sscanf(change, "limit:%u:%23[^:]:%23s", &resource, soft, hard) == 3)
+        return set_limit(pid, resource, soft, hard);
+    if (sscanf(change, "policy:%d:%d", &value, &priority) == 2) return set_policy(pid, value, priority);
+    if (sscanf(change, "oom:%d", &value) == 1) return set_oom_score(process, value);
+    if (sscanf(change, "nice:%d", &value) != 1) return EINVAL;
+    return setpriority(PRIO_PROCESS, (id_t)pid, value) == 0 ? 0 : errno;
+}
+
+/* prlimit(2) checks the real IDs. The saved IDs stay root's, so the user cannot trace this process. */
+static void switch_ids(uid_t uid, gid_t gid) {
+    if (setresgid(gid, gid, 0) != 0 || setresuid(uid, uid, 0) != 0)
+        die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
+}
+
+int set_attributes(struct process_ref ref, gid_t gid, char **changes) {
+    struct process_handle process;
+    /* A reference with the UID 0 verifies only the start time. */
+    if (!open_process(&process, (struct process_ref){.pid = ref.pid, .start_ticks = ref.start_ticks}))
+        die(EXIT_REFUSED, "process %d has exited", ref.pid);
+    if (setgroups(0, NULL) != 0) die(EXIT_REFUSED, "cannot drop the supplementary groups: %m");
+    process.ref = ref;
+    for (; *changes != NULL; changes++) {
+        switch_ids(ref.uid, gid);
+        int error = apply_change(&process, *changes);
+        switch_ids(0, 0);
+        const bool is_limit = strncmp(*changes, "limit:", strlen("limit:")) == 0;
+        if (error != 0 && !is_limit && verify_process(&process)) error = apply_change(&process, *changes);
+        printf("%d\n", error);
+    }
+    return 0;
+}
