@@ -143,6 +143,7 @@ export type * from './generated/krg/FileRange';
 export type * from './generated/krg/HomeFiles';
 export type * from './generated/krg/SandboxRef';
 export type * from './generated/krg/FileLock';
+export type * from './generated/krg/FileLockList';
 export type * from './generated/krg/HomeMount';
 export type * from './generated/krg/TargetFiles';
 export type * from './generated/krg/ImageChunk';

@@ -42,6 +42,7 @@ import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { backUpOpenFiles } from '../migration/home/open-file-backups';
 import { dumpOwnerReason, runDump } from '../migration/source/dump';
+import { assertWrittenBack } from '../migration/source/failed-writebacks';
 import { superviseDump } from '../migration/source/supervise-dump';
 import type { SourceOutcome } from '../migration/source/source-outcome';
 import {
@@ -428,6 +429,7 @@ export class CheckpointWriter {
     const dumping = runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer);
     const refusal = await superviseDump(agent, tree, criu, dumping);
     if (refusal !== undefined) return { ok: false, error: refusal };
+    await assertWrittenBack(agent, root, facts);
     await agent.failpoints.trigger('checkpoint-dumped');
     const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
     const guestManifest = tree.record.isOriginal

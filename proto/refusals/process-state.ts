@@ -743,6 +743,14 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'Another process has locked a file that the process has mapped writable.',
     remedy: 'Retry after the other process closes the file.',
   },
+  'writeback-failed': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `the changes to the mapped file ${path} could not be written on the home node`,
+    summary: 'The home node could not store the changed pages of a mapped file.',
+    remedy:
+      'Check the free space and quota at home. Retry after the program has closed the file, or has synced it successfully.',
+  },
   'cgroup-frozen': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>

@@ -292,7 +292,7 @@ function createPeerHandlers({
     AwaitExit: (call, answer) => waits.waitLocally(call, call.request.actor, answer),
     ChangeAttributes: unary((request) => changeGuestAttributes(agent, request)),
     SetLimits: unary((request) => homeLimits.applyLimits(request)),
-    FileLocks: unary(async ({ id }) => ({ locks: await agent.homeLocks.listInSandbox(id) })),
+    FileLocks: unary(({ id }) => agent.homeLocks.listInSandbox(id)),
     TransferLocks: outcomeHandler(({ tree, target, treePids, locks }) =>
       agent.homeLocks.passToTarget(tree?.pid ?? 0, target, treePids, locks),
     ),

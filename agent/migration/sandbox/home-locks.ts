@@ -1,7 +1,7 @@
 // Hands over file locks during migrations, on the home node. A migrated process accesses the home node's
 // files through a krg-homefs file server, and that server holds the process's locks. When the process
 // migrates again, the locks pass to the server for the new node.
-import type { FileLock, Refusal } from '../../../proto';
+import type { FileLockList, Refusal } from '../../../proto';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { ProcessFd } from '../../platform/native/channel';
 import { refusal } from '../../../proto/errors';
@@ -41,7 +41,7 @@ interface PendingHandover {
 /** Transfers the file locks of this node's migrating process trees to and between file servers. */
 export class HomeLocks {
   private readonly pendingHandovers = new Map<number, PendingHandover>();
-  private readonly listings = new RequestCoalescer<FileLock[]>();
+  private readonly listings = new RequestCoalescer<FileLockList>();
 
   constructor(
     private readonly home: {
@@ -52,14 +52,15 @@ export class HomeLocks {
     private readonly servers: Servers,
   ) {}
 
-  /** Lists the locks that the processes in a sandbox hold on this node's files. */
-  async listInSandbox(sandboxId: string): Promise<FileLock[]> {
+  /** Lists the locks that the processes in a sandbox hold on this node's files, and their failed writebacks. */
+  async listInSandbox(sandboxId: string): Promise<FileLockList> {
     const link = (await this.servers.findServer(({ id }) => id === sandboxId))?.link;
-    if (link === undefined) return [];
+    if (link === undefined) return {};
     // One reply of the server resolves all waiting requests. Decoding the reply for each would stall the agent.
-    return this.listings.run(sandboxId, async () => [
-      ...decodeControl('HeldLocks', await requestLocks(link)).locks,
-    ]);
+    return this.listings.run(sandboxId, async () => {
+      const { locks, failedWritebacks } = decodeControl('HeldLocks', await requestLocks(link));
+      return { locks: [...locks], failedWritebacks: [...failedWritebacks] };
+    });
   }
 
   /**

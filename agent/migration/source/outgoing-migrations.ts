@@ -56,6 +56,7 @@ import {
   HomeLockQuery,
   createBlockingLockFinder,
 } from './file-locks';
+import { assertWrittenBack } from './failed-writebacks';
 import { handOverSockets, disconnectSyslog, socketsAfterRestart } from './socket-handover';
 import { frozenExternallyRefusal, type TreeInspector } from './tree-inspector';
 import { beginSending, finishSending, selectLazyProcesses } from './send-images';
@@ -448,6 +449,7 @@ export class OutgoingMigrations {
     };
     const dumpRefusal = await dumping;
     if (dumpRefusal !== undefined) return { ok: false, error: dumpRefusal };
+    await assertWrittenBack(this.agent, root, facts);
     await linkImagesToRounds(tree);
     const lateFrozenRefusal = this.refuseIfFrozenExternally(tree, root);
     if (lateFrozenRefusal !== undefined) return lateFrozenRefusal;

@@ -7,6 +7,7 @@
 
 #include "homefs/home/busy-programs.h"
 #include "homefs/home/content-log.h"
+#include "homefs/home/entries.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/locks.h"
@@ -197,6 +198,12 @@ static ssize_t append_once(struct request *request, int file, const void *data, 
     return length;
 }
 
+static void note_failed_writeback(uint64_t node, int file) {
+    struct stat status;
+    if (fstat(file, &status) == 0)
+        mark_failed_writeback(node, exported_inode_number(status.st_dev, status.st_ino, S_IFREG));
+}
+
 int do_write(struct request *request) {
     const struct fuse_write_in *in = (const void *)request->argument;
     struct fuse_write_out *out = (void *)request->reply->body;
@@ -215,6 +222,9 @@ int do_write(struct request *request) {
     int result = length < 0 ? -errno : (int)sizeof *out;
     if (length > 0 && !appends && !mapped)
         record_write(request->in.nodeid, file, in->offset, data, (size_t)length);
+    /* A conflict loses nothing by accident: the home's bytes stay, and the program gets a message. */
+    if (mapped && length != (ssize_t)in->size && result != -MAPPING_CONFLICT)
+        note_failed_writeback(request->in.nodeid, file);
     if (mapped) note_mapped_write(request->in.nodeid);
     finish_file_change(request->in.pid, file);
     unpin_handle(in->fh);
@@ -238,6 +248,7 @@ int do_fsync(struct request *request) {
     const struct fuse_fsync_in *in = (const void *)request->argument;
     int file = pin_handle(in->fh);
     if (file < 0) return file;
+    clear_failed_writeback(in->fh);
     int result =
         ((in->fsync_flags & FUSE_FSYNC_FDATASYNC) != 0 ? fdatasync(file) : fsync(file)) != 0 ? -errno : 0;
     unpin_handle(in->fh);

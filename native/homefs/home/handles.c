@@ -9,6 +9,7 @@
 #include "homefs/home/mount-shields.h"
 #include "homefs/home/savepoints.h"
 #include "homefs/protocol.h"
+#include "lib/control.h"
 #include "lib/supervisor.h"
 
 #include <errno.h>
@@ -23,7 +24,8 @@ struct handle {
     struct hold hold;
     bool closing;
     struct mapper mapper;
-    uint32_t next; /* next slot in the free list */
+    uint64_t failed_inode; /* from mark_failed_writeback(), or 0 */
+    uint32_t next;         /* next slot in the free list */
 };
 
 static struct handle *handles;       /* shared memory */
@@ -67,6 +69,7 @@ uint64_t add_handle(int fd, struct hold hold, struct mapper mapper) {
         handle->hold = hold;
         handle->closing = false;
         handle->mapper = mapper;
+        handle->failed_inode = 0;
         if (index > highest) highest = index;
         handle->generation++;
         open_count++;
@@ -162,6 +165,35 @@ size_t list_mapping_trees(uint32_t node, uint32_t *trees, size_t capacity) {
     }
     pthread_mutex_unlock(&state_lock);
     return count;
+}
+
+void mark_failed_writeback(uint64_t node, uint64_t inode) {
+    pthread_mutex_lock(&state_lock);
+    for (struct handle *at = handles; node != 0 && at <= handles + highest; at++)
+        if (at->mapper.node == node) at->failed_inode = inode;
+    pthread_mutex_unlock(&state_lock);
+}
+
+void clear_failed_writeback(uint64_t number) {
+    pthread_mutex_lock(&state_lock);
+    struct handle *handle = find_locked(number);
+    if (handle != NULL) handle->failed_inode = 0;
+    pthread_mutex_unlock(&state_lock);
+}
+
+size_t describe_failed_writebacks(unsigned char *into, size_t capacity) {
+    size_t length = 0;
+    pthread_mutex_lock(&state_lock);
+    for (struct handle *at = handles; at <= handles + highest; at++) {
+        if (at->generation % 2 == 0 || at->closing || at->failed_inode == 0) continue;
+        /* The concatenation of encoded messages is one message with all the inodes. */
+        const HeldLocks *list =
+            CONTROL(held_locks, .n_failed_writebacks = 1, .failed_writebacks = &at->failed_inode);
+        if (held_locks__get_packed_size(list) <= capacity - length)
+            length += held_locks__pack(list, into + length);
+    }
+    pthread_mutex_unlock(&state_lock);
+    return length;
 }
 
 /*

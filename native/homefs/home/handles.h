@@ -59,6 +59,19 @@ uint64_t find_mappable_handle(uint64_t node);
 /* Stores the trees that have O_RDWR handles of the file, at most `capacity`. Returns their number. */
 size_t list_mapping_trees(uint32_t node, uint32_t *trees, size_t capacity);
 
+/*
+ * Marks every O_RDWR handle of a file after a failed writeback of mapped pages. The remote kernel reports the
+ * error once to each of those open files, and a migration must not lose that report. `inode` is the exported
+ * inode number.
+ */
+void mark_failed_writeback(uint64_t node, uint64_t inode);
+
+/* Call for FUSE_FSYNC, which the remote kernel sends only if the open file has no unreported error. */
+void clear_failed_writeback(uint64_t handle);
+
+/* Writes an encoded HeldLocks message with the inodes of the marked handles, and returns its length. */
+size_t describe_failed_writebacks(unsigned char *into, size_t capacity);
+
 /* Whether so many files are open that the remote end should not keep unused handles open. */
 bool is_near_handle_limit(void);
 

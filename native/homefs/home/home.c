@@ -89,8 +89,11 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     static unsigned char locks[FRAME_MAX_BYTES / 2];
     (void)context;
     if (frame->type == FRAME_SHUTDOWN) shut_down_server();
-    if (frame->type == FRAME_LOCKS)
-        reply_with_payload(FRAME_LOCKS, locks, describe_locks(locks, sizeof locks));
+    if (frame->type == FRAME_LOCKS) {
+        size_t length = describe_failed_writebacks(locks, sizeof locks / 2);
+        reply_with_payload(FRAME_LOCKS, locks,
+                           length + describe_locks(locks + length, sizeof locks - length));
+    }
     if (frame->type == FRAME_EXPORT_PATHS) handle_export_frame();
     if (frame->type == FRAME_COMMITTED) open_commit_gate();
     if (frame->type == FRAME_RECALL_REFUSED) handle_recall_refusal(frame);

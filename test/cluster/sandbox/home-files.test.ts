@@ -137,6 +137,29 @@ print("waiting", flush=True); print(read_after(sys.argv[1]))`;
   expect(await run.result()).toMatchObject({ code: 0, stdout: 'waiting\nnew\n' });
 });
 
+test('keeps a guest in place until it has learned that its mapped pages did not fit on the disk', async () => {
+  const program = `import mmap, os
+file = open("/small/data", "w+b"); file.truncate(1 << 20); data = mmap.mmap(file.fileno(), 0)
+data[:] = b"x" * len(data); print("pid", os.getpid(), flush=True); input()
+try: data.flush()
+except OSError as error: print(error.strerror)
+data[:] = b"y" * len(data); data.flush(); print("synced", flush=True); input(); print(data[:].count(b"y"))`;
+  await runAsRoot('mkdir -p /small; mount -t tmpfs -o size=64k,mode=777 none /small');
+  const alice = ['setpriv', '--reuid', ALICE, '--regid', ALICE, '--clear-groups', 'env', `PATH=${PATH}`];
+  const run = lab.spawn('n1', [...alice, 'krgrun', '--node', 'n2', 'python3', '-c', program], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/pid (\d+)\n/))[1]);
+  const refused = refusalText('writeback-failed', '/small/data');
+  await expect(migrateTo(lab, pid, 'n1')).rejects.toThrow(refused);
+  await runAsRoot('mount -o remount,size=2m /small');
+  await expect(migrateTo(lab, pid, 'n3')).rejects.toThrow(refused); // the pages are clean by now
+  run.stdin.write('\n');
+  await run.waitForOutput(/synced/);
+  await migrateTo(lab, pid, 'n1');
+  run.stdin.end('\n');
+  expect(await run.result()).toEqual(success(`pid ${pid}\nNo space left on device\nsynced\n1048576\n`));
+  await runAsRoot('umount -l /small');
+});
+
 test('keeps writing to a redirected output file across migrations', async () => {
   const steps =
     'for (i = 1; i < 5; i++) { print i; fflush(); while ((getline x < ("go" i)) < 0) system("sleep 0.1") }';
