@@ -2,7 +2,7 @@
  * krg-confinement landlock|all|guest TID...: detects the confinement of a process that /proc does not show.
  * The agent (krgd) runs this helper as root, with thread IDs of one process. `all` also checks that each
  * thread's only seccomp filter is krgrun's. `guest` is like `all`, but skips the oldest filter, which the
- * shim has installed (lib/kill-filter.h). The exit status is an `enum verdict`.
+ * shim has installed (lib/notify-filter.h). The exit status is an `enum verdict`.
  *
  * krg-confinement cgroup PATH AGENT_PATH: detects BPF programs that apply to a cgroup but not to the agent's.
  *
@@ -54,7 +54,7 @@ enum {
     SYSCALL_INSTRUCTION = 0x050f,
 };
 
-static bool has_timed_out, has_kill_filter;
+static bool has_timed_out, has_notify_filter;
 
 static void interrupt_wait(int signal_number) {
     (void)signal_number;
@@ -192,7 +192,7 @@ static enum verdict try_thread(pid_t tid, pid_t outsider, bool checks_filter) {
     ptrace(PTRACE_SETOPTIONS, tid, 0, PTRACE_O_TRACESYSGOOD | PTRACE_O_SUSPEND_SECCOMP);
     enum verdict verdict = VERDICT_UNKNOWN;
     if (intercepted_signal(status) == 0) verdict = probe_landlock(tid, outsider, &status);
-    if (verdict == VERDICT_FREE && checks_filter && !has_only_krgrun_filter(tid, has_kill_filter))
+    if (verdict == VERDICT_FREE && checks_filter && !has_only_krgrun_filter(tid, has_notify_filter))
         verdict = VERDICT_FOREIGN_FILTER;
     ptrace(PTRACE_DETACH, tid, 0, intercepted_signal(status));
     return verdict;
@@ -219,8 +219,8 @@ int main(int argc, char **argv) {
     if (argc == 4 && strcmp(argv[1], "cgroup") == 0)
         return has_added_cgroup_program(argv[2], argv[3], VERDICT_UNKNOWN) ? VERDICT_CGROUP_PROGRAM
                                                                            : VERDICT_FREE;
-    has_kill_filter = argc >= 3 && strcmp(argv[1], "guest") == 0;
-    if (argc < 3 || (strcmp(argv[1], "landlock") != 0 && strcmp(argv[1], "all") != 0 && !has_kill_filter))
+    has_notify_filter = argc >= 3 && strcmp(argv[1], "guest") == 0;
+    if (argc < 3 || (strcmp(argv[1], "landlock") != 0 && strcmp(argv[1], "all") != 0 && !has_notify_filter))
         die(EXIT_USAGE,
             "usage: krg-confinement landlock|all|guest TID... | cgroup PATH AGENT_PATH (internal to krgd)");
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);

@@ -4,7 +4,7 @@
 #include "lib/agent-connection.h"
 #include "lib/daemon.h"
 #include "lib/guest-cgroup.h"
-#include "lib/kill-filter.h"
+#include "lib/notify-filter.h"
 #include "lib/passed-descriptor.h"
 #include "lib/proc.h"
 #include "lib/root-socket.h"
@@ -46,7 +46,7 @@ static struct filter filters[MAX_FILTERS];
 static int filter_count, filter_socket = -1;
 
 void start_kill_relay(void) {
-    if (!can_install_kill_filter()) return;
+    if (!can_install_notify_filter()) return;
     raise_descriptor_limit();
     filter_socket = listen_for_descriptors(getenv("KRG_FILTER_ADDRESS"));
     if (filter_socket >= 0) agent.listener = listen_abstract(getenv("KRG_ADDRESS"));

@@ -1,7 +1,7 @@
 /*
- * Answers the kill(2) calls that the guests' seccomp filters report (lib/kill-filter.h). The kernel performs
- * a call whose target is in the guests' PID namespace. The agent performs any other call on the target's node
- * (agent/api/processes/guest-kills.ts), and the calling thread waits for the result.
+ * Answers the kill(2) calls that the guests' seccomp filters report (lib/notify-filter.h). The kernel
+ * performs a call whose target is in the guests' PID namespace. The agent performs any other call on the
+ * target's node (agent/api/processes/guest-kills.ts), and the calling thread waits for the result.
  *
  * krg-init holds the filters' listeners because no guest outlives krg-init. Once a listener is closed, the
  * reported calls fail with ENOSYS.

@@ -13,9 +13,9 @@
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/exec-command.h"
-#include "lib/kill-filter.h"
 #include "lib/launch-spec.h"
 #include "lib/linux-calls.h"
+#include "lib/notify-filter.h"
 #include "lib/sandbox.h"
 #include "lib/text-files.h"
 #include "lib/trusted-links.h"
@@ -89,7 +89,7 @@ static bool enter_planned_sandbox(const struct plan *plan) {
 /* Performs the steps that need root. Afterwards the child has no privilege that the program will not have. */
 static bool become_user(const struct plan *plan, const struct ends *ends, int socket) {
     close_shim_descriptors(ends, socket);
-    if (plan->kill_filter != NULL && !install_kill_filter(plan->kill_filter))
+    if (plan->notify_filter != NULL && !install_notify_filter(plan->notify_filter))
         return fail("cannot install the seccomp filter for kill: %s", strerror(errno));
     return enter_cgroup(plan) && apply_leadership(plan->privileged->role, ends) &&
            apply_privileged_resources(plan->privileged->resources) && enter_planned_sandbox(plan) &&

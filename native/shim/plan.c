@@ -97,7 +97,7 @@ bool read_plan(const struct frame *frame, struct plan *plan) {
     if (plan->mapped_uid != 0 && (!plan->is_launch || from->sandbox_holder == NULL))
         return fail("PLAN: a mapped user needs a remote exec in a sandbox");
     plan->cgroup = from->cgroup;
-    plan->kill_filter = from->kill_filter;
+    plan->notify_filter = from->notify_filter;
     plan->detached = from->detached;
     plan->directory = from->directory_fd;
     if ((from->session != 0 && !is_valid_pid(from->session)) ||

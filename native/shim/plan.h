@@ -85,8 +85,8 @@ struct plan {
     /* The session that the guest shares with other trees, and its group in that session; 0: none. */
     pid_t session, group;
     bool has_group_leader_exited;
-    const KillFilter *kill_filter; /* NULL: the guest gets no such filter (lib/kill-filter.h) */
-    bool is_launch;                /* remote exec: start a new program instead of restoring a tree */
+    const NotifyFilter *notify_filter; /* NULL: the guest gets no such filter (lib/notify-filter.h) */
+    bool is_launch;                    /* remote exec: start a new program instead of restoring a tree */
     uid_t mapped_uid; /* for a mapped user, the UID outside the sandbox's user namespace; otherwise 0 */
     /* Fields from START. */
     uint32_t root;                     /* PID of the root process; 0 before START */

@@ -11,8 +11,8 @@
 #include "lib/cgroup-files.h"
 #include "lib/criu-worker.h"
 #include "lib/errors.h"
-#include "lib/kill-filter.h"
 #include "lib/linux-calls.h"
+#include "lib/notify-filter.h"
 #include "lib/root-opened-file.h"
 #include "lib/text-files.h"
 #include "shim/group-leader.h"
@@ -202,7 +202,7 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     if (!open_streams(ends, log)) return "cannot open the log";
     const char *problem = guard_user_restore(&plan->criu, -1);
     if (problem != NULL) return problem;
-    if (plan->kill_filter != NULL && !install_kill_filter(plan->kill_filter))
+    if (plan->notify_filter != NULL && !install_notify_filter(plan->notify_filter))
         return "cannot install the seccomp filter for kill";
     if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
     pid_t holder = ptys->holder > 0 ? ptys->holder : shim;

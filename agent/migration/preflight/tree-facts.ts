@@ -163,7 +163,7 @@ export interface PreflightContext {
    */
   readonly record: (proc: NodeProcess) => CapabilityRecord | undefined;
   /** The number of seccomp filters that the shim has installed for kill(2) in each process. By default 0. */
-  readonly killFilters?: number;
+  readonly notifyFilters?: number;
   /** By default, no lock is ignored. */
   readonly ignoresLock?: ((...lock: Parameters<IgnoredLocks>) => boolean | Promise<boolean>) | undefined;
   /**
@@ -882,7 +882,7 @@ export function assertNoneKilled({ processes }: Pick<TreeFacts, 'processes'>): v
 
 function singleProcessReason(
   proc: NodeProcess,
-  { table, reference, record, killFilters, isCheckpoint = false }: PreflightContext,
+  { table, reference, record, notifyFilters, isCheckpoint = false }: PreflightContext,
 ): Refusal | undefined {
   const { pid } = proc;
   if ((proc.stat.flags & PF_KTHREAD) !== 0) return refusal('kernel-thread', { pid });
@@ -892,13 +892,13 @@ function singleProcessReason(
   const capabilities = record(proc);
   if (capabilities?.locked === true && !isCheckpoint) return userLockReason(proc.pid);
   return (
-    statusReason(proc, table, countKnownFilters(capabilities, killFilters)) ??
+    statusReason(proc, table, countKnownFilters(capabilities, notifyFilters)) ??
     namespaceReason(proc, reference)
   );
 }
 
-function countKnownFilters(capabilities: CapabilityRecord | undefined, killFilters = 0): number {
-  return killFilters + (capabilities?.filtered === true ? 1 : 0);
+function countKnownFilters(capabilities: CapabilityRecord | undefined, notifyFilters = 0): number {
+  return notifyFilters + (capabilities?.filtered === true ? 1 : 0);
 }
 
 /** Builds the refusal for a process that its user has locked to the current node. */

@@ -11,7 +11,7 @@ import { listTasks, readStatusText } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { probeCgroup, probeConfinement } from '../../platform/native/confinement-probe';
 import { hasEnded } from '../preflight/tree-facts';
-import { countKillFilters } from '../trees/nested-trees';
+import { countNotifyFilters } from '../trees/nested-trees';
 import { recordRunningWait } from './thread-waits';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
@@ -41,12 +41,12 @@ export async function checkCgroups(agent: Dependencies, root: NodeProcess): Prom
 export async function checkForLandlock(agent: Dependencies, root: NodeProcess): Promise<() => void> {
   const probed = new Set<string>();
   const timeSlice = new TimeSlice();
-  const killFilters = root.kind === 'guest' ? countKillFilters(agent, root.outerPid) : 0;
+  const notifyFilters = root.kind === 'guest' ? countNotifyFilters(agent, root.outerPid) : 0;
   for (const process of agent.table.treeOf(root)) {
     const tids: number[] = [];
     for (const tid of listTasks(process.outerPid)) {
       await timeSlice.yieldIfExpired();
-      if (needsProbe(tid, killFilters)) tids.push(tid);
+      if (needsProbe(tid, notifyFilters)) tids.push(tid);
     }
     if (tids.length === 0) continue;
     await probeThreads(agent, process, tids);
@@ -57,7 +57,7 @@ export async function checkForLandlock(agent: Dependencies, root: NodeProcess): 
       .treeOf(root)
       .find(
         (process) =>
-          !probed.has(keyOf(process)) && needsProbe(process.outerPid, killFilters) && !hasEnded(process),
+          !probed.has(keyOf(process)) && needsProbe(process.outerPid, notifyFilters) && !hasEnded(process),
       );
     if (missed !== undefined)
       throw new RefusalError(
@@ -77,9 +77,9 @@ async function probeThreads(agent: Dependencies, process: NodeProcess, tids: num
     throw new RefusalError(refusal('process-confined', { pid, confinement: found.confinement }));
 }
 
-function needsProbe(tid: number, killFilters: number): boolean {
+function needsProbe(tid: number, notifyFilters: number): boolean {
   const pattern = /^NoNewPrivs:\t1\nSeccomp:\t[02]\nSeccomp_filters:\t(\d+)$/m;
-  return Number(pattern.exec(readStatusText(tid) ?? '')?.[1]) <= killFilters;
+  return Number(pattern.exec(readStatusText(tid) ?? '')?.[1]) <= notifyFilters;
 }
 
 function keyOf({ outerPid, stat }: NodeProcess): string {

@@ -39,7 +39,7 @@ import { describeParent } from '../common/describe-parent';
 import { transferableLockFilter, classifyPersistentLocks, canLeaveLocksAtHome } from './file-locks';
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
-import { countKillFilters, enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
+import { countNotifyFilters, enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
 import {
   foreignSandboxOf,
   hasHomeFiles,
@@ -336,7 +336,7 @@ export class TreeInspector {
       files: this.agent.files,
       reference: namespaceReferenceOf(this.agent, root),
       record: (process) => decodeSets(this.capabilityName(root.pid, process)),
-      killFilters: countKillFilters(this.agent, root.outerPid),
+      notifyFilters: countNotifyFilters(this.agent, root.outerPid),
       ...this.networkOptionsFor(root),
       returnedStartTimeMs: this.returnedStartTimeMs(root),
       ...options,
@@ -373,7 +373,7 @@ export class TreeInspector {
   private whyGuestStays(root: NodeProcess, { maps, processes, user }: TreeFacts): Refusal | undefined {
     const isInSandbox = sandboxOf(this.agent, root) !== undefined;
     // Root's images would keep the filter for kill(2), and the restored filter would have no listener.
-    if (user === 'root' && countKillFilters(this.agent, root.outerPid) > 0)
+    if (user === 'root' && countNotifyFilters(this.agent, root.outerPid) > 0)
       return refusal('elevated-program', { pid: root.pid });
     return (
       namelessMappingReason(root, maps) ??

@@ -91,7 +91,7 @@ export async function restorePaused(
   const isAborted = (): boolean => tree.phase !== restoring;
   const stepTimer = new StepTimer(agent.peers.self.id);
   const earlyShim = await restoring.earlyShim;
-  const { link: shim, killFilter } = await reuseOrStartShim(
+  const { link: shim, notifyFilter } = await reuseOrStartShim(
     agent,
     plan,
     earlyShim?.ok === true ? earlyShim.value : undefined,
@@ -120,7 +120,7 @@ export async function restorePaused(
   if (isAborted()) return notPausedRefusal(node, tree.pid);
   assignCapabilityCgroups(agent.cgroups, plan, restored);
   applyGuestLimits(agent.cgroups, plan);
-  const record = { ...buildGuestRecord(tree, plan, channels), hasKillFilter: killFilter !== undefined };
+  const record = { ...buildGuestRecord(tree, plan, channels), hasKillFilter: notifyFilter !== undefined };
   agent.guests.writePaused(record);
   stepTimer.end('record');
   const members = tree.processes.flatMap((pid) => restored.get(pid) ?? []);

@@ -23,7 +23,7 @@ import {
   decodeControl,
   encodeControl,
   type CriuPlan,
-  type KillFilter,
+  type NotifyFilter,
   type PlannedChannel,
   type TerminalSettings,
 } from '../../platform/native/control';
@@ -80,7 +80,7 @@ export interface ShimPlan {
 export interface PlannedShim {
   readonly link: NativeLink;
   readonly payload: Buffer;
-  readonly killFilter: KillFilter | undefined;
+  readonly notifyFilter: NotifyFilter | undefined;
 }
 
 /**
@@ -99,15 +99,15 @@ export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<Pla
   const restoreBytes = RESTORE_MEMORY_FACTOR * plan.description.rssBytes;
   if (limits !== null)
     agent.cgroups.enableAccounting(`guests/${plan.pid}.${plan.generation}`, limits, restoreBytes);
-  const killFilter = planKillFilter(agent, plan);
-  const payload = planPayload(agent, plan, agent.cgroups.make(restoreCgroupName(plan)), killFilter);
+  const notifyFilter = planNotifyFilter(agent, plan);
+  const payload = planPayload(agent, plan, agent.cgroups.make(restoreCgroupName(plan)), notifyFilter);
   const link = await startShim(agent, plan);
   try {
     const answer = link.expect([FRAME.planned, FRAME.failed], PLAN_TIMEOUT_MS);
     link.send(FRAME.plan, payload);
     const { type, payload: output } = await answer;
     if (type === FRAME.failed) throw new Error(decodeControl('ShimFailure', output).reason);
-    return { link, payload, killFilter };
+    return { link, payload, notifyFilter };
   } catch (error) {
     link.send(FRAME.abort);
     await waitForClose(link); // The next shim needs the same socket name.
@@ -129,7 +129,7 @@ export async function reuseOrStartShim(
   const cgroup = agent.cgroups.path(restoreCgroupName(plan));
   if (
     !earlyShim.link.closed &&
-    earlyShim.payload.equals(planPayload(agent, plan, cgroup, earlyShim.killFilter))
+    earlyShim.payload.equals(planPayload(agent, plan, cgroup, earlyShim.notifyFilter))
   )
     return earlyShim;
   earlyShim.link.send(FRAME.abort);
@@ -193,10 +193,10 @@ function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
 
 // Root's CRIU cannot restore a tree's own filters while it has a filter itself. Tainted trees, mapped users and
 // untrusted nodes may not signal the processes of other nodes.
-function planKillFilter(
+function planNotifyFilter(
   { killRelay, peers }: Dependencies,
   { description: { processes, ppid, hasStandIn }, owner, sandbox }: ShimPlan,
-): KillFilter | undefined {
+): NotifyFilter | undefined {
   const isRestricted = sandbox?.isConfined === true || sandbox?.mappedUid !== undefined;
   if (owner.kind === 'root' || isRestricted || peers.self.isUntrusted === true) return undefined;
   return killRelay.filterFor([standInPid(hasStandIn ? ppid : 0), ...processes.map(({ pid }) => pid)]);
@@ -206,7 +206,7 @@ function planPayload(
   agent: Dependencies,
   plan: ShimPlan,
   cgroup: string,
-  killFilter: KillFilter | undefined,
+  notifyFilter: NotifyFilter | undefined,
 ): Buffer {
   const {
     description: { channels, terminals },
@@ -220,7 +220,7 @@ function planPayload(
     sandboxHolder: sandbox && holderArgument(sandbox),
     isConfined: sandbox?.isConfined,
     mappedUid: sandbox?.mappedUid,
-    killFilter,
+    notifyFilter,
     channels: channels.filter(({ fd }) => fd >= 0).map(planChannel),
     ...(terminals && {
       ptys: terminals.internal,

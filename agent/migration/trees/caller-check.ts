@@ -19,7 +19,7 @@ import { readStat } from '../../platform/linux/proc/proc';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { probeCgroup, probeConfinement, type ProbeResult } from '../../platform/native/confinement-probe';
 import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';
-import { countKillFilters } from './nested-trees';
+import { countNotifyFilters } from './nested-trees';
 import { namespaceReferenceOf } from './tree-sandbox';
 import { userNameOf } from '../../platform/linux/visiting-users';
 import { homeIdentityOf, isMappedId } from '../../platform/linux/mapped-users';
@@ -122,7 +122,7 @@ export class CallerCheck {
   private contextOf(pid: number): SecurityContext | undefined {
     const context = readSecurityContext(pid);
     if (context === undefined || context.seccompFilters === 0) return context;
-    return { ...context, seccompFilters: context.seccompFilters - countKillFilters(this.agent, pid) };
+    return { ...context, seccompFilters: context.seccompFilters - countNotifyFilters(this.agent, pid) };
   }
 
   private async whyLabeled({ pid, uid }: Pick<Peer, 'pid' | 'uid'>): Promise<Refusal | undefined> {
@@ -167,7 +167,7 @@ export class CallerCheck {
     const isHarmless = access === 'list' || access === 'submit';
     if (isHarmless && !context.hasNoNewPrivs) return undefined;
     const checksFilter = access === 'control' && this.hasAddedFilter(context);
-    const scope = !checksFilter ? 'landlock' : countKillFilters(this.agent, pid) > 0 ? 'guest' : 'all';
+    const scope = !checksFilter ? 'landlock' : countNotifyFilters(this.agent, pid) > 0 ? 'guest' : 'all';
     const results = await Promise.all([
       ...(this.hasVerifiedFilter(pid, context)
         ? []

@@ -325,7 +325,7 @@ export interface GuestRecord {
   readonly user?: { readonly uid: number; readonly gid: number };
   /** Undefined if the guest uses this node's own files and network. */
   readonly sandbox?: SandboxRecord;
-  /** The shim has given every process the seccomp filter for kill(2) (native/lib/kill-filter.h). */
+  /** The shim has given every process the seccomp filter for kill(2) (native/lib/notify-filter.h). */
   readonly hasKillFilter?: boolean;
   /** The node that serves the guest's files. Undefined for the home node. */
   readonly filesNode?: number;

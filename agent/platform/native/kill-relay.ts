@@ -2,7 +2,7 @@
 // lacks (native/init/kill-relay.h). agent/api/processes/guest-kills.ts performs the calls.
 import { guestRange } from '../../../proto/pid';
 import type { SupervisedNamespace } from '../linux/guest-namespace';
-import { decodeControl, encodeControl, type KillFilter, type Outputs } from './control';
+import { decodeControl, encodeControl, type NotifyFilter, type Outputs } from './control';
 import { FRAME } from './frames';
 import type { NativeLink } from './native-link';
 import type { NativeSockets } from './native-sockets';
@@ -57,7 +57,7 @@ export class KillRelay {
    *
    * @param localPids the PIDs outside this node's guest range for which the kernel's answer is right
    */
-  filterFor(localPids: number[]): KillFilter | undefined {
+  filterFor(localPids: number[]): NotifyFilter | undefined {
     if (this.link?.closed !== false) return undefined;
     const { low, high } = guestRange(this.node);
     const address = this.sockets.address('init-filters', this.guestNamespace.id);

@@ -15,7 +15,7 @@ import { localOnlyReason } from '../../../scheduler/rules/placement';
 import { homeNode } from '../../../proto/pid';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
-import { countKillFilters } from '../../migration/trees/nested-trees';
+import { countNotifyFilters } from '../../migration/trees/nested-trees';
 import type { AgentContext } from '../../context';
 import type { ExecPlacement } from './exec-placement';
 import type { Balancer } from '../balancing/balancer';
@@ -695,7 +695,7 @@ function isOwnedByCaller({ outerPid }: NodeProcess, { uid }: Caller): boolean {
 // The check of the caller refuses every seccomp filter but krgrun's, so any filter of a checked process is that
 // filter. A claim without a filter would let a filter that is added later pass for krgrun's.
 function hasClaimedFilter(agent: Dependencies, { filtered }: RunRequest, { outerPid }: NodeProcess): boolean {
-  return filtered && readStatus(outerPid)?.seccomp.filters === 1 + countKillFilters(agent, outerPid);
+  return filtered && readStatus(outerPid)?.seccomp.filters === 1 + countNotifyFilters(agent, outerPid);
 }
 
 // In a different PID namespace, the same PID denotes a different process.

@@ -13,10 +13,10 @@
 
 /* Returns whether the kernel can install the filter. That needs Linux 5.19, and no other filter's listener.
  */
-bool can_install_kill_filter(void);
+bool can_install_notify_filter(void);
 
 /*
  * Installs the filter for this process and its descendants, and passes the filter's listener to krg-init.
  * Requires root. Returns false with errno, after which the process must not become a guest.
  */
-bool install_kill_filter(const KillFilter *spec);
+bool install_notify_filter(const NotifyFilter *spec);

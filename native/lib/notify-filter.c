@@ -1,5 +1,5 @@
-/* Builds and installs the seccomp filter for a guest's kill(2). See kill-filter.h. */
-#include "lib/kill-filter.h"
+/* Builds and installs the seccomp filter for a guest's kill(2). See notify-filter.h. */
+#include "lib/notify-filter.h"
 
 #include "lib/passed-descriptor.h"
 #include "lib/root-socket.h"
@@ -30,7 +30,7 @@ enum {
  * Returns the listener, or -1. A signal can interrupt a reported call before krg-init has received the call,
  * so the filter itself allows the calls for the PIDs that are known to be local.
  */
-static int load_filter(const KillFilter *spec) {
+static int load_filter(const NotifyFilter *spec) {
     const struct sock_filter head[] = {
         LOAD(arch),
         ALLOW_UNLESS(BPF_JEQ, AUDIT_ARCH_X86_64),
@@ -55,10 +55,10 @@ static int load_filter(const KillFilter *spec) {
     return (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
 }
 
-bool can_install_kill_filter(void) {
+bool can_install_notify_filter(void) {
     int status = 1;
     const pid_t child = fork();
-    if (child == 0) _exit(load_filter(CONTROL(kill_filter, .n_local_pids = 0)) < 0);
+    if (child == 0) _exit(load_filter(CONTROL(notify_filter, .n_local_pids = 0)) < 0);
     return child > 0 && waitpid(child, &status, 0) == child && status == 0;
 }
 
@@ -80,7 +80,7 @@ static bool pass_listener(int socket, int listener) {
     return read(socket, &byte, sizeof byte) == sizeof byte;
 }
 
-bool install_kill_filter(const KillFilter *spec) {
+bool install_notify_filter(const NotifyFilter *spec) {
     const int listener = load_filter(spec), socket = listener < 0 ? -1 : connect_to_init(spec->address);
     if (socket < 0 || !pass_listener(socket, listener)) return false;
     close(socket);
