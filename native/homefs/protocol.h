@@ -158,6 +158,11 @@ enum { RECALL_PENDING = EINPROGRESS, WRONG_NODE = EREMOTE };
 
 /* The attribute that the remote node's kernel reads before it locks a directory (init/flock-hook.h). */
 #define DIRECTORY_LOCK_ATTRIBUTE "user.krg.flock"
+/*
+ * Followed by a thread ID, the attribute that init/flock-worker.h reads on behalf of that thread. In the
+ * `system` namespace, the kernel requires no read permission.
+ */
+#define REPORTED_LOCK_PREFIX "system.krg.flock."
 
 static inline uint32_t call_flags(uint32_t opcode, const void *argument) {
     if (opcode == FUSE_MKNOD) return ((const struct fuse_mknod_in *)argument)->padding;

@@ -5,6 +5,7 @@
  * itself, and the lock would exclude nobody on other nodes. A BPF program on the security hook `file_lock`
  * therefore reads the extended attribute DIRECTORY_LOCK_ATTRIBUTE before each lock on a FUSE directory.
  * homefs holds that request while the process tree returns home (homefs/remote/held-calls.h).
+ * flock-worker.h is the fallback for kernels without the hook.
  */
 #pragma once
 #include <stdbool.h>

@@ -1,6 +1,7 @@
-/* Relays the guests' kill(2) calls to the agent. See kill-relay.h. */
+/* Relays the guests' kill(2) calls to the agent, and flock(2) calls to a worker. See kill-relay.h. */
 #include "init/kill-relay.h"
 
+#include "init/flock-worker.h"
 #include "lib/agent-connection.h"
 #include "lib/daemon.h"
 #include "lib/guest-cgroup.h"
@@ -16,6 +17,7 @@
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -23,13 +25,14 @@
 #define SET_LISTENER_FLAGS _IOW('!', 4, uint64_t)
 
 /* A tree with MAX_CALLS_PER_FILTER unanswered calls must wait, so that the tree cannot fill the memory. */
-enum { MAX_FILTERS = 16384, MAX_CALLS_PER_FILTER = 256, MAX_SIGNAL_NUMBER = 64, PERFORM_LOCALLY = -1 };
+enum { MAX_FILTERS = 16384, MAX_CALLS_PER_FILTER = 256, MAX_SIGNAL_NUMBER = 64 };
 enum { WATCH_OWN = AGENT_POLLS, WATCH_NEW_FILTERS, WATCH_FILTERS };
 
-/* A call that waits for the agent. */
+/* A call that waits for the agent or for the filter's worker. */
 struct call {
     struct call *next;
     uint64_t notification;
+    bool is_flock; /* otherwise kill(2), with the following members */
     KillCall message;
     bool is_sent;
 };
@@ -37,6 +40,7 @@ struct call {
 struct filter {
     int fd;           /* -1: closed */
     bool is_listener; /* otherwise `fd` is the connection on which the listener arrives */
+    int worker;       /* the socket of flock-worker.h; -1: no worker */
     int call_count;
     struct call *calls;
 };
@@ -45,11 +49,12 @@ static struct agent agent = {.listener = -1, .connection.fd = -1};
 static struct filter filters[MAX_FILTERS];
 static int filter_count, filter_socket = -1;
 
-void start_kill_relay(void) {
-    if (!can_install_notify_filter()) return;
+bool start_kill_relay(void) {
+    if (!can_install_notify_filter()) return false;
     raise_descriptor_limit();
     filter_socket = listen_for_descriptors(getenv("KRG_FILTER_ADDRESS"));
     if (filter_socket >= 0) agent.listener = listen_abstract(getenv("KRG_ADDRESS"));
+    return agent.listener >= 0;
 }
 
 /* `result` is 0, an errno value, or PERFORM_LOCALLY. The kernel ignores the answer if the caller was killed.
@@ -67,6 +72,43 @@ static void finish_call(struct filter *filter, struct call **link, int result) {
     *link = call->next;
     filter->call_count--;
     free(call);
+}
+
+static void add_call(struct filter *filter, struct call *call) {
+    call->next = filter->calls;
+    filter->calls = call;
+    filter->call_count++;
+}
+
+static void receive_flock(struct filter *filter, const struct seccomp_notif *notification) {
+    const struct flock_request request = {.notification = notification->id,
+                                          .tid = (pid_t)notification->pid,
+                                          .fd = (int)notification->data.args[0]};
+    struct call *call = malloc(sizeof *call);
+    if (filter->worker < 0) filter->worker = start_flock_worker(MAX_CALLS_PER_FILTER);
+    if (call == NULL || send(filter->worker, &request, sizeof request, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) {
+        free(call);
+        answer(filter, notification->id, ENOLCK);
+        return;
+    }
+    *call = (struct call){.notification = notification->id, .is_flock = true};
+    add_call(filter, call);
+}
+
+/* Fails the worker's pending calls. The next flock(2) starts a new worker. */
+static void close_worker(struct filter *filter) {
+    for (struct call **link = &filter->calls; *link != NULL;)
+        if ((*link)->is_flock) finish_call(filter, link, ENOLCK);
+        else link = &(*link)->next;
+    if (filter->worker >= 0) close(filter->worker);
+    filter->worker = -1;
+}
+
+static void receive_flock_result(struct filter *filter) {
+    struct flock_request reply;
+    if (recv(filter->worker, &reply, sizeof reply, MSG_DONTWAIT) != sizeof reply) return close_worker(filter);
+    for (struct call **link = &filter->calls; *link != NULL; link = &(*link)->next)
+        if ((*link)->notification == reply.notification) return finish_call(filter, link, reply.result);
 }
 
 static void send_call(struct call *call) {
@@ -122,6 +164,7 @@ static void receive_call(struct filter *filter) {
     static uint32_t last_id;
     struct seccomp_notif notification = {0};
     if (ioctl(filter->fd, SECCOMP_IOCTL_NOTIF_RECV, &notification) != 0) return;
+    if (notification.data.nr == SYS_flock) return receive_flock(filter, &notification);
     const pid_t tid = (pid_t)notification.pid;
     KillCall message = *CONTROL(kill_call, .id = ++last_id, .target = (uint32_t)notification.data.args[0],
                                 .signal = (uint32_t)notification.data.args[1]);
@@ -141,9 +184,8 @@ static void receive_call(struct filter *filter) {
         answer(filter, notification.id, EIO);
         return;
     }
-    *call = (struct call){.next = filter->calls, .notification = notification.id, .message = message};
-    filter->calls = call;
-    filter->call_count++;
+    *call = (struct call){.notification = notification.id, .message = message};
+    add_call(filter, call);
     send_call(call);
 }
 
@@ -152,7 +194,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     KillResult *result = frame->type == FRAME_KILL_RESULT ? UNPACK(kill_result, frame) : NULL;
     for (struct filter *filter = filters; result != NULL && filter < filters + filter_count; filter++)
         for (struct call **link = &filter->calls; *link != NULL; link = &(*link)->next)
-            if ((*link)->message.id == result->id) {
+            if (!(*link)->is_flock && (*link)->message.id == result->id) {
                 finish_call(filter, link, result->has_error ? (int)result->error : PERFORM_LOCALLY);
                 break;
             }
@@ -166,7 +208,7 @@ static void resend_calls(struct filter *filter) {
             finish_call(filter, link, EIO);
             continue;
         }
-        send_call(*link);
+        if (!(*link)->is_flock) send_call(*link);
         link = &(*link)->next;
     }
 }
@@ -179,7 +221,7 @@ static void receive_listener(struct filter *filter) {
         send(filter->fd, &byte, sizeof byte, MSG_NOSIGNAL);
     }
     close(filter->fd);
-    *filter = (struct filter){.fd = listener, .is_listener = true};
+    *filter = (struct filter){.fd = listener, .is_listener = true, .worker = -1};
 }
 
 /* A listener reports a hangup when the last process with its filter has exited. */
@@ -187,6 +229,7 @@ static void serve_filter(struct filter *filter, short events) {
     if (!filter->is_listener) receive_listener(filter);
     else if ((events & POLLIN) != 0) receive_call(filter);
     else if ((events & POLLHUP) != 0) {
+        close_worker(filter);
         while (filter->calls != NULL) finish_call(filter, &filter->calls, EIO);
         close(filter->fd);
         filter->fd = -1;
@@ -195,25 +238,30 @@ static void serve_filter(struct filter *filter, short events) {
 
 static void accept_filters(void) {
     for (int fd; (fd = accept_root(filter_socket)) >= 0;)
-        if (filter_count < MAX_FILTERS) filters[filter_count++] = (struct filter){.fd = fd};
+        if (filter_count < MAX_FILTERS) filters[filter_count++] = (struct filter){.fd = fd, .worker = -1};
         else close(fd);
 }
 
 void poll_with_kill_relay(struct pollfd own, int timeout_ms) {
-    static struct pollfd pollfds[WATCH_FILTERS + MAX_FILTERS];
+    static struct pollfd pollfds[WATCH_FILTERS + 2 * MAX_FILTERS];
     agent_watch(&agent, pollfds);
     pollfds[WATCH_OWN] = own;
     pollfds[WATCH_NEW_FILTERS] = (struct pollfd){.fd = filter_socket, .events = POLLIN};
-    for (int i = 0; i < filter_count; i++)
-        pollfds[WATCH_FILTERS + i] = (struct pollfd){
-            .fd = filters[i].fd, .events = filters[i].call_count < MAX_CALLS_PER_FILTER ? POLLIN : 0};
-    if (poll(pollfds, (nfds_t)(WATCH_FILTERS + filter_count), timeout_ms) <= 0) return;
+    /* poll(2) fails with more entries than RLIMIT_NOFILE, so a filter without a worker has only one entry. */
+    struct pollfd *next = pollfds + WATCH_FILTERS;
+    for (int i = 0; i < filter_count; i++) {
+        if (filters[i].worker >= 0) *next++ = (struct pollfd){.fd = filters[i].worker, .events = POLLIN};
+        *next++ = (struct pollfd){.fd = filters[i].fd,
+                                  .events = filters[i].call_count < MAX_CALLS_PER_FILTER ? POLLIN : 0};
+    }
+    if (poll(pollfds, (nfds_t)(next - pollfds), timeout_ms) <= 0) return;
     const bool is_new_agent = agent_receive(&agent, pollfds, handle_agent_frame, NULL);
     int kept = 0;
-    for (int i = 0; i < filter_count; i++) {
+    next = pollfds + WATCH_FILTERS;
+    for (int i = 0; i < filter_count; i++, next++) {
         if (is_new_agent) resend_calls(&filters[i]);
-        if (pollfds[WATCH_FILTERS + i].revents != 0)
-            serve_filter(&filters[i], pollfds[WATCH_FILTERS + i].revents);
+        if (filters[i].worker >= 0 && (next++)->revents != 0) receive_flock_result(&filters[i]);
+        if (next->revents != 0) serve_filter(&filters[i], next->revents);
         if (filters[i].fd >= 0) filters[kept++] = filters[i];
     }
     filter_count = kept;

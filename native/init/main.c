@@ -41,7 +41,7 @@ struct init_options {
     const char *pid_file; /* NULL: none */
     int ready_fd;         /* -1: none */
     bool mount_proc;
-    const char *flock_hook_file; /* created if the hook of flock-hook.h is attached; NULL: no hook */
+    const char *flock_hook_file; /* see start_guest_services(); NULL: no hook (flock-hook.h) */
     bool kill_relay;             /* serve the guests' kill(2) calls; see kill-relay.h */
     bool respawn;
     char **command; /* NULL-terminated argv; NULL: no command */
@@ -156,9 +156,16 @@ static void mount_private_proc(void) {
         die(EXIT_REFUSED, "cannot mount /proc: %m");
 }
 
-/* Records the result for `krgadm doctor`. Most of krg works without the hook, so a failure is not fatal. */
-static void start_flock_hook(const char *status_file) {
-    if (attach_flock_hook()) replace_file(status_file, "");
+/*
+ * Tells the agent how guests' locks on directories can reach homefs: the status file contains "hook" or
+ * "filter", or does not exist. Most of krg works without either, so a failure is not fatal.
+ */
+static void start_guest_services(const struct init_options *options) {
+    const char *status_file = options->flock_hook_file;
+    const bool has_hook = status_file != NULL && attach_flock_hook();
+    const bool has_relay = options->kill_relay && start_kill_relay();
+    if (status_file == NULL) return;
+    if (has_hook || has_relay) replace_file(status_file, has_hook ? "hook" : "filter");
     else unlink(status_file);
 }
 
@@ -313,8 +320,7 @@ int main(int argc, char **argv) {
     if (init.options.ready_fd > 2 && fcntl(init.options.ready_fd, F_SETFD, FD_CLOEXEC) != 0)
         die(EXIT_USAGE, "--ready %d: no such descriptor", init.options.ready_fd);
     /* Before the PID file, which admits guests. */
-    if (init.options.flock_hook_file != NULL) start_flock_hook(init.options.flock_hook_file);
-    if (init.options.kill_relay) start_kill_relay();
+    start_guest_services(&init.options);
     if (init.options.pid_file != NULL) write_pid_file(init.options.pid_file);
     if (init.options.mount_proc) mount_private_proc();
     if (init.options.pid_max != 0) raise_pid_max(init.options.pid_max);

@@ -1,4 +1,4 @@
-/* Builds and installs the seccomp filter for a guest's kill(2). See notify-filter.h. */
+/* Builds and installs the seccomp filter for a guest's kill(2) and flock(2). See notify-filter.h. */
 #include "lib/notify-filter.h"
 
 #include "lib/passed-descriptor.h"
@@ -9,6 +9,7 @@
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <poll.h>
+#include <sys/file.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -23,6 +24,7 @@ enum {
 
 #define LOAD(member) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, member))
 #define ALLOW_CALL BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
+#define REPORT_CALL BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF)
 #define ALLOW_IF(comparison, value) BPF_JUMP(BPF_JMP | comparison | BPF_K, value, 0, 1), ALLOW_CALL
 #define ALLOW_UNLESS(comparison, value) BPF_JUMP(BPF_JMP | comparison | BPF_K, value, 1, 0), ALLOW_CALL
 
@@ -35,7 +37,13 @@ static int load_filter(const NotifyFilter *spec) {
         LOAD(arch),
         ALLOW_UNLESS(BPF_JEQ, AUDIT_ARCH_X86_64),
         LOAD(nr),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_flock, 0, 4),
+        LOAD(args[1]),
+        ALLOW_UNLESS(BPF_JSET, spec->reports_flock ? LOCK_SH | LOCK_EX : 0),
+        REPORT_CALL,
         ALLOW_UNLESS(BPF_JEQ, SYS_kill),
+        BPF_STMT(BPF_LD | BPF_IMM, spec->reports_kill != 0),
+        ALLOW_IF(BPF_JEQ, 0),
         LOAD(args[0]), /* the low half; as an unsigned number, a process group exceeds the limit */
         ALLOW_UNLESS(BPF_JGT, 1),
         ALLOW_IF(BPF_JGE, PID_LIMIT),
@@ -49,7 +57,7 @@ static int load_filter(const NotifyFilter *spec) {
         const struct sock_filter rule[] = {ALLOW_IF(BPF_JEQ, spec->local_pids[i])};
         memcpy(code + program.len, rule, sizeof rule);
     }
-    code[program.len++] = (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF);
+    code[program.len++] = (struct sock_filter)REPORT_CALL;
     const unsigned flags =
         SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_SPEC_ALLOW | WAIT_KILLABLE_RECV;
     return (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);

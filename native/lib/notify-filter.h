@@ -1,7 +1,10 @@
 /*
- * A seccomp filter that reports a guest's kill(2) to krg-init (init/kill-relay.h) if the PID may belong to a
- * process on another node. The guests' PID namespace lacks those processes, so the kernel would fail with
- * ESRCH.
+ * A seccomp filter that reports one or both of these calls of a guest to krg-init (init/kill-relay.h):
+ *
+ * - kill(2), if the PID may belong to a process on another node. The guests' PID namespace lacks those
+ *   processes, so the kernel would fail with ESRCH.
+ * - flock(2), except for unlocking. The kernel would grant a lock on a directory without asking the home node
+ *   (init/flock-worker.h), and a filter cannot tell a directory from a file.
  *
  * The filter is the guest's oldest. The filter never leaves the node: the agent removes all filters from a
  * user's images, and the next shim installs a new one.

@@ -203,7 +203,7 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     const char *problem = guard_user_restore(&plan->criu, -1);
     if (problem != NULL) return problem;
     if (plan->notify_filter != NULL && !install_notify_filter(plan->notify_filter))
-        return "cannot install the seccomp filter for kill";
+        return "cannot install the seccomp filter for kill and flock";
     if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
     pid_t holder = ptys->holder > 0 ? ptys->holder : shim;
     if (!internal_ptys_export(ptys, plan, holder, ends->pty.channel == NULL ? -1 : ends->pty.channel->io.fd))

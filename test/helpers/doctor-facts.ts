@@ -16,7 +16,7 @@ export function healthyFacts(): Facts {
     ...{ nowMs, isRoot: true, isRootless: false, isTrusted: true, hasSystemd: true, version: '0.1.0' },
     nodeId: 1,
     agent: ok([]),
-    kernel: { release: '6.12.0', canCheckpoint: true, missingDevices: [], hasFlockHook: true },
+    kernel: { release: '6.12.0', canCheckpoint: true, missingDevices: [], flockDetection: 'hook' },
     criu: {
       command: '/opt/krg/criu/criu',
       problem: undefined,

@@ -59,6 +59,13 @@ test('a guest has its own IDs and files, and keeps them when the owner reclaims 
   await guest.finish();
 });
 
+test('a guest that locks a directory returns home', async () => {
+  const guest = await startGuest();
+  await guest.waitForNode('n2');
+  expect(await guest.ask('flock /home/alice readlink /run/krg/node')).toBe('n1');
+  await guest.finish();
+});
+
 test("the guest and krg's helpers have none of the owner's IDs", async () => {
   const guest = await startGuest();
   const status = await ws.output('n2', 'root', `cat /proc/${await outerPidOf(guest.pid)}/status`);

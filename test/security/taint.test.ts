@@ -292,6 +292,16 @@ os.unlink('own-pipe'); os.unlink('shared-pipe'); print('done'); input()`;
   run.stdin.write('\n');
 }, 90_000);
 
+test('grants a tainted tree no lock on a directory, on any node', async () => {
+  const shell = await startShell('krgrun --home --allow-untrusted');
+  for (const node of ['n2', 'n3', 'home']) {
+    await migrateTo(lab, shell.pid, node);
+    expect(await shell.run('flock lock echo file; rm lock; flock . echo directory')).toBe(
+      'file\nflock: .: Object is remote',
+    );
+  }
+}, 90_000);
+
 test('hands the file server no descriptor of a lock outside the writable exports', async () => {
   // The shell inherits a locked directory from flock, which stays at home.
   const shell = await startShell('flock .. krgrun --home --allow-untrusted');

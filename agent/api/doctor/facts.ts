@@ -5,6 +5,7 @@ import type { ConnectionFailure } from '../../../proto/connection-failure';
 import type { DoctorRequest, Finding } from '../../../proto/doctor-report';
 import type { Refusal } from '../../../proto/errors';
 import type { Config } from '../../platform/config/config';
+import type { FlockDetection } from '../../platform/linux/guest-namespace';
 
 /** A user, or a group with its GID in `uid`. */
 export interface Account {
@@ -54,8 +55,7 @@ export interface MachineFacts extends DoctorRequest {
     readonly release: string;
     readonly canCheckpoint: boolean;
     readonly missingDevices: readonly string[];
-    /** Whether krg-init has attached the hook that reports guests' locks on directories. */
-    readonly hasFlockHook: boolean;
+    readonly flockDetection: FlockDetection;
   };
   readonly criu: {
     readonly command: string;

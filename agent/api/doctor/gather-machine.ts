@@ -14,7 +14,7 @@ import { isCertificateOf, probe } from '../../cluster/rpc/probe';
 import { parseConfig, withUserPaths, type Config } from '../../platform/config/config';
 import { defaults } from '../../platform/config/defaults';
 import { agentVersion } from '../../platform/daemon/version';
-import { flockHookFile } from '../../platform/linux/guest-namespace';
+import { readFlockDetection } from '../../platform/linux/guest-namespace';
 import { findListeningProgram, isPortTaken } from '../../platform/linux/listening-port';
 import { findCgroup2Mount } from '../../platform/linux/proc/proc';
 import { readAccounts } from './accounts';
@@ -84,7 +84,7 @@ export async function gatherMachine(
       release: release(),
       canCheckpoint: existsSync('/proc/sys/kernel/ns_last_pid'), // needs CONFIG_CHECKPOINT_RESTORE
       missingDevices: REQUIRED_DEVICES.filter((device) => !existsSync(device)),
-      hasFlockHook: existsSync(flockHookFile(paths.run)),
+      flockDetection: readFlockDetection(paths.run),
     },
     criu: await gatherCriu({ criu, paths }, !request.isRootless && process.geteuid?.() === 0),
     cgroups: readCgroups(),

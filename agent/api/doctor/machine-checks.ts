@@ -21,8 +21,12 @@ const NODE_WARNING_MS = 30 * DAY_MS;
 const AUTHORITY_WARNING_MS = 180 * DAY_MS;
 const MIN_FREE_BYTES = 8 << 20;
 const LOW_FREE_BYTES = 64 << 20;
-const NO_FLOCK_HOOK =
-  "; guests' directory locks do not exclude other nodes (needs Linux 6.8 and the security module bpf)";
+const FLOCK_NOTES = {
+  hook: '',
+  filter:
+    "; directory locks of root's guests do not exclude other nodes, and a signal can interrupt other guests' flock (the remedy is Linux 6.8 and the security module bpf)",
+  none: "; guests' directory locks do not exclude other nodes (needs Linux 5.19; for root's guests, Linux 6.8 and the security module bpf)",
+};
 const NOT_FOR_ROOTLESS = skipped('not needed by a rootless agent');
 
 /** The fix for every problem with a clock. */
@@ -31,7 +35,7 @@ export const CLOCK_FIX =
 
 /** Checks the kernel's version, build options and devices, and lists the features that it lacks. */
 export const checkKernel: Check = ({ kernel, isRootless, agent }) => {
-  const { release, canCheckpoint, missingDevices, hasFlockHook } = kernel;
+  const { release, canCheckpoint, missingDevices, flockDetection } = kernel;
   if (isRootless) return [NOT_FOR_ROOTLESS];
   if (!isKernelAtLeast(release, MIN_KERNEL))
     return [failed(`Linux ${release} is too old`, `Boot Linux ${MIN_KERNEL} or later.`)];
@@ -52,7 +56,7 @@ export const checkKernel: Check = ({ kernel, isRootless, agent }) => {
     ({ since, feature }) => `${feature} (${since})`,
   );
   const note = absent.length === 0 ? '' : `; a newer kernel adds ${absent.join(', ')}`;
-  const lockNote = hasFlockHook || !agent.ok ? '' : NO_FLOCK_HOOK;
+  const lockNote = agent.ok ? FLOCK_NOTES[flockDetection] : '';
   return problems.length > 0 ? problems : [passed(`Linux ${release}${note}${lockNote}`)];
 };
 

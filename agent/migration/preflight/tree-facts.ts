@@ -162,7 +162,7 @@ export interface PreflightContext {
    * even while the process is temporarily in a freeze cgroup.
    */
   readonly record: (proc: NodeProcess) => CapabilityRecord | undefined;
-  /** The number of seccomp filters that the shim has installed for kill(2) in each process. By default 0. */
+  /** The number of seccomp filters that the shim has installed in each process. By default 0. */
   readonly notifyFilters?: number;
   /** By default, no lock is ignored. */
   readonly ignoresLock?: ((...lock: Parameters<IgnoredLocks>) => boolean | Promise<boolean>) | undefined;

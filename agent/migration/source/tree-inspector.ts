@@ -372,7 +372,7 @@ export class TreeInspector {
 
   private whyGuestStays(root: NodeProcess, { maps, processes, user }: TreeFacts): Refusal | undefined {
     const isInSandbox = sandboxOf(this.agent, root) !== undefined;
-    // Root's images would keep the filter for kill(2), and the restored filter would have no listener.
+    // Root's images would keep the shim's seccomp filter, and the restored filter would have no listener.
     if (user === 'root' && countNotifyFilters(this.agent, root.outerPid) > 0)
       return refusal('elevated-program', { pid: root.pid });
     return (

@@ -11,7 +11,7 @@ import { isDying } from '../../platform/linux/proc/process-ref';
 import type { InheritedFile } from '../../platform/criu/image-root-opened';
 import { prepareImages } from './prepare-images';
 import { announceLazyMemory, fetchLazyMemory } from './receive-images';
-import { decodeControl } from '../../platform/native/control';
+import { decodeControl, type NotifyFilter } from '../../platform/native/control';
 import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import {
@@ -120,7 +120,7 @@ export async function restorePaused(
   if (isAborted()) return notPausedRefusal(node, tree.pid);
   assignCapabilityCgroups(agent.cgroups, plan, restored);
   applyGuestLimits(agent.cgroups, plan);
-  const record = { ...buildGuestRecord(tree, plan, channels), hasKillFilter: notifyFilter !== undefined };
+  const record = buildGuestRecord(tree, plan, channels, notifyFilter);
   agent.guests.writePaused(record);
   stepTimer.end('record');
   const members = tree.processes.flatMap((pid) => restored.get(pid) ?? []);
@@ -207,6 +207,7 @@ function buildGuestRecord(
   { pid, generation, migrationId, nmigs, source, processes }: IncomingTree,
   plan: RestorePlan,
   channels: ChannelRecord[],
+  notifyFilter: NotifyFilter | undefined,
 ): GuestRecord {
   const { description, owner } = plan;
   const { uid, gid } = owner.kind === 'root' ? { uid: 0, gid: 0 } : owner.credentials;
@@ -225,6 +226,8 @@ function buildGuestRecord(
     ppid: description.ppid,
     isPaused: true,
     user: { uid, gid },
+    hasKillFilter: notifyFilter?.reportsKill === true,
+    hasFlockFilter: notifyFilter?.reportsFlock === true,
     openDirectories: description.openDirectories,
     cpuFeatures: description.cpuFeatures,
     codeAddresses: description.code,

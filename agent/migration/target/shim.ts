@@ -29,6 +29,7 @@ import {
 } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import { pagesId, waitForClose, type NativeLink } from '../../platform/native/native-link';
+import { readFlockDetection } from '../../platform/linux/guest-namespace';
 import type { ClocksUs } from '../../platform/linux/proc/clocks';
 
 type Dependencies = Pick<
@@ -194,12 +195,16 @@ function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
 // Root's CRIU cannot restore a tree's own filters while it has a filter itself. Tainted trees, mapped users and
 // untrusted nodes may not signal the processes of other nodes.
 function planNotifyFilter(
-  { killRelay, peers }: Dependencies,
+  { config, killRelay, peers }: Dependencies,
   { description: { processes, ppid, hasStandIn }, owner, sandbox }: ShimPlan,
 ): NotifyFilter | undefined {
+  if (owner.kind === 'root') return undefined;
   const isRestricted = sandbox?.isConfined === true || sandbox?.mappedUid !== undefined;
-  if (owner.kind === 'root' || isRestricted || peers.self.isUntrusted === true) return undefined;
-  return killRelay.filterFor([standInPid(hasStandIn ? ppid : 0), ...processes.map(({ pid }) => pid)]);
+  const calls = {
+    reportsKill: !isRestricted && peers.self.isUntrusted !== true,
+    reportsFlock: sandbox?.hasFiles === true && readFlockDetection(config.paths.run) === 'filter',
+  };
+  return killRelay.filterFor(calls, [standInPid(hasStandIn ? ppid : 0), ...processes.map(({ pid }) => pid)]);
 }
 
 function planPayload(

@@ -77,8 +77,20 @@ export class SupervisedNamespace implements GuestNamespace {
   }
 }
 
-/** Returns the file that exists if guests' locks on directories reach homefs (native/init/flock-hook.h). */
-export function flockHookFile(runDirectory: string): string {
+/**
+ * How homefs learns of a guest's lock on a directory: through a BPF program (native/init/flock-hook.h), through
+ * the guest's seccomp filter (native/init/flock-worker.h), or not at all.
+ */
+export type FlockDetection = 'hook' | 'filter' | 'none';
+
+/** Returns the mechanism that the running krg-init offers. */
+export function readFlockDetection(runDirectory: string): FlockDetection {
+  const status = attempt(() => readFileSync(flockHookFile(runDirectory), 'latin1'));
+  if (status === undefined) return 'none';
+  return status === 'filter' ? status : 'hook';
+}
+
+function flockHookFile(runDirectory: string): string {
   return join(runDirectory, 'flock-hook');
 }
 

@@ -53,15 +53,19 @@ export class KillRelay {
   }
 
   /**
-   * Describes the filter for a new guest, or returns undefined if krg-init serves no filters.
+   * Describes the filter for a new guest, or returns undefined if the filter would report nothing or if
+   * krg-init serves no filters.
    *
    * @param localPids the PIDs outside this node's guest range for which the kernel's answer is right
    */
-  filterFor(localPids: number[]): NotifyFilter | undefined {
-    if (this.link?.closed !== false) return undefined;
+  filterFor(
+    calls: Pick<NotifyFilter, 'reportsKill' | 'reportsFlock'>,
+    localPids: number[],
+  ): NotifyFilter | undefined {
+    if (this.link?.closed !== false || !(calls.reportsKill || calls.reportsFlock)) return undefined;
     const { low, high } = guestRange(this.node);
     const address = this.sockets.address('init-filters', this.guestNamespace.id);
-    return { address, firstGuestPid: low, lastGuestPid: high, localPids };
+    return { ...calls, address, firstGuestPid: low, lastGuestPid: high, localPids };
   }
 
   close(): void {

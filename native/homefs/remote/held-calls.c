@@ -21,7 +21,7 @@
 
 enum { REPEAT_INTERVAL_MS = 20, INSPECTION_RETRY_MS = 1, INSPECTION_TIMEOUT_MS = 10000 };
 
-/* Each entry blocks one thread of a guest, which bounds the queue. */
+/* Each entry blocks one thread of a guest or of init/flock-worker.h, which bounds the queue. */
 static struct held_call {
     struct held_call *next;
     uint64_t kernel_unique;
@@ -52,9 +52,20 @@ static void hold(const struct fuse_in_header *in, uint64_t kernel_unique, uint32
     append_call(call, type == 0 ? REPEAT_INTERVAL_MS : 0);
 }
 
-bool hold_directory_lock(const struct fuse_in_header *in) {
+/* Returns whether the request announces a lock, and sets the locking thread. A guest can name only itself. */
+static bool find_locking_thread(const struct fuse_in_header *in, long *thread) {
     const char *name = (const char *)(in + 1) + sizeof(struct fuse_getxattr_in);
-    if (in->opcode != FUSE_GETXATTR || strcmp(name, DIRECTORY_LOCK_ATTRIBUTE) != 0) return false;
+    const size_t prefix_length = strlen(REPORTED_LOCK_PREFIX);
+    *thread = in->pid;
+    if (in->opcode != FUSE_GETXATTR) return false;
+    return strcmp(name, DIRECTORY_LOCK_ATTRIBUTE) == 0 ||
+           (strncmp(name, REPORTED_LOCK_PREFIX, prefix_length) == 0 && !is_guest_thread(in->pid) &&
+            parse_number(name + prefix_length, 1, INT32_MAX, thread));
+}
+
+bool hold_directory_lock(const struct fuse_in_header *in) {
+    long thread;
+    if (!find_locking_thread(in, &thread)) return false;
     /* The home decides on a FUSE_GETATTR, as for a named pipe, and always replies with an error. */
     struct {
         struct fuse_in_header in;
@@ -63,7 +74,7 @@ bool hold_directory_lock(const struct fuse_in_header *in) {
     request.in.opcode = FUSE_GETATTR;
     request.in.len = sizeof request;
     request.in.unique &= ~RESEND_BIT;
-    hold(&request.in, in->unique, in->pid, S_IFDIR);
+    hold(&request.in, in->unique, (uint32_t)thread, S_IFDIR);
     return true;
 }
 

@@ -4,10 +4,11 @@
  * (home/special-files.h).
  *
  * FUSE does not report such a call. The kernel does check the file's permissions first, with a FUSE_GETATTR,
- * bind(2) causes a FUSE_MKNOD, and flock(2) causes a FUSE_GETXATTR through init/flock-hook.h. This module
- * finds out which call has caused the request, and repeats the request until the home has decided. A thread
- * cannot be frozen while it waits for a reply. When the tree is being frozen, the call therefore fails with
- * WRONG_NODE, which the agent turns into a restart of the call.
+ * bind(2) causes a FUSE_MKNOD, and flock(2) causes a FUSE_GETXATTR through init/flock-hook.h or
+ * init/flock-worker.h. This module finds out which call has caused the request, and repeats the request until
+ * the home has decided. A thread cannot be frozen while it waits for a reply, or for krg-init's answer to a
+ * seccomp notification. When the tree is being frozen, the call therefore fails with WRONG_NODE, which the
+ * agent turns into a restart of the call.
  */
 #pragma once
 #include <linux/fuse.h>

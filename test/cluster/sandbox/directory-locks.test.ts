@@ -1,25 +1,10 @@
-// Tests flock(2) on a directory, which FUSE does not pass to the home node (native/init/flock-hook.h). If this
-// kernel lacks the hook, run: scripts/vm trixie jest test/cluster/sandbox/directory-locks
-import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
-import { NATIVE_DIRECTORY } from '../../helpers/cluster-port';
+// Tests flock(2) on a directory, which FUSE does not pass to the home node. The kernel decides which mechanism
+// these tests cover: the BPF hook (native/init/flock-hook.h) or the seccomp filter (native/init/flock-worker.h).
+// To test the hook on a kernel that refuses it, run: scripts/vm trixie jest test/cluster/sandbox/directory-locks
+import { eventually } from '../../helpers/eventually';
 import { startLab, type Lab } from '../../helpers/lab';
-import { scratchDirectory } from '../../helpers/scratch';
 
-function kernelAcceptsHook(): boolean {
-  const scratch = scratchDirectory();
-  const file = join(scratch.path, 'attached');
-  const init = [join(NATIVE_DIRECTORY, 'krg-init'), '--flock-hook', file, '--', 'sh', '-c', 'kill 1'];
-  spawnSync('unshare', ['--pid', '--fork', '--kill-child', ...init]);
-  const isAttached = existsSync(file);
-  scratch.remove();
-  return isAttached;
-}
-
-const withHook = kernelAcceptsHook() ? test : test['skip'];
-const NEEDS_HOOK = '(krg-skip-ok: needs a kernel that accepts BPF security programs)';
-
+const AS_USER = ['setpriv', '--reuid', '1000', '--regid', '1000', '--clear-groups'];
 let lab: Lab;
 
 beforeAll(async () => {
@@ -29,14 +14,13 @@ afterAll(() => lab.stop());
 
 /** Runs a Bash script on n1 as an ordinary user, next to the directory `dir`. Returns all output. */
 async function runAsUser(script: string): Promise<string> {
-  const user = ['setpriv', '--reuid', '1000', '--regid', '1000', '--clear-groups'];
   const setup = `cd $(mktemp -d); export HOME=$PWD; mkdir dir; exec 2>&1
 hold='touch held; until [ -e end ]; do sleep 0.05; done'; await() { until [ -e $1 ]; do sleep 0.05; done; }`;
-  const argv = [...user, 'bash', '-c', `${setup}\n${script}`];
+  const argv = [...AS_USER, 'bash', '-c', `${setup}\n${script}`];
   return (await lab.exec('n1', argv, { cwd: '/', timeoutMs: 100_000 })).stdout;
 }
 
-withHook(`excludes the other node in both directions ${NEEDS_HOOK}`, async () => {
+test('excludes the other node in both directions', async () => {
   const output = await runAsUser(`for pair in 'n1 n2' 'n2 n1' 'n2 n2'; do set -- $pair
   krgrun --node $1 flock dir sh -c "$hold" & await held
   krgrun --node $2 flock -n dir echo granted || echo $pair: $?
@@ -45,7 +29,7 @@ done; krgrun --node n2 flock -n dir echo granted`);
   expect(output).toBe('n1 n2: 1\nn2 n1: 1\nn2 n2: 1\ngranted\n');
 });
 
-withHook(`returns home only for flock, also with a close-on-exec descriptor ${NEEDS_HOOK}`, async () => {
+test('returns home only for flock, also with a close-on-exec descriptor', async () => {
   const output = await runAsUser(`krgrun --node n2 python3 -c '
 import fcntl, os
 fd = os.open("dir", os.O_RDONLY | os.O_DIRECTORY)
@@ -56,7 +40,7 @@ print(os.readlink("/run/krg/node"))'`);
   expect(output).toBe('n2\nn1\n');
 });
 
-withHook(`fails the lock of a program that cannot return home ${NEEDS_HOOK}`, async () => {
+test('fails the lock of a program that cannot return home', async () => {
   const output = await runAsUser('krgrun --node n2 --lock flock dir echo granted');
   expect(output).toBe('flock: dir: Object is remote\n');
 });
@@ -67,4 +51,64 @@ krgrun --home flock dir echo granted & waiter=$!
 until grep -q -- "-> FLOCK.* $waiter " /proc/locks; do sleep 0.05; done
 migrate $waiter n2 2>&1 | grep -o directory-open; echo releasing; touch end; wait`);
   expect(output).toBe('directory-open\nreleasing\ngranted\n');
+});
+
+test('restarts the calls of many waiting threads at home', async () => {
+  const output = await runAsUser(`krgrun --node n2 python3 -c '
+import ctypes, os, threading
+flock, fd, results = ctypes.CDLL(None).flock, os.open("dir", os.O_RDONLY), []
+barrier = threading.Barrier(40)
+def lock(): barrier.wait(); results.append((flock(fd, 1), os.readlink("/run/krg/node")))
+threads = [threading.Thread(target=lock) for _ in range(40)]
+for thread in threads: thread.start()
+for thread in threads: thread.join()
+print(len(results), *set(results))'`);
+  expect(output).toBe("40 (0, 'n1')\n");
+});
+
+test('locks files and the directories of the remote node without returning home', async () => {
+  const output = await runAsUser(`krgrun --node n2 --lock sh -c 'flock file echo file; flock /proc echo proc
+flock 9 2>/dev/null || echo closed'`);
+  expect(output).toBe('file\nproc\nclosed\n');
+});
+
+test('migrates a program that locks a file all the time, and fails none of its calls', async () => {
+  const output = await runAsUser(`krgrun --node n2 python3 -c '
+import ctypes, os
+flock, fd, results = ctypes.CDLL(None).flock, os.open("file", os.O_RDWR | os.O_CREAT), set()
+open("held", "w").close()
+while not os.path.exists("end"): results |= {flock(fd, operation) for operation in (2, 1, 6, 8)}
+print(results)' & await held
+for node in home n2 home n2 home; do migrate $! $node; done; touch end; wait`);
+  expect(output).toBe('{0}\n');
+});
+
+test("serves a daemon that has outlived its tree's shim, and grants the daemon no directory", async () => {
+  const output = await runAsUser(`daemon="$hold; flock file echo file; flock dir echo dir"
+krgrun --node n2 sh -c "(($daemon) >log 2>&1; touch done) </dev/null >/dev/null 2>&1 &"
+touch end; await done; cat log`);
+  expect(output).toBe('file\nflock: dir: Object is remote\n');
+});
+
+test("serves other trees while one tree's worker is blocked, and replaces a killed worker", async () => {
+  if ((await lab.output('n2', ['cat', '/run/krg/flock-hook'])) !== 'filter') return; // the hook has no workers
+  const workers = async (): Promise<string> => (await lab.exec('n2', ['pgrep', '-x', 'krg-flock'])).stdout;
+  await eventually(workers, (pids) => pids === '');
+  const script = `cd $(mktemp -d); exec krgrun --node n2 sh -c 'while flock file echo locked; read -r _; do :; done' 2>&1`;
+  const run = lab.spawn('n1', [...AS_USER, 'sh', '-c', script], { cwd: '/' });
+  await run.waitForOutput(/locked/);
+  const worker = (await workers()).trim();
+  await lab.output('n2', ['kill', '-STOP', worker]);
+  run.stdin.write('\n');
+  await lab.output('n2', [
+    'sh',
+    '-c',
+    'until grep -qs "^73 " /proc/$(pgrep -x flock)/syscall; do sleep 0.05; done',
+  ]);
+  expect(await runAsUser('krgrun --node n2 flock file echo granted')).toBe('granted\n');
+  await lab.output('n2', ['kill', '-KILL', worker]);
+  await run.waitForOutput(/No locks available/);
+  run.stdin.end('\n');
+  expect((await run.result()).stdout).toBe('locked\nflock: file: No locks available\nlocked\n');
+  await eventually(workers, (pids) => pids === '');
 });

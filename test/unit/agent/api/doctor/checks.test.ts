@@ -78,6 +78,15 @@ test('merges the nodes that have the same problem, and lists all of them only in
   expect(findings[1]?.nodes).toHaveLength(200);
 });
 
+test.each([
+  ['hook', /^(?!.*directory locks)/],
+  ['filter', /directory locks of root's guests do not exclude other nodes/],
+  ['none', /guests' directory locks do not exclude other nodes/],
+] as const)('names the directory locks that the detection "%s" misses', (flockDetection, pattern) => {
+  const findings = runChecks({ ...HEALTHY, kernel: { ...HEALTHY.kernel, flockDetection } });
+  expect(findings.find(({ check }) => check === 'kernel')?.message).toMatch(pattern);
+});
+
 test('prints no control characters', () => {
   expect(findingLines([{ check: 'ports', level: 'failure', message: 'a\x1b[2Jb' }])).toEqual([
     'FAILED   ports         a?[2Jb',
