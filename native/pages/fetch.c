@@ -398,14 +398,30 @@ void fetch_send_requests(struct fetch *fetch) {
             request_urgent(fetch, fetch->urgent_history[i].image_pid, fetch->urgent_history[i].source);
 }
 
+/*
+ * Returns whether the oldest entry of `urgent_history` may be replaced. A request must never be forgotten:
+ * during the restore, no background transfer would deliver its page.
+ */
+static bool may_request_urgent(const struct fetch *fetch) {
+    const struct urgent_request *oldest = &fetch->urgent_history[fetch->urgent_count % MAX_URGENT_HISTORY];
+    return fetch->urgent_count < MAX_URGENT_HISTORY ||
+           !spaces_is_missing(&fetch->spaces, oldest->image_pid, oldest->source);
+}
+
 void fetch_resolve_faults(struct fetch *fetch, struct space *space) {
     int pending = 0;
+    bool may_request = true;
     for (int i = 0; i < space->pending_count; i++) {
         uint64_t page = space->pending_faults[i];
         const struct range *range = ranges_find(&space->missing, page);
         if (range == NULL) {
             if (!install_zero_page(space, page)) space->pending_faults[pending++] = page;
             if (space->exited) return;
+            continue;
+        }
+        may_request = may_request && may_request_urgent(fetch);
+        if (!may_request) {
+            space->pending_faults[pending++] = page;
             continue;
         }
         uint64_t source = range->source + (page - range->start);

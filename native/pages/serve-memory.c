@@ -236,7 +236,7 @@ bool source_request_urgent(struct source *source, uint32_t image_pid, uint64_t a
     source->last_fault_ms = now_ms();
     if (source->first_ms == 0) source->first_ms = source->last_fault_ms;
     if (source->urgent_count == MAX_URGENT) {
-        /* drop the oldest; the background transfer will send its page */
+        /* The target limits its open requests, so the oldest page has arrived by now. */
         source->urgent_first = (source->urgent_first + 1) % MAX_URGENT;
         source->urgent_count--;
     }

@@ -46,7 +46,8 @@ bool memory_read(struct memory *memory, uint64_t address, void *into, size_t siz
 
 /* ---- choosing and encoding the pages to send ---- */
 
-enum { MAX_URGENT = 256 };
+/* Twice the target's MAX_URGENT_HISTORY, because the target repeats its requests after a reconnection. */
+enum { MAX_URGENT = 512 };
 
 struct urgent {
     uint32_t image_pid;

@@ -72,6 +72,26 @@ test("keeps the memory of a user's program out of the images when the program le
   expect(await findLeftovers()).toBe('');
 });
 
+// Each restored thread touches its own stack, at a time when only faulted pages are transferred.
+test('restores a program whose 400 threads wait for pages at the same time', async () => {
+  const script = `import os, threading
+done = threading.Event()
+for _ in range(400): threading.Thread(target=done.wait).start()
+print(os.getpid(), flush=True); input(); done.set()`;
+  const run = lab.spawn('n1', ['/usr/bin/python3', '-c', script], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+)\n/, 60_000))[1]);
+  // The sender pauses repeatedly, so that the requests pile up.
+  const pauseSender = `for round in $(seq 8); do [ -e /run/migrated ] && break
+    sender=$(pgrep -x krg-pages); kill -STOP $sender; sleep 1; kill -CONT $sender; sleep 0.02
+  done 2>/dev/null`;
+  const pausing = lab.exec('n1', ['sh', '-c', pauseSender], { timeoutMs: 150_000 });
+  await migrateTo(lab, pid, 'n2').finally(() => lab.output('n1', ['touch', '/run/migrated']));
+  await pausing;
+  run.stdin.end('\n');
+  expect((await run.result()).code).toBe(0);
+  expect(await findLeftovers()).toBe('');
+}, 180_000);
+
 test('makes each back-to-back migration wait for the previous memory transfer', async () => {
   const fixture = await LazyFixture.start(lab, program, 'check', MIB);
   for (const target of ['n2', 'n3', 'n2', 'n1', 'n2']) await migrateTo(lab, fixture.pid, target);
