@@ -7,6 +7,9 @@
  * The home node's kernel has already permitted the change, so root repeats a denied change if the guest still
  * has only the user's credentials. Limits are the exception. No restore grants a higher hard limit than the
  * tree had before its dump, and lib/criu-guard.c would kill a guest that gained one soon after a restore.
+ *
+ * The home node cannot read SCHED_RESET_ON_FORK from /proc, and rtkit relies on that flag to limit a priority
+ * to one thread. Root therefore sets the flag before repeating a change of a user's policy or nice value.
  */
 #include "procctl/attributes.h"
 
@@ -31,7 +34,9 @@ static rlim_t parse_limit(const char *text, rlim_t current) {
 static int set_limit(pid_t pid, unsigned resource, const char *soft, const char *hard) {
     struct rlimit current;
     if (prlimit(pid, resource, NULL, &current) != 0) return errno;
-    const struct rlimit wanted = {parse_limit(soft, current.rlim_cur), parse_limit(hard, current.rlim_max)};
+    const rlim_t new_hard = parse_limit(hard, current.rlim_max);
+    const rlim_t kept_soft = current.rlim_cur < new_hard ? current.rlim_cur : new_hard;
+    const struct rlimit wanted = {parse_limit(soft, kept_soft), new_hard};
     if (prlimit(pid, resource, &wanted, NULL) == 0) return 0;
     const int error = errno;
     const rlim_t highest = wanted.rlim_max < current.rlim_max ? wanted.rlim_max : current.rlim_max;
@@ -40,12 +45,19 @@ static int set_limit(pid_t pid, unsigned resource, const char *soft, const char 
     return error;
 }
 
-/* Keeps the flag SCHED_RESET_ON_FORK, which the home node cannot read from /proc. */
+/* Keeps the flag SCHED_RESET_ON_FORK. */
 static int set_policy(pid_t pid, int policy, int priority) {
     const int current = sched_getscheduler(pid);
     if (current < 0) return errno;
     const struct sched_param parameters = {.sched_priority = priority};
     return sched_setscheduler(pid, policy | (current & SCHED_RESET_ON_FORK), &parameters) == 0 ? 0 : errno;
+}
+
+static int set_reset_on_fork(pid_t pid) {
+    struct sched_param parameters;
+    const int policy = sched_getscheduler(pid);
+    if (policy < 0 || sched_getparam(pid, &parameters) != 0) return errno;
+    return sched_setscheduler(pid, policy | SCHED_RESET_ON_FORK, &parameters) == 0 ? 0 : errno;
 }
 
 static int set_oom_score(const struct process_handle *process, int score) {
@@ -70,6 +82,13 @@ static int apply_change(const struct process_handle *process, const char *change
     return setpriority(PRIO_PROCESS, (id_t)pid, value) == 0 ? 0 : errno;
 }
 
+/* Returns 0 or an errno. */
+static int repeat_as_root(const struct process_handle *process, const char *change) {
+    const bool is_scheduling = strncmp(change, "oom:", strlen("oom:")) != 0;
+    const int error = is_scheduling && process->ref.uid != 0 ? set_reset_on_fork(process->ref.pid) : 0;
+    return error != 0 ? error : apply_change(process, change);
+}
+
 /* prlimit(2) checks the real IDs. The saved IDs stay root's, so the user cannot trace this process. */
 static void switch_ids(uid_t uid, gid_t gid) {
     if (setresgid(gid, gid, 0) != 0 || setresuid(uid, uid, 0) != 0)
@@ -88,7 +107,7 @@ int set_attributes(struct process_ref ref, gid_t gid, char **changes) {
         int error = apply_change(&process, *changes);
         switch_ids(0, 0);
         const bool is_limit = strncmp(*changes, "limit:", strlen("limit:")) == 0;
-        if (error != 0 && !is_limit && verify_process(&process)) error = apply_change(&process, *changes);
+        if (error != 0 && !is_limit && verify_process(&process)) error = repeat_as_root(&process, *changes);
         printf("%d\n", error);
     }
     return 0;

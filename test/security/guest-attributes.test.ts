@@ -11,16 +11,26 @@ const CHANGES = ['nice:19', 'policy:3:0', 'oom:900', 'limit:7:50:50'];
 let guest: ChildProcess;
 afterEach(() => void guest.kill());
 
+async function startGuest(uid: number): Promise<number> {
+  guest = spawn('cat', { uid, gid: uid, cwd: '/' });
+  await new Promise((resolve) => (guest.stdout?.once('data', resolve), guest.stdin?.write('started')));
+  return guest.pid ?? 0;
+}
+
+// Returns one line with an errno for each change.
+function change(pid: number, ...changes: string[]): string {
+  const target = `${pid}@${readStat(pid)?.startTicks}/${ATTACKER}`;
+  return execFileSync(HELPER, ['set', `${ATTACKER}`, target, ...changes], { encoding: 'utf8' });
+}
+
 test.each([
   ['changes a guest of the user', ATTACKER, true],
   ['does not change a guest that has become another user', ATTACKER + 1, false],
   ['does not change a guest that has become root', 0, false],
 ])('%s', async (_name, uid, isChanged) => {
-  guest = spawn('cat', { uid, gid: uid, cwd: '/' });
-  await new Promise((resolve) => (guest.stdout?.once('data', resolve), guest.stdin?.write('started')));
-  const pid = guest.pid ?? 0;
+  const pid = await startGuest(uid);
   const before = readAttributes(pid);
-  execFileSync(HELPER, ['set', `${ATTACKER}`, `${pid}@${readStat(pid)?.startTicks}/${ATTACKER}`, ...CHANGES]);
+  change(pid, ...CHANGES);
   const changed = {
     nice: 19,
     policy: 3,
@@ -29,4 +39,21 @@ test.each([
     limits: before?.limits.map((limit, resource) => (resource === 7 ? [50, 50] : limit)),
   };
   expect(readAttributes(pid)).toEqual(isChanged ? changed : before);
+});
+
+test.each([
+  ['policy:2:1', true],
+  ['nice:-15', true],
+  ['policy:3:0', false],
+  ['nice:19', false],
+])('after the change %s, SCHED_RESET_ON_FORK is %s', async (argument, isReset) => {
+  const pid = await startGuest(ATTACKER);
+  expect(change(pid, 'limit:13:0:0', 'limit:14:0:0', argument)).toBe('0\n0\n0\n'); // RLIMIT_NICE, RLIMIT_RTPRIO
+  expect(execFileSync('chrt', ['-p', String(pid)]).includes('SCHED_RESET_ON_FORK')).toBe(isReset);
+});
+
+test("accepts a hard limit below the guest's own soft limit", async () => {
+  const pid = await startGuest(ATTACKER);
+  expect(change(pid, 'limit:7:keep:50')).toBe('0\n');
+  expect(readAttributes(pid)?.limits[7]).toEqual([50, 50]);
 });

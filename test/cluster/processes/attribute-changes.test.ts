@@ -6,7 +6,7 @@ import { eventually, migrateTo } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
 
 const SHELL_LOOP = 'echo pid $$; while read -r line; do eval "$line"; done';
-const PRINT_ATTRIBUTES = `echo nice $(nice) $(chrt -p $$ | cut -d: -f2) oom $(cat /proc/self/oom_score_adj) files $(ulimit -Sn):$(ulimit -Hn) cpu $(ulimit -St):$(ulimit -Ht)`;
+const PRINT_ATTRIBUTES = `echo nice $(cut -d" " -f19 /proc/$$/stat) $(chrt -p $$ | cut -d: -f2) oom $(cat /proc/self/oom_score_adj) files $(ulimit -Sn):$(ulimit -Hn) cpu $(ulimit -St):$(ulimit -Ht)`;
 const AS_USER = setprivFor(USER).join(' ');
 
 const crashLab = new CrashLab();
@@ -67,7 +67,10 @@ test("forwards root's privileged values, but never raises a hard limit", async (
     () => atHome('krgadm log'),
     (log) => log.includes(`${pid} (bash) may not have these new values of its deputy: nofile limit`),
   );
-  expect(await waitForAttributes('nice -2 SCHED_RR 1')).toContain('files 100:100');
+  const expected = await waitForAttributes('nice -2 SCHED_RR|SCHED_RESET_ON_FORK 1');
+  expect(expected).toContain('files 100:100');
+  await migrateTo(crashLab.lab, pid, 'n3');
+  expect(await ask(PRINT_ATTRIBUTES)).toBe(expected);
 });
 
 test('forwards a change that is made after the dump of a migration', async () => {
