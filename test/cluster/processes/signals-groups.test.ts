@@ -70,7 +70,8 @@ test('delivers group signals, but not signals for the parent alone, to children 
     'forked-remotely',
     `
 # First digit of the argument of sleep: 1 = forked at home, 2 = forked remotely, 3 = remotely in a new session
-SCRIPT = "trap 'sleep 2$$ & setsid sleep 3$$ &' USR1; sleep 1$$ & while :; do sleep 0.05; done"
+# The loop must not fork, because the process limit of a deputy below also reaches the guest.
+SCRIPT = "trap 'sleep 2$$ & setsid sleep 3$$ &' USR1; sleep 1$$ & while :; do wait; done"
 def there(pid, state=""):
     rows = subprocess.run(["krgps", "--no-headers", "-o", "stat,args"], capture_output=True, text=True).stdout.splitlines()
     return "".join(sorted(row.split()[2][0] for row in rows if row.startswith(state) and row.endswith(str(pid)) and " sleep " in row))
