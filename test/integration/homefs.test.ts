@@ -773,6 +773,35 @@ describe('the server, facing a malicious client,', () => {
     fuse.socket.destroy();
   });
 
+  test('reports a full disk, and not the conflict on an earlier page of the same writeback', async () => {
+    const [PAGE, WRITE_CACHE] = [4096, 1];
+    const disk = createUserDirectory();
+    const file = join(disk, 'mapped');
+    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${PAGE}`, 'disk', disk]);
+    const { home: server, port: at, token: serverToken } = await startHome({ uid: UID });
+    try {
+      writeFileSync(file, 'old');
+      chownSync(file, UID, UID);
+      const fuse = await RawFuse.connect(at, serverToken);
+      const node = await fuse.lookupPath(file);
+      const opened = await fuse.request(FUSE.open, node, number(fileFlags.O_RDWR));
+      const handle = Number(opened.body.readBigUInt64LE(0));
+      await fuse.request(FUSE.read, node, number(handle, 0, PAGE, 0, 0));
+      writeFileSync(file, 'new');
+      const writeBack = async (size: number): Promise<number> => {
+        const header = number(handle, 0, WRITE_CACHE * 2 ** 32 + size, 0, 0);
+        return -(await fuse.request(FUSE.write, node, Buffer.concat([header, Buffer.alloc(size, 'x')])))
+          .error;
+      };
+      expect(await writeBack(PAGE)).toBe(constants.errno.EBUSY);
+      expect(await writeBack(2 * PAGE)).toBe(constants.errno.ENOSPC);
+      fuse.socket.destroy();
+    } finally {
+      await server.end();
+      execFileSync('umount', ['-l', disk]);
+    }
+  });
+
   test('sends a limited number of invalidations to a client that confirms none', async () => {
     const { home: server, port: at, token: serverToken } = await startHome({ uid: UID });
     const fuse = await RawFuse.connect(at, serverToken);

@@ -176,8 +176,11 @@ void mark_failed_writeback(uint64_t node, uint64_t inode) {
 
 void clear_failed_writeback(uint64_t number) {
     pthread_mutex_lock(&state_lock);
-    struct handle *handle = find_locked(number);
-    if (handle != NULL) handle->failed_inode = 0;
+    const struct handle *synced = find_locked(number);
+    const bool is_marked = synced != NULL && synced->failed_inode != 0;
+    for (struct handle *at = handles; is_marked && at <= handles + highest; at++)
+        if (at->mapper.node == synced->mapper.node && at->mapper.tree_pid == synced->mapper.tree_pid)
+            at->failed_inode = 0;
     pthread_mutex_unlock(&state_lock);
 }
 

@@ -66,7 +66,11 @@ size_t list_mapping_trees(uint32_t node, uint32_t *trees, size_t capacity);
  */
 void mark_failed_writeback(uint64_t node, uint64_t inode);
 
-/* Call for FUSE_FSYNC, which the remote kernel sends only if the open file has no unreported error. */
+/*
+ * Call for FUSE_FSYNC, which the remote kernel sends only if the open file has no unreported error. If the
+ * handle is marked, clears all of its tree's marks for the file, because CRIU restores a mapping and its
+ * descriptor as separate open files, and the program syncs only one of them.
+ */
 void clear_failed_writeback(uint64_t handle);
 
 /* Writes an encoded HeldLocks message with the inodes of the marked handles, and returns its length. */

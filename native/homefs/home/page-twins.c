@@ -211,13 +211,13 @@ static int write_back_page(uint64_t node, int file, uint64_t offset, const char 
 }
 
 ssize_t write_back_pages(uint64_t node, int file, uint64_t offset, const char *data, size_t size) {
-    int first_error = 0;
+    int worst_error = 0;
     if (offset % PAGE_BYTES != 0 || offset > INT64_MAX - MAX_MESSAGE_BYTES || !has_twins(node))
         return pwrite(file, data, size, (off_t)offset);
     for (size_t at = 0; at < size; at += PAGE_BYTES) {
         int error = write_back_page(node, file, offset + at, data + at, bytes_in_page(0, size - at));
-        if (first_error == 0) first_error = error;
+        if (error != 0 && (worst_error == 0 || worst_error == MAPPING_CONFLICT)) worst_error = error;
     }
-    errno = first_error;
-    return first_error == 0 ? (ssize_t)size : -1;
+    errno = worst_error;
+    return worst_error == 0 ? (ssize_t)size : -1;
 }

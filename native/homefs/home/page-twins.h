@@ -33,6 +33,7 @@ void record_zeroed(uint64_t node, uint64_t from, uint64_t to);
 
 /*
  * Writes mapped pages to `file`. Returns `size`, or -1 with errno. The error MAPPING_CONFLICT means that
- * another writer has changed the same bytes, which keep the other writer's value.
+ * another writer has changed the same bytes, which keep the other writer's value. Any other error, on
+ * any page, takes precedence.
  */
 ssize_t write_back_pages(uint64_t node, int file, uint64_t offset, const char *data, size_t size);

@@ -140,14 +140,18 @@ print("waiting", flush=True); print(read_after(sys.argv[1]))`;
 test('keeps a guest in place until it has learned that its mapped pages did not fit on the disk', async () => {
   const program = `import mmap, os
 file = open("/small/data", "w+b"); file.truncate(1 << 20); data = mmap.mmap(file.fileno(), 0)
-data[:] = b"x" * len(data); print("pid", os.getpid(), flush=True); input()
+print("pid", os.getpid(), flush=True); input()
+data[:] = b"x" * len(data); print("changed", flush=True); input()
 try: data.flush()
 except OSError as error: print(error.strerror)
 data[:] = b"y" * len(data); data.flush(); print("synced", flush=True); input(); print(data[:].count(b"y"))`;
   await runAsRoot('mkdir -p /small; mount -t tmpfs -o size=64k,mode=777 none /small');
   const alice = ['setpriv', '--reuid', ALICE, '--regid', ALICE, '--clear-groups', 'env', `PATH=${PATH}`];
-  const run = lab.spawn('n1', [...alice, 'krgrun', '--node', 'n2', 'python3', '-c', program], { cwd: '/' });
+  const run = lab.spawn('n1', [...alice, 'krgrun', '--node', 'n3', 'python3', '-c', program], { cwd: '/' });
   const pid = Number((await run.waitForOutput(/pid (\d+)\n/))[1]);
+  await migrateTo(lab, pid, 'n2'); // the mapping and the descriptor become separate open files
+  run.stdin.write('\n');
+  await run.waitForOutput(/changed/);
   const refused = refusalText('writeback-failed', '/small/data');
   await expect(migrateTo(lab, pid, 'n1')).rejects.toThrow(refused);
   await runAsRoot('mount -o remount,size=2m /small');
@@ -156,7 +160,9 @@ data[:] = b"y" * len(data); data.flush(); print("synced", flush=True); input(); 
   await run.waitForOutput(/synced/);
   await migrateTo(lab, pid, 'n1');
   run.stdin.end('\n');
-  expect(await run.result()).toEqual(success(`pid ${pid}\nNo space left on device\nsynced\n1048576\n`));
+  expect(await run.result()).toEqual(
+    success(`pid ${pid}\nchanged\nNo space left on device\nsynced\n1048576\n`),
+  );
   await runAsRoot('umount -l /small');
 });
 
