@@ -532,7 +532,7 @@ async function serve(
   const isIdle = (): boolean =>
     guests.allWithLeftBehind().length + remoteTrees.all().length + tasks.count + taskHost.count === 0;
   const membership = await startMembership(agent, isIdle, onRemoved);
-  const attributeSync = new AttributeSync(agent);
+  const attributeSync = new AttributeSync(agent, components.frozenTrees);
   const homeLimits = new LimitSync(agent, components.frozenTrees);
   const checkpoints = new Checkpoints(agent, components);
   revokeStaleStreamAccess(agent.config.paths.run);
@@ -725,6 +725,7 @@ function periodicWork(
     },
     // Bounds how long a change of a deputy's attributes takes to reach the guest.
     { intervalMs: 1000, work: () => attributeSync.poll() },
+    { intervalMs: 1000, work: () => attributeSync.saveNextBaseline() },
     { intervalMs: 2000, work: () => homeLimits.poll(), isActive: () => remoteTrees.all().length > 0 },
     { intervalMs: 1000, work: () => remoteTrees.check(awakeMs()) },
     { intervalMs: 1000, work: () => orphans.check(awakeMs()) },

@@ -31,7 +31,7 @@ import type { Checkpoints } from '../../checkpoint/checkpoints';
 import type { DrainService } from '../../scheduling/drain/drain-service';
 import type { PowerControl } from '../../scheduling/drain/power';
 import type { LimitSync } from '../../migration/trees/limit-sync';
-import { changeGuestAttributes } from '../../migration/trees/guest-attributes';
+import { changeGuestAttributes, type FrozenProcesses } from '../../migration/trees/guest-attributes';
 import type { Inventory } from '../inventory/inventory';
 import type { HistoryRequests } from '../../scheduling/history/history-requests';
 import type { QueueService } from '../../scheduling/queue/queue-service';
@@ -105,6 +105,7 @@ export interface PeerServiceDeps {
   readonly viewSource: ViewSource;
   readonly signals: Signals;
   readonly waits: ProcessWaits;
+  readonly frozenTrees: FrozenProcesses;
   readonly homeLimits: LimitSync;
   readonly roster: RosterExchange;
   readonly power: PowerControl;
@@ -175,6 +176,7 @@ function createPeerHandlers({
   queue,
   signals,
   waits,
+  frozenTrees,
   homeLimits,
   roster,
   power,
@@ -290,7 +292,7 @@ function createPeerHandlers({
     CheckActor: unary(() => ({})), // guardActors does the work
     ResolveThreads: unary((request) => signals.threadResolver.resolveLocally(request)),
     AwaitExit: (call, answer) => waits.waitLocally(call, call.request.actor, answer),
-    ChangeAttributes: unary((request) => changeGuestAttributes(agent, request)),
+    ChangeAttributes: unary((request) => changeGuestAttributes(agent, frozenTrees, request)),
     SetLimits: unary((request) => homeLimits.applyLimits(request)),
     FileLocks: unary(({ id }) => agent.homeLocks.listInSandbox(id)),
     TransferLocks: outcomeHandler(({ tree, target, treePids, locks }) =>

@@ -10,7 +10,7 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { ProcessAttributes } from '../../platform/daemon/record-store';
 import { attempt } from '../../platform/linux/proc/proc';
 import { isUnchanged } from '../../platform/linux/proc/process-ref';
-import { changeGuestAttributes, type GuestDependencies } from './guest-attributes';
+import { changeGuestAttributes, type FrozenProcesses, type GuestDependencies } from './guest-attributes';
 import { changesBetween, readAttributes } from './process-attributes';
 import type { RemoteTree } from './remote-tree';
 
@@ -19,7 +19,7 @@ type Dependencies = GuestDependencies & Pick<AgentContext, 'log' | 'peers' | 're
 const RPC_TIMEOUT_MS = 3_000;
 /**
  * Each poll compares the nice value of every deputy, at about 2 microseconds per deputy. The other attributes
- * cost about 100 microseconds, so the deputies take turns. A larger value means less delay and more idle load.
+ * cost about 200 microseconds, so the deputies take turns. A larger value means less delay and more idle load.
  */
 export const FULL_CHECKS_PER_POLL = 50;
 const UID_COUNT = 2 ** 32;
@@ -35,9 +35,14 @@ export class AttributeSync {
   >();
   /** One request at a time per node and user, so that a user or a silent node delays nobody else. */
   private readonly queues = new KeyedMutex();
+  /** The trees whose baseline is newer in memory than on disk, oldest first. */
+  private readonly unsaved = new Set<RemoteTree>();
   private nextFullCheck = 0;
 
-  constructor(private readonly agent: Dependencies) {}
+  constructor(
+    private readonly agent: Dependencies,
+    private readonly frozen: FrozenProcesses,
+  ) {}
 
   /**
    * Checks the deputies, and waits for a limited time until their changes are applied. A failed call is retried
@@ -56,6 +61,21 @@ export class AttributeSync {
     this.nextFullCheck += FULL_CHECKS_PER_POLL;
     if (this.nextFullCheck >= index) this.nextFullCheck = 0;
     if (sends.size > 0) await settlesWithin(Promise.all(sends), RPC_TIMEOUT_MS);
+  }
+
+  /**
+   * Writes the changed baseline of at most one tree to disk. Each write blocks the agent for two fsyncs, and a
+   * user can change hundreds of deputies per poll. After a crash, the next agent compares a deputy with the older
+   * baseline, and sends the differences again.
+   */
+  saveNextBaseline(): void {
+    const { remoteTrees } = this.agent;
+    for (const tree of this.unsaved) {
+      this.unsaved.delete(tree);
+      if (remoteTrees.get(tree.record.pid) !== tree) continue;
+      remoteTrees.commit(tree.record);
+      return;
+    }
   }
 
   // A deputy has the attributes of its baseline only once it accepts connections; see `asDeputy`.
@@ -88,7 +108,6 @@ export class AttributeSync {
   }
 
   private async syncTree(tree: RemoteTree, pids: ReadonlySet<number>): Promise<void> {
-    const { remoteTrees } = this.agent;
     const unconfirmed = this.unconfirmed.get(tree) ?? new Map<number, AttributeChanges>();
     this.unconfirmed.set(tree, unconfirmed);
     const confirmed: Record<number, ProcessAttributes> = {};
@@ -101,8 +120,9 @@ export class AttributeSync {
       unconfirmed.delete(pid);
       confirmed[pid] = current;
     }
-    if (Object.keys(confirmed).length > 0 && remoteTrees.get(tree.record.pid) === tree)
-      remoteTrees.commit({ ...tree.record, attributes: { ...tree.record.attributes, ...confirmed } });
+    if (Object.keys(confirmed).length === 0) return;
+    tree.record = { ...tree.record, attributes: { ...tree.record.attributes, ...confirmed } };
+    this.unsaved.add(tree);
   }
 
   // Returns false if the changes must be sent again. During a migration, the source may apply the changes to a
@@ -118,7 +138,7 @@ export class AttributeSync {
       changes: wasMigrating ? { ...changes, limits: [] } : changes,
     };
     if (node === peers.self.id) {
-      if ((await changeGuestAttributes(this.agent, request)).refusal !== undefined) return false;
+      if ((await changeGuestAttributes(this.agent, this.frozen, request)).refusal !== undefined) return false;
     } else {
       const answer = await peers.call(node, 'ChangeAttributes', request, RPC_TIMEOUT_MS);
       if (!answer.ok || answer.value.refusal !== null) return false;

@@ -4,15 +4,21 @@ import { join } from 'node:path';
 import type { AttributeChanges, Outcome, TreeRef__Output } from '../../../proto';
 import { failure, refusal } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
+import type { GuestRecord } from '../../platform/daemon/record-store';
 import { execFile } from '../../platform/linux/child-process';
 import { whyNotIdle } from '../../platform/linux/idle-priority';
 import { refSuffix } from '../../platform/linux/proc/process-ref';
+import type { NodeProcess } from '../../platform/linux/process-table';
 import { enclosingGuestOf } from './nested-trees';
 
 export type GuestDependencies = Pick<
   AgentContext,
   'cgroups' | 'guests' | 'journal' | 'nativeDirectory' | 'table'
 >;
+
+export interface FrozenProcesses {
+  containsProcess(process: { pid: number; outerPid: number }): boolean;
+}
 
 const HELPER_TIMEOUT_MS = 2_000;
 /** The options of prlimit(1), in the order of the RLIMIT_* numbers. */
@@ -38,6 +44,7 @@ interface Change {
  */
 export async function changeGuestAttributes(
   agent: GuestDependencies,
+  frozen: FrozenProcesses,
   { tree, pid, changes }: { tree: TreeRef__Output | null; pid: number; changes: AttributeChanges | null },
 ): Promise<Outcome> {
   const guest = tree === null ? undefined : agent.guests.get(tree.pid);
@@ -50,15 +57,29 @@ export async function changeGuestAttributes(
     enclosingGuestOf(agent, found) !== guest
   )
     return { refusal: refusal('guest-not-found', { pid }) };
-  const { user, sandbox } = guest.record;
+  // A restore rejects images whose hard limits are higher than those that the source reads during the dump.
+  if (hasLimits(changes) && frozen.containsProcess({ pid, outerPid: found.outerPid }))
+    return { refusal: refusal('migration-in-progress', { pid }) };
+  return applyChanges(agent, guest.record, found, listChanges(changes ?? {}));
+}
+
+function hasLimits(changes: AttributeChanges | null): boolean {
+  return (changes?.limits ?? []).length > 0;
+}
+
+async function applyChanges(
+  agent: GuestDependencies,
+  record: GuestRecord,
+  { pid, outerPid, stat }: NodeProcess,
+  requested: readonly Change[],
+): Promise<Outcome> {
+  const { user, sandbox } = record;
   if (user === undefined) return { refusal: refusal('owner-unknown') };
-  const isIdle = agent.cgroups.isIdleGuest(`guests/${tree.pid}.${tree.generation}`);
-  const requested = listChanges(changes ?? {});
+  const isIdle = agent.cgroups.isIdleGuest(`guests/${record.pid}.${record.generation}`);
   const allowed = requested.filter(
     ({ isPrivileged, isRealTime }) =>
       !(isPrivileged && sandbox?.isConfined === true) && !(isRealTime && isIdle),
   );
-  const { outerPid, stat } = found;
   const target = `${outerPid}${refSuffix({ outerPid, startTicks: stat.startTicks, uid: user.uid })}`;
   let errnos: string[];
   try {

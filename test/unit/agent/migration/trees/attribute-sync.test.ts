@@ -27,11 +27,12 @@ function createTree(fields: object = {}, onRequest: () => void = () => undefined
   } as unknown as HomeRecord;
   const tree = { record, hasDeputy: () => true, recordedOuterPid: () => pid };
   const lock = { migrating: false };
-  const sync = new AttributeSync({
+  const commit = jest.fn((next: HomeRecord) => (tree.record = next));
+  const agent = {
     remoteTrees: {
       all: () => [tree],
       get: () => tree,
-      commit: (next: HomeRecord) => (tree.record = next),
+      commit,
       locate: () => lock,
     },
     peers: {
@@ -42,12 +43,13 @@ function createTree(fields: object = {}, onRequest: () => void = () => undefined
         return Promise.resolve({ ok: true, value: { refusal: null } });
       },
     },
-  } as never);
+  };
+  const sync = new AttributeSync(agent as never, { containsProcess: () => false });
   const finishMigration = (): void => {
     tree.record = { ...tree.record, node: NEXT_NODE, generation: 2 };
     lock.migrating = false;
   };
-  return { pid, sent, sync, lock, finishMigration };
+  return { pid, sent, sync, lock, commit, finishMigration };
 }
 
 test('sends only the changed attribute, exactly once', async () => {
@@ -56,6 +58,16 @@ test('sends only the changed attribute, exactly once', async () => {
   await sync.poll();
   await sync.poll();
   expect(sent).toEqual([[REMOTE_NODE, { nice: NICE }]]);
+});
+
+test('writes a new baseline to disk once, and not during a poll', async () => {
+  const { pid, sync, commit } = createTree();
+  setPriority(pid, NICE);
+  await sync.poll();
+  expect(commit).not.toHaveBeenCalled();
+  sync.saveNextBaseline();
+  sync.saveNextBaseline();
+  expect(commit.mock.calls).toMatchObject([[{ attributes: { [pid]: { nice: NICE } } }]]);
 });
 
 test.each(['before', 'after'])(
