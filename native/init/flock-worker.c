@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 /* While MAX_WAITERS calls wait for homefs, the tree's further calls stay in the socket. */
-enum { MAX_WAITERS = 16, SOCKET_BYTES_PER_REQUEST = 2048 };
+enum { MAX_WAITERS = 16, SOCKET_BYTES_PER_REQUEST = 2048, STOP_POLL_INTERVAL_MS = 200 };
 
 /* A child that waits for homefs with the user's credentials, because FUSE admits no other process. */
 static struct waiter {
@@ -97,6 +97,15 @@ static void handle_request(struct flock_request request) {
     close(directory);
 }
 
+/* The user can also stop a waiter. Its call would never end, and the calling thread could not be frozen. */
+static void kill_stopped_waiters(void) {
+    for (int i = 0; i < waiter_count; i++) {
+        siginfo_t info = {0};
+        if (waitid(P_PID, (id_t)waiters[i].pid, &info, WSTOPPED | WNOHANG) == 0 && info.si_pid != 0)
+            kill(waiters[i].pid, SIGKILL);
+    }
+}
+
 _Noreturn static void run_worker(void) {
     struct pollfd pollfds[1 + MAX_WAITERS];
     struct flock_request request;
@@ -106,7 +115,9 @@ _Noreturn static void run_worker(void) {
         pollfds[0] = (struct pollfd){.fd = init_socket, .events = waiter_count < MAX_WAITERS ? POLLIN : 0};
         for (int i = 0; i < waiter_count; i++)
             pollfds[1 + i] = (struct pollfd){.fd = waiters[i].pidfd, .events = POLLIN};
-        if (poll(pollfds, (nfds_t)(1 + waiter_count), -1) <= 0) continue;
+        kill_stopped_waiters();
+        if (poll(pollfds, (nfds_t)(1 + waiter_count), waiter_count > 0 ? STOP_POLL_INTERVAL_MS : -1) <= 0)
+            continue;
         for (int i = waiter_count - 1; i >= 0; i--)
             if (pollfds[1 + i].revents != 0) finish_waiter(&waiters[i]);
         if (pollfds[0].revents == 0) continue;

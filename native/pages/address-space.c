@@ -151,8 +151,9 @@ static void handle_uffd_event(struct spaces *spaces, struct space *space, const 
 }
 
 void space_read_events(struct spaces *spaces, struct space *space) {
+    enum { MAX_READS = 64 }; /* the threads beyond MAX_PENDING_FAULTS fault again and again */
     struct uffd_msg messages[UFFD_BATCH];
-    while (space->uffd >= 0) {
+    for (int reads = 0; reads < MAX_READS && space->uffd >= 0; reads++) {
         ssize_t count = read(space->uffd, messages, sizeof messages);
         if (count <= 0) return;
         int message_count = (int)((size_t)count / sizeof *messages);

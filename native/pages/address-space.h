@@ -54,7 +54,7 @@ void spaces_release(struct spaces *spaces);
 /* ---- userfaultfd events: page faults, and changes that the process makes to its mappings ---- */
 
 /*
- * Reads all queued events. Page faults are added to `pending_faults`, and other events take effect
+ * Reads the queued events. Page faults are added to `pending_faults`, and other events take effect
  * immediately. A fork adds a new space to `spaces`.
  */
 void space_read_events(struct spaces *spaces, struct space *space);

@@ -97,6 +97,8 @@ export class GuestKills {
         isWaiting() ? this.send(route.node, target, number, actor) : EIO,
       );
     const result = await probe(() => send(0), route);
+    // The target is migrating from or to this node, but has no deputy.
+    if (result === ESRCH && this.agent.table.byPid(target)?.kind === 'guest') return undefined;
     // A caller that learns of an exit must also see the file changes of the process that has exited.
     if (result === ESRCH) await this.passBarrier(guest, uid);
     if (result !== 0 || signal === 0) return result;

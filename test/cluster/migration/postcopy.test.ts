@@ -80,13 +80,20 @@ for _ in range(400): threading.Thread(target=done.wait).start()
 print(os.getpid(), flush=True); input(); done.set()`;
   const run = lab.spawn('n1', ['/usr/bin/python3', '-c', script], { cwd: '/' });
   const pid = Number((await run.waitForOutput(/^(\d+)\n/, 60_000))[1]);
-  // The sender pauses repeatedly, so that the requests pile up.
-  const pauseSender = `for round in $(seq 8); do [ -e /run/migrated ] && break
+  const failpoint = '/run/krg/failpoints/target-arrived';
+  const onN2 = (command: string): Promise<string> => lab.output('n2', ['sh', '-c', command]);
+  await onN2(`mkdir -p /run/krg/failpoints && printf pause >${failpoint}`);
+  const migration = migrateTo(lab, pid, 'n2');
+  await eventually(
+    () => onN2('ls /run/krg/failpoints'),
+    (names) => names.includes('target-arrived.reached'),
+    60_000,
+  );
+  // During the restore, the sender pauses repeatedly, so that the requests pile up.
+  const pauseSender = `for round in $(seq 6); do
     sender=$(pgrep -x krg-pages); kill -STOP $sender; sleep 1; kill -CONT $sender; sleep 0.02
   done 2>/dev/null`;
-  const pausing = lab.exec('n1', ['sh', '-c', pauseSender], { timeoutMs: 150_000 });
-  await migrateTo(lab, pid, 'n2').finally(() => lab.output('n1', ['touch', '/run/migrated']));
-  await pausing;
+  await Promise.all([lab.exec('n1', ['sh', '-c', pauseSender]), onN2(`rm ${failpoint}`), migration]);
   run.stdin.end('\n');
   expect((await run.result()).code).toBe(0);
   expect(await findLeftovers()).toBe('');

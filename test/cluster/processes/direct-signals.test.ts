@@ -46,15 +46,15 @@ async function startCounter(): Promise<Counter> {
 }
 
 /** Starts a migration to n3, and returns once the tree is restored there but not committed. */
-async function pauseMigration(pid: number): Promise<TestProcess> {
+async function pauseMigration(pid: number): Promise<{ done: Promise<void> }> {
   crashLab.arm('n1', 'home-restored');
-  const migration = crashLab.lab.spawn('n1', ['migrate', String(pid), 'n3'], { stdin: '', cwd: '/' });
+  const done = migrateTo(crashLab.lab, pid, 'n3');
   await eventually(
     () => Promise.resolve(crashLab.isReached('n1', 'home-restored')),
     (isReached) => isReached,
     60_000,
   );
-  return migration;
+  return { done };
 }
 
 /** Returns whether krgkill has reported success. */
@@ -97,7 +97,7 @@ test('refuses a signal while the outcome of a migration is open, instead of losi
   const migration = await pauseMigration(counter.pid);
   expect(await Promise.all([send(counter.child), send(-counter.child)])).toEqual([false, false]);
   crashLab.disarm('n1', 'home-restored');
-  expect((await migration.result()).code).toBe(0);
+  await migration.done;
   expect([await send(counter.child), await send(-counter.child)]).toEqual([true, true]);
   await expectCount(counter, 2);
 });
@@ -137,6 +137,6 @@ if (release().localeCompare('5.19', 'en', { numeric: true }) >= 0)
     sender.stdin.end();
     expect((await sender.result()).stdout).toBe('ready\n1');
     crashLab.disarm('n1', 'home-restored');
-    await migration.result();
+    await migration.done.catch(() => undefined); // the program exits as soon as it runs
     expect((await receiver.result()).code).toBe(7);
   });

@@ -8,6 +8,7 @@ const AS_USER = ['setpriv', '--reuid', '1000', '--regid', '1000', '--clear-group
 let lab: Lab;
 
 beforeAll(async () => {
+  process.env.KRG_FAILPOINTS = '1';
   lab = await startLab({ nodes: 2 });
 });
 afterAll(() => lab.stop());
@@ -72,6 +73,7 @@ flock 9 2>/dev/null || echo closed'`);
   expect(output).toBe('file\nproc\nclosed\n');
 });
 
+// A migration is refused while the launch or a transfer of the lock is still in progress.
 test('migrates a program that locks a file all the time, and fails none of its calls', async () => {
   const output = await runAsUser(`krgrun --node n2 python3 -c '
 import ctypes, os
@@ -79,7 +81,8 @@ flock, fd, results = ctypes.CDLL(None).flock, os.open("file", os.O_RDWR | os.O_C
 open("held", "w").close()
 while not os.path.exists("end"): results |= {flock(fd, operation) for operation in (2, 1, 6, 8)}
 print(results)' & await held
-for node in home n2 home n2 home; do migrate $! $node; done; touch end; wait`);
+for node in home n2 home n2 home; do until migrate $! $node 2>/dev/null; do sleep 0.1; done; done
+touch end; wait`);
   expect(output).toBe('{0}\n');
 });
 
@@ -111,4 +114,15 @@ test("serves other trees while one tree's worker is blocked, and replaces a kill
   run.stdin.end('\n');
   expect((await run.result()).stdout).toBe('locked\nflock: file: No locks available\nlocked\n');
   await eventually(workers, (pids) => pids === '');
+});
+
+test('fails a call whose waiter the user has stopped', async () => {
+  if ((await lab.output('n2', ['cat', '/run/krg/flock-hook'])) !== 'filter') return; // the hook has no waiters
+  const failpoint = '/run/krg/failpoints/home-described'; // delays the recall
+  await lab.output('n1', ['sh', '-c', `printf pause >${failpoint}`]);
+  const output = runAsUser('krgrun --node n2 flock dir echo granted');
+  await lab.output('n1', ['sh', '-c', `until [ -e ${failpoint}.reached ]; do sleep 0.05; done`]);
+  await lab.output('n2', ['pkill', '-STOP', '-u', '1000', '-x', 'krg-flock']);
+  await lab.output('n1', ['rm', failpoint]);
+  expect(await output).toBe('flock: dir: No locks available\n');
 });
