@@ -97,10 +97,7 @@ export class GuestKills {
         isWaiting() ? this.send(route.node, target, number, actor) : EIO,
       );
     const result = await probe(() => send(0), route);
-    // The target is migrating from or to this node, but has no deputy.
-    if (result === ESRCH && this.agent.table.byPid(target)?.kind === 'guest') return undefined;
-    // A caller that learns of an exit must also see the file changes of the process that has exited.
-    if (result === ESRCH) await this.passBarrier(guest, uid);
+    if (result === ESRCH) return this.reportMissing(target, guest, uid);
     if (result !== 0 || signal === 0) return result;
     if (!(await this.callers.mayRead(outerPid, uid, 'control'))) return EPERM;
     return send(signal).then((outcome) => (typeof outcome === 'number' ? outcome : EIO));
@@ -121,10 +118,15 @@ export class GuestKills {
     return isHome || isForkedElsewhere ? { node, isHome } : undefined;
   }
 
-  private async passBarrier(guest: GuestRecord, uid: number): Promise<void> {
-    const { peers } = this.agent;
+  // Returns ESRCH, or undefined if the local kernel is to answer.
+  private async reportMissing(target: number, guest: GuestRecord, uid: number): Promise<number | undefined> {
+    const { peers, table } = this.agent;
+    // The target is migrating from or to this node, but has no deputy.
+    if (table.byPid(target)?.kind === 'guest') return undefined;
+    // A caller that learns of an exit must also see the file changes of the process that has exited.
     if (guest.sandbox?.hasFiles === true)
       await passForeignBarrier(peers, originOf(guest), { target: peers.self.id, uid });
+    return ESRCH;
   }
 
   private async findCaller(pid: number): Promise<NodeProcess | undefined> {
