@@ -89,10 +89,9 @@ export class Signals {
     return { results: targets.map((target) => resultOf(results, target)) };
   }
 
-  // Searches the cluster for targets that their home nodes did not know, and performs the request where they
-  // are: for a thread, on its process's home node; otherwise on the node that has found the target. A target
-  // gets no result if no node knows the target, or if the previous search, recorded in `lastNodes`, has found the
-  // same node.
+  // Searches the cluster for targets that the home node did not know, and performs the request. A thread's request
+  // goes to the home node of the thread's process. Any other request goes to the node that has found the target.
+  // The result omits unknown targets, and targets that the previous search (`lastNodes`) found on the same node.
   private async searchAndAct(
     request: ControlRequest__Output,
     targets: readonly ControlTarget__Output[],
@@ -182,8 +181,8 @@ export class Signals {
     return { results: targets.map((target) => resultOf(results, target)) };
   }
 
-  // Performs a request whose targets are all of one kind, and adds to `results`. Returns the targets that were
-  // skipped because they are migrating (see direct-signals.ts), and the outer PID of one such process.
+  // Performs a request for targets of a single kind, and adds to `results`. Skips migrating targets (see
+  // direct-signals.ts). Returns the skipped targets, and the outer PID of a migrating process to wait for.
   private async actOnSettled(
     request: ControlRequest__Output & { readonly actor: Actor__Output },
     kind: string,

@@ -7,7 +7,7 @@ import type { AgentContext } from '../../context';
 import { readStat } from '../../platform/linux/proc/proc';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 
-/** Orders direct signals and the migrations of this node's guests. */
+/** Tells senders which guests are migrating, and makes a dump wait for the signals that are being sent. */
 export class DirectSignals {
   /** The deliveries in progress, each with the root PIDs of the guests that it may affect. */
   private readonly deliveries = new Map<Promise<unknown>, ReadonlySet<number>>();

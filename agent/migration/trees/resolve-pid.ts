@@ -55,7 +55,8 @@ export function createGroupResolver(
   return (group) => {
     const aliasedPid = parseAlias(group)?.pid;
     if (aliasedPid !== undefined) return { outerId: aliasedPid, guests: [] };
-    // The deputy's copy of a guest's group does not pass on a renice, or a SIGKILL after the leader's exit.
+    // A deputy may have copied the guest's setsid or setpgid. Address the guest's group instead of that copy,
+    // because the deputy forwards neither a group's renice nor a SIGKILL after the leader's exit.
     const isCopy = agent.remoteTrees.get(group)?.hasCopiedGroup === true;
     if (!isCopy && isOuterGroup(group, agent.peers.self.id)) return { outerId: group, guests: [] };
     const found = (guestGroups ??= readGuestGroups(agent.table)).get(group);
