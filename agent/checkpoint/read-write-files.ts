@@ -35,6 +35,9 @@ export interface CopiedFile {
   readonly sizeBytes: number;
 }
 
+/** A file that a job had open for writing, with the file's size while the job was frozen. */
+export type WrittenFile = Pick<FoundFile, 'path' | 'inode' | 'sizeBytes'>;
+
 /** The index of the read-write files in a checkpoint, stored as files.json. */
 export interface ReadWriteSnapshot {
   /** The copied files. A file's index in this list identifies its copy. */
@@ -43,6 +46,8 @@ export interface ReadWriteSnapshot {
   readonly shared: readonly string[];
   /** Why no file was copied, or empty if all were copied. A partial copy would be worse than none. */
   readonly skipReason: string;
+  /** The files that were open for writing. CRIU's images have no size for a file that is open for appending. */
+  readonly written?: readonly WrittenFile[];
 }
 
 /** The information about a job's files that the node running the job provides. */
@@ -76,7 +81,7 @@ export function collectJobFileNames(images: string): JobFileNames {
 export async function readFileSnapshot(checkpointDirectory: string): Promise<ReadWriteSnapshot> {
   const text = await readFile(join(checkpointDirectory, READ_WRITE_DIRECTORY, INDEX_FILE), 'utf8').catch(
     () => undefined,
-  ); // the index is missing if the job had no read-write files
+  ); // the index is missing if the job had no file open for writing
   return text === undefined ? EMPTY_SNAPSHOT : (JSON.parse(text) as ReadWriteSnapshot);
 }
 
@@ -91,6 +96,7 @@ export class JobFileSnapshotter {
   private readonly directory: string;
   /** The files whose backups were made while the job was frozen. */
   private backedUp: readonly string[] = [];
+  private written: readonly WrittenFile[] = [];
 
   /** @param writtenByOthers returns those of the given files that another process has open for writing */
   constructor(
@@ -119,11 +125,10 @@ export class JobFileSnapshotter {
     if (this.isClosed || this.pendingSnapshot !== undefined)
       throw new Error('cannot snapshot the files: the snapshotter is closed or already running');
     this.snapshot = undefined;
-    this.pendingSnapshot = this.backUp(
-      user,
-      written.every((path) => isOnDisk(path) && mayWrite(path)) ? written : [],
-    )
+    const allowed = written.every((path) => isOnDisk(path) && mayWrite(path)) ? written : [];
+    this.pendingSnapshot = this.backUp(user, allowed)
       .then(async () => {
+        this.written = await this.measure(user, allowed);
         if (user !== 'root' && paths.length > 0) this.snapshot = await this.copy(user, paths, mayWrite);
       })
       .finally(() => (this.pendingSnapshot = undefined));
@@ -147,7 +152,8 @@ export class JobFileSnapshotter {
    */
   async addToCheckpoint(): Promise<boolean> {
     await this.close();
-    if (this.snapshot !== undefined) await this.addReadWriteCopies(this.snapshot);
+    if (this.snapshot !== undefined || this.written.length > 0)
+      await this.addReadWriteCopies(this.snapshot ?? EMPTY_SNAPSHOT);
     const { complete } = this.checkpointPaths;
     // Backups are identified by their position in the images' list, which a remote node may have misreported.
     if (this.backedUp.length === 0 || !isDeepStrictEqual(this.backedUp, listWritablePaths(complete)))
@@ -167,17 +173,28 @@ export class JobFileSnapshotter {
     if ((await backUpPaths(this.agent, directory, user, paths)) === undefined) this.backedUp = [...paths];
   }
 
+  private async measure(user: FileUser | 'root', paths: readonly string[]): Promise<WrittenFile[]> {
+    const names = paths.slice(0, MAX_FILES);
+    const found = names.length === 0 ? [] : await this.agent.files.find(user, '', names);
+    return found.flatMap((file, index) =>
+      file !== undefined && file.path === names[index]
+        ? { path: file.path, inode: file.inode, sizeBytes: file.sizeBytes }
+        : [],
+    );
+  }
+
   private async addReadWriteCopies(snapshot: ReadWriteSnapshot): Promise<void> {
-    const { capacity, checkpointPaths } = this;
+    const { capacity, checkpointPaths, written } = this;
     const fits =
+      snapshot.copied.length === 0 ||
       totalBytes(snapshot.copied) + (await unsharedBytes(checkpointPaths.complete)) <= capacity.maxBytes;
-    const storedSnapshot = fits || snapshot.skipReason !== '' ? snapshot : noSpaceSnapshot(capacity);
+    const storedSnapshot = fits ? snapshot : noSpaceSnapshot(capacity);
     const shared = [...(await this.writtenByOthers(new Set(storedSnapshot.copied.map(({ path }) => path))))];
     const directory = join(checkpointPaths.complete, READ_WRITE_DIRECTORY);
-    await (storedSnapshot.skipReason === ''
+    await (storedSnapshot.copied.length > 0
       ? rename(this.directory, directory)
       : mkdir(directory, { mode: 0o700 }));
-    await writeFile(join(directory, INDEX_FILE), JSON.stringify({ ...storedSnapshot, shared }), {
+    await writeFile(join(directory, INDEX_FILE), JSON.stringify({ ...storedSnapshot, shared, written }), {
       mode: 0o600,
     });
   }

@@ -12,6 +12,7 @@ import {
   findWrittenByOthers,
 } from '../../migration/home/appended-files';
 import type { AgentContext } from '../../context';
+import { readFileSnapshot } from '../read-write-files';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
@@ -120,6 +121,36 @@ export async function findAppendedFilesRemote(
     isShared: shared.has(file.path),
     wasRemote: fileServer === undefined && node !== agent.peers.self.id,
   }));
+}
+
+/**
+ * Adds to `listed` the files that were open for appending during the freeze of the checkpoint in `images`. A scan
+ * at home misses a file that the job opens just before the freeze. A remote node's images give no length for a
+ * file to which the job has not written yet.
+ *
+ * @returns `listed` itself if no file is missing
+ */
+export async function completeAppendedFiles(
+  agent: Pick<AgentContext, 'remoteTrees' | 'peers' | 'table'>,
+  pid: number,
+  images: string,
+  listed: readonly AppendedFile[],
+): Promise<readonly AppendedFile[]> {
+  const { fileServer, node = agent.peers.self.id } = agent.remoteTrees.findByProcess(pid)?.record ?? {};
+  // Without homefs, a path can name different files on the two nodes. findAppendedFilesRemote compares them.
+  if (fileServer === undefined && node !== agent.peers.self.id) return listed;
+  const { written = [] } = await readFileSnapshot(images);
+  if (written.length === 0) return listed;
+  const endOffsets = appendedFiles(images);
+  const known = new Set(listed.flatMap(({ path, isRedirection }) => (isRedirection === true ? [] : path)));
+  const missing = written.filter(({ path }) => endOffsets.has(path) && !known.has(path));
+  if (missing.length === 0) return listed;
+  const paths = new Set(missing.map(({ path }) => path));
+  const shared = await findWrittenByOthers(agent, [pid], paths);
+  return [
+    ...listed.filter(({ path }) => !paths.has(path)),
+    ...missing.map((file) => ({ ...file, isShared: shared.has(file.path), wasRemote: false })),
+  ];
 }
 
 /**

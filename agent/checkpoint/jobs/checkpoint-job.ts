@@ -1,7 +1,7 @@
 // Takes one periodic checkpoint of a job (a process tree with the capability SURVIVE) on the job's home node:
 // enforces the user's disk quota, records the files that the job appends to, and then takes an ordinary
 // checkpoint. Called by jobs.ts.
-import { ok, type Refusal, type Result } from '../../../proto';
+import { ok, type CheckpointReply, type Refusal, type Result } from '../../../proto';
 import type { Checkpoints } from '../checkpoints';
 import { readFileSnapshot } from '../read-write-files';
 import { bytesOnDisk } from '../store';
@@ -9,7 +9,12 @@ import { readStatus } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
 import type { AgentContext } from '../../context';
-import { findAppendedFiles, findAppendedFilesRemote } from './appended-files';
+import {
+  completeAppendedFiles,
+  findAppendedFiles,
+  findAppendedFilesRemote,
+  type AppendedFile,
+} from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
 import { ensureQuota } from './quota';
 
@@ -46,7 +51,8 @@ export async function checkpointJob(
   if (!quota.ok) return quota;
   const version = 1 + (last[0]?.manifest.version ?? 0);
   await store.write({ ...record, comm });
-  await store.writeAppended(record, version, isRemote ? null : await findAppendedFiles(agent, tree));
+  const scanned = isRemote ? null : await findAppendedFiles(agent, tree);
+  await store.writeAppended(record, version, scanned);
   const reply = await checkpoints.checkpointAtHome(
     {
       pid: record.pid,
@@ -58,12 +64,12 @@ export async function checkpointJob(
     quota.value.capacity,
   );
   if (reply.refusal) return { ok: false, error: reply.refusal as Refusal };
-  const [directory, downtimeMs] = [reply.checkpoint?.directory ?? '', Number(reply.downtimeMs ?? 0)];
+  const downtimeMs = Number(reply.downtimeMs ?? 0);
   await agent.failpoints.trigger('job-checkpoint-stored');
-  if (isRemote)
-    await store.writeAppended(record, version, await findAppendedFilesRemote(agent, record.pid, directory));
+  const appended = await listAppendedAtFreeze(agent, record.pid, reply.checkpoint, scanned);
+  if (appended !== scanned) await store.writeAppended(record, version, appended);
   const costMs = (record.costMs + downtimeMs) / 2;
-  const { skipReason } = await readFileSnapshot(directory);
+  const { skipReason } = await readFileSnapshot(reply.checkpoint?.directory ?? '');
   const notes = [
     quota.value.note,
     skipReason &&
@@ -74,6 +80,20 @@ export async function checkpointJob(
     downtimeMs,
     note: notes.filter(Boolean).join('; '),
   });
+}
+
+// Ignores the scan before the checkpoint if the job has left home in between. Returns `scanned` itself if that
+// list is complete.
+async function listAppendedAtFreeze(
+  agent: Dependencies,
+  pid: number,
+  checkpoint: CheckpointReply['checkpoint'],
+  scanned: readonly AppendedFile[] | null,
+): Promise<readonly AppendedFile[]> {
+  const { directory = '', node } = checkpoint ?? {};
+  const isScanValid = scanned !== null && node === agent.peers.self.name;
+  const listed = isScanValid ? scanned : await findAppendedFilesRemote(agent, pid, directory);
+  return completeAppendedFiles(agent, pid, directory, listed);
 }
 
 // Also returns the current command name, because a job can be registered while its process is still krgrun,

@@ -18,7 +18,13 @@ interface Job {
   readonly checkpointAgeMs: number;
   readonly state: string;
   readonly reason: string;
+  /** The command line at the last checkpoint. */
+  readonly command: string;
 }
+
+// On a slow machine, the first checkpoint can precede krgrun's execution of the program.
+const hasPerlCheckpoint = ({ checkpointAgeMs, command }: Job): boolean =>
+  checkpointAgeMs > 0 && command.startsWith('perl ');
 
 // The program forks a child on the remote node, so the child's PID is from that node's range. Little memory
 // changes between checkpoints, so checkpoints can be incremental. The program waits for the file `lost`,
@@ -34,15 +40,18 @@ same = make()
 for i in range(1, ${COUNT} + 1): same[i * 4096] = 7
 print('counted', sum(map(int, open('log'))), data == same)" > result 2>&1`;
 
+// Must be repeated after each boot, because the lab resets the configuration of a node that boots.
+const shortenCheckpointInterval = (): Promise<string> =>
+  runInNode(`sed -i 's/^interval = "auto"/interval = "2s"/' /run/krg/krg.toml
+    kill -HUP $(pgrep -of '^krgd --config')`);
+
 const previousFailpoints = process.env.KRG_FAILPOINTS;
 
 beforeAll(async () => {
   process.env.KRG_FAILPOINTS = '1';
   lab = await startLab({ nodes: 2, deadAfterS: 5 });
-  await runInNode(`
-    sed -i 's/^interval = "auto"/interval = "2s"/' /run/krg/krg.toml
-    kill -HUP $(pgrep -of '^krgd --config')
-    useradd -m anna; mkdir -m 777 /srv/jobs`);
+  await shortenCheckpointInterval();
+  await runInNode('useradd -m anna; mkdir -m 777 /srv/jobs');
 }, 60_000);
 
 afterAll(async () => {
@@ -264,6 +273,33 @@ test("lets a job wait if the home node lost power before listing the only checkp
   await eventually(jobs, ([found]) => found !== undefined && found.state !== 'pending', 60_000);
 }, 240_000);
 
+test('truncates a log to which the remote job had not yet written at the checkpoint', async () => {
+  const failpoint = '/run/krg/failpoints/job-checkpoint-stored';
+  const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
+  await runInNode('pkill -KILL -u anna || :');
+  await eventually(jobs, (all) => all.length === 0, 60_000);
+  await waitUntilConnected(lab, ['n1', 'n2']);
+  await shortenCheckpointInterval();
+  const program = `perl -e 'for (qw(first last)) { select undef, undef, undef, 0.1 until -e; syswrite STDOUT, "$_\\n" }'`;
+  const script = `cd /srv/jobs; echo old > late; krgrun --node n2 --survive ${program} >> late 2> /dev/null &`;
+  await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
+  await eventually(jobs, (all) => all.some(hasPerlCheckpoint), 60_000);
+  // The failpoint prevents further usable checkpoints.
+  await runInNode(`rm -f ${failpoint}.reached; echo pause > ${failpoint}`);
+  await eventually(
+    () => lab.exec('n1', ['test', '-e', `${failpoint}.reached`]),
+    ({ code }) => code === 0,
+    60_000,
+  );
+  const readLog = (): Promise<string> => runInNode('cat /srv/jobs/late');
+  await runInNode('touch /srv/jobs/first');
+  await eventually(readLog, (text) => text.endsWith('first'), 60_000);
+  await lab.kill('n1');
+  await lab.boot('n1');
+  await runInNode(`rm -f ${failpoint}; touch /srv/jobs/last`);
+  expect(await eventually(readLog, (text) => text.endsWith('last'), 90_000)).toBe('old\nfirst\nlast');
+}, 300_000);
+
 describe('two jobs that write to one file, after the home node loses power', () => {
   const WRITER = `perl -e 'until (-e "end") { syswrite STDOUT, "$ARGV[0] " . ++$n . "\\n"; select undef, undef, undef, 0.05 }
     syswrite STDOUT, "$ARGV[0] end\\n"'`;
@@ -274,12 +310,9 @@ describe('two jobs that write to one file, after the home node loses power', () 
     await runInNode('pkill -KILL -u anna; rm -f /srv/jobs/end');
     await eventually(jobs, (all) => all.length === 0, 60_000);
     await waitUntilConnected(lab, ['n1', 'n2']);
+    await shortenCheckpointInterval();
     await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', `cd /srv/jobs; ${script}`], { cwd: '/' });
-    const isProtected = ({ checkpointAgeMs }: Job): boolean => checkpointAgeMs > 0;
-    await eventually(jobs, (all) => all.filter(isProtected).length === 2, 60_000);
-    // A remote job's list of appended files follows its checkpoint.
-    await runInNode(`until [ $(grep -l /srv/jobs /run/krg/lib/jobs/*/appended-* | cut -d/ -f6 | uniq | wc -l) = 2 ]
-      do sleep 0.2; done 2> /dev/null`);
+    await eventually(jobs, (all) => all.filter(hasPerlCheckpoint).length === 2, 60_000);
     await lab.kill('n1');
     await lab.boot('n1');
     const isDecided = ({ state, reason }: Job): boolean => state !== 'pending' || reason.includes('rolled');
