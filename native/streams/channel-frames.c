@@ -271,9 +271,12 @@ static bool send_channel(struct channel *channel, struct connection *connection)
 
 void send_streams(struct streams *streams, struct connection *connection) {
     if (!is_connected(connection) || !streams->linked || !streams->ready) return;
+    /* Data waits for the call after a HELLO, because the caller holds back earlier events until may_send().
+     */
+    const bool may_send_data = may_send(streams);
     if (streams->hello_due) send_hello(streams, connection);
     for (int i = 0; i < streams->count; i++) send_ack_and_hup(&streams->channels[i], connection);
-    if (!may_send(streams)) return;
+    if (!may_send_data) return;
     /* Serve the channels round-robin, so that an endless stream cannot starve the other streams. */
     for (int idle_count = 0; idle_count < streams->count && can_queue_more(connection);
          streams->next = (streams->next + 1) % streams->count)

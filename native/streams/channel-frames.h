@@ -59,7 +59,10 @@ void unlink_streams(struct streams *streams);
 bool handle_stream_frame(struct streams *streams, const struct frame *frame, uint32_t own_pid,
                          struct hello_result *result);
 
-/* Queues the frames that are due. DATA and EOF are queued only while can_queue_more() is true. */
+/*
+ * Queues the frames that are due. DATA and EOF are queued only while can_queue_more() is true, and never in
+ * the same call as a HELLO.
+ */
 void send_streams(struct streams *streams, struct connection *connection);
 
 /*
