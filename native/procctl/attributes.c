@@ -9,7 +9,9 @@
  * tree had before its dump, and lib/criu-guard.c would kill a guest that gained one soon after a restore.
  *
  * The home node cannot read SCHED_RESET_ON_FORK from /proc, and rtkit relies on that flag to limit a priority
- * to one thread. Root therefore sets the flag before repeating a change of a user's policy or nice value.
+ * to one thread. Root therefore sets the flag when repeating a change of a user's policy or nice value. Both
+ * must happen in one system call, because an execve in another thread gives the PID to a thread without the
+ * flag.
  */
 #include "procctl/attributes.h"
 
@@ -20,10 +22,12 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <sched.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 static rlim_t parse_limit(const char *text, rlim_t current) {
@@ -53,10 +57,25 @@ static int set_policy(pid_t pid, int policy, int priority) {
     return sched_setscheduler(pid, policy | (current & SCHED_RESET_ON_FORK), &parameters) == 0 ? 0 : errno;
 }
 
-static int set_reset_on_fork(pid_t pid) {
+/* The first version of the kernel's struct sched_attr. */
+struct scheduling_attributes {
+    uint32_t size, policy;
+    uint64_t flags;
+    int32_t nice;
+    uint32_t priority;
+    uint64_t runtime, deadline, period;
+};
+
+/* sched_setattr(2) ignores the nice value of most policies, so the policy is SCHED_OTHER for a moment. */
+static int set_nice_until_fork(pid_t pid, int nice) {
+    enum { FLAG_RESET_ON_FORK = 1, POLICY_DEADLINE = 6 };
     struct sched_param parameters;
     const int policy = sched_getscheduler(pid);
     if (policy < 0 || sched_getparam(pid, &parameters) != 0) return errno;
+    if ((policy & ~SCHED_RESET_ON_FORK) == POLICY_DEADLINE) return EINVAL;
+    const struct scheduling_attributes wanted = {
+        .size = sizeof wanted, .policy = SCHED_OTHER, .flags = FLAG_RESET_ON_FORK, .nice = nice};
+    if (syscall(SYS_sched_setattr, pid, &wanted, 0) != 0) return errno;
     return sched_setscheduler(pid, policy | SCHED_RESET_ON_FORK, &parameters) == 0 ? 0 : errno;
 }
 
@@ -84,9 +103,12 @@ static int apply_change(const struct process_handle *process, const char *change
 
 /* Returns 0 or an errno. */
 static int repeat_as_root(const struct process_handle *process, const char *change) {
-    const bool is_scheduling = strncmp(change, "oom:", strlen("oom:")) != 0;
-    const int error = is_scheduling && process->ref.uid != 0 ? set_reset_on_fork(process->ref.pid) : 0;
-    return error != 0 ? error : apply_change(process, change);
+    int value, priority;
+    if (process->ref.uid == 0) return apply_change(process, change);
+    if (sscanf(change, "policy:%d:%d", &value, &priority) == 2)
+        return set_policy(process->ref.pid, value | SCHED_RESET_ON_FORK, priority);
+    if (sscanf(change, "nice:%d", &value) == 1) return set_nice_until_fork(process->ref.pid, value);
+    return apply_change(process, change);
 }
 
 /* prlimit(2) checks the real IDs. The saved IDs stay root's, so the user cannot trace this process. */

@@ -1,5 +1,5 @@
 // Tests that krg-procctl changes the attributes of a guest only while the guest belongs to its user. Needs no lab.
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { readAttributes } from '../../agent/migration/trees/process-attributes';
 import { readStat } from '../../agent/platform/linux/proc/proc';
@@ -17,10 +17,13 @@ async function startGuest(uid: number): Promise<number> {
   return guest.pid ?? 0;
 }
 
+function argumentsOf(pid: number, changes: readonly string[]): string[] {
+  return ['set', `${ATTACKER}`, `${pid}@${readStat(pid)?.startTicks}/${ATTACKER}`, ...changes];
+}
+
 // Returns one line with an errno for each change.
 function change(pid: number, ...changes: string[]): string {
-  const target = `${pid}@${readStat(pid)?.startTicks}/${ATTACKER}`;
-  return execFileSync(HELPER, ['set', `${ATTACKER}`, target, ...changes], { encoding: 'utf8' });
+  return execFileSync(HELPER, argumentsOf(pid, changes), { encoding: 'utf8' });
 }
 
 test.each([
@@ -50,6 +53,19 @@ test.each([
   const pid = await startGuest(ATTACKER);
   expect(change(pid, 'limit:13:0:0', 'limit:14:0:0', argument)).toBe('0\n0\n0\n'); // RLIMIT_NICE, RLIMIT_RTPRIO
   expect(execFileSync('chrt', ['-p', String(pid)]).includes('SCHED_RESET_ON_FORK')).toBe(isReset);
+});
+
+// An execve in another thread gives the PID to a thread without the flag, so no call may rely on an earlier one.
+test.each([
+  ['policy:2:1', /^sched_setscheduler\(\d+, (0x40000002|SCHED_RR\|SCHED_RESET_ON_FORK)/, { policy: 2 }],
+  ['nice:-15', /^sched_setattr\(.*RESET_ON_FORK.*sched_nice=-15/, { nice: -15, policy: 3 }],
+])('makes the change %s in the call that sets the flag', async (argument, firstCall, attributes) => {
+  const pid = await startGuest(ATTACKER);
+  change(pid, 'limit:13:0:0', 'limit:14:0:0', 'policy:3:0');
+  const trace = ['--successful-only', '--trace=setpriority,sched_setscheduler,sched_setattr'];
+  const { stderr } = spawnSync('strace', [...trace, HELPER, ...argumentsOf(pid, [argument])]);
+  expect(stderr.toString()).toMatch(firstCall);
+  expect(readAttributes(pid)).toMatchObject(attributes);
 });
 
 test("accepts a hard limit below the guest's own soft limit", async () => {
