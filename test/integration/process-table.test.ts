@@ -152,6 +152,18 @@ test('classifies every krg program as a helper, except deputies and the commands
   });
 });
 
+test('does not take krg-deputy for a deputy in a foreign PID namespace', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
+  copyFileSync('/bin/sh', join(directory, 'krg-deputy'));
+  const { pid } = await spawnSleeper(
+    `exec unshare --pid --kill-child ${directory}/krg-deputy -c "echo; read line"`,
+  );
+  const table = new ProcessTable(directory, 1);
+  table.refreshChanged();
+  rmSync(directory, { recursive: true });
+  expect(table.all().find(({ parentOuterPid }) => parentOuterPid === pid)?.kind).toBe('local');
+});
+
 test('classifies the descendants of a CRIU started by krg as helpers, up to a depth limit', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
   copyFileSync('/bin/sh', join(directory, 'krg-criu-worker'));

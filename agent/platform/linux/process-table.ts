@@ -89,6 +89,7 @@ export class ProcessTable {
   /** Since the last repair of the parent links: the PIDs whose process has exited, and those that were read. */
   private readonly endedPids = new Set<number>();
   private readonly rereadPids = new Set<number>();
+  private readonly ownNamespace = readProcLink(process.pid, 'ns/pid');
   private guestNamespace: string | undefined;
   private readonly schedstats = new SchedstatReader();
   private listed: readonly number[] = [];
@@ -299,7 +300,10 @@ export class ProcessTable {
   private identify(outerPid: number, stat: ProcStat): Pick<ProcessFacts, 'inGuest' | 'kind'> {
     const [namespace, exe = ''] = readProcLinks(outerPid, ['ns/pid', 'exe']);
     const inGuest = this.guestNamespace !== undefined && namespace === this.guestNamespace;
-    return { inGuest, kind: this.classify(exe, inGuest, stat) };
+    const kind = this.classify(exe, inGuest, stat);
+    // In a PID namespace of their own, a user could give a false deputy the group ID of another user's guests.
+    const isForeign = !inGuest && namespace !== undefined && namespace !== this.ownNamespace;
+    return { inGuest, kind: kind === 'deputy' && isForeign ? 'local' : kind };
   }
 
   // Classifies by the executable, not by the arguments, because reading cmdline blocks while the process's
