@@ -159,7 +159,7 @@ export class CheckpointWriter {
     private readonly agent: Dependencies,
     private readonly deps: CheckpointWriterDeps,
   ) {
-    this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));
+    this.warmWorkers = new WarmWorkers(agent, (root) => sandboxOf(agent, root));
   }
 
   /**
@@ -330,7 +330,7 @@ export class CheckpointWriter {
       };
       memory = await precopyMemory(agent, { root, owner }, precopyPaths, noPrecopyReason === '');
       // start CRIU now, to keep its startup out of the downtime
-      this.warmWorkers.prewarm(pid, root.kind === 'guest');
+      this.warmWorkers.prewarm(root);
       await memory.copyRound();
       await memory.prepareFreeze();
       const freezeStartMs = performance.now();
@@ -409,7 +409,7 @@ export class CheckpointWriter {
     const processes = await describeFrozenProcesses(agent, facts, []);
     frozenTrees.update(tree, { processes, channels: facts.channels });
     await agent.failpoints.trigger('source-frozen');
-    const criu = this.warmWorkers.take(pid, root.kind === 'guest');
+    const criu = this.warmWorkers.take(root);
     tree.criu = criu;
     tree.waits = { threads, atMs: performance.now() };
     const dumpFacts = {

@@ -157,15 +157,14 @@ export class OutgoingMigrations {
     private readonly sourceOutcome: SourceOutcome,
     private readonly directSignals: DirectSignals,
   ) {
-    this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));
+    this.warmWorkers = new WarmWorkers(agent, (root) => sandboxOf(agent, root));
   }
 
   /** Starts a CRIU worker for an upcoming migration, so that CRIU's startup does not count as downtime. */
   expectDump(pid: number): void {
     const root = this.agent.table.byPid(pid);
     // Start at most one CRIU per tree, not one per process. The caller may be an untrusted node.
-    if (root !== undefined && isTreeRoot(this.agent, root))
-      this.warmWorkers.prewarm(pid, root.kind === 'guest');
+    if (root !== undefined && isTreeRoot(this.agent, root)) this.warmWorkers.prewarm(root);
   }
 
   /** Stops the CRIU worker that `expectDump` started, after a migration was canceled. */
@@ -547,12 +546,11 @@ export class OutgoingMigrations {
     root: NodeProcess,
     user: UserCredentials__Output | 'root',
   ): CriuWorker {
-    const isGuest = root.kind === 'guest';
     // A tree that a guest forked in a sandbox (`isOriginal`: never migrated) is frozen in its own
     // cgroup, not in the guest's cgroup. Such a tree needs a new worker that is given that cgroup.
     const sandbox = record.isOriginal ? sandboxOf(this.agent, root) : undefined;
-    if (user === 'root' && sandbox === undefined) return this.warmWorkers.take(record.pid, isGuest);
-    return this.warmWorkers.takeUnprivileged(record.pid, isGuest, {
+    if (user === 'root' && sandbox === undefined) return this.warmWorkers.take(root);
+    return this.warmWorkers.takeUnprivileged(root, {
       owner: toOwner(user),
       ...sandbox,
       freezer,

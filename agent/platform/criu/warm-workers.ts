@@ -7,6 +7,7 @@ import { CriuWorker, type SandboxDumpOptions } from './worker';
 import type { Failpoints } from '../daemon/failpoints';
 import type { GuestNamespace } from '../linux/guest-namespace';
 import { listPids, readArgs, readStatus } from '../linux/proc/proc';
+import type { NodeProcess } from '../linux/process-table';
 import { renderSkipFile, type LazyProcess } from './lazy-pages';
 
 // An unused worker is stopped after this time. The migration may have been refused elsewhere, or the
@@ -37,31 +38,33 @@ export class WarmWorkers {
    */
   constructor(
     private readonly context: CriuContext,
-    private readonly sandboxOf: (pid: number) => SandboxDumpOptions | undefined,
+    private readonly sandboxOf: (root: NodeProcess) => SandboxDumpOptions | undefined,
   ) {}
 
   /**
-   * Starts a worker for a tree that will probably be dumped soon. `isGuest` means that the tree is in the
-   * guest PID namespace.
+   * Starts a worker for a tree that will probably be dumped soon. `root` is the entry that the caller has
+   * checked. A new lookup by PID could miss the guest, and so choose root's CRIU without a sandbox.
    */
-  prewarm(pid: number, isGuest: boolean): void {
+  prewarm(root: NodeProcess): void {
+    const [pid, isGuest] = [root.pid, root.kind === 'guest'];
     this.drop(pid);
     if (this.context.failpoints.isOverridden('criu-dump')) return;
     const timer = setTimeout(() => this.drop(pid), IDLE_TIMEOUT_MS);
-    this.warm.set(pid, { worker: this.start(pid, isGuest), isGuest, timer });
+    this.warm.set(pid, { worker: this.start(root), isGuest, timer });
   }
 
   /**
    * Returns the prestarted worker for the tree, or a new worker if none is usable. The caller owns the worker
    * from now on.
    */
-  take(pid: number, isGuest: boolean): CriuWorker {
+  take(root: NodeProcess): CriuWorker {
+    const [pid, isGuest] = [root.pid, root.kind === 'guest'];
     const warm = this.warm.get(pid);
     const isReusable =
       warm?.isGuest === isGuest && warm.worker.isUsable && !this.context.failpoints.isOverridden('criu-dump');
     if (warm === undefined || !isReusable) {
       this.drop(pid);
-      return this.start(pid, isGuest);
+      return this.start(root);
     }
     clearTimeout(warm.timer);
     this.warm.delete(pid);
@@ -72,9 +75,9 @@ export class WarmWorkers {
    * Starts a worker with the given credentials and sandbox, for a tree with files that root may not access.
    * Discards any prestarted worker.
    */
-  takeUnprivileged(pid: number, isGuest: boolean, sandbox: SandboxDumpOptions): CriuWorker {
-    this.drop(pid);
-    return this.start(pid, isGuest, sandbox);
+  takeUnprivileged(root: NodeProcess, sandbox: SandboxDumpOptions): CriuWorker {
+    this.drop(root.pid);
+    return this.start(root, sandbox);
   }
 
   /** Stops the prestarted worker of a tree that will not be dumped after all. */
@@ -108,11 +111,8 @@ export class WarmWorkers {
     return skipFileOf(this.context.config.paths.run, pid);
   }
 
-  private start(
-    pid: number,
-    isGuest: boolean,
-    sandbox: SandboxDumpOptions | undefined = isGuest ? this.sandboxOf(pid) : undefined,
-  ): CriuWorker {
+  private start(root: NodeProcess, sandbox = this.sandboxOf(root)): CriuWorker {
+    const [pid, isGuest] = [root.pid, root.kind === 'guest'];
     const { nativeDirectory, failpoints, config } = this.context;
     const file = skipFileOf(config.paths.run, pid);
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
