@@ -42,7 +42,8 @@ async function echo(job: TestProcess, line: string): Promise<void> {
   await job.waitForOutput(new RegExp(`^${line}$`, 'm'), TIMEOUT_MS);
 }
 
-const killPerlOnN2 = (): Promise<string> => run('n2', 'pkill -KILL -u anna -x perl');
+const killPerlOnN2 = (): Promise<string> =>
+  run('n2', 'until pkill -KILL -u anna -x perl; do sleep 0.1; done');
 const jobLine = (pid: number): string => `krgadm jobs | grep -A2 -w ${pid} || echo none`;
 
 test('restarts a killed job three times, and then keeps its checkpoints', async () => {
@@ -51,8 +52,7 @@ test('restarts a killed job three times, and then keeps its checkpoints', async 
     await killPerlOnN2();
     await waitFor(jobLine(pid), new RegExp(`killed on n2 \\(SIGKILL.*restart ${count} of at most 3`));
     await echo(job, `restart ${count}`);
-    if (!(await run('n1', `krgps --no-headers -o node -p ${pid}`)).includes('n2'))
-      await migrateTo(lab, pid, 'n2');
+    await migrateTo(lab, pid, 'n2'); // does nothing if the job has restarted there
     await echo(job, 'remote'.repeat(count));
   }
   await killPerlOnN2();

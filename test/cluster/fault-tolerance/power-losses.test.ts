@@ -243,6 +243,12 @@ test(
     const job = new Job(directory, lab.spawn('n1', command, { cwd: directory }));
     try {
       job.pid = (await waitForCheckpoint(0))?.pid ?? 0;
+      // The first checkpoint can precede the opening of `kept`, which a restart would then not truncate.
+      await eventually(
+        () => lab.exec('n1', ['sh', '-c', 'grep -q disturbed/kept /run/krg/lib/jobs/*/appended-*']),
+        ({ code }) => code === 0,
+        60_000,
+      );
       const remaining = [
         ...Array<string>(LOSSES.host).fill('host'),
         ...Array<string>(LOSSES.home).fill('home'),

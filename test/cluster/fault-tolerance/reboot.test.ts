@@ -28,10 +28,11 @@ const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs
 async function waitForJob(
   keyword: string,
   predicate: (job: Job | undefined) => boolean,
+  timeoutMs = 60_000,
 ): Promise<Job | undefined> {
   const find = async (): Promise<Job | undefined> =>
     (await jobs()).find(({ command }) => command.includes(keyword));
-  return eventually(find, predicate, 60_000);
+  return eventually(find, predicate, timeoutMs);
 }
 
 // All tests share one power loss, because checkpointing and booting take most of the time. No job exits by
@@ -148,12 +149,13 @@ test("delays the restart while an account is expired, and lets root restart root
   );
   expect(bobJob?.state).toBe('pending');
   await runInNode('chage -E -1 bob');
-  await waitForJob('bobs', (job) => job?.state === 'running');
+  // A refused restart is retried after 60 s, and then after 120 s.
+  await waitForJob('bobs', (job) => job?.state === 'running', 150_000);
   const rootJob = await waitForJob('4321', (job) => refusalText('job-needs-root').test(job?.reason ?? ''));
   const restartCommand = /restart \/[^\s`]+/.exec(rootJob?.reason ?? '')?.[0] ?? '';
   lab.spawn('n1', ['sh', '-c', restartCommand], { stdin: '' });
   await waitForJob('4321', (job) => job?.state === 'running');
-}, 90_000);
+}, 210_000);
 
 test('does not restart a job that was killed', async () => {
   expect((await jobs()).map(({ command }) => command).join()).not.toContain('killed');

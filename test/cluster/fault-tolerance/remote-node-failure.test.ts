@@ -221,7 +221,7 @@ test('rolls back in-place writes while another program of the same user runs on 
   const run = lab.spawn('n1', command, { cwd: directory });
   const feedLines = async (from: number, to: number): Promise<void> => {
     for (let line = from; line <= to; line++) run.stdin.write(`${line}\n`);
-    await run.waitForOutput(new RegExp(`^${to - 1}$`, 'm'));
+    await run.waitForOutput(new RegExp(`^${to - 1}$`, 'm'), 60_000);
   };
   await feedLines(1, 50);
   await lab.output('n1', ['checkpoint', String(await pidOf(lab, 'python3'))]);
@@ -266,8 +266,9 @@ test('keeps the changes that other processes made after the checkpoint, even if 
 test("checkpoints a job whose undo log is incomplete, and makes the job wait rather than undo another's work", async () => {
   const directory = mkdtempSync(join(scratch.path, 'conflict'));
   const files = (): string[] => ['own', 'shared'].map((name) => readFileOrEmpty(join(directory, name)));
+  await lab.output('n1', ['truncate', '-s', '65M', join(directory, 'large')]);
   const script =
-    'truncate -s 65M large; echo $$; read go; : > large; while read line; do echo $line >> own; echo $line >> shared; echo $line; done';
+    'echo $$; read go; : > large; while read line; do echo $line >> own; echo $line >> shared; echo $line; done';
   const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], {
     cwd: directory,
   });
@@ -424,7 +425,7 @@ test('keeps data that was written through a file mapping before the checkpoint',
   const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'python3', '-c', MAPS], {
     cwd: directory,
   });
-  await run.waitForOutput(/started/);
+  await run.waitForOutput(/started/, 60_000);
   // The writeback can block the balancer's periodic stat of the file. krg then avoids the mount for 10 s, and
   // asks the user to retry.
   const pid = String(await pidOf(lab, 'python3'));

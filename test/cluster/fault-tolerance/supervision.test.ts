@@ -132,7 +132,7 @@ test(
     await waitUntil('n2', `test -e ${failpoint}.reached`);
     await lab.output('n2', ['sh', '-c', 'kill -9 $(pgrep -n -x krg-shim-relay)']);
     await waitUntil('n2', `! test -e /run/krg/state/guests/${job.pid}.json`);
-    await lab.output('n2', ['rm', failpoint, `${failpoint}.reached`]);
+    await lab.output('n2', ['rm', '-f', failpoint, `${failpoint}.reached`]);
     await checkpointing.result(TIMEOUT_MS);
     writeFileSync(join(directory, 'done'), '');
     expect(await job.run.result(TIMEOUT_MS)).toMatchObject({ code: 7, stdout: `${job.pid}\nfinished\n` });

@@ -65,8 +65,8 @@ async function send(target: number): Promise<boolean> {
     '--',
     String(target),
   ]);
-  expect(stderr).toMatch(/^$|is being migrated|did not answer/);
-  if (stderr.includes('did not answer')) unknownCount++;
+  expect(stderr).toMatch(/^$|is being migrated|did not (answer|respond)/);
+  if (/did not (answer|respond)/.test(stderr)) unknownCount++;
   return code === 0;
 }
 
