@@ -103,7 +103,9 @@ static void receive_packet(int job) {
     char packet[PACKET_BYTES + 1];
     int status;
     ssize_t size = recv(job, packet, sizeof packet, 0);
-    if (size < 0 && errno == EINTR) return;
+    /* A holder that exits with unread input causes one ECONNRESET, ahead of the packets that are still
+     * queued. */
+    if (size < 0 && (errno == EINTR || errno == ECONNRESET)) return;
     if (size <= 0) die(EXIT_REFUSED, "detached: another client attached to the job, or the job exited");
     switch (packet[0]) {
     case PACKET_TERMINAL:

@@ -58,3 +58,18 @@ test("keeps a job's unread output from another user's later job with the same PI
   await restartJobOf(MALLORY, 'other');
   expect([BOB, MALLORY, ANNA].map(attachAs)).toEqual(['job-of-other-user', 'other\n', 'secret\n']);
 }, 60_000);
+
+// The holder stops the client, so that the client reads nothing before the holder has exited.
+const EXITING_HOLDER = `
+import os, signal, socket, subprocess, sys
+listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET); listener.bind(sys.argv[2]); listener.listen()
+client = subprocess.Popen([sys.argv[1], 'attach'], env={'KRG_JOB_SOCKET': sys.argv[2]}, stdin=subprocess.DEVNULL)
+link, _ = listener.accept(); link.send(b'p'); link.recv(1, socket.MSG_PEEK)
+client.send_signal(signal.SIGSTOP); os.waitpid(client.pid, os.WUNTRACED)
+link.send(b'olast words'); link.send(b's' + (7 << 8).to_bytes(4, sys.byteorder)); link.close()
+client.send_signal(signal.SIGCONT); sys.exit(client.wait())`;
+
+test("delivers a job's last output and status if the holder exits with unread input", () => {
+  const args = ['-c', EXITING_HOLDER, HOLDER, join(scratch.path, 'exiting')];
+  expect(spawnSync('python3', args, { encoding: 'utf8' })).toMatchObject({ stdout: 'last words', status: 7 });
+});
