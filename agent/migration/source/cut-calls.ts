@@ -45,7 +45,7 @@ const MSG_WAITALL = 0x100n;
 const PIPE_BUF = 4096n; // A write to a pipe is atomic up to this size.
 const ENDLESS_DEVICE = /^\/dev\/(zero|u?random)$/;
 const SOCKET_OR_TERMINAL = /^(socket:|\/dev\/(pts\/|ptmx|tty))/;
-const TIMEOUT_MS = 3000; // for all processes together
+const TIMEOUT_MS = 10_000; // for all processes together
 const THREADS_PER_STEP = 128; // read without yielding to the event loop
 const MAX_TIMED_WAITS = 256; // per process; further waits continue with their whole timeout
 
@@ -55,6 +55,8 @@ interface BlockedThread extends ThreadSyscall {
 
 export interface RepairedCalls {
   readonly hasHeldCall: boolean;
+  /** True if the time ran out, so that some calls may keep their short count, EINTR or EREMOTE. */
+  readonly hasTimedOut: boolean;
   /**
    * The `performance.now()` at which each thread of a repaired process began to wait, by thread ID. The helper
    * wakes all threads of the process, so `SleepTimes` no longer knows these times.
@@ -69,21 +71,28 @@ export interface RepairedCalls {
 export async function continueCutCalls(
   agent: Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory' | 'sleepTimes'>,
   processes: readonly NodeProcess[],
+  timeoutMs = TIMEOUT_MS,
 ): Promise<RepairedCalls> {
   const sandbox = sandboxOf(agent, processes[0]);
-  const deadlineMs = performance.now() + TIMEOUT_MS;
+  const blocked = await readBlockedThreads(processes);
+  const deadlineMs = performance.now() + timeoutMs;
+  let hasTimedOut = false;
   const repair = async (ref: ProcessRef, options: readonly string[]): Promise<string> => {
     const timeout = Math.floor(deadlineMs - performance.now());
-    if (timeout <= 0) return '';
+    hasTimedOut ||= timeout <= 0;
+    if (hasTimedOut) return '';
     const args = [`${ref.outerPid}${refSuffix(ref)}`, ...options];
     return execFile(join(agent.nativeDirectory, 'krg-resume-wait'), args, { timeout }).then(
       ({ stdout }) => stdout,
-      () => '',
+      (error: { readonly killed?: boolean }) => {
+        hasTimedOut = error.killed === true;
+        return '';
+      },
     );
   };
   const sleepStartsMs = new Map<number, number>();
   let heldThreads = '';
-  for (const [process, threads] of await readBlockedThreads(processes)) {
+  for (const [process, threads] of blocked) {
     const { outerPid, uid, stat } = process;
     const mayBeHeld = sandbox?.hasFiles === true && threads.some(({ number }) => HELD_SYSCALLS.has(number));
     const mayBeCut = threads.some((call) => hasTimeoutInMemory(call) || mayBeShort(outerPid, call));
@@ -96,7 +105,7 @@ export async function continueCutCalls(
         ...waitedTimes(threads, sleepStartsMs),
       ]);
   }
-  return { hasHeldCall: heldThreads !== '', sleepStartsMs };
+  return { hasHeldCall: heldThreads !== '', hasTimedOut, sleepStartsMs };
 }
 
 async function readBlockedThreads(

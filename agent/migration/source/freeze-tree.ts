@@ -12,7 +12,7 @@ import { Cgroups } from '../../platform/linux/cgroups';
 import type { DataLink } from '../common/data-link';
 import { toFrozenRef, type FrozenProcess, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { freezeWithoutLocks, type BlockingLockFinder } from './file-locks';
-import { continueCutCalls } from './cut-calls';
+import { continueCutCalls, type RepairedCalls } from './cut-calls';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
 import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
 import { checkCgroups, checkForLandlock } from './hidden-confinement';
@@ -226,6 +226,21 @@ function readOriginCgroups(agent: Dependencies, processes: readonly NodeProcess[
   );
 }
 
+// A rollback cannot undo a short count. The failure at least tells the user that the program may have seen one.
+async function repairCalls(
+  agent: Dependencies,
+  tree: FrozenTree,
+  processes: readonly NodeProcess[],
+): Promise<RepairedCalls> {
+  const repaired = await continueCutCalls(agent, processes);
+  tree.sleepStartsMs = repaired.sleepStartsMs;
+  if (repaired.hasTimedOut)
+    throw new Error(
+      'timed out continuing the system calls that the freeze has interrupted; such a call may return early',
+    );
+  return repaired;
+}
+
 // Freezes the cgroup, and retries for about 5 s until the tree is in a state that CRIU can dump. A process
 // that waits for its vfork child counts as frozen, but ptrace cannot stop such a process, so CRIU would hang.
 // Freezes as rarely as possible, because every freeze makes epoll_wait(2) fail with EINTR.
@@ -243,8 +258,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
       await Cgroups.freeze(cgroup);
       table.refreshAfterFreeze();
       const processes = table.treeOf(root);
-      const { hasHeldCall, sleepStartsMs } = await continueCutCalls(agent, processes);
-      tree.sleepStartsMs = sleepStartsMs;
+      const { hasHeldCall } = await repairCalls(agent, tree, processes);
       // A held call cannot return on this node, so running further would be in vain.
       const mayRunFurther = needsSafePoint === true && !hasHeldCall && round <= MAX_ROUNDS_AFTER_STAT;
       const isTooEarly =
@@ -256,7 +270,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
   }
   await Cgroups.freeze(cgroup);
   table.refreshAfterFreeze();
-  tree.sleepStartsMs = (await continueCutCalls(agent, table.treeOf(root))).sleepStartsMs;
+  await repairCalls(agent, tree, table.treeOf(root));
   const vforkParent = await findVforkParent(table.treeOf(root));
   if (isRestorerStillRunning(agent, root))
     throw new Error(`the CRIU that restored ${root.pid} has not exited`);
