@@ -16,7 +16,7 @@ import { sendArrivalOutcome } from './endpoint';
 import type { ProcMap } from '../../platform/linux/proc/proc';
 import { NO_PROCESS, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 
-const LOCKS_TIMEOUT_MS = 2000;
+const LOCKS_TIMEOUT_MS = 4000; // below the deadline of the RPC FileLocks
 const MAX_ANNOUNCED_MAPPINGS = 256; // the server claims any further file at its first page fault
 
 /** A process of a migrating tree. */

@@ -26,8 +26,7 @@ import { anyUserRef, processRefs } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'files' | 'guests' | 'homeLocks' | 'peers' | 'table'>;
 
-const RPC_TIMEOUT_MS = 2000;
-const HANDOVER_TIMEOUT_MS = 5000;
+const RPC_TIMEOUT_MS = 5000;
 const MAX_LOCK_POLLS = 100;
 const MAX_FREEZE_ATTEMPTS = 100;
 const MAX_OPTIONAL_FREEZE_ATTEMPTS = 10;
@@ -264,7 +263,7 @@ export async function handOverLocks(
   if (locks.length === 0 && !announcesMappings) return { toAcquire, toInherit };
   const request = { tree, target, treePids: pids, locks };
   const failure = refusalOfResult(
-    await agent.peers.call(homeNode(root.pid) ?? 0, 'TransferLocks', request, HANDOVER_TIMEOUT_MS),
+    await agent.peers.call(homeNode(root.pid) ?? 0, 'TransferLocks', request, RPC_TIMEOUT_MS),
   );
   if (failure !== undefined) throw new RefusalError(failure);
   return { toAcquire, toInherit };
