@@ -15,6 +15,7 @@ import { reportProblems } from './doctor';
 import { install } from './install';
 import { joinCommand, readToken, withToken } from './join-token';
 import { needsInstalling, startService } from './service';
+import type { LocalAgent } from '../../in-agent/agent-client';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
 export interface InitOptions {
@@ -204,7 +205,7 @@ async function awaitPeers(name: string, terminal: Terminal): Promise<number> {
     const online = nodes.ok ? countOnline(nodes.value.nodes) : 0;
     if (nodes.ok && online > 1) {
       terminal.print(`${name} is connected: ${online} of ${nodes.value.nodes.length} nodes are online.\n`);
-      return copyAutomaticSettings(name, terminal);
+      return copyAutomaticSettings(name, terminal, deadlineMs);
     }
     await pause(POLL_INTERVAL_MS);
   }
@@ -213,21 +214,32 @@ async function awaitPeers(name: string, terminal: Terminal): Promise<number> {
 }
 
 // Copies the automatic migration modes from a trusted node, so that the new node follows the same rules.
-async function copyAutomaticSettings(name: string, terminal: Terminal): Promise<number> {
-  const done = await withAgent(async (agent) => {
-    const [current, members] = await Promise.all([
-      agent.scheduler({ node: '', settings: [] }),
-      agent.nodes(),
-    ]);
-    if (!members.ok) return members;
-    const trustedIds = members.value.nodes.flatMap((node) =>
-      node.untrusted || node.name === name ? [] : [node.id],
-    );
-    const peer = current.ok ? current.value.nodes.find(({ id }) => trustedIds.includes(id)) : undefined;
-    const settings = (peer?.knobs ?? []).filter((knob) => isAutomaticName(knob.name));
-    return current.ok ? agent.scheduler({ node: name, settings }) : current;
-  });
-  return done.ok ? 0 : reportRefusal(done.error, terminal);
+async function copyAutomaticSettings(name: string, terminal: Terminal, deadlineMs: number): Promise<number> {
+  do {
+    const copied = await withAgent((agent) => tryCopySettings(agent, name));
+    if (!copied.ok) return reportRefusal(copied.error, terminal);
+    if (copied.value) return 0;
+    await pause(POLL_INTERVAL_MS);
+  } while (performance.now() < deadlineMs);
+  terminal.printError(
+    `${name} keeps the default settings for automatic migration, because no trusted node has answered. Compare the settings with \`krgadm scheduler\`.`,
+  );
+  return 1;
+}
+
+// The result is false if no trusted node has answered in time.
+async function tryCopySettings(agent: LocalAgent, name: string): Promise<Result<boolean>> {
+  const [current, members] = await Promise.all([agent.scheduler({ node: '', settings: [] }), agent.nodes()]);
+  if (!members.ok) return members;
+  if (!current.ok) return current;
+  const trustedIds = members.value.nodes.flatMap((node) =>
+    node.untrusted || node.name === name ? [] : [node.id],
+  );
+  const peer = current.value.nodes.find(({ id }) => trustedIds.includes(id));
+  if (peer === undefined) return ok(false);
+  const settings = peer.knobs.filter((knob) => isAutomaticName(knob.name));
+  const done = await agent.scheduler({ node: name, settings });
+  return done.ok ? ok(true) : done;
 }
 
 function readSeed(seedAddress: string): Result<{ host: string; port: number }> {
