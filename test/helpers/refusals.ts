@@ -49,9 +49,10 @@ export async function targetRefusalOf(lab: Lab, pid: number): Promise<string> {
 
 // An unchanged start time and cgroup prove that no dump was attempted, because a dump moves the process to
 // another cgroup. All steps run in one shell command, because each command on a node is slow to start.
+// krgps fails without output if the process's node answers late.
 async function collectRefusal(lab: Lab, pid: number): Promise<{ migrateOutput: string; psReason: string }> {
   const state = `cut -d' ' -f22 /proc/${pid}/stat; tail -1 /proc/${pid}/cgroup`;
-  const script = `before=$(${state}); migrate ${pid} n2 2>&1; echo $?; krgps --no-headers -o cantmove -p ${pid}; [ "$before" = "$(${state})" ] && echo untouched`;
+  const script = `before=$(${state}); migrate ${pid} n2 2>&1; echo $?; until krgps --no-headers -o cantmove -p ${pid}; do sleep 0.1; done; [ "$before" = "$(${state})" ] && echo untouched`;
   const [migrateOutput = '', code, psReason = '', untouched] = (
     await lab.output('n1', ['bash', '-c', script])
   ).split('\n');

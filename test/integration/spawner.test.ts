@@ -150,7 +150,9 @@ test('reports an error instead of empty output if the agent runs out of descript
 });
 
 test("keeps waiting for a dead krg-spawn's program while the agent is out of descriptors", async () => {
-  const { stdin, stdout, ended } = await spawner.start('sh', ['-c', 'echo $PPID; read -r _'], {
+  // A second crash of the shared krg-spawn would cause a backoff, during which the next test would fork.
+  const crashing = new Spawner(NATIVE_DIRECTORY);
+  const { stdin, stdout, ended } = await crashing.start('sh', ['-c', 'echo $PPID; read -r _'], {
     streams: ['stdin', 'stdout'],
   });
   const [parent] = (await once(stdout, 'data')) as [Buffer];

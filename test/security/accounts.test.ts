@@ -146,11 +146,14 @@ print(agent.recv(int.from_bytes(agent.recv(4, socket.MSG_WAITALL), "little"), so
       expect(await asUser('eve', `krgrun --node n3 ${command}`)).toMatchObject(refusedWith('uid-mismatch]'));
     expect(await asUser('eve', `krgcapset -l -k ${pid}`)).toMatchObject(refusedWith('[uid-mismatch]'));
     // The owner keeps all rights, also from inside a guest on that node.
-    const own = `grep -ao SECRET=canary /run/krg/proc/${pid}/environ; krgrun --node n3 krgkill ${pid}`;
-    expect(await lab.exec('n2', login('carol', own), { cwd: '/' })).toMatchObject({
-      code: 0,
-      stdout: 'SECRET=canary\n',
-    });
+    const asOwner = (line: string): Promise<CommandResult> =>
+      lab.exec('n2', login('carol', line), { cwd: '/' });
+    // n2 waits only 1 s for n3's files, so repeat the reading until n3 has answered.
+    await eventually(
+      () => asOwner(`grep -ao SECRET=canary /run/krg/proc/${pid}/environ`),
+      ({ stdout }) => stdout === 'SECRET=canary\n',
+    );
+    expect(await asOwner(`krgrun --node n3 krgkill ${pid}`)).toMatchObject({ code: 0, stdout: '' });
   });
 
   test("stays the first visitor's after a reboot, because checkpoints and the job history stay", async () => {

@@ -307,7 +307,8 @@ file = open("${top}/own/file"); print("opened", flush=True); time.sleep(600)'`,
         (node) => node === 'n1',
       ),
     ).toBe('n1');
-    expect(await nodeOf(victim.pid)).toBe('n2');
+    // krgps can omit the processes of a node that replies late.
+    expect(await eventually(() => nodeOf(victim.pid), Boolean)).toBe('n2');
     for (const run of [attacker, victim.run, control.run, writer.run]) run.kill('SIGKILL');
     await runAsRoot(`umount --lazy ${top}`);
   },

@@ -69,7 +69,7 @@ os.execlp('sh', 'sh', '-c', 'echo; read line')'''
 holder = subprocess.Popen([sys.executable, '-c', HOLD, sys.argv[2]], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 holder.stdout.readline()
 other = subprocess.Popen(['sleep', '600'], user=${ATTACKER + 1})
-print(holder.pid, other.pid, flush=True); sys.stdin.read()
+print(f'{holder.pid} {other.pid}', flush=True); sys.stdin.read() # both PIDs in one write
 for child in (server, holder, other): child.kill(); child.wait()`;
 
 test("serves other users while one user's file system keeps the helpers from exiting", async () => {

@@ -1,7 +1,8 @@
 // Security tests for mapped users. UID 52110 is alice on n1 and bob on n2. If n2 allows it, alice's programs run
 // there with IDs that have no rights on n2, and still see their own IDs. See docs/design/mapped-users.md.
 import { eventually } from '../helpers/eventually';
-import { WorkstationLab, type Program } from '../helpers/workstation';
+import { locateProcess } from '../helpers/migration';
+import { TIMEOUT_MS, WorkstationLab, type Program } from '../helpers/workstation';
 
 const ID = 52_110;
 const SHARED_GID = 52_109; // lab on n1, docker on n2; below the primary group, as sudo usually is
@@ -148,7 +149,11 @@ test("the user sees and controls the job from home, but not the owner's processe
   const child = await guest.ask('trap "seen=yes" USR1; sleep 600 & echo $!');
   const asAlice = (script: string): Promise<string> => ws.output('n1', 'alice', script);
   await ws.waitFor('n1', `krgps -p ${child} -o comm=`, 'sleep');
-  expect(await asAlice(`echo $(krgps -p ${guest.pid},${child} -o user=,node=)`)).toBe('alice n2 alice n2');
+  // krgps omits the processes of a node that replies late.
+  await eventually(
+    () => asAlice(`echo $(krgps -p ${guest.pid},${child} -o user=,node=)`),
+    (rows) => rows === 'alice n2 alice n2',
+  );
   expect(await ws.exec('n1', 'alice', `migrate ${child} n1`)).toMatchObject(refusedWith('[mapped-guest]'));
   await asAlice(`krgkill ${child}; kill -USR1 ${guest.pid}`);
   expect(await guest.ask('until [ "$seen" ]; do sleep 0.1; done; wait $!; echo $?')).toBe('143');
@@ -175,7 +180,7 @@ test.each([
 ])('a guest with %s does not leave, because the state would change', async (_name, setup, code) => {
   const script = `import ctypes, mmap, os; ${setup}; print(os.getpid(), flush=True); input()`;
   const run = ws.spawn('n1', 'alice', `krgrun --node n2 python3 -c '${script}'`);
-  const [, pid] = await run.waitForOutput(/^(\d+)\n/);
+  const [, pid] = await run.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
   for (const command of [`migrate ${pid} n1`, `checkpoint ${pid}`])
     expect(await ws.exec('n1', 'alice', command)).toMatchObject(refusedWith(`[${code}]`));
   run.stdin.end('\n');
@@ -188,7 +193,7 @@ data = os.urandom(64 << 20); before = zlib.crc32(data)
 threading.Thread(target=time.sleep, args=(600,), daemon=True).start()
 print(os.getpid(), flush=True); input(); print(zlib.crc32(data) == before, os.getgroups())`;
   const run = ws.spawn('n1', 'alice', `krgrun --node n2 python3 -c '${script}'`);
-  const [, pid] = await run.waitForOutput(/^(\d+)\n/);
+  const [, pid] = await run.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
   await ws.output('n1', 'alice', `migrate ${pid} n1`);
   run.stdin.end('\n');
   expect((await run.result()).stdout).toBe(`${pid}\nTrue [${SHARED_GID}, ${ID}]\n`);
@@ -197,9 +202,18 @@ print(os.getpid(), flush=True); input(); print(zlib.crc32(data) == before, os.ge
 test('a checkpoint restarts at home with the own IDs', async () => {
   const script = `echo $$; until [ -e /home/alice/go ]; do sleep 0.2; done; ${PRINT_IDS} >/home/alice/ids`;
   const run = ws.spawn('n1', 'alice', `krgrun --node n2 bash -c '${script}'`);
-  const [, pid] = await run.waitForOutput(/^(\d+)\n/);
+  const [, pid] = await run.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
   await ws.output('n1', 'alice', `checkpoint ${pid} && kill -KILL ${pid}`);
   await run.result();
-  await ws.output('n1', 'alice', `touch /home/alice/go; restart ${pid}`);
+  // The guest outlives its deputy for a moment, and the guest's child can outlive the guest.
+  await eventually(
+    () => locateProcess(ws.lab, Number(pid)),
+    (node) => node === '',
+  );
+  const restarted = await eventually(
+    () => ws.exec('n1', 'alice', `touch /home/alice/go; restart ${pid}`),
+    ({ stderr }) => !stderr.includes('[restart-pid-in-use]'),
+  );
+  expect(restarted).toMatchObject({ code: 0 });
   expect(await ws.waitFor('n1', 'cat /home/alice/ids', 'uid')).toContain(HOME_IDS);
 });

@@ -81,6 +81,8 @@ test.each([
     await onNode(untilExecuted('sleep', child)); // the child redirects its input first
     expect(await onNode(`readlink /proc/${child}/fd/0; kill -9 ${child}`)).toMatch(/\(deleted\)$/);
     if (command === 'restart PID' && start === 'sh') {
+      // Until the child has been reaped, its process group keeps the program's PID in use.
+      await onNode(`while [ -e /proc/${child} ]; do sleep 0.05; done`);
       await type(shell, `${restart}\nthree\n`, /got three/);
       await type(shell, CTRL_C, AT_PROMPT);
       await type(shell, 'echo "status $?."\n', /status 130\./);

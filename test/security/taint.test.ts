@@ -7,6 +7,7 @@ import { ATTACKER as ANNA, asUser, setprivFor, startAsUser } from '../helpers/at
 import { HostileAgent } from '../helpers/hostile-agent';
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually, locateProcess, migrateTo, tryMigrate } from '../helpers/migration';
+import { waitUntilConnected } from '../helpers/node-client';
 import { nodeStates } from '../helpers/node-states';
 import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
@@ -15,6 +16,7 @@ import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
 import { joinNode } from '../helpers/join-command';
 
 const SHELL_LOOP = 'echo pid $$; while read -r line; do eval "$line"; done 2>&1';
+const COMMAND_TIMEOUT_MS = 60_000; // a command may have to load gcc and Python through homefs
 let lab: Lab;
 let hostile: HostileAgent;
 const started: TestProcess[] = [];
@@ -59,7 +61,8 @@ async function startShell(prefix: string, directory = '/srv/anna/job'): Promise<
   const run = async (command: string): Promise<string> => {
     count += 1;
     process.stdin.write(`echo "<"${count}">"; ${command}; echo "</"${count}">"\n`);
-    const [, output = ''] = await process.waitForOutput(new RegExp(`<${count}>\\r?\\n([^]*)</${count}>`));
+    const reply = new RegExp(`<${count}>\\r?\\n([^]*)</${count}>`);
+    const [, output = ''] = await process.waitForOutput(reply, COMMAND_TIMEOUT_MS);
     return output.trim();
   };
   return { pid, run };
@@ -77,6 +80,15 @@ async function restartHomeAgent(): Promise<void> {
     async () => (await lab.exec('n1', ['krgadm', 'nodes'])).stdout,
     (output) => output.includes('n3') && /2:online.*3:online/s.test(nodeStates(output)),
     60_000,
+  );
+  await waitUntilConnected(lab, ['n1', 'n3']);
+}
+
+// Repeats the query, because the node that runs the process may reply late.
+async function expectExplanation(pid: number, text: string): Promise<void> {
+  await eventually(
+    () => lab.exec('n1', ['krgadm', 'why', String(pid)], { cwd: '/' }),
+    ({ code, stdout }) => code === 0 && stdout.includes(text),
   );
 }
 
@@ -134,7 +146,7 @@ test('keeps the export list and the network filter on every later node, and acro
   const connect = '(exec 3<>/dev/tcp/127.0.0.1/8099) && echo connected';
   expect(await shell.run(`cat ../private; ${connect}; exec 7>lock; flock 7`)).toBe('CANARY\nconnected');
   await migrateTo(lab, shell.pid, 'n2');
-  expect(await onHome(`krgadm why ${shell.pid}`)).toContain('is tainted');
+  await expectExplanation(shell.pid, 'is tainted');
   // Neither a new working directory nor a file that the untrusted node reports may extend the export list.
   await shell.run('cd ..');
   await hostile.forge(
@@ -151,7 +163,7 @@ test('keeps the export list and the network filter on every later node, and acro
       ),
     ).toBe(node);
     expect(await onHome('flock -n /srv/anna/job/lock echo free || echo held')).toBe('held');
-    expect(await onHome(`krgadm why ${shell.pid}`)).toContain('is tainted');
+    await expectExplanation(shell.pid, 'is tainted');
     if (node === 'n3') await restartHomeAgent();
   }
 }, 180_000);
@@ -288,7 +300,7 @@ os.unlink('own-pipe'); os.unlink('shared-pipe'); print('done'); input()`;
   await migrateTo(lab, pid, 'n2');
   run.stdin.write('\n');
   await run.waitForOutput(/^EREMOTE\ndone$/m);
-  expect((await lab.output('n1', ['krgps', '-o', 'node=', '-p', String(pid)])).trim()).toBe('n2');
+  expect(await locateProcess(lab, pid)).toBe('n2');
   run.stdin.write('\n');
 }, 90_000);
 
@@ -622,7 +634,7 @@ test('enforces the lock and the node sets at home, whatever the untrusted node d
   expect(await locateProcess(lab, pid)).toBe('n2');
   // The next node gets the home's node sets, and not those of the untrusted node.
   await migrateTo(lab, pid, 'n3');
-  expect(await onHome(`krgadm why ${pid}`)).toContain('denies n1');
+  await expectExplanation(pid, 'denies n1');
 }, 120_000);
 
 test('gives a returning tree the capabilities that the home has recorded', async () => {

@@ -58,7 +58,8 @@ test('restarts a job on another untrusted node, in the same directory, after a p
   expect(await runOnHome('grep -rl CANARY /var/lib/krg --include=files; :')).toBe('');
   expect(await onNext(`${findImages('/run/krg/images')}; rm ${FAILPOINT}`)).toMatch(/^\S+files\.img$/);
   await eventually(jobs, ([first]) => first?.node === 3, 60_000);
-  const logSize = (): Promise<string> => runOnHome('stat -c %s /srv/job/log');
+  // The checkpoint may precede the job's first write, so the log may not exist yet.
+  const logSize = (): Promise<string> => runOnHome('stat -c %s /srv/job/log || echo 0');
   const before = await logSize();
   await eventually(logSize, (size) => Number(size) > Number(before));
 }, 150_000);

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
 import { sharedLab } from '../../helpers/shared-lab';
-import { untilExecuted } from '../../helpers/migration';
+import { eventually, untilExecuted } from '../../helpers/migration';
 
 const ROOT = join(__dirname, '../../..');
 const DOCUMENTATION = readFileSync(join(ROOT, 'docs/reference/json.md'), 'utf8');
@@ -117,7 +117,12 @@ test.each([
     ],
   ],
 ])('%s', async (command, expected) => {
-  expect(await json(command)).toEqual(expected);
+  const check = async (): Promise<void> => expect(await json(command)).toEqual(expected);
+  // Poll, because a node may be briefly suspected of failure when the test machine is busy.
+  await eventually(
+    () => check().then(() => '', String),
+    (failure) => failure === '',
+  );
 });
 
 test('reports a new checkpoint, and lists it', async () => {

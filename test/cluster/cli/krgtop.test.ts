@@ -148,8 +148,12 @@ test('renices and signals a migrated process with htop’s F8, F7 and F9', async
 
 describe('the NODE column', () => {
   const home = join(scratch.path, 'home');
+  // Retries while a node is shown with its last known data, which may lack processes and threads.
   const batch = (command: string): Promise<string> =>
-    lab.output('n1', ['bash', '-c', `unset XDG_CONFIG_HOME; HOME=${home} ${command}`]);
+    eventually(
+      () => lab.output('n1', ['bash', '-c', `unset XDG_CONFIG_HOME; HOME=${home} ${command} 2>&1`]),
+      (output) => !output.includes('did not respond'),
+    );
   let pid: number;
 
   beforeAll(async () => {

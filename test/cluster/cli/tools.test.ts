@@ -97,7 +97,8 @@ test('executes simple commands inside the agent, without starting Node.js', asyn
     $krg/krgadm nodes; $krg/krgps --no-headers -o node,comm -p $!; $krg/migrate $! n2 && $krg/krgps --no-headers -o node -p $!
     $krg/krgkill $!; $krg/krgadm --help; echo $?`,
   );
-  expect(done.stdout).toMatch(/^NAME .*\nn1 +online .*\nn2 +online .*\nn1 sleep\nn2\n127\n$/);
+  // n2 may be briefly suspected of failure when the test machine is busy.
+  expect(done.stdout).toMatch(/^NAME .*\nn1 +online .*\nn2 +(online|suspect) .*\nn1 sleep\nn2\n127\n$/);
   expect(done.stderr).toBe('krgadm: node: command not found\n');
 });
 

@@ -76,19 +76,22 @@ interface Counts {
 
 test('sends guests home when the drain is requested from another node', async () => {
   const guests = await startSleepers('n1', 3, 'sleep 1000');
-  for (const pid of guests) await migrateTo(lab, pid, 'n2');
-  const done = await lab.exec('n3', ['krgadm', 'nodes', 'expel', 'n2']);
-  expect(done).toMatchObject({
-    code: 0,
-    stdout: expect.stringContaining('n2 drained: 3 processes migrated\n') as string,
-  });
-  expect(await nodeOf(guests)).toEqual(['n1', 'n1', 'n1']);
+  const expelGuests = async (): Promise<string[]> => {
+    for (const pid of guests) await migrateTo(lab, pid, 'n2');
+    expect(await lab.exec('n3', ['krgadm', 'nodes', 'expel', 'n2'])).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('n2 drained: 3 processes migrated\n') as string,
+    });
+    return nodeOf(guests);
+  };
+  // Retry, because a drain chooses n3 while n1's load report is outdated or n1 is suspected of failure.
+  await eventually(expelGuests, (nodes) => nodes.every((node) => node === 'n1'), 40_000);
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes', '--json']),
     (text) => (JSON.parse(text) as Counts[]).every(({ guests, remoteCount }) => guests + remoteCount === 0),
   );
   await killAll('n1', guests);
-}, 60_000);
+}, 120_000);
 
 test('reports why a locked process stays, and migrates processes without CAN_MIGRATE with --all', async () => {
   const [locked = 0] = await startSleepers('n1', 1, 'krgrun sleep 1000');

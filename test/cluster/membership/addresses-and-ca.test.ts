@@ -116,7 +116,11 @@ describe('addresses', () => {
     await lab.kill('n1');
     await Promise.all([setAddresses('n2', 3), setAddresses('n3', 12)]);
     await waitForOnline(['n2', 'n3'], '2 n2 .3, 3 n3 .12');
-    expect(await doctorLevel('n2', 'ca')).toBe('warning');
+    // A suspected node is no longer online, but can count as reachable until it is declared dead.
+    await eventually(
+      () => doctorLevel('n2', 'ca'),
+      (level) => level === 'warning',
+    );
     await lab.boot('n1');
     await waitForOnline(NODES, '1 n1 .1, 2 n2 .3, 3 n3 .12');
   }, 180_000);

@@ -54,6 +54,13 @@ async function waitForMembers(nodes: readonly string[], ...ids: number[]): Promi
     );
 }
 
+/** Removes a node. Retries while n1 refuses because it briefly does not count the node as online. */
+const removeNode = (id: number): ReturnType<Lab['exec']> =>
+  eventually(
+    () => lab.exec('n1', ['krgadm', 'nodes', 'del', '-n', String(id)], { timeoutMs: 60_000 }),
+    ({ stderr }) => !stderr.includes('[remove-offline-node]'),
+  );
+
 test('reports the cluster as down and fails to join before a cluster exists', async () => {
   expect(await lab.exec('n1', ['krgadm', 'cluster'])).toMatchObject({ code: 0, stdout: 'status: down\n' });
   const token = `krg1.AAAAAAAA.${'A'.repeat(22)}.${'A'.repeat(43)}`;
@@ -125,7 +132,11 @@ test('lets machines join, after which every node sees all nodes', async () => {
     (output) => output === 'status: up on 3 nodes',
   );
   // The settings made by krgadm init also apply to nodes that join later.
-  expect(await lab.output('n1', ['krgadm', 'scheduler'])).toMatch(/^n1, n2, n3:\n[^]*\nautomatic +sessions /);
+  const scheduler = await eventually(
+    () => lab.exec('n1', ['krgadm', 'scheduler']),
+    ({ code }) => code === 0, // the command fails if a node does not reply within two seconds
+  );
+  expect(scheduler.stdout).toMatch(/^n1, n2, n3:\n[^]*\nautomatic +sessions /);
   expect(await lab.output('n1', ['krgadm', 'token'])).toMatch(
     /^ID +EXPIRES +USED +FOR\n\w{8} [-\d]+ [:\d]+ 2 of 16 +nodes$/,
   );
@@ -240,6 +251,8 @@ test('balances programs automatically and keeps them running while the agents ar
   await eventually(versions, ([first, , third]) => first === NEXT_VERSION && third === NEXT_VERSION);
   expect(await eventually(locations, (nodes) => !nodes.includes(''))).toHaveLength(3);
 
+  // The command asks only online nodes to bring their processes home, and two agents have just restarted.
+  await waitForMembers(['n1', 'n3', 'n2'], 1, 2, 3);
   const stopped = await lab.exec('n2', ['krgadm', 'cluster', 'stop'], { timeoutMs: 60_000 });
   expect(stopped).toMatchObject({
     code: 0,
@@ -283,6 +296,7 @@ test('cancels the removal of a node on SIGINT', async () => {
   await migrateTo(lab, pid, 'n3');
   const failpoint = `/proc/${lab.initPid('n1')}/root/run/krg/failpoints/home-prepared`;
   writeFileSync(failpoint, 'pause');
+  await waitForMembers(['n1'], 1, 2, 3);
   const removal = lab.spawn('n1', ['sh', '-c', 'echo $$; exec krgadm nodes del -n 3']);
   const toolPid = (await removal.waitForOutput(/^(\d+)\n/))[1] ?? '';
   await eventually(
@@ -334,7 +348,7 @@ test("drains a node before removing it and returns the node's own processes to i
       (location) => location === node,
     );
   await Promise.all([migrateTo(lab, guestPid, 'n3'), migrateTo(lab, localPid, 'n2', 'n3')]);
-  const done = await lab.exec('n1', ['krgadm', 'nodes', 'del', '-n', '3'], { timeoutMs: 60_000 });
+  const done = await removeNode(3);
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout.split('\n').sort()).toEqual(
     [
@@ -402,6 +416,7 @@ test('brings all programs home, reboots only the nodes, and forms the cluster ag
     () => lab.exec('n1', ['migrate', String(pid), 'n2']),
     ({ code }) => code === 0,
   );
+  await waitForMembers(['n2'], 1, 2, 4);
   const done = await lab.exec('n2', ['krgadm', 'cluster', 'reboot'], { timeoutMs: 60_000 });
   expect(done.stdout).toBe(`${pid} (sleep) migrated to n1\nRebooting cluster... done\n`);
   await program.result();
@@ -409,7 +424,7 @@ test('brings all programs home, reboots only the nodes, and forms the cluster ag
 }, 120_000);
 
 test('powers off the members but not a removed machine, from which krg then uninstalls completely', async () => {
-  expect(await lab.exec('n1', ['krgadm', 'nodes', 'del', '-n', '4'], { timeoutMs: 60_000 })).toMatchObject({
+  expect(await removeNode(4)).toMatchObject({
     code: 0,
     stdout: 'Removing nodes [again]... done\n',
   });

@@ -68,6 +68,8 @@ test('installs with dpkg on two machines, which form a cluster and migrate a pro
   });
   await migrateTo(lab, pid, 'home');
   running.kill();
+  // A later test removes the package from n2, which the record of the former guest would prevent.
+  await run('n2', 'while [ -n "$(ls /run/krg/state/guests)" ]; do sleep 0.1; done');
 }, 120_000);
 
 const testWithBundle = canBundleNode ? test : test['skip'];

@@ -97,8 +97,8 @@ const waitForTwoLogEntries = (nodes: readonly string[], message: string): Promis
   );
 
 /** Returns the log entries since `sinceMs` (Unix time) that report a node as suspected or declared dead. */
-const suspicions = async (sinceMs: number): Promise<string[]> =>
-  (await journals()).filter(
+const suspicions = (entries: readonly string[], sinceMs: number): string[] =>
+  entries.filter(
     (line) => Number.parseInt(line) >= sinceMs && /: n\d is (suspected|declared dead)/.test(line),
   );
 
@@ -114,9 +114,12 @@ test('announces a graceful agent stop, so that the node is not suspected', async
   const sinceMs = Date.now();
   await killAgent('n2', 'TERM', (state) => state === 'left');
   await waitUntilAllOnline();
-  expect((await suspicions(sinceMs)).filter((line) => line.includes(': n2 is'))).toEqual([]);
   await waitForTwoLogEntries(['n1', 'n3'], 'n2 has left');
-  await waitForTwoLogEntries(['n1', 'n3'], 'n2 is back (was offline)');
+  const isReturn = (line: string): boolean => line.endsWith(': n2 is back (was offline)');
+  const entries = await eventually(journals, (lines) => lines.filter(isReturn).length === 2);
+  // Later entries concern the new agent, which a busy machine can delay enough to be suspected.
+  const untilReturn = entries.slice(0, entries.findIndex(isReturn));
+  expect(suspicions(untilReturn, sinceMs).filter((line) => line.includes(': n2 is'))).toEqual([]);
 });
 
 test('declares a node dead after a power failure, and detects the reboot when the node returns', async () => {

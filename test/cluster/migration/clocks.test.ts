@@ -69,7 +69,11 @@ test('reports the true age of a process on a node with a different uptime', asyn
   const running = lab.spawn('n1', ['cat']);
   const pid = await pidOf(lab, 'cat');
   await migrateTo(lab, pid, 'n3');
-  const etime = await lab.output('n1', ['krgps', '--no-headers', '-o', 'etime', '-p', String(pid)]);
+  // krgps fails if n3 answers late.
+  const { stdout: etime } = await eventually(
+    () => lab.exec('n1', ['krgps', '--no-headers', '-o', 'etime', '-p', String(pid)]),
+    ({ code }) => code === 0,
+  );
   expect(etime.trim()).toMatch(/^0?0?:?[0-5]\d:\d\d$/);
   running.stdin.end();
   expect((await running.result()).code).toBe(0);

@@ -29,9 +29,9 @@ async function start(argv: readonly string[]): Promise<{ running: TestProcess; p
 }
 
 // Migrates the process to n2, n3 and back to n1, and then sends the signal that makes the fixture print its
-// result.
+// result. The process is then on n1, so a warning of krgps about a slow node is irrelevant.
 async function roundTrip(pid: number, signal = 'TERM', options = ''): Promise<void> {
-  const script = `for node in n2 n3 n1; do migrate ${options} ${pid} $node || exit; done; krgps --no-headers -o node,nmigs -p ${pid}; kill -${signal} ${pid}`;
+  const script = `for node in n2 n3 n1; do migrate ${options} ${pid} $node || exit; done; krgps --no-headers -o node,nmigs -p ${pid} 2>/dev/null; kill -${signal} ${pid}`;
   expect(await lab.exec('n1', ['bash', '-c', script])).toMatchObject({
     stdout: expect.stringMatching(/^\s*n1 +3\n$/) as string,
     stderr: '',

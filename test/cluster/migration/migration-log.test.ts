@@ -28,16 +28,19 @@ function readLogLines(node: string, id: string): LogLine[] {
   return lines.map((line) => JSON.parse(line) as LogLine).filter((line) => line.migration === id);
 }
 
+/** Waits until the log lists a migration. `krgadm log` omits the entries of a node that answers late. */
+const logWithMigration = (node: string, ...args: readonly string[]): Promise<string> =>
+  eventually(
+    () => lab.output(node, ['krgadm', 'log', ...args]),
+    (text) => text.includes('(sleep) migrated to n3'),
+  );
+
 const entriesOf = async (
   subject: string,
-): Promise<{ kind: string; text: string; id: string; pid: number }[]> => {
-  const text = await lab.output('n3', ['krgadm', 'log', '--json', subject]);
-  return text === ''
-    ? []
-    : text
-        .split('\n')
-        .map((line) => JSON.parse(line) as { kind: string; text: string; id: string; pid: number });
-};
+): Promise<{ kind: string; text: string; id: string; pid: number }[]> =>
+  (await logWithMigration('n3', '--json', subject))
+    .split('\n')
+    .map((line) => JSON.parse(line) as { kind: string; text: string; id: string; pid: number });
 
 test('logs a migration under one ID on the home node, the source and the target', async () => {
   const sleeper = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
@@ -72,9 +75,7 @@ test('logs a migration under one ID on the home node, the source and the target'
     ]) as string[],
   );
   expect((await entriesOf(id)).map(({ kind }) => kind)).toEqual(['migration']);
-  expect(await lab.output('n2', ['krgadm', 'log', id])).toMatch(
-    new RegExp(` n1 migration ${pid} .* \\[${id}\\]$`),
-  );
+  expect(await logWithMigration('n2', id)).toMatch(new RegExp(` n1 migration ${pid} .* \\[${id}\\]$`));
   await lab.exec('n1', ['kill', '-9', String(pid)]);
   await sleeper.result();
 }, 60_000);

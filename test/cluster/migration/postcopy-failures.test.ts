@@ -94,10 +94,14 @@ async function expectKilled({ fixture }: PostCopyWindow, line: RegExp): Promise<
 
 test('shows the pending memory transfer in krgps, and hides the memory holder that plain ps lists', async () => {
   const window = await enterPostCopyWindow(true);
-  expect(await listProcess(window.fixture)).toMatch(/^n2 +[RSD]m +post-copy from n1 is in progress$/);
-  expect(await crashLab.shell('n1').run('krgps --no-headers -o comm | grep -c -e krg-holder -e lazy')).toBe(
-    '1',
+  // Both listings are repeated if they omit n2.
+  const listing = await eventually(() => listProcess(window.fixture), Boolean);
+  expect(listing).toMatch(/^n2 +[RSD]m +post-copy from n1 is in progress$/);
+  const names = await eventually(
+    () => crashLab.shell('n1').run('krgps --no-headers -o comm'),
+    (text) => text.includes('lazy'),
   );
+  expect(names.match(/krg-holder|lazy/g)).toEqual(['lazy']);
   expect(await crashLab.shell('n1').run('ps -eo comm | grep -c krg-holder')).toBe('1');
   await window.resumeSender();
   // The state may be R or S: the fixture wakes every millisecond, and has to wait for the CPU while the agent

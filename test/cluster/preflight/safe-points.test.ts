@@ -333,6 +333,13 @@ describe('revoked access', () => {
 def map_file(): fd = os.open('d/f', 0); address = libc.mmap(None, 4, 1, 2, fd, 0); os.close(fd); return address
 `;
 
+  // The preflight skips these checks if homefs does not answer within a second. CRIU then fails instead.
+  const awaitRefusal = ({ pid }: Program, refusal: RegExp): Promise<unknown> =>
+    eventually(
+      () => lab.exec('n1', ['migrate', String(pid), 'n3']),
+      ({ stderr }) => refusal.test(stderr),
+    );
+
   test.each([
     ['an unreadable working directory', 'n2', "os.chdir('d')", 0o311, /working directory \S+\/d\./],
     ['an unsearchable working directory', 'n2', "os.chdir('d')", 0o600, /working directory \S+\/d\./],
@@ -346,8 +353,7 @@ ${use}; os.chmod(d, ${mode}); step('revoked'); os.chmod(d, 0o700); step('granted
     );
     for (const stop of new Set(['n2', node])) await migrateTo(lab, program.pid, stop);
     await advance(program, /revoked/);
-    const { stderr } = await lab.exec('n1', ['migrate', String(program.pid), 'n3']);
-    expect(stderr).toMatch(refusalText('file-access-denied', name));
+    await awaitRefusal(program, refusalText('file-access-denied', name));
     await advance(program, /granted/);
     await migrateTo(lab, program.pid, 'n3');
     await finish(program);
@@ -375,8 +381,7 @@ ${revoke}; step('revoked'); os.close(watcher); step('closed')`),
       );
       if (node !== 'n1') await migrateTo(lab, program.pid, node);
       await advance(program, /revoked/);
-      const { stderr } = await lab.exec('n1', ['migrate', String(program.pid), 'n3']);
-      expect(stderr).toMatch(refusalText(code));
+      await awaitRefusal(program, refusalText(code));
       await advance(program, /closed/);
       await migrateTo(lab, program.pid, 'n3');
       await finish(program);

@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs';
 import { release } from 'node:os';
 import { join } from 'node:path';
-import { eventually } from '../../helpers/eventually';
 import type { Lab } from '../../helpers/lab';
+import { waitUntilConnected } from '../../helpers/node-client';
 import { refusalText } from '../../helpers/refusal-matchers';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -123,10 +123,7 @@ print("ready"); input(); print(kill(child, living.pid)); end(child, living)`;
         await lab.output(node, ['sh', '-c', 'kill -9 $(pgrep -o -f "^krgd --config")']);
         run.stdin.write('\n');
         expect((await run.result()).stdout).toBe('ready\nok\n');
-        await eventually(
-          async () => (await lab.exec(node, ['krgadm', 'nodes', 'status'])).stdout,
-          (text) => text.split('online').length === 4,
-        );
+        await waitUntilConnected(lab, ['n1', 'n2', 'n3']); // for the next test
       },
       120_000,
     );

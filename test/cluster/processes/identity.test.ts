@@ -258,7 +258,7 @@ one, two = [start(REPORTS_IDS, "krgrun", "--node", "n2") for _ in range(2)]
 compare(one, two); call(one, "os.kill(0, signal.SIGUSR1)")
 print(call(two, "signal.SIGUSR1 in signal.sigpending()"), signal.sigwaitinfo([signal.SIGUSR1]).si_pid == one.pid)
 end(two); one.stdin.write("os.kill(0, signal.SIGSTOP)\\n")
-until(lambda: subprocess.check_output(["krgps", "-o", "stat=", "-p", str(one.pid)]).startswith(b"T"))
+until(lambda: subprocess.run(["krgps", "-o", "stat=", "-p", str(one.pid)], capture_output=True).stdout.startswith(b"T"))
 os.killpg(0, signal.SIGCONT); print(read(one)); end(one); print(one.returncode)`);
   expect(lines).toEqual(['True True', 'True True', 'None', '0']);
 }, 120_000);

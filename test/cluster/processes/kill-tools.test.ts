@@ -29,10 +29,15 @@ afterAll(async () => {
   scratch.remove();
 });
 
+// Repeats the script if krgps has omitted a node that was too slow to answer.
 const shell = async (
   node: string,
   script: string,
-): Promise<{ code: number | null; stdout: string; stderr: string }> => lab.exec(node, ['bash', '-c', script]);
+): Promise<{ code: number | null; stdout: string; stderr: string }> =>
+  eventually(
+    () => lab.exec(node, ['bash', '-c', script]),
+    ({ stderr }) => !stderr.includes('its processes are not listed'),
+  );
 
 // Prints the number, sender PID and sender UID of each signal that it receives.
 const SIGNAL_REPORTER = `

@@ -36,6 +36,9 @@ def stop(*names):
     for name in names: open("%s/%s/stop" % (top, name), "w").close()
 def children(pid): return [int(word) for word in open("/proc/%d/task/%d/children" % (pid, pid)).read().split()]
 def move(pid, node): subprocess.run(["migrate", str(pid), node], check=True)
+def listing(words): # repeats the command if krgps has omitted a node that was too slow to answer
+    while "did not answer" in (run := subprocess.run(words, capture_output=True, text=True)).stderr: time.sleep(0.05)
+    return run.stdout
 `;
 
 async function runDriver(name: string, driver: string): Promise<string> {
@@ -73,7 +76,7 @@ test('delivers group signals, but not signals for the parent alone, to children 
 # The loop must not fork, because the process limit of a deputy below also reaches the guest.
 SCRIPT = "trap 'sleep 2$$ & setsid sleep 3$$ &' USR1; sleep 1$$ & while :; do wait; done"
 def there(pid, state=""):
-    rows = subprocess.run(["krgps", "--no-headers", "-o", "stat,args"], capture_output=True, text=True).stdout.splitlines()
+    rows = listing(["krgps", "--no-headers", "-o", "stat,args"]).splitlines()
     return "".join(sorted(row.split()[2][0] for row in rows if row.startswith(state) and row.endswith(str(pid)) and " sleep " in row))
 def wait(pid, wanted, state=""):
     end = time.time() + 20
@@ -125,7 +128,7 @@ job = mount + "/job"
 os.makedirs(job + "/step")
 def start(path, *words): return subprocess.Popen(words, preexec_fn=lambda: open(path + "/cgroup.procs", "w").write("0"))
 def place(pid): return open("/proc/%d/cgroup" % pid).read().splitlines()[-1][3:]
-def there(pid): return subprocess.run(["krgps", "--no-headers", "-o", "args"], capture_output=True, text=True).stdout.split("\\n").count("sleep 7%d" % pid)
+def there(pid): return listing(["krgps", "--no-headers", "-o", "args"]).split("\\n").count("sleep 7%d" % pid)
 def wait(pid, wanted):
     end = time.time() + 20
     while there(pid) != wanted and time.time() < end: time.sleep(0.05)
@@ -254,8 +257,8 @@ job(command("a"), "|", command("b"))
 ready("a", "b")
 back, one, two = sorted(children(pid))
 def ps(tool, node, columns):
-    run = subprocess.run(["krgsh", "-n", node, tool, "-o", columns, "-p", "%d,%d,%d" % (back, one, two)] if node != "n1" else [tool, "-o", columns, "-p", "%d,%d,%d" % (back, one, two)], capture_output=True, text=True)
-    return [[*row[:-1], row[-1].lstrip("RSD")] for row in map(str.split, run.stdout.splitlines()[1:])]
+    table = listing(["krgsh", "-n", node, tool, "-o", columns, "-p", "%d,%d,%d" % (back, one, two)] if node != "n1" else [tool, "-o", columns, "-p", "%d,%d,%d" % (back, one, two)])
+    return [[*row[:-1], row[-1].lstrip("RSD")] for row in map(str.split, table.splitlines()[1:])]
 OWN = "pid,ppid,pgid,sid,tty,tpgid,stat"
 before = ps("ps", "n1", OWN)
 print([row[2:4] == [str(group), str(pid)] for row, group in zip(before, (back, one, one))], [row[6] for row in before])

@@ -149,7 +149,8 @@ test('a process that outlives its job keeps the GPUs until it exits', async () =
     await finish(job);
     const waiting = await submit('--gpus 1', 'n2');
     await awaitQueued(waiting, 'n2');
-    await asRoot('n2', "kill $(pgrep -u anna -fx 'sleep 9999')");
+    // The job's child may not have executed sleep yet.
+    await asRoot('n2', "until pkill -u anna -fx 'sleep 9999'; do sleep 0.05; done");
     await startOf(waiting);
     await finish(waiting);
   }

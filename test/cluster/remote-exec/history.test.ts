@@ -2,6 +2,7 @@
 import type { JobSummary, UserTotals } from '../../../cli/format/history-table';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
+import { waitUntilConnected } from '../../helpers/node-client';
 import type { TestProcess } from '../../helpers/running';
 
 const TIMEOUT_MS = 60_000;
@@ -149,6 +150,7 @@ test("a user's backlog yields the next free CPU to a user of another home, also 
     lab.spawn(node, [...asUser(user), script], { cwd: '/' });
   const holder = start('root', 'n1', `krgrun --queue --home sh -c 'echo $$; while :; do :; done'`);
   const [, holderPid = ''] = await holder.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
+  await waitUntilConnected(lab, ['n1', 'n2']); // otherwise n1 may not learn of bert's job in time
   const backlog = start('anna', 'n1', 'for i in $(seq 20); do krgrun --queue --home true & done; wait');
   const single = start('bert', 'n2', 'krgrun --queue --node n1 uname & echo $!; wait');
   const [, singlePid = ''] = await single.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);

@@ -21,6 +21,14 @@ hold='touch held; until [ -e end ]; do sleep 0.05; done'; await() { until [ -e $
   return (await lab.exec('n1', argv, { cwd: '/', timeoutMs: 100_000 })).stdout;
 }
 
+// The mechanism is known only once the lab runs, which is too late to let Jest skip the test.
+async function skipsBecauseOfHook(): Promise<boolean> {
+  const usesHook = (await lab.output('n2', ['cat', '/run/krg/flock-hook'])) !== 'filter';
+  if (usesHook)
+    console.warn(`krg-skip-ok: "${expect.getState().currentTestName}" needs a kernel without the BPF hook`);
+  return usesHook;
+}
+
 test('excludes the other node in both directions', async () => {
   const output = await runAsUser(`for pair in 'n1 n2' 'n2 n1' 'n2 n2'; do set -- $pair
   krgrun --node $1 flock dir sh -c "$hold" & await held
@@ -94,7 +102,7 @@ touch end; await done; cat log`);
 });
 
 test("serves other trees while one tree's worker is blocked, and replaces a killed worker", async () => {
-  if ((await lab.output('n2', ['cat', '/run/krg/flock-hook'])) !== 'filter') return; // the hook has no workers
+  if (await skipsBecauseOfHook()) return;
   const workers = async (): Promise<string> => (await lab.exec('n2', ['pgrep', '-x', 'krg-flock'])).stdout;
   await eventually(workers, (pids) => pids === '');
   const script = `cd $(mktemp -d); exec krgrun --node n2 sh -c 'while flock file echo locked; read -r _; do :; done' 2>&1`;
@@ -117,7 +125,7 @@ test("serves other trees while one tree's worker is blocked, and replaces a kill
 });
 
 test('fails a call whose waiter the user has stopped', async () => {
-  if ((await lab.output('n2', ['cat', '/run/krg/flock-hook'])) !== 'filter') return; // the hook has no waiters
+  if (await skipsBecauseOfHook()) return;
   const failpoint = '/run/krg/failpoints/home-described'; // delays the recall
   await lab.output('n1', ['sh', '-c', `printf pause >${failpoint}`]);
   const output = runAsUser('krgrun --node n2 flock dir echo granted');

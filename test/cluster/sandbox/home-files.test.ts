@@ -549,7 +549,7 @@ for round in range(300):
         while libc.umount(path) != 0: failures += 1
         time.sleep(round * 5e-6)
 print(failures)`;
-  const failures = await lab.output('n1', ['python3', '-c', script], { cwd: '/' });
+  const failures = await lab.output('n1', ['python3', '-c', script], { cwd: '/', timeoutMs: 90_000 });
   await runAsRoot(`touch ${HOME}/idle/end`);
   expect(await run.result()).toEqual(success('started\n'));
   expect(failures).toBe('0');

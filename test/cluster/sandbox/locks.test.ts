@@ -317,7 +317,8 @@ until [ $(krgps -o node= -p \${pids[a]}) = n1 ]; do sleep 0.1; done; put a 2 a; 
 test('keeps recalling the owner of a mapped file for as long as a local process uses the file', async () => {
   // The first series of attempts ends after 5 s.
   const { stdout } = await runAsUser(`${MAPPER_SETUP}
-start a 'n2 --lock'; put a 0 a; start b n1; sleep 9; krgcapset --unlock --pid \${pids[a]} >/dev/null
+start a 'n2 --lock'; put a 0 a; start b n1; sleep 9
+until krgcapset --unlock --pid \${pids[a]} >/dev/null; do sleep 0.1; done
 until [ $(krgps -o node= -p \${pids[a]}) = n1 ]; do sleep 0.1; done; put b 1 b; stop a; stop b`);
   expect(stdout).toBe('a.......\nab......\na 0\nb 0\n');
 }, 120_000);

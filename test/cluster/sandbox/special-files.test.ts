@@ -21,7 +21,8 @@ def outcome(call, *args):
 def unix(kind=socket.SOCK_STREAM): return socket.socket(socket.AF_UNIX, kind)
 $2"; }
 until_file() { until [ -e $1 ]; do sleep 0.02; done; }
-node() { krgps -o node= -p $1 | tr -d ' '; }
+node() { # krgps omits a node that replies late, and then fails.
+  until row=$(krgps -o node= -p $1 2>/dev/null); do sleep 0.1; done; echo $row; }
 try_migrate() { # A recalled process resumes before its migration has finished.
   while result=$(migrate $1 $2 2>&1); [[ $result = *migration-in-progress* ]]; do sleep 0.05; done
   grep -o '\\[[a-z-]*\\]$' <<<$result; node $1; }
@@ -92,7 +93,7 @@ on n2 "open('started', 'w'); until('go')
 print(outcome(os.open, 'pipe', os.O_RDWR), outcome(unix().connect, 'socket'))
 os.mkdir('own', 0o700); os.mkfifo('own/pipe'); server = unix(); server.bind('served'); server.listen()
 print(outcome(os.open, 'own/pipe', os.O_RDWR), outcome(unix().connect, 'served'))" & pid=$!
-until_file started; krgcapset --lock --pid $pid >/dev/null; touch go; wait $pid`);
+until_file started; until krgcapset --lock --pid $pid &>/dev/null; do sleep 0.1; done; touch go; wait $pid`);
   expect(output).toBe('EREMOTE EREMOTE\nok ok\n');
 }, 120_000);
 

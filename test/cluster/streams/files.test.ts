@@ -137,7 +137,8 @@ cd /; dir=$(printf '/tmp/gr\\366\\337e'); mkdir -m 777 "$dir"; cd "$dir"; echo h
 cgroup=$(findmnt -nt cgroup2 -o TARGET | head -1)$(sed -n s/^0:://p /proc/self/cgroup)/$(printf 's\\374d'); mkdir "$cgroup"
 $as bash -c 'trap "read -r a; echo \\$a; pwd; exit" USR1; echo $$ > pid; while :; do sleep 0.05; done' < "$(printf '\\374')" > out &
 pid=$!; until [ -s pid ]; do sleep 0.05; done; echo $pid > "$cgroup/cgroup.procs"
-migrate $pid n2; migrate $pid n3; krgps --no-headers -o node -p $pid; kill -USR1 $pid; wait $pid
+migrate $pid n2; migrate $pid n3
+until node=$(krgps --no-headers -o node -p $pid 2>/dev/null); do sleep 0.1; done; echo $node; kill -USR1 $pid; wait $pid
 cat out; $as krgrun --node n2 pwd; cd /; rm -r "$dir"; rmdir "$cgroup" && echo removed`;
   const { stdout, stderr } = await lab.exec('n1', ['bash', '-c', `{ ${script}; } | od -An -c -w99`]);
   expect({ stderr, stdout: stdout.replaceAll(/ +/g, '') }).toEqual({

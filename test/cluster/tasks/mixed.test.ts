@@ -122,12 +122,15 @@ async function start(node: 'n1' | 'n3', name: string, uid = ALICE): Promise<Task
   return { run, pid, end: () => (writeFileSync(join(scratch.path, name), ''), run.result()) };
 }
 
-const locationsOf = async (pid: number): Promise<string[]> =>
-  Promise.all([
-    lab.output('n1', ['krgps', '-p', String(pid), '-o', 'node=']),
-    lab.output('n2', ['krgps', '-p', String(pid), '-o', 'node=']),
-    lab.output(...atLaptop('krgps', '-p', String(pid), '-o', 'node=')),
-  ]).then((output) => output.map((text) => text.trim()));
+// Retries while krgps fails, because krgps omits a task whose home node does not reply in time.
+async function locationsOf(pid: number): Promise<string[]> {
+  const argv = ['krgps', '-p', String(pid), '-o', 'node='];
+  const results = await eventually(
+    () => Promise.all([lab.exec('n1', argv), lab.exec('n2', argv), runOnLaptop(...argv)]),
+    (all) => all.every(({ code }) => code === 0),
+  );
+  return results.map(({ stdout }) => stdout.trim());
+}
 /** Waits until a client of the Watch RPC on n1 sees the process on the node with the given ID. */
 const waitUntilWatchedOn = async (pid: number, node: number): Promise<unknown> =>
   eventually(

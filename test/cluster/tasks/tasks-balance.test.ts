@@ -64,12 +64,16 @@ test('spreads tasks that all start on one node', async () => {
 }, 180_000);
 
 test('launches a task on the node with a free CPU', async () => {
-  const before = await Promise.all(Array.from({ length: 4 }, () => start('end-2', '--home')));
-  const { run, pid } = await start('end-2', '--best');
-  expect(await locateProcess(lab, pid)).toBe('n2');
+  const tasks = await Promise.all(Array.from({ length: 4 }, () => start('end-2', '--home')));
+  const launch = async (): Promise<string> => {
+    const task = await start('end-2', '--best');
+    tasks.push(task);
+    return locateProcess(lab, task.pid);
+  };
+  // Retry, because a task starts at home if n2's load report is outdated or n2 does not reply within a second.
+  await eventually(launch, (node) => node === 'n2');
   writeFileSync(join(scratch.path, 'end-2'), '');
-  for (const task of [...before.map((item) => item.run), run])
-    expect(await task.result()).toMatchObject({ code: 0 });
+  for (const { run } of tasks) expect(await run.result()).toMatchObject({ code: 0 });
 }, 120_000);
 
 test('a drain does not overlook a task that is still arriving', async () => {
