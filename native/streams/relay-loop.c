@@ -65,8 +65,10 @@ void relay_send(struct relay *relay) {
     /* Repeat until the socket is full or nothing is due. The flow control windows bound the loop. */
     while (is_connected(&relay->connection)) {
         relay->role->send_before(relay);
+        const bool could_send = may_send(&relay->streams);
         send_streams(&relay->streams, &relay->connection);
-        relay->role->send_after(relay);
+        /* After a HELLO, send_before comes first again. The queued HELLO causes another turn. */
+        if (may_send(&relay->streams) == could_send) relay->role->send_after(relay);
         if (relay->connection.output.length == 0) return;
         flush_frames(&relay->connection);
         if (relay->connection.output.length > 0) return;
