@@ -131,26 +131,30 @@ export class ProcessRequests extends ClusterRequests {
     // Start the monitor before replying, so that the process's next execve is intercepted.
     if (localReply !== undefined && request.changes.length > 0) await this.execPlacement.ensureMonitoring();
     if (localReply !== undefined) return localReply;
-    const node = await this.locate(request.pid);
-    if (node === undefined)
-      return {
-        refusal: toRefusalMessage(refuse('pid-not-found', { pid: request.pid }).error),
-      };
-    const answer = await this.agent.peers.call(node, 'Capabilities', request, RPC_TIMEOUT_MS);
-    return answer.ok ? answer.value : { refusal: toRefusalMessage(answer.error) };
+    const replies = await Promise.all(
+      (await this.findPossibleNodes(request.pid)).map(async (node): Promise<CapabilityReply> => {
+        const answer = await this.agent.peers.call(node, 'Capabilities', request, RPC_TIMEOUT_MS);
+        return answer.ok ? answer.value : { refusal: toRefusalMessage(answer.error) };
+      }),
+    );
+    return (
+      replies.find((reply) => !reply.refusal) ??
+      replies.find((reply) => reply.refusal?.code !== 'process-exited') ??
+      replies[0] ?? { refusal: toRefusalMessage(refusal('pid-not-found', { pid: request.pid })) }
+    );
   }
 
-  // Returns the node that lists the process. If no node does, the process may run on a living node that has not
-  // answered in time.
-  private async locate(pid: number): Promise<number | undefined> {
+  // Returns the node that lists the process. If no node does, the process may run on any living trusted node that
+  // has not answered in time.
+  private async findPossibleNodes(pid: number): Promise<number[]> {
     const { gossip, peers } = this.agent;
     const request = { pids: [pid], withReasons: false, withRelatives: false, node: 0 };
     const { processes, unreachable = [] } = await this.clusterProcesses(request);
-    const silent = peers.otherNodes.find(
-      ({ id, name }) =>
-        unreachable.includes(name) && peers.isTrusted(id) && gossip.failureDetector.isReachable(id),
+    const node = processes?.[0]?.node;
+    if (node !== undefined) return [node];
+    return peers.otherNodes.flatMap(({ id, name }) =>
+      unreachable.includes(name) && peers.isTrusted(id) && gossip.failureDetector.isReachable(id) ? id : [],
     );
-    return processes?.[0]?.node ?? silent?.id;
   }
 
   // Repeats a successful change on the process's deputy (its stand-in on the home node). The home node
