@@ -222,12 +222,12 @@ async function copyAutomaticSettings(name: string, terminal: Terminal, deadlineM
     await pause(POLL_INTERVAL_MS);
   } while (performance.now() < deadlineMs);
   terminal.printError(
-    `${name} keeps the default settings for automatic migration, because no trusted node has answered. Compare the settings with \`krgadm scheduler\`.`,
+    `${name} has joined, but copying the settings for automatic migration from a trusted node timed out. Compare the settings with \`krgadm scheduler\`.`,
   );
   return 1;
 }
 
-// The result is false if no trusted node has answered in time.
+// The result is false if no trusted node has answered in time, or if the new node has not confirmed the change.
 async function tryCopySettings(agent: LocalAgent, name: string): Promise<Result<boolean>> {
   const [current, members] = await Promise.all([agent.scheduler({ node: '', settings: [] }), agent.nodes()]);
   if (!members.ok) return members;
@@ -239,7 +239,7 @@ async function tryCopySettings(agent: LocalAgent, name: string): Promise<Result<
   if (peer === undefined) return ok(false);
   const settings = peer.knobs.filter((knob) => isAutomaticName(knob.name));
   const done = await agent.scheduler({ node: name, settings });
-  return done.ok ? ok(true) : done;
+  return done.ok ? ok(done.value.unreachable.length === 0) : done;
 }
 
 function readSeed(seedAddress: string): Result<{ host: string; port: number }> {
