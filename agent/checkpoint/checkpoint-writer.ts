@@ -87,6 +87,7 @@ type Dependencies = Pick<
   | 'guestNamespace'
   | 'guests'
   | 'homeLocks'
+  | 'journal'
   | 'nativeDirectory'
   | 'peers'
   | 'remoteTrees'

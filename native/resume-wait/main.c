@@ -16,6 +16,8 @@
  * (homefs/remote/held-calls.h). With --cut, each thread continues a transfer that is about to return a short
  * count (lib/short-transfers.h), or a wait with a timeout in memory (lib/timed-waits.h). WAITED_MS is 0 for a
  * thread that is not listed.
+ *
+ * Exits with status 124 if a thread has not stopped in time.
  */
 #include "lib/errors.h"
 #include "lib/short-transfers.h"
@@ -36,15 +38,20 @@
 static const long long ERESTARTNOHAND_ = 514;
 /* The code that restarts the call in any case. */
 static const long long ERESTARTNOINTR_ = 513;
-static const unsigned TIMEOUT_S = 2;
+static const unsigned TIMEOUT_S = 5;
+static const int EXIT_TIMED_OUT = 124; /* as in timeout(1) */
+
+static volatile sig_atomic_t has_timed_out;
 
 struct wait_request {
     int tid;
     unsigned long long interrupted_syscall, restart_syscall, args[4];
 };
 
+/* Also interrupts waitpid(2). */
 static void on_alarm(int number) {
-    (void)number; /* the handler exists only to interrupt waitpid(2) */
+    (void)number;
+    has_timed_out = true;
 }
 
 static void apply_request(const struct wait_request *request, struct tracee *tracee) {
@@ -112,6 +119,6 @@ int main(int argc, char **argv) {
     else if (ok) (is_held ? restart_held_calls : read_requests)(&tracee);
     ok = restore_threads(&tracee) && ok;
     detach_all(&tracee);
-    if (!ok) die(EXIT_REFUSED, "%s", failure());
+    if (!ok) die(has_timed_out ? EXIT_TIMED_OUT : EXIT_REFUSED, "%s", failure());
     return 0;
 }

@@ -126,7 +126,7 @@ export async function findAppendedFilesRemote(
 /**
  * Adds to `listed` the files that were open for appending during the freeze of the checkpoint in `images`. A scan
  * at home misses a file that the job opens just before the freeze. A remote node's images give no length for a
- * file to which the job has not written yet.
+ * file to which the job has not written yet. Covers only the 64 writable files that get a backup.
  *
  * @returns `listed` itself if no file is missing
  */

@@ -23,7 +23,15 @@ export class OrphanedGuests {
   constructor(
     private readonly agent: Pick<
       AgentContext,
-      'cgroups' | 'config' | 'guests' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'sleepTimes' | 'table'
+      | 'cgroups'
+      | 'config'
+      | 'guests'
+      | 'journal'
+      | 'nativeDirectory'
+      | 'peers'
+      | 'remoteTrees'
+      | 'sleepTimes'
+      | 'table'
     >,
     private readonly frozen: Pick<FrozenTrees, 'get'>,
   ) {}

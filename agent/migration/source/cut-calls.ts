@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
 import { hasTimeoutInMemory } from '../../platform/criu/syscall-restart';
-import { execFile } from '../../platform/linux/child-process';
+import { execFile, ProgramFailure } from '../../platform/linux/child-process';
 import { listTasks, readProcLink } from '../../platform/linux/proc/proc';
 import { processRef, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 import {
@@ -46,8 +46,12 @@ const PIPE_BUF = 4096n; // A write to a pipe is atomic up to this size.
 const ENDLESS_DEVICE = /^\/dev\/(zero|u?random)$/;
 const SOCKET_OR_TERMINAL = /^(socket:|\/dev\/(pts\/|ptmx|tty))/;
 const TIMEOUT_MS = 10_000; // for all processes together
+const EXIT_TIMED_OUT = 124; // native/resume-wait/main.c
 const THREADS_PER_STEP = 128; // read without yielding to the event loop
 const MAX_TIMED_WAITS = 256; // per process; further waits continue with their whole timeout
+
+export const REPAIR_TIMEOUT_MESSAGE =
+  'timed out continuing the system calls that a freeze has interrupted; such a call may return early';
 
 interface BlockedThread extends ThreadSyscall {
   readonly tid: number;
@@ -66,10 +70,10 @@ export interface RepairedCalls {
 
 /**
  * Makes the calls of a frozen tree continue. `processes` starts with the root. Never rejects: a call that cannot
- * be repaired keeps its short count, EINTR or EREMOTE.
+ * be repaired keeps its short count, EINTR or EREMOTE. A timeout is reported in the journal.
  */
 export async function continueCutCalls(
-  agent: Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory' | 'sleepTimes'>,
+  agent: Pick<AgentContext, 'cgroups' | 'guests' | 'journal' | 'nativeDirectory' | 'sleepTimes'>,
   processes: readonly NodeProcess[],
   timeoutMs = TIMEOUT_MS,
 ): Promise<RepairedCalls> {
@@ -80,12 +84,12 @@ export async function continueCutCalls(
   const repair = async (ref: ProcessRef, options: readonly string[]): Promise<string> => {
     const timeout = Math.floor(deadlineMs - performance.now());
     hasTimedOut ||= timeout <= 0;
-    if (hasTimedOut) return '';
+    if (timeout <= 0) return '';
     const args = [`${ref.outerPid}${refSuffix(ref)}`, ...options];
     return execFile(join(agent.nativeDirectory, 'krg-resume-wait'), args, { timeout }).then(
       ({ stdout }) => stdout,
-      (error: { readonly killed?: boolean }) => {
-        hasTimedOut = error.killed === true;
+      (error: unknown) => {
+        hasTimedOut ||= error instanceof ProgramFailure && (error.killed || error.code === EXIT_TIMED_OUT);
         return '';
       },
     );
@@ -105,6 +109,7 @@ export async function continueCutCalls(
         ...waitedTimes(threads, sleepStartsMs),
       ]);
   }
+  if (hasTimedOut) agent.journal.add('note', `${processes[0]?.pid}: ${REPAIR_TIMEOUT_MESSAGE}`);
   return { hasHeldCall: heldThreads !== '', hasTimedOut, sleepStartsMs };
 }
 

@@ -12,7 +12,7 @@ import { Cgroups } from '../../platform/linux/cgroups';
 import type { DataLink } from '../common/data-link';
 import { toFrozenRef, type FrozenProcess, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { freezeWithoutLocks, type BlockingLockFinder } from './file-locks';
-import { continueCutCalls, type RepairedCalls } from './cut-calls';
+import { continueCutCalls, REPAIR_TIMEOUT_MESSAGE, type RepairedCalls } from './cut-calls';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
 import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
 import { checkCgroups, checkForLandlock } from './hidden-confinement';
@@ -28,7 +28,7 @@ import { hasEnded, type TreeFacts } from '../preflight/tree-facts';
 
 type Dependencies = Pick<
   AgentContext,
-  'cgroups' | 'config' | 'files' | 'guests' | 'nativeDirectory' | 'peers' | 'sleepTimes' | 'table'
+  'cgroups' | 'config' | 'files' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'sleepTimes' | 'table'
 >;
 
 // About 5 s in total. A tree that forks faster than its processes can be gathered is not frozen.
@@ -234,10 +234,7 @@ async function repairCalls(
 ): Promise<RepairedCalls> {
   const repaired = await continueCutCalls(agent, processes);
   tree.sleepStartsMs = repaired.sleepStartsMs;
-  if (repaired.hasTimedOut)
-    throw new Error(
-      'timed out continuing the system calls that the freeze has interrupted; such a call may return early',
-    );
+  if (repaired.hasTimedOut) throw new Error(REPAIR_TIMEOUT_MESSAGE);
   return repaired;
 }
 

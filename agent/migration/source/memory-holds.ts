@@ -10,7 +10,7 @@ import { recordInterruptedWaits } from './thread-waits';
 
 type Dependencies = Pick<
   AgentContext,
-  'cgroups' | 'config' | 'files' | 'guests' | 'nativeDirectory' | 'peers' | 'sleepTimes' | 'table'
+  'cgroups' | 'config' | 'files' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'sleepTimes' | 'table'
 >;
 
 /** Returns the tree with this root PID if the tree is held, and no migration has taken over. */

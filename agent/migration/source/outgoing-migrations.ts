@@ -320,7 +320,7 @@ export class OutgoingMigrations {
   }
 
   // Runs pre-copy if that mode was chosen, and returns the final mode. If pre-copy fails or is not
-  // worthwhile, falls back to another mode. The attempt does not harm the tree.
+  // worthwhile, falls back to another mode.
   private async prepareMemory(
     tree: FrozenTree,
     candidate: OwnedCandidate,

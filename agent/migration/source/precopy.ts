@@ -52,6 +52,7 @@ type Dependencies = Pick<
   | 'files'
   | 'guestNamespace'
   | 'guests'
+  | 'journal'
   | 'nativeDirectory'
   | 'peers'
   | 'sleepTimes'

@@ -15,10 +15,12 @@ afterAll(() => rmSync(nativeDirectory, { recursive: true }));
 
 test.each([
   ['does not finish', 'exec sleep 1000', 100, true],
+  ['gives up on a thread', 'exit 124', 15_000, true],
   ['finishes', 'exit 0', 15_000, false],
 ])('reports whether the time ran out if the helper %s', async (_title, script, timeoutMs, hasTimedOut) => {
   writeFileSync(join(nativeDirectory, 'krg-resume-wait'), `#!/bin/sh\n${script}`, { mode: 0o755 });
-  const agent = { nativeDirectory, sleepTimes: { asleepMs: () => 0 } };
+  const agent = { nativeDirectory, journal: { add: jest.fn() }, sleepTimes: { asleepMs: () => 0 } };
   const root = { outerPid: process.pid, uid: 1000, kind: 'local', stat: { startTicks: 1 } };
   expect(await continueCutCalls(agent as never, [root as never], timeoutMs)).toMatchObject({ hasTimedOut });
+  expect(agent.journal.add).toHaveBeenCalledTimes(Number(hasTimedOut));
 });
