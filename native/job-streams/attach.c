@@ -131,11 +131,15 @@ void attach_to_job(const char *path) {
                                {.fd = 0, .events = POLLIN},
                                {.fd = signalfd(-1, &resized, SFD_CLOEXEC), .events = POLLIN}};
     receive_packet(job); /* the first packet says whether the job has a terminal */
-    for (;;) {
+    /* Input is read only when it can be sent without blocking, because the job may be waiting to write. */
+    for (bool has_input = true, can_send = false;;) {
         struct signalfd_siginfo info;
+        pollfds[0].events = can_send ? POLLIN : POLLIN | POLLOUT;
+        pollfds[1].fd = has_input && can_send ? 0 : -1;
         if (poll(pollfds, 3, -1) < 0) continue;
         if (pollfds[2].revents != 0 && read(pollfds[2].fd, &info, sizeof info) > 0) send_window_size(job);
-        if (pollfds[0].revents != 0) receive_packet(job);
-        if (pollfds[1].revents != 0 && !forward_input(job)) pollfds[1].fd = -1;
+        if ((pollfds[0].revents & ~POLLOUT) != 0) receive_packet(job);
+        if (pollfds[1].revents != 0) has_input = forward_input(job);
+        can_send = can_send ? pollfds[1].revents == 0 : (pollfds[0].revents & POLLOUT) != 0;
     }
 }

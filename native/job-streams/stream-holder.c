@@ -160,14 +160,23 @@ static void reap_child(int signals, pid_t child) {
         else holder.exited = true;
 }
 
+/*
+ * FIONREAD on a pty omits data that a kernel worker has yet to pass to the line discipline. poll(2) waits for
+ * that worker.
+ */
+static bool has_unread_bytes(int fd) {
+    int bytes;
+    poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 0);
+    return ioctl(fd, FIONREAD, &bytes) == 0 && bytes > 0;
+}
+
 /* Returns whether the job has left output that a current or future client should receive. */
 static bool has_pending_output(void) {
-    int bytes, total = 0;
     for (int i = 0; i < STREAM_COUNT; i++)
         if (output_fd(i) >= 0 && (holder.client >= 0 || !is_terminal(output_fd(i))) &&
-            ioctl(output_fd(i), FIONREAD, &bytes) == 0)
-            total += bytes;
-    return total > 0 || holder.out.size > 0;
+            has_unread_bytes(output_fd(i)))
+            return true;
+    return holder.out.size > 0;
 }
 
 /*

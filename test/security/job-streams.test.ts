@@ -73,3 +73,23 @@ test("delivers a job's last output and status if the holder exits with unread in
   const args = ['-c', EXITING_HOLDER, HOLDER, join(scratch.path, 'exiting')];
   expect(spawnSync('python3', args, { encoding: 'utf8' })).toMatchObject({ stdout: 'last words', status: 7 });
 });
+
+// Runs a job under a new holder, and pipes `input` through an attached client. Returns the size of the output.
+function countOutput(streams: string, job: string, input: string): string {
+  const script = `export KRG_JOB_SOCKET=$1/counted; rm -f $KRG_JOB_SOCKET
+$0 socket=$KRG_JOB_SOCKET uid=0 streams=${streams} -- /bin/sh -c '${job}' 3> /dev/null & holder=$!
+until [ -S $KRG_JOB_SOCKET ] && grep -q '^Seccomp:.2' /proc/$holder/status; do sleep 0.01; done
+${input} | timeout 30 $0 attach | wc -c; kill -KILL $holder; wait`;
+  return spawnSync('sh', ['-c', script, HOLDER, scratch.path], { encoding: 'utf8' }).stdout.trim();
+}
+
+test('keeps receiving output while the job accepts no more input', () => {
+  expect(countOutput('pipe,pipe,pipe', 'sed p', 'yes 123456789 | head -c 6000000')).toBe('12000000');
+}, 60_000);
+
+// Without the fix, a few percent of the runs lose output.
+test("delivers all of a terminal's output if the job exits at once", () => {
+  const run = (): string =>
+    countOutput('tty,tty,tty', 'stty -echo -opost; cat; head -c 100000 /dev/zero', ':');
+  expect(new Set(Array.from({ length: 60 }, run))).toEqual(new Set(['100000']));
+}, 300_000);
