@@ -914,6 +914,13 @@ export const CLUSTER_REFUSALS = {
     summary: 'A node cannot supervise its own reboot.',
     remedy: 'Run `krgadm nodes reboot` on another node.',
   },
+  'reboot-processes-unknown': {
+    kind: 'failed',
+    message: ({ node, silentNodes }: { node: string; silentNodes: string }) =>
+      `${node} was not rebooted, because ${silentNodes} did not answer in time, so the processes that the reboot would kill are unknown`,
+    summary: 'A node that is up did not list its processes before a reboot.',
+    remedy: 'Try again, or add `--force` to reboot without the check.',
+  },
   'reboot-would-kill': {
     kind: 'failed',
     message: ({ node, processes }: { node: string; processes: string }) =>

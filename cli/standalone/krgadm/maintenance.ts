@@ -8,10 +8,11 @@ import type {
   DrainEvent__Output as ExpelEvent,
   Job__Output as Job,
   NodeStatus__Output as NodeStatus,
+  Process__Output as Process,
 } from '../../../proto';
 import { formatRefusal, ok, refusal, refuse, type Refusal, type Result } from '../../../proto/errors';
 import { parseNode, parseNodeList } from '../../../proto/node-list';
-import { homeNode } from '../../../proto/pid';
+import { homeNode, homeOf } from '../../../proto/pid';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { isRootlessNode } from '../../format/node-table';
@@ -26,6 +27,8 @@ const POLL_INTERVAL_MS = 500;
 const DEFAULT_WAIT_S = 900; // server firmware can take minutes to boot
 // How long a node that has just started may be unreachable or refuse guests before krgadm gives up.
 const STARTUP_GRACE_MS = 20_000;
+// How long to repeat a process listing that a busy node has missed. The agent waits only 2 s for each listing.
+const LISTING_TIMEOUT_MS = 60_000;
 const MAX_LISTED_PROGRAMS = 3;
 const REBOOT_REQUIRED_FILE = '/run/reboot-required'; // created by Debian packages
 const REBOOT_REQUIRED_STATUS = 3; // exit status of the remote check for that file
@@ -318,8 +321,11 @@ async function reboot(
   }
   const nodeState = await waitUntilOnline(agent, node.id, STARTUP_GRACE_MS);
   if (nodeState === 'interrupted') return refuse('reboot-interrupted', { node: node.name });
-  const jobs = (await restartableJobs(agent)).filter(({ pid }) => homeNode(pid) === node.id);
+  const jobs = (await listJobs(agent)).restartable.filter(({ pid }) => homeNode(pid) === node.id);
   const rebootResult = await withoutGuests(async () => {
+    // The drain can take minutes, and the node's users can start programs in that time.
+    const lateObstacle = await checkRebootSafe(agent, node, self, force);
+    if (lateObstacle !== undefined) return refused(lateObstacle);
     if (jobs.length > 0)
       terminal.print(
         `jobs that will restart from a checkpoint when ${node.name} is back: ${jobs.map(({ pid }) => pid).join(', ')}\n`,
@@ -338,19 +344,20 @@ function refused(error: Refusal): Result<never> {
 // home is that node. Only remote and automatically migratable processes count, and restartable jobs do not.
 async function checkRebootSafe(
   agent: LocalAgent,
-  { id, name }: NodeStatus,
+  node: NodeStatus,
   self: number,
   force: boolean,
 ): Promise<Refusal | undefined> {
+  const { id, name } = node;
   if (id === self) return refusal('reboot-own-node', { node: name });
   if (force) return undefined;
-  const reply = await agent.listProcesses({ pids: [], withReasons: false, node: 0 });
-  if (!reply.ok) return reply.error;
-  const homeProcesses = reply.value.processes.filter(
-    (process) => process.home === id && (process.autoMigratable || process.node !== id),
+  const listing = await untilInterrupt((stop) => listBeforeReboot(agent, node, stop));
+  if (!listing.ok) return listing.error;
+  const homeProcesses = listing.value.processes.filter(
+    (process) => treeHomeOf(process) === id && (process.autoMigratable || process.node !== id),
   );
   const pids = new Set(homeProcesses.map(({ pid }) => pid));
-  const jobs = new Set((await restartableJobs(agent)).map(({ pid }) => pid));
+  const jobs = new Set(listing.value.jobs.map(({ pid }) => pid));
   const roots = homeProcesses.filter(({ pid, ppid }) => !pids.has(ppid) && !jobs.has(pid));
   if (roots.length === 0) return undefined;
   const named = roots.slice(0, MAX_LISTED_PROGRAMS).map(({ pid, comm }) => `${pid} (${comm})`);
@@ -358,13 +365,63 @@ async function checkRebootSafe(
   return refusal('reboot-would-kill', { node: name, processes: [...named, ...more].join(', ') });
 }
 
-// Returns the jobs that restart automatically from a checkpoint when their home node is back: the
-// checkpointed jobs of non-root users. Returns none if the agent does not respond.
-async function restartableJobs(agent: LocalAgent): Promise<readonly Job[]> {
+// A child that has migrated with its parent depends on the home node of its tree, and no longer on the node
+// where the child was forked.
+function treeHomeOf({ home, treeRoot }: Process): number {
+  return homeOf(treeRoot) ?? home;
+}
+
+// Lists the cluster's processes and restartable jobs. Repeats the listing until every node that may run a
+// process of `node` has answered, for at most `LISTING_TIMEOUT_MS`.
+async function listBeforeReboot(
+  agent: LocalAgent,
+  { id, name }: NodeStatus,
+  stop: AbortSignal,
+): Promise<Result<{ readonly processes: readonly Process[]; readonly jobs: readonly Job[] }>> {
+  const untilMs = performance.now() + LISTING_TIMEOUT_MS;
+  for (;;) {
+    const [listing, jobs, cluster] = await Promise.all([
+      agent.listProcesses({ pids: [], withReasons: false, node: 0 }),
+      listJobs(agent),
+      agent.nodes(),
+    ]);
+    if (stop.aborted) return refuse('reboot-interrupted', { node: name });
+    if (!listing.ok) return listing;
+    if (!cluster.ok) return cluster;
+    const unreachable = new Set([...listing.value.unreachable, ...jobs.unreachable]);
+    const silentNodes = nodesThatMustAnswer(id, cluster.value.nodes)
+      .map((node) => node.name)
+      .filter((nodeName) => unreachable.has(nodeName));
+    if (silentNodes.length === 0) return ok({ processes: listing.value.processes, jobs: jobs.restartable });
+    if (performance.now() > untilMs)
+      return refuse('reboot-processes-unknown', { node: name, silentNodes: formatNames(silentNodes) });
+    await pause(POLL_INTERVAL_MS);
+  }
+}
+
+// Returns the nodes without which a listing may lack processes of the node `home`. The home node itself lists
+// its tasks, and its processes on nodes that are down. An untrusted node counts only while the home node has
+// remote processes, so that an untrusted node cannot block every reboot in the cluster.
+function nodesThatMustAnswer(home: number, nodes: readonly NodeStatus[]): NodeStatus[] {
+  const hasRemoteProcesses = nodes.some(({ id, remoteCount }) => id === home && remoteCount > 0);
+  return nodes.filter((node) => {
+    const isUp = node.state === 'online' || node.state === 'suspect';
+    return node.id === home || (isUp && !isRootlessNode(node) && (!node.untrusted || hasRemoteProcesses));
+  });
+}
+
+// Returns the jobs that restart automatically from a checkpoint when their home node is back (the
+// checkpointed jobs of non-root users), and the names of the nodes that did not answer. Returns no jobs if the
+// agent does not respond.
+async function listJobs(
+  agent: LocalAgent,
+): Promise<{ readonly restartable: readonly Job[]; readonly unreachable: readonly string[] }> {
   const reply = await agent.jobs();
-  return reply.ok
-    ? reply.value.jobs.filter(({ uid, checkpointAgeMs }) => uid !== 0 && checkpointAgeMs > 0)
-    : [];
+  const { jobs, unreachable } = reply.ok ? reply.value : { jobs: [], unreachable: [] };
+  return {
+    restartable: jobs.filter(({ uid, checkpointAgeMs }) => uid !== 0 && checkpointAgeMs > 0),
+    unreachable,
+  };
 }
 
 // Runs a shell command as root on a node, with that node's own files. The command is locked to the node,

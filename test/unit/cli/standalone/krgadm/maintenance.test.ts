@@ -1,7 +1,8 @@
 // Tests `krgadm nodes reboot` and the rolling update of all nodes against a fake agent (krgd). Covers
 // interrupts, a drain that another administrator has started, and nodes that fail. A node is drained before
 // it reboots, and its guests (processes that started on other nodes) migrate back afterwards.
-import type { DrainEvent } from '../../../../../proto';
+import { guestRange, localRange } from '../../../../../proto/pid';
+import type { DrainEvent, NodeStatus, ProcessList } from '../../../../../proto';
 import { withAgent } from '../../../../../cli/standalone/connection';
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
 import { updateAll } from '../../../../../cli/standalone/krgadm/image-update';
@@ -11,11 +12,16 @@ import { startFakeAgent, type FakeAgent } from '../fake-agent';
 import { refusalStderr } from '../../../../helpers/refusal-matchers';
 
 const GUEST = { pid: 65602, comm: 'awk', target: 'n1' };
+const OWN_PROCESS = { pid: localRange(2).low, comm: 'sim', home: 2, node: 2, autoMigratable: true };
 
 let agent: FakeAgent;
 let actions: string[];
 let event: DrainEvent;
 let interruptAt: 'boot' | 'return' | undefined;
+let list: () => ProcessList;
+let isDrained: boolean;
+let thirdNode: NodeStatus;
+let remoteCount: number;
 beforeAll(async () => {
   const isRebooted = (): boolean => actions.includes('reboot');
   agent = await startFakeAgent({
@@ -25,12 +31,19 @@ beforeAll(async () => {
       return {
         nodes: [
           { id: 1, name: 'n1', state: 'online', bootId: 'a' },
-          { id: 2, name: 'n2', state: isDown ? 'dead' : 'online', bootId: isRebooted() ? 'c' : 'b' },
+          {
+            id: 2,
+            name: 'n2',
+            state: isDown ? 'dead' : 'online',
+            bootId: isRebooted() ? 'c' : 'b',
+            remoteCount,
+          },
+          { id: 3, name: 'n3', ...thirdNode },
         ],
       };
     },
     config: () => ({ values: [{ key: 'node.id', value: '1' }] }),
-    listProcesses: () => ({ processes: [] }),
+    listProcesses: () => list(),
     power: ({ action }) => (actions.push(action), {}),
     migrate: () => {
       if (interruptAt === 'return') process.emit('SIGINT');
@@ -38,6 +51,7 @@ beforeAll(async () => {
     },
     expel: (_request, stream) => {
       stream.on('end', () => stream.end());
+      isDrained = true;
       stream.write(event);
       if (event.refusal === undefined) stream.write({ done: true });
       else stream.end();
@@ -46,7 +60,9 @@ beforeAll(async () => {
 });
 beforeEach(() => {
   [actions, event, interruptAt] = [[], GUEST, undefined];
+  [list, isDrained, thirdNode, remoteCount] = [() => ({}), false, { state: 'online' }, 0];
 });
+afterEach(() => jest.restoreAllMocks());
 afterAll(() => agent.stop());
 
 test('does not reboot a node that is already being drained, even with --force', async () => {
@@ -57,6 +73,74 @@ test('does not reboot a node that is already being drained, even with --force', 
     err: 'krgadm: n2 is being emptied already\n',
   });
   expect(actions).toEqual([]);
+});
+
+describe('the check for processes that a reboot would kill', () => {
+  beforeEach(() => {
+    event = {};
+  });
+
+  async function expectRefusal(
+    code: 'reboot-would-kill' | 'reboot-processes-unknown',
+    detail: string,
+  ): Promise<void> {
+    expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toMatchObject({
+      status: 1,
+      err: expect.stringMatching(refusalStderr('krgadm', code, detail)) as string,
+    });
+    expect(actions).toEqual([]);
+  }
+
+  async function expectReboot(): Promise<void> {
+    expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toMatchObject({ status: 0, err: '' });
+    expect(actions).toEqual(['reboot']);
+  }
+
+  /** Makes a node miss every listing. Each listing advances the clock by an hour. */
+  function silence(name: string): void {
+    let nowMs = performance.now();
+    jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
+    list = () => ((nowMs += 3_600_000), { unreachable: [name] });
+  }
+
+  test('repeats a listing that the node has missed', async () => {
+    const replies = [{ unreachable: ['n2'] }, { unreachable: ['n2'] }];
+    list = () => replies.shift() ?? { processes: [OWN_PROCESS] };
+    await expectRefusal('reboot-would-kill', '(sim)');
+    expect(isDrained).toBe(false);
+  });
+
+  test.each<[string, string, NodeStatus, number]>([
+    ['the node itself', 'n2', {}, 0],
+    ['an online node', 'n3', { state: 'online' }, 0],
+    ['a suspect node', 'n3', { state: 'suspect' }, 0],
+    ['an untrusted node that may run such a process', 'n3', { state: 'online', untrusted: true }, 1],
+  ])('refuses if %s stays silent', async (_label, name, status, count) => {
+    [thirdNode, remoteCount] = [status, count];
+    silence(name);
+    await expectRefusal('reboot-processes-unknown', `${name} did not`);
+  });
+
+  test.each<[string, NodeStatus]>([
+    ['a dead node', { state: 'dead' }],
+    ['a rootless agent', { state: 'online', admission: 'tasks' }],
+    ['an untrusted node that runs no such process', { state: 'online', untrusted: true }],
+  ])('ignores the silence of %s', async (_label, status) => {
+    thirdNode = status;
+    silence('n3');
+    await expectReboot();
+  });
+
+  test('finds a process that has started during the drain', async () => {
+    list = () => ({ processes: isDrained ? [OWN_PROCESS] : [] });
+    await expectRefusal('reboot-would-kill', '(sim)');
+  });
+
+  test('ignores a child that a guest has forked on the node and taken along', async () => {
+    const child = { pid: guestRange(2).low, home: 2, node: 1, treeRoot: localRange(1).low };
+    list = () => ({ processes: isDrained ? [child] : [] });
+    await expectReboot();
+  });
 });
 
 test('reports that the guests stay on their new nodes when interrupted during the reboot', async () => {
