@@ -158,9 +158,7 @@ export class Departure {
     const residents = this.drain.listResidents();
     const staying: DrainEvent[] = [
       ...residents.filter(({ isGuest }) => isGuest).map((tree) => this.describeGuest(tree)),
-      ...residents
-        .filter((process) => this.isDetachedFromGuest(process))
-        .map(({ pid, name }) => ({ pid, comm: name, reason: 'the process has detached from its guest' })),
+      ...this.drain.listDetached(),
       ...this.drain.listRemoteOffspring(),
       ...this.drain.listArrivals().map((tree) => ({ ...tree, reason: 'the process was still arriving' })),
       ...postcopyServer.all().map(({ pid, comm, data }) => ({
@@ -178,13 +176,6 @@ export class Departure {
     const failure = reply?.refusal?.message;
     const reason = failure === undefined ? obstacle : `${obstacle}; not checkpointed: ${failure}`;
     return { pid, comm: name, reason, checkpointed: reply !== undefined && failure === undefined };
-  }
-
-  // Detects a daemon or an orphan that a guest has forked here. Such a process is not part of the guest's
-  // tree, and cannot outlive this node, which is its home.
-  private isDetachedFromGuest({ pid, isGuest, parent }: DrainCandidate): boolean {
-    const process = isGuest || parent !== undefined ? undefined : this.deps.agent.table.byPid(pid);
-    return process?.kind === 'guest' && this.drain.belongsToOtherNode(process);
   }
 
   private listOwnJobs(): DrainEvent[] {

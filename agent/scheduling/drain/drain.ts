@@ -31,6 +31,7 @@ import type { PostcopyServer } from '../../migration/source/postcopy-server';
 import type { RunningTask } from '../../migration/tasks/hosted-task';
 import { enclosingGuestOf, isTreeRoot } from '../../migration/trees/nested-trees';
 import { hasHome, type NodeProcess } from '../../platform/linux/process-table';
+import { PF_EXITING } from '../../platform/linux/proc/proc';
 import type { MigrationOptions, Migrator } from '../../migration/common/operations';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
@@ -48,6 +49,9 @@ export const POLL_INTERVAL_MS = 250;
 // How long a tree is retried after its first temporary obstacle, such as an unavailable target or a missing
 // safe point.
 export const RETRY_TIMEOUT_MS = 30_000;
+// How long a drain waits for the orphans of guests to exit before it reports them. The children of a guest that
+// has just exited or been killed often follow a moment later.
+const ORPHAN_GRACE_MS = 5000;
 
 export type ReportEvent = (event: DrainEvent) => void;
 
@@ -111,10 +115,12 @@ export class Drain {
       else break;
     }
     await this.waitForPostcopy();
+    const detached = this.options.only === undefined ? await this.awaitDetached() : [];
     await this.reportStuck();
     this.reportLateArrivals(arriving);
     if (this.options.only === undefined)
-      for (const event of this.listRemoteOffspring()) this.report({ ...event, migratable: true });
+      for (const event of [...detached, ...this.listRemoteOffspring()])
+        this.report({ ...event, migratable: true });
   }
 
   /** Returns the trees that must leave and have not been tried yet. */
@@ -150,8 +156,37 @@ export class Drain {
     });
   }
 
+  /**
+   * Lists the daemons and orphans that guests have forked here. Such a process is not part of the guest's tree,
+   * and cannot outlive this node, which is its home. Omits the processes that failed to migrate, which are
+   * reported with their obstacle.
+   */
+  listDetached(): DrainEvent[] {
+    return this.listResidents()
+      .filter((resident) => this.isDetachedFromGuest(resident) && !this.state.stuck.has(resident.pid))
+      .map(({ pid, name }) => ({ pid, comm: name, reason: 'the process has detached from its guest' }));
+  }
+
+  // Returns the detached processes that remain after `ORPHAN_GRACE_MS`. Does not wait if there are none.
+  private async awaitDetached(): Promise<DrainEvent[]> {
+    const untilMs = performance.now() + ORPHAN_GRACE_MS;
+    for (;;) {
+      const detached = this.listDetached();
+      if (detached.length === 0 || this.abortSignal.aborted || performance.now() > untilMs) return detached;
+      await pause(POLL_INTERVAL_MS);
+    }
+  }
+
+  private isDetachedFromGuest({ pid, isGuest, parent }: DrainCandidate): boolean {
+    const process = isGuest || parent !== undefined ? undefined : this.deps.agent.table.byPid(pid);
+    if (process?.kind !== 'guest') return false;
+    // The flag belongs to the main thread, which can exit long before the other threads. A zombie has the flag too.
+    const isExiting = (process.stat.flags & PF_EXITING) !== 0 && process.stat.threads <= 1;
+    return !isExiting && this.belongsToOtherNode(process);
+  }
+
   /** Returns whether the process is in the cgroup of another node's guest, even of a guest that has left. */
-  belongsToOtherNode(process: NodeProcess): boolean {
+  private belongsToOtherNode(process: NodeProcess): boolean {
     const { agent } = this.deps;
     const guest = enclosingGuestOf(agent, process);
     return guest !== undefined && homeOf(guest.record.pid) !== agent.peers.self.id;

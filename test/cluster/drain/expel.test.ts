@@ -170,13 +170,14 @@ test('with a deadline, checkpoints a guest that cannot leave, refuses post-copy,
   await lab.output('n1', ['checkpoint', '--remove', String(locked)]); // fails if there is no checkpoint
 }, 120_000);
 
-test("reports a guest's daemon that runs elsewhere but has the node as its home", async () => {
+test("reports a guest's daemon that has the node as its home, wherever the daemon runs", async () => {
   const script = 'setsid sleep 1000 </dev/null >/dev/null 2>&1 & echo $!';
   const daemon = Number(await lab.output('n1', ['krgrun', '--node', 'n2', 'sh', '-c', script], { cwd: '/' }));
   await eventually(
     () => lab.exec('n1', ['krgps', '--no-headers', '-o', 'comm', '-p', String(daemon)]),
     ({ stdout }) => stdout.trim() === 'sleep',
   );
+  const whileOnNode = await lab.exec('n1', ['krgadm', 'nodes', 'expel', '--guests', 'n2']);
   await migrateTo(lab, daemon, 'n3');
   const results = [
     await lab.exec('n1', ['krgadm', 'nodes', 'expel', 'n2']),
@@ -188,6 +189,12 @@ test("reports a guest's daemon that runs elsewhere but has the node as its home"
     () => locateProcess(lab, daemon),
     (node) => node === '',
   );
+  expect(whileOnNode).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining(
+      `${daemon} (sleep) not migrated: the process has detached from its guest\n`,
+    ) as string,
+  });
   for (const { code, stdout } of results) {
     expect(stdout).toMatch(new RegExp(`^${daemon} .* runs on n3, but this node is its home$`, 'm'));
     expect(code).toBe(1);

@@ -1,6 +1,7 @@
 // Tests how a drain handles targets that are temporarily unavailable, and process trees that are still
 // arriving.
 import { Drain } from '../../../../../agent/scheduling/drain/drain';
+import { PF_EXITING } from '../../../../../agent/platform/linux/proc/proc';
 import { guestRange } from '../../../../../proto/pid';
 import { FakeNode, GUEST } from './fake-node';
 
@@ -9,6 +10,7 @@ jest.mock('node:timers/promises', () => ({
 }));
 
 const MIGRATED = { pid: GUEST, comm: 'awk', target: 'n1' };
+const DAEMON = guestRange(2).low;
 let node: FakeNode;
 beforeEach(() => {
   jest.useFakeTimers();
@@ -76,4 +78,25 @@ test("reports a guest's daemon that runs elsewhere but has the node as its home,
   expect(node.events).toEqual([
     { pid, comm: 'awk', reason: 'the process runs on n1, but this node is its home', migratable: true },
   ]);
+});
+
+test.each([
+  ['daemon', { flags: 0, threads: 1 }],
+  ['daemon whose main thread has exited', { flags: PF_EXITING, threads: 2 }],
+])("reports a guest's %s that stays on the node, except in an eviction", async (_label, stat) => {
+  node.daemons.set(DAEMON, stat);
+  await drain(new Set([GUEST]));
+  expect(node.events).toEqual([]);
+  await drain();
+  expect(node.events).toEqual([
+    { pid: DAEMON, comm: 'awk', reason: 'the process has detached from its guest', migratable: true },
+  ]);
+});
+
+test('does not report an orphan that is exiting, or that exits a moment later', async () => {
+  node.daemons.set(DAEMON, { flags: PF_EXITING, threads: 1 });
+  node.daemons.set(DAEMON + 1, { flags: 0, threads: 1 });
+  setTimeout(() => node.daemons.delete(DAEMON + 1), 2000);
+  await drain();
+  expect(node.events).toEqual([]);
 });

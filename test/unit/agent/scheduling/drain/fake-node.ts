@@ -1,6 +1,7 @@
 // A simulated node for the tests of drains: guests of one home node, which is also the only target. The tests
 // use Jest's fake timers, so that no result depends on the speed of the machine.
 import type { DepartureDeps } from '../../../../../agent/scheduling/drain/departure';
+import type { ProcStat } from '../../../../../agent/platform/linux/proc/proc';
 import { maskOf } from '../../../../../proto/capabilities';
 import {
   localRange,
@@ -36,6 +37,8 @@ export class FakeNode {
   servedPids: number[] = [];
   /** The processes that a guest has forked here, and that have migrated to the other node. */
   remoteOffspring: number[] = [];
+  /** The processes that a guest has forked here and left behind, with their fields from /proc/PID/stat. */
+  readonly daemons = new Map<number, Pick<ProcStat, 'flags' | 'threads'>>();
   ownJobs: Job[] = [];
   admission = 'open';
   readonly outgoingMigrations = { isNodeDeparting: false };
@@ -49,8 +52,8 @@ export class FakeNode {
   };
 
   private processOf(pid: number): object | undefined {
-    const guest = this.guests.get(pid);
-    return guest && { pid, outerPid: -pid, kind: 'guest', stat: { comm: 'awk', ...guest } };
+    const stat = this.guests.get(pid) ?? this.daemons.get(pid);
+    return stat && { pid, outerPid: -pid, kind: 'guest', stat: { comm: 'awk', ...stat } };
   }
 
   private schedulerState(): object {
@@ -67,7 +70,7 @@ export class FakeNode {
       peers: { self: SELF, nodes: [HOME, SELF], otherNodes: [HOME], name: (id: number) => `n${id}` },
       table: {
         refreshChanged: () => undefined,
-        all: () => [...this.guests.keys()].map((pid) => this.processOf(pid)),
+        all: () => [...this.guests.keys(), ...this.daemons.keys()].map((pid) => this.processOf(pid)),
         byPid: (pid: number) => this.processOf(pid),
         byOuterPid: (outerPid: number) =>
           this.remoteOffspring.includes(outerPid) ? { outerPid } : undefined,
