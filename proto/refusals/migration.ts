@@ -82,6 +82,13 @@ export const MIGRATION_REFUSALS = {
     summary: 'The process is being migrated.',
     remedy: 'Retry after the migration completes.',
   },
+  'home-leaving-cluster': {
+    kind: 'busy',
+    message: ({ node }: { node: string }) =>
+      `${node} is being removed from the cluster, so its processes must stay on ${node}`,
+    summary: '`krgadm nodes del` is removing the home node, which would kill a remote process.',
+    remedy: 'Run the program on its home node.',
+  },
   'wrong-home-node': {
     kind: 'not-found',
     message: ({ node, pid }: { node: string; pid: number }) =>

@@ -137,6 +137,9 @@ export class Coordinator {
     const { pid } = request;
     const { remoteTrees, peers } = this.agent;
     const source = remoteTrees.get(pid)?.record.node ?? peers.self.id;
+    // A refused restart would lose the job. The drain brings the restarted tree home instead.
+    if (remoteTrees.isLeavingCluster && target.id !== peers.self.id && checkpoint === undefined)
+      return refuse('home-leaving-cluster', { node: peers.self.name });
     if (!remoteTrees.lock(pid)) return refuse('migration-in-progress', { pid });
     const result = this.migrateLocked(request, target, checkpoint).finally(() => {
       this.activeMigrations.delete(pid);

@@ -39,6 +39,11 @@ export class RemoteTrees {
   private readonly trees = new Map<number, RemoteTree>();
   private readonly lockedPids = new Set<number>();
   /**
+   * Set by the drain while this node is being removed from the cluster. No migration or launch to another node
+   * may start then. Check the flag and lock the tree without yielding in between.
+   */
+  isLeavingCluster = false;
+  /**
    * The remote launches in progress, by PID. A program can be seen running before its deputy exists, so a
    * migration must wait for the launch.
    */
@@ -188,6 +193,11 @@ export class RemoteTrees {
   /** True if any tree of this home node is migrating. */
   get hasActiveMigration(): boolean {
     return this.lockedPids.size > 0;
+  }
+
+  /** Returns the root PIDs of the trees with a migration, launch or checkpoint in progress. */
+  listLocked(): number[] {
+    return [...this.lockedPids];
   }
 
   /** Locks the tree for one migration. Returns false if another migration holds the lock. */

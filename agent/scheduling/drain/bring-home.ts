@@ -17,7 +17,7 @@ const BUSY_TIMEOUT_MS = 60_000;
 const RETRY_DELAY_MS = 500;
 const MAX_ROUNDS = 60;
 // The pause between the rounds of `gatherHome`, which waits for gossip to report that the other nodes have
-// stopped accepting processes.
+// stopped accepting processes. Also the interval of the wait for migrations in progress.
 const POLL_INTERVAL_MS = 250;
 
 interface BringHomeDeps {
@@ -77,6 +77,35 @@ async function migrateHomeWithRetry(
       return refusal && formatRefusal(refusal);
     await pause(RETRY_DELAY_MS);
   }
+}
+
+/**
+ * Brings home all remote trees and tasks of a node that leaves the cluster. First waits for the migrations and
+ * launches in progress, because a tree is not listed as remote before its commit. The caller must have set
+ * `remoteTrees.isLeavingCluster`, so that no further tree can leave.
+ */
+export async function bringHomeBeforeRemoval(
+  deps: BringHomeDeps,
+  report: (event: DrainEvent) => void,
+  abortSignal: AbortSignal,
+): Promise<void> {
+  const { remoteTrees, table } = deps.agent;
+  const untilMs = performance.now() + BUSY_TIMEOUT_MS;
+  // Later locks do not count: periodic checkpoints could keep some tree locked at all times.
+  let busyPids = new Set(remoteTrees.listLocked());
+  while (busyPids.size > 0 && !abortSignal.aborted && performance.now() < untilMs) {
+    await pause(POLL_INTERVAL_MS);
+    const earlierPids = busyPids;
+    busyPids = new Set(remoteTrees.listLocked().filter((pid) => earlierPids.has(pid)));
+  }
+  for (const pid of busyPids)
+    report({
+      pid,
+      comm: table.byPid(pid)?.stat.comm ?? 'process',
+      reason: 'the process was still migrating or being checkpointed; try again',
+      migratable: true,
+    });
+  await bringHome(deps, 'its home node is leaving the cluster', report, abortSignal, busyPids);
 }
 
 interface GatherHomeDeps extends BringHomeDeps {

@@ -3,7 +3,7 @@
 // request and one bring-home request at a time, but never refuses a drain with a deadline.
 import type { ServerDuplexStream, ServiceError } from '@grpc/grpc-js';
 import type { DrainEvent, DrainEvent__Output, DrainRequest__Output, Refusal } from '../../../proto';
-import { bringHome, gatherHome } from './bring-home';
+import { bringHome, bringHomeBeforeRemoval, gatherHome } from './bring-home';
 import { Departure, type DepartureDeps } from './departure';
 import { Drain, type ReportEvent } from './drain';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
@@ -165,6 +165,7 @@ export class DrainService {
     const { name } = agent.peers.self;
     if (this.isDrainActive) return endWithRefusal(stream, refusal('drain-in-progress', { node: name }));
     this.isDrainActive = true;
+    agent.remoteTrees.isLeavingCluster = leavingCluster;
     const abortSignal = abortSignalOf(stream);
     this.updateAdmission();
     agent.journal.add('note', `${name} is draining and does not accept processes`);
@@ -172,8 +173,7 @@ export class DrainService {
       stream.write({ nodeName: name });
       const nextStep = stepReporters(stream);
       if (allGoHome) await gatherHome(this.deps, nextStep(), abortSignal);
-      if (leavingCluster)
-        await bringHome(this.deps, 'its home node is leaving the cluster', nextStep(), abortSignal);
+      if (leavingCluster) await bringHomeBeforeRemoval(this.deps, nextStep(), abortSignal);
       if (!allGoHome) await new Drain(this.deps, drainScopeOf(request), nextStep(), abortSignal).run();
       if ((leavingCluster || allGoHome || cordon) && !abortSignal.aborted) {
         stream.write({ done: true });
@@ -181,6 +181,7 @@ export class DrainService {
       }
     } finally {
       this.isDrainActive = false;
+      agent.remoteTrees.isLeavingCluster = false;
       this.updateAdmission();
       this.journalReopening();
     }

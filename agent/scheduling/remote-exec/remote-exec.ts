@@ -76,9 +76,11 @@ export class RemoteExec {
     client: RunClient,
   ): Promise<Refusal | undefined> {
     const { pid } = remoteProgram.facts.process;
-    const { remoteTrees } = this.agent;
+    const { remoteTrees, peers } = this.agent;
     // A record belongs to an earlier holder of the PID, whose user may still hold the deputy's connection.
     if (remoteTrees.get(pid) !== undefined) return refusal('launch-pid-in-use', { pid });
+    if (remoteTrees.isLeavingCluster && target.id !== peers.self.id)
+      return refusal('home-leaving-cluster', { node: peers.self.name });
     if (!remoteTrees.lock(pid)) return refusal('migration-in-progress', { pid });
     const launching = this.launchLocked(remoteProgram, target, client).finally(() => {
       remoteTrees.unlock(pid);
