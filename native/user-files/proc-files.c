@@ -70,7 +70,10 @@ static void print_descriptor_links(struct output *output, int fd, size_t max_byt
     else if (fd >= 0) close(fd);
 }
 
-/* Prints the lines of maps that have an inode or a path. If `shared` is set, prints only shared mappings. */
+/*
+ * Prints the lines of maps that have an inode or a path, until the output has more than `max_bytes`. If
+ * `shared` is set, prints only shared mappings.
+ */
 static void print_mappings(struct output *output, int fd, size_t max_bytes, bool shared) {
     static char *line;
     static size_t size;
@@ -78,13 +81,14 @@ static void print_mappings(struct output *output, int fd, size_t max_bytes, bool
     char mode[5];
     unsigned long inode;
     int name = 0;
+    size_t total_bytes = 0;
     FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
-    while (file != NULL && (length = getline(&line, &size, file)) > 0 && (size_t)length <= max_bytes) {
+    while (file != NULL && total_bytes <= max_bytes && (length = getline(&line, &size, file)) > 0) {
         if (sscanf(line, "%*s %4s %*s %*s %lu %n", mode, &inode, &name) != 2) continue;
         if (inode == 0 && line[name] != '/') continue; /* a System V segment may have only a path */
         if (shared && mode[3] != 's') continue;
         append_output(output, line, (size_t)length);
-        max_bytes -= (size_t)length;
+        total_bytes += (size_t)length;
     }
     if (file != NULL) fclose(file);
     else if (fd >= 0) close(fd);

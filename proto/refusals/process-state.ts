@@ -702,6 +702,13 @@ export const PROCESS_STATE_REFUSALS = {
       "The user's processes have too many open files or mappings, or the node has too many Unix sockets.",
     remedy: 'Find their holders with lsof, and retry after the holders have closed them.',
   },
+  'other-process-unreadable': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `krg could not read the mappings or descriptors of this user's process ${pid}, which may share resources with the tree`,
+    summary: "A read of the mappings or descriptors of the same user's other processes timed out or failed.",
+    remedy: 'Check whether a process of this user is blocked on a file system, and retry after 10 s.',
+  },
   'tree-too-large': {
     kind: 'cannot-move',
     message: ({ limit }: { limit: string }) =>

@@ -15,6 +15,7 @@ const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
   'exited-during-preflight',
   'lock-transfer-in-progress',
   'migration-in-progress',
+  'other-process-unreadable',
   'post-copy-in-progress',
   'relative-migrating',
   'restore-in-progress',

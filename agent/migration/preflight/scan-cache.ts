@@ -1,6 +1,6 @@
 // A cache for the scans of all processes on this node, such as the scan of their descriptors. A fork copies
 // thousands of descriptors and mappings at almost no cost, so the cache limits the memory for each user.
-import { refusal, RefusalError } from '../../../proto/errors';
+import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 
@@ -83,4 +83,24 @@ export function assertScanned(
   if (omittedUsers.size === 0) return;
   if (processes.some(({ outerPid, uid }) => omittedUsers.has(uid) && treePids.has(outerPid)))
     throw new RefusalError(refusal('too-much-to-inspect'));
+}
+
+/** The processes that a scan has not read completely, each with the refusal for the trees of its user. */
+export type ScanGaps = Map<NodeProcess, Refusal>;
+
+/**
+ * Checks that a scan has completely read the processes that a tree's user has outside the tree. As in
+ * `assertScanned`, the gaps of other users do not count.
+ *
+ * @throws {RefusalError} if the scan is incomplete for the tree
+ */
+export function assertNoGaps(
+  gaps: ScanGaps,
+  processes: readonly NodeProcess[],
+  treePids: ReadonlySet<number>,
+): void {
+  if (gaps.size === 0) return;
+  const users = new Set(processes.filter(({ outerPid }) => treePids.has(outerPid)).map(({ uid }) => uid));
+  for (const [{ outerPid, uid }, reason] of gaps)
+    if (users.has(uid) && !treePids.has(outerPid)) throw new RefusalError(reason);
 }

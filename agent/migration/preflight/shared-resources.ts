@@ -3,7 +3,7 @@
 import { textOf } from '../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
-import { assertScanned, ScanCache } from './scan-cache';
+import { assertNoGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
 import { type ProcessFd } from '../../platform/native/channel';
 import { isHomefs, isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -44,6 +44,7 @@ export class SharedResources {
   private tracees: Promise<ReadonlyMap<number, NodeProcess>> | undefined;
   private shared: Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> | undefined;
   private readonly omittedUsers = new Set<number>();
+  private readonly gaps: ScanGaps = new Map();
 
   constructor(
     private readonly processes: readonly NodeProcess[],
@@ -68,14 +69,15 @@ export class SharedResources {
     ));
   }
 
-  /** Returns the shared mappings of each process. Rejects if the tree's user has too many (scan-cache.ts). */
+  /** Returns the shared mappings of each process. Rejects if the scan is incomplete for the tree (scan-cache.ts). */
   async sharedMaps(treePids: ReadonlySet<number>): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
     const shared = await (this.shared ??= this.readShared());
     assertScanned(this.omittedUsers, this.processes, treePids);
+    assertNoGaps(this.gaps, this.processes, treePids);
     return shared;
   }
 
-  // A process whose maps are unreadable counts as having no shared mappings.
+  // The list of a zombie or of an exited process is empty. Only a read that has failed or timed out has no list.
   private async readShared(): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
     const all = this.processes.filter(isScanned);
     sharedMapsCache.keepOnly(all);
@@ -88,12 +90,21 @@ export class SharedResources {
         .filter(({ uid }) => !this.omittedUsers.has(uid));
       const texts = await this.files.procMemory.read('shared', batch, MAX_MAPS_BYTES);
       for (const [index, process] of batch.entries()) {
-        const maps = parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), process.outerPid);
+        const text = texts[index];
+        if (text === undefined) {
+          this.gaps.set(process, refusal('other-process-unreadable', { pid: process.pid }));
+          continue;
+        }
+        if (text.length > MAX_MAPS_BYTES) withTruncatedMaps.add(process);
+        const lines = text.subarray(0, text.lastIndexOf('\n', MAX_MAPS_BYTES) + 1);
+        const maps = parseMaps(textOf(lines), process.outerPid);
         if (sharedMapsCache.set(process, maps)) found.set(process, maps);
         else this.omittedUsers.add(process.uid);
         await timeSlice.yieldIfExpired();
       }
     }
+    for (const other of all)
+      if (withTruncatedMaps.has(other)) this.gaps.set(other, refusal('too-much-to-inspect'));
     return found;
   }
 
@@ -138,6 +149,8 @@ function isScanned({ stat, outerPid }: NodeProcess): boolean {
 }
 
 const sharedMapsCache = new ScanCache<ProcMap>(({ path }) => path);
+/** The processes for which `sharedMapsCache` has only the first mappings. */
+const withTruncatedMaps = new WeakSet<NodeProcess>();
 
 /** Returns a refusal if the tree shares a resource with an outside process, and undefined otherwise. */
 export async function sharedResourceReason(

@@ -257,7 +257,7 @@ export async function readMaps(
     maps: processes.flatMap(({ outerPid }, index) =>
       parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), outerPid),
     ),
-    isComplete: !texts.includes(undefined),
+    isComplete: texts.every((text) => text !== undefined && text.length <= MAX_MAPS_BYTES),
   };
 }
 

@@ -10,8 +10,8 @@ import type { ProcessRef } from '../linux/proc/process-ref';
  * mappings that other processes may share, `memory-setting` names a setting in smaps that CRIU drops,
  * `semop-importer` names a mapped file that can use System V semaphores, and
  * `directory-pair` is empty unless the main thread's stack holds the `struct stat` of two directories.
- * `fd` has one line per descriptor, with the number, a tab and the target, and ends with the first line that
- * exceeds the limit on bytes.
+ * `fd` has one line per descriptor, with the number, a tab and the target. `fd`, `maps` and `shared` end with the
+ * first line that exceeds the limit on bytes, so a result above the limit may be incomplete.
  */
 export type MemoryFile =
   | 'all-maps'
