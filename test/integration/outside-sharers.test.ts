@@ -2,6 +2,7 @@
 // the tree. An incomplete scan must not pass for one that has found nothing. Needs no lab.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
@@ -110,5 +111,41 @@ for _ in range(600): share(fd, 1)`,
     expect(await check(worker, [parent])).toBe('too-much-to-inspect'); // from the cache
     expect(await check({ ...unrelated, uid: 2002 }, [parent])).toBeUndefined();
     expect(await check(parent, [unrelated])).toBeUndefined();
+  });
+});
+
+describe('deleted files', () => {
+  const MEMFD = "fd = os.memfd_create('common'); os.ftruncate(fd, 4096)";
+  const DELETED = `fd = os.open('file', os.O_RDWR | os.O_CREAT); os.ftruncate(fd, 4096)
+reader = os.open('file', os.O_RDONLY); os.unlink('file')`;
+  const READ = 'os.close(fd)';
+  const MAP = 'share(fd, 3); os.closerange(fd, ready)';
+  const MAP_READ_ONLY = 'share(fd, 1); os.closerange(fd, ready)';
+
+  test.each([
+    ['the first of two descriptors writes', DELETED, READ, 'pass', 'shared-unlinked-file'],
+    ['the tree maps a memfd that the parent has open', MEMFD, 'pass', MAP, 'shared-memory'],
+    ['the parent maps a memfd that the tree has open', MEMFD, MAP, 'pass', 'shared-unlinked-file'],
+    ["only the tree's mapping writes", DELETED, READ, `share(fd, 3); ${READ}`, 'shared-unlinked-file'],
+    ["only the parent's mapping writes", DELETED, MAP, READ, 'shared-unlinked-file'],
+    ["only the parent's descriptor writes", DELETED, 'pass', MAP_READ_ONLY, 'shared-memory'],
+    ['the tree maps a file, and both sides only read', DELETED, READ, MAP_READ_ONLY, undefined],
+    ['the parent maps a file, and both sides only read', DELETED, MAP_READ_ONLY, READ, undefined],
+  ])('%s', async (_, common, inParent, inWorker, code) => {
+    const { parent, worker } = await startPair(common, inParent, inWorker);
+    expect(await check(worker, [parent])).toBe(code);
+  });
+
+  test.each(['krg', 'deputy'] as const)('a process of the kind %s shares no mapping', async (kind) => {
+    const { parent, worker } = await startPair(MEMFD, MAP);
+    expect(await check(worker, [{ ...parent, kind }])).toBeUndefined();
+    expect(await check(parent, [{ ...worker, kind }])).toBeUndefined();
+  });
+
+  test('finds a sleeping process that mapped the file before the deletion', async () => {
+    const { parent, worker } = await startPair(DELETED.replace("; os.unlink('file')", ''), MAP);
+    await indexOf([parent]).sharedResources.sharedMaps(new Set()); // caches the old path
+    rmSync(join(scratch.path, 'file'));
+    expect(await check(worker, [parent])).toBe('shared-unlinked-file');
   });
 });

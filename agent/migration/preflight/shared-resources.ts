@@ -9,10 +9,14 @@ import { isHomefs, isWaitingJob, type NodeProcess } from '../../platform/linux/p
 import type { UserFiles } from '../../platform/native/user-files';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import {
+  deviceToDecimal,
   listTasks,
   parseMaps,
   readFdLinks,
+  readMounts,
   readTracer,
+  statDeviceToDecimal,
+  type Mount,
   type ProcFd,
   type ProcMap,
 } from '../../platform/linux/proc/proc';
@@ -27,6 +31,8 @@ const MAX_LINKS_READ_HERE = 256; // per process
 // Matches files that cannot be reopened by path. CRIU copies such files into its images.
 const UNLINKED_PATTERN = /^\/memfd:|^\/.* \(deleted\)$/;
 const MEMORY_FILE_PATTERN = /^\/(memfd:|dev\/zero )/;
+// Matches the mappings of anonymous and System V shared memory, for which processes have no descriptors.
+const ANONYMOUS_MEMORY_PATTERN = /^\/(dev\/zero|SYSV[0-9a-f]{8}) \(deleted\)$/;
 const OUTPUT_FDS: ReadonlySet<number> = new Set([1, 2]); // standard output and error
 
 /** The parts of a process tree that can be shared with outside processes. */
@@ -161,7 +167,7 @@ export async function sharedResourceReason(
   return (
     (await tracerReason(outerPids, sharedResources)) ??
     (await sharedMemoryReason(tree.maps.filter(isShared), outerPids, sharedResources)) ??
-    (await sharedUnlinkedFileReason(tree.descriptors, outerPids, sharedResources))
+    (await sharedUnlinkedFileReason(tree, outerPids, sharedResources))
   );
 }
 
@@ -273,27 +279,93 @@ export async function findOutputFiles(
   return new Set(unlinked.filter(({ fd }) => files.has(fileKey(fd))).map(descriptorKey));
 }
 
+/** How a tree uses an unlinked file, through all of its descriptors and shared mappings. */
+interface UnlinkedFileUse {
+  readonly path: string;
+  readonly isWritten: boolean;
+  /** Undefined if the tree has only mapped the file. */
+  readonly descriptor?: ProcessFd;
+}
+
+/** The keys are those of `mappingKey` and `descriptorFileKeys`. */
+type UnlinkedFileUses = ReadonlyMap<string, UnlinkedFileUse>;
+
+// The tree would get a private copy of the file, which is harmless only if neither side writes.
 async function sharedUnlinkedFileReason(
-  descriptors: readonly ProcessFd[],
+  tree: TreeResources,
   treePids: ReadonlySet<number>,
   sharedResources: SharedResources,
 ): Promise<Refusal | undefined> {
-  const unlinked = new Map(
-    descriptors.filter(({ fd }) => isUnlinked(fd)).map((entry) => [fileKey(entry.fd), entry]),
+  const descriptors = tree.descriptors.filter(({ fd }) => isUnlinked(fd));
+  const maps = tree.maps.filter(
+    (map) => isShared(map) && UNLINKED_PATTERN.test(map.path) && !ANONYMOUS_MEMORY_PATTERN.test(map.path),
   );
-  if (unlinked.size === 0) return undefined;
-  for await (const [other, otherFd] of sharedResources.unlinkedFilesOutside(treePids)) {
-    const treeFd = unlinked.get(fileKey(otherFd));
-    if (treeFd === undefined || (directionOf(treeFd.fd) === 'in' && directionOf(otherFd) === 'in')) continue;
-    return refusal('shared-unlinked-file', {
-      pid: treeFd.pid,
-      fd: treeFd.fd.fd,
-      path: treeFd.fd.link,
-      other: other.pid,
-      comm: other.stat.comm,
-    });
+  if (descriptors.length === 0 && maps.length === 0) return undefined;
+  const mounts = readMounts('self');
+  const uses = combineUses(descriptors, maps, mounts);
+  for await (const [other, fd] of sharedResources.unlinkedFilesOutside(treePids))
+    for (const use of descriptorFileKeys(fd, mounts).flatMap((key) => uses.get(key) ?? [])) {
+      if (use.descriptor === undefined && isKrgProcess(other)) continue;
+      if (use.isWritten || directionOf(fd) !== 'in') return unlinkedFileRefusal(use, other);
+    }
+  // `sharedMemoryReason` has already compared the mappings of both sides.
+  return descriptors.length === 0 ? undefined : mappedOutsideReason(uses, treePids, sharedResources);
+}
+
+function combineUses(
+  descriptors: readonly ProcessFd[],
+  maps: readonly ProcMap[],
+  mounts: ReadonlyMap<number, Mount>,
+): UnlinkedFileUses {
+  const uses = new Map<string, UnlinkedFileUse>();
+  const addUse = (key: string, use: UnlinkedFileUse): void =>
+    void uses.set(key, { ...use, isWritten: use.isWritten || uses.get(key)?.isWritten === true });
+  for (const map of maps) addUse(mappingKey(map), { path: map.path, isWritten: map.perms[1] === 'w' });
+  for (const descriptor of descriptors) {
+    const use = { path: descriptor.fd.link, isWritten: directionOf(descriptor.fd) !== 'in', descriptor };
+    for (const key of descriptorFileKeys(descriptor.fd, mounts)) addUse(key, use);
+  }
+  return uses;
+}
+
+// The paths of outside mappings may date from before the deletion (scan-cache.ts), so only the keys count.
+async function mappedOutsideReason(
+  uses: UnlinkedFileUses,
+  treePids: ReadonlySet<number>,
+  sharedResources: SharedResources,
+): Promise<Refusal | undefined> {
+  for (const [other, otherMaps] of await sharedResources.sharedMaps(treePids)) {
+    if (treePids.has(other.outerPid) || isKrgProcess(other)) continue;
+    for (const map of otherMaps) {
+      const use = uses.get(mappingKey(map));
+      if (use !== undefined && (use.isWritten || map.perms[1] === 'w'))
+        return unlinkedFileRefusal(use, other);
+    }
   }
   return undefined;
+}
+
+// krg's processes map and open a tree's files only to transfer memory, to hold locks or to serve the files.
+function isKrgProcess({ kind }: NodeProcess): boolean {
+  return kind === 'krg' || kind === 'deputy';
+}
+
+function unlinkedFileRefusal({ path, descriptor }: UnlinkedFileUse, other: NodeProcess): Refusal {
+  const values = { path, other: other.pid, comm: other.stat.comm };
+  return descriptor === undefined
+    ? refusal('shared-memory', values)
+    : refusal('shared-unlinked-file', { ...values, pid: descriptor.pid, fd: descriptor.fd.fd });
+}
+
+function mappingKey({ dev, inode }: ProcMap): string {
+  return `${deviceToDecimal(dev)}:${inode}`;
+}
+
+// Returns the keys of an open file in the format of `mappingKey`. A mapping shows the device of the mount, which
+// on btrfs differs from the device that stat(2) reports. The mount of a memfd is in no table.
+function descriptorFileKeys({ dev, inode, mountId }: ProcFd, mounts: ReadonlyMap<number, Mount>): string[] {
+  const device = statDeviceToDecimal(dev);
+  return [device, mounts.get(mountId)?.device ?? device].map((name) => `${name}:${inode}`);
 }
 
 function isUnlinked(fd: ProcFd): boolean {

@@ -3,7 +3,7 @@
 // must therefore already have read permission.
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { ghostKey, isForeignFile, mayOwnGhost, unreadableReason } from '../../platform/criu/image-ghosts';
-import { readMounts, type Mount, type ProcMap } from '../../platform/linux/proc/proc';
+import { readMounts, statDeviceToDecimal, type Mount, type ProcMap } from '../../platform/linux/proc/proc';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { refusal, type Refusal } from '../../../proto/errors';
@@ -75,8 +75,7 @@ async function findForeignFiles(
 
 // On btrfs, CRIU records the device of the mount, which differs from the device that stat(2) reports.
 function keysOf({ dev, inode }: FoundFile, mount: Mount | undefined): string[] {
-  // stat(2) stores the major number in bits 8 to 19, and the minor number in bits 0 to 7 and 20 to 31.
-  const device = `${(dev >>> 8) & 0xfff}:${(dev & 0xff) | ((dev >>> 12) & 0xfff00)}`;
+  const device = statDeviceToDecimal(dev);
   return [{ device }, ...(mount?.type === 'btrfs' ? [mount] : [])].map((item) =>
     ghostKey(kernelDevice(item), inode),
   );

@@ -453,6 +453,12 @@ export function deviceToDecimal(device: string): string {
     .join(':');
 }
 
+/** Converts a device number from stat(2) to the format of mountinfo ("253:10"). */
+export function statDeviceToDecimal(device: number): string {
+  // stat(2) stores the major number in bits 8 to 19, and the minor number in bits 0 to 7 and 20 to 31.
+  return `${(device >>> 8) & 0xfff}:${(device & 0xff) | ((device >>> 12) & 0xfff00)}`;
+}
+
 /** One line of /proc/PID/mountinfo; see proc(5). */
 export interface Mount {
   /** The ID of the parent mount. */
