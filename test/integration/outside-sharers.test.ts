@@ -2,7 +2,7 @@
 // the tree. An incomplete scan must not pass for one that has found nothing. Needs no lab.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
+import { readlinkSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
@@ -147,5 +147,44 @@ reader = os.open('file', os.O_RDONLY); os.unlink('file')`;
     await indexOf([parent]).sharedResources.sharedMaps(new Set()); // caches the old path
     rmSync(join(scratch.path, 'file'));
     expect(await check(worker, [parent])).toBe('shared-unlinked-file');
+  });
+});
+
+describe('a process with more than 4096 descriptors', () => {
+  const fillUpTo = (count: number): string => `resource.setrlimit(resource.RLIMIT_NOFILE, (5000, 5000))
+for _ in range(${count}): os.dup(filler)`;
+  const FILLED = `filler = os.open('/dev/null', 0)\n${fillUpTo(4100)}`;
+  const linkOf = ({ outerPid }: NodeProcess, fd: number): string =>
+    readlinkSync(`/proc/${outerPid}/fd/${fd}`);
+
+  // The parent keeps `fd` only as descriptor 4500, and the worker has the descriptor as number 100.
+  const startSharing = (open: string, fill = FILLED): Promise<Pair> =>
+    startPair(`fd = ${open}`, `${fill}\nos.dup2(fd, 4500); os.close(fd)`, 'os.dup2(fd, 100)');
+
+  const isHeldOutside = (root: NodeProcess, other: NodeProcess, helpers = files): Promise<unknown> =>
+    indexOf([root, other], helpers)
+      .linksHeldOutside([linkOf(root, 100)], new Set([root.outerPid]))
+      .then(({ size }) => size > 0, codeOf);
+
+  test.each(["'log'", String.raw`'two\nlines'`])('shares the offset of the file %s', async (name) => {
+    const { parent, worker } = await startSharing(`os.open(${name}, os.O_WRONLY | os.O_CREAT)`);
+    const tree = new Set([worker.outerPid]);
+    const lookUp = await indexOf([parent, worker]).sharedOpenFiles([linkOf(worker, 100)], tree);
+    expect(lookUp({ outerPid: worker.outerPid, fd: 100 })).toBeDefined();
+  });
+
+  test("shares a socket, and a timeout refuses only the same user's trees", async () => {
+    const { parent, worker } = await startSharing('socket.socket().detach()');
+    expect(await isHeldOutside(worker, parent, blockedOn(parent))).toBe('other-process-unreadable');
+    expect(await isHeldOutside({ ...worker, uid: 2002 }, parent, blockedOn(parent))).toBe(false);
+    expect(await isHeldOutside(worker, parent)).toBe(true);
+    expect(await isHeldOutside(worker, parent, blockedOn(parent))).toBe(true); // from the cache
+  });
+
+  test("refuses only the same user's trees if the list is too long", async () => {
+    const fill = `filler = os.open('f' * 250, os.O_CREAT)\n${fillUpTo(4400)}`;
+    const { parent, worker } = await startSharing('socket.socket().detach()', fill);
+    expect(await isHeldOutside(worker, parent)).toBe('too-much-to-inspect');
+    expect(await isHeldOutside({ ...worker, uid: 2002 }, parent)).toBe(false);
   });
 });

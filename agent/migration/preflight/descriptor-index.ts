@@ -4,12 +4,14 @@
 import type { ProcessFd } from '../../platform/native/channel';
 import { compareOpenFiles, type DescriptorRef } from '../../platform/native/open-files';
 import { readFdAccess, readFdLinks, readProcLink, type ProcFd } from '../../platform/linux/proc/proc';
+import { MAX_NAMES } from '../../platform/linux/proc/exec-locked-entries';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import { isHomefs, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
 import { readOtherSockets, type OtherSockets, type UnixSockets } from '../../platform/linux/sockets';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { UserFiles } from '../../platform/native/user-files';
-import { assertScanned, ScanCache } from './scan-cache';
+import { LongDescriptorLists } from './long-descriptor-lists';
+import { assertNoGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
 import { SharedResources } from './shared-resources';
 import { descriptorKey, isSocket } from './plan-descriptors';
 
@@ -41,6 +43,7 @@ interface Scan {
   /**
    * The cached descriptors of named files, which are not in `holders` yet. Renaming or deleting a file changes
    * the link without running the holder, so these links must be read again before a query about a path.
+   * The same holds for the paths from `LongDescriptorLists`, which are not exact.
    */
   readonly unverified: DescriptorRef[];
 }
@@ -50,12 +53,13 @@ interface Scan {
  * can serve the checks of many trees, as in a process listing.
  *
  * A "link" is the text of a /proc/PID/fd symlink, such as `pipe:[1]`. All PIDs are outer PIDs, which are PIDs
- * in the agent's PID namespace. A query rejects if the tree's user has too many descriptors (scan-cache.ts).
+ * in the agent's PID namespace. A query rejects if the scan is incomplete for the tree's user (scan-cache.ts).
  */
 export class DescriptorIndex {
   private scan: Promise<Scan> | undefined;
   private verifiedHolders: Promise<Holders> | undefined;
   private readonly omittedUsers = new Set<number>();
+  private readonly gaps: ScanGaps = new Map();
   private openFileClasses: Promise<ReadonlyMap<string, string>> | undefined;
   /**
    * Cache of pipe ends, by link. Thousands of processes may share a pipe, and the cache inspects each holder
@@ -78,7 +82,12 @@ export class DescriptorIndex {
 
   // The holders of paths are incomplete without `withPaths`.
   private async allHolders(withPaths: boolean): Promise<Holders> {
-    const scan = await (this.scan ??= scanDescriptors(this.processes, this.omittedUsers));
+    const scan = await (this.scan ??= scanDescriptors(
+      this.processes,
+      this.agent.files,
+      this.omittedUsers,
+      this.gaps,
+    ));
     return withPaths ? (this.verifiedHolders ??= verifyPaths(scan)) : scan.holders;
   }
 
@@ -88,6 +97,7 @@ export class DescriptorIndex {
     if (wanted.length === 0) return new Map();
     const holders = await this.allHolders(wanted.some(isPath));
     assertScanned(this.omittedUsers, this.processes, treePids);
+    assertNoGaps(this.gaps, this.processes, treePids);
     return new Map(wanted.map((link) => [link, holders.get(link) ?? []]));
   }
 
@@ -212,28 +222,52 @@ export class DescriptorIndex {
 }
 
 const linkCache = new ScanCache<Pick<ProcFd, 'fd' | 'link'>>(({ link }) => link);
+/** The processes for which `linkCache` has only the first descriptors. Each scan tries to read the rest. */
+const partlyListed = new WeakSet<NodeProcess>();
 
 /** Caches a freshly read list of a process's open descriptors. Returns false if the cache is full. */
 export function cacheLinks(process: NodeProcess, open: readonly Pick<ProcFd, 'fd' | 'link'>[]): boolean {
+  partlyListed.delete(process);
   return linkCache.set(
     process,
     open.filter(({ link }) => SHAREABLE_LINK_PATTERN.test(link)).map(({ fd, link }) => ({ fd, link })),
   );
 }
 
+// Caches the descriptors that the agent can list itself. Returns false if the cache is full.
+function cacheFirstLinks(process: NodeProcess): boolean {
+  const first = readFdLinks(process.outerPid);
+  const isCached = cacheLinks(process, first);
+  if (isCached && first.length >= MAX_NAMES) partlyListed.add(process);
+  return isCached;
+}
+
 // Adds to `omittedUsers` the UIDs whose processes are not all in the result. Omits homefs, whose thousands of
 // descriptors would add to the downtime of every migration. homefs uses none of a tree's pipes, sockets or offsets.
-async function scanDescriptors(processes: readonly NodeProcess[], omittedUsers: Set<number>): Promise<Scan> {
+async function scanDescriptors(
+  processes: readonly NodeProcess[],
+  files: UserFiles,
+  omittedUsers: Set<number>,
+  gaps: ScanGaps,
+): Promise<Scan> {
+  const longLists = new LongDescriptorLists(files);
+  const cacheAllLinks = async (process: NodeProcess): Promise<void> => {
+    const all = await longLists.read(process);
+    if (!Array.isArray(all)) gaps.set(process, all);
+    else if (!cacheLinks(process, all)) omittedUsers.add(process.uid);
+  };
   const scan: Scan = { holders: new Map(), unverified: [] };
   const timeSlice = new TimeSlice();
   for (const process of processes.filter((other) => !isHomefs(other))) {
     await timeSlice.yieldIfExpired();
     const wasCached = linkCache.get(process) !== undefined;
     const needsRead = !wasCached && !omittedUsers.has(process.uid);
-    if (needsRead && !cacheLinks(process, readFdLinks(process.outerPid))) omittedUsers.add(process.uid);
+    if (needsRead && !cacheFirstLinks(process)) omittedUsers.add(process.uid);
+    const isLong = partlyListed.has(process) && !omittedUsers.has(process.uid);
+    if (isLong) await cacheAllLinks(process);
     for (const { link, fd } of linkCache.get(process) ?? []) {
       const holder = { outerPid: process.outerPid, fd };
-      if (wasCached && isPath(link)) scan.unverified.push(holder);
+      if ((wasCached || isLong) && isPath(link)) scan.unverified.push(holder);
       else addHolder(scan, link, holder);
     }
   }

@@ -32,7 +32,9 @@ interface Target {
 
 const { EWOULDBLOCK, ENFILE } = constants.errno;
 // As in native/proc-reader/addon.c.
-const [MAX_ENTRIES, LENGTH_BYTES, MAX_ENTRY_BYTES, MAX_NAMES] = [64, 4, 4096, 4096];
+const [MAX_ENTRIES, LENGTH_BYTES, MAX_ENTRY_BYTES] = [64, 4, 4096];
+/** The length at which `listFds` truncates a list, as in native/proc-reader/addon.c. */
+export const MAX_NAMES = 4096;
 const PID_LIMIT = 1 << 22; // the kernel's PID_MAX_LIMIT
 const RETRY_INTERVAL_MS = 1;
 const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4)); // for a synchronous sleep with Atomics.wait
