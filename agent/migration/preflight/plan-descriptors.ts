@@ -180,7 +180,7 @@ export function channelKey(kind: ChannelKind, fd: ProcFd): string {
 export function planDescriptors(descriptors: readonly ProcessFd[], outside: OutsideFacts): DescriptorPlan {
   const channels = new Map<string, ChannelPlan>();
   const tree: TreeInodes = {
-    inodes: new Set(descriptors.map((entry) => entry.fd.inode)),
+    links: new Set(descriptors.map((entry) => entry.fd.link)),
     pipeEnds: new Set(descriptors.map((entry) => pipeEndKey(entry.fd))),
     masters: new Set(descriptors.map((entry) => entry.fd.ttyIndex).filter((index) => index >= 0)),
   };
@@ -282,9 +282,9 @@ function isShared(kind: ChannelKind, fd: ProcFd, outside: OutsideFacts): boolean
     : kind === 'tty' || outside.links.has(fd.link);
 }
 
-/** The tree's own inodes, pipe ends ("pipe:[1] in") and pty masters (by pty index). */
+/** The tree's own /proc/PID/fd links, pipe ends ("pipe:[1] in") and pty masters (by pty index). */
 interface TreeInodes {
-  readonly inodes: ReadonlySet<number>;
+  readonly links: ReadonlySet<string>;
   readonly pipeEnds: ReadonlySet<string>;
   readonly masters: ReadonlySet<number>;
 }
@@ -298,7 +298,7 @@ function classifyDescriptor(descriptor: ProcessFd, outside: OutsideFacts, tree: 
   const locked = fileLockReason(pid, fd, outside.keptLocks.has(descriptorKey(descriptor)));
   if (locked !== undefined) return { reason: locked, isLock: true };
   if (fd.link.startsWith('pipe:[')) return classifyPipe({ pid, fd }, outside, tree);
-  if (isSocket(fd)) return classifySocket({ pid, fd }, outside, tree.inodes);
+  if (isSocket(fd)) return classifySocket({ pid, fd }, outside, tree.links);
   if (fd.link.startsWith('anon_inode:')) return classifyAnonInode({ pid, fd });
   const type = fd.mode & S_IFMT;
   if (type === S_IFCHR || type === S_IFBLK) return classifyDevice({ pid, fd }, tree.masters);
@@ -345,7 +345,7 @@ function classifyFixedSocket(
 function classifySocket(
   { pid, fd }: ProcessFd,
   outside: OutsideFacts,
-  treeInodes: ReadonlySet<number>,
+  treeLinks: ReadonlySet<string>,
 ): Verdict {
   if (outside.privateListeners.has(fd.inode) && !outside.links.has(fd.link)) return 'restored-by-criu';
   const fixed = outside.fixedSockets.get(fd.inode);
@@ -353,7 +353,10 @@ function classifySocket(
   const peer = outside.unixPeers.get(fd.inode);
   if (peer === undefined)
     return isIdleSocket(fd) ? 'restored-by-criu' : { reason: refusal('unknown-socket', { pid, fd: fd.fd }) };
-  const isSelfContained = peer === 0 || treeInodes.has(peer) || outside.logSockets.has(fd.inode);
+  // A peer that an outside process also holds stays on the home node, so this end must stay there as well.
+  const peerLink = `socket:[${peer}]`;
+  const hasInternalPeer = treeLinks.has(peerLink) && !outside.links.has(peerLink);
+  const isSelfContained = peer === 0 || hasInternalPeer || outside.logSockets.has(fd.inode);
   if (isSelfContained && !outside.links.has(fd.link)) return 'restored-by-criu';
   const packets = outside.packetSockets.get(fd.inode);
   if (packets !== undefined)

@@ -105,6 +105,32 @@ ours.recv(9); ours.sendall(b"as many as it waits for"); child.wait()`;
   });
 });
 
+test('keeps a socket pair connected if the worker holds both ends and its parent holds one', async () => {
+  const program = `
+import multiprocessing, os, sys, time
+ours, theirs = multiprocessing.Pipe()
+worker = os.fork()
+if worker == 0:
+    for _ in range(3): theirs.send(theirs.recv().upper())
+    os._exit(0)
+theirs.close()
+open(sys.argv[1] + ".pid", "w").write("%d\\n" % worker)
+for node in ("n2", "n3", "n1"):
+    while not os.path.exists(sys.argv[1] + "." + node): time.sleep(0.01)
+    ours.send(node); open(sys.argv[1] + "." + node + ".reply", "w").write(ours.recv() + "\\n")
+try: ours.recv()
+except EOFError: print("EOF", os.wait()[1])`;
+  const prefix = `${scratch.path}/pair`;
+  const running = lab.exec('n1', ['/usr/bin/python3', '-c', program, prefix]);
+  const pid = Number(await waitForFileLine(`${prefix}.pid`));
+  for (const node of ['n2', 'n3', 'n1']) {
+    await migrateTo(lab, pid, node);
+    writeFileSync(`${prefix}.${node}`, '');
+    expect(await waitForFileLine(`${prefix}.${node}.reply`)).toBe(node.toUpperCase());
+  }
+  expect(await running).toMatchObject({ stdout: 'EOF 0\n', stderr: '' });
+});
+
 test('terminates a migrated writer with SIGPIPE when the reader exits early', async () => {
   const gate = `${scratch.path}/writer-moved`;
   const running = lab.exec('n1', [

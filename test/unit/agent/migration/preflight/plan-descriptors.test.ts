@@ -274,6 +274,31 @@ test('uses a channel for a Unix socket only if the peer is outside the tree', ()
   expect(planDescriptors([socket, peer], outsideFacts({ unixPeers: peers })).channels).toEqual([]);
 });
 
+test('relays both ends of a socket pair or pipe if an outside process also holds one end', () => {
+  const sockets = [5, 6].map((inode) => fd(inode, `socket:[${inode}]`, { mode: SOCKET, inode }));
+  const pipeEnds = [0, 1].map((flags) => fd(7 + flags, 'pipe:[7]', { mode: FIFO, flags }));
+  const facts = outsideFacts({
+    unixPeers: new Map([
+      [5, 6],
+      [6, 5],
+    ]),
+    links: new Set(['socket:[5]', 'pipe:[7]']),
+    pipeEnds: new Set(['pipe:[7] in']),
+  });
+  expect(planDescriptors([...sockets, ...pipeEnds], facts).channels).toMatchObject([
+    { key: 'unix[5]', shared: true },
+    { key: 'unix[6]', shared: false },
+    { key: 'pipe:[7]', direction: 'in', shared: true },
+    { key: 'pipe:[7]', direction: 'out', shared: false },
+  ]);
+});
+
+test("does not mistake a file with the same inode number for a socket's peer", () => {
+  const openFds = [fd(3, 'socket:[5]', { mode: SOCKET, inode: 5 }), fd(4, '/tmp/data', { inode: 6 })];
+  const plan = planDescriptors(openFds, outsideFacts({ unixPeers: new Map([[5, 6]]) }));
+  expect(plan.channels).toMatchObject([{ key: 'unix[5]' }]);
+});
+
 const SHARED = {
   sharedFiles: new Map([
     ['65602:1', '7:1'],
