@@ -276,6 +276,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A network socket is shared with another process.',
     remedy: 'Migrate a common ancestor of both processes.',
   },
+  'shared-kernel-object': {
+    kind: 'cannot-move',
+    message: ({ pid, object, fd }: { pid: number; object: string; fd: number }) =>
+      `process ${pid} shares ${object} (descriptor ${fd}) with a process outside the tree`,
+    summary: 'An eventfd, timerfd, inotify instance or pty master is shared with another process.',
+    remedy: 'Migrate a common ancestor of both processes, or close the descriptor if it is unused.',
+  },
   'unknown-socket': {
     kind: 'cannot-move',
     message: ({ pid, fd }: { pid: number; fd: number }) =>

@@ -6,7 +6,7 @@ import { compareOpenFiles, type DescriptorRef } from '../../platform/native/open
 import { readFdAccess, readFdLinks, readProcLink, type ProcFd } from '../../platform/linux/proc/proc';
 import { MAX_NAMES } from '../../platform/linux/proc/exec-locked-entries';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
-import { isHomefs, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
+import { isHidden, isHomefs, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
 import { readOtherSockets, type OtherSockets, type UnixSockets } from '../../platform/linux/sockets';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -14,9 +14,10 @@ import { LongDescriptorLists } from './long-descriptor-lists';
 import { assertNoGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
 import { SharedResources } from './shared-resources';
 import { descriptorKey, isSocket } from './plan-descriptors';
+import { describeUnnamedObject } from './unnamed-objects';
 
-// Matches the /proc/PID/fd links that the index tracks: pipes, sockets, and paths outside /proc and /dev (but
-// including /dev/shm).
+// Matches the /proc/PID/fd links that identify a shareable object: pipes, sockets, and paths outside /proc and
+// /dev (but including /dev/shm). The index also tracks the links in unnamed-objects.ts.
 const SHAREABLE_LINK_PATTERN = /^(pipe:\[|socket:\[|\/(?!dev\/(?!shm\/)|proc\/))/;
 
 interface NetworkSockets {
@@ -66,6 +67,8 @@ export class DescriptorIndex {
    * once instead of once for every other holder.
    */
   private readonly ends = new Map<string, Promise<PipeEnds>>();
+  /** Cache of `groupByObject`, by "uid link". */
+  private readonly objectHolders = new Map<string, Promise<Holders>>();
   /** Socket tables by network namespace. A guest's sandbox may have its own namespace. */
   private readonly networks = new Map<string, NetworkSockets>();
 
@@ -174,6 +177,56 @@ export class DescriptorIndex {
     );
   }
 
+  /**
+   * Returns the first descriptor of an unnamed object (unnamed-objects.ts) that a process outside the tree also
+   * holds. Does no work for a tree without such objects.
+   */
+  async findSharedObject(
+    processes: readonly NodeProcess[],
+    descriptors: readonly ProcessFd[],
+  ): Promise<ProcessFd | undefined> {
+    const candidates = descriptors.filter(({ fd }) => describeUnnamedObject(fd.link) !== undefined);
+    if (candidates.length === 0) return undefined;
+    const byPid = new Map(processes.map((process) => [process.pid, process]));
+    const treePids = new Set(processes.map(({ outerPid }) => outerPid));
+    const holders = await this.allHolders(false);
+    assertScanned(this.omittedUsers, this.processes, treePids);
+    const checked = new Set<readonly DescriptorRef[]>();
+    for (const candidate of candidates) {
+      const { outerPid = 0, uid = 0 } = byPid.get(candidate.pid) ?? {};
+      const { fd, link } = candidate.fd;
+      const key = `${uid} ${link}`;
+      const groups = this.objectHolders.get(key) ?? this.groupByObject(holders.get(link) ?? [], uid);
+      this.objectHolders.set(key, groups);
+      const group = (await groups).get(keyOf({ outerPid, fd })) ?? [];
+      if (!checked.has(group) && group.some((other) => !treePids.has(other.outerPid))) return candidate;
+      checked.add(group);
+    }
+    return undefined;
+  }
+
+  // Maps each descriptor to all descriptors of the same object, with O(n log n) calls of kcmp(2). Compares only
+  // the processes of the user and of root, so that other users cannot add to the downtime. Omits krg's helpers,
+  // which copy a tree's descriptors to inspect them.
+  private async groupByObject(holdersOfLink: readonly DescriptorRef[], uid: number): Promise<Holders> {
+    const pids = new Set(
+      this.processes
+        .filter((process) => (process.uid === uid || process.uid === 0) && !isHidden(process))
+        .map(({ outerPid }) => outerPid),
+    );
+    const compared = holdersOfLink.filter(({ outerPid }) => pids.has(outerPid));
+    if (compared.every(({ outerPid }) => outerPid === compared[0]?.outerPid)) return new Map();
+    const [firstMatches = []] = await compareOpenFiles(this.agent.files, [compared]);
+    const groups = compared.map((): DescriptorRef[] => []);
+    return new Map(
+      compared.map((holder, at) => {
+        const group = groups[firstMatches[at] ?? at] ?? [];
+        group.push(holder);
+        return [keyOf(holder), group];
+      }),
+    );
+  }
+
   /** Lists the descriptors of `processes` again, and returns those of `descriptors` that hold no lock now. */
   async withoutLocks(
     processes: readonly NodeProcess[],
@@ -230,7 +283,9 @@ export function cacheLinks(process: NodeProcess, open: readonly Pick<ProcFd, 'fd
   partlyListed.delete(process);
   return linkCache.set(
     process,
-    open.filter(({ link }) => SHAREABLE_LINK_PATTERN.test(link)).map(({ fd, link }) => ({ fd, link })),
+    open
+      .filter(({ link }) => SHAREABLE_LINK_PATTERN.test(link) || describeUnnamedObject(link) !== undefined)
+      .map(({ fd, link }) => ({ fd, link })),
   );
 }
 
@@ -291,7 +346,7 @@ function addHolder({ holders }: Scan, link: string, holder: DescriptorRef): void
 }
 
 function isPath(link: string): boolean {
-  return link.startsWith('/');
+  return link.startsWith('/') && describeUnnamedObject(link) === undefined;
 }
 
 async function readPipeEnds(holdersOfLink: readonly DescriptorRef[]): Promise<PipeEnds> {

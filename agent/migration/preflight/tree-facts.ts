@@ -70,6 +70,7 @@ import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
 import { overlayReason } from './overlays';
 import { checkGhosts } from './unlinked-files';
+import { describeUnnamedObject } from './unnamed-objects';
 import { coreDumpReason } from './zombie-children';
 import { unsupportedObjectReason } from './unsupported';
 import { unlinkedFileReason, listTreeFiles, type TreeFile } from './tree-files';
@@ -360,7 +361,7 @@ async function gatherFacts(
     unlinkedFileReason(migratingFds) ??
     (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
     (await ipcReason({ processes, maps, user }, context, reference)) ??
-    (await sharedResourceReason({ processes, descriptors: migratingFds, maps }, index.sharedResources));
+    (await sharingReason({ processes, descriptors: migratingFds, maps }, index, channelKeys !== undefined));
   const deleted = { descriptors: migratingFds, maps, workingDirectories };
   const { reason, readable } =
     blocker === undefined
@@ -427,6 +428,25 @@ function descriptorsReason(
     socketOptionReason(descriptors, context) ??
     unreadableDirectoryReason(user, descriptors)
   );
+}
+
+// Refuses the memory, unlinked files and unnamed objects that the tree shares with outside processes. A guest's
+// unnamed objects are not checked, so that a guest that shares one with its own orphan can still leave its node.
+async function sharingReason(
+  tree: TreeResources,
+  index: DescriptorIndex,
+  isGuest: boolean,
+): Promise<Refusal | undefined> {
+  const reason = await sharedResourceReason(tree, index.sharedResources);
+  if (reason !== undefined || isGuest) return reason;
+  const found = await index.findSharedObject(tree.processes, tree.descriptors);
+  if (found === undefined) return undefined;
+  const { pid, fd } = found;
+  return refusal('shared-kernel-object', {
+    pid,
+    fd: fd.fd,
+    object: describeUnnamedObject(fd.link) ?? fd.link,
+  });
 }
 
 // All sandboxes have the same network devices, so a socket that is bound to one of those devices can migrate.

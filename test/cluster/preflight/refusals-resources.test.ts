@@ -140,6 +140,19 @@ const RESOURCES: readonly (readonly [string, string, RegExp])[] = [
     "f = open(D + '/deleted', 'w'); os.unlink(f.name); child()",
     refusalText('shared-unlinked-file', '/deleted (deleted)'),
   ],
+  ...[
+    ['an eventfd', 'os.eventfd(0)'],
+    ['a timerfd', 'libc.timerfd_create(1, 0)'],
+    ['an inotify instance', 'libc.inotify_init()'],
+    ['a pty master', 'os.openpty()'],
+  ].map(
+    ([object = '', code = '']) =>
+      [
+        `${object} shared with its parent`,
+        `${code}; child()`,
+        refusalText('shared-kernel-object', object, /descriptor \d+/),
+      ] as const,
+  ),
   [
     'an epoll descriptor inherited from its parent',
     `import select
@@ -268,6 +281,7 @@ test('finds the socket and pty queues that CRIU cannot dump, and accepts the oth
       "m, s = os.openpty(); fcntl.ioctl(m, tty.TIOCPKT, b'1111'); os.write(s, b'x'); await_unread(m, 1)",
     ],
     ['none', 'm, s = os.openpty(); os.write(s, bytes(3000)); await_unread(m, 3000)'],
+    ['none', 'os.eventfd(0)'], // the parent has another eventfd, and shares its epoll instance
     ['none', 'a, b = socketpair(type=SOCK_SEQPACKET); a.close(); c, d = socketpair(type=SOCK_DGRAM)'],
     ['none', "a, b = socketpair(); send_fds(a, [b'xy'], [1]); recv_fds(b, 1, 1)"],
     [
@@ -285,15 +299,16 @@ test('finds the socket and pty queues that CRIU cannot dump, and accepts the oth
   ];
   const driver = `
 import fcntl, os, re, signal, struct, subprocess, sys, time, tty
-from select import select
+from select import epoll, select
 from socket import *
 def await_unread(fd, count):
     while fcntl.ioctl(fd, tty.FIONREAD, bytes(4)) != struct.pack('i', count): time.sleep(0.01)
 outside = socket(AF_UNIX); outside.bind(''); outside.listen()
+event, inherited_epoll = os.eventfd(0), epoll()
 for code in sys.argv[1:]:
     done, doing = os.pipe()
     if (pid := os.fork()) == 0:
-        exec(code); outside.close(); os.close(done); os.close(doing); signal.pause()
+        os.close(event); exec(code); outside.close(); os.close(done); os.close(doing); signal.pause()
     os.close(doing); os.read(done, 1); os.close(done)
     reason = subprocess.check_output(['krgps', '-o', 'cantmove=', '-p', str(pid)], text=True)
     print(*re.findall(r'\\[([a-z-]+)]', reason) or ['none']); os.kill(pid, 9); os.wait()`;

@@ -65,6 +65,37 @@ test("scans the holders of a pipe's ends only once per index", async () => {
   expect(await index.pipeEndsOutside([link], new Set([outerPid]))).toEqual(new Set());
 });
 
+test("compares unnamed objects once per index, and only among the user's and root's programs", async () => {
+  const masters = [openSync('/dev/ptmx', 'r+')];
+  const children = [0, 1, 2, 3].map(() =>
+    spawn('sleep', ['60'], { stdio: ['ignore', 'ignore', 'ignore', ...masters] }),
+  );
+  try {
+    const owners = [{ uid: 1000 }, { uid: 0 }, { uid: 1001 }, { uid: 0, kind: 'krg' }];
+    const processes = children.map(
+      ({ pid = 0 }, at) => ({ pid, outerPid: pid, stat: readStat(pid), ...owners[at] }) as NodeProcess,
+    );
+    const compare = jest.fn(() => Promise.resolve([[0, 0]]));
+    const index = new DescriptorIndex({ table: { all: () => processes }, files: { compare } } as never);
+    const find = (treeSize: number, link: string): Promise<unknown> =>
+      index.findSharedObject(processes.slice(0, treeSize), [
+        { pid: children[0]?.pid, fd: { fd: 3, link } },
+      ] as never);
+    const master = readFdLinks(children[0]?.pid ?? 0).find(({ fd }) => fd === 3)?.link ?? '';
+
+    expect(await find(1, 'anon_inode:[eventpoll]')).toBeUndefined();
+    expect(compare).not.toHaveBeenCalled();
+    expect(await find(1, master)).toMatchObject({ fd: { fd: 3 } });
+    expect(await find(2, master)).toBeUndefined();
+    expect(compare.mock.calls).toEqual([
+      [[processes.slice(0, 2).map(({ outerPid }) => ({ outerPid, fd: 3 }))]],
+    ]);
+  } finally {
+    for (const child of children) child.kill();
+    masters.forEach((master) => closeSync(master));
+  }
+});
+
 // A file server has one descriptor for each file that its sandbox knows, and the scan is part of the downtime.
 test('does not scan homefs, but does scan a program with the same name', async () => {
   const child = spawn('sleep', ['60'], { stdio: ['pipe', 'ignore', 'ignore'] });
