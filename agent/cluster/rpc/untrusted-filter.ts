@@ -126,9 +126,11 @@ function filterProcesses(
 ): Process__Output[] {
   return processes.flatMap((row) => {
     const home = homeOf(row.pid) ?? 0;
-    if (owner !== undefined) return home === id ? [{ ...row, home, uid: owner.uid }] : [];
+    // A root on another node would make the row count as a process of that node, and so block its reboot.
+    const own = { ...row, home, treeRoot: homeOf(row.treeRoot) === id ? row.treeRoot : 0 };
+    if (owner !== undefined) return home === id ? [{ ...own, uid: owner.uid }] : [];
     if (row.node !== id) return [];
-    if (home === id) return [{ ...row, home }];
+    if (home === id) return [own];
     const guest = guests.get(row.pid);
     return guest === undefined
       ? []

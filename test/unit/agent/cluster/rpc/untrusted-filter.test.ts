@@ -52,6 +52,14 @@ test("keeps only an untrusted node's own processes and confirmed guests, with th
   ]);
 });
 
+test("does not let a restricted member attach its own process to another node's tree", () => {
+  const treeRoot = (1 << 16) + 71;
+  for (const sender of [untrustedNode, rootlessNode]) {
+    const row = sampleProcess({ pid: (sender.id << 16) + 70, node: sender.id, treeRoot });
+    expect(filterProcesses(sender, [row], [])).toMatchObject([{ treeRoot: 0 }]);
+  }
+});
+
 test("drops the load reports about other nodes from an untrusted node's reply to a reservation", () => {
   const reply = { updates: [{ node: 1 }, { node: 4 }] } as never;
   const context = { sender: untrustedNode, request: {}, guests: NO_GUESTS };
