@@ -278,6 +278,7 @@ export class QueueService {
   /** Starts the jobs for which there is capacity. Called periodically. */
   async dispatch(): Promise<void> {
     if (this.adoptedAtMs === undefined || this.isDispatching || !this.hasWaitingJobs) return;
+    if (this.agent.remoteTrees.isLeavingCluster) return; // every remote start would be refused
     this.isDispatching = true;
     try {
       this.inherited.splice(0, MAX_WAKEUPS).forEach(wake);

@@ -64,6 +64,11 @@ type Dependencies = Pick<
   | 'table'
 >;
 
+// The failures of a remote exec that are no reason for a queued job to avoid the node.
+const TRANSIENT_LAUNCH_CODES: ReadonlySet<string | undefined> = new Set([
+  'gpus-busy',
+  'home-leaving-cluster',
+]);
 const RUN_HERE = encodeFrame(FRAME.runHere);
 const RUN_QUEUED = encodeFrame(FRAME.runQueued);
 const RELEASE_TIMEOUT_MS = 2000;
@@ -403,8 +408,10 @@ export class RunServer {
   ): Promise<void> {
     const failure = await this.tryLaunch(client, runRequest, process, placement);
     if (failure === undefined) return;
+    const shouldWait = placement.isFromQueue === true && failure.refusal.code === 'home-leaving-cluster';
     // Only remote exec allocates GPUs.
-    if (runRequest.gpus !== undefined) return this.requeue(client, process, placement.node, failure);
+    if (runRequest.gpus !== undefined || shouldWait)
+      return this.requeue(client, process, placement.node, failure);
     if (runRequest.placement !== 'node' && mayRunOn(sets, this.agent.peers.self.id))
       return placement.isFromQueue === true
         ? this.requeue(client, process, placement.node, failure)
@@ -437,7 +444,7 @@ export class RunServer {
     const otherNodes = needsMigration ? { allow: [peers.self.id] } : { deny: [node.id] };
     // A job that found the GPUs busy may try the same node again, and the reservation delays that attempt.
     if (node.id !== peers.self.id && refusal.code !== 'gpus-busy') this.releaseReservation(pid, node);
-    if (!this.queue.requeue(pid, refusal.code === 'gpus-busy' ? ANYWHERE : otherNodes))
+    if (!this.queue.requeue(pid, TRANSIENT_LAUNCH_CODES.has(refusal.code) ? ANYWHERE : otherNodes))
       return this.refuseStart(client, process, refusal);
     journal.add('note', `${pid} is queued again instead of starting on ${node.name}: ${refusal.message}`);
     client.end(RUN_QUEUED);
