@@ -564,7 +564,7 @@ async function serve(
     membership: membership.requests,
     signals: new Signals(agent, attributeSync, components.directSignals),
     history: new HistoryRequests(agent.config, agent.peers, components.accounting.history),
-    waits: new ProcessWaits(agent),
+    waits: new ProcessWaits(agent, components.directSignals),
     power: new PowerControl(agent, drainService, () => jobs.checkpointAll()),
     inventory: new Inventory(agent.peers, (id) => gossip.failureDetector.isReachable(id)),
     progress: new ProgressRequests(agent, { ...components, checkpoints }),

@@ -79,6 +79,13 @@ export const CLUSTER_REFUSALS = {
     summary: 'The helper behind `krgwait` exited before the process did.',
     remedy: 'Run krgwait again.',
   },
+  'wait-lost-track': {
+    kind: 'failed',
+    message: ({ pid }: { pid: number }) =>
+      `lost track of process ${pid} during a migration: the process has exited or is suspended, and its exit status is available only to its parent`,
+    summary: 'A process that was forked on a remote node was not found again after its tree had migrated.',
+    remedy: 'Wait for the root of the process tree instead.',
+  },
   'wait-connection-lost': {
     kind: 'unreachable',
     message: ({ pid, error }: { pid: number; error: string }) =>

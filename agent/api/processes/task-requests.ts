@@ -91,7 +91,7 @@ export class TaskRequests extends ClusterRequests {
     const pid = this.toClusterPid(call.request.pid);
     const home = this.homeOf(pid);
     if (home === undefined || home === peers.self.id) awaitTask(this.tasks, pid, call, respond);
-    else awaitOnNode(peers, home, pid, null, call, respond);
+    else awaitOnNode(peers, home, pid, null, call, (reply) => respond(null, reply));
   }
 
   /**

@@ -1,9 +1,11 @@
 // Lets a caller other than the parent wait for a process or task to exit (krgwait). The wait normally takes
 // place on the home node, where the exit is visible: either the process itself exits there, or its stand-in
-// does (the deputy of a migrated process, or the krgrun process of a task).
+// does (the deputy of a migrated process, or the krgrun process of a task). A process that a guest has forked
+// has no deputy, so the wait takes place where the process runs, and starts again after each migration.
 import type { sendUnaryData, ServerUnaryCall, ServiceError } from '@grpc/grpc-js';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type {
   Actor__Output,
   AwaitExitReply,
@@ -13,6 +15,7 @@ import type {
 import type { AgentContext } from '../../context';
 import { startProgram } from '../../platform/linux/child-process';
 import { passForeignBarrier } from '../../migration/sandbox/tree-barriers';
+import type { DirectSignals } from '../../migration/source/direct-signals';
 import { responsibleNodeOf, outerPidOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 import { describeCallError, toRefusalMessage } from '../../cluster/rpc/peer-client';
@@ -23,8 +26,12 @@ import type { Peers } from '../../cluster/rpc/peers';
 export type AwaitCall = ServerUnaryCall<AwaitExitRequest__Output, AwaitExitReply>;
 export type AwaitCallback = sendUnaryData<AwaitExitReply>;
 
+const TRANSIT_POLL_INTERVAL_MS = 50;
+const MAX_SEARCHES = 5; // a process can migrate during a search, or between a search and the wait that follows
+
 export class ProcessWaits {
   private readonly threadResolver: ThreadResolver;
+  private readonly activeWaits = new Set<{ readonly outerPid: number; readonly discard: AbortController }>();
 
   constructor(
     private readonly agent: Pick<
@@ -38,76 +45,126 @@ export class ProcessWaits {
       | 'table'
       | 'guestNamespace'
     >,
+    private readonly directSignals: Pick<DirectSignals, 'isInTransit'>,
   ) {
     this.threadResolver = new ThreadResolver(agent);
+    agent.guests.on('discarding', (outerPids) => {
+      const discarded = new Set(outerPids);
+      for (const { outerPid, discard } of this.activeWaits) if (discarded.has(outerPid)) discard.abort();
+    });
   }
 
   /**
    * Like `waitAnywhere`, for a caller on this node. A caller in a sandbox gets the reply only once its cache
    * reflects the file changes of the process that has exited.
    */
-  waitForCaller(call: AwaitCall, actor: Actor__Output, callerOuterPid: number, respond: AwaitCallback): void {
+  async waitForCaller(
+    call: AwaitCall,
+    actor: Actor__Output,
+    callerOuterPid: number,
+  ): Promise<AwaitExitReply> {
     const { cgroups, guests, peers } = this.agent;
     const guest = callerOuterPid > 0 ? guests.ofCgroup(cgroups.nameOf(callerOuterPid))?.record : undefined;
+    const reply = await this.waitAnywhere(call, actor);
     // An untrusted node may not ask for barriers, nor wait for the processes of other nodes.
-    if (guest?.sandbox?.hasFiles !== true || peers.self.isUntrusted === true)
-      return this.waitAnywhere(call, actor, respond);
-    const barrier = { target: peers.self.id, uid: actor.uid };
-    this.waitAnywhere(call, actor, (error, reply) => {
-      void passForeignBarrier(peers, guest.filesNode ?? guest.home, barrier).then(() =>
-        respond(error, reply),
-      );
-    });
+    if (guest?.sandbox?.hasFiles === true && peers.self.isUntrusted !== true)
+      await passForeignBarrier(peers, guest.filesNode ?? guest.home, {
+        target: peers.self.id,
+        uid: actor.uid,
+      });
+    return reply;
   }
 
   /**
-   * Waits for a process of any node on behalf of `actor`. If the home node does not know the PID, searches
-   * the cluster for the process.
+   * Waits for a process of any node on behalf of `actor`. Searches the cluster if the home node does not know
+   * the PID, and again whenever the process has migrated without a deputy.
    */
-  private waitAnywhere(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
+  private async waitAnywhere(call: AwaitCall, actor: Actor__Output): Promise<AwaitExitReply> {
     const { pid } = call.request;
-    const node = responsibleNodeOf(this.agent, pid);
-    if (node === undefined) return respond(null, notFoundReply(pid));
-    this.waitOnNode(node, call, actor, (error, reply, ...rest) => {
-      if (reply?.refusal?.kind !== 'not-found') return respond(error, reply, ...rest);
-      void this.threadResolver.resolveInCluster([pid]).then(([search]) => {
-        if (search?.ok === false) return respond(null, { refusal: toRefusalMessage(search.error) });
-        const found = search?.value;
-        if (found?.pid === pid && found.node !== node) this.waitOnNode(found.node, call, actor, respond);
-        else respond(null, reply);
-      });
-    });
+    const home = responsibleNodeOf(this.agent, pid);
+    if (home === undefined) return notFoundReply(pid);
+    let reply = await this.waitOnNode(home, call, actor);
+    if (reply.refusal?.kind === 'not-found') reply = (await this.searchAndWait(call, actor, false)) ?? reply;
+    while (reply.refusal?.code === 'wait-lost-track') {
+      const next = await this.searchAndWait(call, actor, true);
+      if (next === undefined) break;
+      reply = next;
+    }
+    return reply;
   }
 
-  private waitOnNode(
-    node: number,
+  // Waits on the node that runs the process. Returns undefined if no node does, or if the call is cancelled.
+  private async searchAndWait(
     call: AwaitCall,
-    actor: Actor__Output | null,
-    respond: AwaitCallback,
-  ): void {
-    const { peers } = this.agent;
-    if (node === peers.self.id) return this.waitLocally(call, actor, respond);
-    awaitOnNode(peers, node, call.request.pid, actor, call, respond);
+    actor: Actor__Output,
+    hasMigrated: boolean,
+  ): Promise<AwaitExitReply | undefined> {
+    const { pid } = call.request;
+    for (let count = 0; count < MAX_SEARCHES && !call.cancelled; count++) {
+      if (hasMigrated) await sleep(TRANSIT_POLL_INTERVAL_MS);
+      const [search] = await this.threadResolver.resolveInCluster([pid]);
+      if (search?.ok === false) return { refusal: toRefusalMessage(search.error) };
+      const found = search?.value;
+      if (found?.pid === pid) {
+        const reply = await this.waitOnNode(found.node, call, actor);
+        if (reply.refusal?.kind !== 'not-found') return reply;
+      } else if (!hasMigrated) break;
+    }
+    return undefined;
   }
 
-  /** Waits for a process that runs on this node or has a deputy here. */
-  waitLocally(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
-    const { pid } = call.request;
-    const outerPid = outerPidOf(this.agent, pid);
-    if (outerPid === undefined) return respond(null, notFoundReply(pid));
-    if (actor === null) return respond(null, notPermittedReply(pid));
-    const args = ['wait', actor.uid, actor.gid, outerPid].map(String);
-    startProgram(join(this.agent.nativeDirectory, 'krg-procctl'), args, { streams: ['stdout'] })
-      .then(async ({ stdout, kill }) => {
-        // The user can stop the helper, and only SIGKILL ends a stopped process.
-        call.on('cancelled', () => kill('SIGKILL'));
-        if (call.cancelled) kill('SIGKILL');
-        respond(null, parseWaitOutput(pid, await text(stdout)));
-      })
-      .catch((error: unknown) =>
-        respond(null, { refusal: toRefusalMessage(failure(`cannot wait for ${pid}`, error)) }),
-      );
+  private waitOnNode(node: number, call: AwaitCall, actor: Actor__Output): Promise<AwaitExitReply> {
+    const { peers } = this.agent;
+    if (node === peers.self.id) return this.waitLocally(call, actor);
+    return new Promise((resolve) => awaitOnNode(peers, node, call.request.pid, actor, call, resolve));
   }
+
+  /**
+   * Waits for a process that runs on this node or has a deputy here. Never rejects. The refusal `wait-lost-track`
+   * means that a migration has intervened, so the caller must search for the process.
+   */
+  async waitLocally(call: AwaitCall, actor: Actor__Output | null): Promise<AwaitExitReply> {
+    const { pid } = call.request;
+    try {
+      const outerPid = outerPidOf(this.agent, pid);
+      if (outerPid === undefined) return notFoundReply(pid);
+      if (actor === null) return notPermittedReply(pid);
+      if (!this.directSignals.isInTransit(outerPid)) return await this.runHelper(call, actor, outerPid);
+      // This copy may be killed although the process lives on: by a commit here, or by a rollback on the target.
+      while (!call.cancelled && this.directSignals.isInTransit(outerPid))
+        await sleep(TRANSIT_POLL_INTERVAL_MS);
+      return lostTrackReply(pid);
+    } catch (error) {
+      return { refusal: toRefusalMessage(failure(`cannot wait for ${pid}`, error)) };
+    }
+  }
+
+  // Call in the same turn of the event loop as `isInTransit`, so that no discard goes unnoticed.
+  private async runHelper(call: AwaitCall, actor: Actor__Output, outerPid: number): Promise<AwaitExitReply> {
+    const { pid } = call.request;
+    const wait = { outerPid, discard: new AbortController() };
+    const { signal } = wait.discard;
+    this.activeWaits.add(wait);
+    try {
+      const args = ['wait', actor.uid, actor.gid, outerPid].map(String);
+      const helper = await startProgram(join(this.agent.nativeDirectory, 'krg-procctl'), args, {
+        streams: ['stdout'],
+      });
+      // The user can stop the helper, and only SIGKILL ends a stopped process.
+      const stop = (): void => void helper.kill('SIGKILL');
+      call.on('cancelled', stop);
+      signal.addEventListener('abort', stop);
+      if (call.cancelled || signal.aborted) stop();
+      const output = await text(helper.stdout).finally(() => call.off('cancelled', stop));
+      return signal.aborted ? lostTrackReply(pid) : parseWaitOutput(pid, output);
+    } finally {
+      this.activeWaits.delete(wait);
+    }
+  }
+}
+
+function lostTrackReply(pid: number): AwaitExitReply {
+  return { refusal: toRefusalMessage(refusal('wait-lost-track', { pid })) };
 }
 
 function notFoundReply(pid: number): AwaitExitReply {
@@ -154,14 +211,17 @@ export function awaitOnNode(
   pid: number,
   actor: Actor__Output | null,
   call: AwaitCall,
-  respond: AwaitCallback,
+  respond: (reply: AwaitExitReply) => void,
 ): void {
+  const cancel = (): void => upstream.cancel();
   const upstream = peers
     .client(node)
     .awaitExit({ pid, actor }, (error: ServiceError | null, reply?: AwaitExitReply__Output) => {
-      if (error === null && reply !== undefined) return respond(null, { ...reply });
+      call.off('cancelled', cancel);
+      if (error === null && reply !== undefined) return respond({ ...reply });
       const reason = describeCallError(error, peers.route(node), 0);
-      respond(null, { refusal: toRefusalMessage(refusal('wait-connection-lost', { pid, error: reason })) });
+      respond({ refusal: toRefusalMessage(refusal('wait-connection-lost', { pid, error: reason })) });
     });
-  call.on('cancelled', () => upstream.cancel());
+  call.on('cancelled', cancel);
+  if (call.cancelled) cancel();
 }

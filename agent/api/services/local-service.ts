@@ -126,7 +126,7 @@ function handlers(
     ),
     Control: unary((request) => signals.actOnCluster({ ...request, actor })),
     Config: unary(() => liveConfig.describeAll()),
-    AwaitExit: (call, answer) => waits.waitForCaller(call, actor, caller.pid, answer),
+    AwaitExit: (call, answer) => unary(() => waits.waitForCaller(call, actor, caller.pid))(call, answer),
     Checkpoint: unary((request) => checkpoints.checkpointAnywhere({ ...request, actor })),
     Checkpoints: unary((request) => restarts.list(request, actor)),
     RemoveCheckpoints: unary((request) => restarts.remove(request, actor)),

@@ -291,7 +291,7 @@ function createPeerHandlers({
     Control: unary((request) => signals.actLocally(request)),
     CheckActor: unary(() => ({})), // guardActors does the work
     ResolveThreads: unary((request) => signals.threadResolver.resolveLocally(request)),
-    AwaitExit: (call, answer) => waits.waitLocally(call, call.request.actor, answer),
+    AwaitExit: (call, answer) => unary(() => waits.waitLocally(call, call.request.actor))(call, answer),
     ChangeAttributes: unary((request) => changeGuestAttributes(agent, frozenTrees, request)),
     SetLimits: unary((request) => homeLimits.applyLimits(request)),
     FileLocks: unary(({ id }) => agent.homeLocks.listInSandbox(id)),

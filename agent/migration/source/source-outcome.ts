@@ -172,6 +172,7 @@ export class SourceOutcome {
       await this.agent.failpoints.trigger('source-injecting');
       await settleSocketFiles(this.agent, tree, 'unlink');
       const outerPids = tree.record.processes.map(({ outerPid }) => outerPid);
+      this.agent.guests.emit('discarding', outerPids);
       this.agent.guests.leaveBehind({ pid, generation }, outerPids);
       const keepsMemory = isMemoryNeeded(tree); // If so, the guest stays frozen for post-copy.
       if (!keepsMemory) {

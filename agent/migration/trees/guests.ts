@@ -41,6 +41,8 @@ interface GuestsEvents {
   changed: [];
   /** All processes of the guest with this PID have ended. */
   ended: [pid: number];
+  /** These frozen processes are obsolete copies after a commit. Their death will not be an exit of the program. */
+  discarding: [outerPids: readonly number[]];
 }
 
 /** The guests on this node, by the PID of the tree's root. */

@@ -65,6 +65,14 @@ async function killAgent(node: string): Promise<void> {
   );
 }
 
+// Resolves when a wait has reached the node: the helper polls only after it has found the process.
+async function waitForHelperOn(node: string): Promise<void> {
+  await eventually(
+    () => lab.exec(node, ['pgrep', '-r', 'S', '-f', '^[^ ]*krg-procctl wait ']),
+    ({ code }) => code === 0,
+  );
+}
+
 const NODES = ['n1', 'n2', 'n3'];
 const ORPHAN_CHECK_MS = 3000; // exceeds QUERY_HOME_AFTER_MS in orphaned-guests.ts
 const UNTIL_GO = 'until [ -e go ]; do sleep 0.05; done';
@@ -115,6 +123,21 @@ test('finds a child by PID after it migrates with its parent, and still checks p
   });
   expect(await lab.exec('n1', ['krgkill', String(child)])).toMatchObject({ code: 0, stderr: '' });
   expect(await waiting).toMatchObject({ code: 143 });
+  expect((await running).stdout).toContain('child 143\n');
+});
+
+test('krgwait follows a child that migrates with its parent during the wait', async () => {
+  const { running, parent, child } = await familyOnN2('exec sleep 1000');
+  const waiting = lab.exec('n1', ['krgwait', String(child)], { timeoutMs: 100_000 });
+  await waitForHelperOn('n2');
+  for (const node of ['n3', 'n1', 'n2']) {
+    await migrateTo(lab, parent, node);
+    await waitForHelperOn(node);
+  }
+  await migrateByPostCopy(parent, 'n3');
+  await waitForHelperOn('n3');
+  await lab.output('n1', ['krgkill', '-TERM', String(child)]);
+  expect(await waiting).toMatchObject({ code: 143, stderr: '' });
   expect((await running).stdout).toContain('child 143\n');
 });
 

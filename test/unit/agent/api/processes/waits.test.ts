@@ -1,6 +1,51 @@
-// Tests the file barrier that follows a guest's krgwait.
+// Tests the file barrier that follows a guest's krgwait, and waits for a process that migrates without a deputy.
+import { EventEmitter } from 'node:events';
 import { ProcessWaits, type AwaitCall } from '../../../../../agent/api/processes/waits';
 import { Peers } from '../../../../../agent/cluster/rpc/peers';
+import { ThreadResolver } from '../../../../../agent/migration/trees/thread-resolver';
+import { ok, type AwaitExitReply } from '../../../../../proto';
+
+const ACTOR = { uid: 1000, gid: 1000, pid: 0, userName: '' };
+const PID = (2 << 16) + 5;
+const LOST = { refusal: { kind: 'failed', code: 'wait-lost-track' } };
+const NOT_FOUND = { refusal: { kind: 'not-found', code: 'pid-not-found' } };
+const TERMINATED = { statusKnown: true, status: 15 };
+
+const createCall = (): AwaitCall => Object.assign(new EventEmitter(), { request: { pid: PID } }) as never;
+
+afterEach(() => jest.restoreAllMocks());
+
+// Each row has the replies to successive waits, and the nodes that successive searches find (0 for none).
+test.each<[string, AwaitExitReply[], number[], AwaitExitReply]>([
+  ['migrates and returns', [LOST, LOST, TERMINATED], [3, 2], TERMINATED],
+  ['migrates right after a search', [NOT_FOUND, NOT_FOUND, TERMINATED], [3, 2], TERMINATED],
+  ['is missed by one search', [LOST, TERMINATED], [0, 3], TERMINATED],
+  ['exits before the search', [LOST], [], LOST],
+  ['exits right after the search', [LOST, NOT_FOUND], [3], LOST],
+  ['does not exist', [NOT_FOUND], [], NOT_FOUND],
+])('waits for a process that %s', async (_name, replies, nodes, expected) => {
+  jest.spyOn(ThreadResolver.prototype, 'resolveInCluster').mockImplementation(() => {
+    const node = nodes.shift() ?? 0;
+    return Promise.resolve([ok(node === 0 ? undefined : { pid: PID, node })]);
+  });
+  const awaitExit = (_request: unknown, done: (error: null, reply: unknown) => void): void =>
+    done(null, replies.shift());
+  const peers = { self: { id: 1 }, members: [{ id: 2 }], client: () => ({ awaitExit }) };
+  const waits = new ProcessWaits({ peers, guests: new EventEmitter() } as never, {} as never);
+  expect(await waits.waitForCaller(createCall(), ACTOR, 0)).toMatchObject(expected);
+});
+
+test('does not wait for the exit of a copy that is in transit', async () => {
+  const agent = {
+    guests: new EventEmitter(),
+    remoteTrees: { all: () => [] },
+    table: { refreshChanged: () => undefined, byPid: () => ({ outerPid: 7 }) },
+  };
+  const answers = [true, true, false];
+  const waits = new ProcessWaits(agent as never, { isInTransit: () => answers.shift() === true });
+  expect(await waits.waitLocally(createCall(), ACTOR)).toMatchObject(LOST);
+  expect(answers).toEqual([]);
+});
 
 test.each([
   ['a trusted', false, ['FileBarrier']],
@@ -16,12 +61,15 @@ test.each([
         value: (_node: number, method: string) => (methods.push(method), Promise.resolve({ ok: true })),
       },
     }) as Peers;
-    const guests = { ofCgroup: () => ({ record: { home: 1, sandbox: { hasFiles: true } } }) };
-    const waits = new ProcessWaits({ peers, guests, cgroups: { nameOf: () => 'guest' } } as never);
-    const actor = { uid: 1000, gid: 1000, pid: 0, userName: '' };
-    await new Promise((resolve) =>
-      waits.waitForCaller({ request: { pid: 5 } } as AwaitCall, actor, 7, resolve),
+    const guests = {
+      on: () => undefined,
+      ofCgroup: () => ({ record: { home: 1, sandbox: { hasFiles: true } } }),
+    };
+    const waits = new ProcessWaits(
+      { peers, guests, cgroups: { nameOf: () => 'guest' } } as never,
+      {} as never,
     );
+    await waits.waitForCaller({ request: { pid: 5 } } as AwaitCall, ACTOR, 7);
     expect(methods).toEqual(expected);
   },
 );

@@ -172,11 +172,11 @@ beforeAll(async () => {
     actors.push(actor),
     {}
   );
-  const awaitExit = (
-    { request: { pid } }: { request: { pid: number } },
-    _actor: unknown,
-    callback: (error: object) => void,
-  ): void => (pid === HANGING_PID ? undefined : (recordReached('waits.waitLocally'), callback({ code: 13 })));
+  const awaitExit = ({ request: { pid } }: { request: { pid: number } }): Promise<never> => {
+    if (pid === HANGING_PID) return new Promise(() => undefined);
+    recordReached('waits.waitLocally');
+    throw new Error('reached');
+  };
   const explainLocal = (pid: number): Promise<never> => {
     if (pid === HANGING_PID) return new Promise(() => undefined);
     recordReached('scheduler.explainLocal');
