@@ -164,7 +164,7 @@ export class FakeCluster implements ViewAgent {
   }
 
   log({ last = 0 }: Parameters<ViewAgent['log']>[0]): ReturnType<ViewAgent['log']> {
-    return Promise.resolve(ok({ entries: this.#entries.slice(-last * this.#nodes.length) }));
+    return Promise.resolve(ok({ entries: this.#entries.slice(-last * this.#nodes.length), unreachable: [] }));
   }
 
   why(pid: number): ReturnType<ViewAgent['why']> {

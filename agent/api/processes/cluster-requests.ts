@@ -85,14 +85,22 @@ export abstract class ClusterRequests {
     return { entries: this.context.journal.last(last, omitRoutine) };
   }
 
-  /** The journals of all nodes that answer, merged by time. */
+  /** The journals of all nodes that answer, merged by time, and the names of the other nodes. */
   async clusterLog(request: LogRequest__Output): Promise<LogEntries> {
-    const { replies } = await this.broadcast(this.reachableNodes(), 'Log', request, () => RPC_TIMEOUT_MS);
+    const { replies, unreachable } = await this.broadcast(
+      this.reachableNodes(),
+      'Log',
+      request,
+      () => RPC_TIMEOUT_MS,
+    );
     const entries = [
       ...(this.localLog(request).entries ?? []),
       ...replies.flatMap(({ reply }) => reply.entries),
     ];
-    return { entries: entries.sort((left, right) => Number(left.timeMs ?? 0) - Number(right.timeMs ?? 0)) };
+    return {
+      entries: entries.sort((left, right) => Number(left.timeMs ?? 0) - Number(right.timeMs ?? 0)),
+      unreachable,
+    };
   }
 
   localHistory(request: HistoryRequest__Output): HistoryReply {

@@ -68,7 +68,7 @@ const REPLY_FILTERS: { readonly [Name in PeerCallName]?: ReplyFilter<Name> } = {
         .map((node) => ({ ...node, node: sender.id, spans: filterSpans(sender, node.spans, guests) })),
     }),
   },
-  Log: { apply: ({ entries }, { sender }) => ({ entries: filterLog(sender, entries) }) },
+  Log: { apply: ({ entries }, { sender }) => ({ entries: filterLog(sender, entries), unreachable: [] }) },
   // The sender could attribute any job to any user.
   FinishedJobs: { apply: () => ({ jobs: [], hasMore: false, refusal: null }) },
   Jobs: {

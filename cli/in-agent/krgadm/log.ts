@@ -1,6 +1,6 @@
 // `krgadm log`: prints the events of all nodes, and optionally follows new entries. The scheduler's decisions
 // and launches appear only on request, because they would hide all other events on a busy node.
-import type { LogEntry__Output as LogEntry } from '../../../proto';
+import type { LogEntries__Output as LogEntries, LogEntry__Output as LogEntry } from '../../../proto';
 import type { LocalAgent } from '../agent-client';
 import { formatEntry, isAbout, LogFollower, mergeEntries } from '../../format/log-lines';
 import { createNameResolver, type NameResolver } from '../../format/name-resolver';
@@ -55,11 +55,17 @@ export async function showLog(
     const show: EntryPrinter = (entries) => print(entries, options.json === true, names, terminal);
     const matchesSubject = (entry: LogEntry): boolean => subject === undefined || isAbout(subject, entry);
     show(mergeEntries(log.value.entries).filter(matchesSubject).slice(-lines));
+    const warnOfOutages = createOutageWarner(terminal);
+    warnOfOutages(log.value.unreachable);
     if (options.follow !== true) return 0;
     const follower = new LogFollower();
     follower.takeNew(log.value.entries);
     const fetchNewest = (): Promise<LogReply> => agent.log({ last: POLLED_ENTRIES, omitRoutine });
-    await follow(fetchNewest, follower, (entries) => show(entries.filter(matchesSubject)), terminal, polls);
+    const showNew = ({ entries, unreachable }: LogEntries): void => {
+      show(follower.takeNew(entries).filter(matchesSubject));
+      warnOfOutages(unreachable);
+    };
+    await follow(fetchNewest, showNew, terminal, polls);
     return 0;
   });
 }
@@ -68,10 +74,20 @@ function isValidLineCount(lines: number): boolean {
   return Number.isInteger(lines) && lines >= 1 && lines <= MAX_LINES;
 }
 
+// Returns a function that warns about each unreachable node that its previous call did not list.
+function createOutageWarner(terminal: Terminal): (unreachable: readonly string[]) => void {
+  let previous: readonly string[] = [];
+  return (unreachable) => {
+    for (const name of unreachable)
+      if (!previous.includes(name))
+        terminal.printError(`node ${name} did not answer; its log entries are not shown`);
+    previous = unreachable;
+  };
+}
+
 async function follow(
   fetchNewest: () => Promise<LogReply>,
-  follower: LogFollower,
-  show: EntryPrinter,
+  showNew: (log: LogEntries) => void,
   terminal: Terminal,
   polls: number,
 ): Promise<void> {
@@ -79,7 +95,7 @@ async function follow(
   for (let poll = 0; poll < polls; poll += 1) {
     await terminal.standalone().pause(POLL_MS);
     const log = await fetchNewest();
-    if (log.ok) show(follower.takeNew(log.value.entries));
+    if (log.ok) showNew(log.value);
     // Report an outage only once and keep polling. The agent may be restarted at any time, and the new agent
     // continues the log.
     else if (!isUnreachable) terminal.printError(`${log.error.message} (retrying every second)`);

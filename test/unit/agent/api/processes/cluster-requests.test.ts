@@ -7,7 +7,11 @@ class TestRequests extends ClusterRequests {
   constructor(call: () => unknown) {
     const node = { id: 2, name: 'n2' };
     super(
-      { peers: { self: { id: 1 }, otherMembers: [node], call }, gossip: {} } as never,
+      {
+        peers: { self: { id: 1 }, otherMembers: [node], call },
+        gossip: {},
+        journal: { last: () => [] },
+      } as never,
       { history: new LoadHistory() } as never,
     );
   }
@@ -35,4 +39,12 @@ test('coalesces 100 concurrent history requests for different time ranges', asyn
   expect(callCount).toBe(2);
   const spans = replies.map(({ nodes }) => nodes?.find(({ node }) => node === 2)?.spans?.length);
   expect([spans[0], spans[60], spans[61]]).toEqual([1, 1, 0]);
+});
+
+test('names the nodes that are missing from the log', async () => {
+  const requests = new TestRequests(() => Promise.resolve({ ok: false }));
+  expect(await requests.clusterLog({ last: 0, omitRoutine: false })).toEqual({
+    entries: [],
+    unreachable: ['n2'],
+  });
 });

@@ -135,9 +135,11 @@ test('attributes the history of a rootless agent to that agent, and keeps only i
 
 test('attributes the log entries of a rootless agent to that agent', () => {
   const context = { sender: rootlessNode, request: {}, guests: NO_GUESTS };
-  expect(filterReply('Log', { entries: [sampleEntry({ node: 1 })] }, context).entries).toEqual([
-    sampleEntry({ node: 5 }),
-  ]);
+  const reply = { entries: [sampleEntry({ node: 1 })], unreachable: ['n1'] };
+  expect(filterReply('Log', reply, context)).toEqual({
+    entries: [sampleEntry({ node: 5 })],
+    unreachable: [],
+  });
 });
 
 test('keeps only SWIM rumors about the sender, and plausible rumors that the receiver can refute', () => {

@@ -1,8 +1,9 @@
 // Tests the output and argument errors of `krgadm nodes`, `krgadm cluster` and `krgadm log` against a fake
 // agent (krgd).
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
+import { showLog } from '../../../../../cli/in-agent/krgadm/log';
 import type { NodeList } from '../../../../../proto';
-import { runTool } from '../captured-terminal';
+import { captureTerminal, runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
 import { sampleEntry, sampleNode } from '../samples';
 import { refusalStderr } from '../../../../helpers/refusal-matchers';
@@ -17,6 +18,8 @@ let agent: FakeAgent;
 let nodes: NodeList | { code: number; details: string };
 let balanceRequests: boolean[] = [];
 let unreachable: string[] = [];
+/** The nodes that do not answer, for successive log requests. */
+let logOutages: string[][] = [];
 
 beforeAll(async () => {
   agent = await startFakeAgent({
@@ -54,6 +57,7 @@ beforeAll(async () => {
       return { unreachable };
     },
     log: ({ last, omitRoutine }) => ({
+      unreachable: logOutages.shift() ?? [],
       entries: [
         sampleEntry({ node: 2, timeMs: 3000, kind: 'migration', text: '65601 (awk)\x1b[2J came from alpha' }),
         ...(last === 1 ? [] : [sampleEntry({ node: 1, timeMs: 1000, kind: 'node', text: 'beta is online' })]),
@@ -69,6 +73,7 @@ beforeEach(() => {
   nodes = { nodes: NODES };
   balanceRequests = [];
   unreachable = [];
+  logOutages = [];
 });
 
 test.each([[['nodes', 'status']], [['nodes']]])('%j prints one line for each node', async (argv) => {
@@ -190,6 +195,22 @@ test('prints the logs of all nodes in time order, with control characters replac
 test('omits scheduler decisions from the log, unless the log is about one process', async () => {
   expect((await runTool(krgadm, ['log'])).out).toMatch(/^.* alpha node .*\n.* beta migration .*\n$/);
   expect((await runTool(krgadm, ['log', '65601'])).out).toContain('alpha decision 65601');
+});
+
+const logWarning = (node: string): string =>
+  `krgadm: node ${node} did not answer; its log entries are not shown\n`;
+
+test('warns about a node that is missing from the log, and still succeeds', async () => {
+  logOutages = [['gamma']];
+  expect(await runTool(krgadm, ['log'])).toMatchObject({ status: 0, err: logWarning('gamma') });
+});
+
+test('warns once per outage of a node while following the log', async () => {
+  logOutages = [['gamma'], ['gamma', 'beta'], ['beta'], ['beta', 'gamma']];
+  const terminal = captureTerminal('krgadm');
+  const standalone = { ...terminal.standalone(), pause: () => Promise.resolve() };
+  await showLog({ follow: true }, { ...terminal, standalone: () => standalone }, 3);
+  expect(terminal.err()).toBe(['gamma', 'beta', 'gamma'].map(logWarning).join(''));
 });
 
 test('prints only the newest log entries with -n', async () => {
