@@ -273,7 +273,7 @@ export const PROCESS_STATE_REFUSALS = {
     kind: 'cannot-move',
     message: ({ pid, socket, fd }: { pid: number; socket: string; fd: number }) =>
       `process ${pid} shares ${socket} (descriptor ${fd}) with a process outside the tree`,
-    summary: 'A network socket is shared with another process.',
+    summary: 'A network socket, or one end of a non-blocking socket pair, is shared with another process.',
     remedy: 'Migrate a common ancestor of both processes.',
   },
   'shared-kernel-object': {

@@ -14,6 +14,7 @@ const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
   'connect-in-progress',
   'exited-during-preflight',
   'lock-transfer-in-progress',
+  'memory-maps-unreadable',
   'migration-in-progress',
   'other-process-unreadable',
   'post-copy-in-progress',

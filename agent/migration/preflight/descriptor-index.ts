@@ -100,7 +100,10 @@ export class DescriptorIndex {
     if (wanted.length === 0) return new Map();
     const holders = await this.allHolders(wanted.some(isPath));
     assertScanned(this.omittedUsers, this.processes, treePids);
-    assertNoGaps(this.gaps, this.processes, treePids);
+    // A guest inherits nothing from this node's own processes, which must not keep the guest from leaving.
+    const isGuest = this.gaps.size > 0 && this.processes.some(({ outerPid, kind }) => kind === 'guest' && treePids.has(outerPid));
+    const gaps = new Map([...this.gaps].filter(([{ kind }]) => !isGuest || kind !== 'local'));
+    assertNoGaps(gaps, this.processes, treePids);
     return new Map(wanted.map((link) => [link, holders.get(link) ?? []]));
   }
 

@@ -82,7 +82,7 @@ export interface DescriptorPlan {
   readonly isLock?: boolean;
 }
 
-const { O_APPEND, S_IFBLK, S_IFCHR, S_IFIFO, S_IFMT, S_IFREG } = constants;
+const { O_APPEND, O_NONBLOCK, S_IFBLK, S_IFCHR, S_IFIFO, S_IFMT, S_IFREG } = constants;
 const O_ACCMODE = 3; // missing from Node's fs.constants
 const SUPPORTED_ANON_INODES =
   /^anon_inode:(\[eventpoll\]|\[eventfd\]|\[timerfd\]|\[signalfd\]|inotify|\[inotify\]|\[pidfd\])$/;
@@ -358,9 +358,17 @@ function classifySocket(
   const hasInternalPeer = treeLinks.has(peerLink) && !outside.links.has(peerLink);
   const isSelfContained = peer === 0 || hasInternalPeer || outside.logSockets.has(fd.inode);
   if (isSelfContained && !outside.links.has(fd.link)) return 'restored-by-criu';
+  return classifyRelayedSocket({ pid, fd }, outside, hasInternalPeer);
+}
+
+function classifyRelayedSocket({ pid, fd }: ProcessFd, outside: OutsideFacts, hasInternalPeer: boolean): Verdict {
   const packets = outside.packetSockets.get(fd.inode);
   if (packets !== undefined)
     return { reason: refusal('external-packet-socket', { pid, fd: fd.fd, socket: packets }) };
+  // This end is probably an unused copy. The shim takes a busy guest with a non-blocking descriptor for a reader
+  // (native/shim/demand.c), so the deputy would steal the guest's own messages from the outside process.
+  if (hasInternalPeer && !outside.isComplete && (fd.flags & O_NONBLOCK) !== 0)
+    return { reason: refusal('shared-socket', { pid, fd: fd.fd, socket: 'a non-blocking socket pair' }) };
   return { channel: { kind: 'sock', direction: 'io', key: channelKey('sock', fd) } };
 }
 

@@ -337,7 +337,8 @@ async function mappedOutsideReason(
   for (const [other, otherMaps] of await sharedResources.sharedMaps(treePids)) {
     if (treePids.has(other.outerPid) || isKrgProcess(other)) continue;
     for (const map of otherMaps) {
-      const use = uses.get(mappingKey(map));
+      // A System V segment has the device of a memfd, and its ID as the inode number.
+      const use = ANONYMOUS_MEMORY_PATTERN.test(map.path) ? undefined : uses.get(mappingKey(map));
       if (use !== undefined && (use.isWritten || map.perms[1] === 'w'))
         return unlinkedFileRefusal(use, other);
     }

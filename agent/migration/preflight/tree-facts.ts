@@ -354,6 +354,7 @@ async function gatherFacts(
   // Omits the descriptors whose files stay on the home node and are relayed as streams.
   const migratingFds = descriptors.filter((item) => !staysAtHome(item));
   const workingDirectories = processes.flatMap((proc) => readWorkingDirectory(proc.outerPid) ?? []);
+  const allowsObjects = [channelKeys !== undefined, context.isCheckpoint].includes(true);
   const blocker =
     plan.reason ??
     (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
@@ -361,7 +362,7 @@ async function gatherFacts(
     unlinkedFileReason(migratingFds) ??
     (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
     (await ipcReason({ processes, maps, user }, context, reference)) ??
-    (await sharingReason({ processes, descriptors: migratingFds, maps }, index, channelKeys !== undefined));
+    (await sharingReason({ processes, descriptors: migratingFds, maps }, index, allowsObjects));
   const deleted = { descriptors: migratingFds, maps, workingDirectories };
   const { reason, readable } =
     blocker === undefined
@@ -430,15 +431,16 @@ function descriptorsReason(
   );
 }
 
-// Refuses the memory, unlinked files and unnamed objects that the tree shares with outside processes. A guest's
-// unnamed objects are not checked, so that a guest that shares one with its own orphan can still leave its node.
+// Refuses the memory, unlinked files and unnamed objects that the tree shares with outside processes. Unnamed
+// objects are allowed for a checkpoint, after which the tree keeps the originals. They are also allowed for a tree
+// that has migrated before, so that a guest that shares one with its own orphan can still leave its node.
 async function sharingReason(
   tree: TreeResources,
   index: DescriptorIndex,
-  isGuest: boolean,
+  allowsObjects: boolean,
 ): Promise<Refusal | undefined> {
   const reason = await sharedResourceReason(tree, index.sharedResources);
-  if (reason !== undefined || isGuest) return reason;
+  if (reason !== undefined || allowsObjects) return reason;
   const found = await index.findSharedObject(tree.processes, tree.descriptors);
   if (found === undefined) return undefined;
   const { pid, fd } = found;

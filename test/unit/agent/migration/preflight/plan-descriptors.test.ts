@@ -293,6 +293,14 @@ test('relays both ends of a socket pair or pipe if an outside process also holds
   ]);
 });
 
+test("refuses a socket pair if the end that an outside process also holds is non-blocking", () => {
+  const flags = 0o4002; // O_NONBLOCK | O_RDWR
+  const sockets = [5, 6].map((inode) => fd(inode, `socket:[${inode}]`, { mode: SOCKET, inode, flags }));
+  const unixPeers = new Map([5, 6].map((inode) => [inode, 11 - inode]));
+  const plan = planDescriptors(sockets, outsideFacts({ unixPeers, links: new Set(['socket:[5]']) }));
+  expect(plan.reason).toMatchObject({ code: 'shared-socket' });
+});
+
 test("does not mistake a file with the same inode number for a socket's peer", () => {
   const openFds = [fd(3, 'socket:[5]', { mode: SOCKET, inode: 5 }), fd(4, '/tmp/data', { inode: 6 })];
   const plan = planDescriptors(openFds, outsideFacts({ unixPeers: new Map([[5, 6]]) }));
