@@ -129,7 +129,10 @@ export class ProcessWaits {
       const outerPid = outerPidOf(this.agent, pid);
       if (outerPid === undefined) return notFoundReply(pid);
       if (actor === null) return notPermittedReply(pid);
-      if (!this.directSignals.isInTransit(outerPid)) return await this.runHelper(call, actor, outerPid);
+      // A deputy can be in the cgroup of a migrating guest, but is never discarded with that guest.
+      const hasDeputy = this.agent.remoteTrees.all().some(({ record }) => record.pids.includes(pid));
+      if (hasDeputy || !this.directSignals.isInTransit(outerPid))
+        return await this.runHelper(call, actor, outerPid);
       // This copy may be killed although the process lives on: by a commit here, or by a rollback on the target.
       while (!call.cancelled && this.directSignals.isInTransit(outerPid))
         await sleep(TRANSIT_POLL_INTERVAL_MS);

@@ -101,7 +101,9 @@ export class DescriptorIndex {
     const holders = await this.allHolders(wanted.some(isPath));
     assertScanned(this.omittedUsers, this.processes, treePids);
     // A guest inherits nothing from this node's own processes, which must not keep the guest from leaving.
-    const isGuest = this.gaps.size > 0 && this.processes.some(({ outerPid, kind }) => kind === 'guest' && treePids.has(outerPid));
+    const isGuest =
+      this.gaps.size > 0 &&
+      this.processes.some(({ outerPid, kind }) => kind === 'guest' && treePids.has(outerPid));
     const gaps = new Map([...this.gaps].filter(([{ kind }]) => !isGuest || kind !== 'local'));
     assertNoGaps(gaps, this.processes, treePids);
     return new Map(wanted.map((link) => [link, holders.get(link) ?? []]));

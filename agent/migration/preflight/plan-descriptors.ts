@@ -361,7 +361,11 @@ function classifySocket(
   return classifyRelayedSocket({ pid, fd }, outside, hasInternalPeer);
 }
 
-function classifyRelayedSocket({ pid, fd }: ProcessFd, outside: OutsideFacts, hasInternalPeer: boolean): Verdict {
+function classifyRelayedSocket(
+  { pid, fd }: ProcessFd,
+  outside: OutsideFacts,
+  hasInternalPeer: boolean,
+): Verdict {
   const packets = outside.packetSockets.get(fd.inode);
   if (packets !== undefined)
     return { reason: refusal('external-packet-socket', { pid, fd: fd.fd, socket: packets }) };

@@ -293,7 +293,7 @@ test('relays both ends of a socket pair or pipe if an outside process also holds
   ]);
 });
 
-test("refuses a socket pair if the end that an outside process also holds is non-blocking", () => {
+test('refuses a socket pair if the end that an outside process also holds is non-blocking', () => {
   const flags = 0o4002; // O_NONBLOCK | O_RDWR
   const sockets = [5, 6].map((inode) => fd(inode, `socket:[${inode}]`, { mode: SOCKET, inode, flags }));
   const unixPeers = new Map([5, 6].map((inode) => [inode, 11 - inode]));
