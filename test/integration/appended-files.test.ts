@@ -1,7 +1,9 @@
 // Tests which appended files the home node truncates before restarting a job whose remote node has died. The
 // remote node wrote the checkpoint's images and could have named any file. Truncation to the length at the
-// checkpoint keeps the restarted job from appending the same data twice.
+// checkpoint keeps the restarted job from appending the same data twice. Also tests the checks of a job's files
+// before a restart after the home node has failed.
 import {
+  appendFileSync,
   closeSync,
   openSync,
   mkdirSync,
@@ -16,12 +18,23 @@ import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
 import { imageOf } from '../../agent/platform/criu/image-format';
 import { readAppendedLengths } from '../../agent/migration/home/appended-files';
-import { truncationArguments, findAppendedFilesRemote } from '../../agent/checkpoint/jobs/appended-files';
+import {
+  completeAppendedFiles,
+  truncationArguments,
+  findAppendedFilesRemote,
+  type AppendedFile,
+} from '../../agent/checkpoint/jobs/appended-files';
+import { restartJob } from '../../agent/checkpoint/jobs/auto-restart';
+import { collectJobFileNames, JobFileSnapshotter } from '../../agent/checkpoint/read-write-files';
 import { manifestOf } from '../helpers/tree-manifest';
 import { storeManifest } from '../../agent/migration/common/tree-manifest';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { identifyFiles } from '../../agent/migration/preflight/file-identity';
-import type { FileIdentity } from '../../proto';
+import { ok, type FileIdentity } from '../../proto';
+
+jest.mock('../../agent/checkpoint/jobs/accounts', () => ({
+  revalidateCredentials: (_directory: string, user: unknown) => Promise.resolve({ ok: true, value: user }),
+}));
 
 const APPEND_FLAGS = 0o2001; // O_APPEND | O_WRONLY
 let tempDir: string;
@@ -40,8 +53,8 @@ afterEach(() => rmSync(tempDir, { recursive: true }));
 afterAll(() => files.close());
 
 // Encodes a CRIU file_entry that contains a reg_file_entry with the fields flags, position and name.
-function entryOf(name: string): Buffer {
-  const file = Writer.create().uint32(16).uint32(APPEND_FLAGS).uint32(24).uint32(4).uint32(50).string(name);
+function entryOf(name: string, flags = APPEND_FLAGS, position = 4): Buffer {
+  const file = Writer.create().uint32(16).uint32(flags).uint32(24).uint32(position).uint32(50).string(name);
   return Buffer.from(Writer.create().uint32(26).bytes(file.finish()).finish());
 }
 
@@ -113,7 +126,7 @@ test('truncates files served by homefs, but no hidden file, not even through a s
 test("keeps data appended after the home node's reboot, which the remote job cannot have written", async () => {
   const found = await findAppendedFilesRemote(await createContext(['log'], [], 1), 7, images);
   const { ino } = statSync(tempPath('log'));
-  expect(truncationArguments(images, found, 5000)).toEqual([`truncate=${ino}:4:5000:${tempPath('log')}`]);
+  expect(truncationArguments(found, 5000)).toEqual([`truncate=${ino}:4:5000:${tempPath('log')}`]);
 });
 
 test.each([
@@ -131,4 +144,72 @@ test.each([
 test('truncates only the files that were exported to an untrusted node', async () => {
   const isExported = (path?: string): boolean => path === tempPath('log');
   expect(await truncatedFiles(['log', 'thesis'], [], 1, isExported)).toEqual(['log']);
+});
+
+describe('a restart after the home node has failed', () => {
+  const user = { uid: 0, gid: 0, groups: [] };
+  const table = { all: () => [], refreshChanged: () => undefined };
+  const home = { table, remoteTrees: { findByProcess: () => undefined }, peers: { self: { id: 1 } } };
+  const scan = (name: string): AppendedFile => {
+    const { ino: inode, size: sizeBytes } = statSync(tempPath(name));
+    return { path: tempPath(name), inode, sizeBytes, isShared: false, wasRemote: false };
+  };
+  const truncationOf = (name: string, size: number): string =>
+    `truncate=${scan(name).inode}:${size}:5000:${tempPath(name)}`;
+
+  /** Takes a checkpoint of a job that has the files in `names` open. */
+  async function checkpoint(names: string[], flags = APPEND_FLAGS, position = 0): Promise<void> {
+    const entries = names.map((name) => ({
+      message: entryOf(tempPath(name), flags, position),
+      raw: Buffer.alloc(0),
+    }));
+    writeFileSync(join(images, 'files.img'), imageOf(Buffer.alloc(8), entries));
+    const paths = { version: 1, images, complete: images, directory: images };
+    const capacity = { maxBytes: Infinity, limitReason: '' };
+    const copies = new JobFileSnapshotter({ files }, paths, capacity, () => Promise.resolve([]));
+    await copies.takeSnapshot(user, collectJobFileNames(images));
+    await copies.addToCheckpoint();
+  }
+
+  /** Returns the truncations that krg-restart is given, or the refusal. */
+  async function restart(appended: readonly AppendedFile[], keepsFiles = false): Promise<unknown> {
+    const holder = '#!/bin/sh\nprintf "%s\\n" "$@" | grep ^truncate= >&3\necho ok >&3\n';
+    writeFileSync(tempPath('krg-job-streams'), holder, { mode: 0o755 });
+    const agent = { config: { paths: { run: tempDir } }, nativeDirectory: tempDir, files, table };
+    const result = await restartJob(
+      agent as never,
+      { prepare: () => Promise.resolve(ok({ images, args: [] })) },
+      { manifest: { pid: 7, uid: 0, user, channels: [], members: [] }, directory: images } as never,
+      { appended, listOtherJobsFiles: () => Promise.resolve([]), diedByMs: 5000, keepsFiles },
+    );
+    return result.ok ? result.value : result.error;
+  }
+
+  test('uses the size and inode of an appended file during the freeze, not those of the earlier scan', async () => {
+    const scanned = [{ ...scan('log'), inode: 1, isShared: true }];
+    appendFileSync(tempPath('log'), ' and more');
+    await checkpoint(['log']);
+    const listed = await completeAppendedFiles(home as never, 7, images, scanned);
+    expect(listed).toEqual([{ ...scan('log'), isShared: true }]);
+  });
+
+  test.each([[[]], [['thesis']]])(
+    'omits a file that was closed before the freeze (open: %j)',
+    async (names) => {
+      await checkpoint(names);
+      expect(await completeAppendedFiles(home as never, 7, images, [scan('log')])).toEqual(names.map(scan));
+    },
+  );
+
+  test('uses the freeze even if the home node failed before it had corrected the list', async () => {
+    const scanned = [scan('log'), scan('thesis')];
+    appendFileSync(tempPath('log'), ' and more');
+    await checkpoint(['log']);
+    expect(await restart(scanned)).toBe(truncationOf('log', 18));
+  });
+
+  test('ignores an offset beyond the end of a log that was emptied before the checkpoint', async () => {
+    await checkpoint(['log'], APPEND_FLAGS, 100);
+    expect(await restart([scan('log')])).toBe(truncationOf('log', 9));
+  });
 });

@@ -28,6 +28,11 @@ jest.mock('../../agent/migration/home/appended-files', () => ({
   readAppendedLengths: () => Promise.resolve(FILES),
   findWrittenByOthers: () => Promise.resolve(new Set()),
 }));
+jest.mock('../../agent/platform/criu/images', () => ({
+  ...jest.requireActual<object>('../../agent/platform/criu/images'),
+  appendedFiles: () => new Map(),
+  writtenFiles: () => FILES,
+}));
 jest.mock('../../agent/checkpoint/jobs/quota', () => ({
   ensureQuota: () => Promise.resolve({ ok: true, value: { note: '' } }),
 }));

@@ -4,7 +4,7 @@
 //
 // Processes that inherit one `>` redirection share the file offset, and so append in effect. A restart gives each
 // job a separate offset. Output files are therefore tracked too, and a shared output file gets O_APPEND.
-import { appendedFiles, isAppendMode, isWriteOnly } from '../../platform/criu/images';
+import { appendedFiles, isAppendMode, isWriteOnly, writtenFiles } from '../../platform/criu/images';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import {
   readAppendedLengths,
@@ -124,18 +124,41 @@ export async function findAppendedFilesRemote(
 }
 
 /**
- * Adds to `listed` the files that were open for appending during the freeze of the checkpoint in `images`. A scan
- * at home misses a file that the job opens just before the freeze. A remote node's images give no length for a
- * file to which the job has not written yet. Covers only the 64 writable files that get a backup.
+ * Corrects `listed` to the state during the freeze of the checkpoint in `images`. The job keeps running between
+ * a scan and the freeze, and may write, close or replace a file meanwhile. Omits the files that are no longer open.
  *
- * @returns `listed` itself if no file is missing
+ * The size and inode during the freeze are known only for the 64 writable files that get a backup. For the other
+ * files, the offsets in the CRIU images account for data appended since the scan.
+ */
+export async function correctToFreeze(
+  images: string,
+  listed: readonly AppendedFile[],
+): Promise<AppendedFile[]> {
+  if (listed.length === 0) return [];
+  const { written = [] } = await readFileSnapshot(images);
+  const frozen = new Map(written.map((file) => [file.path, file]));
+  const open = new Set(writtenFiles(images).map(({ path }) => path));
+  const endOffsets = appendedFiles(images);
+  return listed
+    .filter(({ path }) => open.has(path))
+    .map((file) => ({
+      ...file,
+      ...(frozen.get(file.path) ?? { sizeBytes: Math.max(file.sizeBytes, endOffsets.get(file.path) ?? 0) }),
+    }));
+}
+
+/**
+ * Applies `correctToFreeze`, and adds the other files that were open for appending during the freeze. A scan
+ * at home misses a file that the job opens just before the freeze. A remote node's images give no length for a
+ * file to which the job has not written yet. Adds only the 64 writable files that get a backup.
  */
 export async function completeAppendedFiles(
   agent: Pick<AgentContext, 'remoteTrees' | 'peers' | 'table'>,
   pid: number,
   images: string,
-  listed: readonly AppendedFile[],
+  scanned: readonly AppendedFile[],
 ): Promise<readonly AppendedFile[]> {
+  const listed = await correctToFreeze(images, scanned);
   const { fileServer, node = agent.peers.self.id } = agent.remoteTrees.findByProcess(pid)?.record ?? {};
   // Without homefs, a path can name different files on the two nodes. findAppendedFilesRemote compares them.
   if (fileServer === undefined && node !== agent.peers.self.id) return listed;
@@ -170,21 +193,14 @@ export async function selectAppendedFiles(
 }
 
 /**
- * Builds the krg-restart arguments that truncate the files. The offsets in the CRIU images account for data
- * appended between the scan that produced `files` and the freeze.
+ * Builds the krg-restart arguments that truncate the files.
  *
  * @param bootedMs the Unix time in ms of this node's first boot after the job died. Data appended after that
  *   time came from other programs and must be kept. Ignored for a file with `wasRemote`.
  */
-export function truncationArguments(
-  images: string,
-  files: readonly AppendedFile[],
-  bootedMs: number,
-): string[] {
-  const endOffsets = appendedFiles(images);
+export function truncationArguments(files: readonly AppendedFile[], bootedMs: number): string[] {
   return files.map(({ path, inode, sizeBytes, isShared, wasRemote }) => {
-    const size = Math.max(sizeBytes, endOffsets.get(path) ?? 0);
     const sinceMs = isShared ? ANY_CHANGE_MS : wasRemote ? 0 : Math.floor(bootedMs);
-    return `truncate=${inode}:${size}:${sinceMs}:${path}`;
+    return `truncate=${inode}:${sizeBytes}:${sinceMs}:${path}`;
   });
 }

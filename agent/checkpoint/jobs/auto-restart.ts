@@ -18,6 +18,7 @@ import { attempt, readArgs } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { revalidateCredentials } from './accounts';
 import {
+  correctToFreeze,
   selectAppendedFiles,
   truncationArguments,
   type AppendedFile,
@@ -100,7 +101,11 @@ export async function restartJob(
   if (!prepared.ok) return prepared;
   const { images, args } = prepared.value;
   const report = await removeCopyOnError(images, async () => {
-    const selected = await selectAppendedFiles(appended, listOtherJobsFiles);
+    // The list is still that of the scan if the home node failed just after the checkpoint.
+    const selected = await selectAppendedFiles(
+      await correctToFreeze(directory, appended),
+      listOtherJobsFiles,
+    );
     forceAppendMode(
       images,
       new Set(selected.flatMap(({ path, isRedirection }) => (isRedirection ? path : []))),
@@ -115,7 +120,7 @@ export async function restartJob(
             listOtherJobsFiles,
             diedByMs,
           )),
-          ...truncationArguments(directory, selected, diedByMs),
+          ...truncationArguments(selected, diedByMs),
         ];
     // Without the copies, an old file could come back next to newer files that belong with it.
     if (skipReason === '') await recreateOpenFiles(agent, directory, credentials.value);

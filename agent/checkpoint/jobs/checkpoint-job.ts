@@ -1,6 +1,7 @@
 // Takes one periodic checkpoint of a job (a process tree with the capability SURVIVE) on the job's home node:
 // enforces the user's disk quota, records the files that the job appends to, and then takes an ordinary
 // checkpoint. Called by jobs.ts.
+import { isDeepStrictEqual } from 'node:util';
 import { ok, type CheckpointReply, type Refusal, type Result } from '../../../proto';
 import type { Checkpoints } from '../checkpoints';
 import { readFileSnapshot } from '../read-write-files';
@@ -67,7 +68,7 @@ export async function checkpointJob(
   const downtimeMs = Number(reply.downtimeMs ?? 0);
   await agent.failpoints.trigger('job-checkpoint-stored');
   const appended = await listAppendedAtFreeze(agent, record.pid, reply.checkpoint, scanned);
-  if (appended !== scanned) await store.writeAppended(record, version, appended);
+  if (!isDeepStrictEqual(appended, scanned)) await store.writeAppended(record, version, appended);
   const costMs = (record.costMs + downtimeMs) / 2;
   const { skipReason } = await readFileSnapshot(reply.checkpoint?.directory ?? '');
   const notes = [
@@ -82,8 +83,7 @@ export async function checkpointJob(
   });
 }
 
-// Ignores the scan before the checkpoint if the job has left home in between. Returns `scanned` itself if that
-// list is complete.
+// Ignores the scan before the checkpoint if the job has left home in between.
 async function listAppendedAtFreeze(
   agent: Dependencies,
   pid: number,
