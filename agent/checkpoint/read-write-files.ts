@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { CheckpointRequest__Output } from '../../proto';
 import { isValidUtf8 } from '../../proto/byte-text';
+import { refusal, RefusalError } from '../../proto/errors';
 import { formatBytes } from '../../scheduler/state/format';
 import { readWriteFiles } from '../platform/criu/images';
 import type { FileUser } from '../platform/linux/proc/credentials';
@@ -97,6 +98,7 @@ export class JobFileSnapshotter {
   /** The files whose backups were made while the job was frozen. */
   private backedUp: readonly string[] = [];
   private written: readonly WrittenFile[] = [];
+  private user: FileUser | 'root' = 'root';
 
   /** @param writtenByOthers returns those of the given files that another process has open for writing */
   constructor(
@@ -125,6 +127,7 @@ export class JobFileSnapshotter {
     if (this.isClosed || this.pendingSnapshot !== undefined)
       throw new Error('cannot snapshot the files: the snapshotter is closed or already running');
     this.snapshot = undefined;
+    this.user = user;
     const allowed = written.every((path) => isOnDisk(path) && mayWrite(path)) ? written : [];
     this.pendingSnapshot = this.backUp(user, allowed)
       .then(async () => {
@@ -146,12 +149,14 @@ export class JobFileSnapshotter {
 
   /**
    * Moves the copies into the completed checkpoint, if the capacity suffices for the images and the copies.
-   * The job may already be running again.
+   * Also flushes the files that the job writes. The job may already be running again.
    *
    * @returns whether the checkpoint now has the backups of all open files
+   * @throws {RefusalError} if a file cannot be flushed
    */
   async addToCheckpoint(): Promise<boolean> {
     await this.close();
+    await this.flush();
     if (this.snapshot !== undefined || this.written.length > 0)
       await this.addReadWriteCopies(this.snapshot ?? EMPTY_SNAPSHOT);
     const { complete } = this.checkpointPaths;
@@ -161,6 +166,17 @@ export class JobFileSnapshotter {
     const backups = backupsPath(this.checkpointPaths);
     for (const name of await readdir(backups)) await rename(join(backups, name), join(complete, name));
     return true;
+  }
+
+  // A restarted job does not repeat its output from before the checkpoint, so that output must be durable first.
+  private async flush(): Promise<void> {
+    if (this.written.length === 0) return;
+    const paths = this.written.map(({ path }) => path);
+    await this.agent.files
+      .runAlone(['flush', formatUserArg(this.user), ...paths])
+      .catch(({ message }: Error) => {
+        throw new RefusalError(refusal('open-file-backup-failed', { error: message }));
+      });
   }
 
   // After a failure, the caller's backUpOpenFiles() tries again and reports the reason.

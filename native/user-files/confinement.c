@@ -14,7 +14,7 @@
 /* clang-format off */
 static const struct syscall_rule FILE_RULES[] = {
     ALLOW(openat), ALLOW(openat2), ALLOW(newfstatat), ALLOW(sendfile), ALLOW(ftruncate), ALLOW(umask),
-    ALLOW_IF(fcntl, 1, F_OFD_SETLK), ALLOW_IF(fcntl, 1, F_OFD_GETLK),
+    ALLOW(fdatasync), ALLOW_IF(fcntl, 1, F_OFD_SETLK), ALLOW_IF(fcntl, 1, F_OFD_GETLK),
 };
 
 static const struct syscall_rule SOCKET_RULES[] = {

@@ -2,7 +2,7 @@
  * Commands of krg-user-files that back up the files that a process has open for writing at a checkpoint. By
  * the time of a restart, such a file may have been renamed, overwritten or deleted, as temporary files often
  * are. The backups are in a directory owned by root; the user's files are accessed with the user's
- * credentials.
+ * credentials. Further commands flush those files at a checkpoint, and verify them before a restart.
  */
 #include "lib/errors.h"
 #include "lib/truncate-file.h"
@@ -12,11 +12,12 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { MAX_FILES = 64, MAX_BYTES = 16 << 20 };
+enum { MAX_FILES = 64, MAX_BYTES = 16 << 20, BLOCK_BYTES = 1 << 16 };
 
 /*
  * Opens one backup file per entry of `files`. Call before dropping privileges, because root owns `directory`.
@@ -117,5 +118,54 @@ void recreate_files(char *user, const char *directory, char *const *files) {
                                       &created_stat); /* never overwrites an existing file */
         if (file >= 0 && !copy_contents(copies[i], file)) warn("cannot recreate %s: %m", at + 1);
         if (file >= 0) close(file);
+    }
+}
+
+void flush_files(char *user, char *const *files) {
+    drop_to_user(user);
+    for (; *files != NULL; files++) {
+        struct stat file_stat;
+        /* Prefer reading, because inotify reports the close of a writable descriptor as a finished write. */
+        int file = open_expected_file(*files, O_RDONLY, 0, &file_stat);
+        if (file < 0 && errno == EACCES) file = open_expected_file(*files, O_WRONLY, 0, &file_stat);
+        if (file < 0) continue;
+        if (fdatasync(file) != 0 && errno != EINVAL) die(EXIT_REFUSED, "cannot flush %s: %m", *files);
+        close(file);
+    }
+}
+
+/* Exits unless the file at `path` starts with the first `size` bytes of the backup `copy`. */
+static void verify_prefix(const char *path, int copy, off_t size) {
+    static char expected[BLOCK_BYTES], found[BLOCK_BYTES];
+    struct stat file_stat;
+    int file = open_expected_file(path, O_RDONLY, 0, &file_stat);
+    if (file < 0) die(EXIT_REFUSED, "cannot open %s: %m", path);
+    while (size > 0) {
+        ssize_t count = read(file, found, size < BLOCK_BYTES ? (size_t)size : BLOCK_BYTES);
+        if (count < 0 || read(copy, expected, (size_t)count) != count)
+            die(EXIT_REFUSED, "cannot compare %s with its backup: %m", path);
+        if (count == 0 || memcmp(expected, found, (size_t)count) != 0)
+            die(EXIT_REFUSED, "%s was rewritten after the checkpoint", path);
+        size -= count;
+    }
+    close(file);
+}
+
+void verify_files(char *user, const char *directory, char *const *files) {
+    int copies[MAX_FILES];
+    open_copies(directory, O_RDONLY, copies, files);
+    drop_to_user(user);
+    for (size_t i = 0; files[i] != NULL; i++) {
+        char *at;
+        struct stat file_stat, backup_stat;
+        off_t size = (off_t)strtoll(files[i], &at, 10);
+        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s: expected SIZE:FILE", files[i]);
+        const char *path = at + 1;
+        if (size == 0 || lstat(path, &file_stat) != 0) continue; /* CRIU reports a missing file */
+        if (file_stat.st_size < size)
+            die(EXIT_REFUSED, "%s is shorter than at the checkpoint (%lld bytes instead of %lld)", path,
+                (long long)file_stat.st_size, (long long)size);
+        if (copies[i] >= 0 && fstat(copies[i], &backup_stat) == 0 && backup_stat.st_size >= size)
+            verify_prefix(path, copies[i], size);
     }
 }

@@ -20,6 +20,8 @@
  *   backup USER DIRECTORY FILE...              back up files for a checkpoint
  *   snapshot USER DIRECTORY SIZE:FILE...       snapshot the files of a frozen tree
  *   recreate USER DIRECTORY MODE:SIZE:FILE...  recreate missing files from their backups
+ *   flush USER FILE...                         write the data of files to disk
+ *   verify USER DIRECTORY SIZE:FILE...         check that files still start with their backups
  *   prefetch HOLDER UID GID                    prefetch file ranges into the page cache
  */
 #include "lib/append-mode.h"
@@ -97,11 +99,15 @@ static void run_command(int argc, char **argv) {
         snapshot_files(argv[2], argv[3], argv + 4);
     } else if (argc > 4 && strcmp(argv[1], "recreate") == 0) {
         recreate_files(argv[2], argv[3], argv + 4);
+    } else if (argc > 3 && strcmp(argv[1], "flush") == 0) {
+        flush_files(argv[2], argv + 3);
+    } else if (argc > 4 && strcmp(argv[1], "verify") == 0) {
+        verify_files(argv[2], argv[3], argv + 4);
     } else if (argc == 5 && strcmp(argv[1], "prefetch") == 0) {
         run_prefetch(argv + 2);
     } else {
         die(EXIT_USAGE,
-            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, ipc-objects, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate or prefetch");
+            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, ipc-objects, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, flush, verify or prefetch");
     }
 }
 

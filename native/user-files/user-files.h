@@ -163,6 +163,16 @@ void snapshot_files(char *user, const char *directory, char *const *files);
  */
 void recreate_files(char *user, const char *directory, char *const *files);
 
+/* Waits until the files' data is on disk. Skips a file that cannot be opened, such as a renamed file. */
+void flush_files(char *user, char *const *files);
+
+/*
+ * Fails if a file is shorter than SIZE, or if its first SIZE bytes differ from its copy in `directory`. Each
+ * file is "SIZE:FILE", in the same order as for the backup. Skips missing files, and copies shorter than
+ * SIZE.
+ */
+void verify_files(char *user, const char *directory, char *const *files);
+
 /*
  * Reads the ranges "OFFSET LENGTH PATH" listed on standard input into the page cache. Uses the given
  * credentials, and resolves paths in the root directory of `sandbox_holder`. Skips unreadable ranges.

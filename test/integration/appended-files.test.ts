@@ -11,6 +11,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  truncateSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -36,6 +37,8 @@ jest.mock('../../agent/checkpoint/jobs/accounts', () => ({
   revalidateCredentials: (_directory: string, user: unknown) => Promise.resolve({ ok: true, value: user }),
 }));
 
+const WRITE_FLAGS = 0o1; // O_WRONLY
+const READ_WRITE_FLAGS = 0o2; // O_RDWR
 const APPEND_FLAGS = 0o2001; // O_APPEND | O_WRONLY
 let tempDir: string;
 let images: string;
@@ -52,9 +55,10 @@ beforeEach(() => {
 afterEach(() => rmSync(tempDir, { recursive: true }));
 afterAll(() => files.close());
 
-// Encodes a CRIU file_entry that contains a reg_file_entry with the fields flags, position and name.
+// Encodes a CRIU file_entry that contains a reg_file_entry with the fields flags, position, name and mode.
 function entryOf(name: string, flags = APPEND_FLAGS, position = 4): Buffer {
   const file = Writer.create().uint32(16).uint32(flags).uint32(24).uint32(position).uint32(50).string(name);
+  file.uint32(80).uint32(0o100644);
   return Buffer.from(Writer.create().uint32(26).bytes(file.finish()).finish());
 }
 
@@ -178,7 +182,7 @@ describe('a restart after the home node has failed', () => {
     const agent = { config: { paths: { run: tempDir } }, nativeDirectory: tempDir, files, table };
     const result = await restartJob(
       agent as never,
-      { prepare: () => Promise.resolve(ok({ images, args: [] })) },
+      { prepare: () => Promise.resolve(ok({ images: tempPath('copy/images'), args: [] })) },
       { manifest: { pid: 7, uid: 0, user, channels: [], members: [] }, directory: images } as never,
       { appended, listOtherJobsFiles: () => Promise.resolve([]), diedByMs: 5000, keepsFiles },
     );
@@ -211,5 +215,62 @@ describe('a restart after the home node has failed', () => {
   test('ignores an offset beyond the end of a log that was emptied before the checkpoint', async () => {
     await checkpoint(['log'], APPEND_FLAGS, 100);
     expect(await restart([scan('log')])).toBe(truncationOf('log', 9));
+  });
+
+  const waitFor = (text: string): unknown =>
+    expect.objectContaining({
+      code: 'job-files-not-rolled-back',
+      message: expect.stringContaining(text) as string,
+    });
+
+  test('takes no checkpoint unless the written files have been flushed', async () => {
+    const run = jest.spyOn(files, 'runAlone').mockRejectedValueOnce(new Error('disk error'));
+    await expect(checkpoint(['log'])).rejects.toThrow('disk error');
+    expect(run.mock.calls[0]?.[0]).toEqual(['flush', '0:0:', tempPath('log')]);
+    run.mockRestore();
+  });
+
+  test.each([APPEND_FLAGS, WRITE_FLAGS])(
+    'waits if a file with flags %i has shrunk, unless the files are kept',
+    async (flags) => {
+      await checkpoint(['thesis', 'log'], flags);
+      writeFileSync(tempPath('log'), 'some');
+      expect(await restart([])).toEqual(waitFor(`${tempPath('log')} is shorter`));
+      expect(await restart([], true)).toBe('no file was rolled back');
+    },
+  );
+
+  test('recreates a missing file from its backup', async () => {
+    await checkpoint(['log']);
+    rmSync(tempPath('log'));
+    expect(await restart([])).toBe('');
+    expect(scan('log').sizeBytes).toBe(9);
+  });
+
+  test('waits if a missing file was too large for a backup', async () => {
+    truncateSync(tempPath('log'), 17 << 20);
+    await checkpoint(['log']);
+    expect(await restart([])).toBe('');
+    rmSync(tempPath('log'));
+    expect(await restart([])).toEqual(waitFor('is shorter'));
+  });
+
+  test.each([APPEND_FLAGS, WRITE_FLAGS])(
+    'waits if a file with flags %i was rewritten, but not if the file has only grown',
+    async (flags) => {
+      const head = 'x'.repeat(100_000);
+      writeFileSync(tempPath('log'), `${head}step 3`);
+      await checkpoint(['thesis', 'log'], flags);
+      appendFileSync(tempPath('log'), ' continues');
+      expect(await restart([])).toBe('');
+      writeFileSync(tempPath('log'), `${head}step 8 continues`);
+      expect(await restart([])).toEqual(waitFor(`${tempPath('log')} was rewritten`));
+    },
+  );
+
+  test('leaves a changed read-write file to the rollback', async () => {
+    await checkpoint(['log'], READ_WRITE_FLAGS);
+    writeFileSync(tempPath('log'), 'new');
+    expect(await restart([])).toBe('');
   });
 });

@@ -24,7 +24,7 @@ import {
   type AppendedFile,
   type OtherJobsFiles,
 } from './appended-files';
-import { prepareFileRollback } from './file-rollback';
+import { findLostOutput, prepareFileRollback } from './file-rollback';
 import type { JobRecord } from './job-store';
 
 const REPORT_FD = 3; // the descriptor on which krg-restart reports the outcome
@@ -124,8 +124,13 @@ export async function restartJob(
         ];
     // Without the copies, an old file could come back next to newer files that belong with it.
     if (skipReason === '') await recreateOpenFiles(agent, directory, credentials.value);
-    return spawnRestart(agent, manifest, [...rollback, ...args]);
+    const obstacle = keepsFiles ? undefined : await findLostOutput(agent, directory, credentials.value);
+    return obstacle === undefined ? spawnRestart(agent, manifest, [...rollback, ...args]) : { obstacle };
   });
+  if (typeof report === 'object') {
+    await removeCopy(images);
+    return refuse('job-files-not-rolled-back', { pid, ...report });
+  }
   if (report === undefined) return refuse('job-restart-stalled');
   // `images` is a temporary copy. krg-restart normally removes the copy, but may not have run.
   if (!SUCCESS_PATTERN.test(report)) await removeCopy(images);

@@ -6,7 +6,7 @@ import { readFileSnapshot } from '../read-write-files';
 import { READ_WRITE_DIRECTORY, type StoredCheckpoint } from '../store';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { findWrittenByOthers } from '../../migration/home/appended-files';
-import { formatUserArg } from '../../migration/home/open-file-backups';
+import { formatUserArg, listWritablePaths } from '../../migration/home/open-file-backups';
 import type { AgentContext } from '../../context';
 import { ANY_CHANGE_MS, type OtherJobsFiles } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
@@ -38,6 +38,29 @@ export async function prepareFileRollback(
   const sharedPaths = new Set([...shared, ...currentlyShared, ...(await listOtherJobsFiles(paths))]);
   const sinceMs = (path: string): number => (sharedPaths.has(path) ? ANY_CHANGE_MS : Math.floor(diedByMs));
   return [`copies=${copies}`, ...copied.map(({ path }) => `rollback=${sinceMs(path)}:${path}`)];
+}
+
+/**
+ * Checks that the job's appended and write-only files still hold the output from before the checkpoint, which the
+ * job does not repeat. A power loss or a log rotation can shorten a file, and the job may have reused a file's
+ * name for later output. A file without a backup is checked only for its size. Call after `recreateOpenFiles`.
+ *
+ * @returns the obstacle to a restart, or undefined
+ */
+export async function findLostOutput(
+  { files }: Pick<AgentContext, 'files'>,
+  directory: string,
+  user: FileUser,
+): Promise<string | undefined> {
+  const { copied, written = [] } = await readFileSnapshot(directory);
+  const sizes = new Map(written.map(({ path, sizeBytes }) => [path, sizeBytes]));
+  for (const { path } of copied) sizes.delete(path); // the rollback restores these files
+  if (sizes.size === 0) return undefined;
+  const expected = listWritablePaths(directory).map((path) => `${sizes.get(path) ?? 0}:${path}`);
+  return files.runAlone(['verify', formatUserArg(user), directory, ...expected]).then(
+    () => undefined,
+    ({ message }: Error) => message,
+  );
 }
 
 /**

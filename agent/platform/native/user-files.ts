@@ -39,6 +39,7 @@ const QUERY_TIMEOUT_MS = 1_000;
 const POLL_INTERVAL_MS = 100;
 const MAX_QUERY_MS = 10_000; // for a helper that is runnable but starved of CPU
 const RUN_TIMEOUT_MS = 10_000;
+const DISK_TIMEOUT_MS = 300_000; // a slow disk may have gigabytes of dirty pages to write
 const BACKOFF_MS = 10_000; // how long a mount is skipped after a timeout
 const MAX_RESTART_DELAY_MS = 100; // short, because a frozen process may be waiting for the query
 const MAX_HELPERS = 16;
@@ -332,6 +333,12 @@ export class UserFiles {
       .replaceAll('\n', '; ');
     if (result?.hasSucceeded !== true) throw new Error(messages || 'krg-user-files was killed');
     return messages;
+  }
+
+  /** Like `run`, for a command that waits for a disk. Uses a separate helper, so that no query has to wait. */
+  async runAlone(args: readonly string[]): Promise<string> {
+    const pool = new UserFiles(this.nativeDirectory);
+    return pool.run(args, DISK_TIMEOUT_MS).finally(() => pool.close());
   }
 
   /**
