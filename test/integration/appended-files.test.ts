@@ -22,11 +22,13 @@ import { readAppendedLengths } from '../../agent/migration/home/appended-files';
 import {
   completeAppendedFiles,
   truncationArguments,
+  findAppendedFiles,
   findAppendedFilesRemote,
   type AppendedFile,
 } from '../../agent/checkpoint/jobs/appended-files';
 import { restartJob } from '../../agent/checkpoint/jobs/auto-restart';
 import { collectJobFileNames, JobFileSnapshotter } from '../../agent/checkpoint/read-write-files';
+import { CheckpointSource } from '../../agent/migration/home/checkpoint-source';
 import { manifestOf } from '../helpers/tree-manifest';
 import { storeManifest } from '../../agent/migration/common/tree-manifest';
 import { UserFiles } from '../../agent/platform/native/user-files';
@@ -148,6 +150,20 @@ test.each([
 test('truncates only the files that were exported to an untrusted node', async () => {
   const isExported = (path?: string): boolean => path === tempPath('log');
   expect(await truncatedFiles(['log', 'thesis'], [], 1, isExported)).toEqual(['log']);
+});
+
+test('makes a failover without homefs wait if the job appended to more files than can be truncated', async () => {
+  await createContext(
+    Array.from({ length: 257 }, (_, index) => `part${index}`),
+    [],
+  );
+  const agent = { peers: { self: { id: 1 } }, remoteTrees: { get: () => undefined, all: () => [] } };
+  const source = new CheckpointSource(
+    agent as never,
+    { before: { pid: 7 }, after: { pid: 7 } } as never,
+    { directory: images, savepoints: [] } as never,
+  );
+  await expect(source['fenceAndRollBackFiles']('root')).rejects.toThrow('more than 256 files');
 });
 
 describe('a restart after the home node has failed', () => {
@@ -272,5 +288,37 @@ describe('a restart after the home node has failed', () => {
     await checkpoint(['log'], READ_WRITE_FLAGS);
     writeFileSync(tempPath('log'), 'new');
     expect(await restart([])).toBe('');
+  });
+
+  test('waits if the job appended to more files than can be truncated', async () => {
+    const names = Array.from({ length: 257 }, (_, index) => `part${index}`);
+    for (const name of names) writeFileSync(tempPath(name), 'some text');
+    const listed = await findAppendedFilesRemote(await createContext(names, [], 1), 7, images);
+    expect(listed).toHaveLength(256);
+    expect(await restart(listed)).toEqual(waitFor('more than 256 files'));
+    expect(await restart(listed, true)).toBe('no file was rolled back');
+    await createContext(names.slice(0, 256), [], 1);
+    expect(await restart(listed)).toContain(truncationOf('part255', 4));
+  });
+
+  test('lists an appended file that follows many descriptors of other output files', async () => {
+    const descriptor = (name: string, flags: number): object => ({
+      fd: 1,
+      flags,
+      link: tempPath(name),
+      linkCount: 1,
+    });
+    const open = [
+      ...Array.from({ length: 300 }, () => descriptor('thesis', APPEND_FLAGS)),
+      ...Array.from({ length: 300 }, (_, index) => descriptor(`part${index}`, WRITE_FLAGS)),
+      descriptor('log', APPEND_FLAGS),
+    ];
+    const agent = {
+      files: { descriptors: () => Promise.resolve({ open: [open] }) },
+      table: { ...table, byOuterPid: () => undefined },
+    };
+    const found = await findAppendedFiles(agent as never, []);
+    expect(found.map(({ path }) => path)).toContain(tempPath('log'));
+    expect(found).toHaveLength(256);
   });
 });

@@ -10,14 +10,14 @@ import {
   readAppendedLengths,
   findOpenForWriting,
   findWrittenByOthers,
+  MAX_APPENDED_FILES,
+  REGULAR_PATH_PATTERN,
 } from '../../migration/home/appended-files';
 import type { AgentContext } from '../../context';
 import { readFileSnapshot } from '../read-write-files';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
-const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
 const OUTPUT_FDS = new Set([1, 2]);
-const MAX_FILES = 256; // the same limit as in krg-restart
 /** A Unix time that precedes every change to a file, so that any change counts as another program's. */
 export const ANY_CHANGE_MS = 1;
 
@@ -54,18 +54,18 @@ export async function findAppendedFiles(
 ): Promise<AppendedFile[]> {
   const descriptors = await files.descriptors(tree.map(anyUserRef));
   if (!('open' in descriptors)) return []; // the checkpoint itself will report the error
-  const opened = new Map(
-    descriptors.open
-      .flat()
-      .filter(
-        ({ fd, flags, link, linkCount }) =>
-          (isAppendMode(flags) || (OUTPUT_FDS.has(fd) && isWriteOnly(flags))) &&
-          linkCount > 0 &&
-          REGULAR_PATH_PATTERN.test(link),
-      )
-      .slice(0, MAX_FILES + 1) // one extra, so that krg-restart reports the overflow
-      .map((file) => [file.link, file]),
-  );
+  const outputs = descriptors.open
+    .flat()
+    .filter(
+      ({ fd, flags, link, linkCount }) =>
+        (isAppendMode(flags) || (OUTPUT_FDS.has(fd) && isWriteOnly(flags))) &&
+        linkCount > 0 &&
+        REGULAR_PATH_PATTERN.test(link),
+    );
+  const appending = outputs.filter(({ flags }) => isAppendMode(flags));
+  // Appended files come first. If those alone exceed the limit, the restart finds that in the images.
+  const byPath = new Map([...appending, ...outputs].map((file) => [file.link, file]));
+  const opened = new Map([...byPath].slice(0, MAX_APPENDED_FILES));
   if (opened.size === 0) return [];
   // The table may have been refreshed since `tree` was listed, and the job may have forked.
   const root = table.byOuterPid(tree[0]?.outerPid ?? 0);
@@ -80,9 +80,7 @@ export async function findAppendedFiles(
     otherProcesses.filter(({ outerPid }) => ancestors.has(outerPid)),
     opened,
   );
-  const appended = new Set(
-    descriptors.open.flat().flatMap(({ flags, link }) => (isAppendMode(flags) ? link : [])),
-  );
+  const appended = new Set(appending.map(({ link }) => link));
   return [...opened].map(([path, { inode, size }]) => ({
     ...{ path, inode, sizeBytes: size, wasRemote: false },
     ...(appended.has(path)

@@ -7,6 +7,7 @@ import type { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ok, refuse, type Result } from '../../../proto';
+import { whyTooManyAppended } from '../../migration/home/appended-files';
 import { recreateOpenFiles } from '../../migration/home/open-file-backups';
 import { removeCopyOnError, removeCopy } from '../../platform/criu/compressed-memory';
 import { forceAppendMode } from '../../platform/criu/images';
@@ -101,6 +102,8 @@ export async function restartJob(
   if (!prepared.ok) return prepared;
   const { images, args } = prepared.value;
   const report = await removeCopyOnError(images, async () => {
+    const overflow = keepsFiles ? undefined : whyTooManyAppended(directory);
+    if (overflow !== undefined) return { obstacle: overflow };
     // The list is still that of the scan if the home node failed just after the checkpoint.
     const selected = await selectAppendedFiles(
       await correctToFreeze(directory, appended),

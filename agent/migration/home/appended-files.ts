@@ -13,7 +13,10 @@ import { readStoredDescription } from '../common/tree-manifest';
 import { createWriteCheck, formatUserArg } from './open-file-backups';
 import { userOf } from '../../../proto/owner';
 
-const MAX_FILES = 256; // The images come from a remote node, which could list any number of files.
+/** The same limit as in krg-restart. Also bounds the work for a remote node's images, which can list any number. */
+export const MAX_APPENDED_FILES = 256;
+/** Matches the paths that can name a regular file with contents. */
+export const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
 
 /** An appended file, identified by its path and inode on this node. */
 export interface AppendedLength {
@@ -51,6 +54,17 @@ export async function truncateAppendedFiles(
   return warnings;
 }
 
+/** Returns the obstacle to a rollback if the images in `directory` have too many appended files. */
+export function whyTooManyAppended(directory: string): string | undefined {
+  return listEndOffsets(directory).length > MAX_APPENDED_FILES
+    ? `the job has more than ${MAX_APPENDED_FILES} files open for appending`
+    : undefined;
+}
+
+function listEndOffsets(directory: string): [path: string, offset: number][] {
+  return [...appendedFiles(directory)].filter(([path]) => REGULAR_PATH_PATTERN.test(path));
+}
+
 function readImageUser(directory: string): FileUser | 'root' {
   return userOf(readStoredDescription(directory));
 }
@@ -61,7 +75,7 @@ function readImageUser(directory: string): FileUser | 'root' {
  * offset of the job's last write, so such a file is omitted if the job had not yet written to it.
  *
  * A remote node could name any of the user's files. The result therefore includes only files that the remote
- * node could have written anyway.
+ * node could have written anyway. Omits the files beyond the limit, which `whyTooManyAppended` reports.
  *
  * @param fileServer the number of the homefs server that the job used, or undefined if there was none
  */
@@ -70,7 +84,7 @@ export async function readAppendedLengths(
   directory: string,
   fileServer: number | undefined,
 ): Promise<AppendedLength[]> {
-  const ends = [...appendedFiles(directory)].slice(0, MAX_FILES);
+  const ends = listEndOffsets(directory).slice(0, MAX_APPENDED_FILES);
   if (ends.length === 0) return [];
   const user = readImageUser(directory);
   const { files } = readStoredDescription(directory);

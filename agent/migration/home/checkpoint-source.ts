@@ -21,7 +21,7 @@ import type { AgentContext } from '../../context';
 import { connectSender } from '../common/data-link';
 import { sendRound } from '../common/round-transfer';
 import { readStoredDescription, readStoredManifest, sendManifest } from '../common/tree-manifest';
-import { truncateAppendedFiles } from './appended-files';
+import { truncateAppendedFiles, whyTooManyAppended } from './appended-files';
 import { describeStoredDump, type MigrationSource } from './migration-source';
 import { isBackupName, recreateOpenFiles } from './open-file-backups';
 import { rollBackFiles } from './roll-back-files';
@@ -156,9 +156,11 @@ export class CheckpointSource implements MigrationSource {
     const { pid } = before;
     if (remoteTrees.get(pid)?.keepsFiles === true)
       return void journal.add('note', `${pid}: no file is rolled back, as the job's user has chosen`, before);
-    const obstacle = await rollBackFiles(pid, this.checkpoint.savepoints, (server, request) =>
-      fileServers.rollBack(server, request, user),
-    );
+    const obstacle =
+      (serverNumber === undefined ? whyTooManyAppended(this.checkpoint.directory) : undefined) ??
+      (await rollBackFiles(pid, this.checkpoint.savepoints, (server, request) =>
+        fileServers.rollBack(server, request, user),
+      ));
     if (obstacle !== undefined)
       throw new RefusalError(refusal('job-files-not-rolled-back', { pid, obstacle }));
   }
