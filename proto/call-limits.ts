@@ -88,6 +88,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   Describe: limits(SMALL, TREE),
   ExpectDump: limits(SMALL),
   Dump: limits(LARGE, TREE),
+  CheckFiles: limits(SMALL),
   Thaw: limits(SMALL),
   Discard: limits(SMALL),
   Prepare: limits(LARGE, MEDIUM),

@@ -85,13 +85,14 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
 
 // Besides directory walks: a monitor such as ps reads /proc, an exiting process loses its main thread first, a
 // watcher is about to read its events, a queue empties, a connect(2) completes, and the next attempt provides for
-// a new socket.
+// a new socket or a replaced file.
 const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'connect-in-progress',
   'connection-error-unread',
   'connection-not-accepted',
   'directory-open',
   'directory-walk',
+  'file-just-replaced',
   'kernel-file-open',
   'main-thread-exited',
   'socket-just-opened',

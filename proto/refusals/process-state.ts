@@ -21,6 +21,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A socket was opened between the preflight and the freeze.',
     remedy: 'Retry the migration.',
   },
+  'file-just-replaced': {
+    kind: 'busy',
+    message: ({ path }: { path: string }) =>
+      `${path} was replaced, renamed or deleted while the target was opening the program's files`,
+    summary: 'The target may have opened another file than the one that the program uses.',
+    remedy: 'Try again.',
+  },
   'in-vfork': {
     kind: 'busy',
     message: ({ pid, comm }: { pid: number; comm: string }) =>

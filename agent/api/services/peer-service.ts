@@ -238,6 +238,7 @@ function createPeerHandlers({
           .finally(() => outgoingMigrations.cancelExpectedDump(tree?.pid ?? 0)),
       toDumpReply,
     ),
+    CheckFiles: outcomeHandler((ref) => outgoingMigrations.checkFiles(ref)),
     Thaw: outcomeHandler((ref) => {
       outgoingMigrations.cancelExpectedDump(ref.pid);
       return sourceOutcome.thaw(ref);

@@ -9,7 +9,16 @@ import type { CallError } from './handlers';
 import type { UnaryCallback } from './peer-client';
 
 // The handlers of these calls use nothing of the gRPC call but the request.
-const METHODS = ['Describe', 'ExpectDump', 'Dump', 'Discard', 'Prepare', 'AwaitPaused', 'Resume'] as const;
+const METHODS = [
+  'Describe',
+  'ExpectDump',
+  'Dump',
+  'CheckFiles',
+  'Discard',
+  'Prepare',
+  'AwaitPaused',
+  'Resume',
+] as const;
 const QUEUE_KEY = 'own calls';
 
 /** A unary method in the form that a grpc-js client offers. `deadline` is a Unix time in milliseconds. */

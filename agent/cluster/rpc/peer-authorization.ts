@@ -63,6 +63,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   Describe: 'home',
   ExpectDump: 'home',
   Dump: 'home',
+  CheckFiles: 'home',
   Thaw: 'home',
   Discard: 'home',
   Prepare: 'home',

@@ -43,6 +43,11 @@ export interface MigrationSource {
   expectDump(): void;
   /** Dumps the tree. When the promise resolves, no process of the tree runs and the target has the images. */
   dump(target: number, prepared: PrepareReply__Output, mode: string): Promise<DumpReply__Output>;
+  /**
+   * Rejects if a file of the tree has been replaced since the freeze. Call after the target has opened the files.
+   * Only a frozen tree holds its files, so a source of stored images lacks this method.
+   */
+  checkFiles?(): Promise<void>;
   /** Rolls back before the commit, and leaves the tree as if no migration had been attempted. */
   thaw(): Promise<void>;
   /** Removes the source's copy of the tree, after the commit. */
@@ -142,6 +147,12 @@ export class RunningTreeSource implements MigrationSource {
         DUMP_TIMEOUT_MS,
       ),
     );
+  }
+
+  // A source that does not answer cannot veto the commit, because the target may have the only copy of the tree.
+  async checkFiles(): Promise<void> {
+    const reply = await this.agent.peers.call(this.node, 'CheckFiles', this.plan.before, RPC_TIMEOUT_MS);
+    if (reply.ok) unwrapReply(reply);
   }
 
   async thaw(): Promise<void> {

@@ -13,6 +13,7 @@ const SPECIAL_FILE_REASON = 'the process uses a named pipe or a Unix socket, or 
 const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
   'connect-in-progress',
   'exited-during-preflight',
+  'file-just-replaced',
   'lock-transfer-in-progress',
   'memory-maps-unreadable',
   'migration-in-progress',

@@ -33,6 +33,8 @@ import { isUserListedNow } from '../../platform/linux/account-names';
 import type { AgentContext } from '../../context';
 import type { MigrationResult } from '../trees/migration-metrics';
 import type { BorrowedServer } from '../sandbox/file-servers';
+import { passForeignBarrier } from '../sandbox/tree-barriers';
+import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { assertTargetServices, awaitCurrentFiles, prepareTarget } from './prepare-target';
 import type { MigrationSource } from './migration-source';
 import { buildCommitRecord } from './commit-record';
@@ -56,6 +58,7 @@ type Dependencies = Pick<
 
 // In copy mode, the wait includes the transfer of all of the tree's memory.
 const RESTORE_TIMEOUT_MS = 420_000;
+const SOURCE_BARRIER_TIMEOUT_MS = 2_000; // the source may have died since the dump
 
 /** Access to the frozen original processes of a tree that leaves its home node for the first time. */
 export interface FrozenOriginals {
@@ -266,11 +269,28 @@ export class TreeMigration {
         return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
       },
       prepare: async () => {
-        await this.assertNoSharedMappedFile();
+        await Promise.all([this.assertNoSharedMappedFile(), this.assertNoReplacedFile()]);
         if (this.checkpoint?.survives === true) await this.setSavepoints();
       },
       release: () => this.fileServer?.release(),
     };
+  }
+
+  // The source's cache must first reflect every change that the target can have seen.
+  private async assertNoReplacedFile(): Promise<void> {
+    if (this.source.checkFiles === undefined) return;
+    await settlesWithin(this.passSourceBarrier(), SOURCE_BARRIER_TIMEOUT_MS);
+    await this.source.checkFiles();
+  }
+
+  private async passSourceBarrier(): Promise<void> {
+    const { fileServers, peers } = this.agent;
+    const [filesHome, fileServer] = [this.filesHome(), this.previousRecord?.fileServer];
+    const uid = this.description.user?.uid ?? 0;
+    if (filesHome !== undefined)
+      await passForeignBarrier(peers, filesHome, { target: this.source.node, uid });
+    if (fileServer !== undefined)
+      await (await fileServers.findServer(({ number }) => number === fileServer))?.barrier.pass();
   }
 
   private async setSavepoints(): Promise<void> {

@@ -15,6 +15,7 @@ import { isDeputy, readStat } from '../../platform/linux/proc/proc';
 import { RecordStore, type AttributesByPid } from '../../platform/daemon/record-store';
 import type { DumpedWaits } from './thread-waits';
 import type { ProcessRef } from '../../platform/linux/proc/process-ref';
+import type { ReplacedFileCheck } from '../preflight/replaced-files';
 
 const QUERY_HOME_AFTER_MS = 2000; // The home node normally sends its decision much sooner.
 
@@ -151,6 +152,8 @@ export interface FrozenTree {
   deputyAttributes?: AttributesByPid;
   /** The worker that was taken for the dump. Stopped with the tree if a failure precedes the dump. */
   criu?: CriuWorker;
+  /** Checks that the paths in the images still lead to the tree's files. Set when the dump starts. */
+  checkFiles?: ReplacedFileCheck;
   /** Resolves when CRIU has detached from the processes. */
   dumped: Promise<unknown> | undefined;
   /** Settles when the tree's connections and ports have been handed to the home node's network proxy. */

@@ -46,7 +46,8 @@ import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/tai
 import { checkAffinity } from '../preflight/node-affinity';
 import type { DirectSignals } from './direct-signals';
 import { assertNoneKilled, type TreeFacts } from '../preflight/tree-facts';
-import { sandboxOf } from '../trees/tree-sandbox';
+import { hasHomeFiles, namespaceReferenceOf, sandboxOf } from '../trees/tree-sandbox';
+import { movedFileReason, prepareHomefsCheck, type ReplacedFileCheck } from '../preflight/replaced-files';
 import { anyFileDeniedToRoot } from '../preflight/restricted-files';
 import { stopPrecopy, prescanMappings, linkImagesToRounds, runPrecopy, skipCopiedPages } from './precopy';
 import {
@@ -65,6 +66,7 @@ import { readSocketOptions } from '../common/socket-options';
 import { StepTimer } from '../../platform/daemon/step-timer';
 import { readPrivilegedScheduling } from '../../platform/criu/thread-scheduling';
 import { clocksOf } from '../../platform/linux/proc/clocks';
+import { rootOf } from '../../platform/linux/proc/proc';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { WarmWorkers } from '../../platform/criu/warm-workers';
 import { readWaits } from './thread-waits';
@@ -195,6 +197,30 @@ export class OutgoingMigrations {
   async dump(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
     const overQuota = await this.checkDepartureQuota(ref.pid);
     return overQuota === undefined ? this.freezeAndSend(ref, request) : refused(overQuota);
+  }
+
+  /**
+   * Serves CheckFiles. Returns a refusal if the target may have opened other files than those of the frozen tree.
+   * A check that fails is no reason for a rollback, because this copy of the tree or its sandbox may have died,
+   * and the target then has the only copy.
+   */
+  async checkFiles({ pid }: TreeRef__Output): Promise<Refusal | undefined> {
+    try {
+      return await this.frozen.get(pid)?.checkFiles?.();
+    } catch (error) {
+      this.agent.log.warn(
+        { pid, error: String(error) },
+        'cannot check for files replaced during a migration',
+      );
+      return undefined;
+    }
+  }
+
+  private prepareFileCheck(root: NodeProcess, { user, files }: TreeFacts): ReplacedFileCheck {
+    const { agent } = this;
+    return hasHomeFiles(agent, root)
+      ? prepareHomefsCheck(agent.files, user, rootOf(namespaceReferenceOf(agent, root)), files)
+      : () => movedFileReason(agent.files, files);
   }
 
   private async freezeAndSend(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
@@ -440,6 +466,7 @@ export class OutgoingMigrations {
       superviseDump(this.agent, tree, criu, runDump(this.frozen, tree, root, criu, dumpInputs, stepTimer)),
     );
     dumping.catch(() => undefined); // awaited below, unless building the description fails first
+    tree.checkFiles = this.prepareFileCheck(root, facts);
     const description = {
       ...(await this.treeInspector.description(ref, root, facts)), // runs concurrently with the dump
       clocks,

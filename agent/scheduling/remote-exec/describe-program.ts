@@ -47,7 +47,7 @@ import { readHardLimits } from '../../platform/linux/proc/hard-limits';
 import { userNameOf } from '../../platform/linux/visiting-users';
 import { labelReason } from '../../migration/preflight/confinement';
 import { processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
-import { listTreeFiles } from '../../migration/preflight/tree-files';
+import { listTreeFiles, type TreeFile } from '../../migration/preflight/tree-files';
 import { subordinateGroupReason } from '../../platform/linux/subordinate-ids';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 
@@ -61,6 +61,8 @@ export interface LaunchFacts extends LaunchPlan {
   readonly user: UserCredentials__Output | 'root';
   /** The descriptors that hold file locks, which stay open on the home node. */
   readonly keptFds: readonly number[];
+  /** The open files and the working directory, which the target opens by path. */
+  readonly files: readonly TreeFile[];
 }
 
 /**
@@ -118,8 +120,17 @@ export async function gatherLaunchFacts(
     process,
     user,
     keptFds: inheritedFds.filter((fd) => fd.locks.length > 0).map((fd) => fd.fd),
+    files: listReopenedFiles(process, reopened, nodeFiles),
     ...plan.value,
   });
+}
+
+function listReopenedFiles(
+  { outerPid }: NodeProcess,
+  descriptors: readonly ProcessFd[],
+  nodeFiles: boolean,
+): TreeFile[] {
+  return listTreeFiles(descriptors, [], nodeFiles ? [] : [readWorkingDirectory(outerPid) ?? []].flat());
 }
 
 function readCallerUser({ pid, outerPid }: NodeProcess, caller: Caller): Result<LaunchFacts['user']> {
@@ -207,11 +218,6 @@ export async function describeLaunch(
   const { pid, outerPid, parentOuterPid, stat } = process;
   const name = capabilityName(agent, process);
   const user = fileUserOf(facts);
-  const openFiles = listTreeFiles(
-    facts.inheritedFds.map((fd) => ({ pid, fd })),
-    [],
-    options.nodeFiles ? [] : [readWorkingDirectory(outerPid) ?? []].flat(),
-  );
   const executed = options.nodeFiles ? [] : await resolveExecutables(agent.files, user, program);
   const ppid = agent.table.byOuterPid(parentOuterPid)?.pid ?? 0;
   return {
@@ -240,7 +246,7 @@ export async function describeLaunch(
         agent.files,
         (names, withHeader) => agent.files.follow(names, withHeader),
         'self',
-        openFiles,
+        facts.files,
       )),
       ...(await identifyFiles(
         agent.files,

@@ -12,6 +12,7 @@ import { withDescriptors, type ProgramSpec } from './program';
 import { formatChannelsVariable } from '../../migration/source/inject-deputies';
 import { awaitCurrentFiles, prepareTarget } from '../../migration/home/prepare-target';
 import { TwoPhaseCommit, type Participant } from '../../migration/home/two-phase-commit';
+import { movedFileReason } from '../../migration/preflight/replaced-files';
 import type { BorrowedServer } from '../../migration/sandbox/file-servers';
 import { taintAfterPlacement } from '../../migration/trees/taint';
 import { deputyId } from '../../platform/native/native-sockets';
@@ -196,12 +197,16 @@ class Launch {
 
   // The home node's files, as the target sees them.
   private files(): Participant {
-    const { user } = this.request.facts;
+    const { user, files } = this.request.facts;
     return {
       name: 'files',
       duringRestore: () => {
         const subject = { filesHome: this.filesHome(), uid: user === 'root' ? 0 : user.uid };
         return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
+      },
+      prepare: async () => {
+        const reason = await movedFileReason(this.agent.files, files);
+        if (reason !== undefined) throw new RefusalError(reason);
       },
       release: () => {
         this.fileServer?.release();

@@ -100,8 +100,8 @@ interface Placement {
 }
 
 /**
- * The reason why remote exec failed. `needsMigration` means that no launch was attempted, for example because
- * the process has state that only CRIU can carry.
+ * The reason why remote exec failed. `needsMigration` means that a launch would fail on every node, for example
+ * because the process has state that only CRIU can carry.
  */
 interface LaunchFailure {
   readonly needsMigration: boolean;
@@ -660,7 +660,8 @@ export class RunServer {
       node,
       client,
     );
-    return refusal === undefined ? undefined : { needsMigration: false, refusal };
+    // A replaced file is usually a deleted file now, which only CRIU can take along.
+    return refusal && { needsMigration: refusal.code === 'file-just-replaced', refusal };
   }
 
   private async whyNotExecutable(facts: LaunchFacts, program: ProgramSpec): Promise<string | undefined> {

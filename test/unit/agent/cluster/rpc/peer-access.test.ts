@@ -58,6 +58,7 @@ const HOME_ONLY_METHODS = [
   'Describe',
   'ExpectDump',
   'Dump',
+  'CheckFiles',
   'Thaw',
   'Discard',
   'Prepare',

@@ -59,6 +59,8 @@ afterEach(() => jest.restoreAllMocks());
 interface Faults {
   /** The name of the RPC that is refused, or "commit". */
   readonly refusedCall?: string;
+  /** The name of the RPC that gets no reply. */
+  readonly lostCall?: string;
   readonly isKilled?: boolean;
   /** The failpoint at which the clock advances (`slowAt`) or an exception is thrown (`throwsAt`). */
   readonly slowAt?: string;
@@ -86,6 +88,7 @@ async function runMigration(
       call: (id: number, call: string) => {
         actions.push(`${call} ${id}`);
         const refusal = { kind: 'failed', message: `no ${call}`, runnable: 0 };
+        if (faults.lostCall === call) return Promise.resolve({ ok: false, error: refusal });
         return Promise.resolve({
           ok: true,
           value: faults.refusedCall === call ? { ...SUCCESS, refusal } : (REPLIES[call] ?? SUCCESS),
@@ -154,6 +157,7 @@ const FIRST_MIGRATION_CALLS = [
   'Prepare 3',
   'Dump 1',
   'AwaitPaused 3',
+  'CheckFiles 1',
   'commit',
   'Resume 3',
 ];
@@ -171,6 +175,7 @@ test('leaves deputies after a migration from the home node, and discards the sou
       'suspend',
       'Dump 2',
       'AwaitPaused 3',
+      'CheckFiles 2',
       'commit',
       'Resume 3',
       'Discard 2',
@@ -183,17 +188,22 @@ test('leaves deputies after a migration from the home node, and discards the sou
 test("sets a job's file savepoint for the target just before the commit, while no copy runs", async () => {
   const checkpoint = { directory: '', version: 1, survives: true, streams: [], savepoints: [] };
   const { actions } = await runMigration({ ...REMOTE_RECORD, checkpoint });
-  expect(actions.slice(4, 8)).toEqual(['Dump 2', 'AwaitPaused 3', 'mark', 'commit']);
+  expect(actions.slice(4, 9)).toEqual(['Dump 2', 'AwaitPaused 3', 'CheckFiles 2', 'mark', 'commit']);
+});
+
+test('commits if the source has become unreachable since the dump', async () => {
+  expect((await runMigration(REMOTE_RECORD, { lostCall: 'CheckFiles' })).outcome).toBe('runs on 3');
 });
 
 test('confirms a stale vote with the target before the commit', async () => {
   const { actions } = await runMigration(undefined, { slowAt: 'home-restored' });
-  expect(actions.slice(4, 7)).toEqual(['AwaitPaused 3', 'StillPaused 3', 'commit']);
+  expect(actions.slice(4, 8)).toEqual(['AwaitPaused 3', 'CheckFiles 1', 'StillPaused 3', 'commit']);
 });
 
 test.each<[string, Faults, string]>([
   ['the dump fails', { refusedCall: 'Dump' }, 'no Dump'],
   ['the restore fails', { refusedCall: 'AwaitPaused' }, 'no AwaitPaused'],
+  ['a file has been replaced', { refusedCall: 'CheckFiles' }, 'no CheckFiles'],
   [
     'the target has lost the paused copy',
     { refusedCall: 'StillPaused', slowAt: 'home-restored' },
@@ -228,16 +238,17 @@ test.each(['home-committed', 'home-done'])(
 // The number after the name of an RPC is the ID of the node that is called.
 const ROLLBACK = ['Abort 3', 'Thaw 1'];
 const UNTIL_VOTE = ['Describe 1', 'Prepare 3', 'Dump 1', 'AwaitPaused 3'];
+const UNTIL_RECHECK = [...UNTIL_VOTE, 'CheckFiles 1', 'StillPaused 3'];
 
 test.each<[string, Faults, string[]]>([
-  ['nothing', {}, [...UNTIL_VOTE, 'StillPaused 3', 'commit', 'Resume 3', 'deputies']],
+  ['nothing', {}, [...UNTIL_RECHECK, 'commit', 'Resume 3', 'deputies']],
   ['Describe', { refusedCall: 'Describe' }, ['Describe 1', 'Thaw 1']],
   ['Prepare', { refusedCall: 'Prepare' }, ['Describe 1', 'Prepare 3', 'Thaw 1']],
   ['Dump', { refusedCall: 'Dump' }, ['Describe 1', 'Prepare 3', 'Dump 1', ...ROLLBACK]],
   ['AwaitPaused', { refusedCall: 'AwaitPaused' }, [...UNTIL_VOTE, ...ROLLBACK]],
-  ['StillPaused', { refusedCall: 'StillPaused' }, [...UNTIL_VOTE, 'StillPaused 3', ...ROLLBACK]],
-  ['the last check', { isKilled: true }, [...UNTIL_VOTE, 'StillPaused 3', ...ROLLBACK]],
-  ['the commit', { refusedCall: 'commit' }, [...UNTIL_VOTE, 'StillPaused 3', 'commit', ...ROLLBACK]],
+  ['StillPaused', { refusedCall: 'StillPaused' }, [...UNTIL_RECHECK, ...ROLLBACK]],
+  ['the last check', { isKilled: true }, [...UNTIL_RECHECK, ...ROLLBACK]],
+  ['the commit', { refusedCall: 'commit' }, [...UNTIL_RECHECK, 'commit', ...ROLLBACK]],
 ])('makes the calls of the protocol in order when %s fails', async (_step, faults, expected) => {
   const { actions } = await runMigration(undefined, { ...faults, slowAt: 'home-restored' });
   expect(actions.filter((call) => call !== 'ExpectDump 1' && call !== 'join')).toEqual(expected);

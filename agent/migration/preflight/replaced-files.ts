@@ -1,0 +1,67 @@
+// Detects files that are replaced during a migration or a remote exec. The target opens a program's files by
+// path, so `mv NEW OLD` after the listing would give the program another file. The frozen source, or the waiting
+// krgrun, still holds the original files. The home node therefore has the files checked after the target has
+// opened them, and before the commit. The next attempt sees the original as a deleted or renamed file.
+import { refusal, type Refusal } from '../../../proto/errors';
+import type { FileUser } from '../../platform/linux/proc/credentials';
+import type { FoundFile, UserFiles } from '../../platform/native/user-files';
+import type { TreeFile } from './tree-files';
+
+type HeldFile = Pick<TreeFile, 'path' | 'procPath'>;
+
+/** Returns a refusal if a file has been replaced. Rejects if a file system does not respond. */
+export type ReplacedFileCheck = () => Promise<Refusal | undefined>;
+
+/**
+ * Checks files of this node's own file systems. The link in /proc shows every rename and deletion of the file and
+ * of its ancestors, even if the user may not look up the path.
+ */
+export async function movedFileReason(
+  files: Pick<UserFiles, 'follow'>,
+  held: readonly HeldFile[],
+): Promise<Refusal | undefined> {
+  const found = await files.follow(held.map(({ procPath }) => procPath));
+  return firstMismatch(held, found, (now, { path }) => escapeNewlines(now.path) !== escapeNewlines(path));
+}
+
+/**
+ * Prepares the check of a frozen tree's files on homefs. The links in /proc do not follow a rename on the home
+ * node, so the check looks up each path again. The caller must pass a file barrier before the check.
+ *
+ * @param root the root directory of the tree's sandbox
+ */
+export function prepareHomefsCheck(
+  files: Pick<UserFiles, 'find' | 'follow' | 'followFor'>,
+  user: FileUser | 'root',
+  root: string,
+  held: readonly HeldFile[],
+): ReplacedFileCheck {
+  const procPaths = held.map(({ procPath }) => procPath);
+  const identifying = user === 'root' ? files.follow(procPaths) : files.followFor(user, procPaths);
+  identifying.catch(() => undefined); // runs concurrently with the dump, and is awaited by the check
+  return async () => {
+    const originals = await identifying;
+    const paths = held.map(({ path }) => path);
+    // A path that leads nowhere is harmless: the target has either opened the original or failed.
+    return firstMismatch(held, await files.find(user, root, paths), (now, _file, index) => {
+      const { dev, inode } = originals[index] ?? now;
+      return dev !== now.dev || inode !== now.inode;
+    });
+  };
+}
+
+function firstMismatch(
+  held: readonly HeldFile[],
+  found: readonly (FoundFile | undefined)[],
+  differs: (now: FoundFile, file: HeldFile, index: number) => boolean,
+): Refusal | undefined {
+  const replaced = held.find(
+    (file, index) => found[index] !== undefined && differs(found[index], file, index),
+  );
+  return replaced && refusal('file-just-replaced', { path: replaced.path });
+}
+
+// /proc/PID/maps shows a newline in a path as an octal escape.
+function escapeNewlines(path: string): string {
+  return path.replaceAll('\n', String.raw`\012`);
+}
