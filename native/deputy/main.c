@@ -290,6 +290,8 @@ static void open_channels(struct streams *streams) {
     for (int i = 0; i < streams->count; i++) {
         struct channel *channel = &streams->channels[i];
         if (channel->kind != KIND_FILE) fdio_open(&channel->io, channel->io.fd, channel_fdio_mode(channel));
+        channel->io.holds_lock =
+            channel->io.regular && next_kept_descriptor(channel->io.fd) == channel->io.fd;
         channel->receiver.max_queued_bytes = MAX_QUEUED_OUTPUT_BYTES;
         channel->sender.demand_driven = channel->shared;
         channel->sender.keeps_history = is_shared_input(channel);

@@ -90,7 +90,7 @@ ssize_t fdio_write(struct fdio *io, const void *buffer, size_t size) {
 
 void fdio_close(struct fdio *io) {
     if (io->private_fd >= 0) close(io->private_fd);
-    if (io->fd >= 0) close(io->fd);
+    if (io->fd >= 0 && !io->holds_lock) close(io->fd);
     io->private_fd = io->fd = -1;
 }
 

@@ -17,6 +17,7 @@ struct fdio {
     bool terminal;
     bool regular;
     bool named_pipe; /* a FIFO, whose peer can change */
+    bool holds_lock; /* fdio_close() leaves `fd` open, because closing `fd` would release a file lock */
     bool poll_first; /* reopening failed: poll first, and write at most PIPE_BUF */
 };
 

@@ -59,8 +59,8 @@ function streamDirection(fd: ProcFd, duplicateOf: ReadonlyMap<number, number>): 
 
 /**
  * Plans how the program receives the descriptors that are open on the home node. Regular files that the
- * target cannot open become streams. If such a descriptor holds a file lock, the descriptor stays on the home
- * node instead.
+ * target cannot open become streams. The deputy keeps a descriptor that holds a file lock open on the home node.
+ * Unless such a descriptor is a standard stream, it is assumed to serve only for the lock, and is not relayed.
  *
  * @param duplicateOf maps a regular file's descriptor to an earlier descriptor with the same open file
  *   description
@@ -76,7 +76,9 @@ export function planLaunch(
     isRegular(item.fd) &&
     (nodeFiles || outside.restrictedFiles.has(descriptorKey(item)) || isUnlinkedStream(item.fd, duplicateOf));
   const inheritedFds = open.filter((item) => !isUnreachable(item));
-  const files = open.filter((item) => isUnreachable(item) && item.fd.locks.length === 0);
+  const files = open.filter(
+    (item) => isUnreachable(item) && (item.fd.locks.length === 0 || item.fd.fd <= LAST_STDIO_FD),
+  );
   const plan = planDescriptors(inheritedFds, outside);
   const reason = plan.reason ?? queueContentsReason(open);
   if (reason !== undefined) return refused(reason);

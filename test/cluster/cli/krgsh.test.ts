@@ -37,6 +37,21 @@ test('runs a command remotely even if the caller leaks a listening socket to it'
   expect(done).toMatchObject({ stdout: 'n3\n', stderr: '' });
 });
 
+test('relays locked standard streams, and keeps the locks after the streams have ended', async () => {
+  // The command closes its streams, and then waits for a line on descriptor 3.
+  const command = 'cat; exec <&- >&-; echo closed >&2; read -r _ <&3';
+  const script = `cd $(mktemp -d); echo text >in; exec 3<&0
+    (cd /; flock 0; flock 1; exec krgrun --node n2 --files node --network node sh -c '${command}') <in >>out &
+    until [ -s out ]; do sleep 0.05; done; echo $PWD; wait; cat out; rm in out; rmdir $PWD`;
+  const run = lab.spawn('n1', ['bash', '-c', `exec 2>&1; ${script}`]);
+  const [, directory = ''] = await run.waitForOutput(/^(\/.*)$/m);
+  await run.waitForOutput(/closed/);
+  const locks = await shell(`cd ${directory}; for file in in out; do flock -n $file true || echo held; done`);
+  run.stdin.end('\n');
+  expect(locks.stdout).toBe('held\nheld\n');
+  expect((await run.result()).stdout).toMatch(/\ntext\n$/);
+});
+
 test('executes the command under its own PID, on the requested node, with the arguments unchanged', async () => {
   const run = lab.spawn(
     'n1',

@@ -3,6 +3,7 @@
 import {
   encodeDescriptors,
   planFileStreams,
+  planLaunch,
   groupPossibleDuplicates,
 } from '../../../../../agent/scheduling/remote-exec/program-descriptors';
 import {
@@ -10,6 +11,7 @@ import {
   summarizeProgram,
   withDescriptors,
 } from '../../../../../agent/scheduling/remote-exec/program';
+import type { OutsideFacts } from '../../../../../agent/migration/preflight/plan-descriptors';
 import type { ChannelPlan } from '../../../../../agent/platform/native/channel';
 import type { ProcFd } from '../../../../../agent/platform/linux/proc/proc';
 import {
@@ -117,6 +119,25 @@ test('relays each open file as a stream when the target cannot see the files of 
   expect(both).toMatchObject({
     ok: false,
     error: refusalLike('launch-read-write-file', '/home/base'),
+  });
+});
+
+test('relays a locked standard stream, and leaves other locked descriptors at home', () => {
+  const locked = { flags: 0o2001, locks: ['FLOCK'] };
+  const open = [fd(1, '/home/log', locked), fd(2, '/home/log', locked), fd(9, '/home/lock', locked)];
+  const outside = {
+    sharedFiles: new Map(),
+    privateListeners: new Map(),
+  } as Partial<OutsideFacts> as OutsideFacts;
+  const descriptors = open.map((item) => ({ pid: 65602, fd: item }));
+  expect(planLaunch(descriptors, outside, new Map([[2, 1]]), true)).toMatchObject({
+    value: {
+      channels: [{ id: 0, kind: 'pipe', direction: 'out', fd: 1 }],
+      descriptors: [
+        { fd: 1, channel: 0 },
+        { fd: 2, channel: 0 },
+      ],
+    },
   });
 });
 
