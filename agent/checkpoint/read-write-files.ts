@@ -156,9 +156,9 @@ export class JobFileSnapshotter {
    */
   async addToCheckpoint(): Promise<boolean> {
     await this.close();
-    await this.flush();
     if (this.snapshot !== undefined || this.written.length > 0)
       await this.addReadWriteCopies(this.snapshot ?? EMPTY_SNAPSHOT);
+    await this.flush(); // can take minutes, so the search for other writers comes first
     const { complete } = this.checkpointPaths;
     // Backups are identified by their position in the images' list, which a remote node may have misreported.
     if (this.backedUp.length === 0 || !isDeepStrictEqual(this.backedUp, listWritablePaths(complete)))

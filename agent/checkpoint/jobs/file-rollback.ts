@@ -4,6 +4,7 @@
 import { join } from 'node:path';
 import { readFileSnapshot } from '../read-write-files';
 import { READ_WRITE_DIRECTORY, type StoredCheckpoint } from '../store';
+import { appendedFiles, writtenFiles } from '../../platform/criu/images';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { findWrittenByOthers } from '../../migration/home/appended-files';
 import { formatUserArg, listWritablePaths } from '../../migration/home/open-file-backups';
@@ -56,6 +57,10 @@ export async function findLostOutput(
   const sizes = new Map(written.map(({ path, sizeBytes }) => [path, sizeBytes]));
   for (const { path } of copied) sizes.delete(path); // the rollback restores these files
   if (sizes.size === 0) return undefined;
+  // The job writes again what lies behind its offset, as in a preallocated file.
+  const appended = appendedFiles(directory);
+  for (const { path, sizeBytes: offset } of writtenFiles(directory))
+    if (sizes.has(path) && !appended.has(path)) sizes.set(path, Math.min(sizes.get(path) ?? 0, offset));
   const expected = listWritablePaths(directory).map((path) => `${sizes.get(path) ?? 0}:${path}`);
   return files.runAlone(['verify', formatUserArg(user), directory, ...expected]).then(
     () => undefined,

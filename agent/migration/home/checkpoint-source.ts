@@ -107,8 +107,9 @@ export class CheckpointSource implements MigrationSource {
     const { after, before } = this.plan;
     const { directory } = this.checkpoint;
     const description = this.readDescription();
-    const { fileServer } = this.agent.remoteTrees.get(before.pid)?.record ?? {};
-    for (const warning of fileServer === undefined ? await truncateAppendedFiles(this.agent, directory) : [])
+    const tree = this.agent.remoteTrees.get(before.pid);
+    const truncates = tree?.record.fileServer === undefined && tree?.keepsFiles !== true;
+    for (const warning of truncates ? await truncateAppendedFiles(this.agent, directory) : [])
       this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
     await recreateOpenFiles(this.agent, directory, userOf(description));
     const images = await makeDecompressedCopy(directory, isBackupName);
