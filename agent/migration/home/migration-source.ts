@@ -46,8 +46,10 @@ export interface MigrationSource {
   /**
    * Rejects if a file of the tree has been replaced since the freeze. Call after the target has opened the files.
    * Only a frozen tree holds its files, so a source of stored images lacks this method.
+   *
+   * @returns whether the source has answered
    */
-  checkFiles?(): Promise<void>;
+  checkFiles?(): Promise<boolean>;
   /** Rolls back before the commit, and leaves the tree as if no migration had been attempted. */
   thaw(): Promise<void>;
   /** Removes the source's copy of the tree, after the commit. */
@@ -150,9 +152,10 @@ export class RunningTreeSource implements MigrationSource {
   }
 
   // A source that does not answer cannot veto the commit, because the target may have the only copy of the tree.
-  async checkFiles(): Promise<void> {
+  async checkFiles(): Promise<boolean> {
     const reply = await this.agent.peers.call(this.node, 'CheckFiles', this.plan.before, RPC_TIMEOUT_MS);
     if (reply.ok) unwrapReply(reply);
+    return reply.ok;
   }
 
   async thaw(): Promise<void> {

@@ -59,6 +59,7 @@ type Dependencies = Pick<
 // In copy mode, the wait includes the transfer of all of the tree's memory.
 const RESTORE_TIMEOUT_MS = 420_000;
 const SOURCE_BARRIER_TIMEOUT_MS = 2_000; // the source may have died since the dump
+const SLOW_SOURCE_BARRIER_TIMEOUT_MS = 12_000; // for a source that still answers
 
 /** Access to the frozen original processes of a tree that leaves its home node for the first time. */
 export interface FrozenOriginals {
@@ -279,7 +280,11 @@ export class TreeMigration {
   // The source's cache must first reflect every change that the target can have seen.
   private async assertNoReplacedFile(): Promise<void> {
     if (this.source.checkFiles === undefined) return;
-    await settlesWithin(this.passSourceBarrier(), SOURCE_BARRIER_TIMEOUT_MS);
+    const barrier = this.passSourceBarrier();
+    const hasPassed = await settlesWithin(barrier, SOURCE_BARRIER_TIMEOUT_MS);
+    const isSourceAlive = await this.source.checkFiles();
+    if (hasPassed || !isSourceAlive) return;
+    await settlesWithin(barrier, SLOW_SOURCE_BARRIER_TIMEOUT_MS);
     await this.source.checkFiles();
   }
 

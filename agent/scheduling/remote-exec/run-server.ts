@@ -67,6 +67,7 @@ type Dependencies = Pick<
 // The failures of a remote exec that are no reason for a queued job to avoid the node.
 const TRANSIENT_LAUNCH_CODES: ReadonlySet<string | undefined> = new Set([
   'gpus-busy',
+  'file-just-replaced',
   'home-leaving-cluster',
 ]);
 const RUN_HERE = encodeFrame(FRAME.runHere);

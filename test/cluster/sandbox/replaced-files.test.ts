@@ -56,7 +56,6 @@ test.each([
   const run = lab.spawn('n1', [...AS_USER, 'sh', '-c', `cd ${directory}/old; ${program}`], { cwd: '/' });
   const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
   if (source !== 'n1') await migrateTo(lab, pid, source);
-  // The next attempt may be refused, because a guest does not learn the new name of a directory.
   await interrupt(['n3', 'target-arrived'], () => tryMigrate(lab, pid, 'n3'), `cd ${directory}; ${replace}`);
   run.stdin.end('\n');
   expect(await run.result()).toMatchObject({ stdout: `${pid}\nold\n`, stderr: '' });
