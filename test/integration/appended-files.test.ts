@@ -249,7 +249,7 @@ describe('a restart after the home node has failed', () => {
   test.each([APPEND_FLAGS, WRITE_FLAGS])(
     'waits if a file with flags %i has shrunk, unless the files are kept',
     async (flags) => {
-      await checkpoint(['thesis', 'log'], flags);
+      await checkpoint(['thesis', 'log'], flags, 9);
       writeFileSync(tempPath('log'), 'some');
       expect(await restart([])).toEqual(waitFor(`${tempPath('log')} is shorter`));
       expect(await restart([], true)).toBe('no file was rolled back');
@@ -276,13 +276,19 @@ describe('a restart after the home node has failed', () => {
     async (flags) => {
       const head = 'x'.repeat(100_000);
       writeFileSync(tempPath('log'), `${head}step 3`);
-      await checkpoint(['thesis', 'log'], flags);
+      await checkpoint(['thesis', 'log'], flags, scan('log').sizeBytes);
       appendFileSync(tempPath('log'), ' continues');
       expect(await restart([])).toBe('');
       writeFileSync(tempPath('log'), `${head}step 8 continues`);
       expect(await restart([])).toEqual(waitFor(`${tempPath('log')} was rewritten`));
     },
   );
+
+  test('restarts a job that has filled a preallocated file behind its offset', async () => {
+    await checkpoint(['log'], WRITE_FLAGS, 4);
+    writeFileSync(tempPath('log'), 'some more');
+    expect(await restart([])).toBe('');
+  });
 
   test('leaves a changed read-write file to the rollback', async () => {
     await checkpoint(['log'], READ_WRITE_FLAGS);

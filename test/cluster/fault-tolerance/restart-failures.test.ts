@@ -112,7 +112,7 @@ test('restarts other jobs while one restore hangs, and restarts that job once ev
   // Another process has appended the 0 after the checkpoint, so neither file may be truncated.
   await waitForJob(ANNA, (job) => job?.reason.includes('job-files-not-rolled-back') === true);
   expect([await linesOf('log'), (await linesOf('kept')).at(-1)]).toEqual([before, 0]);
-  await runInNode('rm /srv/jobs/kept'); // the restart recreates the file from its backup
+  await runInNode('touch -d 2020-01-01 /srv/jobs/kept'); // the 0 now counts as the job's own output
   await waitForJob(ANNA, (job) => job?.state === 'running');
   const lines = await eventually(
     () => linesOf('log'),
