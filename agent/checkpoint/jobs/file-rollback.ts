@@ -57,7 +57,7 @@ export async function findLostOutput(
   const sizes = new Map(written.map(({ path, sizeBytes }) => [path, sizeBytes]));
   for (const { path } of copied) sizes.delete(path); // the rollback restores these files
   if (sizes.size === 0) return undefined;
-  // The job writes again what lies behind its offset, as in a preallocated file.
+  // A restarted job rewrites the bytes beyond the checkpointed offset, as in a preallocated file.
   const appended = appendedFiles(directory);
   for (const { path, sizeBytes: offset } of writtenFiles(directory))
     if (sizes.has(path) && !appended.has(path)) sizes.set(path, Math.min(sizes.get(path) ?? 0, offset));

@@ -42,7 +42,7 @@ export function prepareHomefsCheck(
   return async () => {
     const originals = await identifying;
     const paths = held.map(({ path }) => path);
-    // A path that leads nowhere cannot count, because the kernel keeps the old path of a file renamed at home.
+    // A failed lookup is no mismatch, because this node's kernel keeps the old path of a file renamed at home.
     return firstMismatch(held, await files.find(user, root, paths), (now, _file, index) => {
       const { dev, inode } = originals[index] ?? now;
       return dev !== now.dev || inode !== now.inode;

@@ -2,8 +2,8 @@
 // identify the object. CRIU would give a migrated tree a private copy of such an object, so the preflight
 // refuses a tree that shares one with an outside process. Only kcmp(2) can detect the sharing. No I/O.
 //
-// Epoll instances are omitted on purpose. Most workers that a server forks without exec inherit one and never
-// use it, and a copy still reports the events of the same descriptors. A signalfd needs no check either,
+// Epoll instances are omitted on purpose. Most workers that a server forks without exec inherit an unused
+// instance, and a copy still reports the events of the same descriptors. A signalfd needs no check either,
 // because each reader receives only its own signals.
 
 const DESCRIPTIONS_BY_LINK: ReadonlyMap<string, string> = new Map([

@@ -49,8 +49,8 @@ export const POLL_INTERVAL_MS = 250;
 // How long a tree is retried after its first temporary obstacle, such as an unavailable target or a missing
 // safe point.
 export const RETRY_TIMEOUT_MS = 30_000;
-// How long a drain waits for the orphans of guests to exit before it reports them. The children of a guest that
-// has just exited or been killed often follow a moment later.
+// How long a drain waits for the orphans of guests to exit before reporting the orphans. A guest's children
+// often exit a moment after the guest.
 const ORPHAN_GRACE_MS = 5000;
 
 export type ReportEvent = (event: DrainEvent) => void;
@@ -158,8 +158,8 @@ export class Drain {
 
   /**
    * Lists the daemons and orphans that guests have forked here. Such a process is not part of the guest's tree,
-   * and cannot outlive this node, which is its home. Omits the processes that failed to migrate, which are
-   * reported with their obstacle.
+   * and cannot outlive this node, the process's home. Omits a process whose migration has failed, because
+   * `reportStuck` reports such a process.
    */
   listDetached(): DrainEvent[] {
     return this.listResidents()

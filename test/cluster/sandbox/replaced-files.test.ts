@@ -1,5 +1,5 @@
 // Tests that a program keeps its files if another program replaces them during a migration or a remote exec. The
-// target opens the files by path, after the source has listed them.
+// target opens the files by path, after the source's listing.
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo, tryMigrate } from '../../helpers/migration';

@@ -1,5 +1,5 @@
 // Tests the drain of a node that leaves the cluster (`krgadm nodes del`): none of the node's own processes may
-// be on another node when the drain reports that it is done.
+// be on another node when the drain reports completion.
 import { EventEmitter } from 'node:events';
 import { Coordinator } from '../../../../../agent/migration/home/coordinator';
 import { DrainService } from '../../../../../agent/scheduling/drain/drain-service';
