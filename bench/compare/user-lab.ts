@@ -15,6 +15,8 @@ export interface UserLabOptions {
   /** The one-way delay; default LAN_LATENCY_MS. */
   readonly latencyMs?: number;
   readonly balance?: boolean;
+  /** The built source tree whose krg runs in the lab; default this one. */
+  readonly checkout?: string;
 }
 
 export interface Measurement {
@@ -37,10 +39,11 @@ export class UserLab {
   static with<T>(options: UserLabOptions, body: (lab: UserLab) => Promise<T>): Promise<T> {
     const { nodes = 2, latencyMs = LAN_LATENCY_MS, balance = false } = options;
     const names = Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
-    const root = new BenchLab();
+    const root = new BenchLab(options.checkout);
     chmodSync(root.directory, 0o755);
     const flags = [
-      ...['--nodes', String(nodes), '--disks', 'own', '--latency', `${latencyMs}ms`],
+      ...['--nodes', String(nodes), '--disks', 'own'],
+      ...(latencyMs > 0 ? ['--latency', `${latencyMs}ms`] : []),
       ...['--balance', balance ? 'on' : 'off'],
       ...names.flatMap((name) => ['--share', `${name}=${root.directory}`]),
     ];
@@ -66,7 +69,7 @@ export class UserLab {
   /** Runs a script as the user, in the user's home directory, and returns stdout. Rejects if a command fails. */
   shell(script: string, node = 'n1'): Promise<string> {
     const { uid, name, home } = USER;
-    const commands = join(__dirname, '../../../native/build/bin');
+    const commands = join(this.root.checkout, 'native/build/bin');
     return this.root.exec(node, [
       ...['sh', '-c', `echo ${uid} >/proc/self/loginuid; exec "$@"`, 'sh'],
       ...['setpriv', `--reuid=${uid}`, `--regid=${name}`, '--init-groups'],

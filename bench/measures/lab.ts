@@ -15,10 +15,11 @@ export const DISABLE_CACHE_SCRIPT =
 
 const run = promisify(execFile);
 const REPO_ROOT = join(__dirname, '../../..');
-const KRGLAB = join(REPO_ROOT, 'bin', 'krglab');
 const TIMEOUT_MS = 600_000;
 const POLL_TIMEOUT_MS = 20_000;
 const POLL_INTERVAL_MS = 20;
+
+let labCount = 0;
 
 /**
  * Returns the path of a file in bench/fixtures. The path is valid on all nodes, because even nodes with a
@@ -30,13 +31,21 @@ export function fixturePath(name: string): string {
 
 /** A handle for running commands on the nodes of a lab. Use BenchLab.with() to start and stop the lab. */
 export class BenchLab {
-  readonly name = `bench-${process.pid}`;
+  readonly name = `bench-${process.pid}-${labCount++}`;
   /** A temporary directory that all nodes of a shared-disk lab can access. Removed with the lab. */
   readonly directory = mkdtempSync(join(tmpdir(), 'krg-bench-'));
 
+  private readonly launcher: string;
+
+  /** @param checkout the built source tree whose krg runs in the lab */
+  constructor(readonly checkout = REPO_ROOT) {
+    this.launcher = join(checkout, 'bin', 'krglab');
+  }
+
   async krglab(args: readonly string[]): Promise<string> {
-    return (await run(KRGLAB, ['--name', this.name, ...args], { timeout: TIMEOUT_MS, maxBuffer: 16 << 20 }))
-      .stdout;
+    return (
+      await run(this.launcher, ['--name', this.name, ...args], { timeout: TIMEOUT_MS, maxBuffer: 16 << 20 })
+    ).stdout;
   }
 
   /** Runs a command on a node and returns its stdout. Rejects if the command fails. */
@@ -50,7 +59,7 @@ export class BenchLab {
 
   /** Starts a command on a node without waiting. The command's stdin and stdout are pipes to the caller. */
   spawn(node: string, argv: readonly string[]): ChildProcess {
-    return spawn(KRGLAB, ['--name', this.name, 'exec', node, '--', ...argv], {
+    return spawn(this.launcher, ['--name', this.name, 'exec', node, '--', ...argv], {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
   }
@@ -80,9 +89,10 @@ export class BenchLab {
     body: (lab: BenchLab) => Promise<T>,
     lab = new BenchLab(),
   ): Promise<T> {
-    const interrupted = (): never => {
+    const interrupted = (): void => {
       lab.remove();
-      process.exit(130);
+      // Exit only after the listeners of all other labs have run.
+      process.nextTick(() => process.exit(130));
     };
     process.once('SIGINT', interrupted).once('SIGTERM', interrupted);
     try {
@@ -98,7 +108,7 @@ export class BenchLab {
 
   private remove(): void {
     try {
-      execFileSync(KRGLAB, ['--name', this.name, 'stop'], { stdio: 'ignore' });
+      execFileSync(this.launcher, ['--name', this.name, 'stop'], { stdio: 'ignore' });
     } catch {
       // The lab never started, so there is nothing to stop.
     }
