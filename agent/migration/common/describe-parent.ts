@@ -30,7 +30,7 @@ export function describeParent(
     table.byOuterPid(pid)?.kind === 'krg' && readStat(pid)?.comm === comm;
   // A stand-in takes the leader's PID on the target, so the leader itself must be unable to follow. An ancestor
   // cannot migrate while a descendant is remote.
-  const ancestors = ancestorsOf(parentOuterPid);
+  const ancestors = ancestorsOf(table, parentOuterPid);
   const staysBehind = (leader: number): boolean =>
     isKrgProgram(leader, STAND_IN_COMM) || (ancestors.has(leader) && !isKrgProgram(leader, SHIM_COMM));
   const ownSession = describeLeader(outerPid, 'NSsid', staysBehind);
@@ -61,12 +61,12 @@ function describeShim(
 }
 
 // Returns the outer PIDs of a process and its ancestors.
-function ancestorsOf(outerPid: number): Set<number> {
+function ancestorsOf(table: Pick<ProcessTable, 'byOuterPid'>, outerPid: number): Set<number> {
   const found = new Set<number>();
   for (
     let pid = outerPid;
     pid > 0 && found.size < MAX_ANCESTORS && !found.has(pid);
-    pid = readStat(pid)?.ppid ?? 0
+    pid = table.byOuterPid(pid)?.parentOuterPid ?? readStat(pid)?.ppid ?? 0
   )
     found.add(pid);
   return found;

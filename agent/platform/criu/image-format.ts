@@ -62,13 +62,18 @@ export function fieldsOf(message: Buffer): Field[] {
   return listOf(eachField(message), 'fields in one entry');
 }
 
-function* eachField(message: Buffer): Generator<Field> {
+// Decoding a field costs much more than skipping it, and most edits happen during the downtime.
+function* eachField(message: Buffer, isWanted = (_number: number) => true): Generator<Field> {
   const reader = Reader.create(message);
   for (let count = 0; reader.pos < reader.len; count++) {
     if (count === MAX_ITEMS) throw new Error(`a CRIU image has an entry with more than ${MAX_ITEMS} fields`);
     charge(WORK.decodedField);
     const from = reader.pos;
     const tag = reader.uint32();
+    if (!isWanted(tag >>> 3)) {
+      skipValue(reader, tag & 7);
+      continue;
+    }
     const value = readValue(reader, tag & 7);
     yield { number: tag >>> 3, value, raw: message.subarray(from, reader.pos) };
   }
@@ -177,8 +182,8 @@ export function messagesAt(message: Buffer, path: readonly number[]): Buffer[] {
 function* eachMessageAt(message: Buffer, [field, ...rest]: readonly number[]): Generator<Buffer> {
   if (field === undefined) yield message;
   else
-    for (const { number, value } of eachField(message))
-      if (number === field && typeof value === 'object') yield* eachMessageAt(value, rest);
+    for (const { value } of eachField(message, (number) => number === field))
+      if (typeof value === 'object') yield* eachMessageAt(value, rest);
 }
 
 type NewValue = number | bigint | Buffer | undefined;
@@ -189,8 +194,8 @@ type NewValue = number | bigint | Buffer | undefined;
  */
 export function withFields(message: Buffer, changes: ReadonlyMap<number, NewValue>): Buffer {
   const result = new Splicer(message);
-  for (const { number, raw } of eachField(message))
-    if (changes.has(number)) result.replace(raw, encode(number, changes.get(number)));
+  for (const { number, raw } of eachField(message, (found) => changes.has(found)))
+    result.replace(raw, encode(number, changes.get(number)));
   return result.finish();
 }
 
@@ -208,8 +213,8 @@ function encode(number: number, value: NewValue): Buffer {
 export function changeField(message: Buffer, number: number, change: (inner: Buffer) => Buffer): Buffer {
   if (valueIn(message, number) === undefined) return message;
   const result = new Splicer(message);
-  for (const field of eachField(message)) {
-    if (field.number !== number || typeof field.value !== 'object') continue;
+  for (const field of eachField(message, (found) => found === number)) {
+    if (typeof field.value !== 'object') continue;
     const after = change(field.value);
     if (after !== field.value) result.replace(field.raw, encode(number, after));
   }
