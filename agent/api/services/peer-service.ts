@@ -270,7 +270,7 @@ function createPeerHandlers({
     },
     AwaitPaused: resultHandler(
       (ref) => incomingMigrations.awaitPaused(ref),
-      (steps) => ({ steps }),
+      (vote) => vote,
     ),
     StillPaused: outcomeHandler((ref) => incomingMigrations.stillPaused(ref)),
     Resume: outcomeHandler((ref) => incomingMigrations.resume(ref)),

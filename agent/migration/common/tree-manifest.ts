@@ -17,6 +17,7 @@ import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
 import { FrameReader, isStateFrame } from '../../platform/native/frames';
+import type { HeldIdentity } from '../preflight/replaced-files';
 
 const STORE_DIRECTORY = 'tree'; // a subdirectory of a checkpoint is never sent or received as an image
 const DESCRIPTION_FILE = 'description.json';
@@ -39,6 +40,8 @@ export interface TreeManifest<Description = TreeDescription__Output> {
   readonly precopyRounds: number;
   /** STATE frames from the tree's shim, its parent on a remote node. Empty if the tree has no shim. */
   readonly streams: Buffer;
+  /** The files that the frozen tree of a migration uses on homefs; see replaced-files.ts. */
+  readonly heldFiles?: readonly HeldIdentity[];
 }
 
 /**
@@ -52,10 +55,14 @@ export async function sendManifest(
   peers: Pick<Peers, 'call'>,
   node: number,
   transfer: Omit<TransferEnd, 'streams' | 'manifest'>,
-  { streams, lazy, ...rest }: TreeManifest<TreeDescription>,
+  { streams, lazy, heldFiles = [], ...rest }: TreeManifest<TreeDescription>,
   timeoutMs: number,
 ): Promise<Refusal | undefined> {
-  const manifest = { ...rest, lazy: lazy.map(({ pid, ranges }) => ({ pid, ranges: [...ranges] })) };
+  const manifest = {
+    ...rest,
+    heldFiles: [...heldFiles],
+    lazy: lazy.map(({ pid, ranges }) => ({ pid, ranges: [...ranges] })),
+  };
   for (let offset = 0; ; offset += CHUNK_BYTES) {
     const isLast = offset + CHUNK_BYTES >= streams.length;
     const part = {
@@ -90,11 +97,18 @@ export class ManifestReceiver {
     if (this.received !== undefined) return;
     this.addStreams(streams);
     if (manifest === null) return;
-    const { description, lazy, precopyRounds } = manifest;
+    const { description, lazy, precopyRounds, heldFiles } = manifest;
     const mode = MODES.find((candidate) => candidate === manifest.mode);
     if (description === null || mode === undefined)
       throw new Error('the manifest lacks the description of the process tree or the transfer mode');
-    this.received = { description, mode, lazy, precopyRounds, streams: Buffer.concat(this.states.splice(0)) };
+    this.received = {
+      description,
+      mode,
+      lazy,
+      precopyRounds,
+      heldFiles,
+      streams: Buffer.concat(this.states.splice(0)),
+    };
   }
 
   private addStreams(chunk: Buffer): void {
@@ -112,10 +126,17 @@ export class ManifestReceiver {
 }
 
 /** Adds a checked manifest to a checkpoint that the home node has received. */
-export async function storeManifest(checkpoint: string, { streams, ...rest }: TreeManifest): Promise<void> {
+export async function storeManifest(
+  checkpoint: string,
+  { streams, description, mode, lazy, precopyRounds }: TreeManifest,
+): Promise<void> {
   const directory = join(checkpoint, STORE_DIRECTORY);
   await mkdir(directory, { mode: 0o700 });
-  await writeFile(join(directory, DESCRIPTION_FILE), JSON.stringify(rest), { mode: 0o600 });
+  await writeFile(
+    join(directory, DESCRIPTION_FILE),
+    JSON.stringify({ description, mode, lazy, precopyRounds }),
+    { mode: 0o600 },
+  );
   if (streams.length > 0) await writeFile(join(directory, STREAMS_FILE), streams, { mode: 0o600 });
 }
 

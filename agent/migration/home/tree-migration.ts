@@ -38,7 +38,7 @@ import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { assertTargetServices, awaitCurrentFiles, prepareTarget } from './prepare-target';
 import type { MigrationSource } from './migration-source';
 import { buildCommitRecord } from './commit-record';
-import { TwoPhaseCommit, type Participant, type Transaction } from './two-phase-commit';
+import { TwoPhaseCommit, type Vote, type Participant, type Transaction } from './two-phase-commit';
 import { assertTreeOwner } from '../../platform/native/may-signal';
 
 type Dependencies = Pick<
@@ -269,8 +269,8 @@ export class TreeMigration {
         const subject = { filesHome: this.filesHome(), uid: this.description.user?.uid ?? 0 };
         return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
       },
-      prepare: async () => {
-        await Promise.all([this.assertNoSharedMappedFile(), this.assertNoReplacedFile()]);
+      prepare: async (vote) => {
+        await Promise.all([this.assertNoSharedMappedFile(), this.assertNoReplacedFile(vote)]);
         if (this.checkpoint?.survives === true) await this.setSavepoints();
       },
       release: () => this.fileServer?.release(),
@@ -278,8 +278,8 @@ export class TreeMigration {
   }
 
   // The source's cache must first reflect every change that the target can have seen.
-  private async assertNoReplacedFile(): Promise<void> {
-    if (this.source.checkFiles === undefined) return;
+  private async assertNoReplacedFile({ hasHeldFiles }: Vote): Promise<void> {
+    if (hasHeldFiles === true || this.source.checkFiles === undefined) return;
     const barrier = this.passSourceBarrier();
     const hasPassed = await settlesWithin(barrier, SOURCE_BARRIER_TIMEOUT_MS);
     const isSourceAlive = await this.source.checkFiles();

@@ -3,6 +3,7 @@
 // test/sim run this class too, on a virtual clock. Runs on the tree's home node; see
 // docs/design/migration-protocol.md.
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Outcome } from '../../../proto';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
@@ -15,6 +16,7 @@ const RPC_TIMEOUT_MS = 5_000;
 // the home node.
 const RESUME_TIMEOUT_MS = 5_000;
 const RESUME_RETRY_DELAY_MS = 300;
+const MAX_DISCARD_DELAY_MS = 30; // a resume normally takes about 10 ms
 /**
  * The age at which the target must renew its vote before the commit. The shim that holds the paused copy can
  * die at any moment, and a commit to a dead copy would lose the tree. A younger vote is not renewed, because the
@@ -33,6 +35,9 @@ export interface CommitClock {
 
 const REAL_CLOCK: CommitClock = { now: () => performance.now(), sleep: delay, yieldToSend };
 
+/** The details of the target's vote. */
+export type Vote = Pick<Outcome, 'hasHeldFiles'>;
+
 /**
  * A resource that changes hands with the tree, such as the tree's file locks or sockets. Participants are
  * called in their order in `Transaction.participants`. An error from `duringRestore`, `prepare` or `check`
@@ -45,7 +50,7 @@ export interface Participant {
   /** Runs concurrently with the target's restore. The tree runs nowhere. */
   duringRestore?(): Promise<void>;
   /** Runs after the target's vote. The tree still runs nowhere. */
-  prepare?(): Promise<void>;
+  prepare?(vote: Vote): Promise<void>;
   /** The last chance to abort. Synchronous, so that nothing can happen between the check and the commit. */
   check?(): void;
   /** Runs after the commit, before the target is told to resume the tree. */
@@ -127,8 +132,11 @@ export class TwoPhaseCommit {
     // After an earlier failure, a target that has accepted the tree learns the outcome by polling.
     this.mayTargetHaveCopy = true;
     await transaction.dump();
-    await Promise.all([this.awaitVote(), ...participants.map(async (each) => each.duringRestore?.())]);
-    for (const participant of participants) await participant.prepare?.();
+    const [vote] = await Promise.all([
+      this.awaitVote(),
+      ...participants.map(async (each) => each.duringRestore?.()),
+    ]);
+    for (const participant of participants) await participant.prepare?.(vote);
     if (this.clock.now() - this.votedAtMs >= PAUSED_RECHECK_AFTER_MS) await this.recheckPaused();
   }
 
@@ -141,12 +149,14 @@ export class TwoPhaseCommit {
   }
 
   // The reply to AwaitPaused is the target's vote: its copy of the tree exists and is paused.
-  private async awaitVote(): Promise<void> {
+  private async awaitVote(): Promise<Vote> {
     const { target, plan, restoreTimeoutMs, isRestoreDeferred } = this.transaction;
-    if (isRestoreDeferred === true) return;
+    if (isRestoreDeferred === true) return {};
     const reply = await this.agent.peers.call(target.id, 'AwaitPaused', plan.after, restoreTimeoutMs);
     this.votedAtMs = this.clock.now();
-    this.stepTimer.addRemoteSteps(unwrapReply(reply).steps);
+    const vote = unwrapReply(reply);
+    this.stepTimer.addRemoteSteps(vote.steps);
+    return vote;
   }
 
   private async recheckPaused(): Promise<void> {
@@ -161,12 +171,16 @@ export class TwoPhaseCommit {
     const { target, plan, sourceNode } = this.transaction;
     await this.notify('commit', (participant) => participant.commit?.());
     const startMs = this.clock.now();
+    const resuming = this.sendResume();
+    // The tree is frozen until the target has served Resume, so the other work must not compete for the CPU. A
+    // source on this node does not wait, because its deputies relay the tree's streams.
     const endSource = async (): Promise<number> => {
-      await this.clock.yieldToSend(); // Resume leaves first, because the tree is frozen until Resume arrives.
+      if (sourceNode === this.agent.peers.self.id) await this.clock.yieldToSend();
+      else await Promise.race([resuming, this.clock.sleep(MAX_DISCARD_DELAY_MS)]);
       await this.transaction.endSource().catch((error: unknown) => this.logError('end of the source', error));
       return this.clock.now() - startMs;
     };
-    const [result, endMs] = await Promise.all([this.sendResume(), endSource()]);
+    const [result, endMs] = await Promise.all([resuming, endSource()]);
     this.stepTimer.endConcurrent(
       { name: 'resume', node: target.id, ms: result.resumedAtMs - startMs },
       { name: sourceCleanupKind(plan), node: sourceNode, ms: endMs },

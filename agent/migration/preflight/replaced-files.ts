@@ -7,10 +7,21 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import type { TreeFile } from './tree-files';
 
+const MAX_HELD_FILES = 1024; // bounds the size of the manifest
+
 type HeldFile = Pick<TreeFile, 'path' | 'procPath'>;
+
+/** An entry of `TransferManifest.held_files`. */
+export type HeldIdentity = Pick<FoundFile, 'path' | 'inode'>;
 
 /** Returns a refusal if a file has been replaced. Rejects if a file system does not respond. */
 export type ReplacedFileCheck = () => Promise<Refusal | undefined>;
+
+export interface PreparedFileCheck {
+  readonly check: ReplacedFileCheck;
+  /** The input for the target's `findsSameFiles`. Empty unless all identities are known. */
+  readonly identities: Promise<readonly HeldIdentity[]>;
+}
 
 /**
  * Checks files of this node's own file systems. The link in /proc shows every rename and deletion of the file and
@@ -25,8 +36,8 @@ export async function movedFileReason(
 }
 
 /**
- * Prepares the check of a frozen tree's files on homefs. The links in /proc do not follow a rename on the home
- * node, so the check looks up each path again. The caller must pass a file barrier before the check.
+ * Prepares the checks of a frozen tree's files on homefs. The links in /proc do not follow a rename on the home
+ * node, so the checks look up each path again. The caller must pass a file barrier before `check`.
  *
  * @param root the root directory of the tree's sandbox
  */
@@ -35,11 +46,10 @@ export function prepareHomefsCheck(
   user: FileUser | 'root',
   root: string,
   held: readonly HeldFile[],
-): ReplacedFileCheck {
+): PreparedFileCheck {
   const procPaths = held.map(({ procPath }) => procPath);
   const identifying = user === 'root' ? files.follow(procPaths) : files.followFor(user, procPaths);
-  identifying.catch(() => undefined); // runs concurrently with the dump, and is awaited by the check
-  return async () => {
+  const check = async (): Promise<Refusal | undefined> => {
     const originals = await identifying;
     const paths = held.map(({ path }) => path);
     // A failed lookup is no mismatch, because this node's kernel keeps the old path of a file renamed at home.
@@ -48,6 +58,32 @@ export function prepareHomefsCheck(
       return dev !== now.dev || inode !== now.inode;
     });
   };
+  const identities = identifying.then(
+    (originals) =>
+      held.length > MAX_HELD_FILES || originals.includes(undefined)
+        ? []
+        : held.map(({ path }, index) => ({ path, inode: originals[index]?.inode ?? 0 })),
+    () => [], // `check` reports the error
+  );
+  return { check, identities };
+}
+
+/**
+ * Returns true if, after a restore, each path leads to the inode that the source holds. homefs shows the home
+ * node's inode numbers, so the numbers are comparable. Never rejects.
+ *
+ * False does not prove a replacement, because some files differ between sandboxes, such as those in /run. The
+ * source's check then decides, at the cost of a barrier and a round trip.
+ */
+export async function findsSameFiles(
+  files: Pick<UserFiles, 'find'>,
+  user: FileUser | 'root',
+  root: string,
+  held: readonly HeldIdentity[],
+): Promise<boolean> {
+  const paths = held.map(({ path }) => path);
+  const found = await files.find(user, root, paths).catch(() => []);
+  return held.length > 0 && held.every(({ inode }, index) => found[index]?.inode === inode);
 }
 
 function firstMismatch(

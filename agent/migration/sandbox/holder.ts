@@ -61,3 +61,14 @@ export function findHolder(
         hasPid(anyUserRef(process)),
     )?.outerPid;
 }
+
+/** Like `findHolder`, for a sandbox that may be newer than the process table. */
+export function findNewHolder(
+  table: Pick<ProcessTable, 'all' | 'refreshChanged'>,
+  holder: Holder,
+): number | undefined {
+  const listed = findHolder(table, holder);
+  if (listed !== undefined) return listed;
+  table.refreshChanged();
+  return findHolder(table, holder);
+}

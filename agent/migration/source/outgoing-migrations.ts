@@ -47,7 +47,7 @@ import { checkAffinity } from '../preflight/node-affinity';
 import type { DirectSignals } from './direct-signals';
 import { assertNoneKilled, type TreeFacts } from '../preflight/tree-facts';
 import { hasHomeFiles, namespaceReferenceOf, sandboxOf } from '../trees/tree-sandbox';
-import { movedFileReason, prepareHomefsCheck, type ReplacedFileCheck } from '../preflight/replaced-files';
+import { movedFileReason, prepareHomefsCheck, type PreparedFileCheck } from '../preflight/replaced-files';
 import { anyFileDeniedToRoot } from '../preflight/restricted-files';
 import { stopPrecopy, prescanMappings, linkImagesToRounds, runPrecopy, skipCopiedPages } from './precopy';
 import {
@@ -216,11 +216,11 @@ export class OutgoingMigrations {
     }
   }
 
-  private prepareFileCheck(root: NodeProcess, { user, files }: TreeFacts): ReplacedFileCheck {
+  private prepareFileCheck(root: NodeProcess, { user, files }: TreeFacts): PreparedFileCheck {
     const { agent } = this;
     return hasHomeFiles(agent, root)
       ? prepareHomefsCheck(agent.files, user, rootOf(namespaceReferenceOf(agent, root)), files)
-      : () => movedFileReason(agent.files, files);
+      : { check: () => movedFileReason(agent.files, files), identities: Promise.resolve([]) };
   }
 
   private async freezeAndSend(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
@@ -466,7 +466,8 @@ export class OutgoingMigrations {
       superviseDump(this.agent, tree, criu, runDump(this.frozen, tree, root, criu, dumpInputs, stepTimer)),
     );
     dumping.catch(() => undefined); // awaited below, unless building the description fails first
-    tree.checkFiles = this.prepareFileCheck(root, facts);
+    const fileCheck = this.prepareFileCheck(root, facts);
+    tree.checkFiles = fileCheck.check;
     const description = {
       ...(await this.treeInspector.description(ref, root, facts)), // runs concurrently with the dump
       clocks,
@@ -493,6 +494,7 @@ export class OutgoingMigrations {
       {
         ...manifest,
         precopyRounds: tree.precopyRounds,
+        heldFiles: await fileCheck.identities,
       },
       candidate.isSuspension,
     );

@@ -6,7 +6,7 @@ import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
 import { formatDescriptorArg, formatSocketArg } from '../common/socket-argument';
-import { findHolder, holderArgument } from '../sandbox/holder';
+import { findNewHolder, holderArgument } from '../sandbox/holder';
 import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 
 // The suffix for each socket state in the arguments of krg-user-files.
@@ -45,7 +45,6 @@ export async function connectSockets(
       remote,
     ]);
   if (args.length === 0) return;
-  if (findHolder(agent.table, sandbox) === undefined) agent.table.refreshChanged(); // the sandbox may be new
-  const holder = holderArgument(sandbox, findHolder(agent.table, sandbox) ?? 0);
+  const holder = holderArgument(sandbox, findNewHolder(agent.table, sandbox) ?? 0);
   await agent.files.run(['connect', holder, ...args]);
 }

@@ -16,7 +16,7 @@ import {
   type ProgressReply,
   type PrepareRequest__Output,
   type Refusal,
-  type Step,
+  type Outcome,
   type TreeDescription__Output,
   type TreeRef__Output,
 } from '../../../proto';
@@ -451,15 +451,18 @@ export class IncomingMigrations {
    * Serves AwaitPaused, the target's vote in the two-phase commit. Waits until the tree is restored and
    * paused.
    *
-   * @returns the durations of the restore's steps, or a refusal after the failed restore has been rolled back
+   * @returns the details of the restore, or a refusal after the failed restore has been rolled back
    */
-  async awaitPaused(ref: TreeRef__Output): Promise<Result<Required<Step>[]>> {
+  async awaitPaused(ref: TreeRef__Output): Promise<Result<Outcome>> {
     const tree = this.find(ref);
     if (tree === undefined) return { ok: false, error: this.abortRefusal(ref) };
     const refusal = await this.waitUntilPaused(tree).catch((error: unknown) =>
       this.restoreFailure(ref.pid, error),
     );
-    if (refusal === undefined) return ok(tree.phase.name === 'paused' ? tree.phase.steps : []);
+    if (refusal === undefined) {
+      const { steps = [], hasHeldFiles = false } = tree.phase.name === 'paused' ? tree.phase : {};
+      return ok({ steps, hasHeldFiles });
+    }
     // A rollback makes the restore fail in arbitrary ways, such as with a closed connection to the shim.
     const error = tree.phase.name === 'rolling-back' ? this.abortRefusal(tree) : refusal;
     await this.rollBack(tree);
@@ -632,7 +635,7 @@ export class IncomingMigrations {
     const guest = this.agent.guests.add({ ...record, isPaused: false }, shim);
     enterPhase(tree, { name: 'running' });
     this.trees.delete(ref.pid);
-    this.postcopyClient.takeOver(record, tree.pages);
+    const endTransfer = this.postcopyClient.takeOver(record, tree.pages);
     try {
       await this.agent.failpoints.trigger('target-resuming');
       await removeImagesIfTainted(record, tree.directory);
@@ -649,6 +652,7 @@ export class IncomingMigrations {
         await this.agent.guests.kill(guest, 'one of its processes died while the tree was being resumed');
       throw error;
     } finally {
+      endTransfer();
       removePrivateDirectory(tree.directory);
     }
     return undefined;

@@ -53,6 +53,8 @@ export interface PausedPhase {
   readonly members: readonly StartedProcess[];
   /** The durations of the restore's steps. Empty if the previous agent did the restore. */
   readonly steps: Required<Step>[];
+  /** True if the restore is known to have opened the files that the source holds. */
+  readonly hasHeldFiles?: boolean;
 }
 
 /** The migration was aborted, or the restored tree died. */

@@ -39,12 +39,15 @@ export class PostcopyClient {
   ) {}
 
   /**
-   * Takes over the data connection of a guest that is about to resume. Closes the connection unless the guest
-   * still lacks memory.
+   * Takes over the data connection of a guest that is about to resume.
+   *
+   * @returns a function that closes the connection unless the guest still lacks memory. Call the function after
+   *   the resume, because the helper's exit would prolong the downtime.
    */
-  takeOver(record: GuestRecord, pages: PagesLink | undefined): void {
-    if (record.postcopySource === undefined || pages === undefined) pages?.end();
-    else this.track(record, record.postcopySource, pages);
+  takeOver(record: GuestRecord, pages: PagesLink | undefined): () => void {
+    if (record.postcopySource === undefined || pages === undefined) return () => pages?.end();
+    this.track(record, record.postcopySource, pages);
+    return () => undefined;
   }
 
   /**

@@ -33,6 +33,9 @@ import { planShim, reuseOrStartShim, startLaunch, type PlannedShim, type ShimPla
 import { whyRealTime } from './workstation-checks';
 import { assertSocketSyntax } from './socket-syntax';
 import { setSocketOptions } from '../common/socket-options';
+import { rootOf } from '../../platform/linux/proc/proc';
+import { findsSameFiles } from '../preflight/replaced-files';
+import { findNewHolder } from '../sandbox/holder';
 import { StepTimer } from '../../platform/daemon/step-timer';
 
 type Dependencies = Pick<
@@ -106,6 +109,7 @@ export async function restorePaused(
   const refusal = await runRestore(node, plan, tree.source, shim, isAborted);
   stepTimer.end('restore');
   if (refusal !== undefined) return refusal;
+  const comparingFiles = hasOpenedHeldFiles(agent, plan);
   const restored = readRestoredProcesses(agent.cgroups, plan);
   const treeRefusal =
     checkRestoredPids(plan, restored, agent.peers.self.id) ?? applyIdlePriority(agent, plan);
@@ -117,6 +121,7 @@ export async function restorePaused(
   if (plan.sandbox?.hasNetwork === true)
     await connectSockets(agent, plan.sandbox, plan.description, restored);
   const channels = await channelsAfterRestore(agent, plan, restored);
+  const hasHeldFiles = await comparingFiles;
   if (isAborted()) return notPausedRefusal(node, tree.pid);
   assignCapabilityCgroups(agent.cgroups, plan, restored);
   applyGuestLimits(agent.cgroups, plan);
@@ -124,8 +129,19 @@ export async function restorePaused(
   agent.guests.writePaused(record);
   stepTimer.end('record');
   const members = tree.processes.flatMap((pid) => restored.get(pid) ?? []);
-  enterPhase(tree, { name: 'paused', shim, record, members, steps: stepTimer.steps });
+  enterPhase(tree, { name: 'paused', shim, record, members, steps: stepTimer.steps, hasHeldFiles });
   return undefined;
+}
+
+// An untrusted source must not choose the paths that this node looks up.
+async function hasOpenedHeldFiles(
+  { files, guestNamespace, table }: Dependencies,
+  { heldFiles = [], isFromUntrusted, owner, sandbox }: RestorePlan,
+): Promise<boolean> {
+  if (isFromUntrusted === true || heldFiles.length === 0) return false;
+  const holder = sandbox === undefined ? guestNamespace.initPid : findNewHolder(table, sandbox);
+  const user = owner.kind === 'user' ? owner.credentials : 'root';
+  return holder !== undefined && findsSameFiles(files, user, rootOf(holder), heldFiles);
 }
 
 // Returns a refusal if the tree must have idle priority, but could escape that priority.

@@ -61,6 +61,22 @@ test.each([
   expect(await run.result()).toMatchObject({ stdout: `${pid}\nold\n`, stderr: '' });
 });
 
+test("needs no check by the source if the target has opened a guest's files", async () => {
+  const directory = await createFiles();
+  const run = lab.spawn('n1', [...AS_USER, 'sh', '-c', `cd ${directory}/old; ${OPEN_FILE}`], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  await migrateTo(lab, pid, 'n2');
+  // The source holds the original, so a check by the source would see the replacement, and roll back. The
+  // second failpoint keeps the agent from hiding the rollback with another attempt.
+  const retry = '/run/krg/failpoints/home-described';
+  const replace = `cd ${directory}; ${REPLACE_FILE}; echo fail >${retry}`;
+  const migrated = await interrupt(['n1', 'home-restored'], () => tryMigrate(lab, pid, 'n3'), replace);
+  await shell('n1', `rm ${retry}`);
+  expect(migrated).toMatchObject({ ok: true });
+  run.stdin.end('\n');
+  expect(await run.result()).toMatchObject({ stdout: `${pid}\nold\n`, stderr: '' });
+});
+
 test.each([
   ['the input', 'cat <file', REPLACE_FILE],
   ['the working directory', 'cat file', REPLACE_DIRECTORY],

@@ -62,6 +62,8 @@ interface Faults {
   /** The name of the RPC that gets no reply. */
   readonly lostCall?: string;
   readonly isKilled?: boolean;
+  /** Replaces entries of `REPLIES`. */
+  readonly replies?: Readonly<Record<string, object>>;
   /** The failpoint at which the clock advances (`slowAt`) or an exception is thrown (`throwsAt`). */
   readonly slowAt?: string;
   readonly throwsAt?: string;
@@ -91,7 +93,10 @@ async function runMigration(
         if (faults.lostCall === call) return Promise.resolve({ ok: false, error: refusal });
         return Promise.resolve({
           ok: true,
-          value: faults.refusedCall === call ? { ...SUCCESS, refusal } : (REPLIES[call] ?? SUCCESS),
+          value:
+            faults.refusedCall === call
+              ? { ...SUCCESS, refusal }
+              : ({ ...REPLIES, ...faults.replies }[call] ?? SUCCESS),
         });
       },
     },
@@ -189,6 +194,12 @@ test("sets a job's file savepoint for the target just before the commit, while n
   const checkpoint = { directory: '', version: 1, survives: true, streams: [], savepoints: [] };
   const { actions } = await runMigration({ ...REMOTE_RECORD, checkpoint });
   expect(actions.slice(4, 9)).toEqual(['Dump 2', 'AwaitPaused 3', 'CheckFiles 2', 'mark', 'commit']);
+});
+
+test("does not query the source if the target has opened the source's files", async () => {
+  const replies = { AwaitPaused: { ...SUCCESS, hasHeldFiles: true } };
+  const { actions } = await runMigration(REMOTE_RECORD, { replies });
+  expect(actions.slice(4, 7)).toEqual(['Dump 2', 'AwaitPaused 3', 'commit']);
 });
 
 test('commits if the source has become unreachable since the dump', async () => {

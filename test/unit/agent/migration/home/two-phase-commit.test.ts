@@ -1,4 +1,5 @@
 // Tests when the two-phase commit calls each method of a participant, and how it treats a participant's errors.
+import { setImmediate } from 'node:timers/promises';
 import type { AgentContext } from '../../../../../agent/context';
 import { TwoPhaseCommit, type Participant } from '../../../../../agent/migration/home/two-phase-commit';
 import { planMigration } from '../../../../../agent/migration/protocol/home-record';
@@ -6,8 +7,16 @@ import { planMigration } from '../../../../../agent/migration/protocol/home-reco
 beforeEach(() => jest.spyOn(performance, 'now').mockReturnValue(0)); // the target's vote never gets stale
 afterEach(() => jest.restoreAllMocks());
 
-/** Runs a transaction with the participants `a` and `b`, in which the call named `failing` throws. */
-async function run(failing?: string): Promise<{ calls: string[]; outcome: string; logged: string[] }> {
+/**
+ * Runs a transaction with the participants `a` and `b`, in which the call named `failing` throws.
+ *
+ * @param answerResume resolves when the target answers Resume
+ */
+async function run(
+  failing?: string,
+  sourceNode = 1,
+  answerResume?: (calls: string[]) => Promise<unknown>,
+): Promise<{ calls: string[]; outcome: string; logged: string[] }> {
   const calls: string[] = [];
   const logged: string[] = [];
   const record = (name: string): void => {
@@ -30,9 +39,10 @@ async function run(failing?: string): Promise<{ calls: string[]; outcome: string
   const agent = {
     peers: {
       self: { id: 1 },
-      call: (_node: number, method: string) => {
+      call: async (_node: number, method: string) => {
         calls.push(method);
-        return Promise.resolve({ ok: true, value: { refusal: null, steps: [] } });
+        if (method === 'Resume') await answerResume?.(calls);
+        return { ok: true, value: { refusal: null, steps: [] } };
       },
     },
     log: { error: (_fields: object, message: string) => logged.push(message) },
@@ -40,7 +50,7 @@ async function run(failing?: string): Promise<{ calls: string[]; outcome: string
   const commit = new TwoPhaseCommit(agent, {
     plan: planMigration(1, undefined, { pid: 65_602, target: 2, migrationId: 1 }),
     target: { id: 2, name: 'n2', address: '', port: 0 },
-    sourceNode: 1,
+    sourceNode,
     restoreTimeoutMs: 1000,
     participants: [participant('a'), participant('b')],
     describe: recordLater('describe'),
@@ -66,6 +76,13 @@ const RELEASE_CALLS = ['a.release false', 'b.release false'];
 
 test('runs no other code between the last check and the commit', async () => {
   expect(await run()).toEqual({ calls: COMMITTED_CALLS, outcome: 'committed', logged: [] });
+});
+
+test('ends a remote source even while the target does not answer Resume', async () => {
+  const { outcome } = await run(undefined, 3, async (calls) => {
+    while (!calls.includes('endSource')) await setImmediate();
+  });
+  expect(outcome).toBe('committed');
 });
 
 test.each(['dump', 'a.duringRestore', 'b.prepare', 'a.check', 'writeRecord'])(

@@ -67,7 +67,7 @@ beforeEach(async () => {
   const scheduler = { onArrivalFinished: (pid: number, isHere: boolean) => arrived.push([pid, isHere]) };
   incoming = new IncomingMigrations(
     agent as never,
-    { takeOver: () => undefined } as never,
+    { takeOver: () => () => undefined } as never,
     { waitUntilReleased: () => Promise.resolve() },
     () => scheduler as never,
   );
