@@ -92,22 +92,17 @@ void spaces_release(struct spaces *spaces) {
 
 /*
  * An address at the very end of user space that is never registered with a userfaultfd, so the probe in
- * space_check_alive() changes no memory.
+ * space_check_state() changes no memory.
  */
 static const uint64_t PROBE_ADDRESS = 0x7fffffffe000;
 
 enum { UFFD_BATCH = 32 };
+enum { APPLIED_EVENT = 0 }; /* replaces the type of a deferred event that needs no further handling */
 
 void space_wake(const struct space *space, uint64_t start, uint64_t length) {
     struct uffdio_range range = {.start = start, .len = length};
     /* Errors are harmless: either no thread is waiting in the range, or the process has exited. */
     if (space->uffd >= 0 && ioctl(space->uffd, UFFDIO_WAKE, &range) != 0) return;
-}
-
-void space_check_alive(struct space *space) {
-    struct uffdio_zeropage probe = {.range = {.start = PROBE_ADDRESS, .len = KRG_PAGE_BYTES}};
-    if (space->uffd >= 0 && ioctl(space->uffd, UFFDIO_ZEROPAGE, &probe) != 0 && errno == ESRCH)
-        space_mark_exited(space);
 }
 
 static void handle_fault(struct spaces *spaces, struct space *space, uint64_t address) {
@@ -136,30 +131,117 @@ static void handle_removal(struct space *space, uint64_t start, uint64_t end) {
     space_wake(space, start, end - start);
 }
 
-static void handle_uffd_event(struct spaces *spaces, struct space *space, const struct uffd_msg *message) {
-    switch (message->event) {
-    case UFFD_EVENT_PAGEFAULT: handle_fault(spaces, space, message->arg.pagefault.address); break;
-    case UFFD_EVENT_FORK: handle_fork(spaces, space, (int)message->arg.fork.ufd); break;
-    case UFFD_EVENT_REMAP:
-        ranges_move(&space->missing, message->arg.remap.from, message->arg.remap.to, message->arg.remap.len);
-        space_wake(space, message->arg.remap.from, message->arg.remap.len);
-        break;
+/*
+ * The kernel queues an event after it has changed the mappings and released their lock, so the events of
+ * different threads can arrive in the wrong order. The order matters when mremap moves a mapping into a hole
+ * that another thread has just made: a late event about the hole would hit the moved ranges. A REMAP event
+ * and all later events are therefore deferred until no change is in progress, and are then applied in the
+ * order that apply_remap() infers. The delay costs nothing, because the kernel accepts no pages until then.
+ */
+
+/* Returns true if the event is an UNMAP or a REMAP that takes a mapping away from a part of [start, end). */
+static bool vacates(const struct uffd_msg *event, uint64_t start, uint64_t end) {
+    if (event->event == UFFD_EVENT_UNMAP)
+        return event->arg.remove.start < end && start < event->arg.remove.end;
+    return event->event == UFFD_EVENT_REMAP && event->arg.remap.from < end &&
+           start < event->arg.remap.from + event->arg.remap.len;
+}
+
+/* Returns true if the event vacates an address in [start, end) whose page is missing. */
+static bool vacates_missing(const struct space *space, const struct uffd_msg *event, uint64_t start,
+                            uint64_t end) {
+    if (!vacates(event, start, end)) return false;
+    bool is_unmap = event->event == UFFD_EVENT_UNMAP;
+    uint64_t from = is_unmap ? event->arg.remove.start : event->arg.remap.from;
+    size_t index = ranges_first_after(&space->missing, from > start ? from : start);
+    return index < space->missing.count && space->missing.items[index].start < end &&
+           vacates(event, space->missing.items[index].start, space->missing.items[index].end);
+}
+
+/*
+ * A moving mremap ends with an UNMAP event for its source, which may belong to another mapping by then.
+ * Discards that event and returns its index. Returns `index` if there is none, as with MREMAP_DONTUNMAP.
+ */
+static int discard_final_unmap(struct space *space, int index, uint64_t start, uint64_t end) {
+    for (int i = index + 1; i < space->deferred_count; i++) {
+        struct uffd_msg *event = &space->deferred[i];
+        if (event->event != UFFD_EVENT_UNMAP || event->arg.remove.start != start ||
+            event->arg.remove.end != end)
+            continue;
+        event->event = APPLIED_EVENT;
+        return i;
+    }
+    return index;
+}
+
+static void apply_deferred(struct spaces *spaces, struct space *space, int index);
+
+/*
+ * Applies a REMAP event, after the events that it has overtaken. An event that vacates the destination is
+ * older than the REMAP in two cases: the event arrived before the mremap call had returned the new address,
+ * or the destination still has the missing ranges of its previous mapping.
+ */
+static void apply_remap(struct spaces *spaces, struct space *space, int index, const struct uffd_msg *event) {
+    uint64_t from = event->arg.remap.from, to = event->arg.remap.to, length = event->arg.remap.len;
+    int returned = discard_final_unmap(space, index, from, from + length);
+    for (int i = 0; i < space->deferred_count; i++) {
+        const struct uffd_msg *other = &space->deferred[i];
+        if (i < returned ? vacates(other, to, to + length) : vacates_missing(space, other, to, to + length))
+            apply_deferred(spaces, space, i);
+    }
+    ranges_move(&space->missing, from, to, length);
+    space_wake(space, from, length);
+}
+
+static void apply_deferred(struct spaces *spaces, struct space *space, int index) {
+    const struct uffd_msg event = space->deferred[index];
+    space->deferred[index].event = APPLIED_EVENT;
+    switch (event.event) {
+    case UFFD_EVENT_FORK: handle_fork(spaces, space, (int)event.arg.fork.ufd); break;
+    case UFFD_EVENT_REMAP: apply_remap(spaces, space, index, &event); break;
     case UFFD_EVENT_REMOVE:
-    case UFFD_EVENT_UNMAP: handle_removal(space, message->arg.remove.start, message->arg.remove.end); break;
+    case UFFD_EVENT_UNMAP: handle_removal(space, event.arg.remove.start, event.arg.remove.end); break;
     default: break;
     }
+}
+
+static void apply_oldest(struct spaces *spaces, struct space *space, int count) {
+    for (int i = 0; i < count; i++) apply_deferred(spaces, space, i);
+    space->deferred_count -= count;
+    memmove(space->deferred, space->deferred + count,
+            (size_t)space->deferred_count * sizeof *space->deferred);
+}
+
+static void handle_uffd_event(struct spaces *spaces, struct space *space, const struct uffd_msg *message) {
+    if (message->event == UFFD_EVENT_PAGEFAULT)
+        return handle_fault(spaces, space, message->arg.pagefault.address);
+    if (space->deferred_count == MAX_DEFERRED_EVENTS) apply_oldest(spaces, space, MAX_DEFERRED_EVENTS / 2);
+    space->deferred[space->deferred_count++] = *message;
+    if (space->deferred_count == 1 && message->event != UFFD_EVENT_REMAP) apply_oldest(spaces, space, 1);
+}
+
+void space_check_state(struct spaces *spaces, struct space *space) {
+    struct uffdio_zeropage probe = {.range = {.start = PROBE_ADDRESS, .len = KRG_PAGE_BYTES}};
+    if (space->uffd < 0) return;
+    int error = ioctl(space->uffd, UFFDIO_ZEROPAGE, &probe) == 0 ? 0 : errno;
+    if (error == EAGAIN) return; /* some call that changes the mappings has not delivered all its events */
+    apply_oldest(spaces, space, space->deferred_count);
+    if (error == ESRCH) space_mark_exited(space);
 }
 
 void space_read_events(struct spaces *spaces, struct space *space) {
     enum { MAX_READS = 64 }; /* the threads beyond MAX_PENDING_FAULTS fault again and again */
     struct uffd_msg messages[UFFD_BATCH];
+    /* Check first too, because the threads that the last read has released have had time to finish. */
+    if (space->deferred_count > 0) space_check_state(spaces, space);
     for (int reads = 0; reads < MAX_READS && space->uffd >= 0; reads++) {
         ssize_t count = read(space->uffd, messages, sizeof messages);
-        if (count <= 0) return;
+        if (count <= 0) break;
         int message_count = (int)((size_t)count / sizeof *messages);
         for (int i = 0; i < message_count; i++) handle_uffd_event(spaces, space, &messages[i]);
-        if (message_count < UFFD_BATCH) return;
+        if (message_count < UFFD_BATCH) break;
     }
+    if (space->deferred_count > 0) space_check_state(spaces, space);
 }
 
 /* ---- installing pages ---- */
@@ -177,7 +259,8 @@ static const long long FILL_TIMEOUT_MS = 30000;
 static uint64_t copy(const struct space *space, const struct range *piece, const unsigned char *bytes) {
     struct uffdio_copy copy = {
         .dst = piece->start, .src = (uintptr_t)bytes, .len = piece->end - piece->start};
-    errno = 0;
+    errno = space->deferred_count > 0 ? EAGAIN : 0; /* the addresses in `missing` may be out of date */
+    if (errno != 0) return 0;
     if (ioctl(space->uffd, UFFDIO_COPY, &copy) == 0) return copy.len;
     if (copy.copy > 0) return (uint64_t)copy.copy;
     return 0;

@@ -8,10 +8,11 @@
 #pragma once
 #include "lib/ranges.h"
 
+#include <linux/userfaultfd.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { MAX_PENDING_FAULTS = 1024 };
+enum { MAX_PENDING_FAULTS = 1024, MAX_DEFERRED_EVENTS = 512 };
 
 struct space {
     uint32_t image_pid; /* dumped process whose pages fill this space; inherited across fork */
@@ -20,6 +21,9 @@ struct space {
     struct ranges missing;
     uint64_t pending_faults[MAX_PENDING_FAULTS]; /* addresses of pages with unhandled faults */
     int pending_count;
+    /* Events that `missing` does not reflect yet. While there are any, no page may be installed. */
+    struct uffd_msg deferred[MAX_DEFERRED_EVENTS];
+    int deferred_count;
 };
 
 struct spaces {
@@ -55,12 +59,15 @@ void spaces_release(struct spaces *spaces);
 
 /*
  * Reads the queued events. Page faults are added to `pending_faults`, and other events take effect
- * immediately. A fork adds a new space to `spaces`.
+ * immediately, unless they are deferred behind an mremap. A fork adds a new space to `spaces`.
  */
 void space_read_events(struct spaces *spaces, struct space *space);
 
-/* Calls space_mark_exited() if the address space no longer exists. */
-void space_check_alive(struct space *space);
+/*
+ * Applies the deferred events if no change of the mappings is in progress, and calls space_mark_exited() if
+ * the address space no longer exists.
+ */
+void space_check_state(struct spaces *spaces, struct space *space);
 
 /* Wakes the threads that wait for a page in the range, so that they repeat their access. */
 void space_wake(const struct space *space, uint64_t start, uint64_t length);

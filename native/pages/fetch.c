@@ -149,7 +149,7 @@ static void work_on_spaces(struct fetch *fetch, const struct pollfd *pollfds, lo
     for (int i = 0; i < fetch->spaces.count; i++) {
         struct space *space = fetch->spaces.items[i];
         space_read_events(&fetch->spaces, space);
-        if (check) space_check_alive(space);
+        if (check) space_check_state(&fetch->spaces, space);
         fetch_resolve_faults(fetch, space);
     }
     if (fetch->fill_allowed) spaces_remove_exited(&fetch->spaces);
@@ -162,7 +162,7 @@ static void check_complete(struct fetch *fetch) {
         struct space *space = fetch->spaces.items[i];
         if (space->missing.bytes > 0 && space->uffd < 0)
             fetch_abort(fetch, "CRIU provided no userfaultfd for a process with missing pages");
-        if (space->missing.bytes > 0) return;
+        if (space->missing.bytes > 0 || space->deferred_count > 0) return;
         alive += !space->exited;
     }
     fetch->outcome = alive == 0 && (fetch->spaces.count > 0 || fetch->spaces.removed_count > 0);
@@ -175,9 +175,10 @@ static void check_complete(struct fetch *fetch) {
     fetch_report_complete(fetch);
 }
 
-static bool has_pending_faults(const struct fetch *fetch) {
+static bool has_pending_events(const struct fetch *fetch) {
     for (int i = 0; i < fetch->spaces.count; i++)
-        if (fetch->spaces.items[i]->pending_count > 0) return true;
+        if (fetch->spaces.items[i]->pending_count > 0 || fetch->spaces.items[i]->deferred_count > 0)
+            return true;
     return false;
 }
 
@@ -200,7 +201,7 @@ static const struct pollfd *wait_for_events(struct fetch *fetch) {
         pollfds[POLL_SPACES + i] = (struct pollfd){.fd = fetch->spaces.items[i]->uffd, .events = POLLIN};
     if (poll(pollfds, (nfds_t)count,
              fetch->link.may_have_input  ? 0
-             : has_pending_faults(fetch) ? 1
+             : has_pending_events(fetch) ? 1
                                          : 500) < 0 &&
         errno != EINTR)
         poll(NULL, 0, POLL_ERROR_DELAY_MS); /* avoid spinning on a lasting error, such as too many entries */
@@ -411,6 +412,7 @@ static bool may_request_urgent(const struct fetch *fetch) {
 void fetch_resolve_faults(struct fetch *fetch, struct space *space) {
     int pending = 0;
     bool may_request = true;
+    if (space->deferred_count > 0) return;
     for (int i = 0; i < space->pending_count; i++) {
         uint64_t page = space->pending_faults[i];
         const struct range *range = ranges_find(&space->missing, page);
