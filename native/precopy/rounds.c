@@ -12,6 +12,7 @@
 #include "precopy/pagemap.h"
 #include "precopy/tracker.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -27,6 +28,8 @@ enum { CHUNK_BYTES = 1 << 20, MIN_MAPPING_BYTES = 1 << 20, REGIONS = 1024 };
  * during the call, about 0.4 ms for this many pages, and the process may be waiting for the lock.
  */
 enum { LOCKED_PAGES = 1024 };
+/* Descriptors per process that a round checks for O_DIRECT. A process with more is not pre-copied. */
+enum { MAX_DESCRIPTORS = 65536 };
 
 /* Reads the rest of `fd` and closes `fd`. `path` is for the error message. */
 static char *read_and_close(int fd, const char *path) {
@@ -251,6 +254,43 @@ static struct round *add_round(struct tracked_process *process, int dir_fd, int 
     return round;
 }
 
+/* `name` is an entry of /proc/PID/fd, which is open as `descriptors`. A closed descriptor does not count. */
+static bool allows_direct_reads(pid_t pid, int descriptors, const char *name) {
+    char path[64], text[128] = "";
+    unsigned flags;
+    /* Skip sockets, pipes and epoll instances, whose fdinfo can be very long. */
+    if (readlinkat(descriptors, name, text, 1) != 1 || text[0] != '/') return false;
+    snprintf(path, sizeof path, "/proc/%d/fdinfo/%d", pid, atoi(name));
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) return false;
+    read(fd, text, sizeof text - 1);
+    close(fd);
+    return sscanf(text, "pos: %*s flags: %o", &flags) == 1 && (flags & O_DIRECT) != 0 &&
+           (flags & O_ACCMODE) != O_WRONLY;
+}
+
+/*
+ * Fails if the process may be in an O_DIRECT read. The device writes to pinned pages without a page fault, so
+ * a page that a scan has write-protected during the read would count as unchanged. Call between the scan and
+ * the copy: a read whose descriptor is closed by then has finished, and a later read faults when it pins the
+ * pages.
+ */
+static bool check_no_direct_reads(pid_t pid) {
+    int fd = open_proc(pid, "fd"), count = 0;
+    if (fd < 0) return false;
+    DIR *descriptors = fdopendir(fd);
+    if (descriptors == NULL) kill_self();
+    bool ok = true;
+    for (const struct dirent *entry; ok && (entry = readdir(descriptors)) != NULL;) {
+        if (entry->d_name[0] == '.') continue;
+        if (++count > MAX_DESCRIPTORS) ok = fail("a process has more than %d descriptors", MAX_DESCRIPTORS);
+        else if (allows_direct_reads(pid, fd, entry->d_name))
+            ok = fail("descriptor %s has O_DIRECT, and direct reads bypass write tracking", entry->d_name);
+    }
+    closedir(descriptors);
+    return ok;
+}
+
 /* The /proc files are reopened for each round, because the process may have called execve in the meantime. */
 static bool copy_written(struct tracked_process *process, struct round *round) {
     struct mapping mapping;
@@ -261,7 +301,7 @@ static bool copy_written(struct tracked_process *process, struct round *round) {
     for (char *line; ok && (line = strsep(&rest, "\n")) != NULL;)
         if (parse_mapping(line, &mapping) && is_precopy_candidate(&mapping))
             ok = scan_written(process, pagemap, &mapping, &written);
-    ok = ok && copy_ranges(process, round, &written);
+    ok = ok && check_no_direct_reads(process->outer_pid) && copy_ranges(process, round, &written);
     ranges_clear(&written);
     free(maps);
     if (pagemap >= 0) close(pagemap);

@@ -4,10 +4,11 @@
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { once } from 'node:events';
 import { encodeControl } from '../../agent/platform/native/control';
 import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { eventually } from '../helpers/eventually';
 import { readStat } from '../../agent/platform/linux/proc/proc';
 
@@ -69,3 +70,29 @@ test.each(Object.entries(PROGRAMS))(
     }
   },
 );
+
+test.each([
+  ['O_RDONLY | os.O_DIRECT', /descriptor 3 has O_DIRECT/],
+  ['O_WRONLY | os.O_DIRECT', /^copied$/],
+  ['O_RDONLY', /^copied$/],
+])('fails a round only if a descriptor allows direct reads (%s)', async (flags, outcome) => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-precopy-'));
+  const program = `import os; os.open('file', os.O_CREAT | os.${flags})\n${PROGRAMS.sleep}`;
+  const fixture = spawn('python3', ['-c', program], { cwd: directory, stdio: ['ignore', 'pipe', 'inherit'] });
+  const pid = fixture.pid ?? 0;
+  try {
+    await once(fixture.stdout, 'data');
+    const startTicks = readStat(pid)?.startTicks ?? 0;
+    const helper = await PrecopyHelper.start(
+      { nativeDirectory: dirname(PRECOPY) },
+      [{ pid, outerPid: pid, startTicks, uid: 0, thread: { tid: pid, asleepMs: 0 } }],
+      { directory, skipFile: join(directory, 'skip') },
+    );
+    const result = await helper.copyRound().then(() => 'copied', String);
+    await helper.stop();
+    expect(result).toMatch(outcome);
+  } finally {
+    fixture.kill('SIGKILL');
+    rmSync(directory, { recursive: true });
+  }
+});
