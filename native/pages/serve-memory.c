@@ -28,6 +28,17 @@ void memory_disable_scan(void) {
 }
 
 /*
+ * Returns false with errno if the address space no longer exists. On many kernels, PAGEMAP_SCAN succeeds in
+ * that case and finds no pages, and the guest would receive zeros.
+ */
+static bool check_exists(const struct memory *memory) {
+    uint64_t entry;
+    ssize_t count = pread(memory->pagemap, &entry, sizeof entry, 0);
+    if (count == 0) errno = ESRCH;
+    return count > 0;
+}
+
+/*
  * Uses PAGEMAP_SCAN to find the pages that are in RAM or swap. Excludes file pages, the shared zero page
  * (equivalent to an absent page) and guard pages (unreadable). Returns the number of regions, or -1 with
  * errno.
@@ -50,7 +61,8 @@ static long scan(const struct memory *memory, uint64_t start, uint64_t end, stru
         };
         long found = ioctl(memory->pagemap, KRG_PAGEMAP_SCAN, &arguments);
         *walk_end = arguments.walk_end;
-        if (found >= 0 || errno != EINVAL || (excluded & KRG_PAGE_GUARD) == 0) return found;
+        if (found >= 0) return check_exists(memory) ? found : -1;
+        if (errno != EINVAL || (excluded & KRG_PAGE_GUARD) == 0) return found;
         excluded &= ~KRG_PAGE_GUARD; /* unsupported before Linux 6.15 */
     }
 }

@@ -49,3 +49,14 @@ describe('follows a mapping that mremap moves', () => {
     expect(execFileSync(program, script, { encoding: 'utf8' })).toBe(missing);
   });
 });
+
+test('does not report the pages of a killed memory holder as absent', () => {
+  const objects = ['serve-memory', 'saved-memory', 'page-window', 'address-space', 'link'];
+  const program = compileWithNative(
+    scratch.path,
+    'killed-holder',
+    [...objects.map((name) => `pages/${name}.o`), 'shared.a'],
+    ['-lssl', '-lcrypto', '-lprotobuf-c'],
+  );
+  expect(execFileSync(program, { encoding: 'utf8' })).toBe('present present\nerror error\n');
+});

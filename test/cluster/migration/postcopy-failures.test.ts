@@ -185,6 +185,17 @@ test('kills the program when the source loses power and reboots without the memo
   );
 });
 
+test('kills the program when the memory holder is killed', async () => {
+  const window = await enterPostCopyWindow(true);
+  await crashLab
+    .shell(window.source)
+    .run(
+      'pid=$(pgrep -x krg-holder); kill -9 $pid; while grep -qs "^State:.[^Z]" /proc/$pid/status; do sleep 0.02; done',
+    );
+  await window.resumeSender();
+  await expectKilled(window, /was killed: post-copy from n1 failed/);
+});
+
 test('reports the program as killed when the target loses power', async () => {
   const window = await enterPostCopyWindow(true);
   await crashLab.powerOff(window.target);
