@@ -7,6 +7,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { PagesLink } from '../../agent/platform/native/pages-link';
 import { CONTROL_GID, uncheckedCaller } from '../../agent/platform/native/peer-credentials';
 import { SocketListener } from '../../agent/platform/native/socket-listener';
 import { ATTACKER } from '../helpers/attacker';
@@ -76,6 +77,18 @@ test('finds helpers after the agent or krg-listener restarts, and uses different
     next.address('shim', '3'),
   );
   other.remove();
+});
+
+test('does not mistake a failure of krg-listener for the exit of a helper', async () => {
+  await squat(sockets.address('pages-fetch', '4'), 0);
+  // The real connect() takes several seconds to reach this error.
+  const connecting = jest.spyOn(sockets as unknown as { connect: () => Promise<unknown> }, 'connect');
+  connecting.mockRejectedValueOnce(new Error('krg-listener is not responding'));
+  const pages = await PagesLink.find({ nativeSockets: sockets }, 'fetch', '4');
+  connecting.mockRestore();
+  expect(pages).toBeDefined();
+  pages?.detach();
+  expect(await PagesLink.find({ nativeSockets: sockets }, 'fetch', '5')).toBeUndefined();
 });
 
 const FLOOD_SCRIPT = `import socket, sys, threading

@@ -93,7 +93,7 @@ export function findEndpoint(
   kind: EndpointKind | 'homefs-barrier',
   id: string,
 ): Promise<NativeLink | undefined> {
-  return nativeSockets.open(kind, id, { tries: 1 }).catch(() => undefined);
+  return nativeSockets.find(kind, id);
 }
 
 /** Reports the outcome of a migration to an endpoint that was handed the locks or sockets of `pids`. */

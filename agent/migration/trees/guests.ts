@@ -85,7 +85,8 @@ export class Guests extends EventEmitter<GuestsEvents> {
         continue;
       }
       try {
-        const shim = await this.sockets.open('shim', pagesId(record), { tries: 1 });
+        const shim = await this.sockets.find('shim', pagesId(record));
+        if (shim === undefined) throw new Error('the shim is not listening');
         await adoptSandbox(record);
         if (record.isPaused) await onPaused(record, shim);
         else {
@@ -348,7 +349,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
   /** Tells a shim to exit after the frozen processes that served post-copy are gone. */
   async dismissShim(ref: TreeRef): Promise<void> {
     // The shim may already have been killed.
-    const shim = await this.sockets.open('shim', pagesId(ref), { tries: 1 }).catch(() => undefined);
+    const shim = await this.sockets.find('shim', pagesId(ref));
     if (shim === undefined) return;
     shim.send(FRAME.quit);
     await waitForClose(shim); // the shim would miss the frame if the connection closed first

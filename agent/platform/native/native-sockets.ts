@@ -118,6 +118,23 @@ export class NativeSockets {
     }
   }
 
+  /**
+   * Connects to a root helper that should be running already. Resolves with undefined only if the helper is not
+   * listening. Callers conclude from that result that the helper has exited, so the method keeps trying for as
+   * long as krg-listener does not respond.
+   */
+  async find(kind: NativeKind, id: string): Promise<NativeLink | undefined> {
+    const address = locate(this.address(kind, id), undefined);
+    for (;;) {
+      try {
+        const socket = await this.connect(address, isRootPeer);
+        return socket && new NativeLink(socket);
+      } catch {
+        await delay(MAX_RESTART_DELAY_MS);
+      }
+    }
+  }
+
   private connect(
     address: AbstractAddress,
     isExpectedPeer: (peer: Caller) => boolean,

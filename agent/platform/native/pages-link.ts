@@ -80,10 +80,8 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     role: PagesRole,
     id: string,
   ): Promise<PagesLink | undefined> {
-    return nativeSockets.open(`pages-${role}`, id, { tries: 1 }).then(
-      (link) => new PagesLink(link),
-      () => undefined,
-    );
+    const link = await nativeSockets.find(`pages-${role}`, id);
+    return link && new PagesLink(link);
   }
 
   private handleFrame({ type, payload }: Frame): void {

@@ -37,7 +37,7 @@ beforeEach(() => {
     {
       config: { paths: { state: scratch } },
       nativeDirectory: scratch,
-      nativeSockets: { address: () => '', open: () => Promise.reject(new Error('nobody listens')) },
+      nativeSockets: { address: () => '', find: () => Promise.resolve(undefined) },
       peers: {
         self: { id: homeNode(PID) },
         nodes: [{ id: TARGET, address: '127.0.0.1', port: 7700 }],

@@ -61,7 +61,7 @@ beforeEach(async () => {
     },
     files: { clearRobustLists: () => Promise.resolve() },
     table: { all: () => [] },
-    nativeSockets: { open: () => Promise.reject(new Error('no krg-pages')) },
+    nativeSockets: { find: () => Promise.resolve(undefined) },
     failpoints: { trigger: () => Promise.resolve() },
   };
   const scheduler = { onArrivalFinished: (pid: number, isHere: boolean) => arrived.push([pid, isHere]) };

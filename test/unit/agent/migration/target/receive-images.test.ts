@@ -28,7 +28,7 @@ beforeEach(async () => {
   server.listen({ path: PATH });
   await once(server, 'listening');
   const accepting = once(server, 'connection');
-  const nativeSockets = { open: () => accepting.then(() => link) } as never;
+  const nativeSockets = { find: () => accepting.then(() => link) } as never;
   const link = new NativeLink(connect(PATH));
   pages = (await PagesLink.find({ nativeSockets }, 'fetch', '')) as PagesLink;
   await sendFrame(FRAME.connected);
