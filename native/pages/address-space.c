@@ -97,7 +97,8 @@ void spaces_release(struct spaces *spaces) {
 static const uint64_t PROBE_ADDRESS = 0x7fffffffe000;
 
 enum { UFFD_BATCH = 32 };
-enum { APPLIED_EVENT = 0 }; /* replaces the type of a deferred event that needs no further handling */
+/* These replace the type of a deferred event that needs no further handling. */
+enum { APPLIED_EVENT = 0, DISCARDED_UNMAP = 1 };
 
 void space_wake(const struct space *space, uint64_t start, uint64_t length) {
     struct uffdio_range range = {.start = start, .len = length};
@@ -160,18 +161,21 @@ static bool vacates_missing(const struct space *space, const struct uffd_msg *ev
 
 /*
  * A moving mremap ends with an UNMAP event for its source, which may belong to another mapping by then.
- * Discards that event and returns its index. Returns `index` if there is none, as with MREMAP_DONTUNMAP.
+ * Discards that event. Two calls with the same source have equal events, so the function returns the index of
+ * the earliest event that can be the call's own. Returns `index` if there is none, as with MREMAP_DONTUNMAP.
  */
 static int discard_final_unmap(struct space *space, int index, uint64_t start, uint64_t end) {
+    int earliest = index;
     for (int i = index + 1; i < space->deferred_count; i++) {
         struct uffd_msg *event = &space->deferred[i];
-        if (event->event != UFFD_EVENT_UNMAP || event->arg.remove.start != start ||
-            event->arg.remove.end != end)
-            continue;
-        event->event = APPLIED_EVENT;
-        return i;
+        bool is_unmap = event->event == UFFD_EVENT_UNMAP || event->event == DISCARDED_UNMAP;
+        if (!is_unmap || event->arg.remove.start != start || event->arg.remove.end != end) continue;
+        if (earliest == index) earliest = i;
+        if (event->event == DISCARDED_UNMAP) continue;
+        event->event = DISCARDED_UNMAP;
+        break;
     }
-    return index;
+    return earliest;
 }
 
 static void apply_deferred(struct spaces *spaces, struct space *space, int index);

@@ -31,6 +31,11 @@ describe('follows a mapping that mremap moves', () => {
       'remap:20-22>31 unmap:30-34 unmap:20-22',
       '10-14<10 31-33<20',
     ],
+    [
+      'again from the source of an mremap whose UNMAP event is late',
+      'remap:10-12>50 remap:20-22>10 unmap:20-22 remap:10-12>30 unmap:10-12 remap:30-32>40 unmap:30-32 unmap:10-12',
+      '12-14<12 40-42<20 50-52<10',
+    ],
     ['and that is then unmapped', 'remap:20-22>31 unmap:20-22 unmap:31-33', '10-14<10'],
     ['and moves back', 'remap:20-22>31 unmap:20-22 remap:31-33>20 unmap:31-33', '10-14<10 20-22<20'],
     ['twice with MREMAP_DONTUNMAP', 'remap:20-22>31 remap:31-33>41', '10-14<10 41-43<20'],
