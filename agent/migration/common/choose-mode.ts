@@ -98,6 +98,7 @@ function buildModeInput(agent: Dependencies, candidate: MigrationCandidate, memo
     subject: `${root.pid} (${root.stat.comm})`,
     wanted,
     ...memory,
+    hasThreads: candidate.processes.some(({ stat }) => stat.threads > 1),
     policy: modePolicyFromConfig(agent.config),
     bandwidthBytesPerS: agent.bandwidth.estimateFor(target),
     dirtyBytesPerS: agent.dirtyRates.estimateFor(root),
