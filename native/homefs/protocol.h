@@ -93,6 +93,13 @@ static inline uint32_t node_of_stub(uint64_t stub) {
 #define OPEN_NOT_SHAREABLE (1U << 30)
 
 /*
+ * Marks a file handle that the remote end has made up for one of the read-only opens that share a handle of
+ * the home's. Locks belong to one open, so lock requests and FUSE_RELEASE carry the made-up handle, and the
+ * home end closes no file for such a release. The home's own handles never have this bit.
+ */
+#define SHARED_OPEN_BIT (1ULL << 31)
+
+/*
  * Flag in fuse_open_out.open_flags that the kernel ignores: the home end denies writes to this file while a
  * guest executes the file (home/busy-programs.h), so the remote end must forward each such open.
  */

@@ -63,6 +63,7 @@ const SANITIZED = [
   'integration/file-identity',
   'integration/file-rollback',
   'integration/homefs',
+  'integration/homefs-locks',
   'integration/homefs-rollback',
   'integration/inject',
   'integration/native-sockets',

@@ -30,6 +30,7 @@ export const FUSE = {
   release: 18,
   setxattr: 21,
   getxattr: 22,
+  flush: 25,
   opendir: 27,
   getlk: 31,
   setlk: 32,

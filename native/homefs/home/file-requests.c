@@ -235,7 +235,6 @@ int do_write(struct request *request) {
 /* Handles FUSE_RELEASE and FUSE_RELEASEDIR. */
 int do_release(struct request *request) {
     const struct fuse_release_in *in = (const void *)request->argument;
-    if ((in->release_flags & FUSE_RELEASE_FLOCK_UNLOCK) != 0) drop_locks(request->in.nodeid, in->lock_owner);
     drop_handle_locks(in->fh);
     close_handle(in->fh);
     release_twins(request->in.nodeid);

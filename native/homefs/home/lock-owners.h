@@ -20,7 +20,7 @@ enum owner_kind {
 
 struct owner {
     uint64_t owner, node;
-    uint64_t handle; /* the file handle through which the owner first locked */
+    uint64_t handle; /* the file handle through which the owner locked last */
     enum owner_kind kind;
     uint32_t number; /* identifies the owner to the agent and to other servers */
     uint32_t pid;    /* the process that locked last */

@@ -61,6 +61,7 @@ static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
  * mode, because the process may get that descriptor when it migrates home.
  */
 static int access_mode_of(const struct fuse_lk_in *in) {
+    if ((in->fh & SHARED_OPEN_BIT) != 0) return O_RDONLY;
     int file = pin_handle(in->fh);
     if (file < 0) return O_RDWR;
     int flags = fcntl(file, F_GETFL);
@@ -200,8 +201,12 @@ static int try_locked(const struct request *request, const struct fuse_lk_in *in
     if (result == -EAGAIN && !is_flock && will_release_soon(owner, range, in->lk.pid)) return RETRY_LATER;
     owner->wait_started_us = 0;
     if (result != 0) return result == -EACCES ? -EAGAIN : result == -ETIMEDOUT ? RETRY_LATER : result;
-    if (is_unlock) pthread_cond_signal(&changed);
-    else owner->pid = in->lk.pid;
+    if (is_unlock) {
+        pthread_cond_signal(&changed);
+    } else {
+        owner->pid = in->lk.pid;
+        owner->handle = in->fh;
+    }
     return 0;
 }
 
@@ -301,11 +306,26 @@ static bool must_wait(const struct request *request, int result) {
     return result == RETRY_LATER || (result == -EAGAIN && request->in.opcode == FUSE_SETLKW);
 }
 
+static void drop_handle_locks_locked(uint64_t handle);
+
+/*
+ * Releases the locks of a closed file whose FUSE_RELEASE the remote kernel has not sent yet. The owner ID of
+ * a flock(2) lock is a hash of the open file's address, so the same ID with another handle proves that the
+ * address was reused. A range lock proves nothing, because a process uses one ID for all of its descriptors.
+ */
+static void drop_previous_open_locked(uint64_t node, const struct fuse_lk_in *in) {
+    const struct owner *owner = find_owner(node, in->owner);
+    if (owner != NULL && owner->handle != in->fh &&
+        (owner->has_used_flock || (in->lk_flags & FUSE_LK_FLOCK) != 0))
+        drop_handle_locks_locked(owner->handle);
+}
+
 /* Handles FUSE_SETLK and FUSE_SETLKW. */
 int do_setlk(struct request *request) {
     const struct fuse_lk_in *in = (const void *)request->argument;
     if (!is_valid_range(&in->lk)) return -EINVAL;
     pthread_mutex_lock(&state_lock);
+    drop_previous_open_locked(request->in.nodeid, in);
     int result = try_locked(request, in);
     if (result == -EAGAIN && would_deadlock_locked(request, in)) result = -EDEADLK;
     if (must_wait(request, result)) result = enqueue_waiter_locked(request, in);
@@ -447,18 +467,20 @@ static void stop_waiting_locked(uint64_t node, uint64_t owner) {
         if (at->used && at->request.in.nodeid == node && at->lock.owner == owner) at->interrupted = true;
 }
 
-void drop_locks(uint64_t node, uint64_t owner) {
-    pthread_mutex_lock(&state_lock);
-    struct owner *found = find_owner(node, owner);
-    stop_waiting_locked(node, owner);
-    if (found != NULL) release_owner(found);
-    pthread_mutex_unlock(&state_lock);
+static void drop_handle_locks_locked(uint64_t handle) {
+    for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++)
+        if (at->used && at->lock.fh == handle) at->interrupted = true;
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;) {
+        if (at->kind != OWNER_PROCESS || at->handle != handle) continue;
+        /* A failed restore closes its files, and the source keeps the locks. */
+        at->is_migrating |= is_being_restored(at->pid);
+        release_owner(at);
+    }
 }
 
 void drop_handle_locks(uint64_t handle) {
     pthread_mutex_lock(&state_lock);
-    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
-        if (at->kind == OWNER_PROCESS && at->handle == handle) release_owner(at);
+    drop_handle_locks_locked(handle);
     pthread_mutex_unlock(&state_lock);
 }
 

@@ -28,11 +28,9 @@ void note_mapped_write(uint64_t node);
 /* Waits until the sandbox owns a file that a process has mapped (mapped-files.h). Returns 0 or -errno. */
 int await_mapped_file(uint64_t node);
 
-/* Releases the locks of a FUSE lock owner that has closed the file with this node ID. */
-void drop_locks(uint64_t node, uint64_t owner);
-
 /*
- * Call when a file handle is closed. Releases all locks of the owners that first locked through the handle.
+ * Call when a file handle is closed. Releases all locks of the owners that locked through the handle last.
+ * The FUSE lock owner cannot identify these locks, because a new open may have the same owner ID by then.
  */
 void drop_handle_locks(uint64_t handle);
 

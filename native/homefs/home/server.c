@@ -6,6 +6,7 @@
 #include "homefs/home/server.h"
 
 #include "homefs/home/cache-invalidation.h"
+#include "homefs/home/lock-order.h"
 #include "homefs/home/requests.h"
 #include "homefs/tls-link.h"
 #include "lib/agent-link.h"
@@ -107,6 +108,7 @@ static void ensure_idle_thread(void) {
 static void *serve_requests(void *unused) {
     char *frame = malloc(MAX_MESSAGE_BYTES + 1);
     struct request request = {.reply = malloc(sizeof(struct reply_buffer))};
+    struct lock_ticket ticket;
     if (frame == NULL || request.reply == NULL) _exit(EXIT_REFUSED);
     for (;;) {
         pthread_mutex_lock(&receive_lock);
@@ -119,10 +121,13 @@ static void *serve_requests(void *unused) {
          */
         is_accepted = is_accepted && begin_request(&request);
         idle -= is_accepted;
+        if (is_accepted) take_lock_ticket(&ticket, &request.in);
         if (is_accepted) ensure_idle_thread();
         pthread_mutex_unlock(&receive_lock);
         if (!is_accepted) continue;
+        await_lock_ticket(&ticket);
         dispatch_request(&request);
+        return_lock_ticket(&ticket);
         idle++;
     }
     return unused;

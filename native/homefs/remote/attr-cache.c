@@ -29,18 +29,13 @@ enum {
     MIN_TTL_S = 60
 };
 
-/*
- * Set in the file handle of a FUSE_RELEASE to make the handle invalid. The home then releases the locks but
- * closes no file.
- */
-static const uint64_t KEEP_OPEN_BIT = 1ULL << 63;
-
 /* One open file at home, shared by the sandbox's processes that open the file read-only as `uid`. */
 struct shared_handle {
     uint64_t node, handle; /* handle 0: free slot */
     uint32_t uid, flags;   /* `flags`: FOPEN_* bits */
     uint32_t users;        /* can be too high after a worker crash, but never too low */
     uint32_t next;         /* next slot in the free list */
+    bool was_locked;       /* one of the opens has requested a lock */
 };
 
 struct cache_entry {
@@ -64,6 +59,7 @@ struct cache_entry {
 
 static struct {
     struct shared_handle shared_handles[MAX_SHARED_HANDLES]; /* slot 0 is unused */
+    _Atomic uint64_t shared_open_count;
     /* Hash set of the owners that may hold a lock on a file. Only their FUSE_FLUSH goes to the home. */
     bool lock_owners[LOCK_OWNER_SLOTS];
     uint64_t home_root; /* node ID of the home's / */
@@ -136,6 +132,37 @@ static bool is_read_only(const struct fuse_in_header *in) {
     return (((const struct fuse_open_in *)(const void *)(in + 1))->flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
 }
 
+/* Returns the kernel's file handle for a new user of a shared handle. No two opens get the same value. */
+static uint64_t make_shared_open(void) {
+    uint64_t serial = ++persistent->shared_open_count;
+    return serial << 32 | SHARED_OPEN_BIT | serial >> 32;
+}
+
+/* Returns the field with the handle of the request's own file, or NULL if the home needs none. */
+static uint64_t *handle_field(struct fuse_in_header *in) {
+    void *argument = in + 1;
+    switch (in->opcode) {
+    case FUSE_GETATTR: return (uint64_t *)&((struct fuse_getattr_in *)argument)->fh;
+    case FUSE_SETATTR: return (uint64_t *)&((struct fuse_setattr_in *)argument)->fh;
+    /* These arguments start with the handle. Requests that write never use a shared handle. */
+    case FUSE_READ:
+    case FUSE_READDIR:
+    case FUSE_READDIRPLUS:
+    case FUSE_FSYNC:
+    case FUSE_FSYNCDIR:
+    case FUSE_LSEEK:
+    case FUSE_COPY_FILE_RANGE: return argument;
+    default: return NULL;
+    }
+}
+
+/* Replaces a handle from make_shared_open() with the home's handle, except in requests that concern locks. */
+static void resolve_shared_open(struct shared_handle *shared_handle, struct fuse_in_header *in) {
+    uint64_t *handle = handle_field(in);
+    if (handle != NULL && (*handle & SHARED_OPEN_BIT) != 0) *handle = shared_handle->handle;
+    if (in->opcode == FUSE_SETLK || in->opcode == FUSE_SETLKW) shared_handle->was_locked = true;
+}
+
 /*
  * Answers an open with the shared handle. A file qualifies only while its attributes are cached, because the
  * home may not report changes to other files.
@@ -149,24 +176,21 @@ static int serve_open(const struct cache_entry *cached, const struct fuse_in_hea
     if (cached->shared_handle == NULL || !cached->can_share || cached->shared_handle->uid != in->uid || !fits)
         return CACHE_MISS;
     cached->shared_handle->users++;
-    *out = (struct fuse_open_out){.fh = cached->shared_handle->handle,
-                                  .open_flags = cached->shared_handle->flags};
+    *out = (struct fuse_open_out){.fh = make_shared_open(), .open_flags = cached->shared_handle->flags};
     return (int)sizeof *out;
 }
 
 /*
- * Answers the release of a shared handle. A release that drops a flock(2) lock goes to the home, but the file
+ * Answers the release of a shared handle. A release that may drop a lock goes to the home, but the file
  * stays open for the other readers. The count is decremented before the kernel gets the reply, after which
  * the kernel may forget the file.
  */
-static int serve_release(const struct cache_entry *cached, struct fuse_in_header *in) {
-    struct fuse_release_in *release = (void *)(in + 1);
-    if (cached->shared_handle == NULL || cached->shared_handle->handle != release->fh) return CACHE_MISS;
+static int serve_release(const struct cache_entry *cached, const struct fuse_in_header *in) {
+    const struct fuse_release_in *release = (const void *)(in + 1);
+    if (cached->shared_handle == NULL || (release->fh & SHARED_OPEN_BIT) == 0) return CACHE_MISS;
     /* A resent request may already have been counted. */
     if ((in->unique & RESEND_BIT) == 0) cached->shared_handle->users--;
-    if ((release->release_flags & FUSE_RELEASE_FLOCK_UNLOCK) == 0) return 0;
-    release->fh |= KEEP_OPEN_BIT;
-    return CACHE_MISS;
+    return cached->shared_handle->was_locked ? CACHE_MISS : 0;
 }
 
 static int serve_xattrs(const struct cache_entry *cached, const struct fuse_in_header *in,
@@ -209,6 +233,7 @@ static void request_contents_locked(struct fuse_in_header *in) {
 static int serve_locked(struct fuse_in_header *in, void *body) {
     const struct cache_entry *cached = find_locked(in->nodeid);
     if (cached == NULL) return CACHE_MISS;
+    if (cached->shared_handle != NULL) resolve_shared_open(cached->shared_handle, in);
     switch (in->opcode) {
     case FUSE_GETXATTR:
     case FUSE_LISTXATTR: return serve_xattrs(cached, in, body);
@@ -401,6 +426,12 @@ uint64_t cache_opened_entry(const struct fuse_in_header *in, uint64_t kernel_uni
     return is_kept ? 0 : handle;
 }
 
+/* Gives the open that has supplied the shared handle its own file handle, like all later opens. */
+static void hide_shared_handle(uint64_t node, struct fuse_open_out *out) {
+    const struct shared_handle *shared_handle = get_or_create_locked(node)->shared_handle;
+    if (shared_handle != NULL && shared_handle->handle == out->fh) out->fh = make_shared_open();
+}
+
 /* Removes and returns the attributes that the home appended to a reply, or returns NULL. */
 static const struct fuse_attr_out *strip_trailing_attributes(uint32_t opcode,
                                                              struct fuse_out_header *response) {
@@ -475,7 +506,10 @@ void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t ne
         break;
     case FUSE_ACCESS: cache_access_grant(in, sequence); break;
     case FUSE_OPEN:
-    case FUSE_OPENDIR: cache_handle(in, body); break;
+    case FUSE_OPENDIR:
+        cache_handle(in, body);
+        hide_shared_handle(in->nodeid, (void *)(response + 1));
+        break;
     default: break;
     }
     pthread_mutex_unlock(&state_lock);
