@@ -2,6 +2,7 @@
 // however late the close reaches the home node.
 import { once } from 'node:events';
 import { chmodSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { decodeControl } from '../../agent/platform/native/control';
@@ -116,6 +117,14 @@ for offset, fd in enumerate(fds):
 print('locked', flush=True)
 for line in sys.stdin: os.close(fds.pop(0))`;
 
+const INTERRUPTED_SCRIPT = `
+import fcntl, os, signal, sys
+signal.signal(signal.SIGUSR1, lambda *_: sys.exit('interrupted'))
+fcntl.flock(os.open(os.path.basename(sys.argv[1]), os.O_RDONLY, dir_fd=3), fcntl.LOCK_EX)
+fd = os.open(sys.argv[1], os.O_RDONLY)
+print('waiting', flush=True)
+fcntl.flock(fd, fcntl.LOCK_EX)`;
+
 describe('a sandbox', () => {
   let sandbox: Sandbox;
   beforeAll(async () => (sandbox = await Sandbox.open({ uid: UID })));
@@ -145,5 +154,20 @@ describe('a sandbox', () => {
     await awaitOffsets(2);
     program.stdin?.end();
     await awaitOffsets();
+  });
+
+  test('interrupts a waiting lock with a signal that arrives while the home node is unreachable', async () => {
+    const SYS_FLOCK = 73;
+    const program = start(INTERRUPTED_SCRIPT, createFile('interrupted'));
+    const output = collectOutput(program);
+    await once(program.stdout ?? program, 'data');
+    await eventually(
+      () => readFile(`/proc/${program.pid}/syscall`, 'utf8'),
+      (call) => call.startsWith(`${SYS_FLOCK} `),
+    );
+    sandbox.proxy.disconnect(false);
+    program.kill('SIGUSR1');
+    sandbox.proxy.restore();
+    expect(await output).toBe('waiting\ninterrupted\n');
   });
 });

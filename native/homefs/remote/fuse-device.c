@@ -558,6 +558,15 @@ static struct request_key *list_pending(void) {
     return keys;
 }
 
+/* The kernel sends FUSE_INTERRUPT once, and that copy may have been lost. The caller holds `send_lock`. */
+static void resend_interrupt_locked(uint64_t unique) {
+    const struct {
+        struct fuse_in_header in;
+        struct fuse_interrupt_in interrupt;
+    } message = {.in = {.len = sizeof message, .opcode = FUSE_INTERRUPT}, .interrupt = {.unique = unique}};
+    send_locked(&message.in);
+}
+
 /* The caller holds `send_lock`, so that no other request is added or sent meanwhile. */
 static void resend_pending_locked(void) {
     static _Alignas(8) char copy[MAX_MESSAGE_BYTES]; /* a reply may free the original during the send */
@@ -567,9 +576,11 @@ static void resend_pending_locked(void) {
         pthread_mutex_lock(&state_lock);
         const struct pending_request *pending = *find_locked(at->unique);
         if (pending != NULL) memcpy(in, &pending->in, pending->in.len);
+        bool is_interrupted = pending != NULL && pending->interrupted;
         pthread_mutex_unlock(&state_lock);
         in->unique |= RESEND_BIT;
         if (pending != NULL) send_locked(in);
+        if (is_interrupted) resend_interrupt_locked(at->unique);
     }
     free(keys);
 }
