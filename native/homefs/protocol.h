@@ -31,7 +31,7 @@ struct hello {
     uint64_t magic, session, invalidation_count;
 };
 
-#define HELLO_MAGIC 0x326d6f6f72677268ULL
+#define HELLO_MAGIC 0x336d6f6f72677268ULL
 
 /*
  * Set in `unique` of a resent request, which may already have been executed. This is the kernel's own

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import type { TLSSocket } from 'node:tls';
 import { dialEndpoint } from './cluster-port';
 
-const MAGIC = 0x326d6f6f72677268n;
+const MAGIC = 0x336d6f6f72677268n;
 const HELLO_BYTES = 24;
 const HEADER_BYTES = 40;
 const NOTIFY_MARKER = 100;
