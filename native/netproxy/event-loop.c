@@ -17,17 +17,18 @@
 
 enum { MAX_EVENTS = 256 };
 /*
- * Maximum time to keep delivering data after a shutdown request. The kernel tries for equally long to deliver
- * the remaining data of a closed connection.
+ * After a shutdown request, LINGER_MS is the time to wait for a connection that makes no progress.
+ * MAX_LINGER_MS limits the whole shutdown, because the agent can no longer revoke the other node's access.
  */
-static const int LINGER_MS = 60000;
+static const int LINGER_MS = 60000, MAX_LINGER_MS = 3600000;
 
 static int epoll_fd;
 static long long next_tick_ms;
 static message_handler *handle_message;
 static frame_handler *handle_frame;
 static int (*tick)(void);
-static long long exit_deadline_ms; /* latest time to exit; 0: no shutdown requested */
+static long long shutdown_ms, exit_deadline_ms; /* 0: no shutdown requested */
+static bool (*postpones_exit)(void);
 static struct event_handler link_handler, agent_handler;
 static short watched_events;
 static bool is_link_ready;
@@ -90,8 +91,21 @@ static void service_link(void) {
     watched_events = peer.events;
 }
 
-void exit_when_drained(void) {
-    exit_deadline_ms = now_ms() + LINGER_MS;
+void exit_when_drained(bool (*is_delivering)(void)) {
+    shutdown_ms = now_ms();
+    exit_deadline_ms = shutdown_ms + LINGER_MS;
+    postpones_exit = is_delivering;
+    if (is_delivering != NULL) is_delivering();
+}
+
+/* The exit resets the connections whose output is incomplete; see set_reset_on_close(). */
+static void exit_if_due(void) {
+    if (exit_deadline_ms == 0) return;
+    if (newest_flow() == NULL) exit(0);
+    long long now = now_ms();
+    if (now <= exit_deadline_ms) return;
+    if (postpones_exit == NULL || now - shutdown_ms > MAX_LINGER_MS || !postpones_exit()) exit(0);
+    exit_deadline_ms = now + LINGER_MS;
 }
 
 void watch_link(void) {
@@ -139,6 +153,6 @@ void run_loop(int (*on_tick)(void)) {
         service_link();
         send_scheduled_flows();
         service_link();
-        if (exit_deadline_ms != 0 && (newest_flow() == NULL || now_ms() > exit_deadline_ms)) exit(0);
+        exit_if_due();
     }
 }

@@ -32,8 +32,12 @@ unsigned loop_iterations(void);
 /* Makes the tick callback run in the current iteration instead of at its scheduled time. */
 void schedule_tick_now(void);
 
-/* Starts a graceful shutdown: the process exits when all proxied connections have finished, or after 60 s. */
-void exit_when_drained(void);
+/*
+ * Starts a graceful shutdown: the process exits when all proxied connections have finished, or after 60 s.
+ * `is_delivering` is called now and at each deadline, and returns true to postpone the deadline by another
+ * 60 s, up to an hour in total. Pass NULL for a fixed deadline.
+ */
+void exit_when_drained(bool (*is_delivering)(void));
 
 /* Registers the socket of a newly established link to the other endpoint with the loop. */
 void watch_link(void);

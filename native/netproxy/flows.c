@@ -184,6 +184,13 @@ void update_flow_watch(struct flow *flow) {
     flow->events = event.events;
 }
 
+void set_reset_on_close(struct flow *flow, bool is_enabled) {
+    const struct linger linger = {.l_onoff = is_enabled};
+    if (flow->resets_on_close == is_enabled) return;
+    setsockopt(socket_of_flow(flow), SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
+    flow->resets_on_close = is_enabled;
+}
+
 static void open_flow(struct flow *flow, int fd) {
     static const int ENABLED = 1;
     flow->socket = -1;
@@ -191,6 +198,7 @@ static void open_flow(struct flow *flow, int fd) {
     flow->channel.io.socket = true;
     if (flow->endpoints.remote.family == FAMILY_UNIX) disable_fd_passing(fd);
     else setsockopt(fd, SOL_SOCKET, SO_OOBINLINE, &ENABLED, sizeof ENABLED);
+    if (parity == 1 && flow->channel.operations == &tcp_operations) set_reset_on_close(flow, true);
     update_flow_watch(flow);
 }
 

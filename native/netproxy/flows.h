@@ -52,6 +52,8 @@ struct flow {
     bool is_shared; /* other processes may hold the socket for a while */
     int watched_fd; /* if is_shared, a duplicate that epoll watches instead; else -1 */
     bool is_watched;
+    bool resets_on_close; /* home endpoint: see set_reset_on_close() */
+    uint64_t drain_offset; /* home endpoint: bytes that the reader had taken at the last shutdown check */
     uint32_t events;           /* current epoll event mask */
     bool is_eof_acked;         /* the other endpoint acknowledged our EOF */
     bool is_eof_ack_sent;      /* we acknowledged the other endpoint's EOF */
@@ -134,6 +136,13 @@ void attach_flow_socket(struct flow *flow, int fd);
 static inline int socket_of_flow(const struct flow *flow) {
     return flow->socket >= 0 ? flow->socket : flow->channel.io.fd;
 }
+
+/*
+ * Chooses whether the last close of the flow's TCP socket resets the connection. The home endpoint enables
+ * this until the guest's whole output is in the socket. If the endpoint exits or is killed earlier, the reader
+ * then gets an error, and cannot mistake a truncated stream for a complete one.
+ */
+void set_reset_on_close(struct flow *flow, bool is_enabled);
 
 /* Makes the event loop wait for the events that the flow's state calls for. */
 void update_flow_watch(struct flow *flow);

@@ -157,4 +157,9 @@ static ssize_t write_tcp(struct channel *channel, const void *buffer, size_t siz
     return count;
 }
 
-const struct channel_operations tcp_operations = {.read = read_tcp, .write = write_tcp};
+static void end_tcp_output(struct channel *channel) {
+    set_reset_on_close(flow_of(channel), false);
+}
+
+const struct channel_operations tcp_operations = {
+    .read = read_tcp, .write = write_tcp, .end_output = end_tcp_output};

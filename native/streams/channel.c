@@ -103,6 +103,8 @@ static bool receiver_done(const struct channel *channel) {
  */
 void close_finished(struct channel *channel) {
     if (channel->io.fd < 0 || channel->kind == KIND_FILE) return;
+    if (receiver_done(channel) && channel->operations->end_output != NULL)
+        channel->operations->end_output(channel);
     if (sender_done(channel) && receiver_done(channel)) {
         fdio_close(&channel->io);
     } else if (channel->io.socket && channel->sender.reader_closed && !channel->shares_description) {

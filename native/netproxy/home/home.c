@@ -28,10 +28,12 @@
 
 #include <errno.h>
 #include <linux/capability.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 enum { POLL_INTERVAL_MS = 200, MIN_REFRESH_INTERVAL_MS = 2 };
@@ -55,6 +57,22 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     is_configured = true;
 }
 
+/*
+ * Returns true if a reader has taken data since the previous call. Counting the writes would not be enough,
+ * because a full socket becomes writable only after a third of its send buffer has drained.
+ */
+static bool have_readers_advanced(void) {
+    bool has_advanced = false;
+    for (struct flow *flow = newest_flow(); flow != NULL; flow = flow->older) {
+        int queued;
+        if (ioctl(flow->channel.io.fd, SIOCOUTQ, &queued) != 0) continue;
+        uint64_t offset = written_bytes(&flow->channel.receiver) - (uint64_t)queued;
+        has_advanced = has_advanced || offset != flow->drain_offset;
+        flow->drain_offset = offset;
+    }
+    return has_advanced;
+}
+
 static void handle_shutdown(const struct frame *frame) {
     Shutdown *request = UNPACK_OR_EXIT(shutdown, frame);
     if (request->is_abandoned) {
@@ -62,7 +80,8 @@ static void handle_shutdown(const struct frame *frame) {
         exit(0);
     }
     free_control(request);
-    exit_when_drained();
+    /* An untrusted node could feign progress to keep its access to the network. */
+    exit_when_drained(is_network_restricted() ? NULL : have_readers_advanced);
 }
 
 static void handle_agent_frame(void *unused, const struct frame *frame) {

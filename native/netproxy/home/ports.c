@@ -80,8 +80,12 @@ static void accept_connections(struct event_handler *self, uint32_t events) {
         }
         struct endpoints endpoints = {from_sockaddr(&local_address), from_sockaddr(&peer_address)};
         struct flow *flow = initiate_flow(&endpoints);
-        if (flow == NULL) close(fd);
-        else flow->socket = fd;
+        if (flow == NULL) {
+            close(fd);
+            continue;
+        }
+        flow->socket = fd;
+        set_reset_on_close(flow, true);
     }
 }
 

@@ -69,11 +69,21 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     is_configured = true;
 }
 
+/*
+ * Returns true while the home endpoint is connected and has not acknowledged all data. Only the home endpoint
+ * sees whether a reader advances, and closes the link when it stops waiting.
+ */
+static bool has_undelivered_data(void) {
+    const struct flow *flow = newest_flow();
+    while (flow != NULL && flow->channel.sender.ring.length == 0) flow = flow->older;
+    return flow != NULL && peer.is_established;
+}
+
 static void handle_shutdown(const struct frame *frame) {
     Shutdown *request = UNPACK_OR_EXIT(shutdown, frame);
     if (request->is_abandoned) exit(0); /* the home node's proxy is gone, so no flow can drain */
     free_control(request);
-    exit_when_drained();
+    exit_when_drained(has_undelivered_data);
 }
 
 static void handle_agent_frame(void *unused, const struct frame *frame) {

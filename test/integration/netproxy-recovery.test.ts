@@ -1,0 +1,259 @@
+// Tests how each endpoint of krg-netproxy handles a shutdown, a delivery error and a broken link. The test
+// plays the other endpoint, and so decides exactly which messages are lost.
+import { execFileSync, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
+import { encodeControl } from '../../agent/platform/native/control';
+import { FRAME } from '../../agent/platform/native/frames';
+import { clusterPort, dialEndpoint, PREAMBLE_BYTES } from '../helpers/cluster-port';
+import { eventually } from '../helpers/eventually';
+import { holderOf, Program, UID } from '../helpers/netproxy';
+import { encodeUint64, loopbackEndpoints, MESSAGE } from '../helpers/raw-network';
+import { loopback, SandboxEndpoint } from '../helpers/sandbox';
+import { withTun } from '../helpers/tun';
+
+const EMPTY = Buffer.alloc(0);
+const FLOW = 2;
+const UNKNOWN_FLOW = 0xfffe;
+
+const directory = mkdtempSync(join(tmpdir(), 'krg-test-clock-'));
+const [library, clockFile] = [join(directory, 'clock.so'), join(directory, 'offset')];
+const WITH_CLOCK = ['env', `LD_PRELOAD=${library}`, `KRG_TEST_CLOCK=${clockFile}`];
+const cleanups: (() => unknown)[] = [];
+
+/** Puts the endpoint's clock this many seconds ahead of the real clock. */
+const setClock = (seconds: number): void => writeFileSync(clockFile, Int32Array.of(seconds), { flag: 'r+' });
+
+beforeAll(() => {
+  const source = join(__dirname, '../fixtures/movable-clock.c');
+  execFileSync('gcc', ['-D_GNU_SOURCE', '-shared', '-fPIC', '-o', library, source]);
+});
+beforeEach(() => writeFileSync(clockFile, Int32Array.of(0)));
+afterEach(() => {
+  for (const cleanup of cleanups.splice(0)) cleanup();
+});
+afterAll(() => rmSync(directory, { recursive: true }));
+
+interface Message {
+  readonly type: number;
+  readonly flow: number;
+  readonly body: Buffer;
+}
+
+/** The test's end of one link. Keeps each received message until the test takes the message. */
+class ScriptedLink {
+  readonly messages: Message[] = [];
+
+  constructor(readonly socket: TLSSocket) {
+    let buffered = EMPTY;
+    cleanups.push(() => socket.destroy());
+    socket.on('error', () => undefined);
+    socket.on('data', (data: Buffer) => {
+      buffered = Buffer.concat([buffered, data]);
+      while (buffered.length >= 4 && buffered.length >= 4 + buffered.readUInt32LE(0)) {
+        const size = 4 + buffered.readUInt32LE(0);
+        const [type, flow] = [buffered.readUInt8(4), buffered.readUInt32LE(5)];
+        this.messages.push({ type, flow, body: buffered.subarray(9, size) });
+        buffered = buffered.subarray(size);
+      }
+    });
+  }
+
+  send(type: number, flow: number, ...parts: Buffer[]): void {
+    const message = Buffer.concat([Buffer.alloc(9), ...parts]);
+    message.writeUInt32LE(message.length - 4, 0);
+    message.writeUInt8(type, 4);
+    message.writeUInt32LE(flow, 5);
+    this.socket.write(message);
+  }
+
+  /** Waits for the oldest message of `type`, and removes the message. */
+  async take(type: number): Promise<Message> {
+    const index = await eventually(
+      () => Promise.resolve(this.messages.findIndex((message) => message.type === type)),
+      (found) => found >= 0,
+    );
+    return this.messages.splice(index, 1)[0] as Message;
+  }
+
+  /** Waits until the endpoint has handled all earlier input, and has finished that iteration of its loop. */
+  async settle(): Promise<void> {
+    for (let round = 0; round < 2; round++) {
+      this.send(MESSAGE.resync, UNKNOWN_FLOW, encodeUint64(0));
+      await this.take(MESSAGE.reset);
+    }
+  }
+}
+
+async function startEndpoint(kind: 'home' | 'remote'): Promise<SandboxEndpoint> {
+  const endpoint = await SandboxEndpoint.start(kind, 'krg-netproxy', WITH_CLOCK);
+  cleanups.push(() => endpoint.kill(0));
+  return endpoint;
+}
+
+async function startProgram(network?: Parameters<typeof Program.start>[0]): Promise<Program> {
+  const program = await Program.start(network);
+  cleanups.push(() => program.end());
+  return program;
+}
+
+describe('the home endpoint', () => {
+  let home: SandboxEndpoint;
+  let link: ScriptedLink;
+  let reconnect: () => Promise<void>;
+  let peer: Program;
+
+  beforeEach(async () => {
+    const [token, { port, endpoints }] = [randomBytes(32), await clusterPort()];
+    home = await startEndpoint('home');
+    const user = { uid: UID, gid: UID };
+    const settings = { transport: { endpoints, token }, user, filterAddresses: false };
+    await home.request(FRAME.listen, encodeControl('NetproxyListen', settings), FRAME.listening);
+    reconnect = async () => {
+      link = new ScriptedLink(await dialEndpoint(port, 'netproxy', token));
+      link.send(MESSAGE.hello, 0, encodeUint64(7));
+      await link.take(MESSAGE.hello);
+    };
+    await reconnect();
+    peer = await startProgram();
+  });
+
+  /** Connects FLOW to the socket `it` of `peer`, which has a small receive buffer. */
+  async function openFlow(): Promise<void> {
+    await peer.evaluate("s = socket.create_server(('127.0.0.1', 0))");
+    await peer.evaluate('s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)');
+    link.send(MESSAGE.connect, FLOW, loopbackEndpoints(Number(await peer.evaluate('s.getsockname()[1]'))));
+    await peer.evaluate('it = s.accept()[0]');
+    await link.take(MESSAGE.opened);
+  }
+
+  const readToEnd = (): Promise<string> => peer.evaluate("sum(map(len, iter(lambda: it.recv(65536), b'')))");
+
+  test.each([
+    ['an incomplete stream with a reset', false, 'Connection reset by peer'],
+    ['a complete stream normally', true, String(4 << 16)],
+  ])('ends %s when the endpoint is killed', async (_, isComplete, outcome) => {
+    await openFlow();
+    for (let at = 0; at < 4; at++) link.send(MESSAGE.data, FLOW, encodeUint64(at << 16), Buffer.alloc(1 << 16));
+    if (isComplete) link.send(MESSAGE.eof, FLOW, encodeUint64(4 << 16));
+    // The acknowledgment of an EOF counts one extra byte.
+    const end = BigInt((4 << 16) + Number(isComplete));
+    while ((await link.take(MESSAGE.ack)).body.readBigUInt64LE() < end) continue;
+    home.kill(0);
+    expect(await readToEnd()).toBe(outcome);
+  });
+
+  describe('after a shutdown request', () => {
+    const [TOTAL_BYTES, PORTION_BYTES] = [8 << 20, 1 << 18]; // the total exceeds the socket buffers
+    const readPortion = (): Promise<string> =>
+      peer.evaluate(`len(it.recv(${PORTION_BYTES}, socket.MSG_WAITALL))`);
+
+    beforeEach(async () => {
+      await openFlow();
+      for (let at = 0; at < TOTAL_BYTES; at += 1 << 16)
+        link.send(MESSAGE.data, FLOW, encodeUint64(at), Buffer.alloc(1 << 16));
+      link.send(MESSAGE.eof, FLOW, encodeUint64(TOTAL_BYTES));
+      await link.settle();
+      home.link.send(FRAME.shutdown);
+      await link.settle();
+    });
+
+    test('delivers everything to a slow reader', async () => {
+      for (const seconds of [61, 122]) {
+        await readPortion();
+        setClock(seconds);
+        await link.settle();
+      }
+      expect(await readToEnd()).toBe(String(TOTAL_BYTES - 2 * PORTION_BYTES));
+    });
+
+    test('resets the connection of a reader that has stopped', async () => {
+      let seconds = 0;
+      await eventually(
+        () => Promise.resolve(setClock((seconds += 61))),
+        () => home.link.closed,
+      );
+      expect(await readToEnd()).toBe('Connection reset by peer');
+    });
+
+    test('resets the connection of a slow reader after an hour', async () => {
+      const exited = once(home.link, 'close');
+      await readPortion();
+      setClock(3601);
+      await exited;
+      expect(await readToEnd()).toBe('Connection reset by peer');
+    });
+  });
+  //HOME
+});
+
+describe('the remote endpoint', () => {
+  let remote: SandboxEndpoint;
+  let link: ScriptedLink;
+  let guest: Program;
+  let flow: number;
+  let sockets: string;
+  /** Completes the handshake of the endpoint's next link. Until then, the endpoint has no link. */
+  let acceptLink: () => Promise<void>;
+
+  /** Starts the endpoint and a guest, whose socket `it` belongs to `flow`. */
+  async function start(): Promise<void> {
+    const token = randomBytes(32);
+    const tls = createTlsServer({
+      minVersion: 'TLSv1.3',
+      pskCallback: () => token,
+      ciphers: 'TLS_AES_128_GCM_SHA256',
+    });
+    let isAccepting = false;
+    const server = createServer((socket: Socket) => {
+      if (!isAccepting) return void socket.destroy();
+      socket.once('readable', () => {
+        socket.read(PREAMBLE_BYTES);
+        tls.emit('connection', socket);
+      });
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
+    await once(holder.stdout, 'data');
+    remote = await startEndpoint('remote');
+    cleanups.push(() => (holder.kill('SIGKILL'), server.close()));
+    sockets = `krg-test-remote-${randomBytes(8).toString('hex')}`.padEnd(107, '.');
+    const transport = { address: loopback((server.address() as AddressInfo).port), token };
+    const settings = { transport, sandboxHolder: holderOf(holder), sockets };
+    await remote.request(FRAME.connect, encodeControl('NetproxyConnect', settings), FRAME.sandbox);
+    acceptLink = async () => {
+      isAccepting = true;
+      link = new ScriptedLink(...((await once(tls, 'secureConnection')) as [TLSSocket]));
+      isAccepting = false;
+      link.send(MESSAGE.hello, 0, (await link.take(MESSAGE.hello)).body);
+      link.send(MESSAGE.services, 0);
+    };
+    await acceptLink();
+    guest = await startProgram({ holder });
+    const connected = guest.evaluate("it = socket.create_connection(('127.0.0.1', 9000))");
+    ({ flow } = await link.take(MESSAGE.connect));
+    link.send(MESSAGE.opened, flow, Buffer.alloc(4));
+    await connected;
+  }
+
+  withTun('postpones its exit until the home endpoint has acknowledged all data', async () => {
+    await start();
+    await guest.evaluate("it.sendall(b'last')");
+    await link.take(MESSAGE.data);
+    remote.link.send(FRAME.shutdown);
+    await link.settle();
+    setClock(61);
+    await link.settle();
+    link.send(MESSAGE.ack, flow, encodeUint64(4));
+    await link.settle();
+    const exited = once(remote.link, 'close');
+    setClock(200);
+    await exited;
+  });
+  //REMOTE
+});
