@@ -16,6 +16,7 @@ export const MESSAGE = {
   reset: 10,
   ports: 11,
   datagram: 12,
+  unreachable: 13,
   departure: 15,
   departureCanceled: 16,
   portDeparture: 17,

@@ -189,6 +189,23 @@ describe('the home endpoint', () => {
       expect(await readToEnd()).toBe('Connection reset by peer');
     });
   });
+
+  test('sends a datagram although the previous datagram was refused', async () => {
+    const bind = "(s := socket.socket(type=socket.SOCK_DGRAM), s.bind(('127.0.0.1', 0)))[0]";
+    // A connected socket keeps its port, but refuses the datagrams of other senders.
+    await peer.evaluate(`closed = ${bind}; closed.connect(closed.getsockname()); it = ${bind}`);
+    const [closed, open] = [
+      loopbackEndpoints(Number(await peer.evaluate('closed.getsockname()[1]'))),
+      loopbackEndpoints(Number(await peer.evaluate('it.getsockname()[1]'))),
+    ];
+    // In one TLS record, so that the endpoint does not read its error queue in between.
+    link.socket.cork();
+    link.send(MESSAGE.datagram, 0, closed, Buffer.from('first'));
+    link.send(MESSAGE.datagram, 0, open, Buffer.from('second'));
+    link.socket.uncork();
+    expect((await link.take(MESSAGE.unreachable)).body.subarray(24)).toEqual(closed.subarray(20));
+    expect(await peer.evaluate('it.recv(100)')).toBe("b'second'");
+  });
   //HOME
 });
 

@@ -96,5 +96,11 @@ int connect_to_address(int fd, const struct address *remote) {
 }
 
 int send_to_address(int fd, const struct address *remote, const void *bytes, size_t size) {
-    return submit(&(struct request){OPERATION_SEND, *remote}, fd, bytes, size);
+    const struct request request = {OPERATION_SEND, *remote};
+    int error = submit(&request, fd, bytes, size);
+    /*
+     * With IP_RECVERR, the ICMP error of an earlier datagram fails the next send to any destination. That
+     * failure clears the pending error, which stays in the error queue with the right address.
+     */
+    return error == 0 || error == EAGAIN ? error : submit(&request, fd, bytes, size);
 }
