@@ -315,6 +315,17 @@ static bool is_finished(const struct flow *flow) {
            (receiver->reader_closed ? receiver->hup_sent : flow->is_eof_ack_sent);
 }
 
+static void send_offset(const struct flow *flow, enum message type, uint64_t offset) {
+    unsigned char bytes[8];
+    write_u64(bytes, offset);
+    link_send(&peer, type, flow->id, bytes, sizeof bytes, NULL, 0);
+}
+
+static void send_resync(struct flow *flow) {
+    send_offset(flow, MESSAGE_RESYNC, flow->channel.receiver.received);
+    flow->is_resync_sent = true;
+}
+
 void handle_flow_message(enum message type, uint32_t id, struct reader *reader) {
     struct flow *flow = find_flow(id);
     uint64_t offset = type == MESSAGE_READ_CLOSED || type == MESSAGE_RESET ? 0 : read_u64(reader);
@@ -346,6 +357,8 @@ void handle_flow_message(enum message type, uint32_t id, struct reader *reader) 
     } else if (type == MESSAGE_RESYNC) {
         sender_rewind(&flow->channel.sender, offset);
         flow->channel.sender.linked = true;
+        /* A flow that was still opening here at the reconnection was already open at the other endpoint. */
+        if (!flow->is_resync_sent) send_resync(flow);
     } else if (type == MESSAGE_EOF && receiver->received == offset) {
         receiver->eof = true;
         if (!flow->is_paused) close_finished(&flow->channel);
@@ -369,9 +382,8 @@ void handle_flow_message(enum message type, uint32_t id, struct reader *reader) 
 void resync_flows(void) {
     for (struct flow *flow = newest_entry; flow != NULL; flow = flow->older) {
         bool is_open = flow->is_answered && flow->error == 0;
-        unsigned char received[8];
-        write_u64(received, flow->channel.receiver.received);
-        if (is_open) link_send(&peer, MESSAGE_RESYNC, flow->id, received, sizeof received, NULL, 0);
+        flow->is_resync_sent = false;
+        if (is_open) send_resync(flow);
         flow->channel.sender.linked = !is_open;
         flow->channel.sender.eof_sent = false;
         flow->channel.receiver.hup_sent = false;
@@ -381,12 +393,6 @@ void resync_flows(void) {
         flow->is_open_sent = false;
         schedule_flow(flow);
     }
-}
-
-static void send_offset(const struct flow *flow, enum message type, uint64_t offset) {
-    unsigned char bytes[8];
-    write_u64(bytes, offset);
-    link_send(&peer, type, flow->id, bytes, sizeof bytes, NULL, 0);
 }
 
 /*

@@ -44,6 +44,7 @@ struct flow {
     bool is_answered;            /* the open request has been answered */
     int error;                   /* the answer: 0 or an errno */
     bool is_open_sent;           /* request or answer sent on the current link */
+    bool is_resync_sent; /* MESSAGE_RESYNC sent on the current link */
     bool is_aborted;             /* send RESET, then free the flow */
     long long reset_deadline_ms; /* time when a pending reset stops waiting for data delivery; 0: none */
     struct channel channel;

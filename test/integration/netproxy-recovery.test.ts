@@ -272,5 +272,22 @@ describe('the remote endpoint', () => {
     setClock(200);
     await exited;
   });
+
+  withTun('reports its offset for a connection whose answer was lost with the link', async () => {
+    await start();
+    const connected = guest.evaluate("other = socket.create_connection(('127.0.0.1', 9000))");
+    await link.take(MESSAGE.connect);
+    link.socket.destroy();
+    await acceptLink();
+    const { flow: opening } = await link.take(MESSAGE.connect);
+    // The home endpoint has opened the flow already, and sends no data until it learns the offset.
+    link.send(MESSAGE.resync, flow, encodeUint64(0));
+    link.send(MESSAGE.resync, opening, encodeUint64(0));
+    link.send(MESSAGE.opened, opening, Buffer.alloc(4));
+    await connected;
+    await link.settle();
+    const offsets = link.messages.filter(({ type }) => type === MESSAGE.resync);
+    expect(offsets.map((message) => message.flow)).toEqual([flow, opening]);
+  });
   //REMOTE
 });
