@@ -240,6 +240,11 @@ void set_flow_paused(struct flow *flow, bool paused) {
     schedule_flow(flow);
 }
 
+void send_departure_canceled(struct flow *flow) {
+    flow->has_canceled_departure = true;
+    link_send(&peer, MESSAGE_DEPARTURE_CANCELED, flow->id, NULL, 0, NULL, 0);
+}
+
 /* Closes the flow's socket so that the other side of the socket gets a TCP reset. */
 static void reset_socket_now(struct flow *flow) {
     static const struct linger ABORTIVE_CLOSE = {.l_onoff = 1};
@@ -384,6 +389,7 @@ void resync_flows(void) {
         bool is_open = flow->is_answered && flow->error == 0;
         flow->is_resync_sent = false;
         if (is_open) send_resync(flow);
+        if (flow->has_canceled_departure && flow->tree_pid == 0) send_departure_canceled(flow);
         flow->channel.sender.linked = !is_open;
         flow->channel.sender.eof_sent = false;
         flow->channel.receiver.hup_sent = false;

@@ -70,6 +70,7 @@ struct flow {
      * guest leaves behind must not end the connection that continues on the next node.
      */
     bool is_paused;
+    bool has_canceled_departure; /* this endpoint has sent MESSAGE_DEPARTURE_CANCELED, on any link */
     bool is_peer_read_closed;      /* the other endpoint sent MESSAGE_READ_CLOSED */
     bool is_unaccepted;            /* the migrating guest had not accepted the connection */
     struct ring unread;            /* home endpoint: data that the migrating guest had not read */
@@ -150,6 +151,9 @@ void update_flow_watch(struct flow *flow);
 
 /* Suspends or resumes all reads and writes on the flow's socket. */
 void set_flow_paused(struct flow *flow, bool paused);
+
+/* Tells the other endpoint that the guest stays. resync_flows() repeats the message until the next departure. */
+void send_departure_canceled(struct flow *flow);
 
 /*
  * Ends the flow without resetting the connection, because the socket has been handed over and stays in use

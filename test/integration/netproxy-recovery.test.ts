@@ -1,6 +1,6 @@
 // Tests how each endpoint of krg-netproxy handles a shutdown, a delivery error and a broken link. The test
 // plays the other endpoint, and so decides exactly which messages are lost.
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
-import { clusterPort, dialEndpoint, PREAMBLE_BYTES } from '../helpers/cluster-port';
+import { clusterPort, dialEndpoint, NATIVE_DIRECTORY, PREAMBLE_BYTES } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
-import { holderOf, Program, UID } from '../helpers/netproxy';
+import { holderOf, Program, socketArg, TREE_PID, UID } from '../helpers/netproxy';
 import { encodeUint64, loopbackEndpoints, MESSAGE } from '../helpers/raw-network';
 import { loopback, SandboxEndpoint } from '../helpers/sandbox';
 import { withTun } from '../helpers/tun';
@@ -206,7 +206,25 @@ describe('the home endpoint', () => {
     expect((await link.take(MESSAGE.unreachable)).body.subarray(24)).toEqual(closed.subarray(20));
     expect(await peer.evaluate('it.recv(100)')).toBe("b'second'");
   });
-  //HOME
+
+  test('repeats a cancellation that was lost with the link, but not after a newer departure', async () => {
+    const depart = async (): Promise<void> => {
+      link.send(MESSAGE.departure, FLOW, encodeUint64(0), Buffer.from(Uint32Array.of(TREE_PID, 0).buffer));
+      await link.take(MESSAGE.departure);
+    };
+    const cancellationsOnNewLink = async (): Promise<number> => {
+      await reconnect();
+      await link.settle();
+      return link.messages.filter(({ type }) => type === MESSAGE.departureCanceled).length;
+    };
+    await openFlow();
+    await depart();
+    home.link.send(FRAME.migrationEnd, encodeControl('MigrationEnd', { arrival: 'ARRIVED', pids: [TREE_PID] }));
+    await link.take(MESSAGE.departureCanceled);
+    expect(await cancellationsOnNewLink()).toBe(1);
+    await depart();
+    expect(await cancellationsOnNewLink()).toBe(0);
+  });
 });
 
 describe('the remote endpoint', () => {
@@ -289,5 +307,42 @@ describe('the remote endpoint', () => {
     const offsets = link.messages.filter(({ type }) => type === MESSAGE.resync);
     expect(offsets.map((message) => message.flow)).toEqual([flow, opening]);
   });
-  //REMOTE
+
+  /** Starts to hand over the guest's socket, and waits for the announcement to the home endpoint. */
+  async function depart(): Promise<{ helper: ChildProcess; exited: Promise<unknown>; departure: Buffer }> {
+    const socket = socketArg(guest, await guest.evaluate('it.fileno()'));
+    const args = ['hand-over-remote', sockets, String(TREE_PID), socket];
+    const helper = spawn(join(NATIVE_DIRECTORY, 'krg-user-files'), args);
+    cleanups.push(() => helper.kill('SIGKILL'));
+    const exited = once(helper, 'close');
+    return { helper, exited, departure: (await link.take(MESSAGE.departure)).body };
+  }
+
+  withTun('repeats a cancellation that was lost with the link', async () => {
+    await start();
+    const { helper } = await depart();
+    helper.kill('SIGKILL');
+    await link.take(MESSAGE.departureCanceled);
+    link.socket.destroy();
+    await acceptLink();
+    await link.settle();
+    expect(link.messages).toContainEqual({ type: MESSAGE.departureCanceled, flow, body: EMPTY });
+  });
+
+  withTun('does not let the late cancellation of a departure disturb the next departure', async () => {
+    await start();
+    const first = await depart();
+    link.send(MESSAGE.departure, flow, first.departure);
+    await first.exited;
+    // The migration is rolled back, and the guest runs again before the endpoint learns of the rollback.
+    await guest.evaluate("it.sendall(b'more')");
+    const second = await depart();
+    expect(second.departure.readBigUInt64LE()).toBe(BigInt('more'.length));
+    link.send(MESSAGE.departureCanceled, flow);
+    // The home endpoint passes unacknowledged data to the next node, so the guest must not get a copy here.
+    link.send(MESSAGE.data, flow, encodeUint64(0), Buffer.from('for the next node'));
+    link.send(MESSAGE.departure, flow, second.departure);
+    await second.exited;
+    expect(await guest.evaluate('it.recv(100, socket.MSG_DONTWAIT)')).toBe('Resource temporarily unavailable');
+  });
 });

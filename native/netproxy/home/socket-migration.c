@@ -277,7 +277,7 @@ static void cancel_departure(struct flow *flow) {
     flow->tree_pid = 0;
     ring_drop(&flow->unread, flow->unread.length);
     set_flow_paused(flow, false);
-    link_send(&peer, MESSAGE_DEPARTURE_CANCELED, flow->id, NULL, 0, NULL, 0);
+    send_departure_canceled(flow);
 }
 
 void handle_departure_canceled(struct flow *flow) {

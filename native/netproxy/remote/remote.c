@@ -352,7 +352,7 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
         if (flow != NULL) handle_departure_ack(flow);
         break;
     case MESSAGE_DEPARTURE_CANCELED:
-        if (flow != NULL) resume_flow(flow);
+        if (flow != NULL) handle_home_cancellation(flow);
         else link_send(&peer, MESSAGE_RESET, id, NULL, 0, NULL, 0);
         break;
     default: handle_flow_message(type, id, reader); break;

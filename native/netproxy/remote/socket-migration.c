@@ -80,6 +80,11 @@ static struct flow *find_service(uint32_t inode) {
     return flow == NULL || !flow->is_answered ? NULL : flow;
 }
 
+static void resume_flow(struct flow *flow) {
+    flow->tree_pid = 0;
+    set_flow_paused(flow, false);
+}
+
 /*
  * Registers a departing connection and takes ownership of `socket`. For a Unix service connection, `service`
  * is the inode of the proxy's end; otherwise `service` is 0. Returns 0 or an errno.
@@ -96,6 +101,8 @@ static int add_outgoing_connection(uint32_t tree_pid, int socket, uint32_t servi
         close(socket);
         return error;
     }
+    /* The previous departure was rolled back, and the home endpoint's cancellation has not arrived yet. */
+    if (flow->is_paused) resume_flow(flow);
     struct outgoing_socket *outgoing = add_outgoing(tree_pid, socket);
     outgoing->flow = flow->id;
     outgoing->departure.is_unaccepted = is_unaccepted;
@@ -274,9 +281,11 @@ static bool finish_outgoing_port(void) {
     return true;
 }
 
-void resume_flow(struct flow *flow) {
-    flow->tree_pid = 0;
-    set_flow_paused(flow, false);
+void handle_home_cancellation(struct flow *flow) {
+    const struct outgoing_socket *at = outgoing_sockets;
+    while (at != NULL && at->flow != flow->id) at = at->next;
+    /* The home endpoint confirms a departure before canceling it, so an unconfirmed departure is a newer one. */
+    if (at == NULL) resume_flow(flow);
 }
 
 void resend_departures(void) {
@@ -330,7 +339,7 @@ static void cancel_outgoing(struct outgoing_socket *outgoing) {
     }
     if (flow != NULL) {
         resume_flow(flow);
-        link_send(&peer, MESSAGE_DEPARTURE_CANCELED, flow->id, NULL, 0, NULL, 0);
+        send_departure_canceled(flow);
     } else if (outgoing->flow == 0) {
         link_send(&peer, MESSAGE_PORT_DEPARTURE, 0, &no_departure, sizeof no_departure, &outgoing->port,
                   sizeof outgoing->port);

@@ -24,8 +24,8 @@ void handle_port_departure_ack(struct reader *reader);
  */
 void record_reconnect_error(uint32_t tree_pid, int error);
 
-/* Resumes relaying after a canceled departure. */
-void resume_flow(struct flow *flow);
+/* Handles MESSAGE_DEPARTURE_CANCELED: resumes relaying, unless a newer departure has started. */
+void handle_home_cancellation(struct flow *flow);
 
 /* Call after the link has reconnected, so that unconfirmed departures are sent again. */
 void resend_departures(void);
