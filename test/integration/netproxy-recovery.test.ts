@@ -308,6 +308,18 @@ describe('the remote endpoint', () => {
     expect(offsets.map((message) => message.flow)).toEqual([flow, opening]);
   });
 
+  withTun('lets a guest connect to a privileged port, but not bind one', async () => {
+    await start();
+    const connected = guest.evaluate("other = socket.create_connection(('127.0.0.1', 443))");
+    const { flow: opening } = await link.take(MESSAGE.connect);
+    link.send(MESSAGE.opened, opening, Buffer.alloc(4));
+    link.send(MESSAGE.data, opening, encodeUint64(0), Buffer.from('hello'));
+    await link.take(MESSAGE.ack);
+    await connected;
+    expect(await guest.evaluate('other.recv(100)')).toBe("b'hello'");
+    expect(await guest.evaluate("socket.socket().bind(('127.0.0.1', 80))")).toBe('Permission denied');
+  });
+
   /** Starts to hand over the guest's socket, and waits for the announcement to the home endpoint. */
   async function depart(): Promise<{ helper: ChildProcess; exited: Promise<unknown>; departure: Buffer }> {
     const socket = socketArg(guest, await guest.evaluate('it.fileno()'));
