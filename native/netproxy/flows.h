@@ -44,7 +44,7 @@ struct flow {
     bool is_answered;            /* the open request has been answered */
     int error;                   /* the answer: 0 or an errno */
     bool is_open_sent;           /* request or answer sent on the current link */
-    bool is_resync_sent; /* MESSAGE_RESYNC sent on the current link */
+    bool is_resync_sent;         /* MESSAGE_RESYNC sent on the current link */
     bool is_aborted;             /* send RESET, then free the flow */
     long long reset_deadline_ms; /* time when a pending reset stops waiting for data delivery; 0: none */
     struct channel channel;
@@ -53,8 +53,8 @@ struct flow {
     bool is_shared; /* other processes may hold the socket for a while */
     int watched_fd; /* if is_shared, a duplicate that epoll watches instead; else -1 */
     bool is_watched;
-    bool resets_on_close; /* home endpoint: see set_reset_on_close() */
-    uint64_t drain_offset; /* home endpoint: bytes that the reader had taken at the last shutdown check */
+    bool resets_on_close;      /* home endpoint: see set_reset_on_close() */
+    uint64_t drain_offset;     /* home endpoint: bytes that the reader had taken at the last shutdown check */
     uint32_t events;           /* current epoll event mask */
     bool is_eof_acked;         /* the other endpoint acknowledged our EOF */
     bool is_eof_ack_sent;      /* we acknowledged the other endpoint's EOF */
@@ -70,7 +70,7 @@ struct flow {
      * guest leaves behind must not end the connection that continues on the next node.
      */
     bool is_paused;
-    bool has_canceled_departure; /* this endpoint has sent MESSAGE_DEPARTURE_CANCELED, on any link */
+    bool has_canceled_departure;   /* this endpoint has sent MESSAGE_DEPARTURE_CANCELED, on any link */
     bool is_peer_read_closed;      /* the other endpoint sent MESSAGE_READ_CLOSED */
     bool is_unaccepted;            /* the migrating guest had not accepted the connection */
     struct ring unread;            /* home endpoint: data that the migrating guest had not read */
@@ -141,8 +141,8 @@ static inline int socket_of_flow(const struct flow *flow) {
 
 /*
  * Chooses whether the last close of the flow's TCP socket resets the connection. The home endpoint enables
- * this until the guest's whole output is in the socket. If the endpoint exits or is killed earlier, the reader
- * then gets an error, and cannot mistake a truncated stream for a complete one.
+ * this until the guest's whole output is in the socket. If the endpoint exits or is killed earlier, the
+ * reader then gets an error, and cannot mistake a truncated stream for a complete one.
  */
 void set_reset_on_close(struct flow *flow, bool is_enabled);
 
@@ -152,7 +152,8 @@ void update_flow_watch(struct flow *flow);
 /* Suspends or resumes all reads and writes on the flow's socket. */
 void set_flow_paused(struct flow *flow, bool paused);
 
-/* Tells the other endpoint that the guest stays. resync_flows() repeats the message until the next departure. */
+/* Tells the other endpoint that the guest stays. resync_flows() repeats the message until the next departure.
+ */
 void send_departure_canceled(struct flow *flow);
 
 /*

@@ -87,8 +87,8 @@ struct channel_operations {
     /* Optional: opens a non-blocking reading end of the pipe that the channel writes to, or returns -1. */
     int (*open_reader)(const struct channel *channel);
     /*
-     * Optional: called when no more data will be written, before the descriptor is shut down or closed. May be
-     * called repeatedly.
+     * Optional: called when no more data will be written, before the descriptor is shut down or closed. May
+     * be called repeatedly.
      */
     void (*end_output)(struct channel *channel);
 };

@@ -139,7 +139,8 @@ describe('the home endpoint', () => {
     ['a complete stream normally', true, String(4 << 16)],
   ])('ends %s when the endpoint is killed', async (_, isComplete, outcome) => {
     await openFlow();
-    for (let at = 0; at < 4; at++) link.send(MESSAGE.data, FLOW, encodeUint64(at << 16), Buffer.alloc(1 << 16));
+    for (let at = 0; at < 4; at++)
+      link.send(MESSAGE.data, FLOW, encodeUint64(at << 16), Buffer.alloc(1 << 16));
     if (isComplete) link.send(MESSAGE.eof, FLOW, encodeUint64(4 << 16));
     // The acknowledgment of an EOF counts one extra byte.
     const end = BigInt((4 << 16) + Number(isComplete));
@@ -219,7 +220,10 @@ describe('the home endpoint', () => {
     };
     await openFlow();
     await depart();
-    home.link.send(FRAME.migrationEnd, encodeControl('MigrationEnd', { arrival: 'ARRIVED', pids: [TREE_PID] }));
+    home.link.send(
+      FRAME.migrationEnd,
+      encodeControl('MigrationEnd', { arrival: 'ARRIVED', pids: [TREE_PID] }),
+    );
     await link.take(MESSAGE.departureCanceled);
     expect(await cancellationsOnNewLink()).toBe(1);
     await depart();
@@ -267,6 +271,7 @@ describe('the remote endpoint', () => {
       isAccepting = false;
       link.send(MESSAGE.hello, 0, (await link.take(MESSAGE.hello)).body);
       link.send(MESSAGE.services, 0);
+      await link.settle();
     };
     await acceptLink();
     guest = await startProgram({ holder });
@@ -355,6 +360,8 @@ describe('the remote endpoint', () => {
     link.send(MESSAGE.data, flow, encodeUint64(0), Buffer.from('for the next node'));
     link.send(MESSAGE.departure, flow, second.departure);
     await second.exited;
-    expect(await guest.evaluate('it.recv(100, socket.MSG_DONTWAIT)')).toBe('Resource temporarily unavailable');
+    expect(await guest.evaluate('it.recv(100, socket.MSG_DONTWAIT)')).toBe(
+      'Resource temporarily unavailable',
+    );
   });
 });

@@ -175,7 +175,8 @@ bool open_peer_network(struct network *network, bool *has_direct_path) {
     if (guests >= 0) close(guests);
     if (peers >= 0) close(peers);
     if (!ok) return false;
-    /* A peer socket binds the port of the real peer, such as 443, and this process lacks CAP_NET_BIND_SERVICE. */
+    /* A peer socket binds the port of the real peer, such as 443, and this process lacks
+     * CAP_NET_BIND_SERVICE. */
     write_text("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     return open_network(network, LOCAL_TABLE, NULL, 0);
 }

@@ -284,7 +284,8 @@ static bool finish_outgoing_port(void) {
 void handle_home_cancellation(struct flow *flow) {
     const struct outgoing_socket *at = outgoing_sockets;
     while (at != NULL && at->flow != flow->id) at = at->next;
-    /* The home endpoint confirms a departure before canceling it, so an unconfirmed departure is a newer one. */
+    /* The home endpoint confirms a departure before canceling it, so an unconfirmed departure is a newer one.
+     */
     if (at == NULL) resume_flow(flow);
 }
 
