@@ -155,6 +155,7 @@ static void offer_as_accepted(const struct incoming_socket *incoming) {
     ring_append(&flow->channel.sender.ring, incoming->bytes, incoming->header.unread);
     flow->is_shared = true;
     flow->socket = incoming->fd;
+    set_reset_on_close(flow, true);
 }
 
 /*
