@@ -56,9 +56,10 @@ export class PostcopyClient {
    * too.
    */
   async adopt(record: GuestRecord): Promise<void> {
-    if (record.postcopySource === undefined) return;
     const pages = await PagesLink.find(this.agent, 'fetch', pagesId(record));
-    if (pages === undefined) this.agent.guests.markMemoryComplete(record.pid, record.generation);
+    // The previous agent may have died during the resume, before it ended the helper.
+    if (record.postcopySource === undefined) pages?.end();
+    else if (pages === undefined) this.agent.guests.markMemoryComplete(record.pid, record.generation);
     else this.track(record, record.postcopySource, pages);
   }
 
