@@ -183,9 +183,15 @@ static const size_t UNREAD_MAX_BYTES = 1 << 20;
 /* The maximum data per direction in one STATE frame. */
 static const size_t PIECE_MAX_BYTES = 400000;
 
+/* Returns how many bytes at the end of the ring were never written, so that the deputy still has them. */
+static size_t retransmittable_bytes(const struct receiver *receiver) {
+    uint64_t bytes = receiver->received - receiver->drained_end;
+    return bytes < receiver->ring.length ? (size_t)bytes : receiver->ring.length;
+}
+
 static void drain_input(struct ends *ends, struct channel *channel, unsigned char *buffer) {
     size_t size = drain_unread(ends, channel, buffer, UNREAD_MAX_BYTES);
-    channel->receiver.drained = size;
+    channel->receiver.drained_end = channel->receiver.received - retransmittable_bytes(&channel->receiver);
     ring_prepend(&channel->receiver.ring, buffer, size);
 }
 
@@ -220,23 +226,24 @@ static void send_channel_state(struct connection *connection, const struct chann
     const struct sender *sender = &channel->sender;
     const struct receiver *receiver = &channel->receiver;
     /*
-     * STATE carries only the input that was drained from the guest's end. The home node retransmits any later
-     * input, and must then retransmit the EOF too.
+     * STATE carries only the input that was drained from a guest's end, now or at an earlier dump. The home
+     * node retransmits any later input, and must then retransmit the EOF too.
      */
-    BufferedData *input = CONTROL(
-        buffered_data, .is_writer_closed = receiver->eof && receiver->drained == receiver->ring.length,
-        .is_reader_closed = receiver->reader_closed);
+    const size_t drained = receiver->ring.length - retransmittable_bytes(receiver);
+    BufferedData *input =
+        CONTROL(buffered_data, .is_writer_closed = receiver->eof && drained == receiver->ring.length,
+                .is_reader_closed = receiver->reader_closed);
     BufferedData *output =
         CONTROL(buffered_data, .is_writer_closed = sender->eof, .is_reader_closed = sender->reader_closed);
     size_t input_done = 0, output_done = 0;
     do {
         input->offset = written_bytes(receiver) + input_done;
-        input->data = next_piece(&receiver->ring, receiver->drained, &input_done);
+        input->data = next_piece(&receiver->ring, drained, &input_done);
         output->offset = sender->base + output_done;
         output->data = next_piece(&sender->ring, sender->ring.length, &output_done);
         queue_control(connection, FRAME_STATE,
                       CONTROL(channel_state, .channel = channel->id, .input = input, .output = output));
-    } while (input_done < receiver->drained || output_done < sender->ring.length);
+    } while (input_done < drained || output_done < sender->ring.length);
 }
 
 void send_state(struct relay *relay) {
@@ -278,7 +285,7 @@ static struct channel *find_or_add(struct streams *streams, uint16_t id) {
 }
 
 static void apply_input(struct receiver *receiver, const BufferedData *input) {
-    receiver->received = input->offset + input->data.len;
+    receiver->received = receiver->drained_end = input->offset + input->data.len;
     receiver->eof = input->is_writer_closed;
     if (input->is_reader_closed) receiver->reader_closed = true;
     if (receiver->exists && !receiver->reader_closed && input->data.len > 0)

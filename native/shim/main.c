@@ -421,7 +421,6 @@ static void handle_reattach(struct shim *shim) {
     lease_enforce(&shim->lease);
     shim->phase_sent = false;
     if (shim->phase == PHASE_RUNNING) return;
-    for (int i = 0; i < relay->streams.count; i++) relay->streams.channels[i].receiver.drained = 0;
     relay->paused = false;
     relay->streams.ready = true;
     shim->phase = PHASE_RUNNING;

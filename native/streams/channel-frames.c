@@ -70,7 +70,8 @@ static void handle_hello_channel(struct streams *streams, struct reader *reader)
     if (!reader->ok || channel == NULL || !channel->sender.exists) return;
     sender_rewind(&channel->sender, received);
     channel->sender.linked = true;
-    if ((flags & HELLO_EOF_SEEN) != 0) channel->sender.eof_acked = true;
+    /* The next shim lacks the EOF that the previous shim confirmed, if STATE omitted input before the EOF. */
+    channel->sender.eof_acked = (flags & HELLO_EOF_SEEN) != 0;
 }
 
 /*

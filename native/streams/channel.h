@@ -71,10 +71,10 @@ struct receiver {
     unsigned arrivals;     /* number of DATA frames accepted */
     struct ring unread;    /* shared input that the reader left unread when it closed */
     /*
-     * This many bytes at the start of the ring had already been written, and were read back because the
-     * frozen guest had not consumed them.
+     * The peer may have discarded the data before this offset. The ring holds such data if this shim or an
+     * earlier shim has read the data back, because the frozen guest had not consumed it.
      */
-    size_t drained;
+    uint64_t drained_end;
     struct replay_buffer *replay;
 };
 

@@ -1,0 +1,62 @@
+// Tests how krg-deputy and krg-shim, the two ends of a migrated process's streams, avoid losing data. Each test runs
+// one of the programs, and plays the other end.
+import { closeSync, openSync, writeFileSync } from 'node:fs';
+import { decodeControl, encodeControl } from '../../agent/platform/native/control';
+import { FRAME } from '../../agent/platform/native/frames';
+import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { atOffset, LoneDeputy } from '../helpers/lone-deputy';
+import { LoneShim, NATIVE_DIRECTORY, REPLY_TIMEOUT_MS } from '../helpers/lone-shim';
+import { scratchDirectory } from '../helpers/scratch';
+
+const scratch = scratchDirectory();
+const sockets = new NativeSockets(NATIVE_DIRECTORY, scratch.path);
+const started: (LoneDeputy | LoneShim)[] = [];
+
+afterAll(() => {
+  for (const program of started) program.stop();
+  sockets.close();
+  scratch.remove();
+});
+
+// Starts a deputy that relays a regular file with the contents "text", opened with `flags`.
+async function relayFile(direction: 'in' | 'out', flags: string): Promise<LoneDeputy> {
+  const path = `${scratch.path}/file${started.length}`;
+  writeFileSync(path, 'text');
+  const fd = openSync(path, flags);
+  const deputy = await LoneDeputy.start(sockets, direction, [fd, fd, 'ignore']);
+  closeSync(fd);
+  started.push(deputy);
+  return deputy;
+}
+
+test('the deputy repeats an EOF that the previous shim has confirmed but the next shim lacks', async () => {
+  const deputy = await relayFile('in', 'r');
+  await deputy.relink(0, false, FRAME.eof);
+  await deputy.relink(4, true, FRAME.hello);
+  await expect(deputy.relink(2, false, FRAME.eof)).resolves.toBeUndefined();
+});
+
+test('the shim hands over all input that the deputy has discarded, even if the pipe holds less', async () => {
+  const discardedBytes = 300_000;
+  const shim = await LoneShim.start(sockets);
+  started.push(shim);
+  const buffered = (bytes: number) => ({
+    offset: 0,
+    data: Buffer.alloc(bytes),
+    isWriterClosed: false,
+    isReaderClosed: false,
+  });
+  const state = { channel: 0, input: buffered(discardedBytes), output: buffered(0) };
+  shim.link.send(FRAME.state, encodeControl('ChannelState', state));
+  await shim.run(['/bin/sleep', '1000']);
+  shim.link.send(FRAME.data, atOffset(discardedBytes, 'the deputy can repeat this input'));
+
+  let handedOverBytes = 0;
+  const end = shim.link.until(({ type, payload }) => {
+    if (type === FRAME.state) handedOverBytes += decodeControl('ChannelState', payload).input.data.length;
+    return type === FRAME.stateEnd;
+  }, REPLY_TIMEOUT_MS);
+  shim.link.send(FRAME.detach);
+  await end;
+  expect(handedOverBytes).toBe(discardedBytes);
+});
