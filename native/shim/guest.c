@@ -147,9 +147,11 @@ static void deliver_to_process(struct guest *guest, const struct pty *pty, uint3
 void guest_handle_deputies(struct guest *guest, const struct frame *frame) {
     struct reader reader = make_reader(frame->payload, frame->size);
     for (int i = 0; i < guest->count; i++) guest->processes[i].has_deputy = false;
+    guest->absent_count = 0;
     for (uint32_t pid; (pid = read_u32(&reader)), reader.ok;) {
         int index = index_of(guest, pid);
         if (index >= 0) guest->processes[index].has_deputy = true;
+        else if (guest->absent_count < MAX_TREE_PROCESSES) guest->absent_pids[guest->absent_count++] = pid;
     }
 }
 
@@ -317,6 +319,8 @@ void guest_send_events(struct guest *guest, struct relay *relay) {
             send_pid_frame(relay, FRAME_EXIT, process->pid, process->status);
         process->exit_sent = process->exited;
     }
+    for (int i = 0; i < guest->absent_count && guest->processes[0].exited; i++)
+        send_pid_frame(relay, FRAME_EXIT, guest->absent_pids[i], 0);
 }
 
 /* The root's deputy must stay in its group if it forwards that group's signals for other deputies too. */
@@ -427,9 +431,10 @@ static bool has_unreported_eof(const struct channel *channel) {
 
 static bool is_channel_sent(const struct channel *channel, uint64_t limit, bool in_grace_period) {
     const struct sender *sender = &channel->sender;
+    if (sender->exists && !sender->linked && !in_grace_period) return true; /* no deputy takes this output */
     if (has_unreported_eof(channel)) return false;
     if (!sender->exists || sender->reader_closed) return true;
-    if (!sender->linked) return !in_grace_period || (sender->ring.length == 0 && sender->base >= limit);
+    if (!sender->linked) return sender->ring.length == 0 && sender->base >= limit;
     if (sender->eof && sender->sent == sender_end(sender)) return sender->eof_sent || sender->eof_acked;
     return sender->sent >= limit;
 }

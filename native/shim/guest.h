@@ -39,6 +39,12 @@ struct guest_process {
 struct guest {
     struct guest_process processes[MAX_TREE_PROCESSES + 1]; /* the root comes first */
     int count;
+    /*
+     * The deputies whose process did not arrive with the tree, because the process has exited or was left
+     * behind on an earlier node. These deputies get their EXIT after the root's deputy.
+     */
+    uint32_t absent_pids[MAX_TREE_PROCESSES];
+    int absent_count;
     bool watched;            /* the guest runs and the pidfds are open */
     long long running_ms;    /* when the guest started running */
     bool parent_signal_sent; /* the unconfirmed PARENT_SIGNAL was sent on the current link */

@@ -2,10 +2,10 @@
 // one of the programs, and plays the other end.
 import { closeSync, openSync, writeFileSync } from 'node:fs';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+import { FRAME, readExit } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { atOffset, LoneDeputy } from '../helpers/lone-deputy';
-import { LoneShim, NATIVE_DIRECTORY, REPLY_TIMEOUT_MS } from '../helpers/lone-shim';
+import { GUEST_PID, LoneShim, NATIVE_DIRECTORY, REPLY_TIMEOUT_MS } from '../helpers/lone-shim';
 import { scratchDirectory } from '../helpers/scratch';
 
 const scratch = scratchDirectory();
@@ -59,4 +59,21 @@ test('the shim hands over all input that the deputy has discarded, even if the p
   shim.link.send(FRAME.detach);
   await end;
   expect(handedOverBytes).toBe(discardedBytes);
+});
+
+test("the shim ends a deputy whose process did not arrive with the tree, after the root's exit", async () => {
+  const absentPid = GUEST_PID + 1;
+  const shim = await LoneShim.start(sockets);
+  started.push(shim);
+  await shim.run(['/bin/true']);
+  const exitedPids: number[] = [];
+  const exits = shim.link.until(
+    (frame) => frame.type === FRAME.exit && exitedPids.push(readExit(frame).pid) === 2,
+    REPLY_TIMEOUT_MS,
+  );
+  shim.link.send(FRAME.link);
+  shim.link.send(FRAME.deputies, Buffer.from(Uint32Array.of(GUEST_PID, absentPid).buffer));
+  shim.link.send(FRAME.hello, Buffer.from([1, 0, 0, 0, 0, 0])); // version 1, without signals or channels
+  await exits;
+  expect(exitedPids).toEqual([GUEST_PID, absentPid]);
 });

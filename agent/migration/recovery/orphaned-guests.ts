@@ -1,7 +1,7 @@
 // Handles guests (processes that run here for another home node) whose relay connection to the home node has
 // been down for a while. Queries the home node, and then resumes or kills the guest according to the reply.
 // If the home node stays unreachable, the guest is suspended, and eventually killed.
-import { decideGuest } from '../protocol/in-doubt';
+import { decideGuest, PERMANENT_FAILURE_MS } from '../protocol/in-doubt';
 import type { AgentContext } from '../../context';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { Guest } from '../trees/guest';
@@ -63,7 +63,8 @@ export class OrphanedGuests {
 
   private async checkGuest(guest: Guest, nowMs: number): Promise<void> {
     const detachedMs = guest.detachedSinceMs === undefined ? 0 : nowMs - guest.detachedSinceMs;
-    if (!needsVerdict(guest) || (detachedMs < QUERY_HOME_AFTER_MS && !guest.isSuspended)) return;
+    if (detachedMs < QUERY_HOME_AFTER_MS && !guest.isSuspended) return;
+    if (!needsVerdict(guest)) return this.checkDeputies(guest, detachedMs);
     const { pid, home } = guest.record;
     const { peers, guests, config } = this.agent;
     const timeoutS = config.limits.home_timeout_s;
@@ -78,6 +79,16 @@ export class OrphanedGuests {
       await guests.kill(guest, `home node ${peers.name(home)} has been unreachable for a day`);
     else if (verdict === 'end-unknown')
       await guests.kill(guest, `home node ${peers.name(home)} no longer has a record of the process`);
+  }
+
+  // The home node reports the end of the last deputy only once, so this node may have missed the report.
+  private async checkDeputies(guest: Guest, detachedMs: number): Promise<void> {
+    const { pid, generation, deputiesEnded } = guest.record;
+    if (deputiesEnded === true) return;
+    const answer = await queryLocation(this.agent, guest.record, RPC_TIMEOUT_MS);
+    const isForgotten =
+      answer === undefined ? detachedMs > PERMANENT_FAILURE_MS : answer.generation !== generation;
+    if (isForgotten && this.agent.guests.get(pid) === guest) this.agent.guests.markDeputiesEnded(guest);
   }
 
   // Builds the input of `decideGuest`.

@@ -16,7 +16,7 @@ import { enclosingGuestOf } from './nested-trees';
  */
 export function endGuestProcess(
   agent: Pick<AgentContext, 'guests' | 'table' | 'cgroups'>,
-  { tree, pid: processPid, group, job, user }: TerminateRequest__Output,
+  { tree, pid: processPid, group, job, user, hasDeputies }: TerminateRequest__Output,
 ): Outcome {
   const guest = tree === null ? undefined : agent.guests.get(tree.pid);
   const belongsToTree = ({ record }: EnclosingGuest): boolean =>
@@ -35,7 +35,10 @@ export function endGuestProcess(
   if (guest !== undefined && targets.some(({ pid }) => pid === guest.record.pid))
     guest.isKillRequested = true;
   for (const process of targets) kill(process);
-  if (guest === undefined || !belongsToTree(guest) || processPid !== guest.record.pid) return {};
+  if (guest === undefined || !belongsToTree(guest)) return {};
+  if (hasDeputies) guest.hasLostDeputy = true;
+  else agent.guests.markDeputiesEnded(guest);
+  if (processPid !== guest.record.pid) return {};
   const usage = agent.guests.usageOf(processPid);
   if (guest.record.rootEnded !== true) agent.guests.endWhenEmpty(guest); // the request may be a repetition
   return { usage };

@@ -52,6 +52,8 @@ export class Guest extends EventEmitter<GuestEvents> {
   private isClosing = false;
   /** True if krg kills the root at its user's request, so that the death ends a job. */
   isKillRequested = false;
+  /** True if a deputy has ended since the relay was attached. */
+  hasLostDeputy = false;
   /** The wait status of the root process, once the shim has reported the exit. */
   private rootStatus: number | undefined;
   /** The end frames that wait for `rootStatus`. */
@@ -110,6 +112,7 @@ export class Guest extends EventEmitter<GuestEvents> {
     if (!this.checkHelpers()) return relay.close();
     this.relay = relay;
     this.detachedSinceMs = undefined;
+    this.hasLostDeputy = false;
     relay.on('frame', (frame) => {
       if (frame.type === FRAME.lease && !this.isRestartable) this.markRestartable();
       if (this.relay === relay && isEndToEnd(frame)) this.toShim.forward(frame);
@@ -118,6 +121,14 @@ export class Guest extends EventEmitter<GuestEvents> {
     relay.on('close', () => this.onRelayClosed(relay));
     relay.send(FRAME.joined); // both ends may now start sending
     this.shim.send(FRAME.link);
+  }
+
+  /**
+   * Makes the home node reconnect if a deputy has ended. The shim reports an exit only after all earlier output, and
+   * a killed deputy accepts no output. On a new relay, the shim stops waiting for that deputy's channels.
+   */
+  relinkRemainingDeputies(): void {
+    if (this.hasLostDeputy) this.detachRelay();
   }
 
   private markRestartable(): void {

@@ -372,18 +372,30 @@ export class Guests extends EventEmitter<GuestsEvents> {
 
   /**
    * Handles the end of the guest's root process, as reported by the home node. Surviving children keep
-   * running, and the guest is removed after the last child has exited.
+   * running. The guest is removed after the last child has exited and the last deputy has ended, because a
+   * child's deputy may still have output to receive or to write.
    */
   endWhenEmpty(guest: Guest): void {
     if (this.guests.get(guest.record.pid) !== guest) return;
     const isNew = guest.record.rootEnded !== true;
     guest.record = { ...guest.record, rootEnded: true };
-    if (this.isPopulated(guest.record)) {
-      if (isNew) attempt(() => this.recordStore.write(guest.record.pid, guest.record)); // the disk may be full
-      return void setTimeout(() => this.endWhenEmpty(guest), EMPTY_POLL_INTERVAL_MS).unref();
+    const isEmpty = !this.isPopulated(guest.record);
+    if (isEmpty && guest.record.deputiesEnded === true) {
+      this.forget(guest.record.pid, guest.record.generation);
+      return void this.emit('ended', guest.record.pid);
     }
-    this.forget(guest.record.pid, guest.record.generation);
-    this.emit('ended', guest.record.pid);
+    if (isNew) attempt(() => this.recordStore.write(guest.record.pid, guest.record)); // the disk may be full
+    setTimeout(() => {
+      if (isEmpty) guest.relinkRemainingDeputies(); // the deputies have had one interval to end
+      this.endWhenEmpty(guest);
+    }, EMPTY_POLL_INTERVAL_MS).unref();
+  }
+
+  /** Records that the home node has no deputy of the guest left; see `endWhenEmpty`. */
+  markDeputiesEnded(guest: Guest): void {
+    guest.record = { ...guest.record, deputiesEnded: true };
+    if (guest.record.rootEnded === true)
+      attempt(() => this.recordStore.write(guest.record.pid, guest.record));
   }
 
   /**

@@ -475,11 +475,12 @@ export class RemoteTrees {
   }
 
   private async sendExit(tree: RemoteTree, processPid: number): Promise<boolean> {
-    const { node, pid, generation, killedGroups } = tree.record;
+    const { node, pid, pids, generation, killedGroups } = tree.record;
     const request = {
       tree: { pid, generation },
       pid: processPid,
       group: killedGroups?.includes(processPid) === true,
+      hasDeputies: pids.length > 0,
     };
     const reply = await this.peers.call(node, 'Terminate', request, END_TIMEOUT_MS);
     if (!reply.ok) return false;

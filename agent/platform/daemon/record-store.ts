@@ -319,8 +319,10 @@ export interface GuestRecord {
   readonly isSuspended?: boolean;
   /** The home node has offered a lease, which shows that the tree can restart from a checkpoint. */
   readonly isRestartable?: boolean;
-  /** The root process has exited and the home node has forgotten the tree. Only orphaned children remain. */
+  /** The root's deputy has ended. Only orphaned children, or the deputies of those children, remain. */
   readonly rootEnded?: boolean;
+  /** All deputies have ended, so the home node no longer needs the shim and has forgotten the tree. */
+  readonly deputiesEnded?: boolean;
   /** The IDs on this node with which the tree was restored or launched. */
   readonly user?: { readonly uid: number; readonly gid: number };
   /** Undefined if the guest uses this node's own files and network. */

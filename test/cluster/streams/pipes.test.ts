@@ -213,3 +213,29 @@ wait $all; rm ${OUT}.*`,
   expect(baseline).toBe('got 1\ngot 2\ngot 3\nsecond\nroot\nexit 0\n');
   expect(migrated).toBe(baseline);
 });
+
+test("delivers a child's output to a reader that is still idle when the parent exits", async () => {
+  const { baseline, migrated } = await compareWithMigration(
+    lab,
+    `${SETUP} rm -f ${OUT}.go
+bash -c '(echo > ${OUT}; until [ -e ${OUT}.go ]; do :; done; exec head -c 300000 /dev/zero) > ${FIFO} &
+until [ -e ${OUT}.go ]; do :; done' &> /dev/null & pid=$!
+exec 3< ${FIFO}; until_file ${OUT}; hop $pid n2
+echo > ${OUT}.go; wait $pid; sleep 1; wc -c <&3`,
+  );
+  expect(baseline).toBe('300000\nexit 0\n');
+  expect(migrated).toBe(baseline);
+});
+
+test("ends a child's deputy although the killed root has left a full pipe", async () => {
+  const { baseline, migrated } = await compareWithMigration(
+    lab,
+    `${SETUP}
+bash -c 'sleep 1000 > /dev/null & echo $! > ${OUT}; exec yes' > ${FIFO} 2> /dev/null & pid=$!
+exec 3< ${FIFO}; until_file ${OUT}; child=$(< ${OUT}); hop $pid n2; head -c 1000000 <&3 > /dev/null
+{ kill -9 $pid; wait $pid; } 2> /dev/null; kill $child
+while grep -qs '^State:.[^Z]' /proc/$child/status; do sleep 0.05; done`,
+  );
+  expect(baseline).toBe('exit 0\n');
+  expect(migrated).toBe(baseline);
+});

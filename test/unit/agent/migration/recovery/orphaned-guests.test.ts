@@ -17,6 +17,7 @@ function setUp(isSuspended: boolean, locate: () => object, isRestartable = false
     get: () => guest,
     outerPidsOf: () => [CHILD.outerPid],
     kill: jest.fn(),
+    markDeputiesEnded: jest.fn(),
     resume: jest.fn(),
   };
   const agent = {
@@ -64,4 +65,16 @@ test.each([
   await orphans.check(NOW_MS);
 
   expect(guests[action]).toHaveBeenCalledTimes(1);
+});
+
+test.each([
+  ['stops waiting for the deputies if the home node has removed its record', 0, 1],
+  ['keeps waiting for the deputies while the home node has the record', 1, 0],
+])('%s', async (_title, generation, calls) => {
+  const { record, guests, orphans } = setUp(false, () => ({ node: SELF, generation, migrating: false }));
+
+  record.rootEnded = true;
+  await orphans.check(NOW_MS);
+
+  expect(guests.markDeputiesEnded).toHaveBeenCalledTimes(calls);
 });
