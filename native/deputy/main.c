@@ -219,8 +219,21 @@ static void handle_peer_hello(struct relay *relay, uint32_t last_signal_seq) {
     deputy->tty.update_due = true;
 }
 
+/* Returns a relayed regular file that could not be read or written, or NULL. */
+static const struct channel *find_failed_file(const struct streams *streams) {
+    for (int i = 0; i < streams->count; i++)
+        if (streams->channels[i].file_error != 0) return &streams->channels[i];
+    return NULL;
+}
+
 static void send_before_data(struct relay *relay) {
     struct deputy *deputy = deputy_of(relay);
+    const struct channel *failed = find_failed_file(&relay->streams);
+    if (failed != NULL && !deputy->file_error_sent) {
+        queue_control(&relay->connection, FRAME_FILE_ERROR,
+                      CONTROL(file_error, .channel = failed->id, .error = failed->file_error));
+        deputy->file_error_sent = true;
+    }
     if (deputy->guest_exited && !deputy->status_sent) {
         queue_control(&relay->connection, FRAME_STATUS,
                       CONTROL(process_status, .pid = relay->own_pid, .wait_status = deputy->exit_status));
@@ -239,6 +252,7 @@ static void send_after_data(struct relay *relay) {
 static void handle_connection_change(struct relay *relay, bool is_up) {
     (void)is_up;
     deputy_of(relay)->status_sent = deputy_of(relay)->checkpoint_requested = false;
+    deputy_of(relay)->file_error_sent = false;
 }
 
 static const struct relay_role ROLE = {
@@ -449,6 +463,8 @@ void exit_if_done(struct deputy *deputy) {
     home_files_finish(deputy);
     int status = (int)deputy->exit_status;
     if (WIFSIGNALED(status)) exit_by_signal(WTERMSIG(status));
+    /* The guest has taken a failed write for a success, or a failed read for the end of the file. */
+    if (WEXITSTATUS(status) == 0 && find_failed_file(&deputy->relay.streams) != NULL) _exit(EXIT_FAILURE);
     _exit(WEXITSTATUS(status));
 }
 

@@ -21,6 +21,7 @@ struct deputy {
     uint32_t local_signals; /* the signals that act on the deputy, because the guest cannot receive them */
     bool guest_exited;      /* if true, `exit_status` is the guest's wait status */
     bool status_sent;       /* STATUS was sent on the current connection */
+    bool file_error_sent;   /* FILE_ERROR was sent on the current connection */
     uint32_t exit_status;
     /*
      * This process is a fork of the exited deputy. The fork relays the streams that the guest's children

@@ -173,6 +173,11 @@ struct pollfd channel_poll(const struct channel *channel) {
     return poll_entry;
 }
 
+static void record_error(struct channel *channel) {
+    channel->failed = true;
+    if (channel->io.regular) channel->file_error = errno;
+}
+
 /* Performs one read. Returns false if no more data is available now. */
 static bool read_once(struct channel *channel, size_t max_bytes) {
     struct sender *sender = &channel->sender;
@@ -188,7 +193,7 @@ static bool read_once(struct channel *channel, size_t max_bytes) {
     }
     if (count < 0 && (errno == EAGAIN || errno == EINTR)) return false;
     sender->eof = true;
-    channel->failed = channel->failed || count < 0;
+    if (count < 0) record_error(channel);
     return false;
 }
 
@@ -239,7 +244,7 @@ static void channel_write(struct channel *channel) {
         ssize_t count = channel->operations->write(channel, data, size);
         if (count < 0 && errno == EINTR) continue;
         if (count < 0 && errno != EAGAIN) {
-            channel->failed = true;
+            record_error(channel);
             stop_receiver(channel);
         }
         if (count <= 0) break;

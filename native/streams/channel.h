@@ -104,6 +104,7 @@ struct channel {
     bool read_paused;        /* do not read now, as for a terminal in the background */
     bool write_paused;       /* do not write until the terminal's pending input has been read */
     bool failed;             /* the descriptor reported an error, not just EOF */
+    int file_error;          /* the errno of that error if the descriptor is a regular file, or 0 */
     bool read_drains;        /* a short read means that no more data is available */
     struct sender sender;
     struct receiver receiver;

@@ -1,6 +1,7 @@
 // Tests how krg-deputy and krg-shim, the two ends of a migrated process's streams, avoid losing data. Each test runs
 // one of the programs, and plays the other end.
 import { closeSync, openSync, writeFileSync } from 'node:fs';
+import { constants } from 'node:os';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME, readExit } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
@@ -77,3 +78,25 @@ test("the shim ends a deputy whose process did not arrive with the tree, after t
   await exits;
   expect(exitedPids).toEqual([GUEST_PID, absentPid]);
 });
+
+// The access mode of the descriptor provides the error.
+test.each([
+  ['write', 'out', 'r', FRAME.hup],
+  ['read', 'in', 'a', FRAME.eof],
+] as const)(
+  'the deputy reports no success after a failed %s of a file',
+  async (_call, direction, flags, reply) => {
+    const deputy = await relayFile(direction, flags);
+    const report = deputy.link.expect([FRAME.fileError], REPLY_TIMEOUT_MS);
+    const noticed = deputy.link.expect([reply], REPLY_TIMEOUT_MS);
+    await deputy.relink(0, false, FRAME.hello);
+    deputy.link.send(FRAME.data, atOffset(0, 'output'));
+    await noticed;
+    deputy.reportExit(0);
+    expect(await deputy.exited).toBe(1);
+    expect(decodeControl('FileError', (await report).payload)).toEqual({
+      channel: 0,
+      error: constants.errno.EBADF,
+    });
+  },
+);

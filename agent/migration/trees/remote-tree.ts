@@ -13,7 +13,7 @@ import { formatAge } from '../../../cli/format/time';
 import { printable } from '../../../proto/printable';
 import { isSignalNumber } from '../../platform/criu/image-signals';
 import { awakeMs } from '../../platform/daemon/awake-clock';
-import { encodeControl } from '../../platform/native/control';
+import { decodeControl, encodeControl } from '../../platform/native/control';
 import {
   FRAME,
   isEndToEnd,
@@ -30,6 +30,7 @@ import type { AppendedFiles, RemoteWriter } from '../../platform/native/open-fil
 import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import type { Peers } from '../../cluster/rpc/peers';
 import {
+  attempt,
   onePerProcessGroup,
   isDeputy,
   readCgroupPath,
@@ -76,6 +77,8 @@ interface RemoteTreeEvents {
    * user and are not trusted.
    */
   foreign: [pid: number];
+  /** A deputy could not read or write the regular file behind a channel. `error` is the name of the errno. */
+  fileError: [channel: ChannelRecord, error: string];
   /** A deputy's replay buffer, the input kept since the last checkpoint, is full. */
   full: [];
   /** The guest is gone: the remote node reports no such guest, or has been declared dead. */
@@ -328,6 +331,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   private onDeputyFrame(pid: number, frame: ReceivedFrame): void {
     if (frame.type === FRAME.deputyKilled) this.killedAlone.add(pid);
+    if (frame.type === FRAME.fileError) this.onFileError(pid, frame);
     if (frame.type === FRAME.replayFull) {
       this.isReplayBufferFull = true;
       this.emit('full');
@@ -345,6 +349,14 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     });
     isThrottling = toGuest.isFull;
     if (isThrottling) this.pauseDeputies();
+  }
+
+  private onFileError(pid: number, { payload }: ReceivedFrame): void {
+    const report = attempt(() => decodeControl('FileError', payload));
+    const channel = this.record.channels.find(({ id }) => id === report?.channel);
+    const [name = 'unknown error'] =
+      Object.entries(constants.errno).find(([, code]) => code === report?.error) ?? [];
+    if (channel?.pid === pid) this.emit('fileError', channel, name);
   }
 
   /**

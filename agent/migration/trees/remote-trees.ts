@@ -362,6 +362,13 @@ export class RemoteTrees {
         `the deputy of ${pid} sent frames for other processes of the tree ${record.pid} (${record.comm}): its user has tampered with the deputy`,
       ),
     );
+    // Only the first report is logged, because a deputy can repeat its report at will.
+    tree.once('fileError', ({ pid, fd, direction }, error) =>
+      this.journal.add(
+        'error',
+        `${pid} (${record.comm}) has incomplete ${direction === 'in' ? 'input' : 'output'}: the relayed file behind descriptor ${fd} failed with ${error}`,
+      ),
+    );
     tree.on('full', () => void this.checkpointWhenBufferFull(tree));
     tree.on('killed', (reason) => {
       const { generation, node, kills } = tree.record;
