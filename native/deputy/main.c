@@ -205,6 +205,7 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
         if (frame->size == sizeof(uint32_t)) memcpy(&deputy->local_signals, frame->payload, frame->size);
         act_on_local_signals(deputy);
         break;
+    case FRAME_QUIT: deputy->is_tree_lost = true; break;
     case FRAME_TAINTED: handle_tainted(deputy); break;
     case FRAME_CHECKPOINT: handle_checkpoint(deputy, frame); break;
     case FRAME_OFFSET: home_files_handle_offset(&relay->streams, frame); break;
@@ -374,10 +375,11 @@ int main(int argc, char **argv) {
  */
 
 /*
- * A stream holder (see fork_stream_holder) exits after this long without a connection to the agent, because
- * it cannot relay anything.
+ * A stream holder (see fork_stream_holder) waits for a restarted agent, which sends QUIT if the tree is lost.
+ * After this long without an agent, the remote node has killed the tree: see PERMANENT_FAILURE_MS in
+ * agent/migration/protocol/in-doubt.ts.
  */
-static const long long STREAM_HOLDER_IDLE_TIMEOUT_MS = 10000;
+static const long long STREAM_HOLDER_IDLE_TIMEOUT_MS = 24 * 3600000LL;
 static const int FORK_ATTEMPTS = 100;
 static const long FORK_RETRY_NS = 20000000;
 
@@ -439,10 +441,11 @@ static void fork_stream_holder(struct deputy *deputy) {
 
 static void exit_stream_holder_if_done(struct deputy *deputy) {
     long long now = now_ms();
-    if (!has_open_streams(&deputy->relay.streams) && is_output_flushed(&deputy->relay.streams)) _exit(0);
-    if (is_connected(&deputy->relay.connection)) deputy->deadline_ms = 0;
+    const struct streams *streams = &deputy->relay.streams;
+    if (deputy->deadline_ms != 0 && now >= deputy->deadline_ms) deputy->is_tree_lost = true;
+    if ((deputy->is_tree_lost || !has_open_streams(streams)) && is_output_flushed(streams)) _exit(0);
+    if (is_connected(&deputy->relay.connection) || deputy->is_tree_lost) deputy->deadline_ms = 0;
     else if (deputy->deadline_ms == 0) deputy->deadline_ms = now + STREAM_HOLDER_IDLE_TIMEOUT_MS;
-    else if (now >= deputy->deadline_ms) _exit(0);
 }
 
 int exit_timeout_ms(const struct deputy *deputy) {

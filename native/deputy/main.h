@@ -28,7 +28,8 @@ struct deputy {
      * still use.
      */
     bool is_stream_holder;
-    long long deadline_ms; /* when a disconnected stream holder exits; 0: no deadline */
+    bool is_tree_lost;     /* no more output will arrive, so the stream holder exits after writing the rest */
+    long long deadline_ms; /* when a disconnected stream holder assumes the loss; 0: no deadline */
     /*
      * The latest generation (migration count) of the guest for which the streams were rewound to a
      * checkpoint. Used to ignore a repeated CHECKPOINT frame that reports the same restart.

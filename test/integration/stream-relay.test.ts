@@ -1,7 +1,10 @@
 // Tests how krg-deputy and krg-shim, the two ends of a migrated process's streams, avoid losing data. Each test runs
 // one of the programs, and plays the other end.
+import { execFileSync } from 'node:child_process';
 import { closeSync, openSync, writeFileSync } from 'node:fs';
+import { Socket } from 'node:net';
 import { constants } from 'node:os';
+import { text } from 'node:stream/consumers';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME, readExit } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
@@ -100,3 +103,21 @@ test.each([
     });
   },
 );
+
+test('a stream holder writes its remaining output and exits when the tree is lost', async () => {
+  const fifo = `${scratch.path}/fifo`;
+  execFileSync('mkfifo', [fifo]);
+  const writer = openSync(fifo, 'r+');
+  const reader = openSync(fifo, 'r');
+  const deputy = await LoneDeputy.start(sockets, 'out', ['ignore', writer, 'ignore']);
+  closeSync(writer);
+  started.push(deputy);
+  await deputy.relink(0, false, FRAME.hello);
+  deputy.reportExit(0);
+  await deputy.exited;
+
+  const output = 'x'.repeat(200_000); // more than the pipe holds
+  deputy.link.send(FRAME.data, atOffset(0, output));
+  deputy.link.send(FRAME.quit);
+  expect(await text(new Socket({ fd: reader, writable: false }))).toHaveLength(output.length);
+});

@@ -24,7 +24,7 @@ import {
   type ReceivedFrame,
 } from '../../platform/native/frames';
 import type { Logger } from '../../platform/daemon/log';
-import type { NativeLink } from '../../platform/native/native-link';
+import { waitForClose, type NativeLink } from '../../platform/native/native-link';
 import { deputyId, type NativeSockets } from '../../platform/native/native-sockets';
 import type { AppendedFiles, RemoteWriter } from '../../platform/native/open-files';
 import { budgetOfUser } from '../../cluster/rpc/peer-budget';
@@ -208,7 +208,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private async connectMissing(isOriginal: (pid: number) => boolean): Promise<void> {
     let isChanged = false;
     for (const pid of this.record.pids) {
-      if (this.outerPid(pid) === UNASSIGNABLE_PID) this.deputies.get(pid)?.close();
+      if (this.outerPid(pid) === UNASSIGNABLE_PID) void this.dismissAfterPidReuse(pid);
       if (this.deputies.has(pid) || isOriginal(pid)) continue;
       try {
         const deputyLink = await this.openDeputy(pid);
@@ -223,6 +223,26 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       }
     }
     if (isChanged) this.assignSentinels();
+  }
+
+  // The record cannot outlive the reuse of its PID, so a stream holder will get no further connection.
+  private async dismissAfterPidReuse(pid: number): Promise<void> {
+    const id = deputyId(pid, this.record.migrationId);
+    const options = { outerPid: this.recordedOuterPid(pid), tries: 1 };
+    const link =
+      this.deputies.get(pid) ?? (await this.sockets.open('deputy', id, options).catch(() => undefined));
+    if (link === undefined) return;
+    link.send(FRAME.quit);
+    await waitForClose(link); // the holder could miss the frame if the connection closed first
+    link.close();
+  }
+
+  /**
+   * Call when the tree is lost. A stream holder, the child that keeps relaying after its deputy has exited, then exits
+   * after writing the output that has arrived. The holder cannot be killed, because its PID is unknown.
+   */
+  dismissStreamHolders(): void {
+    for (const deputyLink of this.deputies.values()) deputyLink.send(FRAME.quit);
   }
 
   // Picks one deputy per process group to run a sentinel. Deputies that already run one are considered first,

@@ -540,6 +540,7 @@ export class RemoteTrees {
         `${tree.record.pid} (${tree.record.comm}) was lost on ${this.peers.name(tree.record.node)}: ${reason}`,
       );
     this.beforeLoss(tree, reason);
+    tree.dismissStreamHolders();
     for (const pid of tree.record.pids) {
       killDeputy(tree, pid);
       tree.endUnlinked(pid);
