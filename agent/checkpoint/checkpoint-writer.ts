@@ -395,13 +395,15 @@ export class CheckpointWriter {
     );
     const copied = memory.notifyFrozen({ wipes: true });
     copied.catch(() => undefined); // awaited before the dump
+    // Stop the streams before the inspection. After an EOF in between, the shim would close a pipe that the facts list
+    // as a channel, and could not read back the pipe's unread input.
+    const streams = tree.record.isOriginal ? undefined : await agent.guests.get(pid)?.detachStreams();
     const facts = await treeInspector.facts(root, PREFLIGHT_OPTIONS);
     const files = await treeInspector.checkLocalFiles(root, facts);
     const preflightRefusal =
       checkCheckpointable(pid, root, facts, files) ?? dumpOwnerReason(tree, toOwner(facts.user), owner);
     if (preflightRefusal !== undefined) return { ok: false, error: preflightRefusal };
     await disconnectSyslog(agent, facts);
-    const streams = tree.record.isOriginal ? undefined : await agent.guests.get(pid)?.detachStreams();
     const threads = await readWaits(
       agent,
       facts.processes.map(({ outerPid }) => outerPid),
