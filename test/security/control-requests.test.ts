@@ -15,6 +15,7 @@ const refreshChanged = jest.fn();
 const listProcesses = jest.fn(() => []);
 const agent = {
   nativeDirectory: scratch.path,
+  guests: { on: () => undefined },
   peers: { self: { id: 1, name: 'n1' } },
   remoteTrees: { all: () => [], get: () => undefined },
   table: { refreshChanged, all: listProcesses, byPid: () => undefined, byOuterPid: () => undefined },

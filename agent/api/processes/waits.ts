@@ -32,6 +32,8 @@ const MAX_SEARCHES = 5; // a process can migrate during a search, or between a s
 export class ProcessWaits {
   private readonly threadResolver: ThreadResolver;
   private readonly activeWaits = new Set<{ readonly outerPid: number; readonly discard: AbortController }>();
+  /** The callbacks of the waits for each provisional copy, by outer PID. */
+  private readonly provisionalWaits = new Map<number, Set<() => void>>();
 
   constructor(
     private readonly agent: Pick<
@@ -45,7 +47,7 @@ export class ProcessWaits {
       | 'table'
       | 'guestNamespace'
     >,
-    private readonly directSignals: Pick<DirectSignals, 'isInTransit'>,
+    private readonly directSignals: Pick<DirectSignals, 'isProvisional'>,
   ) {
     this.threadResolver = new ThreadResolver(agent);
     agent.guests.on('discarding', (outerPids) => {
@@ -131,18 +133,49 @@ export class ProcessWaits {
       if (actor === null) return notPermittedReply(pid);
       // A deputy can be in the cgroup of a migrating guest, but is never discarded with that guest.
       const hasDeputy = this.agent.remoteTrees.all().some(({ record }) => record.pids.includes(pid));
-      if (hasDeputy || !this.directSignals.isInTransit(outerPid))
+      if (hasDeputy || !this.directSignals.isProvisional(outerPid))
         return await this.runHelper(call, actor, outerPid);
-      // This copy may be killed although the process lives on: by a commit here, or by a rollback on the target.
-      while (!call.cancelled && this.directSignals.isInTransit(outerPid))
-        await sleep(TRANSIT_POLL_INTERVAL_MS);
+      if (!call.cancelled) await this.waitWhileProvisional(call, outerPid);
       return lostTrackReply(pid);
     } catch (error) {
       return { refusal: toRefusalMessage(failure(`cannot wait for ${pid}`, error)) };
     }
   }
 
-  // Call in the same turn of the event loop as `isInTransit`, so that no discard goes unnoticed.
+  // Also resolves if the call is cancelled. A user can have thousands of waits, so they share one poll per process.
+  private waitWhileProvisional(call: AwaitCall, outerPid: number): Promise<void> {
+    const callbacks = this.provisionalWaits.get(outerPid) ?? this.startPolling(outerPid);
+    return new Promise((resolve) => {
+      const finish = (): void => {
+        callbacks.delete(finish);
+        call.off('cancelled', finish);
+        resolve();
+      };
+      callbacks.add(finish);
+      call.on('cancelled', finish);
+    });
+  }
+
+  private startPolling(outerPid: number): Set<() => void> {
+    const callbacks = new Set<() => void>();
+    this.provisionalWaits.set(outerPid, callbacks);
+    const isProvisional = (): boolean => {
+      try {
+        return this.directSignals.isProvisional(outerPid);
+      } catch {
+        return true; // /proc is unreadable while the node is out of descriptors
+      }
+    };
+    const timer = setInterval(() => {
+      if (callbacks.size > 0 && isProvisional()) return;
+      clearInterval(timer);
+      this.provisionalWaits.delete(outerPid);
+      for (const finish of callbacks) finish();
+    }, TRANSIT_POLL_INTERVAL_MS);
+    return callbacks;
+  }
+
+  // Call in the same turn of the event loop as `isProvisional`, so that no discard goes unnoticed.
   private async runHelper(call: AwaitCall, actor: Actor__Output, outerPid: number): Promise<AwaitExitReply> {
     const { pid } = call.request;
     const wait = { outerPid, discard: new AbortController() };

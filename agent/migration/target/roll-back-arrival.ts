@@ -24,15 +24,18 @@ export async function rollBackArrival(
   phase: ExpectedPhase | RestoringPhase | PausedPhase,
   isReplaced: () => boolean,
 ): Promise<void> {
-  const clearRobustLists = (): Promise<void> =>
-    agent.files.clearRobustLists(
-      identifyProcesses(agent.guests.outerPidsOf(tree)).map((process) => ({ ...process, uid: 0 })),
+  const prepareKill = (): Promise<void> => {
+    const outerPids = agent.guests.outerPidsOf(tree);
+    agent.guests.emit('discarding', outerPids);
+    return agent.files.clearRobustLists(
+      identifyProcesses(outerPids).map((process) => ({ ...process, uid: 0 })),
     );
+  };
   // krg-pages kills a paused post-copy guest as soon as the page transfer ends.
-  if (phase.name === 'paused') await clearRobustLists();
+  if (phase.name === 'paused') await prepareKill();
   tree.pages?.end();
   const shim = await shimOf(phase);
-  if (phase.name !== 'paused') await clearRobustLists();
+  if (phase.name !== 'paused') await prepareKill();
   shim?.send(FRAME.abort);
   await eraseGuest(agent, tree);
   if (shim !== undefined) await waitForClose(shim);

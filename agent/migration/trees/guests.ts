@@ -41,7 +41,7 @@ interface GuestsEvents {
   changed: [];
   /** All processes of the guest with this PID have ended. */
   ended: [pid: number];
-  /** These frozen processes are obsolete copies after a commit. Their death will not be an exit of the program. */
+  /** These processes are obsolete copies after a commit or a rollback. Their death is not an exit of the program. */
   discarding: [outerPids: readonly number[]];
 }
 

@@ -35,16 +35,41 @@ test.each<[string, AwaitExitReply[], number[], AwaitExitReply]>([
   expect(await waits.waitForCaller(createCall(), ACTOR, 0)).toMatchObject(expected);
 });
 
-test('does not wait for the exit of a copy that is in transit', async () => {
+describe('a provisional copy', () => {
   const agent = {
     guests: new EventEmitter(),
     remoteTrees: { all: () => [] },
     table: { refreshChanged: () => undefined, byPid: () => ({ outerPid: 7 }) },
   };
-  const answers = [true, true, false];
-  const waits = new ProcessWaits(agent as never, { isInTransit: () => answers.shift() === true });
-  expect(await waits.waitLocally(createCall(), ACTOR)).toMatchObject(LOST);
-  expect(answers).toEqual([]);
+  const isProvisional = jest.fn<boolean, []>();
+  let waits: ProcessWaits;
+
+  beforeEach(() => {
+    jest.useFakeTimers();
+    isProvisional.mockReturnValue(true);
+    waits = new ProcessWaits(agent as never, { isProvisional });
+  });
+  afterEach(() => jest.useRealTimers());
+
+  test('is polled once for all waits, which then search for the process', async () => {
+    const replies = Array.from({ length: 100 }, () => waits.waitLocally(createCall(), ACTOR));
+    isProvisional.mockClear();
+    await jest.advanceTimersToNextTimerAsync();
+    expect(isProvisional).toHaveBeenCalledTimes(1);
+    isProvisional.mockReturnValue(false);
+    await jest.advanceTimersToNextTimerAsync();
+    expect(await Promise.all(replies)).toMatchObject(replies.map(() => LOST));
+    expect(jest.getTimerCount()).toBe(0);
+  });
+
+  test('is no longer polled after the last wait has been cancelled', async () => {
+    const call = createCall();
+    const reply = waits.waitLocally(call, ACTOR);
+    call.emit('cancelled');
+    await reply;
+    await jest.advanceTimersToNextTimerAsync();
+    expect(jest.getTimerCount()).toBe(0);
+  });
 });
 
 test.each([

@@ -57,6 +57,7 @@ beforeEach(async () => {
       get: (pid: number) => (resumedPids.includes(pid) ? { record: RECORD } : undefined),
       add: ({ pid }: GuestRecord) => resumedPids.push(pid),
       outerPidsOf: () => [],
+      emit: () => true,
       erase: () => Promise.resolve(),
     },
     files: { clearRobustLists: () => Promise.resolve() },

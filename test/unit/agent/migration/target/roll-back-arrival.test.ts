@@ -4,13 +4,17 @@ import { rollBackArrival } from '../../../../../agent/migration/target/roll-back
 
 type Arguments = Parameters<typeof rollBackArrival>;
 
-test('clears the robust futex lists before the end of the page transfer kills the guest', async () => {
+test('announces the discard and clears the robust futex lists before the end of the page transfer kills the guest', async () => {
   const steps: string[] = [];
   const agent = {
-    guests: { outerPidsOf: () => [4711], erase: () => Promise.resolve() },
+    guests: {
+      outerPidsOf: () => [4711],
+      emit: (event: string) => steps.push(event),
+      erase: () => Promise.resolve(),
+    },
     files: { clearRobustLists: () => nextTurn().then(() => steps.push('cleared')) },
   } as unknown as Arguments[0];
   const tree = { pages: { end: () => steps.push('killed') } } as unknown as Arguments[1];
   await rollBackArrival(agent, tree, { name: 'paused' } as Arguments[2], () => true);
-  expect(steps).toEqual(['cleared', 'killed']);
+  expect(steps).toEqual(['discarding', 'cleared', 'killed']);
 });
