@@ -1,10 +1,10 @@
 // Runs one command on several nodes concurrently for krgsh, like BProc's bpsh. Output lines are printed as
 // they arrive or grouped by node, optionally prefixed with the node's name.
 import { spawn } from 'node:child_process';
-import { homedir } from 'node:os';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { shellStatusOf } from '../exit-status';
+import { callerAccount } from './account';
 import { krgCommand } from '../shell-plan';
 import type { Terminal } from '../../in-agent/command';
 
@@ -56,7 +56,7 @@ async function runOn(
   const sourceOptions = ['--files', files, '--network', network];
   const child = spawn(krgCommand('krgrun'), ['--node', node, ...sourceOptions, '--', ...command], {
     // The caller's working directory may not exist in the other node's file system.
-    cwd: files === 'node' ? homedir() : process.cwd(),
+    cwd: files === 'node' ? process.env['HOME'] || callerAccount().home : process.cwd(),
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   const outputTurn = isSequential ? previous : Promise.resolve();

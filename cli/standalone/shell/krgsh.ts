@@ -2,10 +2,10 @@
 // on several nodes. This module only prints shell code, which the wrapper script bin/krgsh evaluates (see
 // shell-plan.ts).
 import { readFileSync } from 'node:fs';
-import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { withAgent } from '../connection';
+import { callerAccount } from './account';
 import { parseKrgsh, type AddressedNode, type KrgshRequest } from './krgsh-arguments';
 import { isRootlessNode } from '../../format/node-table';
 import { execCommand, krgCommand, quote, quoting } from '../shell-plan';
@@ -39,7 +39,7 @@ export async function krgsh(argv: readonly string[], terminal: Terminal): Promis
         terminal,
       );
       if (argv.length > 0) return refused;
-      terminal.print(execCommand([loginShell(), '-l'])); // do not lock out a user whose login shell is krgsh
+      terminal.print(execCommand([callerAccount().shell, '-l'])); // do not lock out a user whose login shell is krgsh
       return 0;
     }
     const nodes = reply.value.nodes.map((node) => ({
@@ -103,16 +103,11 @@ function planFor(
   }
 }
 
-function loginShell(): string {
-  return userInfo().shell ?? '/bin/sh';
-}
-
 function planSingleNode(
   { node, isRemote, files, network, command }: Extract<KrgshRequest, { form: 'one' }>,
   localNodeId: number | undefined,
 ): string {
-  const { homedir, username } = userInfo();
-  const login = loginShell();
+  const { home, name, shell: login } = callerAccount();
   const placementArgs =
     node === undefined ? [] : ['--node', String(node.id), '--files', files, '--network', network];
   const run = [krgCommand('krgrun'), ...placementArgs, '--'];
@@ -122,7 +117,7 @@ function planSingleNode(
     ? [PARENT, ...run]
     : [...run, '/bin/sh', '-c', EXEC_IF_PRESENT, 'krgsh', PARENT];
   if (command.length > 0)
-    return `cd ${quote(homedir)}; ${execCommand(['bash', '-c', CLOSE_FDS_AND_EXEC, 'krgsh', 'env', ...remoteEnvironment(login, homedir, username), ...runWithParent, login, '-c', command.join(' ')])}`;
+    return `cd ${quote(home)}; ${execCommand(['bash', '-c', CLOSE_FDS_AND_EXEC, 'krgsh', 'env', ...remoteEnvironment(login, home, name), ...runWithParent, login, '-c', command.join(' ')])}`;
   // Without a node, the login shell stays on the node of its terminal. CAN_MIGRATE is set only as an
   // inheritable capability, so only the shell's children may migrate.
   if (node === undefined)

@@ -164,3 +164,9 @@ test.each([
 ])('%s exits with status %d and an error message', async (command, code, stderr) => {
   expect(await shell(command)).toMatchObject({ code, stdout: '', stderr });
 });
+
+test('runs commands for a UID without an account or $HOME', async () => {
+  const krgsh = 'setpriv --reuid 51999 --regid 51999 --clear-groups env -u HOME krgsh';
+  const done = await shell(`cd /; ${krgsh} n2 'echo $USER $HOME $SHELL'; ${krgsh} -s 2,3 hostname`);
+  expect(done).toMatchObject({ stdout: '51999 / /bin/sh\nn2\nn3\n', stderr: '' });
+});
