@@ -417,7 +417,10 @@ static void print_descriptors(const struct process_handle *process, const Descri
     DIR *descriptors = fd < 0 ? NULL : fdopendir(fd);
     uint32_t searched = 0, printed = 0;
     for (struct dirent *entry; descriptors != NULL && (entry = readdir(descriptors)) != NULL;) {
-        if (query->only_unlinked && (searched++ == MAX_SEARCHED || printed == query->max_descriptors)) break;
+        if (query->only_unlinked && (searched++ == MAX_SEARCHED || printed == query->max_descriptors)) {
+            print_result(CONTROL(descriptors_result, .has_is_too_many = true, .is_too_many = true));
+            break;
+        }
         if (entry->d_name[0] == '.' || !is_requested(query, fd, entry->d_name)) continue;
         print_descriptor(process, entry->d_name, unresponsive, &announced);
         printed++;
@@ -469,12 +472,32 @@ static bool has_private_thread(const struct process_handle *process) {
     return is_found;
 }
 
+/* Opens the /proc directory of a live thread if the main thread has exited, and otherwise returns -1. */
+static int open_surviving_thread(const struct process_handle *process) {
+    if (!is_exiting(process, process->ref.pid)) return -1;
+    int found = -1, fd = openat(process->directory, "task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *threads = fd < 0 ? NULL : fdopendir(fd);
+    for (struct dirent *entry; found < 0 && threads != NULL && (entry = readdir(threads)) != NULL;) {
+        const long tid = strtol(entry->d_name, NULL, 10);
+        if (tid > 0 && !is_exiting(process, tid))
+            found = openat(fd, entry->d_name, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    }
+    if (threads != NULL) closedir(threads);
+    else if (fd >= 0) close(fd);
+    return found;
+}
+
 static void print_process(const ExpectedProcess *expected, const DescriptorsQuery *query,
                           const struct mount_set *unresponsive) {
     struct process_handle process;
     print_result(CONTROL(descriptors_result, .has_outer_pid = true, .outer_pid = expected->outer_pid));
     bool is_open = open_expected_process(&process, expected);
-    if (is_open) print_descriptors_as_owner(&process, query, unresponsive);
+    /* The search for unlinked files only compares files, so the thread needs no verification of its own. */
+    struct process_handle listed = process;
+    const int thread = is_open && query->only_unlinked ? open_surviving_thread(&process) : -1;
+    if (thread >= 0) listed.directory = thread;
+    if (is_open) print_descriptors_as_owner(&listed, query, unresponsive);
+    if (thread >= 0) close(thread);
     if (is_open && has_private_thread(&process))
         print_result(CONTROL(descriptors_result, .has_has_private_thread = true, .has_private_thread = true));
     if (!is_open || !verify_process(&process))

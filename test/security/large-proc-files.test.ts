@@ -3,7 +3,7 @@
 // cannot fill the agent's memory with such files. Needs no lab.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -27,6 +27,7 @@ import { encodeControl } from '../../agent/platform/native/control';
 import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
 import { ProcMemoryReader } from '../../agent/platform/native/proc-memory-reader';
 import { HelperTimeout, UserFiles } from '../../agent/platform/native/user-files';
+import type { RefusalError } from '../../proto/errors';
 import { scratchDirectory } from '../helpers/scratch';
 
 jest.setTimeout(60_000);
@@ -148,6 +149,70 @@ deleted = os.open('deleted', os.O_RDWR | os.O_CREAT)`);
   for await (const [, { fd, link }] of sharedResources.unlinkedFilesOutside(new Set([sharer])))
     if (fd > 2) inspected.push(link); // the inherited stderr may be a deleted file too
   expect(inspected).toEqual([expect.stringMatching(/\/deleted \(deleted\)$/)]);
+});
+
+describe('an outside process that shares a deleted file', () => {
+  const CREATE = `shared = os.open('shared', os.O_RDWR | os.O_CREAT); os.ftruncate(shared, 4096)`;
+  const SHARE = `os.open('shared', os.O_RDWR); os.unlink('shared')`;
+  const entryOf = (pid: number, fields: Partial<NodeProcess> = {}): NodeProcess =>
+    ({ pid, outerPid: pid, uid: 0, kind: 'local', stat: readStat(pid), ...fields }) as NodeProcess;
+  const indexOf = (processes: NodeProcess[], userFiles: object = files): DescriptorIndex =>
+    new DescriptorIndex({ files: userFiles, table: { all: () => processes } } as never);
+
+  async function check(tree: NodeProcess, outsider: NodeProcess, userFiles?: object): Promise<unknown> {
+    // The inherited stderr may be a deleted file too.
+    const descriptors = (await descriptorsOf(tree.pid)).filter(({ fd }) => fd.fd > 2);
+    const { sharedResources } = indexOf([tree, outsider], userFiles);
+    return sharedResourceReason({ processes: [tree], descriptors, maps: [] }, sharedResources).then(
+      (reason) => reason?.code,
+      (error: RefusalError) => error.refusal.code,
+    );
+  }
+
+  test("and cannot be inspected blocks only its own user's local trees with deleted files", async () => {
+    const [holder, sharer, unrelated] = [await start(CREATE), await start(SHARE), await start('')];
+    const descriptors = (): unknown => Promise.resolve({ reason: { code: 'file-system-timeout' } });
+    const silent = { descriptors, procMemory: files.procMemory };
+    expect(await check(entryOf(sharer), entryOf(holder), silent)).toBe('other-process-unreadable');
+    expect(await check(entryOf(sharer), entryOf(holder, { uid: 2001 }), silent)).toBeUndefined();
+    expect(await check(entryOf(sharer, { kind: 'guest' }), entryOf(holder), silent)).toBeUndefined();
+    expect(await check(entryOf(unrelated), entryOf(holder), silent)).toBeUndefined();
+  });
+
+  test('behind too many other deleted files blocks the tree', async () => {
+    const holder = await start(`import resource
+resource.setrlimit(resource.RLIMIT_NOFILE, (10_000, 10_000)); other = os.memfd_create('other')
+for _ in range(8200): os.dup(other)
+${CREATE}`);
+    // A busy machine can run into the timeout before the bound, and the backoff must not affect other tests.
+    const ownFiles = new UserFiles(join(__dirname, '../../native/build'));
+    const checked = check(entryOf(await start(SHARE)), entryOf(holder), ownFiles);
+    expect(await checked.finally(() => ownFiles.close())).toMatch(
+      /^(too-much-to-inspect|other-process-unreadable)$/,
+    );
+  });
+
+  async function startWithoutMainThread(code: string): Promise<NodeProcess> {
+    const pid = await start(`${code}
+thread = ctypes.c_ulong(); libc.pthread_create(ctypes.byref(thread), None, libc.pause, None)
+print(flush=True); libc.syscall(60, 0) # SYS_exit`);
+    while (readStat(pid)?.state !== 'Z') await delay(10);
+    return entryOf(pid);
+  }
+
+  test.each([
+    ['a descriptor', ''],
+    ['a mapping', 'libc.mmap(0, 4096, 3, 1, shared, 0); os.close(shared)'],
+  ])('through %s is found although its main thread has exited', async (_, code) => {
+    const outsider = await startWithoutMainThread(`${CREATE}\n${code}`);
+    expect(await check(entryOf(await start(SHARE)), outsider)).toBe('shared-unlinked-file');
+  });
+
+  test('is listed among the holders of named files and pipes although its main thread has exited', async () => {
+    const index = indexOf([await startWithoutMainThread(CREATE)]);
+    const path = realpathSync(join(scratch.path, 'shared'));
+    expect(await index.linksHeldOutside([path], new Set())).toEqual(new Set([path]));
+  });
 });
 
 describe('many processes with long paths', () => {

@@ -11,9 +11,10 @@ import { readOtherSockets, type OtherSockets, type UnixSockets } from '../../pla
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { UserFiles } from '../../platform/native/user-files';
 import { LongDescriptorLists } from './long-descriptor-lists';
-import { assertNoGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
+import { assertNoDescriptorGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
 import { SharedResources } from './shared-resources';
 import { descriptorKey, isSocket } from './plan-descriptors';
+import { throughLiveThread } from './process-limits';
 import { describeUnnamedObject } from './unnamed-objects';
 
 // Matches the /proc/PID/fd links that identify a shareable object: pipes, sockets, and paths outside /proc and
@@ -78,9 +79,10 @@ export class DescriptorIndex {
   readonly sharedResources: SharedResources;
 
   constructor(private readonly agent: Dependencies) {
-    this.processes = agent.table.all();
+    const listed = agent.table.all();
+    this.processes = listed.map(throughLiveThread);
     linkCache.keepOnly(this.processes);
-    this.sharedResources = new SharedResources(this.processes, agent.files);
+    this.sharedResources = new SharedResources(listed, agent.files);
   }
 
   // The holders of paths are incomplete without `withPaths`.
@@ -100,12 +102,7 @@ export class DescriptorIndex {
     if (wanted.length === 0) return new Map();
     const holders = await this.allHolders(wanted.some(isPath));
     assertScanned(this.omittedUsers, this.processes, treePids);
-    // A guest inherits nothing from this node's own processes, which must not keep the guest from leaving.
-    const isGuest =
-      this.gaps.size > 0 &&
-      this.processes.some(({ outerPid, kind }) => kind === 'guest' && treePids.has(outerPid));
-    const gaps = new Map([...this.gaps].filter(([{ kind }]) => !isGuest || kind !== 'local'));
-    assertNoGaps(gaps, this.processes, treePids);
+    assertNoDescriptorGaps(this.gaps, this.processes, treePids);
     return new Map(wanted.map((link) => [link, holders.get(link) ?? []]));
   }
 

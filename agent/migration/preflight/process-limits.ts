@@ -87,9 +87,23 @@ export function mainThreadReason(
       ({ outerPid, parentOuterPid, stat }) =>
         stat.state === 'Z' &&
         (members.has(outerPid) || members.has(parentOuterPid)) &&
-        listTasks(outerPid).some((tid) => tid !== outerPid && isLiveThread(tid)),
+        findOtherLiveThread(outerPid) !== undefined,
     );
   return found && refusal('main-thread-exited', { pid: found.pid, comm: found.stat.comm });
+}
+
+/**
+ * Returns the entry through which a scan can read a process's descriptors and mappings. /proc shows neither for a
+ * main thread that has exited, so the result then has the ID of a live thread as its `outerPid`.
+ */
+export function throughLiveThread(process: NodeProcess): NodeProcess {
+  const { stat, outerPid } = process;
+  const tid = stat.state === 'Z' && stat.threads > 1 ? findOtherLiveThread(outerPid) : undefined;
+  return tid === undefined ? process : { ...process, outerPid: tid };
+}
+
+function findOtherLiveThread(outerPid: number): number | undefined {
+  return listTasks(outerPid).find((tid) => tid !== outerPid && isLiveThread(tid));
 }
 
 function isLiveThread(tid: number): boolean {

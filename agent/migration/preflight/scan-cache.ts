@@ -104,3 +104,17 @@ export function assertNoGaps(
   for (const [{ outerPid, uid }, reason] of gaps)
     if (users.has(uid) && !treePids.has(outerPid)) throw new RefusalError(reason);
 }
+
+/**
+ * Like `assertNoGaps`, for a scan of descriptors. A guest inherits no descriptor from this node's own processes,
+ * so their gaps must not keep the guest from leaving.
+ */
+export function assertNoDescriptorGaps(
+  gaps: ScanGaps,
+  processes: readonly NodeProcess[],
+  treePids: ReadonlySet<number>,
+): void {
+  if (gaps.size === 0) return;
+  const isGuest = processes.some(({ outerPid, kind }) => kind === 'guest' && treePids.has(outerPid));
+  assertNoGaps(new Map([...gaps].filter(([{ kind }]) => !isGuest || kind !== 'local')), processes, treePids);
+}

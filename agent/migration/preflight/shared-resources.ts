@@ -3,7 +3,8 @@
 import { textOf } from '../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
-import { assertNoGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
+import { throughLiveThread } from './process-limits';
+import { assertNoDescriptorGaps, assertNoGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
 import { type ProcessFd } from '../../platform/native/channel';
 import { isHomefs, isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -85,7 +86,7 @@ export class SharedResources {
 
   // The list of a zombie or of an exited process is empty. Only a read that has failed or timed out has no list.
   private async readShared(): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
-    const all = this.processes.filter(isScanned);
+    const all = this.processes.filter(isScanned).map(throughLiveThread);
     sharedMapsCache.keepOnly(all);
     const found = new Map(all.map((other) => [other, sharedMapsCache.get(other) ?? []]));
     const uncached = all.filter((other) => sharedMapsCache.get(other) === undefined);
@@ -116,19 +117,27 @@ export class SharedResources {
 
   /**
    * Yields the unlinked files that processes outside the tree have open, of which there can be any number.
-   * Skips processes that cannot be inspected.
+   *
+   * @throws {RefusalError} after the last file, if the scan is incomplete for the tree (scan-cache.ts)
    */
   async *unlinkedFilesOutside(treePids: ReadonlySet<number>): AsyncGenerator<readonly [NodeProcess, ProcFd]> {
     // A file server holds the files of remote guests. Its worker process shares the parent's descriptor table.
     const servers = new Set(this.processes.filter(isHomefs).map(({ outerPid }) => outerPid));
     const isWorker = (other: NodeProcess): boolean => isHomefs(other) && servers.has(other.parentOuterPid);
     const holders = await this.mapProcesses(
-      (other) => !treePids.has(other.outerPid) && !isWorker(other) && mayHoldUnlinkedFile(other.outerPid),
+      (other) =>
+        !treePids.has(other.outerPid) &&
+        !isWorker(other) &&
+        mayHoldUnlinkedFile(throughLiveThread(other).outerPid),
     );
+    const gaps: ScanGaps = new Map();
     for (const [holder] of holders.filter(([, holds]) => holds)) {
       const files = await this.files.descriptors([anyUserRef(holder)], { onlyUnlinked: true });
       if ('open' in files) yield* files.open.flat().map((fd) => [holder, fd] as const);
+      if ('reason' in files) gaps.set(holder, refusal('other-process-unreadable', { pid: holder.pid }));
+      else if (files.isTruncated === true) gaps.set(holder, refusal('too-much-to-inspect'));
     }
+    assertNoDescriptorGaps(gaps, this.processes, treePids);
   }
 }
 
@@ -274,8 +283,10 @@ export async function findOutputFiles(
   const outputFiles = new Set(outputs.map(({ fd }) => fileKey(fd)));
   const treePids = new Set(processes.map(({ outerPid }) => outerPid));
   const files = new Set<string>();
-  for await (const [, fd] of sharedResources.unlinkedFilesOutside(treePids))
+  for await (const [, fd] of sharedResources.unlinkedFilesOutside(treePids)) {
     if (outputFiles.has(fileKey(fd))) files.add(fileKey(fd));
+    if (files.size === outputFiles.size) break;
+  }
   return new Set(unlinked.filter(({ fd }) => files.has(fileKey(fd))).map(descriptorKey));
 }
 

@@ -67,6 +67,8 @@ export type OpenFiles =
       readonly rejected: readonly number[];
       /** The PIDs of the processes in which a thread has its own descriptors or working directory. */
       readonly withPrivateThread: readonly number[];
+      /** True if a search for unlinked files has ended at one of its bounds. */
+      readonly isTruncated?: boolean;
     }
   | { readonly reason: Refusal };
 
@@ -144,7 +146,8 @@ export class UserFiles {
       unresponsiveMounts: this.unresponsiveMounts(uid),
     });
     try {
-      return readDescriptors(await this.query(FRAME.queryDescriptors, request, 'DescriptorsResult', uid));
+      const results = await this.query(FRAME.queryDescriptors, request, 'DescriptorsResult', uid);
+      return filter.onlyUnlinked === true ? readUnlinkedFiles(results) : readDescriptors(results);
     } catch (error) {
       if (!(error instanceof HelperTimeout)) throw error;
       const mount =
@@ -597,4 +600,12 @@ function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFil
     });
   }
   return { open: processes, rejected, withPrivateThread };
+}
+
+// A file for which stat(2) fails, such as a stale NFS file, cannot be one that a tree's inspection has accepted.
+function readUnlinkedFiles(results: readonly DescriptorsResult__Output[]): OpenFiles {
+  const isKept = ({ isTooMany, open }: DescriptorsResult__Output): boolean =>
+    isTooMany !== true && [0, constants.errno.ETIMEDOUT].includes(open?.error ?? 0);
+  const files = readDescriptors(results.filter(isKept));
+  return 'open' in files ? { ...files, isTruncated: results.some(({ isTooMany }) => isTooMany) } : files;
 }
