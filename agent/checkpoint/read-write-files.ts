@@ -13,9 +13,16 @@ import { refusal, RefusalError } from '../../proto/errors';
 import { formatBytes } from '../../scheduler/state/format';
 import { readWriteFiles } from '../platform/criu/images';
 import type { FileUser } from '../platform/linux/proc/credentials';
-import { backUpPaths, isOnDisk, formatUserArg, listWritablePaths } from '../migration/home/open-file-backups';
+import {
+  backUpPaths,
+  isOnDisk,
+  formatUserArg,
+  listBackedUpPaths,
+  listWritablePaths,
+  splitIntoBatches,
+} from '../migration/home/open-file-backups';
 import { SYSTEM_ACTOR } from '../platform/native/may-signal';
-import type { FoundFile } from '../platform/native/user-files';
+import { MAX_DESCRIPTORS, type FoundFile } from '../platform/native/user-files';
 import type { AgentContext } from '../context';
 import type { DiskCapacity } from './disk-capacity';
 import {
@@ -128,8 +135,10 @@ export class JobFileSnapshotter {
       throw new Error('cannot snapshot the files: the snapshotter is closed or already running');
     this.snapshot = undefined;
     this.user = user;
-    const allowed = written.every((path) => isOnDisk(path) && mayWrite(path)) ? written : [];
-    this.pendingSnapshot = this.backUp(user, allowed)
+    const isValid =
+      written.length <= MAX_DESCRIPTORS && written.every((path) => isOnDisk(path) && mayWrite(path));
+    const allowed = isValid ? written : [];
+    this.pendingSnapshot = this.backUp(user, allowed.slice(0, MAX_FILES))
       .then(async () => {
         this.written = await this.measure(user, allowed);
         if (user !== 'root' && paths.length > 0) this.snapshot = await this.copy(user, paths, mayWrite);
@@ -161,7 +170,7 @@ export class JobFileSnapshotter {
     await this.flush(); // can take minutes, so the search for other writers comes first
     const { complete } = this.checkpointPaths;
     // Backups are identified by their position in the images' list, which a remote node may have misreported.
-    if (this.backedUp.length === 0 || !isDeepStrictEqual(this.backedUp, listWritablePaths(complete)))
+    if (this.backedUp.length === 0 || !isDeepStrictEqual(this.backedUp, listBackedUpPaths(complete)))
       return false;
     const backups = backupsPath(this.checkpointPaths);
     for (const name of await readdir(backups)) await rename(join(backups, name), join(complete, name));
@@ -170,13 +179,12 @@ export class JobFileSnapshotter {
 
   // A restarted job does not repeat its output from before the checkpoint, so that output must be durable first.
   private async flush(): Promise<void> {
-    if (this.written.length === 0) return;
-    const paths = this.written.map(({ path }) => path);
-    await this.agent.files
-      .runAlone(['flush', formatUserArg(this.user), ...paths])
-      .catch(({ message }: Error) => {
-        throw new RefusalError(refusal('open-file-backup-failed', { error: message }));
-      });
+    for (const paths of splitIntoBatches(this.written.map(({ path }) => path)))
+      await this.agent.files
+        .runAlone(['flush', formatUserArg(this.user), ...paths])
+        .catch(({ message }: Error) => {
+          throw new RefusalError(refusal('open-file-backup-failed', { error: message }));
+        });
   }
 
   // After a failure, the caller's backUpOpenFiles() tries again and reports the reason.
@@ -190,10 +198,11 @@ export class JobFileSnapshotter {
   }
 
   private async measure(user: FileUser | 'root', paths: readonly string[]): Promise<WrittenFile[]> {
-    const names = paths.slice(0, MAX_FILES);
-    const found = names.length === 0 ? [] : await this.agent.files.find(user, '', names);
+    const found: (FoundFile | undefined)[] = [];
+    for (const batch of splitIntoBatches(paths))
+      found.push(...(await this.agent.files.find(user, '', batch)));
     return found.flatMap((file, index) =>
-      file !== undefined && file.path === names[index]
+      file !== undefined && file.path === paths[index]
         ? { path: file.path, inode: file.inode, sizeBytes: file.sizeBytes }
         : [],
     );

@@ -153,7 +153,8 @@ static void verify_prefix(const char *path, int copy, off_t size) {
 
 void verify_files(char *user, const char *directory, char *const *files) {
     int copies[MAX_FILES];
-    open_copies(directory, O_RDONLY, copies, files);
+    const bool has_copies = strcmp(directory, "-") != 0;
+    if (has_copies) open_copies(directory, O_RDONLY, copies, files);
     drop_to_user(user);
     for (size_t i = 0; files[i] != NULL; i++) {
         char *at;
@@ -165,7 +166,8 @@ void verify_files(char *user, const char *directory, char *const *files) {
         if (file_stat.st_size < size)
             die(EXIT_REFUSED, "%s is shorter than at the checkpoint (%lld bytes instead of %lld)", path,
                 (long long)file_stat.st_size, (long long)size);
-        if (copies[i] >= 0 && fstat(copies[i], &backup_stat) == 0 && backup_stat.st_size >= size)
+        if (has_copies && copies[i] >= 0 && fstat(copies[i], &backup_stat) == 0 &&
+            backup_stat.st_size >= size)
             verify_prefix(path, copies[i], size);
     }
 }

@@ -169,7 +169,7 @@ void flush_files(char *user, char *const *files);
 /*
  * Fails if a file is shorter than SIZE, or if its first SIZE bytes differ from its copy in `directory`. Each
  * file is "SIZE:FILE", in the same order as for the backup. Skips missing files, and copies shorter than
- * SIZE.
+ * SIZE. The directory "-" means that the files have no copies.
  */
 void verify_files(char *user, const char *directory, char *const *files);
 

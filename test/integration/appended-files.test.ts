@@ -256,6 +256,20 @@ describe('a restart after the home node has failed', () => {
     },
   );
 
+  test('flushes, lists and verifies the files beyond the 64 that get a backup', async () => {
+    const names = Array.from({ length: 70 }, (_, index) => `part${index}`);
+    for (const name of names) writeFileSync(tempPath(name), name);
+    const run = jest.spyOn(files, 'runAlone');
+    await checkpoint(names);
+    const flushed = run.mock.calls.flatMap(([args]) => args.slice(2));
+    run.mockRestore();
+    expect(flushed).toEqual(names.map(tempPath));
+    expect(await completeAppendedFiles(home as never, 7, images, [])).toEqual(names.map(scan));
+    expect(await restart([])).toBe('');
+    writeFileSync(tempPath('part69'), '');
+    expect(await restart([])).toEqual(waitFor(`${tempPath('part69')} is shorter`));
+  }, 60_000);
+
   test('recreates a missing file from its backup', async () => {
     await checkpoint(['log']);
     rmSync(tempPath('log'));

@@ -125,8 +125,8 @@ export async function findAppendedFilesRemote(
  * Corrects `listed` to the state during the freeze of the checkpoint in `images`. The job keeps running between
  * a scan and the freeze, and may write, close or replace a file meanwhile. Omits the files that are no longer open.
  *
- * The size and inode during the freeze are known only for the 64 writable files that get a backup. For the other
- * files, the offsets in the CRIU images account for data appended since the scan.
+ * The size and inode during the freeze are unknown for a file that the home node could not look up. For such
+ * a file, the offsets in the CRIU images account for data appended since the scan.
  */
 export async function correctToFreeze(
   images: string,
@@ -148,7 +148,7 @@ export async function correctToFreeze(
 /**
  * Applies `correctToFreeze`, and adds the other files that were open for appending during the freeze. A scan
  * at home misses a file that the job opens just before the freeze. A remote node's images give no length for a
- * file to which the job has not written yet. Adds only the 64 writable files that get a backup.
+ * file to which the job has not written yet.
  */
 export async function completeAppendedFiles(
   agent: Pick<AgentContext, 'remoteTrees' | 'peers' | 'table'>,
@@ -164,7 +164,9 @@ export async function completeAppendedFiles(
   if (written.length === 0) return listed;
   const endOffsets = appendedFiles(images);
   const known = new Set(listed.flatMap(({ path, isRedirection }) => (isRedirection === true ? [] : path)));
-  const missing = written.filter(({ path }) => endOffsets.has(path) && !known.has(path));
+  const missing = written
+    .filter(({ path }) => endOffsets.has(path) && !known.has(path))
+    .slice(0, MAX_APPENDED_FILES);
   if (missing.length === 0) return listed;
   const paths = new Set(missing.map(({ path }) => path));
   const shared = await findWrittenByOthers(agent, [pid], paths);

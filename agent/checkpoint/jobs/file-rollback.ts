@@ -7,10 +7,12 @@ import { READ_WRITE_DIRECTORY, type StoredCheckpoint } from '../store';
 import { appendedFiles, writtenFiles } from '../../platform/criu/images';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { findWrittenByOthers } from '../../migration/home/appended-files';
-import { formatUserArg, listWritablePaths } from '../../migration/home/open-file-backups';
+import { formatUserArg, listWritablePaths, splitIntoBatches } from '../../migration/home/open-file-backups';
 import type { AgentContext } from '../../context';
 import { ANY_CHANGE_MS, type OtherJobsFiles } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
+
+const NO_BACKUPS = '-'; // makes `krg-user-files verify` compare only the sizes
 
 /**
  * Recreates the job's open files that have been deleted, because the restore would fail without them, and
@@ -62,10 +64,13 @@ export async function findLostOutput(
   for (const { path, sizeBytes: offset } of writtenFiles(directory))
     if (sizes.has(path) && !appended.has(path)) sizes.set(path, Math.min(sizes.get(path) ?? 0, offset));
   const expected = listWritablePaths(directory).map((path) => `${sizes.get(path) ?? 0}:${path}`);
-  return files.runAlone(['verify', formatUserArg(user), directory, ...expected]).then(
-    () => undefined,
-    ({ message }: Error) => message,
-  );
+  try {
+    for (const [index, batch] of splitIntoBatches(expected).entries())
+      await files.runAlone(['verify', formatUserArg(user), index === 0 ? directory : NO_BACKUPS, ...batch]);
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
 }
 
 /**

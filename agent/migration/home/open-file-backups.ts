@@ -3,6 +3,7 @@
 // copies with the checkpoint, and recreates missing files before a restart.
 import { writtenFiles } from '../../platform/criu/images';
 import { idsOf, type FileUser } from '../../platform/linux/proc/credentials';
+import { MAX_DESCRIPTORS } from '../../platform/native/user-files';
 import type { AgentContext } from '../../context';
 
 const MAX_FILES = 64; // must match native/user-files/file-backups.c
@@ -23,13 +24,27 @@ export async function backUpOpenFiles(
   directory: string,
   user: FileUser | 'root',
 ): Promise<string | undefined> {
-  const paths = listWritablePaths(directory);
+  const paths = listBackedUpPaths(directory);
   return paths.length === 0 ? undefined : backUpPaths(agent, directory, user, paths);
 }
 
 /** Lists the files of the images in `directory` that get a backup, in the order of the backups. */
+export function listBackedUpPaths(directory: string): string[] {
+  return listBackedUpFiles(directory).map(({ path }) => path);
+}
+
+/** Lists all disk files that the images in `directory` have open for writing. Those with a backup come first. */
 export function listWritablePaths(directory: string): string[] {
   return listWritableFiles(directory).map(({ path }) => path);
+}
+
+/**
+ * Splits a list with one item per writable file into batches that fit into a request to krg-user-files. The first
+ * batch has the files that get a backup.
+ */
+export function splitIntoBatches<Item>(items: readonly Item[]): Item[][] {
+  const count = Math.ceil(items.length / MAX_FILES);
+  return Array.from({ length: count }, (_, index) => items.slice(index * MAX_FILES, (index + 1) * MAX_FILES));
 }
 
 /** Copies the files into `directory`. Resolves with undefined on success, or with an error message. */
@@ -60,7 +75,7 @@ export async function backUpServedFiles(
 ): Promise<string | undefined> {
   if (fileServer === undefined) return undefined;
   const mayWrite = await createWriteCheck(agent, user, fileServer);
-  const forbiddenFile = listWritableFiles(directory).find(({ path }) => !mayWrite(path));
+  const forbiddenFile = listBackedUpFiles(directory).find(({ path }) => !mayWrite(path));
   return forbiddenFile === undefined
     ? backUpOpenFiles(agent, directory, user)
     : `${forbiddenFile.path} is listed as open for writing, but the remote node has no write access to it`;
@@ -95,7 +110,7 @@ export async function recreateOpenFiles(
   directory: string,
   user: FileUser | 'root',
 ): Promise<void> {
-  const wanted = listWritableFiles(directory).map(
+  const wanted = listBackedUpFiles(directory).map(
     ({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`,
   );
   if (wanted.length > 0)
@@ -113,7 +128,11 @@ export function isBackupName(name: string): boolean {
 function listWritableFiles(directory: string): ReturnType<typeof writtenFiles> {
   return writtenFiles(directory)
     .filter(({ path }) => isOnDisk(path))
-    .slice(0, MAX_FILES);
+    .slice(0, MAX_DESCRIPTORS); // only forged images can have more
+}
+
+function listBackedUpFiles(directory: string): ReturnType<typeof writtenFiles> {
+  return listWritableFiles(directory).slice(0, MAX_FILES);
 }
 
 /** Returns whether `path` is absolute and outside /dev, /proc, /sys and /run, which a reboot clears. */

@@ -50,7 +50,7 @@ const NO_UID = -1;
 // The results of one query. A user chooses the number of processes, mappings and sockets that a query lists.
 const MAX_RESULT_BYTES = 32 << 20;
 const RESULT_OVERHEAD_BYTES = 64;
-const MAX_DESCRIPTORS = 8192; // per process tree; a tree with more is refused
+export const MAX_DESCRIPTORS = 8192; // per process tree; a tree with more is refused
 
 const SOCKET_ACTIONS = { park: 'PARK', restore: 'RESTORE', unlink: 'REMOVE' } as const;
 
