@@ -76,7 +76,11 @@ interface TaskPlacement {
 
 /** The tasks whose home is this node, by cluster-wide PID. */
 export class HomeTasks {
+  /** True while `krgadm nodes del` drains this node. No task may then start on or migrate to another node. */
+  isLeavingCluster = false;
   private readonly entries = new Map<number, TaskEntry>();
+  /** The launches and migrations in progress, each with the PID of its task. */
+  private readonly operations = new Map<Promise<unknown>, number>();
 
   /** @param choosePlacement asks the scheduler for a node when the user has not specified one */
   constructor(
@@ -159,7 +163,7 @@ export class HomeTasks {
     const { start, send } = task.launch;
     const { pid, args } = start;
     const file = basename(start.file);
-    const started = this.placeAndStart(task).catch((error: unknown) =>
+    const started = this.track(pid, this.placeAndStart(task)).catch((error: unknown) =>
       failure('the task could not be started', error),
     );
     this.entries.set(pid, {
@@ -180,7 +184,28 @@ export class HomeTasks {
 
   private async placeAndStart(task: HomeTask): Promise<Refusal | undefined> {
     const placement = await this.resolvePlacement(task.launch.start);
-    return placement.ok ? this.startOnNode(task, placement.value) : placement.error;
+    if (!placement.ok) return placement.error;
+    const prohibition = this.leavingReason(placement.value.node);
+    if (prohibition === undefined) return this.startOnNode(task, placement.value);
+    const isSchedulersChoice = task.launch.start.node === '';
+    const { self } = this.hostContext.peers;
+    return isSchedulersChoice ? this.startOnNode(task, { node: self, limitRunnable: 0 }) : prohibition;
+  }
+
+  private leavingReason(target: ClusterNode): Refusal | undefined {
+    if (!this.isLeavingCluster) return undefined;
+    const { self } = this.hostContext.peers;
+    return target.id === self.id ? undefined : refuse('home-leaving-cluster', { node: self.name }).error;
+  }
+
+  private track<T>(pid: number, operation: Promise<T>): Promise<T> {
+    this.operations.set(operation, pid);
+    return operation.finally(() => this.operations.delete(operation));
+  }
+
+  /** Returns the PIDs of the tasks that are starting or migrating. */
+  listBusy(): number[] {
+    return [...this.operations.values()];
   }
 
   // If a node that the scheduler chose refuses the task, the task starts on this node instead.
@@ -287,7 +312,11 @@ export class HomeTasks {
     if (entry === undefined || (await entry.started) !== undefined)
       return { refusal: toRefusalMessage(refuse('task-not-found', { pid }).error) };
     const source = entry.task.node;
-    const result = await entry.task.migrate(target.id, limitRunnable);
+    const prohibition = this.leavingReason(target);
+    const result =
+      prohibition === undefined
+        ? await this.track(pid, entry.task.migrate(target.id, limitRunnable))
+        : refused(prohibition);
     const name = `${pid} (${entry.file})`;
     if (!result.ok) {
       this.journal.add(

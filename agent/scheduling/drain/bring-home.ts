@@ -82,21 +82,22 @@ async function migrateHomeWithRetry(
 /**
  * Brings home all remote trees and tasks of a node that leaves the cluster. First waits for the migrations and
  * launches in progress, because a tree is not listed as remote before its commit. The caller must have set
- * `remoteTrees.isLeavingCluster`, so that no further tree can leave.
+ * `isLeavingCluster` in `remoteTrees` and `tasks`, so that nothing further can leave.
  */
 export async function bringHomeBeforeRemoval(
   deps: BringHomeDeps,
   report: (event: DrainEvent) => void,
   abortSignal: AbortSignal,
 ): Promise<void> {
-  const { remoteTrees, table } = deps.agent;
+  const { remoteTrees, table, tasks } = deps.agent;
+  const listBusy = (): number[] => [...remoteTrees.listLocked(), ...tasks.listBusy()];
   const untilMs = performance.now() + BUSY_TIMEOUT_MS;
   // Later locks do not count: periodic checkpoints could keep some tree locked at all times.
-  let busyPids = new Set(remoteTrees.listLocked());
+  let busyPids = new Set(listBusy());
   while (busyPids.size > 0 && !abortSignal.aborted && performance.now() < untilMs) {
     await pause(POLL_INTERVAL_MS);
     const earlierPids = busyPids;
-    busyPids = new Set(remoteTrees.listLocked().filter((pid) => earlierPids.has(pid)));
+    busyPids = new Set(listBusy().filter((pid) => earlierPids.has(pid)));
   }
   for (const pid of busyPids)
     report({

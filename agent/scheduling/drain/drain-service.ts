@@ -165,7 +165,7 @@ export class DrainService {
     const { name } = agent.peers.self;
     if (this.isDrainActive) return endWithRefusal(stream, refusal('drain-in-progress', { node: name }));
     this.isDrainActive = true;
-    agent.remoteTrees.isLeavingCluster = leavingCluster;
+    agent.remoteTrees.isLeavingCluster = agent.tasks.isLeavingCluster = leavingCluster;
     const abortSignal = abortSignalOf(stream);
     this.updateAdmission();
     agent.journal.add('note', `${name} is draining and does not accept processes`);
@@ -181,7 +181,7 @@ export class DrainService {
       }
     } finally {
       this.isDrainActive = false;
-      agent.remoteTrees.isLeavingCluster = false;
+      agent.remoteTrees.isLeavingCluster = agent.tasks.isLeavingCluster = false;
       this.updateAdmission();
       this.journalReopening();
     }

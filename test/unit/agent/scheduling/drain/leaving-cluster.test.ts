@@ -2,6 +2,7 @@
 // be on another node when the drain reports completion.
 import { EventEmitter } from 'node:events';
 import { Coordinator } from '../../../../../agent/migration/home/coordinator';
+import { HomeTasks } from '../../../../../agent/migration/tasks/home-tasks';
 import { DrainService } from '../../../../../agent/scheduling/drain/drain-service';
 import { RemoteExec } from '../../../../../agent/scheduling/remote-exec/remote-exec';
 import { localRange, ok, type DrainEvent } from '../../../../../proto';
@@ -12,6 +13,7 @@ jest.mock('node:timers/promises', () => ({
 }));
 
 const OWN = localRange(2).low;
+const TASK = OWN + 1;
 beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());
 
@@ -38,17 +40,25 @@ class LeavingNode extends FakeNode {
       this.location === 2
         ? []
         : [{ record: { pid: OWN, comm: 'sim', node: 1, pids: [OWN] }, outerPid: () => OWN }],
-    get: () => (this.location === 2 ? undefined : this.remoteTrees.all()[0]),
+    get: (pid: number) => (this.location === 2 || pid !== OWN ? undefined : this.remoteTrees.all()[0]),
     lock: (pid: number) => !this.lockedPids.has(pid) && Boolean(this.lockedPids.add(pid)),
     unlock: (pid: number) => this.lockedPids.delete(pid),
     listLocked: () => [...this.lockedPids],
   };
 
+  readonly tasks = new HomeTasks(
+    { peers: { self: { id: 2, name: 'n2' } } } as never,
+    { add: () => undefined } as never,
+    jest.fn(),
+    {} as never,
+    jest.fn(),
+  );
+
   private readonly agent = {
     ...this.deps.agent,
     peers: { ...(this.deps.agent.peers as object), find: (id: string) => ok({ id: Number(id) }) },
     remoteTrees: this.remoteTrees,
-    tasks: { remoteTasks: [], nodeOf: () => undefined },
+    tasks: this.tasks,
   };
 
   private readonly coordinator = new Coordinator(this.agent as never, {} as never, jest.fn());
@@ -72,8 +82,35 @@ class LeavingNode extends FakeNode {
     return new RemoteExec(this.agent as never).launch(program as never, { id: 1 } as never, {} as never);
   }
 
+  /** Launches a task for which the user has named `nodeId`, or the scheduler has chosen `nodeId`. */
+  async launchTask(nodeId: number, isNamed = true): Promise<{ node: number; refusalCode?: string }> {
+    const moveTo = async (id: number): Promise<undefined> => {
+      if (id !== 2) await new Promise((resolve) => setTimeout(resolve, this.outboundMs));
+      task.node = id;
+    };
+    const start = { pid: TASK, file: 'task.js', args: [], node: isNamed ? String(nodeId) : '' };
+    const task = Object.assign(new EventEmitter(), {
+      node: 2,
+      launch: { start, send: (message: object): unknown => Object.assign(task, message) },
+      start: moveTo,
+      migrate: (id: number) => moveTo(id).then(() => ok({ downtimeMs: 0, totalMs: 0 })),
+      close: (): boolean => task.emit('ended'),
+    });
+    this.tasks['resolvePlacement'] = () =>
+      Promise.resolve(ok({ node: { id: nodeId } as never, limitRunnable: 0 }));
+    await this.tasks['launch']({} as never, task as never);
+    return task;
+  }
+
+  async migrateTask(id: number): Promise<unknown> {
+    return (await this.tasks.migrate(TASK, { id } as never, '', 0)).refusal;
+  }
+
   startDrain(): void {
-    const migrations = { migrateAsSystem: (_pid: number, target: string) => this.migrateTo(target) };
+    const migrations = {
+      migrateAsSystem: (pid: number, target: string) =>
+        pid === TASK ? this.migrateTask(2) : this.migrateTo(target),
+    };
     new DrainService({ ...this.deps, agent: this.agent, migrations } as never).serve(this.stream as never);
     this.stream.emit('data', { node: '', leavingCluster: true });
   }
@@ -112,4 +149,31 @@ test('refuses migrations and launches to other nodes until the caller ends the d
   void node.migrateTo('1');
   await jest.advanceTimersByTimeAsync(1000);
   expect(node.location).toBe(1);
+});
+
+test('keeps tasks at home until the caller ends the drain', async () => {
+  const node = new LeavingNode();
+  const settle = async <T>(result: Promise<T>): Promise<T> => {
+    await jest.advanceTimersByTimeAsync(1000);
+    return result;
+  };
+  node.startDrain();
+  await jest.advanceTimersByTimeAsync(0);
+  expect(await settle(node.launchTask(1))).toMatchObject({ node: 2, refusalCode: 'home-leaving-cluster' });
+  await settle(node.launchTask(1, false));
+  expect(node.tasks.nodeOf(TASK)).toBe(2);
+  expect(await settle(node.migrateTask(1))).toMatchObject({ code: 'home-leaving-cluster' });
+  node.stream.emit('end');
+  await jest.advanceTimersByTimeAsync(0);
+  expect(await settle(node.migrateTask(1))).toBeUndefined();
+});
+
+test.each(['launch', 'migration'])('brings home a task whose %s ends during the drain', async (kind) => {
+  const node = new LeavingNode();
+  node.outboundMs = 20_000;
+  void (kind === 'launch' ? node.launchTask(1) : node.launchTask(2).then(() => node.migrateTask(1)));
+  await jest.advanceTimersByTimeAsync(0);
+  node.startDrain();
+  await jest.advanceTimersByTimeAsync(100_000);
+  expect([node.isDone, node.tasks.nodeOf(TASK)]).toEqual([true, 2]);
 });
