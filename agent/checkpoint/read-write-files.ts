@@ -35,6 +35,7 @@ import {
 
 const MAX_FILES = 64; // the same limit as in native/user-files/file-backups.c
 const MAX_TOTAL_BYTES = 64 << 20; // for all files; the job is frozen during the copy
+const MAX_PATH_BYTES = 1 << 20; // for all written paths in the index, which the main thread builds and parses
 const INDEX_FILE = 'files.json';
 
 export interface CopiedFile {
@@ -125,6 +126,7 @@ export class JobFileSnapshotter {
    *   restarted automatically after a reboot
    * @param mayWrite whether the job could have a given path open; used to validate paths that a remote node
    *   reports
+   * @throws {RefusalError} if the paths of the written files are too long in total
    */
   async takeSnapshot(
     user: FileUser | 'root',
@@ -133,6 +135,7 @@ export class JobFileSnapshotter {
   ): Promise<void> {
     if (this.isClosed || this.pendingSnapshot !== undefined)
       throw new Error('cannot snapshot the files: the snapshotter is closed or already running');
+    assertPathsFitIndex(written);
     this.snapshot = undefined;
     this.user = user;
     const isValid =
@@ -248,6 +251,17 @@ export class JobFileSnapshotter {
       (error: unknown) =>
         skippedSnapshot(`copying failed: ${error instanceof Error ? error.message : String(error)}`),
     );
+  }
+}
+
+// Counts the bytes in JSON, where a control character takes six.
+function assertPathsFitIndex(paths: readonly string[]): void {
+  let bytes = 0;
+  for (const path of paths) {
+    bytes += Buffer.byteLength(JSON.stringify(path));
+    if (bytes <= MAX_PATH_BYTES) continue;
+    const error = `the paths of the job's writable files total more than ${formatBytes(MAX_PATH_BYTES)}`;
+    throw new RefusalError(refusal('open-file-backup-failed', { error }));
   }
 }
 

@@ -100,3 +100,12 @@ test('does no file access for a job without read-write files', async () => {
   await copies.addToCheckpoint();
   expect(existsSync(location.complete)).toBe(false);
 });
+
+test('refuses a checkpoint whose escaped paths exceed 1 MiB, before any file access', async () => {
+  const location = { version: 1, images: '', complete: join(scratch.path, 'long'), directory: scratch.path };
+  const copies = new JobFileSnapshotter({} as never, location, { maxBytes: 0, limitReason: '' }, jest.fn());
+  const written = Array.from({ length: 50 }, (_, index) => `/a/${index}${'\x01'.repeat(4000)}`);
+  await expect(copies.takeSnapshot(TEST_USER, { rewritten: [], written })).rejects.toMatchObject({
+    refusal: { code: 'open-file-backup-failed', message: expect.stringContaining('paths') },
+  });
+});
