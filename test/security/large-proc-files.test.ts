@@ -146,7 +146,7 @@ deleted = os.open('deleted', os.O_RDWR | os.O_CREAT)`);
     code: 'shared-unlinked-file',
   });
   const inspected = [];
-  for await (const [, { fd, link }] of sharedResources.unlinkedFilesOutside(new Set([sharer])))
+  for await (const [, { fd, link }] of sharedResources.unlinkedFilesOutside(new Set([sharer]), []))
     if (fd > 2) inspected.push(link); // the inherited stderr may be a deleted file too
   expect(inspected).toEqual([expect.stringMatching(/\/deleted \(deleted\)$/)]);
 });
@@ -177,6 +177,21 @@ describe('an outside process that shares a deleted file', () => {
     expect(await check(entryOf(sharer), entryOf(holder, { uid: 2001 }), silent)).toBeUndefined();
     expect(await check(entryOf(sharer, { kind: 'guest' }), entryOf(holder), silent)).toBeUndefined();
     expect(await check(entryOf(unrelated), entryOf(holder), silent)).toBeUndefined();
+  });
+
+  test.each([
+    ['another name does not block', `${CREATE}; os.close(shared); os.memfd_create('other')`, undefined],
+    ['the same name blocks', CREATE, 'other-process-unreadable'],
+  ])('on a silent mount under %s the tree', async (_, code, expected) => {
+    const [holder, sharer] = [await start(code), await start(SHARE)];
+    const checkingMount = (await descriptorsOf(holder)).find(({ fd }) => fd.fd === 3)?.fd.mountId;
+    const ownFiles = new UserFiles(join(__dirname, '../../native/build'));
+    const timeout = new HelperTimeout([
+      encodeControl('DescriptorsResult' as never, { checkingMount } as never),
+    ]);
+    jest.spyOn(ownFiles, 'exchange').mockRejectedValueOnce(timeout);
+    const checked = check(entryOf(sharer), entryOf(holder), ownFiles);
+    expect(await checked.finally(() => ownFiles.close())).toBe(expected);
   });
 
   test('behind too many other deleted files blocks the tree', async () => {

@@ -1,5 +1,6 @@
 // Preflight checks, on the source node, for resources that a process tree shares with outside processes and
 // that prevent a migration: shared memory, unlinked files and ptrace.
+import { basename } from 'node:path';
 import { textOf } from '../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
@@ -7,7 +8,7 @@ import { throughLiveThread } from './process-limits';
 import { assertNoDescriptorGaps, assertNoGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
 import { type ProcessFd } from '../../platform/native/channel';
 import { isHomefs, isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
-import type { UserFiles } from '../../platform/native/user-files';
+import type { OpenFiles, UserFiles } from '../../platform/native/user-files';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import {
   deviceToDecimal,
@@ -118,9 +119,15 @@ export class SharedResources {
   /**
    * Yields the unlinked files that processes outside the tree have open, of which there can be any number.
    *
+   * @param treePaths the paths of the tree's unlinked files. A file on a silent mount cannot be identified, and
+   *   makes the scan incomplete only if its base name is among these. Otherwise the failure of one home node
+   *   would keep the guests of other home nodes from leaving.
    * @throws {RefusalError} after the last file, if the scan is incomplete for the tree (scan-cache.ts)
    */
-  async *unlinkedFilesOutside(treePids: ReadonlySet<number>): AsyncGenerator<readonly [NodeProcess, ProcFd]> {
+  async *unlinkedFilesOutside(
+    treePids: ReadonlySet<number>,
+    treePaths: readonly string[],
+  ): AsyncGenerator<readonly [NodeProcess, ProcFd]> {
     // A file server holds the files of remote guests. Its worker process shares the parent's descriptor table.
     const servers = new Set(this.processes.filter(isHomefs).map(({ outerPid }) => outerPid));
     const isWorker = (other: NodeProcess): boolean => isHomefs(other) && servers.has(other.parentOuterPid);
@@ -131,10 +138,19 @@ export class SharedResources {
         mayHoldUnlinkedFile(throughLiveThread(other).outerPid),
     );
     const gaps: ScanGaps = new Map();
+    const names = new Set(treePaths.map((path) => basename(path)));
+    const users = new Set(
+      this.processes.filter(({ outerPid }) => treePids.has(outerPid)).map(({ uid }) => uid),
+    );
     for (const [holder] of holders.filter(([, holds]) => holds)) {
-      const files = await this.files.descriptors([anyUserRef(holder)], { onlyUnlinked: true });
+      const search = (): Promise<OpenFiles> =>
+        this.files.descriptors([anyUserRef(holder)], { onlyUnlinked: true });
+      let files = await search();
+      // After a timeout, the helper skips the silent mount. Other users must not cause a second wait.
+      if ('reason' in files && users.has(holder.uid)) files = await search();
       if ('open' in files) yield* files.open.flat().map((fd) => [holder, fd] as const);
-      if ('reason' in files) gaps.set(holder, refusal('other-process-unreadable', { pid: holder.pid }));
+      if ('reason' in files || files.silentLinks?.some((link) => names.has(basename(link))) === true)
+        gaps.set(holder, refusal('other-process-unreadable', { pid: holder.pid }));
       else if (files.isTruncated === true) gaps.set(holder, refusal('too-much-to-inspect'));
     }
     assertNoDescriptorGaps(gaps, this.processes, treePids);
@@ -283,7 +299,8 @@ export async function findOutputFiles(
   const outputFiles = new Set(outputs.map(({ fd }) => fileKey(fd)));
   const treePids = new Set(processes.map(({ outerPid }) => outerPid));
   const files = new Set<string>();
-  for await (const [, fd] of sharedResources.unlinkedFilesOutside(treePids)) {
+  const paths = outputs.map(({ fd }) => fd.link);
+  for await (const [, fd] of sharedResources.unlinkedFilesOutside(treePids, paths)) {
     if (outputFiles.has(fileKey(fd))) files.add(fileKey(fd));
     if (files.size === outputFiles.size) break;
   }
@@ -314,7 +331,8 @@ async function sharedUnlinkedFileReason(
   if (descriptors.length === 0 && maps.length === 0) return undefined;
   const mounts = readMounts('self');
   const uses = combineUses(descriptors, maps, mounts);
-  for await (const [other, fd] of sharedResources.unlinkedFilesOutside(treePids))
+  const paths = [...descriptors.map(({ fd }) => fd.link), ...maps.map(({ path }) => path)];
+  for await (const [other, fd] of sharedResources.unlinkedFilesOutside(treePids, paths))
     for (const use of descriptorFileKeys(fd, mounts).flatMap((key) => uses.get(key) ?? [])) {
       if (use.descriptor === undefined && isKrgProcess(other)) continue;
       if (use.isWritten || directionOf(fd) !== 'in') return unlinkedFileRefusal(use, other);

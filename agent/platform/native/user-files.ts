@@ -69,6 +69,8 @@ export type OpenFiles =
       readonly withPrivateThread: readonly number[];
       /** True if a search for unlinked files has ended at one of its bounds. */
       readonly isTruncated?: boolean;
+      /** The links of the unlinked files that a search has omitted, because their mounts do not respond. */
+      readonly silentLinks?: readonly string[];
     }
   | { readonly reason: Refusal };
 
@@ -604,8 +606,13 @@ function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFil
 
 // A file for which stat(2) fails, such as a stale NFS file, cannot be one that a tree's inspection has accepted.
 function readUnlinkedFiles(results: readonly DescriptorsResult__Output[]): OpenFiles {
-  const isKept = ({ isTooMany, open }: DescriptorsResult__Output): boolean =>
-    isTooMany !== true && [0, constants.errno.ETIMEDOUT].includes(open?.error ?? 0);
-  const files = readDescriptors(results.filter(isKept));
-  return 'open' in files ? { ...files, isTruncated: results.some(({ isTooMany }) => isTooMany) } : files;
+  const files = readDescriptors(
+    results.filter(({ isTooMany, open }) => isTooMany !== true && (open?.error ?? 0) === 0),
+  );
+  if ('reason' in files) return files;
+  return {
+    ...files,
+    isTruncated: results.some(({ isTooMany }) => isTooMany),
+    silentLinks: results.flatMap(({ open }) => (open?.error === constants.errno.ETIMEDOUT ? open.link : [])),
+  };
 }
