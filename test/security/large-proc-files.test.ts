@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { ViewSource } from '../../agent/api/procfs/node-view';
-import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
+import { cacheLinks, DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
 import { anyFileDeniedToRoot } from '../../agent/migration/preflight/restricted-files';
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
@@ -227,6 +227,22 @@ print(flush=True); libc.syscall(60, 0) # SYS_exit`);
     const index = indexOf([await startWithoutMainThread(CREATE)]);
     const path = realpathSync(join(scratch.path, 'shared'));
     expect(await index.linksHeldOutside([path], new Set())).toEqual(new Set([path]));
+  });
+
+  test('without a main thread costs nothing until a scan, which caches the result', async () => {
+    const outsider = await startWithoutMainThread(CREATE);
+    const getStat = jest.fn(() => outsider.stat);
+    const entry = Object.defineProperty({ ...outsider }, 'stat', { get: getStat });
+    const read = jest.fn(files.procMemory.read.bind(files.procMemory));
+    const indexes = [1, 2].map(() => indexOf([entry], { procMemory: { read } }));
+    expect(getStat).not.toHaveBeenCalled();
+    const link = 'pipe:[0]'; // exists only in the cache
+    cacheLinks(entry, [{ fd: 99, link }]);
+    for (const index of indexes) {
+      expect(await index.linksHeldOutside([link], new Set())).toEqual(new Set([link]));
+      await index.sharedResources.sharedMaps(new Set());
+    }
+    expect(read).toHaveBeenCalledTimes(1);
   });
 });
 

@@ -14,7 +14,7 @@ import { LongDescriptorLists } from './long-descriptor-lists';
 import { assertNoDescriptorGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
 import { SharedResources } from './shared-resources';
 import { descriptorKey, isSocket } from './plan-descriptors';
-import { throughLiveThread } from './process-limits';
+import { liveThreadOf } from './process-limits';
 import { describeUnnamedObject } from './unnamed-objects';
 
 // Matches the /proc/PID/fd links that identify a shareable object: pipes, sockets, and paths outside /proc and
@@ -48,6 +48,8 @@ interface Scan {
    * The same holds for the paths from `LongDescriptorLists`, which are not exact.
    */
   readonly unverified: DescriptorRef[];
+  /** The ID under which each process appears in `holders`, from `liveThreadOf`. */
+  readonly liveThreads: Map<NodeProcess, number>;
 }
 
 /**
@@ -79,10 +81,9 @@ export class DescriptorIndex {
   readonly sharedResources: SharedResources;
 
   constructor(private readonly agent: Dependencies) {
-    const listed = agent.table.all();
-    this.processes = listed.map(throughLiveThread);
+    this.processes = agent.table.all();
     linkCache.keepOnly(this.processes);
-    this.sharedResources = new SharedResources(listed, agent.files);
+    this.sharedResources = new SharedResources(this.processes, agent.files);
   }
 
   // The holders of paths are incomplete without `withPaths`.
@@ -211,10 +212,11 @@ export class DescriptorIndex {
   // the processes of the user and of root, so that other users cannot add to the downtime. Omits krg's helpers,
   // which copy a tree's descriptors to inspect them.
   private async groupByObject(holdersOfLink: readonly DescriptorRef[], uid: number): Promise<Holders> {
+    const liveThreads = (await this.scan)?.liveThreads;
     const pids = new Set(
       this.processes
         .filter((process) => (process.uid === uid || process.uid === 0) && !isHidden(process))
-        .map(({ outerPid }) => outerPid),
+        .map((process) => liveThreads?.get(process) ?? process.outerPid),
     );
     const compared = holdersOfLink.filter(({ outerPid }) => pids.has(outerPid));
     if (compared.every(({ outerPid }) => outerPid === compared[0]?.outerPid)) return new Map();
@@ -292,8 +294,8 @@ export function cacheLinks(process: NodeProcess, open: readonly Pick<ProcFd, 'fd
 }
 
 // Caches the descriptors that the agent can list itself. Returns false if the cache is full.
-function cacheFirstLinks(process: NodeProcess): boolean {
-  const first = readFdLinks(process.outerPid);
+function cacheFirstLinks(process: NodeProcess, tid: number): boolean {
+  const first = readFdLinks(tid);
   const isCached = cacheLinks(process, first);
   if (isCached && first.length >= MAX_NAMES) partlyListed.add(process);
   return isCached;
@@ -308,22 +310,24 @@ async function scanDescriptors(
   gaps: ScanGaps,
 ): Promise<Scan> {
   const longLists = new LongDescriptorLists(files);
-  const cacheAllLinks = async (process: NodeProcess): Promise<void> => {
-    const all = await longLists.read(process);
+  const cacheAllLinks = async (process: NodeProcess, tid: number): Promise<void> => {
+    const all = await longLists.read({ ...process, outerPid: tid });
     if (!Array.isArray(all)) gaps.set(process, all);
     else if (!cacheLinks(process, all)) omittedUsers.add(process.uid);
   };
-  const scan: Scan = { holders: new Map(), unverified: [] };
+  const scan: Scan = { holders: new Map(), unverified: [], liveThreads: new Map() };
   const timeSlice = new TimeSlice();
   for (const process of processes.filter((other) => !isHomefs(other))) {
     await timeSlice.yieldIfExpired();
+    const tid = liveThreadOf(process);
+    scan.liveThreads.set(process, tid);
     const wasCached = linkCache.get(process) !== undefined;
     const needsRead = !wasCached && !omittedUsers.has(process.uid);
-    if (needsRead && !cacheFirstLinks(process)) omittedUsers.add(process.uid);
+    if (needsRead && !cacheFirstLinks(process, tid)) omittedUsers.add(process.uid);
     const isLong = partlyListed.has(process) && !omittedUsers.has(process.uid);
-    if (isLong) await cacheAllLinks(process);
+    if (isLong) await cacheAllLinks(process, tid);
     for (const { link, fd } of linkCache.get(process) ?? []) {
-      const holder = { outerPid: process.outerPid, fd };
+      const holder = { outerPid: tid, fd };
       if ((wasCached || isLong) && isPath(link)) scan.unverified.push(holder);
       else addHolder(scan, link, holder);
     }

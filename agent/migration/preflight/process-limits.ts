@@ -93,13 +93,13 @@ export function mainThreadReason(
 }
 
 /**
- * Returns the entry through which a scan can read a process's descriptors and mappings. /proc shows neither for a
- * main thread that has exited, so the result then has the ID of a live thread as its `outerPid`.
+ * Returns the ID through which a scan can read a process's descriptors and mappings. /proc shows neither for a
+ * main thread that has exited, so the result is then the ID of a live thread. Finding that thread reads /proc, so
+ * a loop over all processes needs a `TimeSlice`.
  */
-export function throughLiveThread(process: NodeProcess): NodeProcess {
-  const { stat, outerPid } = process;
+export function liveThreadOf({ stat, outerPid }: NodeProcess): number {
   const tid = stat.state === 'Z' && stat.threads > 1 ? findOtherLiveThread(outerPid) : undefined;
-  return tid === undefined ? process : { ...process, outerPid: tid };
+  return tid ?? outerPid;
 }
 
 function findOtherLiveThread(outerPid: number): number | undefined {

@@ -4,11 +4,12 @@ import { basename } from 'node:path';
 import { textOf } from '../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
-import { throughLiveThread } from './process-limits';
+import { liveThreadOf } from './process-limits';
 import { assertNoDescriptorGaps, assertNoGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
 import { type ProcessFd } from '../../platform/native/channel';
 import { isHomefs, isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
 import type { OpenFiles, UserFiles } from '../../platform/native/user-files';
+import type { OwnedProcess } from '../../platform/native/proc-memory-reader';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import {
   deviceToDecimal,
@@ -87,7 +88,7 @@ export class SharedResources {
 
   // The list of a zombie or of an exited process is empty. Only a read that has failed or timed out has no list.
   private async readShared(): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
-    const all = this.processes.filter(isScanned).map(throughLiveThread);
+    const all = this.processes.filter(isScanned);
     sharedMapsCache.keepOnly(all);
     const found = new Map(all.map((other) => [other, sharedMapsCache.get(other) ?? []]));
     const uncached = all.filter((other) => sharedMapsCache.get(other) === undefined);
@@ -96,7 +97,12 @@ export class SharedResources {
       const batch = uncached
         .slice(offset, offset + MAPS_BATCH_SIZE)
         .filter(({ uid }) => !this.omittedUsers.has(uid));
-      const texts = await this.files.procMemory.read('shared', batch, MAX_MAPS_BYTES);
+      const threads: OwnedProcess[] = [];
+      for (const other of batch) {
+        threads.push({ outerPid: liveThreadOf(other), uid: other.uid });
+        await timeSlice.yieldIfExpired();
+      }
+      const texts = await this.files.procMemory.read('shared', threads, MAX_MAPS_BYTES);
       for (const [index, process] of batch.entries()) {
         const text = texts[index];
         if (text === undefined) {
@@ -133,9 +139,7 @@ export class SharedResources {
     const isWorker = (other: NodeProcess): boolean => isHomefs(other) && servers.has(other.parentOuterPid);
     const holders = await this.mapProcesses(
       (other) =>
-        !treePids.has(other.outerPid) &&
-        !isWorker(other) &&
-        mayHoldUnlinkedFile(throughLiveThread(other).outerPid),
+        !treePids.has(other.outerPid) && !isWorker(other) && mayHoldUnlinkedFile(liveThreadOf(other)),
     );
     const gaps: ScanGaps = new Map();
     const names = new Set(treePaths.map((path) => basename(path)));
