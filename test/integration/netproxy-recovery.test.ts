@@ -325,6 +325,17 @@ describe('the remote endpoint', () => {
     expect(await guest.evaluate("socket.socket().bind(('127.0.0.1', 80))")).toBe('Permission denied');
   });
 
+  withTun('connects from ::1 to ::1, even if the home node has no other IPv6 address', async () => {
+    await start();
+    await guest.evaluate('six = socket.socket(socket.AF_INET6); six.setblocking(False)');
+    expect(await guest.evaluate("six.connect(('::1', 9000))")).toBe('Operation now in progress');
+    const { flow: opening } = await link.take(MESSAGE.connect);
+    link.send(MESSAGE.opened, opening, Buffer.alloc(4));
+    link.send(MESSAGE.data, opening, encodeUint64(0), Buffer.from('hello'));
+    await guest.evaluate('six.setblocking(True)');
+    expect(await guest.evaluate('six.recv(100), six.getsockname()[0]')).toBe("(b'hello', '::1')");
+  });
+
   /** Starts to hand over the guest's socket, and waits for the announcement to the home endpoint. */
   async function depart(): Promise<{ helper: ChildProcess; exited: Promise<unknown>; departure: Buffer }> {
     const socket = socketArg(guest, await guest.evaluate('it.fileno()'));

@@ -48,11 +48,7 @@ static int open_socket(const struct flow *flow, bool keeps_port) {
     union socket_address local;
     int fd =
         socket(family_of(&flow->endpoints.remote), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_TCP);
-    bool is_ipv6_loopback = flow->endpoints.remote.family == 6 &&
-                            IN6_IS_ADDR_LOOPBACK((const void *)flow->endpoints.remote.bytes);
     socklen_t size = to_sockaddr(&flow->endpoints.local, &local);
-    /* A connection to ::1 should come from ::1, but the guest's socket has another source address. */
-    if (is_ipv6_loopback) local.ipv6.sin6_addr = (struct in6_addr)IN6ADDR_LOOPBACK_INIT;
     if (fd < 0 || !keeps_port) return fd;
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
     if (bind(fd, &local.any, size) == 0) return fd;

@@ -72,6 +72,19 @@ static bool set_routes(uint8_t family, uint8_t table) {
            add_route(&(struct route){.family = family, .device = loopback, .local_table = table});
 }
 
+/*
+ * Makes ::1 the default source address for the destination ::1. Linux takes the source from the route's
+ * device, but the TUN device cannot have ::1, and may have no IPv6 address at all. If the lookup without a
+ * source fails, however, Linux chooses among the addresses of all devices and repeats the lookup. These rules
+ * therefore route ::1 only for a known source, in either half of the address space.
+ */
+static bool set_ipv6_loopback_source(void) {
+    const struct address localhost = {.family = 6, .bytes = {[15] = 1}};
+    return add_destination_rule(3, &localhost, &(struct address){.family = 6}, 1) &&
+           add_destination_rule(4, &localhost, &(struct address){.family = 6, .bytes = {0x80}}, 1) &&
+           add_destination_rule(5, &localhost, NULL, 0);
+}
+
 /* Assigns the home node's addresses to the TUN device. Invalid addresses are skipped. */
 static void add_addresses(char *const *texts, size_t count) {
     for (size_t i = 0; i < count; i++) {
@@ -140,6 +153,7 @@ static bool open_network(struct network *network, uint8_t ipv4_table, char *cons
 
 bool open_guest_network(struct network *network, char *const *addresses, size_t count) {
     if (!open_network(network, DELIVERY_TABLE, addresses, count)) return false;
+    if (!set_ipv6_loopback_source()) return fail("cannot set up the sandbox's route to ::1: %m");
     /* In a kernel without BPF, the remote endpoint delivers such datagrams itself, a moment later. */
     attach_local_udp_filter((int)if_nametoindex(TUN_DEVICE), LOCAL_FWMARK);
     return true;

@@ -130,6 +130,21 @@ bool change_rule(uint8_t family, bool add, uint32_t priority, uint8_t table, con
     return send_request(&request);
 }
 
+bool add_destination_rule(uint32_t priority, const struct address *to, const struct address *from,
+                          uint8_t from_prefix) {
+    struct request request = make_request(RTM_NEWRULE, sizeof request.rule);
+    request.header.nlmsg_flags |= NLM_F_EXCL;
+    request.rule = (struct fib_rule_hdr){.family = family_number(to->family),
+                                         .dst_len = (uint8_t)(8 * size_of(to)),
+                                         .src_len = from_prefix,
+                                         .table = from == NULL ? RT_TABLE_UNSPEC : RT_TABLE_MAIN,
+                                         .action = from == NULL ? FR_ACT_UNREACHABLE : FR_ACT_TO_TBL};
+    add_attribute(&request, FRA_PRIORITY, &priority, sizeof priority);
+    add_attribute(&request, FRA_DST, to->bytes, size_of(to));
+    if (from != NULL) add_attribute(&request, FRA_SRC, from->bytes, size_of(from));
+    return send_request(&request);
+}
+
 bool set_namespace_id(int namespace_fd, int32_t id) {
     struct request request = make_request(RTM_NEWNSID, sizeof request.generic);
     add_attribute(&request, NETNSA_FD, &namespace_fd, sizeof namespace_fd);

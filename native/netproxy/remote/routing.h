@@ -35,6 +35,13 @@ bool add_route(const struct route *route);
 bool change_rule(uint8_t family, bool add, uint32_t priority, uint8_t table, const char *device,
                  uint32_t mark);
 
+/*
+ * Adds a routing rule for the destination `to`. At `priority`, the rule looks up the main table for sources
+ * in the network `from`/`from_prefix`. If `from` is NULL, the rule makes the destination unreachable instead.
+ */
+bool add_destination_rule(uint32_t priority, const struct address *to, const struct address *from,
+                          uint8_t from_prefix);
+
 /* Assigns the ID by which the current network namespace refers to another. Fails if the ID is in use. */
 bool set_namespace_id(int namespace_fd, int32_t id);
 
