@@ -152,6 +152,9 @@ static const char *find_unsupported_option(int fd, int protocol) {
     if (domain != AF_INET && domain != AF_INET6) return NULL;
     for (size_t i = 0; i < sizeof OPTIONS / sizeof *OPTIONS; i++) {
         const int level = OPTIONS[i].level;
+        /* accept(2) stores the incoming interface in this option, which has no effect on TCP. */
+        if (protocol == IPPROTO_TCP && level == IPPROTO_IPV6 && OPTIONS[i].name == IPV6_MULTICAST_IF)
+            continue;
         const bool applies = level == SOL_SOCKET || level == IPPROTO_IP || level == protocol ||
                              (level == IPPROTO_IPV6 && domain == AF_INET6);
         if (applies && read_option(fd, level, OPTIONS[i].name) != 0) return OPTIONS[i].text;

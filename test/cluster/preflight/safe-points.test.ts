@@ -318,6 +318,18 @@ peer.send(b'x'); assert unix.recvmsg(1, 64)[1]`),
     await finish(program);
   });
 
+  test('keeps the connections that a dual-stack server has accepted', async () => {
+    const program = await start(
+      python(`from socket import *
+listener = create_server(('::', 0), family=AF_INET6, dualstack_ipv6=True); port = listener.getsockname()[1]
+pairs = [(create_connection((host, port)), listener.accept()[0]) for host in ('::1', '127.0.0.1')]
+step('ready')
+for client, server in pairs: client.send(b'x'); server.send(server.recv(1)); assert client.recv(1) == b'x'`),
+    );
+    for (const node of ['n2', 'n1']) await migrateTo(lab, program.pid, node);
+    await finish(program);
+  });
+
   test('keeps IP_RECVTOS', async () => {
     const program = await start(
       python(`import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.setsockopt(0, socket.IP_RECVTOS, 1)
