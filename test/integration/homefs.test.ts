@@ -928,6 +928,38 @@ describe('the server, facing a malicious client,', () => {
     fuse.socket.destroy();
   });
 
+  test('invalidates a file that the client renames while the event of a write is queued', async () => {
+    const { home: server, port: at, token: serverToken } = await startHome({ uid: UID });
+    const fuse = await RawFuse.connect(at, serverToken);
+    const directory = createUserDirectory();
+    const path = (file: string): string => join(directory, file);
+    writeFileSync(path('old'), '');
+    const [parent, node] = [await fuse.lookupPath(directory), await fuse.lookupPath(path('old'))];
+    await fuse.request(FUSE.open, node, number(fileFlags.O_RDONLY));
+    const countReceived = async (): Promise<number> => {
+      await fuse.request(FUSE.getattr, 1, number(0, 0));
+      return fuse.invalidations.length;
+    };
+    try {
+      // The server reads no further events while 32,768 invalidations are unconfirmed. Each link causes three.
+      writeFileSync(path('other'), '');
+      for (let index = 0; index < 12_000; index++) linkSync(path('other'), path(String(index)));
+      await eventually(countReceived, (received) => received >= 32_768);
+      writeFileSync(path('old'), 'x');
+      await fuse.request(FUSE.rename, parent, Buffer.concat([number(parent), name('old'), name('new')]));
+      await eventually(
+        () => {
+          fuse.send(FUSE.applied, fuse.invalidations.length, Buffer.alloc(0));
+          return countReceived();
+        },
+        () => fuse.invalidations.some((sent) => sent.code === INVALIDATION.inode && sent.node === node),
+      );
+    } finally {
+      fuse.socket.destroy();
+      await server.end();
+    }
+  }, 120_000);
+
   // The kernel drops an invalidation for an inode that the kernel does not know yet, as during a lookup in
   // progress. Invalidating the name first closes this race, because that invalidation waits for the lookup.
   test('invalidates the name of a changed file before the inode', async () => {

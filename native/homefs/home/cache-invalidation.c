@@ -231,15 +231,24 @@ static void invalidate_former_file(uint32_t id) {
     drop_if_deleted(id);
 }
 
-/* Returns the file whose change has been reported for inotify, or 0. */
-static uint32_t invalidate_child(uint32_t directory, const char *name, uint64_t event_mask, uint32_t pid) {
+/*
+ * The files that invalidate_child() has handled, or 0. An event lists its directory first and then its file,
+ * which must not be handled twice.
+ */
+struct handled_files {
+    uint32_t invalidated; /* both the inode and the name under which the remote kernel knows the file */
+    uint32_t reported;    /* for inotify */
+};
+
+static struct handled_files invalidate_child(uint32_t directory, const char *name, uint64_t event_mask,
+                                             uint32_t pid) {
     struct stat file;
     uint32_t named[MAX_FORMER_FILES];
     record_change(directory);
     if (name[0] == '\0' || strcmp(name, ".") == 0) {
         invalidate_inode(directory, false);
         report_file_change(directory, event_mask);
-        return directory;
+        return (struct handled_files){.reported = directory};
     }
     int fd = pin_node(directory);
     size_t named_count = find_named_nodes(directory, name, named, MAX_FORMER_FILES);
@@ -251,16 +260,19 @@ static uint32_t invalidate_child(uint32_t directory, const char *name, uint64_t 
     else invalidate_entry(directory, name);
     if (changes_name) invalidate_inode(directory, true); /* the cached listing */
     uint32_t id = found ? find_node(&file) : 0;
+    struct handled_files handled = {0};
     for (size_t i = 0; i < named_count && (found || is_absent); i++)
-        if (named[i] != id && (changes_name || !has_watch(named[i]))) invalidate_former_file(named[i]);
+        if (named[i] == id) handled.invalidated = id;
+        else if (changes_name || !has_watch(named[i])) invalidate_former_file(named[i]);
     if (id != 0) {
         if ((event_mask & FAN_CLOSE_WRITE) != 0) note_foreign_close(pid, id);
         record_change(id);
         /* A renamed file may have been written under its previous name. */
         invalidate_inode(id, (event_mask & (DATA_EVENTS | FAN_MOVED_TO)) != 0);
     }
-    return report_name_change(
+    handled.reported = report_name_change(
         &(struct name_change){directory, name, event_mask, pid, found, id, named, named_count});
+    return handled;
 }
 
 static void invalidate_watched_file(uint32_t id, uint64_t event_mask) {
@@ -270,7 +282,7 @@ static void invalidate_watched_file(uint32_t id, uint64_t event_mask) {
 }
 
 static void handle_event(const struct fanotify_event_metadata *event) {
-    uint32_t reported = 0;
+    struct handled_files handled = {0};
     if ((event->mask & FAN_Q_OVERFLOW) != 0) {
         invalidate_all();
         report_lost_changes();
@@ -279,10 +291,10 @@ static void handle_event(const struct fanotify_event_metadata *event) {
     if (event->mask == FAN_OPEN) return;
     for (struct event_target target = {0}; next_event_target(event, &target);)
         if (target.name != NULL) {
-            reported = invalidate_child(target.id, target.name, event->mask, (uint32_t)event->pid);
+            handled = invalidate_child(target.id, target.name, event->mask, (uint32_t)event->pid);
         } else {
-            invalidate_watched_file(target.id, event->mask);
-            if (target.id != reported) report_file_change(target.id, event->mask);
+            if (target.id != handled.invalidated) invalidate_watched_file(target.id, event->mask);
+            if (target.id != handled.reported) report_file_change(target.id, event->mask);
         }
 }
 

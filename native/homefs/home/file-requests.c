@@ -41,8 +41,22 @@ static bool is_unchanged(uint32_t id, int file) {
     return update_node_stamp(id, stamp) || (now.st_nlink == 1 && is_watched(parent_of_node(id)));
 }
 
+/*
+ * Gives a regular file a watch of its own before the remote kernel caches any data. The directory's watch
+ * identifies a file only by name. That fails once the sandbox has unlinked or renamed the file, and for a
+ * hard link that another process makes later.
+ */
+static void watch_opened_file(uint32_t id) {
+    if (has_watch(id) || type_of_node(id) != S_IFREG || !is_watched(parent_of_node(id))) return;
+    int fd = pin_node(id);
+    if (fd < 0) return;
+    watch_node(id, fd);
+    unpin_node(id);
+}
+
 int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, int file, uint32_t flags) {
     *out = (struct fuse_open_out){0};
+    watch_opened_file(id);
     /* Bypass the page cache: other processes may append too, so only the home node knows the file's end. */
     if ((flags & O_APPEND) != 0) out->open_flags = FOPEN_DIRECT_IO;
     /*

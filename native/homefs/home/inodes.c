@@ -296,9 +296,10 @@ static void free_locked(uint32_t id) {
         struct node *node = &nodes->entries[id];
         uint32_t parent = node->parent;
         if (!node->used || node->lookups > 0 || node->children > 0 || node->pins > 0) return;
+        /* Only a descriptor can remove a mark, which would otherwise keep the inode in memory. */
+        unwatch_node(id, is_watched(id) ? open_locked(id) : node->fd);
         unindex_node(id);
         unindex_name(id);
-        unwatch_node(id, node->fd);
         unsave_locked(id);
         int fd = node->fd;
         node->fd = -1;
