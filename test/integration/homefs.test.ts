@@ -136,6 +136,11 @@ test('makes changes on either node visible on the other node', async () => {
   );
 });
 
+// Recent kernels invalidate the last page themselves. `scripts/vm bookworm` has a kernel that does not.
+test('shows appended data to a reader in the same sandbox that has cached the last page', async () => {
+  expect(await sandbox.run('appends.py', createUserDirectory())).toBe('done\n');
+});
+
 test('reports the same inotify events for changes on the home node as a local disk', async () => {
   const [remote, local] = await Promise.all([
     sandbox.run('watches.py', createUserDirectory(), '/proc/self/fd/3'),

@@ -8,6 +8,7 @@
 
 #include "homefs/mapping-helper.h"
 #include "homefs/protocol.h"
+#include "homefs/remote/append-replies.h"
 #include "homefs/remote/attr-cache.h"
 #include "homefs/remote/change-events.h"
 #include "homefs/remote/dry-runs.h"
@@ -236,6 +237,7 @@ static void handle_request(struct fuse_in_header *in) {
     static _Alignas(8) char body[MAX_MESSAGE_BYTES]; /* only one thread reads requests */
     uint64_t kernel_unique = in->unique;
     if (answer_dry_run(in) || hold_directory_lock(in)) return;
+    note_page_read(in);
     int cached_result = serve_from_cache(in, sequence, body);
     if (cached_result != CACHE_MISS) {
         reply_to_kernel(kernel_unique, cached_result < 0 ? cached_result : 0, body,
@@ -362,7 +364,9 @@ static void finish_request(struct fuse_out_header *response) {
     inspect_mapping_reply(&pending->in, pending->thread, response);
     strip_opened_entry(pending, response);
     cache_reply(&pending->in, pending->sequence, sequence, response);
-    if (pending->kernel_unique != 0 && !reply_after_mounting(&pending->in, pending->kernel_unique, response))
+    if (pending->kernel_unique != 0 &&
+        !reply_after_mounting(&pending->in, pending->kernel_unique, response) &&
+        !reply_after_invalidating(&pending->in, pending->kernel_unique, response))
         reply_to_kernel(pending->kernel_unique, response->error, response + 1,
                         response->len - sizeof *response);
     free(pending);
@@ -518,7 +522,7 @@ static void *write_invalidations(void *unused) {
 
 void start_fuse_threads(bool is_restart, void (*on_unmount)(void)) {
     static void *(*const THREADS[])(void *) = {read_requests, write_invalidations, run_release_thread,
-                                               replay_changes};
+                                               replay_changes, write_append_replies};
     const struct fuse_out_header resend = {.len = sizeof resend, .error = NOTIFY_RESEND};
     pthread_t thread;
     handle_unmount = on_unmount;
