@@ -106,6 +106,17 @@ static inline uint32_t node_of_stub(uint64_t stub) {
 #define OPEN_GUARDED_PROGRAM (1U << 29)
 
 /*
+ * Flag in a file handle: the file is open for writing on a network or FUSE file system, which may report a
+ * failed write only on close(2). The remote end must forward each FUSE_FLUSH and wait for the result.
+ */
+#define HANDLE_NEEDS_FLUSH (1U << 30)
+_Static_assert((HANDLE_NEEDS_FLUSH & SHARED_OPEN_BIT) == 0, "the flags of a file handle must not overlap");
+
+static inline int needs_flush(const struct fuse_flush_in *flush) {
+    return (flush->fh & HANDLE_NEEDS_FLUSH) != 0;
+}
+
+/*
  * Flag in fuse_open_in.open_flags, set by the remote end for the first read-only open of a file. The home end
  * may then append the whole file to the reply, behind the trailing attributes (remote/opened-contents.h).
  */

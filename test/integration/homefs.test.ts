@@ -4,7 +4,7 @@
 // machine, connected through a TCP proxy that the tests can break.
 //
 // KRG_LONG=1 injects faults for longer and runs more random seeds.
-import { execFileSync, spawnSync, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {
@@ -36,7 +36,7 @@ import { ServerBarrier } from '../../agent/migration/sandbox/file-barrier';
 import { prefetchFiles } from '../../agent/migration/sandbox/prefetch-files';
 import { HomeLocks } from '../../agent/migration/sandbox/home-locks';
 import { dialEndpoint, PREAMBLE_BYTES } from '../helpers/cluster-port';
-import { eventually, scratchDirectory } from '../helpers/migration';
+import { compileFixture, eventually, scratchDirectory } from '../helpers/migration';
 import { FUSE, INVALIDATION, RawFuse, type Invalidation } from '../helpers/raw-fuse';
 import {
   collectOutput,
@@ -539,6 +539,55 @@ test('lets a blocked process be killed while the home node is unreachable, and r
   sandbox.proxy.restore();
   expect(await once(survivor, 'close')).toEqual([0, null]);
   expect(readFileSync(join(directories[1] ?? '', 'said'), 'utf8')).toBe('there\n');
+});
+
+// Writes to a file, and closes the file at the end of the standard input.
+const CLOSE_SCRIPT = `
+import errno, os, sys
+file = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT); os.write(file, b'x'); os.write(1, b'ready')
+os.read(0, 1)
+try: os.close(file); print('closed')
+except OSError as error: print(errno.errorcode[error.errno])`;
+
+describe("on a home file system that reports a write's error only on close,", () => {
+  let directory: string;
+  let fileSystem: ChildProcess;
+  let privateSandbox: Sandbox;
+  beforeAll(async () => {
+    const source = createUserDirectory();
+    directory = createUserDirectory();
+    writeFileSync(join(source, 'over-quota'), '');
+    fileSystem = spawn(compileFixture('far-home', scratch.path), [source, directory]);
+    await once(fileSystem.stdout ?? fileSystem, 'data');
+    privateSandbox = await Sandbox.open({ uid: UID });
+  });
+  afterAll(async () => {
+    await privateSandbox.close();
+    fileSystem.kill();
+    execFileSync('umount', ['-l', directory]);
+  });
+  const startWriter = async (name: string): Promise<ChildProcess> => {
+    const writer = privateSandbox.start(['/usr/bin/python3', '-c', CLOSE_SCRIPT, join(directory, name)]);
+    await once(writer.stdout ?? writer, 'data');
+    return writer;
+  };
+
+  test('close returns the error', async () => {
+    const writer = await startWriter('connected');
+    writer.stdin?.end();
+    expect(await collectOutput(writer)).toBe('EDQUOT\n');
+  });
+
+  test('close waits for an unreachable home node, but an exit does not', async () => {
+    const [closing, exiting] = await Promise.all([startWriter('closing'), startWriter('exiting')]);
+    const output = collectOutput(closing);
+    privateSandbox.proxy.disconnect(false);
+    closing.stdin?.end();
+    exiting.kill('SIGTERM');
+    expect(await once(exiting, 'exit')).toEqual([null, 'SIGTERM']);
+    privateSandbox.proxy.restore();
+    expect(await output).toBe('EDQUOT\n');
+  });
 });
 
 test('reports the current state to a restarted agent', async () => {

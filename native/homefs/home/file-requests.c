@@ -15,6 +15,7 @@
 #include "homefs/home/proc-path.h"
 #include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
+#include "lib/file-system-types.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -75,8 +76,10 @@ int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, i
         close(file);
         return error;
     }
+    bool defers_errors = (flags & O_ACCMODE) != O_RDONLY && !is_watched(id) && !is_on_local_file_system(file);
     out->fh = add_handle(file, hold, (struct mapper){(flags & O_ACCMODE) == O_RDWR ? id : 0, tree_pid});
     if (out->fh == 0) return -ENFILE;
+    if (defers_errors) out->fh |= HANDLE_NEEDS_FLUSH;
     if ((flags & O_ACCMODE) == O_RDWR) {
         start_twins(id);
         note_mappable_open(id, tree_pid);
@@ -244,6 +247,23 @@ int do_write(struct request *request) {
     unpin_handle(in->fh);
     *out = (struct fuse_write_out){.size = (uint32_t)length};
     return result;
+}
+
+/* Closing a duplicate makes the file system send its buffered writes, and leaves the handle open. */
+static int flush_handle(uint64_t handle) {
+    int file = pin_handle(handle);
+    if (file < 0) return file;
+    int copy = dup(file);
+    int result = copy < 0 || close(copy) != 0 ? -errno : 0;
+    unpin_handle(handle);
+    return result;
+}
+
+/* Handles FUSE_FLUSH. Like close(2), flushes the data first, and releases the locks even after an error. */
+int do_close(struct request *request) {
+    const struct fuse_flush_in *in = (const void *)request->argument;
+    int error = needs_flush(in) ? flush_handle(in->fh) : 0;
+    return do_flush(request) ?: error;
 }
 
 /* Handles FUSE_RELEASE and FUSE_RELEASEDIR. */

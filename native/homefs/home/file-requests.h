@@ -27,6 +27,7 @@ int open_found_file(struct request *request);
 int do_open(struct request *request);
 int do_read(struct request *request);
 int do_write(struct request *request);
+int do_close(struct request *request);
 int do_release(struct request *request);
 int do_fsync(struct request *request);
 int do_fallocate(struct request *request);

@@ -112,7 +112,7 @@ bool is_near_handle_limit(void) {
 }
 
 static struct handle *find_locked(uint64_t number) {
-    uint32_t index = (uint32_t)number;
+    uint32_t index = (uint32_t)number & ~HANDLE_NEEDS_FLUSH;
     if (index == 0 || index >= MAX_HANDLES) return NULL;
     struct handle *handle = &handles[index];
     return handle->generation == number >> 32 && handle->generation % 2 == 1 ? handle : NULL;

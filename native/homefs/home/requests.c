@@ -98,7 +98,7 @@ static const struct operation OPERATIONS[] = {
     [FUSE_GETXATTR] = {do_getxattr, sizeof(struct fuse_getxattr_in), .other_strings = 1},
     [FUSE_LISTXATTR] = {do_getxattr, sizeof(struct fuse_getxattr_in)},
     [FUSE_REMOVEXATTR] = {do_removexattr, .other_strings = 1},
-    [FUSE_FLUSH] = {do_flush, sizeof(struct fuse_flush_in)},
+    [FUSE_FLUSH] = {do_close, sizeof(struct fuse_flush_in)},
     [FUSE_INIT] = {do_init, offsetof(struct init_request, flags2)},
     [FUSE_OPENDIR] = {do_open, sizeof(struct fuse_open_in)},
     [FUSE_READDIR] = {do_readdir, sizeof(struct fuse_read_in)},

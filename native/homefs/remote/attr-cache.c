@@ -60,7 +60,7 @@ struct cache_entry {
 static struct {
     struct shared_handle shared_handles[MAX_SHARED_HANDLES]; /* slot 0 is unused */
     _Atomic uint64_t shared_open_count;
-    /* Hash set of the owners that may hold a lock on a file. Only their FUSE_FLUSH goes to the home. */
+    /* Hash set of the owners that may hold a lock on a file. Their FUSE_FLUSH must go to the home. */
     bool lock_owners[LOCK_OWNER_SLOTS];
     uint64_t home_root; /* node ID of the home's / */
 } *persistent;          /* shared memory; outlives a killed worker process */
@@ -306,7 +306,7 @@ int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body) {
     if (in->opcode == FUSE_GETXATTR && strncmp(name, "security.", 9) == 0)
         /* EOPNOTSUPP makes ls ask for the SELinux label only once. */
         return strcmp(name, "security.selinux") == 0 ? -EOPNOTSUPP : -ENODATA;
-    if (in->opcode == FUSE_FLUSH &&
+    if (in->opcode == FUSE_FLUSH && !needs_flush(argument) &&
         !*lock_owner_slot(in->nodeid, ((const struct fuse_flush_in *)argument)->lock_owner))
         return 0;
     if (in->opcode == FUSE_SETLK || in->opcode == FUSE_SETLKW)

@@ -288,6 +288,11 @@ static bool is_interruptible(const struct fuse_in_header *in) {
     return in->opcode != FUSE_READ && in->opcode != FUSE_RELEASE && in->opcode != FUSE_RELEASEDIR;
 }
 
+/* Whether a FUSE_FLUSH may succeed without the home's reply. An exiting thread ignores the result. */
+static bool can_skip_flush(const struct pending_request *pending) {
+    return !needs_flush((const void *)(&pending->in + 1)) || is_thread_exiting(pending->thread);
+}
+
 /*
  * Returns one request whose process should stop waiting for the home, or NULL. This applies to an overdue
  * FUSE_FLUSH and to the requests of killed threads. The caller holds `state_lock`.
@@ -298,7 +303,7 @@ static struct pending_request *find_releasable(void) {
             long long waited_us = connection == NULL ? INT64_MAX : now_us() - at->since_us;
             if (at->kernel_unique == 0 || waited_us < KILLED_TIMEOUT_US) continue;
             bool stuck = at->interrupted || (!is_reading_device && is_interruptible(&at->in));
-            bool is_flush = at->in.opcode == FUSE_FLUSH && waited_us > FLUSH_TIMEOUT_US;
+            bool is_flush = at->in.opcode == FUSE_FLUSH && waited_us > FLUSH_TIMEOUT_US && can_skip_flush(at);
             if (is_flush || (stuck && is_thread_killed(at->thread))) return at;
         }
     return NULL;

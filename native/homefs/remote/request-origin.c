@@ -104,3 +104,13 @@ bool is_thread_killed(uint32_t pid) {
                                (process_line != NULL ? strtoull(process_line + 8, NULL, 16) : 0);
     return (pending_signals >> (SIGKILL - 1) & 1) != 0;
 }
+
+bool is_thread_exiting(uint32_t pid) {
+    enum { PF_EXITING = 4 }; /* from linux/sched.h */
+    char path[40], text[1024];
+    unsigned flags = PF_EXITING;
+    snprintf(path, sizeof path, "/proc/%u/stat", pid);
+    const char *name_end = read_text(path, text, sizeof text) < 0 ? NULL : strrchr(text, ')');
+    if (name_end != NULL) sscanf(name_end, ") %*c %*d %*d %*d %*d %*d %u", &flags);
+    return (flags & PF_EXITING) != 0;
+}

@@ -19,3 +19,6 @@ uint32_t find_tree_pid(uint32_t thread);
  * gets a reply.
  */
 bool is_thread_killed(uint32_t pid);
+
+/* Whether the thread is gone, or is exiting and will never return to its program. */
+bool is_thread_exiting(uint32_t pid);
