@@ -10,7 +10,13 @@ import type { HomeRecord } from '../../../../../agent/platform/daemon/record-sto
 import { planMigration } from '../../../../../agent/migration/protocol/home-record';
 
 const PID = 65_602;
-const SUCCESS: Outcome__Output = { refusal: null, usage: null, fileRoundTrips: null, steps: [] };
+const SUCCESS: Outcome__Output = {
+  refusal: null,
+  usage: null,
+  fileRoundTrips: null,
+  steps: [],
+  hasHeldFiles: false,
+};
 const MEMBERS = [{ pid: PID, ppid: 1, comm: 'awk', args: [], capabilities: '', uid: 0, userName: '' }];
 const DUMP_REPLY: DumpReply__Output = {
   refusal: null,
