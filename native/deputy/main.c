@@ -205,6 +205,9 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
         if (frame->size == sizeof(uint32_t)) memcpy(&deputy->local_signals, frame->payload, frame->size);
         act_on_local_signals(deputy);
         break;
+    case FRAME_HOLDER_TIMEOUT:
+        if (frame->size == sizeof(uint32_t)) memcpy(&deputy->holder_timeout_ms, frame->payload, frame->size);
+        break;
     case FRAME_QUIT: deputy->is_tree_lost = true; break;
     case FRAME_TAINTED: handle_tainted(deputy); break;
     case FRAME_CHECKPOINT: handle_checkpoint(deputy, frame); break;
@@ -377,7 +380,7 @@ int main(int argc, char **argv) {
 /*
  * A stream holder (see fork_stream_holder) waits for a restarted agent, which sends QUIT if the tree is lost.
  * After this long without an agent, the remote node has killed the tree: see PERMANENT_FAILURE_MS in
- * agent/migration/protocol/in-doubt.ts.
+ * agent/migration/protocol/in-doubt.ts. HOLDER_TIMEOUT sets a shorter wait for an unreachable holder.
  */
 static const long long STREAM_HOLDER_IDLE_TIMEOUT_MS = 24 * 3600000LL;
 static const int FORK_ATTEMPTS = 100;
@@ -444,8 +447,10 @@ static void exit_stream_holder_if_done(struct deputy *deputy) {
     const struct streams *streams = &deputy->relay.streams;
     if (deputy->deadline_ms != 0 && now >= deputy->deadline_ms) deputy->is_tree_lost = true;
     if ((deputy->is_tree_lost || !has_open_streams(streams)) && is_output_flushed(streams)) _exit(0);
+    long long wait_ms =
+        deputy->holder_timeout_ms != 0 ? deputy->holder_timeout_ms : STREAM_HOLDER_IDLE_TIMEOUT_MS;
     if (is_connected(&deputy->relay.connection) || deputy->is_tree_lost) deputy->deadline_ms = 0;
-    else if (deputy->deadline_ms == 0) deputy->deadline_ms = now + STREAM_HOLDER_IDLE_TIMEOUT_MS;
+    else if (deputy->deadline_ms == 0) deputy->deadline_ms = now + wait_ms;
 }
 
 int exit_timeout_ms(const struct deputy *deputy) {

@@ -30,6 +30,7 @@ struct deputy {
     bool is_stream_holder;
     bool is_tree_lost;     /* no more output will arrive, so the stream holder exits after writing the rest */
     long long deadline_ms; /* when a disconnected stream holder assumes the loss; 0: no deadline */
+    uint32_t holder_timeout_ms; /* from HOLDER_TIMEOUT; 0: the default */
     /*
      * The latest generation (migration count) of the guest for which the streams were rewound to a
      * checkpoint. Used to ignore a repeated CHECKPOINT frame that reports the same restart.

@@ -104,8 +104,9 @@ test.each([
   },
 );
 
-test('a stream holder writes its remaining output and exits when the tree is lost', async () => {
-  const fifo = `${scratch.path}/fifo`;
+// Returns a deputy that has exited and left a stream holder, and the read end of the holder's output.
+async function startStreamHolder(name: string): Promise<{ deputy: LoneDeputy; reader: number }> {
+  const fifo = `${scratch.path}/${name}`;
   execFileSync('mkfifo', [fifo]);
   const writer = openSync(fifo, 'r+');
   const reader = openSync(fifo, 'r');
@@ -115,7 +116,19 @@ test('a stream holder writes its remaining output and exits when the tree is los
   await deputy.relink(0, false, FRAME.hello);
   deputy.reportExit(0);
   await deputy.exited;
+  return { deputy, reader };
+}
 
+test('a disconnected stream holder exits after the timeout that the agent has set', async () => {
+  const { deputy, reader } = await startStreamHolder('timeout-fifo');
+  deputy.link.send(FRAME.holderTimeout, Buffer.from(Uint32Array.of(1).buffer));
+  await deputy.relink(0, false, FRAME.hello); // the reply proves that the holder has read the timeout
+  deputy.link.close();
+  expect(await text(new Socket({ fd: reader, writable: false }))).toBe('');
+});
+
+test('a stream holder writes its remaining output and exits when the tree is lost', async () => {
+  const { deputy, reader } = await startStreamHolder('lost-fifo');
   const output = 'x'.repeat(200_000); // more than the pipe holds
   deputy.link.send(FRAME.data, atOffset(0, output));
   deputy.link.send(FRAME.quit);

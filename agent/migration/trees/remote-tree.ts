@@ -25,7 +25,11 @@ import {
 } from '../../platform/native/frames';
 import type { Logger } from '../../platform/daemon/log';
 import { waitForClose, type NativeLink } from '../../platform/native/native-link';
-import { deputyId, type NativeSockets } from '../../platform/native/native-sockets';
+import {
+  deputyId,
+  isInOtherNetworkNamespace,
+  type NativeSockets,
+} from '../../platform/native/native-sockets';
 import type { AppendedFiles, RemoteWriter } from '../../platform/native/open-files';
 import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import type { Peers } from '../../cluster/rpc/peers';
@@ -50,6 +54,9 @@ const INITIAL_RETRY_DELAY_MS = 100;
 const SILENCE_REPORT_AFTER_MS = 3000; // a quick reconnection is not worth reporting
 // Bounds the time to notice that a node is back. In the meantime, the guest blocks on its pipes.
 const MAX_RETRY_DELAY_MS = 2000;
+// The agent enters a deputy's network namespace through the deputy's PID. After the deputy's exit, a restarted
+// agent thus cannot reach a stream holder in another namespace, and the holder must not wait long.
+const UNREACHABLE_HOLDER_TIMEOUT_MS = 10_000;
 const MAX_REASON_LENGTH = 200;
 const UNASSIGNABLE_PID = 2 ** 22; // the kernel's PID_MAX_LIMIT
 const maskOf = (...names: NodeJS.Signals[]): number =>
@@ -208,7 +215,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private async connectMissing(isOriginal: (pid: number) => boolean): Promise<void> {
     let isChanged = false;
     for (const pid of this.record.pids) {
-      if (this.outerPid(pid) === UNASSIGNABLE_PID) void this.dismissAfterPidReuse(pid);
+      if (this.outerPid(pid) === UNASSIGNABLE_PID) {
+        const dismissal = this.dismissAfterPidReuse(pid);
+        // The connection below would make a stream holder drop the connection that carries the dismissal.
+        if (!this.deputies.has(pid)) await dismissal;
+      }
       if (this.deputies.has(pid) || isOriginal(pid)) continue;
       try {
         const deputyLink = await this.openDeputy(pid);
@@ -278,6 +289,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (cgroup !== undefined && user !== undefined) this.deputyCgroups.set(pid, { cgroup, user });
     const budget = user === undefined ? undefined : budgetOfUser(user);
     if (budget !== undefined) deputyLink.chargeTo(budget);
+    if (isInOtherNetworkNamespace(this.outerPid(pid)))
+      deputyLink.send(FRAME.holderTimeout, packNumbers([UNREACHABLE_HOLDER_TIMEOUT_MS]));
     deputyLink.on('frame', (frame) => this.onDeputyFrame(pid, frame));
     deputyLink.on('close', () => {
       if (this.deputies.get(pid) !== deputyLink) return;
@@ -351,7 +364,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   private onDeputyFrame(pid: number, frame: ReceivedFrame): void {
     if (frame.type === FRAME.deputyKilled) this.killedAlone.add(pid);
-    if (frame.type === FRAME.fileError) this.onFileError(pid, frame);
+    if (frame.type === FRAME.fileError && this.listenerCount('fileError') > 0) this.onFileError(pid, frame);
     if (frame.type === FRAME.replayFull) {
       this.isReplayBufferFull = true;
       this.emit('full');
@@ -396,12 +409,24 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   /**
    * Returns whether the guest was continued on the remote node after this stop. The stopped deputy cannot
-   * receive that information. Returns true only once per stop.
+   * receive that information. Returns true only once per stop, unless the guest has exited: the deputy must
+   * then run to read the exit status, or the tree would never end.
    */
   takeContinued(pid: number, stopId: number): boolean {
+    if (this.exitStatuses.has(pid) && this.record.taint === undefined) return true;
     if (this.continuedStops.get(pid) !== stopId) return false;
     this.forwardedStops.delete(pid); // forward the stop again if the deputy stays stopped
     return this.continuedStops.delete(pid);
+  }
+
+  /**
+   * Returns whether a stopped deputy must be killed so that the tree can end. An untrusted node must not undo the
+   * user's SIGSTOP, so the deputy of a tainted tree cannot be continued to read its guest's exit status. After a
+   * normal exit, the deputy is kept, because a job that was stopped with Ctrl-Z would lose output.
+   */
+  mustKillIfStopped(pid: number): boolean {
+    const { taint, pids, pid: root } = this.record;
+    return taint !== undefined && !pids.includes(root) && isSignalExit(this.exitStatuses.get(pid));
   }
 
   /** Whether the relay is up, and has not carried the news that the root's parent has exited. */
@@ -783,4 +808,9 @@ function sendRetention(
 
 function packNumbers(numbers: readonly number[]): Buffer {
   return Buffer.from(Uint32Array.from(numbers).buffer);
+}
+
+/** Returns whether a wait(2) status reports death by a signal. */
+export function isSignalExit(status = 0): boolean {
+  return (status & 0x7f) !== 0;
 }

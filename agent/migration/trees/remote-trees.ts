@@ -10,7 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Location } from '../../../proto';
 import { locate, mayCommit, previousSourceNode, type MigrationPlan } from '../protocol/home-record';
 import type { RelayBarriers } from '../sandbox/tree-barriers';
-import { RemoteTree, type FailureTimeouts } from './remote-tree';
+import { isSignalExit, RemoteTree, type FailureTimeouts } from './remote-tree';
 import type { Journal, Logger } from '../../platform/daemon/log';
 import { describeStatus } from '../../platform/native/frames';
 import { AppendedFiles } from '../../platform/native/open-files';
@@ -561,8 +561,8 @@ export class RemoteTrees {
   }
 }
 
-// Spares a deputy that its user has made execute a setuid program, which that user could not kill.
-function killDeputy(tree: RemoteTree, pid: number): void {
+/** Kills a deputy, unless its user has made it execute a setuid program, which that user could not kill. */
+export function killDeputy(tree: RemoteTree, pid: number): void {
   const { owner } = tree.record;
   const outerPid = tree.outerPid(pid);
   if (owner?.kind === 'user' && readStatus(outerPid)?.uid !== owner.credentials.uid) return;
@@ -597,9 +597,4 @@ function withoutProcess(
     killed: status === undefined ? [...killed, pid] : killed,
     killedGroups: withGroup ? [...killedGroups, pid] : killedGroups,
   };
-}
-
-// `status` is a wait(2) status.
-function isSignalExit(status = 0): boolean {
-  return (status & 0x7f) !== 0;
 }

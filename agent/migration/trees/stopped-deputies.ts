@@ -1,12 +1,12 @@
 // Propagates SIGSTOP from deputies to guests, on the home node. A guest is a migrated process, and its deputy
 // replaces the guest on the home node. A deputy cannot catch SIGSTOP, so the agent polls the deputies' state.
-// The agent also continues a deputy whose guest was continued on the remote node.
+// The agent also continues a deputy whose guest was continued on the remote node, or has exited.
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { execFile } from '../../platform/linux/child-process';
 import { readStat } from '../../platform/linux/proc/proc';
 import { SENTINEL_COMM, type ProcessTable } from '../../platform/linux/process-table';
-import type { RemoteTrees } from './remote-trees';
+import { killDeputy, type RemoteTrees } from './remote-trees';
 
 const SIGNAL_TIMEOUT_MS = 5_000;
 
@@ -45,6 +45,7 @@ export class StoppedDeputies {
         samples.set(outerPid, sample);
         if (sample.stopId === undefined || tree.outerPid(processPid) !== outerPid) continue;
         if (tree.takeContinued(processPid, sample.stopId)) this.continueDeputy(outerPid);
+        else if (tree.mustKillIfStopped(processPid)) killDeputy(tree, processPid);
         // runs at every poll, so that a stop is sent again after the relay reconnects
         else tree.forwardStop(processPid, sample.stopId, sample.withGroup);
       }

@@ -212,8 +212,15 @@ export class NativeSockets {
 
 // Returns the address in the network namespace of a process, by default in the agent's.
 function locate(name: string, outerPid: number | undefined): AbstractAddress {
-  // undefined if the process has exited
-  const network = outerPid === undefined ? undefined : readProcLink(outerPid, 'ns/net');
-  const isOtherNamespace = network !== undefined && network !== readProcLink('self', 'ns/net');
+  const isOtherNamespace = outerPid !== undefined && isInOtherNetworkNamespace(outerPid);
   return { name, outerPid: isOtherNamespace ? outerPid : undefined };
+}
+
+/**
+ * Returns whether a process is outside the agent's network namespace, so that its sockets can be reached only
+ * through its PID. Returns false if the process has exited.
+ */
+export function isInOtherNetworkNamespace(outerPid: number): boolean {
+  const network = readProcLink(outerPid, 'ns/net');
+  return network !== undefined && network !== readProcLink('self', 'ns/net');
 }
