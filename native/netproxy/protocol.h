@@ -75,6 +75,7 @@ enum message {
      */
     MESSAGE_REFRESH_USED_PORTS,
     MESSAGE_KEEPALIVE, /* remote: the guest's socket uses keepalive; u64 idle time in seconds */
+    MESSAGE_ROUTES,    /* home: an array of struct home_route, which replaces the previous array */
 };
 
 enum { MESSAGE_HEADER_BYTES = 9, MAX_MESSAGE_BYTES = 1 << 17 };
@@ -101,7 +102,12 @@ struct home_address {
     uint16_t is_broadcast;
 };
 
-enum { MAX_HOME_ADDRESSES = 256 };
+/* The source address that the home node chooses for an IPv4 network. Addresses are in network byte order. */
+struct home_route {
+    uint32_t network, prefix_length, source;
+};
+
+enum { MAX_HOME_ADDRESSES = 256, MAX_HOME_ROUTES = 512 };
 
 /* The two addresses of a connection or datagram. `local` is the guest's side. */
 struct endpoints {

@@ -4,6 +4,7 @@
 #include "lib/errors.h"
 #include "lib/sock-diag.h"
 #include "netproxy/flows.h"
+#include "netproxy/home/routes.h"
 
 #include <linux/rtnetlink.h>
 #include <sys/socket.h>
@@ -48,8 +49,10 @@ void send_addresses(bool is_new_link) {
     if (!dump_netlink(route_socket, RTM_GETADDR, &ALL_FAMILIES, sizeof ALL_FAMILIES, collect_address, &list))
         return;
     size_t size = list.count * sizeof *list.entries;
-    if (!is_new_link && list.count == last_sent.count && memcmp(list.entries, last_sent.entries, size) == 0)
-        return;
+    bool is_due =
+        is_new_link || list.count != last_sent.count || memcmp(list.entries, last_sent.entries, size) != 0;
     last_sent = list;
-    link_send(&peer, MESSAGE_ADDRESSES, 0, list.entries, size, NULL, 0);
+    if (is_due) link_send(&peer, MESSAGE_ADDRESSES, 0, list.entries, size, NULL, 0);
+    /* The sandbox rejects a route until it has the source address, so new addresses repeat the routes. */
+    send_routes(route_socket, is_due);
 }

@@ -5,5 +5,5 @@
 /* Call before the system calls are restricted. Returns false after fail(). */
 bool init_addresses(void);
 
-/* Sends MESSAGE_ADDRESSES if the addresses have changed, or in any case for a new link. */
+/* Sends MESSAGE_ADDRESSES and MESSAGE_ROUTES if they have changed, or in any case for a new link. */
 void send_addresses(bool is_new_link);

@@ -342,6 +342,7 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     case MESSAGE_SERVICES: handle_service_list(reader); break;
     case MESSAGE_USED_PORTS: handle_used_ports(reader); break;
     case MESSAGE_ADDRESSES: handle_addresses(reader); break;
+    case MESSAGE_ROUTES: handle_routes(reader); break;
     case MESSAGE_PAIRED: handle_paired(flow, reader); break;
     case MESSAGE_REFRESH_USED_PORTS: confirm_reservations(id); break;
     case MESSAGE_LOG: acknowledge_log_messages(false); break;

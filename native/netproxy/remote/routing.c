@@ -100,8 +100,8 @@ bool add_address(int device, const struct address *address) {
     return send_request(&request);
 }
 
-bool add_route(const struct route *route) {
-    struct request request = make_request(RTM_NEWROUTE, sizeof request.route);
+static bool change_route(uint16_t type, const struct route *route) {
+    struct request request = make_request(type, sizeof request.route);
     bool is_ipv4 = route->family == 4, is_local = route->local_table != 0;
     request.route = (struct rtmsg){.rtm_family = family_number(route->family),
                                    .rtm_dst_len = route->prefix,
@@ -116,6 +116,14 @@ bool add_route(const struct route *route) {
         add_attribute(&request, RTA_PREFSRC, route->from.bytes, size_of(&route->from));
     add_attribute(&request, RTA_OIF, &route->device, sizeof route->device);
     return send_request(&request);
+}
+
+bool add_route(const struct route *route) {
+    return change_route(RTM_NEWROUTE, route);
+}
+
+bool delete_route(const struct route *route) {
+    return change_route(RTM_DELROUTE, route);
 }
 
 bool change_rule(uint8_t family, bool add, uint32_t priority, uint8_t table, const char *device,

@@ -26,7 +26,9 @@ struct route {
 bool bring_up_device(const char *name, int mtu);
 /* Assigns an address to the device with interface index `device`. */
 bool add_address(int device, const struct address *address);
+/* A new IPv4 route takes priority over the existing routes to the same network. */
 bool add_route(const struct route *route);
+bool delete_route(const struct route *route);
 
 /*
  * Adds a routing rule, or deletes it if `add` is false. At `priority`, the rule looks up `table` for packets

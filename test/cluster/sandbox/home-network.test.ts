@@ -45,6 +45,58 @@ withTun("connects a remote program from its home node's addresses", async () => 
   }
 });
 
+withTun("chooses the source address by the home node's current routes", async () => {
+  const home = (script: string): Promise<string> => lab.output('n1', ['sh', '-ec', script]);
+  const remotely = (script: string, ...args: string[]): Promise<string> =>
+    lab.output('n1', ['krgrun', '--node', 'n2', ...python(script, ...args)]);
+  const sources = `
+import socket, sys
+for address in sys.argv[1:]:
+    made = socket.socket(type=socket.SOCK_DGRAM); made.connect((address, 9)); print(made.getsockname()[0])`;
+  const expectSources = (expected: Record<string, string>): Promise<string> =>
+    eventually(
+      () => remotely(sources, ...Object.keys(expected)),
+      (output) => output === Object.values(expected).join('\n'),
+    );
+  // The peer has no route to the home's first address.
+  const peerSetup = `
+nsenter --net=/proc/self/fd/9 ip link add vpn type veth peer name peer netns $$
+ip address add 10.99.0.7/24 dev peer; ip link set peer up; exec "$@"`;
+  const isolate = ['sh', '-c', 'exec unshare --net sh -ec "$0" sh "$@" 9</proc/self/ns/net', peerSetup];
+  const peer = lab.spawn('n1', [...isolate, ...python(SERVICE, '0.0.0.0')]);
+  try {
+    await eventually(
+      () => lab.exec('n1', ['ip', 'link', 'show', 'vpn']),
+      ({ code }) => code === 0,
+    );
+    await home(`
+ip link set vpn up; ip address add 10.99.0.1/24 dev vpn
+ip route add 10.98.0.0/16 via 10.99.0.7; ip route add 10.98.0.0/24 via 10.77.0.3
+ip route add 10.97.0.0/16 via 10.99.0.7 table 52; ip rule add priority 5270 table 52`);
+    await expectSources({
+      '10.99.0.7': '10.99.0.1',
+      '10.98.1.1': '10.99.0.1',
+      '10.98.0.1': '10.77.0.1',
+      '10.97.0.1': '10.99.0.1',
+      '10.77.0.3': '10.77.0.1',
+      '127.0.0.1': '127.0.0.1',
+    });
+    await eventually(
+      () => lab.exec('n1', python(CLIENT, '10.99.0.7')),
+      ({ stdout }) => stdout !== '',
+    );
+    expect(await remotely(CLIENT, '10.99.0.7')).toBe('10.99.0.1');
+    await home('ip address add 10.99.0.2/24 dev vpn');
+    await home('ip route del 10.98.0.0/24; ip route change 10.98.0.0/16 via 10.99.0.7 src 10.99.0.2');
+    await expectSources({ '10.98.0.1': '10.99.0.2', '10.98.1.1': '10.99.0.2' });
+    const bound = CLIENT.replace('10)', "10, ('10.99.0.2', 0))");
+    expect(await remotely(bound, '10.99.0.7')).toBe('10.99.0.2');
+  } finally {
+    await lab.exec('n1', ['sh', '-c', 'ip link del vpn; ip rule del priority 5270']);
+    peer.kill();
+  }
+});
+
 withTun("makes a remote server reachable at its home node's address", async () => {
   const server = lab.spawn('n1', [
     'krgrun',
