@@ -25,7 +25,10 @@ static void collect_network(void *context, const struct nlmsghdr *response) {
     const struct rtmsg *message = NLMSG_DATA(response);
     struct home_route route = {.prefix_length = message->rtm_dst_len};
     size_t size;
-    if (message->rtm_type != RTN_UNICAST && message->rtm_type != RTN_LOCAL) return;
+    /* Cloned entries are cached path MTUs and redirects. Rejecting routes matter to sample_address(). */
+    if (list->has_overflowed || (message->rtm_flags & RTM_F_CLONED) != 0 ||
+        message->rtm_type == RTN_BROADCAST || message->rtm_type == RTN_MULTICAST)
+        return;
     const void *network = find_attribute(response, sizeof *message, RTA_DST, &size);
     if (network != NULL) memcpy(&route.network, network, sizeof route.network);
     for (size_t i = 0; i < list->count; i++)
