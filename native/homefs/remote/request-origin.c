@@ -105,12 +105,12 @@ bool is_thread_killed(uint32_t pid) {
     return (pending_signals >> (SIGKILL - 1) & 1) != 0;
 }
 
+/*
+ * An exiting thread drops its address space before it closes its files. The flags in /proc/PID/stat would be
+ * more direct, but that file can wait for an execve(2) that is itself waiting for a flush.
+ */
 bool is_thread_exiting(uint32_t pid) {
-    enum { PF_EXITING = 4 }; /* from linux/sched.h */
-    char path[40], text[1024];
-    unsigned flags = PF_EXITING;
-    snprintf(path, sizeof path, "/proc/%u/stat", pid);
-    const char *name_end = read_text(path, text, sizeof text) < 0 ? NULL : strrchr(text, ')');
-    if (name_end != NULL) sscanf(name_end, ") %*c %*d %*d %*d %*d %*d %u", &flags);
-    return (flags & PF_EXITING) != 0;
+    char path[40], text[128];
+    snprintf(path, sizeof path, "/proc/%u/statm", pid);
+    return read_text(path, text, sizeof text) < 0 || strtoull(text, NULL, 10) == 0;
 }
