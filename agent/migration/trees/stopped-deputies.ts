@@ -3,12 +3,15 @@
 // The agent also continues a deputy whose guest was continued on the remote node, or has exited.
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { ownerUid } from '../../../proto';
 import { execFile } from '../../platform/linux/child-process';
 import { readStat } from '../../platform/linux/proc/proc';
 import { SENTINEL_COMM, type ProcessTable } from '../../platform/linux/process-table';
 import { killDeputy, type RemoteTrees } from './remote-trees';
 
 const SIGNAL_TIMEOUT_MS = 5_000;
+// Each SIGCONT costs a helper, and a user can stop thousands of deputies again and again.
+const MAX_CONTINUES_PER_USER_AND_POLL = 32;
 
 /** A deputy's state, valid while /proc/PID/schedstat still equals `schedstat`. */
 interface DeputySample {
@@ -38,14 +41,19 @@ export class StoppedDeputies {
    */
   forwardStops(): void {
     const samples = new Map<number, DeputySample>();
+    const continues = new Map<number, number>(); // by UID
     for (const tree of this.remoteTrees.all()) {
       for (const processPid of tree.record.pids) {
         const outerPid = tree.recordedOuterPid(processPid);
         const sample = this.sampleDeputy(outerPid);
         samples.set(outerPid, sample);
         if (sample.stopId === undefined || tree.outerPid(processPid) !== outerPid) continue;
-        if (tree.takeContinued(processPid, sample.stopId)) this.continueDeputy(outerPid);
-        else if (tree.mustKillIfStopped(processPid)) killDeputy(tree, processPid);
+        const uid = ownerUid(tree.record.owner ?? { kind: 'root' });
+        const count = continues.get(uid) ?? 0;
+        if (count < MAX_CONTINUES_PER_USER_AND_POLL && tree.takeContinued(processPid, sample.stopId)) {
+          continues.set(uid, count + 1);
+          this.continueDeputy(outerPid);
+        } else if (tree.mustKillIfStopped(processPid)) killDeputy(tree, processPid);
         // runs at every poll, so that a stop is sent again after the relay reconnects
         else tree.forwardStop(processPid, sample.stopId, sample.withGroup);
       }

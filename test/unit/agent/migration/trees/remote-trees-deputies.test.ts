@@ -124,6 +124,19 @@ describe('a stopped deputy whose guest has exited', () => {
     expect(tree.takeContinued(PID + 1, 7)).toBe(isContinued);
   });
 
+  test("waits for a later poll if very many of its user's deputies are stopped", () => {
+    const trees = Array.from({ length: 100 }, () =>
+      createTreeAfterExit(PID + 1, SIGKILL, { pids: [PID + 1] }),
+    );
+    jest.mocked(readStat).mockReturnValue({ state: 'T' } as never);
+    const table = { schedstatOf: () => '0 0 7', all: () => [] };
+    const deputies = new StoppedDeputies({ all: () => trees } as never, table as never, '');
+    const continueDeputy = jest.fn();
+    Object.assign(deputies, { continueDeputy });
+    deputies.forwardStops();
+    expect(continueDeputy).toHaveBeenCalledTimes(32);
+  });
+
   test.each([
     ['is killed in a tainted tree whose root has ended', SIGKILL, [], 'SIGKILL'],
     ['is kept in a tainted tree whose root runs', SIGKILL, [PID], 'SIGTERM'],
