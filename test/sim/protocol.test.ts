@@ -100,7 +100,7 @@ test('tolerates messages from earlier attempts that arrive seconds late or twice
 });
 
 test('loses no process when freeze, dump, restore, commit or conversion to a deputy fails', async () => {
-  const results = await runSeeds(6, { faultRates: { ...NO_FAULTS, workFails: 0.1 } });
+  const results = await runSeeds(9, { faultRates: { ...NO_FAULTS, workFails: 0.1 } });
   for (const work of ['freeze', 'dump', 'restore', 'commit', 'become-deputy'])
     expect(countersOf(results).get(`${work} fails`)).toBeGreaterThan(10);
   expect(total(results, 'excused')).toBe(0);
