@@ -5,6 +5,7 @@ import { chmodSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { decodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { eventually, scratchDirectory } from '../helpers/migration';
@@ -167,6 +168,7 @@ describe('a sandbox', () => {
     );
     sandbox.proxy.disconnect(false);
     program.kill('SIGUSR1');
+    await delay(300); // lets the remote end read the interrupt during the outage
     sandbox.proxy.restore();
     expect(await output).toBe('waiting\ninterrupted\n');
   });

@@ -183,10 +183,10 @@ describe('the home endpoint', () => {
     });
 
     test('resets the connection of a slow reader after an hour', async () => {
-      const exited = once(home.link, 'close');
       await readPortion();
       setClock(3601);
-      await exited;
+      // Without the limit, the endpoint would still exit, but only after another minute.
+      await eventually(() => Promise.resolve(home.link.closed), Boolean);
       expect(await readToEnd()).toBe('Connection reset by peer');
     });
   });
@@ -337,12 +337,22 @@ describe('the remote endpoint', () => {
   });
 
   /** Starts to hand over the guest's socket, and waits for the announcement to the home endpoint. */
-  async function depart(): Promise<{ helper: ChildProcess; exited: Promise<unknown>; departure: Buffer }> {
+  async function depart(
+    tries = 3,
+  ): Promise<{ helper: ChildProcess; exited: Promise<unknown>; departure: Buffer }> {
     const socket = socketArg(guest, await guest.evaluate('it.fileno()'));
     const args = ['hand-over-remote', sockets, String(TREE_PID), socket];
     const helper = spawn(join(NATIVE_DIRECTORY, 'krg-user-files'), args);
     cleanups.push(() => helper.kill('SIGKILL'));
     const exited = once(helper, 'close');
+    const isAnnounced = (): boolean => link.messages.some(({ type }) => type === MESSAGE.departure);
+    await eventually(() => Promise.resolve(isAnnounced() || helper.exitCode !== null), Boolean);
+    // The endpoint drops a helper that stalls for a second, and cancels the departure.
+    if (!isAnnounced() && tries > 1) {
+      await link.settle();
+      link.messages.length = 0;
+      return depart(tries - 1);
+    }
     return { helper, exited, departure: (await link.take(MESSAGE.departure)).body };
   }
 
