@@ -1,6 +1,6 @@
 // Entry point of `npm run bench:regression -- CHECKOUT [downtime|files]`. Compares this build with the build in
-// another checkout. Both builds run in labs of their own at the same time, and take turns, so that a change of
-// the machine's speed affects both alike. See docs/reference/performance.md.
+// another checkout. Each build has a separate lab. The measurements alternate between the labs, so a change of
+// the machine's speed affects both builds. See docs/reference/performance.md.
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Stopwatch } from './compare/stopwatch';

@@ -18,7 +18,7 @@ export class DirectSignals {
   /** The deliveries in progress, each with the root PIDs of the guests that it may affect. */
   private readonly deliveries = new Map<Promise<unknown>, ReadonlySet<number>>();
   private readonly leaving = new WeakSet<FrozenTree>();
-  /** The copies that this agent has discarded, by outer PID. The next discard drops those that are gone. */
+  /** The discarded copies, by outer PID. Each discard removes the entries of reaped copies. */
   private readonly discarded = new Map<number, StartedProcess>();
 
   constructor(
@@ -48,8 +48,8 @@ export class DirectSignals {
   }
 
   /**
-   * Returns whether a process may die without a further `discarding` event although its program lives on. That
-   * holds for a copy that is not committed here yet, and for a copy that has been discarded.
+   * Returns whether a process may die without a further `discarding` event while the program continues on
+   * another node. The result is true for an uncommitted copy and for a discarded copy.
    */
   isProvisional(outerPid: number): boolean {
     if (this.isDiscarded(outerPid)) return true;

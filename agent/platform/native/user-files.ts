@@ -604,7 +604,8 @@ function readDescriptors(results: readonly DescriptorsResult__Output[]): OpenFil
   return { open: processes, rejected, withPrivateThread };
 }
 
-// A file for which stat(2) fails, such as a stale NFS file, cannot be one that a tree's inspection has accepted.
+// The preflight refuses a tree with a file for which stat(2) fails, such as a stale NFS file. An outside
+// process therefore cannot share such a file with a migrating tree.
 function readUnlinkedFiles(results: readonly DescriptorsResult__Output[]): OpenFiles {
   const files = readDescriptors(
     results.filter(({ isTooMany, open }) => isTooMany !== true && (open?.error ?? 0) === 0),

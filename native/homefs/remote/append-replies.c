@@ -12,7 +12,7 @@
 struct append_reply {
     struct append_reply *next;
     uint64_t kernel_unique, node, offset;
-    struct fuse_write_out body;
+    struct fuse_write_out result;
 };
 
 /*
@@ -46,14 +46,14 @@ static bool is_direct_append(const struct fuse_write_in *write) {
 bool reply_after_invalidating(const struct fuse_in_header *in, uint64_t kernel_unique,
                               const struct fuse_out_header *response) {
     const struct fuse_write_in *write = (const void *)(in + 1);
-    const struct fuse_write_out *body = (const void *)(response + 1);
+    const struct fuse_write_out *result = (const void *)(response + 1);
     if (in->opcode != FUSE_WRITE || response->error != 0 ||
-        response->len != sizeof *response + sizeof *body || !is_direct_append(write) ||
+        response->len != sizeof *response + sizeof *result || !is_direct_append(write) ||
         !take_read_bit(in->nodeid))
         return false;
     struct append_reply *reply = malloc(sizeof *reply);
     if (reply == NULL) kill_self();
-    *reply = (struct append_reply){NULL, kernel_unique, in->nodeid, write->offset, *body};
+    *reply = (struct append_reply){NULL, kernel_unique, in->nodeid, write->offset, *result};
     pthread_mutex_lock(&queue_lock);
     *last = reply;
     last = &reply->next;
@@ -81,7 +81,7 @@ void *write_append_replies(void *unused) {
         } invalidation = {{.len = sizeof invalidation, .error = FUSE_NOTIFY_INVAL_INODE},
                           {.ino = reply->node, .off = (int64_t)reply->offset}};
         notify_kernel(&invalidation.head);
-        reply_to_kernel(reply->kernel_unique, 0, &reply->body, sizeof reply->body);
+        reply_to_kernel(reply->kernel_unique, 0, &reply->result, sizeof reply->result);
         free(reply);
     }
     return unused;
