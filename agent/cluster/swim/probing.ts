@@ -92,6 +92,7 @@ export function probeNode(context: StepContext, target: number): void {
     {
       seq,
       target,
+      entry: memberAt(draft.table, target),
       resendAtMs: now + timeoutMs / 8,
       indirectAtMs: now + timeoutMs,
       failsAtMs,
@@ -197,7 +198,9 @@ function probeIndirectlyIfDue(context: StepContext, pending: Probe): Probe {
 // Suspects the target of a failed probe. Each helper that sent neither an ack nor a nack points to a local
 // problem, and adds one to this node's health score, which is 0 when healthy and slows probing as it grows.
 // If there were no helpers, the failure itself adds one.
-function handleFailedProbe(context: StepContext, { target, helpers, nacks }: Probe): void {
+function handleFailedProbe(context: StepContext, probe: Probe): void {
+  if (isOutdated(context, probe)) return;
+  const { target, helpers, nacks } = probe;
   recordProbeResult(context, target, false);
   if (!isAliveOrSuspect(context, target)) return;
   adjustHealthScore(context, helpers.length > 0 ? helpers.length - nacks.length : 1);
@@ -206,6 +209,13 @@ function handleFailedProbe(context: StepContext, { target, helpers, nacks }: Pro
   // Each helper that sent a nack counts as a confirmation of the suspicion.
   for (const by of [context.draft.selfId, ...nacks]) suspectNode(context, target, reason, by);
   sendUntrackedPing(context, target);
+}
+
+// Returns whether the target has restarted or refuted a suspicion since the ping. A probe stays open for up to
+// 4 s, so the pings to a crashed agent would otherwise make the next agent a suspect.
+function isOutdated({ draft }: StepContext, { target, entry }: Probe): boolean {
+  const current = memberAt(draft.table, target);
+  return current?.bootEpoch !== entry?.bootEpoch || current?.incarnation !== entry?.incarnation;
 }
 
 // Returns this node's ring successor on every second call, and 0 on the other calls. The successor is the

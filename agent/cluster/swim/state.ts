@@ -19,6 +19,8 @@ export interface Identity {
 export interface Probe {
   readonly seq: number;
   readonly target: number;
+  /** The target's entry in the member table when the ping was sent. */
+  readonly entry: MemberUpdate | undefined;
   /** When to resend the ping in case the first was lost. Infinity after the resend. */
   readonly resendAtMs: number;
   /** When to request indirect probes. Infinity after that step, even if no helper was available. */

@@ -56,6 +56,21 @@ describe('probing', () => {
     expect(isDegraded(driver.state)).toBe(false);
   });
 
+  test.each([
+    ['restarted its agent', { bootEpoch: 2 }],
+    ['refuted a suspicion', { incarnation: 1 }],
+  ])('does not suspect a member for a ping that was lost before the member %s', (_, update) => {
+    const driver = new DetectorDriver(2);
+    driver.advance(250);
+    expect(driver.state.probes).toMatchObject([{ target: 2 }]);
+    driver.receive(2, rumor(anUpdate(2, update)));
+    driver.clearEffects();
+    driver.advance(500);
+    expect(driver.changes()).toEqual([]);
+    driver.advance(1_500); // a later ping is lost too
+    expect(driver.changes()).toMatchObject([{ nodeId: 2, status: 'suspect' }]);
+  });
+
   test('retransmits an unanswered ping once, with the same sequence number', () => {
     const driver = new DetectorDriver(6);
     driver.advance(250);
