@@ -142,10 +142,11 @@ export class JobQueue {
     const usedBytes = new Map<number, number>();
     for (const { node, reportedBytes } of this.started.values())
       usedBytes.set(node, (usedBytes.get(node) ?? 0) + reportedBytes);
-    const ready = this.orderedHeads(now).filter(({ obstacle }) => obstacle?.kind !== 'node');
+    // Includes the jobs whose nodes are unavailable, because a suspected node can be back before the next report.
+    const heads = this.orderedHeads(now);
     return {
       usage: this.fairShare.heaviest(MAX_REPORTED_USERS, now),
-      waitingUids: [...new Set(ready.map(({ job }) => job.uid))].slice(0, MAX_REPORTED_USERS),
+      waitingUids: [...new Set(heads.map(({ job }) => job.uid))].slice(0, MAX_REPORTED_USERS),
       usedMemory: [...usedBytes].map(([node, bytes]) => ({ node, bytes })),
       reservedNode: this.reservation?.node ?? 0,
       reservedUid: this.reservation?.job.uid ?? 0,

@@ -142,10 +142,9 @@ test('survives a power loss', async () => {
   expect(await history(String(record?.pid))).toEqual([record]);
 });
 
-test("a user's backlog yields the next free CPU to a user of another home, also after an agent restart", async () => {
-  const { pid: burner = 0 } = (await recordOf(`krgrun --home bash -c "echo \\$\\$; ${BURN}"`)) ?? {};
-  await awaitOnDisk(`"pid":${burner},`);
-  await run('root', `kill -9 ${AGENT}`);
+// Frees n1's CPU while a backlog of anna waits on n1, and one job of bert on n2. Returns the jobs of anna that
+// have overtaken bert's job. `round` counts the calls, starting at 1.
+async function competeForCpu(round: number): Promise<JobSummary[]> {
   const start = (user: string, node: string, script: string): TestProcess =>
     lab.spawn(node, [...asUser(user), script], { cwd: '/' });
   const holder = start('root', 'n1', `krgrun --queue --home sh -c 'echo $$; while :; do :; done'`);
@@ -168,8 +167,26 @@ test("a user's backlog yields the next free CPU to a user of another home, also 
   await run('root', `kill ${holderPid}`);
   await Promise.all([holder, backlog, single].map((shell) => shell.result()));
   const [{ startedMs: singleMs = Infinity } = {}] = await history(singlePid);
-  const others = await history('--user anna --command true', 20);
-  expect(others.filter(({ startedMs }) => startedMs > freedMs && startedMs < singleMs)).toEqual([]);
+  const others = await history('--user anna --command true -n 1000', 20 * round);
+  return others.filter(({ startedMs }) => startedMs > freedMs && startedMs < singleMs);
+}
+
+async function countSuspicions(): Promise<string> {
+  const script = 'grep -c "is suspected: .* probe" /run/krg/krgd.log; true';
+  return (await Promise.all(['n1', 'n2'].map((node) => run('root', script, node)))).join();
+}
+
+test("a user's backlog yields the next free CPU to a user of another home, also after an agent restart", async () => {
+  const { pid: burner = 0 } = (await recordOf(`krgrun --home bash -c "echo \\$\\$; ${BURN}"`)) ?? {};
+  await awaitOnDisk(`"pid":${burner},`);
+  await run('root', `kill -9 ${AGENT}`);
+  // A busy machine can delay an agent's ack. No job starts on a suspected node, so such a round proves nothing.
+  for (let round = 1; ; round++) {
+    const suspicions = await countSuspicions();
+    const overtakers = await competeForCpu(round);
+    if (overtakers.length === 0 || (await countSuspicions()) === suspicions)
+      return expect(overtakers).toEqual([]);
+  }
 });
 
 test.each(['--since soon', '--node n9', '--user nobody-at-all', '-n 0', 'x'])(

@@ -93,6 +93,14 @@ describe('order', () => {
     expect(queue.next([home], 0)?.offer).toBeUndefined();
   });
 
+  test("reports a user whose job's node is unavailable, so that offers reach the job once the node is back", () => {
+    submit({ uid: 2, nodes: { allow: [NODE.id] } });
+    expect(queue.next([], 0)).toBeUndefined();
+    expect(queue.report(0).waitingUids).toEqual([2]);
+    const offer = { node: NODE.id, belowMs: 1000 };
+    expect([queue.accept(offer, [], 0), queue.accept(offer, [NODE], 0)]).toEqual([false, true]);
+  });
+
   test('a job for an absent node does not block later jobs', () => {
     const [blocked, free] = [submit({ nodes: { allow: [2] } }), submit()];
     expect(startNext()).toBe(free);
