@@ -5,7 +5,15 @@ import { isDeepStrictEqual } from 'node:util';
 import { readProcLinks, unlessStalled } from './proc/exec-locked-entries';
 import { findOutdatedChildren } from './ancestry';
 import { isClusterPid, localPid } from '../../../proto/pid';
-import { attempt, listPids, readProcLink, readStat, readStatus, type ProcStat } from './proc/proc';
+import {
+  attempt,
+  listPids,
+  PF_EXITING,
+  readProcLink,
+  readStat,
+  readStatus,
+  type ProcStat,
+} from './proc/proc';
 import { SchedstatReader } from './proc/schedstat';
 import { readLastPid } from './proc/machine';
 
@@ -378,9 +386,13 @@ export class ProcessTable {
   /**
    * Returns a process and its descendants of the same kind, with parents before children. Zombies are
    * omitted, because CRIU handles them.
+   *
+   * The root's entry is replaced with the latest entry, because a caller may hold `root` for a whole pre-copy. A
+   * root that has since ended, or changed its user or kind, keeps the caller's entry.
    */
   treeOf(root: NodeProcess): NodeProcess[] {
-    const tree = [root];
+    const latest = this.processes.get(root.outerPid);
+    const tree = [latest !== undefined && isSameLiveProcess(root, latest) ? latest : root];
     for (const member of tree)
       tree.push(
         ...this.childrenOf(member.outerPid).filter(
@@ -425,6 +437,11 @@ function byParent(processes: Iterable<NodeProcess>): Map<number, NodeProcess[]> 
 // must first be scheduled, which is counted immediately.
 function hasReliableSchedstat({ stat, schedstat }: NodeProcess): boolean {
   return stat.threads === 1 && stat.state !== 'R' && stat.state !== 'Z' && schedstat !== '';
+}
+
+function isSameLiveProcess(old: NodeProcess, { kind, uid, stat }: NodeProcess): boolean {
+  const isSame = stat.startTicks === old.stat.startTicks && kind === old.kind && uid === old.uid;
+  return isSame && (stat.flags & PF_EXITING) === 0;
 }
 
 // Returns the old entry if the process has provably not run, and no other process has changed a field.
