@@ -20,6 +20,8 @@ export interface MigrationCandidate {
   readonly processes: readonly NodeProcess[];
   readonly target: number;
   readonly wanted: RequestedMode;
+  /** Whether the user has accepted the risks of the migration, with `migrate --force`. */
+  readonly force?: boolean;
   /** Why the target cannot do post-copy, as reported by the target. Empty if post-copy is possible. */
   readonly noPostcopyReason: string;
   /**
@@ -45,6 +47,21 @@ export function whyNoPostcopy({
 }: MigrationCandidate): string | undefined {
   if (isJobLeavingHome) return DEPARTURE_REASON;
   return noPostcopyReason === '' ? undefined : noPostcopyReason;
+}
+
+// krg-pages cannot always order the mremap(2) calls of different threads. The memory may still follow the images
+// while the tree is paused.
+function whyPostcopyUnsafe({ processes, wanted, force }: MigrationCandidate): string | undefined {
+  const isForced = wanted === 'postcopy' && force === true;
+  return !isForced && processes.some(({ stat }) => stat.threads > 1)
+    ? 'postcopy can corrupt the memory of a process with several threads'
+    : undefined;
+}
+
+/** Replaces post-copy with stop-and-copy if the frozen tree has started a thread since the mode was chosen. */
+export function confirmMode(frozen: MigrationCandidate, choice: ModeChoice): ModeChoice {
+  const reason = choice.mode === 'postcopy' ? whyPostcopyUnsafe(frozen) : undefined;
+  return reason === undefined ? choice : { ...choice, mode: 'copy', reason };
 }
 
 function whyNoPrecopy(
@@ -98,13 +115,14 @@ function buildModeInput(agent: Dependencies, candidate: MigrationCandidate, memo
     subject: `${root.pid} (${root.stat.comm})`,
     wanted,
     ...memory,
-    hasThreads: candidate.processes.some(({ stat }) => stat.threads > 1),
     policy: modePolicyFromConfig(agent.config),
     bandwidthBytesPerS: agent.bandwidth.estimateFor(target),
     dirtyBytesPerS: agent.dirtyRates.estimateFor(root),
     noPrecopyReason: whyNoPrecopy(agent, candidate),
     noPostcopyReason:
-      whyNoPostcopy(candidate) ?? (agent.peers.self.isUntrusted === true ? UNTRUSTED_REASON : undefined),
+      whyNoPostcopy(candidate) ??
+      (agent.peers.self.isUntrusted === true ? UNTRUSTED_REASON : undefined) ??
+      whyPostcopyUnsafe(candidate),
   };
 }
 

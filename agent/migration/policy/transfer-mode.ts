@@ -39,15 +39,10 @@ export interface ModeInput {
   /** Why pre-copy is impossible for this tree, without a final period. Undefined if pre-copy is possible. */
   readonly noPrecopyReason: string | undefined;
   /**
-   * Why post-copy is impossible between these two nodes, without a final period. Undefined if post-copy is
+   * Why post-copy is impossible for this migration, without a final period. Undefined if post-copy is
    * possible.
    */
   readonly noPostcopyReason?: string | undefined;
-  /**
-   * Whether a process of the tree has several threads. Post-copy is then used only if the request or the policy's
-   * `mode` names it, because krg-pages cannot always order the threads' mremap(2) calls.
-   */
-  readonly hasThreads?: boolean;
   readonly policy: ModePolicy;
 }
 
@@ -154,10 +149,9 @@ function bestMode(input: ModeInput): [MigrationMode, string] {
     : ['copy', `${copyText}, but ${blocker}`];
 }
 
-function whyNoPostcopy({ lazyBytes, noPostcopyReason, hasThreads, policy }: ModeInput): string | undefined {
+function whyNoPostcopy({ lazyBytes, noPostcopyReason, policy }: ModeInput): string | undefined {
   if (noPostcopyReason !== undefined) return noPostcopyReason;
   if (policy.postcopy === 'never') return 'postcopy is set to "never"';
-  if (hasThreads === true) return 'postcopy is not safe for a process with several threads';
   return lazyBytes < policy.postcopyMinBytes
     ? `postcopy is used only from ${formatBytes(policy.postcopyMinBytes)}`
     : undefined;

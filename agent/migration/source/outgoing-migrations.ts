@@ -35,6 +35,7 @@ import { beginFreezing, freezeTree, describeFrozenProcesses, checkCanFreeze } fr
 import {
   chooseModeFor,
   chooseFallbackMode,
+  confirmMode,
   estimateMemory,
   whyNoPostcopy,
   type MigrationCandidate,
@@ -264,6 +265,7 @@ export class OutgoingMigrations {
       warmUpLockTable(this.agent, root);
       tree.pages = await connectSender(this.agent, tree.record.data);
       stepTimer.end('connect');
+      await this.agent.failpoints.trigger('source-connected');
       const choice = await this.prepareMemory(
         tree,
         candidate,
@@ -271,23 +273,14 @@ export class OutgoingMigrations {
         chosen.value,
         stepTimer,
       );
-      const dumped = await this.dumpFrozen(
-        tree,
-        candidate,
-        ref,
-        { files, homeNetwork },
-        choice.mode,
-        stepTimer,
-      );
+      const dumped = await this.dumpFrozen(tree, candidate, ref, { files, homeNetwork }, choice, stepTimer);
       if (dumped.ok) markInDoubt(tree);
       else await this.sourceOutcome.rollBack(tree);
       const outerPids = tree.record.processes.map(({ outerPid }) => outerPid);
       return dumped.ok
         ? ok({
-            description: dumped.value,
+            ...dumped.value,
             steps: stepTimer.steps,
-            mode: choice.mode,
-            modeReason: choice.reason,
             hasNewOrphans: this.agent.guests.newOrphansOf(ref, outerPids).length > 0,
           })
         : dumped;
@@ -379,9 +372,9 @@ export class OutgoingMigrations {
     candidate: OwnedCandidate,
     ref: TreeRef__Output,
     { files, homeNetwork }: Pick<OutgoingMigration, 'files' | 'homeNetwork'>,
-    mode: MigrationMode,
+    choice: ModeChoice,
     stepTimer: StepTimer,
-  ): Promise<Result<TreeDescription>> {
+  ): Promise<Result<Pick<DumpResult, 'description' | 'mode' | 'modeReason'>>> {
     const { root, target, hasRestrictedFiles } = candidate;
     const lockServer = lockServerOf(candidate, files);
     const homeLockQuery = new HomeLockQuery(this.agent, root);
@@ -422,6 +415,7 @@ export class OutgoingMigrations {
       facts.processes.map((process) => process.outerPid),
       tree.sleepStartsMs,
     );
+    const { mode, reason: modeReason } = confirmMode({ ...candidate, processes: facts.processes }, choice);
     const lazy =
       whyNoPostcopy(candidate) === undefined ? await selectLazyProcesses(this.agent, facts, mode) : [];
     this.frozen.update(tree, {
@@ -499,7 +493,7 @@ export class OutgoingMigrations {
       candidate.isSuspension,
     );
     stepTimer.end('send');
-    return sendRefusal === undefined ? ok(description) : { ok: false, error: sendRefusal };
+    return sendRefusal === undefined ? ok({ description, mode, modeReason }) : refused(sendRefusal);
   }
 
   private async keepDepartureImages(

@@ -26,6 +26,7 @@ export type Failpoint =
   | 'requester-reserved'
   | 'migration-chosen'
   | 'source-scanned'
+  | 'source-connected'
   | 'source-round'
   | 'source-detaching'
   | 'source-inspected'

@@ -83,7 +83,9 @@ print(os.getpid(), flush=True); input(); done.set()`;
   const failpoint = '/run/krg/failpoints/target-arrived';
   const onN2 = (command: string): Promise<string> => lab.output('n2', ['sh', '-c', command]);
   await onN2(`mkdir -p /run/krg/failpoints && printf pause >${failpoint}`);
-  const migration = migrateTo(lab, pid, 'n2');
+  const migration = lab.output('n1', ['migrate', '--force', '--mode', 'postcopy', String(pid), 'n2'], {
+    timeoutMs: 150_000,
+  });
   await eventually(
     () => onN2('ls /run/krg/failpoints'),
     (names) => names.includes('target-arrived.reached'),
@@ -94,6 +96,34 @@ print(os.getpid(), flush=True); input(); done.set()`;
     sender=$(pgrep -x krg-pages); kill -STOP $sender; sleep 1; kill -CONT $sender; sleep 0.02
   done 2>/dev/null`;
   await Promise.all([lab.exec('n1', ['sh', '-c', pauseSender]), onN2(`rm ${failpoint}`), migration]);
+  run.stdin.end('\n');
+  expect((await run.result()).code).toBe(0);
+  expect(await findLeftovers()).toBe('');
+}, 180_000);
+
+test('avoids post-copy for a process with several threads, even if a thread starts just before the freeze', async () => {
+  const script = `import os, threading
+print(os.getpid(), flush=True); input()
+threading.Thread(target=threading.Event().wait, daemon=True).start()
+print('started', flush=True); input()`;
+  const run = lab.spawn('n1', ['/usr/bin/python3', '-c', script], { cwd: '/' });
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/, 60_000);
+  const onN1 = (command: string): Promise<string> => lab.output('n1', ['sh', '-c', command]);
+  const failpoint = '/run/krg/failpoints/source-connected';
+  await onN1(`mkdir -p /run/krg/failpoints && printf pause >${failpoint}`);
+  const migration = onN1(`migrate --trace ${pid} n2`);
+  await onN1(`until [ -e ${failpoint}.reached ]; do sleep 0.05; done`);
+  run.stdin.write('\n');
+  await run.waitForOutput(/started/, 60_000);
+  await onN1(`rm ${failpoint}`);
+  expect(await migration).toMatch(/^copy: .*several threads/m);
+  expect(await onN1(`migrate --mode postcopy ${pid} n3 2>&1; true`)).toMatch(
+    /several threads[^]*mode-unavailable/,
+  );
+  expect(await onN1(`migrate --trace --force ${pid} n3`)).toMatch(
+    /^copy: the configured mode .*several threads/m,
+  );
+  expect(await onN1(`migrate --trace --force --mode postcopy ${pid} n1`)).toMatch(/^postcopy: /m);
   run.stdin.end('\n');
   expect((await run.result()).code).toBe(0);
   expect(await findLeftovers()).toBe('');

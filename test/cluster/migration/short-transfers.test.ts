@@ -48,7 +48,8 @@ test('completes blocked transfers across migrations in every mode, but lets a si
     ['postcopy', 'n3'],
     ['copy', 'n1'],
   ] as const) {
-    await lab.output('n1', ['migrate', '--mode', mode, String(program.pid), node]);
+    const force = mode === 'postcopy' ? ['--force'] : []; // the fixture has several threads
+    await lab.output('n1', ['migrate', ...force, '--mode', mode, String(program.pid), node]);
     await program.send('step');
   }
   await program.send('signal');

@@ -44,15 +44,6 @@ const refusalOf = (overrides: Partial<ModeInput>): string => {
 
 const FROZEN_TEXT = 'copying 1.0 GiB would take 2.0 s at 512 MiB/s';
 
-test('uses postcopy for a process with several threads only on request', () => {
-  expect(choiceOf({ hasThreads: true })).toMatchObject({
-    mode: 'copy',
-    reason: expect.stringContaining('several threads'),
-  });
-  expect(choiceOf({ hasThreads: true, noPrecopyReason: undefined }).mode).toBe('precopy');
-  expect(choiceOf({ hasThreads: true, wanted: 'postcopy' }).mode).toBe('postcopy');
-});
-
 test.each<[Partial<ModeInput>, string, string]>([
   [{}, 'postcopy', `${FROZEN_TEXT}; expected downtime: copy 2.1 s, postcopy 60 ms`],
   [
