@@ -3,10 +3,30 @@
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import { formatBytes } from '../../../scheduler/state/format';
+import type { PagesLink } from '../../platform/native/pages-link';
 
 interface IncomingSize {
   readonly pid: number;
   readonly rssBytes: number;
+}
+
+/**
+ * Estimates the bytes that a post-copy has yet to install. The missing ranges are only an upper bound: they include
+ * address space that was never touched, and every fork duplicates them.
+ *
+ * A transfer can exceed the announced size, because of swapped pages, a fork or a lying source. Such a transfer
+ * is assumed to be half done, so a source cannot hide a large transfer by announcing a small one.
+ *
+ * @param announcedBytes the tree's resident memory, according to the source
+ * @param progress the last report of this node's krg-pages
+ */
+export function estimatePendingBytes(
+  announcedBytes: number,
+  progress: Pick<PagesLink, 'missingBytes' | 'installedBytes'>,
+): number {
+  const { missingBytes = 0, installedBytes = 0 } = progress;
+  const expectedBytes = installedBytes <= announcedBytes ? announcedBytes - installedBytes : installedBytes;
+  return Math.min(missingBytes, expectedBytes);
 }
 
 /** Tracks the memory reservation of each incoming tree. */

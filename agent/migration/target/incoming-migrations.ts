@@ -203,11 +203,14 @@ export class IncomingMigrations {
 
   private checkMemory(method: 'claim' | 'whyFull', pid: number, rssBytes: number): Refusal | undefined {
     const { config, peers } = this.agent;
-    const maxBytes = (config.limits.incoming_memory_percent / 100) * readMemory().totalBytes;
+    const { totalBytes } = readMemory();
+    // The arrival checks will refuse this tree. Until then, its reservation would block all other migrations.
+    if (rssBytes > totalBytes) return undefined;
+    const maxBytes = (config.limits.incoming_memory_percent / 100) * totalBytes;
     const capacityError = this.incomingMemory[method](
       { pid, rssBytes },
       maxBytes,
-      this.postcopyClient.missingBytes,
+      this.postcopyClient.pendingBytes,
     );
     return capacityError && cannotAccept(peers.self.name, pid, capacityError);
   }

@@ -8,6 +8,7 @@ import { awakeMs } from '../../platform/daemon/awake-clock';
 import { PagesLink } from '../../platform/native/pages-link';
 import { pagesId } from '../../platform/native/native-link';
 import type { GuestRecord } from '../../platform/daemon/record-store';
+import { estimatePendingBytes } from './incoming-memory';
 
 const RPC_TIMEOUT_MS = 2000;
 // The longest wait in the AwaitMemory RPC. Matches MEMORY_TIMEOUT_MS in ../home/coordinator.ts.
@@ -20,6 +21,7 @@ interface PendingFetch {
   readonly comm: string;
   /** The node that holds the remaining memory. */
   readonly source: number;
+  readonly announcedBytes: number;
   readonly pages: PagesLink;
   /** Since when the data connection has been down, on the clock of agent/platform/daemon/awake-clock.ts. */
   brokenSinceMs: number | undefined;
@@ -63,12 +65,17 @@ export class PostcopyClient {
     else this.track(record, record.postcopySource, pages);
   }
 
-  private track({ pid, generation, comm }: GuestRecord, source: number, pages: PagesLink): void {
+  private track(
+    { pid, generation, comm, announcedBytes = Infinity }: GuestRecord,
+    source: number,
+    pages: PagesLink,
+  ): void {
     const entry: PendingFetch = {
       pid,
       generation,
       comm,
       source,
+      announcedBytes,
       pages,
       brokenSinceMs: undefined,
       isFinished: false,
@@ -123,9 +130,12 @@ export class PostcopyClient {
       : `post-copy from ${source} is stalled: the node is unreachable, and the process blocks on missing pages`;
   }
 
-  /** The total number of bytes still to be fetched, as last reported by krg-pages. */
-  get missingBytes(): number {
-    return [...this.pendingFetches.values()].reduce((sum, { pages }) => sum + (pages.missingBytes ?? 0), 0);
+  /** The estimated total number of bytes still to be fetched. */
+  get pendingBytes(): number {
+    return [...this.pendingFetches.values()].reduce(
+      (sum, { announcedBytes, pages }) => sum + estimatePendingBytes(announcedBytes, pages),
+      0,
+    );
   }
 
   /** Waits until a guest has all its memory or the transfer has ended. Resolves with a refusal on timeout. */

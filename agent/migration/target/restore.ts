@@ -228,7 +228,7 @@ function buildGuestRecord(
   const { description, owner } = plan;
   const { uid, gid } = owner.kind === 'root' ? { uid: 0, gid: 0 } : owner.credentials;
   return {
-    ...(hasPostcopyMemory(plan) ? { postcopySource: source } : {}),
+    ...(hasPostcopyMemory(plan) ? { postcopySource: source, announcedBytes: description.rssBytes } : {}),
     ...(plan.sandbox === undefined ? {} : { sandbox: plan.sandbox }),
     ...(plan.fileServerNode === undefined ? {} : { filesNode: plan.fileServerNode }),
     ...(description.relations === null ? {} : { relations: description.relations }),

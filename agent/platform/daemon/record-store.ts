@@ -335,6 +335,8 @@ export interface GuestRecord {
   readonly filesNode?: number;
   /** The node that still holds part of the guest's memory during a post-copy migration. */
   readonly postcopySource?: number;
+  /** For a guest that arrived by post-copy, the resident memory that the source announced. */
+  readonly announcedBytes?: number;
   /**
    * The CPU features that the guest relied on at arrival. `codeAddresses` lists its code mappings at that
    * time.

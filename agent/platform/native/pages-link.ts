@@ -42,6 +42,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   hasReceivedImages = false;
   isOpened = false;
   completion: Completion | undefined;
+  /** The size of the address ranges that the source has yet to answer for, including untouched pages. */
   missingBytes: number | undefined;
   /** The memory that has been installed in the restored processes. Undefined until that transfer starts. */
   installedBytes: number | undefined;

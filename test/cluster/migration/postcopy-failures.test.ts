@@ -3,6 +3,7 @@
 // serve`) before the program is restored. On the home node, the unsent memory stays in the memory holder, a
 // krg-holder process.
 import { writeFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
 import { LazyFixture } from '../../helpers/lazy-fixture';
@@ -91,6 +92,26 @@ async function expectKilled({ fixture }: PostCopyWindow, line: RegExp): Promise<
   expect(await eventually(log, (text) => line.test(text)).catch(log)).toMatch(line);
   expect(await crashLab.findLeftovers()).toBe('');
 }
+
+test('does not count untouched address space as incoming memory', async () => {
+  const { lab } = crashLab;
+  // A private anonymous mmap with PROT_NONE, which needs no memory even under strict overcommit.
+  const script = `syscall(9, 0, ${totalmem()}, 0, 0x22, -1, 0) != -1 or die; $| = 1; print "$$\\n"; <STDIN>`;
+  const sparse = lab.spawn('n1', ['perl', '-e', script], { cwd: '/' });
+  const [, pid = ''] = await sparse.waitForOutput(/^(\d+)\n/, 60_000);
+  crashLab.arm('n2', 'target-arrived');
+  const migration = lab.exec('n1', ['migrate', '--mode', 'postcopy', pid, 'n2']);
+  await eventually(() => Promise.resolve(crashLab.isReached('n2', 'target-arrived')), Boolean, 60_000);
+  await crashLab.shell('n1').run(`kill -STOP $(pgrep -f '${SENDER}')`);
+  crashLab.disarm('n2', 'target-arrived');
+  expect(await migration).toMatchObject({ code: 0, stderr: '' });
+  const launch = await lab.exec('n3', ['krgrun', '--node', 'n2', 'true'], { cwd: '/', stdin: '' });
+  await crashLab.shell('n1').run(`kill -CONT $(pgrep -f '${SENDER}')`);
+  sparse.stdin.end('\n');
+  expect((await sparse.result()).code).toBe(0);
+  expect(launch).toMatchObject({ code: 0, stderr: '' });
+  expect(await crashLab.findLeftovers()).toBe('');
+});
 
 test('shows the pending memory transfer in krgps, and hides the memory holder that plain ps lists', async () => {
   const window = await enterPostCopyWindow(true);

@@ -1,5 +1,5 @@
 // Tests the limit on the total memory of concurrent migrations to one node.
-import { IncomingMemory } from '../../../../../agent/migration/target/incoming-memory';
+import { estimatePendingBytes, IncomingMemory } from '../../../../../agent/migration/target/incoming-memory';
 import type { Refusal } from '../../../../../proto/errors';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
@@ -18,4 +18,12 @@ test('always admits a single migration, and further migrations only within the l
   expect(claim(4, 1)).toBeDefined();
   inFlight.release(3);
   expect([claim(4, 100, 500), claim(4, 100)]).toEqual([refusalLike('incoming-memory-limit'), undefined]);
+});
+
+test.each([
+  ['omits untouched address space', 100, 27_000, 30, 70],
+  ['never exceeds the missing ranges', 27_000, 50, 30, 50],
+  ['grows with a transfer that the source has understated', 1, 27_000, 4000, 4000],
+])('the estimate of pending post-copy memory %s', (_, announced, missingBytes, installedBytes, expected) => {
+  expect(estimatePendingBytes(announced, { missingBytes, installedBytes })).toBe(expected);
 });

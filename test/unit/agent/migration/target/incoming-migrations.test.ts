@@ -1,6 +1,7 @@
 // Tests how the target node handles a paused guest (restored, but not yet allowed to run) that an earlier
 // agent left behind: resume, abort, failure of the shim, and polling the home node.
 import { EventEmitter } from 'node:events';
+import { totalmem } from 'node:os';
 import type { GuestRecord } from '../../../../../agent/platform/daemon/record-store';
 import { IncomingMigrations } from '../../../../../agent/migration/target/incoming-migrations';
 import { FRAME } from '../../../../../agent/platform/native/frames';
@@ -46,7 +47,7 @@ beforeEach(async () => {
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
   [resumedPids, arrived, journalLines, homeReply] = [[], [], [], undefined];
   const agent = {
-    config: { paths: { run: '/nonexistent' }, limits: { home_timeout_s: 60 } },
+    config: { paths: { run: '/nonexistent' }, limits: { home_timeout_s: 60, incoming_memory_percent: 50 } },
     peers: {
       self: { id: 1, name: 'n1' },
       name: () => 'n2',
@@ -68,7 +69,7 @@ beforeEach(async () => {
   const scheduler = { onArrivalFinished: (pid: number, isHere: boolean) => arrived.push([pid, isHere]) };
   incoming = new IncomingMigrations(
     agent as never,
-    { takeOver: () => () => undefined } as never,
+    { takeOver: () => () => undefined, pendingBytes: 0 } as never,
     { waitUntilReleased: () => Promise.resolve() },
     () => scheduler as never,
   );
@@ -141,4 +142,17 @@ test('releases an unused reservation when the home node aborts generation 0', as
   await incoming.abort(release);
   expect(scheduler.onArrivalStarted.mock.calls).toEqual([[PID, undefined]]);
   expect(scheduler.onArrivalFinished.mock.calls).toEqual([[PID, false]]);
+});
+
+test.each([
+  ['reserves memory for a tree that may fit', 0.75, 'incoming-memory-limit'],
+  ['reserves no memory for a tree that is larger than the node', 2, 'later-check'],
+])('%s', async (_, shareOfMemory, code) => {
+  Object.assign(incoming, {
+    withLocalIds: () => Promise.resolve({ ok: false, error: { code: 'later-check' } }),
+  });
+  const prepare = (pid: number, rssBytes: number): Promise<unknown> =>
+    incoming.prepare({ description: { tree: { pid }, rssBytes } } as never);
+  const [, small] = await Promise.all([prepare(PID + 2, shareOfMemory * totalmem()), prepare(PID + 3, 4096)]);
+  expect(small).toMatchObject({ error: { code } });
 });
