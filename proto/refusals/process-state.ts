@@ -647,6 +647,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The tree has mixed credentials, as setuid programs do.',
     remedy: 'Retry after the processes with other credentials exit.',
   },
+  'too-many-groups': {
+    kind: 'cannot-move',
+    message: ({ pid, count, limit }: { pid: number; count: number; limit: number }) =>
+      `process ${pid} has ${count} supplementary groups, and the limit is ${limit} groups or 4 KiB of GIDs as text`,
+    summary: 'The list of supplementary groups is too long to be dumped.',
+    remedy: 'Let the program finish on this node, or start it with fewer groups.',
+  },
   'elevated-program': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>

@@ -16,6 +16,7 @@ import { subordinateGroupReason, subordinateOwnerOf } from '../../platform/linux
 import { isKnownLandlocked, LANDLOCK } from '../../platform/native/confinement-probe';
 import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
+import { groupListReason } from './process-limits';
 
 /** Returns a refusal if the process must keep running where it is, and undefined otherwise. */
 export function confinementReason({ pid, outerPid, uid, kind, stat }: NodeProcess): Refusal | undefined {
@@ -60,14 +61,21 @@ export function readTreeUser(processes: readonly NodeProcess[]): TreeUser {
 /**
  * Like `readTreeUser`, and also refuses a tree with memory that the kernel hides from the user, who can read
  * the images. A program that has merely made itself non-dumpable has nothing that its user could not get.
+ * Also refuses a list of groups that CRIU cannot dump.
  */
 export async function readTreeCredentials(
   files: Pick<UserFiles, 'followFor'>,
   processes: readonly NodeProcess[],
 ): Promise<TreeUser> {
-  const found = readTreeUser(processes);
+  const threads = processes.map(({ pid, outerPid }) => ({ pid, statuses: readThreadStatuses(outerPid) }));
+  const found = treeUser(threads.flatMap(({ statuses }) => statuses));
   const { user } = found;
-  if (found.reason !== undefined || user === 'root') return found;
+  if (found.reason !== undefined) return found;
+  for (const { pid, statuses } of threads) {
+    const reason = groupListReason(pid, statuses);
+    if (reason !== undefined) return { user, reason };
+  }
+  if (user === 'root') return found;
   const groupReason = processes[0]?.kind === 'local' ? subordinateGroupReason(user) : undefined;
   if (groupReason !== undefined) return { user, reason: groupReason };
   const nonDumpable = processes.filter(({ outerPid }) => isNonDumpable(outerPid, user.uid));

@@ -1,6 +1,6 @@
 // Preflight checks for kinds of processes that CRIU or the deputy cannot handle, and that would otherwise fail
-// only after the freeze: 32-bit programs, exited main threads, enormous address spaces and exhausted resource
-// limits.
+// only after the freeze: 32-bit programs, exited main threads, enormous address spaces, exhausted resource
+// limits and long lists of groups.
 import { refusal, type Refusal } from '../../../proto/errors';
 import {
   attempt,
@@ -21,6 +21,30 @@ const MAX_WRITABLE_TIB = 8;
 // CRIU makes each process map the code that dumps the process, and open a socket and a pipe.
 const DUMP_BYTES = 1 << 20;
 const DUMP_DESCRIPTORS = 3;
+// CRIU 4.2 reads each line of /proc/PID/status into one page (bfd.c), and collects the credentials of a thread in
+// another page (PARASITE_MAX_GROUPS).
+const MAX_STATUS_LINE_BYTES = 4096;
+const MAX_GROUPS = 973;
+
+/**
+ * Refuses a process with more supplementary groups than CRIU can dump.
+ *
+ * @param statuses the text of /proc/PID/status for each thread
+ */
+export function groupListReason(pid: number, statuses: readonly string[]): Refusal | undefined {
+  for (const status of statuses) {
+    const line = /^Groups:.*\n/m.exec(status)?.[0] ?? '';
+    const count = line.match(/\d+/g)?.length ?? 0;
+    if (count > MAX_GROUPS || line.length > MAX_STATUS_LINE_BYTES)
+      return refusal('too-many-groups', { pid, count, limit: MAX_GROUPS });
+  }
+  return undefined;
+}
+
+/** Whether a program that this process launches on another node would have too many groups to leave that node. */
+export function hasTooManyGroups({ pid, outerPid }: NodeProcess): boolean {
+  return groupListReason(pid, [readStatusText(outerPid) ?? '']) !== undefined;
+}
 
 /**
  * Refuses a 32-bit process, which cannot be made to execute the deputy. Applies only to a tree that has not

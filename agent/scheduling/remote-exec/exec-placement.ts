@@ -16,6 +16,7 @@ import {
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { CallerCheck } from '../../migration/trees/caller-check';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
+import { hasTooManyGroups } from '../../migration/preflight/process-limits';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
 import type { AgentContext } from '../../context';
 import type { Balancer } from '../balancing/balancer';
@@ -195,6 +196,7 @@ export class ExecPlacement {
     return (
       process !== undefined &&
       (findEnclosingJob(table, this.capabilities, process) !== undefined ||
+        hasTooManyGroups(process) ||
         this.capabilities.mightUseHomeGpu([process]))
     );
   }

@@ -14,6 +14,7 @@ import type { PlacedDecision } from '../../../scheduler/state/decisions';
 import { localOnlyReason } from '../../../scheduler/rules/placement';
 import { homeNode } from '../../../proto/pid';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
+import { hasTooManyGroups } from '../../migration/preflight/process-limits';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
 import { countNotifyFilters } from '../../migration/trees/nested-trees';
 import type { AgentContext } from '../../context';
@@ -557,6 +558,8 @@ export class RunServer {
     const isGpuUseUnknown = gpus === undefined && !capabilities.includes('NO_GPU');
     if (isGpuUseUnknown && mayRunOn(userSets, id) && this.capabilities.mightUseHomeGpu([process]))
       return { allow: [id] };
+    // The program could not return. A program with allocated GPUs is pinned to its node anyway.
+    if (gpus === undefined && mayRunOn(userSets, id) && hasTooManyGroups(process)) return { allow: [id] };
     return applyUntrustedRestrictions(userSets, this.agent.peers, pid, () =>
       capabilities.includes('ALLOW_UNTRUSTED')
         ? caller.uid !== 0

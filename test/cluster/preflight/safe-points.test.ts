@@ -270,6 +270,38 @@ assert libc.mmap(None, 2 << 20, 1, 0x4001, fd, 0) != -1; os.close(fd); step('rea
   });
 });
 
+describe('supplementary groups', () => {
+  const gids = (first: number, count: number): number[] => Array.from({ length: count }, (_, i) => first + i);
+
+  async function startInGroups(uid: number, groups: readonly number[]): Promise<Program> {
+    const credentials = [`--reuid=${uid}`, `--regid=${uid}`, `--groups=${groups.join()}`];
+    const running = lab.spawn('n1', ['setpriv', ...credentials, 'sh', '-c', 'echo $$; read line'], {
+      cwd: '/',
+    });
+    return { running, pid: Number((await running.waitForOutput(/^(\d+)\n/))[1]) };
+  }
+
+  test.each([
+    ['longest', [100, 101, ...gids(20_000, 679), 1000]],
+    ['largest', gids(1, 973)],
+  ])('migrates a program with the %s list that CRIU can dump', async (_, groups) => {
+    const program = await startInGroups(51_000, groups);
+    for (const node of ['n2', 'n1']) await migrateTo(lab, program.pid, node);
+    await finish(program);
+  });
+
+  test.each([
+    ['one digit too many', 51_000, [100, 101, ...gids(20_000, 680)]],
+    ['one group too many', 51_000, gids(1, 974)],
+    ["more groups than krg's helpers accept", 51_000, gids(20_000, 2000)],
+    ['too many groups and UID 0', 0, gids(20_000, 700)],
+  ])('refuses a program with %s', async (_, uid, groups) => {
+    const program = await startInGroups(uid, groups);
+    expect(await refusalOf(program, '--force', 'n2')).toMatch(refusalStderr('migrate', 'too-many-groups'));
+    await finish(program);
+  });
+});
+
 describe('state that CRIU drops', () => {
   test('keeps the personality, the machine check policy, the umask and TCP_MAXSEG', async () => {
     const program = await start([

@@ -180,6 +180,18 @@ test('distributes krgrun make -j for an ordinary user without further options', 
   expect(await countLaunches('make')).toBe(0);
 }, 120_000);
 
+test('launches a program that has too many groups to return only on request', async () => {
+  await trainPlacement('./busy 400 0 < /dev/null', 'busy');
+  const before = await countLaunches('busy');
+  const inGroups = 'setpriv --groups $(seq -s, 20000 20700)';
+  await shell(`${inGroups} bash -c '${GRANT_CAPABILITIES}; ${SIX_JOBS}'`);
+  const launches = (await countLaunches('busy')) - before;
+  const { stdout } = await shell(
+    `${inGroups} krgrun ${PRINT_NODE}; ${inGroups} krgrun --node n2 ${PRINT_NODE}`,
+  );
+  expect([launches, stdout]).toEqual([0, 'n1\nn2\n']);
+}, 120_000);
+
 // A job (a process tree that krg checkpoints periodically) could not be checkpointed while some of its
 // processes ran on another node.
 test('neither launches remotely nor automatically migrates the children of a job', async () => {
