@@ -35,6 +35,20 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process waits for a child to start a program.',
     remedy: 'Retry after the child has started its program.',
   },
+  'forks-too-fast': {
+    kind: 'cannot-move',
+    message: ({ pid, comm }: { pid: number; comm: string }) =>
+      `the process tree of ${pid} (${comm}) creates processes faster than they can be frozen`,
+    summary: 'New processes kept appearing outside the freezer.',
+    remedy: 'Retry when the program forks less often.',
+  },
+  'freeze-timeout': {
+    kind: 'cannot-move',
+    message: ({ pid, comm }: { pid: number; comm: string }) =>
+      `${pid} (${comm}) or one of its descendants could not be frozen within 5 s`,
+    summary: 'A process is in uninterruptible sleep, is still exiting, or gets no CPU time.',
+    remedy: 'Retry later, and check with `ps` for a process that stays in state D.',
+  },
   'pipe-in-packet-mode': {
     kind: 'cannot-move',
     message: ({ pid, fd }: { pid: number; fd: number }) =>

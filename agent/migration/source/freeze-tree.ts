@@ -8,7 +8,7 @@ import { decideDump } from '../protocol/source-copy';
 import type { AgentContext } from '../../context';
 import { diskFullReason } from '../../platform/daemon/private-directory';
 import { TimeSlice } from '../../platform/daemon/time-slice';
-import { Cgroups } from '../../platform/linux/cgroups';
+import { Cgroups, CgroupTimeoutError } from '../../platform/linux/cgroups';
 import type { DataLink } from '../common/data-link';
 import { toFrozenRef, type FrozenProcess, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { freezeWithoutLocks, type BlockingLockFinder } from './file-locks';
@@ -190,6 +190,8 @@ async function gatherInFreezeCgroup(
   tree: FrozenTree,
   root: NodeProcess,
 ): Promise<void> {
+  let outside: readonly NodeProcess[] = [root];
+  let straggler: NodeProcess | undefined;
   for (let round = 0; round < MAX_GATHER_ROUNDS; round++) {
     // An exiting process can no longer change its cgroup, and needs CPU time to finish exiting. On a busy
     // node, that takes a while.
@@ -199,13 +201,28 @@ async function gatherInFreezeCgroup(
     const gathered = new Set(Cgroups.pidsIn(tree.freezeCgroup));
     const missing = agent.table.treeOf(root).filter((process) => !gathered.has(process.outerPid));
     if (missing.length === 0) return;
-    frozen.update(tree, { origins: { ...readOriginCgroups(agent, missing), ...tree.record.origins } });
+    // The cgroup's list also lacks the children that have exited since the scan, and a tree that forks continuously
+    // has some in every round. One more round finds any process that such a child has left outside.
+    const origins = readOriginCgroups(agent, missing, tree.freezeCgroup);
+    const previous = new Set(outside.map(({ outerPid }) => outerPid));
+    outside = missing.filter(({ outerPid }) => origins[outerPid] !== undefined);
+    if (outside.length === 0 && previous.size === 0) return;
+    straggler = outside.find(({ outerPid }) => previous.has(outerPid));
+    frozen.update(tree, { origins: { ...origins, ...tree.record.origins } });
     // Failures are ignored: a process that has exited is absent from the next round's process table.
-    for (const { outerPid, stat } of missing)
-      if (tree.record.origins[outerPid] !== undefined)
-        Cgroups.tryAdd(tree.freezeCgroup, { outerPid, startTicks: stat.startTicks });
+    for (const { outerPid, stat } of outside)
+      Cgroups.tryAdd(tree.freezeCgroup, { outerPid, startTicks: stat.startTicks });
   }
-  throw new Error('the process tree forks faster than it can be frozen');
+  throw straggler === undefined
+    ? refusalFor('forks-too-fast', root)
+    : refusalFor('freeze-timeout', straggler);
+}
+
+function refusalFor(
+  code: 'forks-too-fast' | 'freeze-timeout' | 'in-vfork',
+  { pid, stat }: NodeProcess,
+): RefusalError {
+  return new RefusalError(refusal(code, { pid, comm: stat.comm }));
 }
 
 // Records the origin (the cgroup to return to after the thaw) of each process that was forked after the
@@ -219,10 +236,17 @@ function inheritOrigins(table: ProcessTable, frozen: FrozenTrees, tree: FrozenTr
   if (Object.keys(origins).length > Object.keys(tree.record.origins).length) frozen.update(tree, { origins });
 }
 
-function readOriginCgroups(agent: Dependencies, processes: readonly NodeProcess[]): Record<number, string> {
+// Omits the processes that are gone or are in the freeze cgroup already.
+function readOriginCgroups(
+  agent: Dependencies,
+  processes: readonly NodeProcess[],
+  freezeCgroup: string,
+): Record<number, string> {
   const found = processes.map(({ outerPid }) => [outerPid, agent.cgroups.pathOf(outerPid)] as const);
   return Object.fromEntries(
-    found.filter((entry): entry is readonly [number, string] => entry[1] !== undefined),
+    found.filter(
+      (entry): entry is readonly [number, string] => entry[1] !== undefined && entry[1] !== freezeCgroup,
+    ),
   );
 }
 
@@ -252,7 +276,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
         agent.sleepTimes,
         table.treeOf(root).map(({ outerPid }) => outerPid),
       );
-      await Cgroups.freeze(cgroup);
+      await freezeOrRefuse(cgroup, root);
       table.refreshAfterFreeze();
       const processes = table.treeOf(root);
       const { hasHeldCall } = await repairCalls(agent, tree, processes);
@@ -265,14 +289,20 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
     }
     await pause(RETRY_DELAY_MS * round);
   }
-  await Cgroups.freeze(cgroup);
+  await freezeOrRefuse(cgroup, root);
   table.refreshAfterFreeze();
   await repairCalls(agent, tree, table.treeOf(root));
   const vforkParent = await findVforkParent(table.treeOf(root));
-  if (isRestorerStillRunning(agent, root))
-    throw new Error(`the CRIU that restored ${root.pid} has not exited`);
-  if (vforkParent !== undefined)
-    throw new RefusalError(refusal('in-vfork', { pid: vforkParent.pid, comm: vforkParent.stat.comm }));
+  if (isRestorerStillRunning(agent, root)) throw new RefusalError(refusal('restore-in-progress'));
+  if (vforkParent !== undefined) throw refusalFor('in-vfork', vforkParent);
+}
+
+async function freezeOrRefuse(cgroup: string, root: NodeProcess): Promise<void> {
+  try {
+    await Cgroups.freeze(cgroup);
+  } catch (error) {
+    throw error instanceof CgroupTimeoutError ? refusalFor('freeze-timeout', root) : error;
+  }
 }
 
 // Thaws a tree that will be frozen again shortly. First records the interrupted system calls, which the

@@ -55,6 +55,9 @@ const OMITTED_SUFFIX = '.omitted';
 const MAX_DEPTH = 16; // see `outerLevelsOf`
 const SHARED_LEVELS_PATTERN = /(?<=\/)@[^/]*\//g;
 
+/** The kernel has not completed the freeze or the kill of a cgroup in time. */
+export class CgroupTimeoutError extends Error {}
+
 /**
  * The cgroups of one agent. A `name` is relative to MOUNT/krg and omits shared levels. A `path` is an
  * absolute directory.
@@ -694,7 +697,7 @@ function waitForEvent(path: string, line: string, timeoutMs: number): Promise<vo
     };
     const watcher = watch(cgroupFile(file), check);
     const timer = setTimeout(
-      () => finish(new Error(`cgroup ${path} did not reach "${line}" within ${timeoutMs} ms`)),
+      () => finish(new CgroupTimeoutError(`cgroup ${path} did not reach "${line}" within ${timeoutMs} ms`)),
       timeoutMs,
     );
     // Also poll, in case the watch misses a change.
