@@ -116,6 +116,12 @@ export function frozenExternallyRefusal(pid: number, comm: string): Refusal {
   return cannotMigrate(pid, comm, refusal('cgroup-frozen', { pid }));
 }
 
+// A process may have exited since the scan. The target permanently binds the tree's UID to the first process's
+// user name (visiting-users.ts), so that process must not appear as another user's.
+function readUid({ outerPid }: NodeProcess, { user }: TreeFacts): number {
+  return readStatus(outerPid)?.uid ?? (user === 'root' ? NOBODY_UID : user.uid);
+}
+
 /** Runs the preflight checks and describes process trees. */
 export class TreeInspector {
   private readonly scanMutex = new KeyedMutex();
@@ -546,7 +552,7 @@ export class TreeInspector {
       comm: process.stat.comm,
       args: args[index] ?? [],
       capabilities: effectiveCapabilityName(process),
-      uid: homeUidOf(config, readStatus(process.outerPid)?.uid ?? NOBODY_UID),
+      uid: homeUidOf(config, readUid(process, facts)),
     }));
     return {
       tree: ref,

@@ -215,3 +215,28 @@ test('migrates a program that closes a descriptor during the preflight', async (
     await crashLab.stop();
   }
 }, 120_000);
+
+test("still accepts a user without an account after the user's program has exited during the preflight", async () => {
+  const asUser = ['setpriv', '--reuid=51077', '--regid=51077', '--clear-groups'];
+  const crashLab = new CrashLab({ scratch: 'everywhere' });
+  try {
+    await crashLab.ensureReady();
+    const { lab } = crashLab;
+    const running = lab.spawn('n1', [...asUser, 'sh', '-c', 'echo $$; read line'], { cwd: '/' });
+    const pid = (await running.waitForOutput(/^(\d+)\n/))[1] ?? '';
+    crashLab.arm('n1', 'source-scanned');
+    const migration = lab.exec('n1', ['migrate', pid, 'n2']);
+    await eventually(() => Promise.resolve(crashLab.isReached('n1', 'source-scanned')), Boolean, 60_000);
+    running.stdin.end('\n');
+    await running.result();
+    crashLab.releaseAll();
+    expect((await migration).code).not.toBe(0);
+    const launch = await lab.exec('n1', [...asUser, 'krgrun', '--node', 'n2', 'true'], {
+      cwd: '/',
+      stdin: '',
+    });
+    expect(launch).toMatchObject({ code: 0, stderr: '' });
+  } finally {
+    await crashLab.stop();
+  }
+}, 120_000);
