@@ -95,8 +95,7 @@ void fdio_close(struct fdio *io) {
 }
 
 static void set_fd_passing(int socket, int is_enabled) {
-    enum { PASS_RIGHTS = 83 }; /* SO_PASSRIGHTS */
-    setsockopt(socket, SOL_SOCKET, PASS_RIGHTS, &is_enabled, sizeof is_enabled);
+    setsockopt(socket, SOL_SOCKET, SO_PASSRIGHTS, &is_enabled, sizeof is_enabled);
 }
 
 void disable_fd_passing(int socket) {

@@ -49,6 +49,10 @@ ssize_t fdio_write(struct fdio *io, const void *buffer, size_t size);
 
 void fdio_close(struct fdio *io);
 
+#ifndef SO_PASSRIGHTS
+#define SO_PASSRIGHTS 83
+#endif
+
 /*
  * Makes attempts to send descriptors to this Unix socket, or to a socket accepted from it, fail with EPERM.
  * Has no effect before Linux 6.16.

@@ -2,7 +2,8 @@
  * krg-listener [SOCKET...]: identifies local peers for the agent (krgd), because Node.js cannot query
  * SO_PEERCRED. The program accepts connections on the given world-accessible Unix sockets, and connects to
  * abstract addresses on the agent's request. Each connection is passed to the agent over the Node.js IPC
- * channel, together with the peer's UID, GID, PID and identity in /proc.
+ * channel, together with the peer's UID, GID, PID and identity in /proc. Before Linux 6.16, the agent gets
+ * a connection to a socket guard instead (guards.h).
  *
  * Calling getsockopt through an FFI library (koffi) would cost the agent 1 MB of private memory; this program
  * needs 12 KiB.
@@ -12,7 +13,9 @@
 #include "lib/privileges.h"
 #include "lib/root-socket.h"
 #include "lib/shared-descriptor.h"
+#include "lib/socket-guard.h"
 #include "lib/syscall-filter.h"
+#include "listener/guards.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -43,6 +46,8 @@ struct listener {
      */
     bool awaits_ack;
 };
+
+static bool uses_guards;
 
 static int listen_public(const char *path) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -87,12 +92,13 @@ static uint64_t identify_peer(int connection, pid_t pid) {
     return is_running ? status.st_ino : 0;
 }
 
-/* `socket` is the index of the listening socket. */
-static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer) {
+/* `socket` is the index of the listening socket. The agent gets a copy of `agent_end`. */
+static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer,
+                            int agent_end) {
     send_ipc_frame(channel, FRAME_IPC_CONNECTION,
                    CONTROL(passed_connection, .socket = (uint32_t)socket, .uid = peer->uid, .gid = peer->gid,
                            .pid = peer->pid, .proc_inode = identify_peer(connection, peer->pid)),
-                   connection);
+                   agent_end);
 }
 
 /*
@@ -104,8 +110,9 @@ static bool pass_with_credentials(int channel, nfds_t socket, int connection) {
     socklen_t size = sizeof peer;
     bool has_credentials =
         getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && size == sizeof peer;
-    if (has_credentials) send_connection(channel, socket, connection, &peer);
-    close(connection);
+    const int agent_end = uses_guards ? guard_connection(connection) : connection;
+    if (has_credentials) send_connection(channel, socket, connection, &peer, agent_end);
+    close(agent_end);
     return has_credentials;
 }
 
@@ -152,7 +159,8 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 _Noreturn static void serve(struct listener *listener) {
     for (nfds_t next_index = 0;;) {
         nfds_t count = listener->awaits_ack ? 1 : listener->count;
-        if (poll(listener->pollfds, count, -1) < 0 && errno != EINTR) die(EXIT_REFUSED, "cannot wait: %m");
+        if (poll_and_reap(listener->pollfds, count) < 0 && errno != EINTR)
+            die(EXIT_REFUSED, "cannot wait: %m");
         if (listener->pollfds[0].revents != 0 &&
             receive_ipc_frames(listener->pollfds[0].fd, handle_agent_frame, listener))
             listener->awaits_ack = false;
@@ -176,10 +184,17 @@ static void confine(void) {
         ALLOW_IF(prctl, 0, PR_GET_DUMPABLE), ALLOW_IF(prctl, 0, PR_SET_DUMPABLE),
         ALLOW_IF(prctl, 0, PR_GET_PDEATHSIG), ALLOW_IF(prctl, 0, PR_SET_PDEATHSIG),
     };
+    static const struct syscall_rule GUARD_RULES[] = {
+        ALLOW_FORK, ALLOW_IF(socketpair, 0, AF_UNIX), ALLOW(close_range), ALLOW_IF(prctl, 0, PR_SET_NAME),
+        ALLOW(recvmsg), ALLOW(sendto), ALLOW(shutdown),
+    };
     /* clang-format on */
+    struct syscall_rule rules[(sizeof RULES + sizeof GUARD_RULES) / sizeof *RULES];
+    memcpy(mempcpy(rules, RULES, sizeof RULES), GUARD_RULES, sizeof GUARD_RULES);
     if (!keep_capabilities(1 << CAP_SETGID | 1 << CAP_SYS_PTRACE | 1 << CAP_SYS_ADMIN))
         die(EXIT_REFUSED, "cannot drop capabilities: %m");
-    if (!ALLOW_ONLY_SYSCALLS(RULES)) die(EXIT_REFUSED, "%s", failure());
+    if (!(uses_guards ? ALLOW_ONLY_SYSCALLS(rules) : ALLOW_ONLY_SYSCALLS(RULES)))
+        die(EXIT_REFUSED, "%s", failure());
 }
 
 int main(int argc, char **argv) {
@@ -192,6 +207,7 @@ int main(int argc, char **argv) {
     for (int i = 1; i < argc; i++)
         listener.pollfds[i] = (struct pollfd){.fd = listen_public(argv[i]), .events = POLLIN};
     listener.count = (nfds_t)argc;
+    uses_guards = needs_socket_guard(listener.pollfds[0].fd);
     confine();
     if (argc > 1) send_ipc_frame(listener.pollfds[0].fd, FRAME_IPC_READY, NULL, -1);
     serve(&listener);

@@ -16,7 +16,9 @@
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
+#include "lib/passed-descriptor.h"
 #include "lib/shared-descriptor.h"
+#include "lib/socket-guard.h"
 #include "lib/terminal-relay.h"
 
 #include <errno.h>
@@ -236,13 +238,22 @@ static void fork_under_session_leader(void) {
     if (owns_terminal) put_in_foreground(getpgrp());
 }
 
+/* Accepts the restart and permits the client to pass descriptors, which the agent's sockets refuse. */
+static bool request_streams(int caller) {
+    unsigned char frame[FRAME_HEADER_BYTES];
+    enable_fd_passing(caller);
+    if (!needs_socket_guard(caller)) return send_control(caller, FRAME_RESTART_ACCEPTED, NULL);
+    /* A socket guard takes any attached descriptor as the permission. Standard input is /dev/null. */
+    write_u8(write_u32(frame, 1), FRAME_RESTART_ACCEPTED);
+    return send_with_fd(caller, frame, sizeof frame, STDIN_FILENO) == 0;
+}
+
 bool adopt_caller_streams(int caller) {
     const struct timeval timeout = {.tv_sec = STREAMS_TIMEOUT_S};
     fcntl(caller, F_SETFL, 0); /* clear O_NONBLOCK, which the agent had set */
     fcntl(caller, F_SETFD, FD_CLOEXEC);
     setsockopt(caller, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-    enable_fd_passing(caller); /* the agent's sockets refuse descriptors */
-    if (!send_control(caller, FRAME_RESTART_ACCEPTED, NULL) || !receive_streams(caller)) return false;
+    if (!request_streams(caller) || !receive_streams(caller)) return false;
     fork_under_session_leader();
     return true;
 }

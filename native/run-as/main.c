@@ -54,6 +54,8 @@ int main(int argc, char **argv) {
     for (int fd = STDOUT_FILENO; fd < FIRST_UNUSED_FD; fd++) disable_fd_passing_to_parent(fd);
     enter_cgroup(request);
     ignore_signals(0);
+    /* The guards count against the limits of the task's cgroup. */
+    for (int fd = STDOUT_FILENO; fd < FIRST_UNUSED_FD; fd++) interpose_socket_guard(fd, argv);
     join_new_keyring();
     if (!apply_privileged_resources(request->resources) || !apply_limits(request->resources) ||
         !apply_credentials(request->credentials))

@@ -97,7 +97,7 @@ test('krg-listener is confined before it accepts a connection', async () => {
     const status = readFileSync(`/proc/${listener.pid}/status`, 'utf8');
     const filtersIn = (text: string): number => Number(/^Seccomp_filters:\t(\d+)/m.exec(text)?.[1]);
     expect(status).toContain('CapPrm:\t0000000000280040'); // SYS_ADMIN, SYS_PTRACE, SETGID
-    expect(filtersIn(status)).toBe(filtersIn(readFileSync('/proc/self/status', 'utf8')) + 1);
+    expect(filtersIn(status)).toBeGreaterThan(filtersIn(readFileSync('/proc/self/status', 'utf8')));
   } finally {
     listener.kill();
   }

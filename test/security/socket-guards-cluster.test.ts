@@ -1,0 +1,69 @@
+// Tests that a cluster works through socket guards, as it must before Linux 6.16. A library in each node's
+// /etc/ld.so.preload simulates such a kernel. socket-guards.test.ts makes the attacks.
+import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { startLab, type Lab } from '../helpers/lab';
+import { eventually, migrateTo, PRINT_NODE, scratchDirectory } from '../helpers/migration';
+import { compileWithNative } from '../helpers/native-fixture';
+import { waitUntilConnected } from '../helpers/node-client';
+import type { TestProcess } from '../helpers/running';
+
+const TIMEOUT_MS = 120_000;
+jest.setTimeout(3 * TIMEOUT_MS);
+
+const NODES = ['n1', 'n2'];
+const SHELL = ['bash', '-c', 'echo "pid $$"; while read -r line; do eval "$line"; done; exit 7'];
+let lab: Lab;
+
+const asRoot = (node: string, script: string): Promise<string> =>
+  lab.output(node, ['bash', '-ec', script], { timeoutMs: TIMEOUT_MS });
+const start = (argv: string[]): TestProcess =>
+  lab.spawn('n1', [...setprivFor(ATTACKER), ...argv], { cwd: '/' });
+const readPid = async (run: TestProcess): Promise<number> =>
+  Number((await run.waitForOutput(/^pid (\d+)\n/, TIMEOUT_MS))[1]);
+
+async function restartAgents(): Promise<void> {
+  for (const node of NODES)
+    await asRoot(
+      node,
+      `pid=$(pgrep -of '^krgd --config'); kill -STOP $pid; rm -f /run/krg/ready; kill -KILL $pid
+      until grep -qs n1 /run/krg/ready && grep -qs n2 /run/krg/ready; do sleep 0.2; done`,
+    );
+  await waitUntilConnected(lab, NODES);
+}
+
+beforeAll(async () => {
+  lab = await startLab({ disks: 'own', scratch: 'everywhere' });
+  const scratch = scratchDirectory();
+  const library = compileWithNative(scratch.path, 'no-passrights', [], ['-shared', '-fPIC']);
+  for (const node of NODES)
+    await asRoot(node, `install ${library} /usr/lib/old.so; echo /usr/lib/old.so >/etc/ld.so.preload`);
+  scratch.remove();
+  await restartAgents();
+});
+
+test('relays the streams of a remote launch across agent restarts and a migration', async () => {
+  const run = start(['krgrun', '--node', 'n2', ...SHELL]);
+  const pid = await readPid(run);
+  for (const node of NODES) await asRoot(node, 'pgrep -x krg-sock-guard');
+  await restartAgents();
+  run.stdin.write(`echo "on $(${PRINT_NODE})"\n`);
+  await run.waitForOutput(/^on n2$/m, TIMEOUT_MS);
+  await migrateTo(lab, pid, 'n1');
+  run.stdin.end(`${PRINT_NODE}\n`);
+  expect(await run.result(TIMEOUT_MS)).toMatchObject({ code: 7, stdout: `pid ${pid}\non n2\nn1\n` });
+});
+
+test("passes a user's streams to a restarted checkpoint", async () => {
+  const run = start(SHELL);
+  const pid = await readPid(run);
+  await asRoot('n1', `checkpoint --kill ${pid}`);
+  await run.result(TIMEOUT_MS);
+  const options = { cwd: '/', stdin: 'echo restarted\n', timeoutMs: TIMEOUT_MS };
+  const restarted = await eventually(
+    () => lab.exec('n1', [...setprivFor(ATTACKER), 'restart', String(pid)], options),
+    ({ stderr }) => !stderr.includes('[restart-pid-in-use]'),
+    TIMEOUT_MS,
+  );
+  expect(restarted.stdout).toContain('restarted\n');
+  expect(restarted.code).toBe(7);
+});
