@@ -1,5 +1,5 @@
 /*
- * Runs a socket guard (lib/socket-guard.h) for each connection of krg-listener, and disposes of the
+ * Runs a socket guard (lib/socket-guard.h) for each connection to a user, and disposes of the
  * connection afterwards without blocking. Used only before Linux 6.16.
  */
 #pragma once

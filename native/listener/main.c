@@ -3,7 +3,7 @@
  * SO_PEERCRED. The program accepts connections on the given world-accessible Unix sockets, and connects to
  * abstract addresses on the agent's request. Each connection is passed to the agent over the Node.js IPC
  * channel, together with the peer's UID, GID, PID and identity in /proc. Before Linux 6.16, the agent gets
- * a connection to a socket guard instead (guards.h).
+ * a connection to a socket guard (guards.h) instead of a user's connection.
  *
  * Calling getsockopt through an FFI library (koffi) would cost the agent 1 MB of private memory; this program
  * needs 12 KiB.
@@ -110,7 +110,12 @@ static bool pass_with_credentials(int channel, nfds_t socket, int connection) {
     socklen_t size = sizeof peer;
     bool has_credentials =
         getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && size == sizeof peer;
-    const int agent_end = uses_guards ? guard_connection(connection) : connection;
+    /*
+     * A helper that root started gets no guard. The helper must be able to read a frame as soon as the agent
+     * has written the frame, or a later request on another socket could arrive first (drain_agent_frames).
+     */
+    const bool is_guarded = uses_guards && !(has_credentials && is_root_peer(&peer));
+    const int agent_end = is_guarded ? guard_connection(connection) : connection;
     if (has_credentials) send_connection(channel, socket, connection, &peer, agent_end);
     close(agent_end);
     return has_credentials;

@@ -29,14 +29,16 @@ async function finishAll(action) {
   await Promise.all(closed);
 }
 
+function childrenOf({ pid }) {
+  return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').slice(0, -1).map(Number);
+}
+
 const COMMANDS = {
   read: () => finishAll((socket) => socket.resume()['_handle'].readStart()),
   close: () => finishAll((socket) => socket.destroy()),
   countHeld: () => held.length,
-  countListenerChildren() {
-    const { pid } = listener.child;
-    return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').length - 1;
-  },
+  countListenerChildren: () => childrenOf(listener.child).length,
+  countConnectorChildren: () => childrenOf(helpers.connector).length,
   async connectToDeputy(pid) {
     for (; held.length === 0; await delay(20)) {
       const socket = await helpers.connect(

@@ -44,7 +44,7 @@ beforeAll(async () => {
 test('relays the streams of a remote launch across agent restarts and a migration', async () => {
   const run = start(['krgrun', '--node', 'n2', ...SHELL]);
   const pid = await readPid(run);
-  for (const node of NODES) await asRoot(node, 'pgrep -x krg-sock-guard');
+  await asRoot('n1', 'pgrep -x krg-sock-guard');
   await restartAgents();
   run.stdin.write(`echo "on $(${PRINT_NODE})"\n`);
   await run.waitForOutput(/^on n2$/m, TIMEOUT_MS);

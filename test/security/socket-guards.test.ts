@@ -10,6 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { runAsRequestOf } from '../../agent/migration/tasks/task-credentials';
 import { encodeControl } from '../../agent/platform/native/control';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { ATTACKER } from '../helpers/attacker';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
@@ -131,4 +132,16 @@ test('ends the guard of a client that does not read, without losing the output',
   await call('close');
   await waitForChildren(0);
   expect((await buffer(socket)).length).toBe(size);
+});
+
+test.each([
+  ["root's helper directly, so that no request overtakes a frame", 0, 0],
+  ["a user's process through a guard, even if the process has the helpers' group", ATTACKER, 1],
+])('connects to %s', async (_peer, uid, guards) => {
+  const script = `import signal, socket, sys
+s = socket.socket(socket.AF_UNIX); s.bind(chr(0) + sys.argv[1]); s.listen(); signal.pause()`;
+  const address = new NativeSockets(NATIVE_DIRECTORY, directory).address('deputy', '1');
+  attackerPid = spawn('/usr/bin/python3', ['-c', script, address], { uid, gid: CONTROL_GID, cwd: '/' }).pid;
+  await call('connectToDeputy', attackerPid);
+  expect(await call('countConnectorChildren')).toBe(guards);
 });
