@@ -10,7 +10,9 @@
 
 #include "lib/daemon.h"
 #include "lib/errors.h"
+#include "lib/privileges.h"
 #include "lib/socket-guard.h"
+#include "lib/syscall-filter.h"
 
 #include <signal.h>
 #include <stdlib.h>
@@ -32,6 +34,10 @@ static struct child *guards, *waiting_closers;
 static pid_t exiting_closer;
 static int parked[MAX_PARKED];
 static size_t parked_count;
+
+static const struct syscall_rule CHILD_RULES[] = {ALLOW(recvmsg), ALLOW(sendmsg), ALLOW(sendto),
+                                                  ALLOW(setsockopt), ALLOW(shutdown)};
+static struct allowlist child_allowlist = ALLOWLIST(CHILD_RULES);
 
 /*
  * Forks a child that has only the descriptors in `kept`, and one end of a new socket pair. Each process gets
@@ -61,6 +67,10 @@ static pid_t fork_linked(const char *name, const int *kept, size_t count, int *l
     return pid;
 }
 
+static bool confine_child(void) {
+    return keep_capabilities(0) && install_allowlist(&child_allowlist);
+}
+
 static void add_child(struct child **list, pid_t pid, int fd) {
     struct child *child = malloc(sizeof *child);
     if (child == NULL) die(EXIT_REFUSED, "out of memory");
@@ -82,6 +92,7 @@ static void move_parked_to_closer(void) {
     int link;
     const pid_t pid = fork_linked("krg-sock-closer", parked, parked_count, &link);
     if (pid == 0) {
+        confine_child(); /* must not exit on a failure, which would leave the last close to krg-listener */
         poll(&(struct pollfd){.fd = link}, 1, -1);
         _exit(0); /* an exiting process does not wait for lingering sockets */
     }
@@ -122,10 +133,15 @@ static void catch_child_exits(void) {
     signal(SIGCHLD, ignore_signal);
 }
 
+void prepare_guards(void) {
+    catch_child_exits();
+    if (!compile_allowlist(&child_allowlist)) die(EXIT_REFUSED, "%s", failure());
+}
+
 int guard_connection(int connection) {
     int link;
-    catch_child_exits();
     const pid_t pid = fork_linked(SOCKET_GUARD_NAME, &connection, 1, &link);
+    if (pid == 0 && !confine_child()) _exit(EXIT_REFUSED);
     if (pid == 0) run_socket_guard(link, connection);
     add_child(&guards, pid, connection);
     setsockopt(link, SOL_SOCKET, SO_SNDBUF, &(int){GUARDED_BUFFER_BYTES}, sizeof(int));

@@ -5,6 +5,9 @@
 #pragma once
 #include <poll.h>
 
+/* Call once before guard_connection(), and before krg-listener installs its own allowlist. */
+void prepare_guards(void);
+
 /* Takes ownership of the connection, starts its guard, and returns the socket for the agent. */
 int guard_connection(int connection);
 

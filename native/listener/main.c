@@ -192,6 +192,7 @@ static void confine(void) {
     static const struct syscall_rule GUARD_RULES[] = {
         ALLOW_FORK, ALLOW_IF(socketpair, 0, AF_UNIX), ALLOW(close_range), ALLOW_IF(prctl, 0, PR_SET_NAME),
         ALLOW(recvmsg), ALLOW(sendto), ALLOW(shutdown),
+        ALLOW(capget), ALLOW(capset), ALLOW_IF(prctl, 0, PR_SET_NO_NEW_PRIVS), ALLOW(seccomp),
     };
     /* clang-format on */
     struct syscall_rule rules[(sizeof RULES + sizeof GUARD_RULES) / sizeof *RULES];
@@ -213,6 +214,7 @@ int main(int argc, char **argv) {
         listener.pollfds[i] = (struct pollfd){.fd = listen_public(argv[i]), .events = POLLIN};
     listener.count = (nfds_t)argc;
     uses_guards = needs_socket_guard(listener.pollfds[0].fd);
+    if (uses_guards) prepare_guards();
     confine();
     if (argc > 1) send_ipc_frame(listener.pollfds[0].fd, FRAME_IPC_READY, NULL, -1);
     serve(&listener);

@@ -38,6 +38,8 @@ const COMMANDS = {
   close: () => finishAll((socket) => socket.destroy()),
   countHeld: () => held.length,
   countListenerChildren: () => childrenOf(listener.child).length,
+  listenerPid: () => listener.child.pid,
+  guardPid: () => childrenOf(listener.child)[0],
   countConnectorChildren: () => childrenOf(helpers.connector).length,
   async connectToDeputy(pid) {
     for (; held.length === 0; await delay(20)) {

@@ -14,6 +14,7 @@ import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { ATTACKER } from '../helpers/attacker';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
+import { statusOf } from '../helpers/lone-shim';
 import { compileWithNative } from '../helpers/native-fixture';
 import { scratchDirectory } from '../helpers/scratch';
 
@@ -144,4 +145,16 @@ s = socket.socket(socket.AF_UNIX); s.bind(chr(0) + sys.argv[1]); s.listen(); sig
   attackerPid = spawn('/usr/bin/python3', ['-c', script, address], { uid, gid: CONTROL_GID, cwd: '/' }).pid;
   await call('connectToDeputy', attackerPid);
   expect(await call('countConnectorChildren')).toBe(guards);
+});
+
+test('confines a guard more than krg-listener before the guard copies a byte', async () => {
+  const socket = connect(join(directory, 'echo'));
+  socket.write('x');
+  await once(socket, 'data');
+  const [guard, listener] = [statusOf(await call('guardPid')), statusOf(await call('listenerPid'))];
+  socket.destroy();
+  expect(guard).toMatchObject({
+    CapPrm: '0000000000000000',
+    Seccomp_filters: String(Number(listener['Seccomp_filters']) + 1),
+  });
 });
