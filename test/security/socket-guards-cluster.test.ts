@@ -1,11 +1,13 @@
 // Tests that a cluster works through socket guards, as it must before Linux 6.16. A library in each node's
 // /etc/ld.so.preload simulates such a kernel. socket-guards.test.ts makes the attacks.
+import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually, migrateTo, PRINT_NODE, scratchDirectory } from '../helpers/migration';
 import { compileWithNative } from '../helpers/native-fixture';
 import { waitUntilConnected } from '../helpers/node-client';
 import type { TestProcess } from '../helpers/running';
+import { expectAllLines } from '../helpers/task-lines';
 
 const TIMEOUT_MS = 120_000;
 jest.setTimeout(3 * TIMEOUT_MS);
@@ -66,4 +68,18 @@ test("passes a user's streams to a restarted checkpoint", async () => {
   );
   expect(restarted.stdout).toContain('restarted\n');
   expect(restarted.code).toBe(7);
+});
+
+test("delivers all output of a migrating task, and ends the task's guards", async () => {
+  const task = [join(__dirname, '../fixtures/lines.mjs'), '/run/end-task'];
+  const run = start(['sh', '-c', 'echo $$ >&2; exec krgrun --node n2 --task "$@"', 'sh', ...task]);
+  await run.waitForOutput(/line 3\n/, TIMEOUT_MS);
+  // Only the guards of a task have their name as the command line.
+  const countGuards = async (): Promise<number> =>
+    Number((await lab.exec('n2', ['pgrep', '-cf', '^krg-sock-guard'], { timeoutMs: TIMEOUT_MS })).stdout);
+  expect(await countGuards()).toBe(3);
+  await asRoot('n1', `migrate ${Number.parseInt(run.stderr, 10)} n1; touch /run/end-task`);
+  expect(await run.result(TIMEOUT_MS)).toMatchObject({ code: 0 });
+  expectAllLines(run.stdout);
+  await eventually(countGuards, (count) => count === 0, TIMEOUT_MS);
 });
