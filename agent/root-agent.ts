@@ -190,13 +190,16 @@ async function openNode(config: Config, nativeDirectory: string) {
   chmodSync(config.paths.state, 0o711);
   const member = createClusterContext(config);
   raiseAgentPriority(member.log); // must run before any child process starts
-  loadProcReader(nativeDirectory, (pid) =>
-    member.log.warn({ pid }, 'a process is stalled inside execve; check the file systems that it uses'),
-  );
   const pidCursor = new PidCursor(localRange(config.node.id), member.log);
   pidCursor.start(); // before starting helpers, so that their PIDs are in this node's range
   // keep the PIDs of checkpointed jobs free
   pidCursor.avoid(openJobStore(config.paths).neededPids(readBootId()));
+  loadProcReader(nativeDirectory, (pid) =>
+    member.log.warn(
+      { pid },
+      'a process is stalled inside execve or close; check the file systems that it uses',
+    ),
+  );
   setProgramStarter(new Spawner(nativeDirectory, undefined, member.log).start);
   const nativeSockets = new NativeSockets(nativeDirectory, config.paths.state, member.log);
   const guestNamespace = await SupervisedNamespace.open(

@@ -754,9 +754,9 @@ export const PROCESS_STATE_REFUSALS = {
   'stalled-in-execve': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>
-      `krg cannot inspect this user's process ${pid}, because the process has stalled inside execve`,
+      `krg cannot inspect this user's process ${pid}, because the process has stalled inside execve or close`,
     summary:
-      'A process of the same user is or was just blocked inside execve, and may share resources with the tree.',
+      'A process of the same user is or was just blocked in execve or close, and may share resources with the tree.',
     remedy: 'Check for a file system that does not respond, and retry 15 s after the process has continued.',
   },
   'file-system-timeout': {

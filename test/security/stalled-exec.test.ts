@@ -2,7 +2,7 @@
 // kernel lock that some of its files in /proc need. Needs no lab.
 import { execFileSync, spawn, type ChildProcessByStdio } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { ViewSource } from '../../agent/api/procfs/node-view';
@@ -16,7 +16,7 @@ import {
 } from '../../agent/platform/linux/proc/confinement';
 import { limitWaitsForExec, loadProcReader } from '../../agent/platform/linux/proc/exec-locked-entries';
 import {
-  listTasks,
+  listPids,
   readFdAccess,
   readFdLinks,
   readProcLink,
@@ -34,6 +34,7 @@ import { UserFiles } from '../../agent/platform/native/user-files';
 import { refusal } from '../../proto/errors';
 import { eventually } from '../helpers/eventually';
 import { compileFixture, scratchDirectory } from '../helpers/migration';
+import { loadReadFunction } from '../helpers/proc-reader';
 
 jest.setTimeout(120_000);
 
@@ -51,8 +52,10 @@ const files = new UserFiles(NATIVE_DIRECTORY);
 // Returns a reader whose timeouts do not affect the other tests.
 const newReader = (): ProcMemoryReader => new ProcMemoryReader((...args) => files['readProcFiles'](...args));
 
-const readerThreads = (): number[] =>
-  listTasks(process.pid).filter((tid) => readStat(tid)?.comm === 'krg-proc-reader');
+const readers = (): number[] =>
+  listPids().filter(
+    (pid) => readStat(pid)?.ppid === process.pid && readStat(pid)?.comm === 'krg-proc-reader',
+  );
 
 afterAll(() => (files.close(), scratch.remove()));
 
@@ -114,10 +117,21 @@ describe('a process that waits inside execve', () => {
     expect(connect).not.toHaveBeenCalled();
   });
 
-  test('costs one thread, however often the process is read', () => {
+  test('costs one reader, however often the process is read', () => {
     for (let count = 0; count < 100; count++)
       expect([readIoBytes(pid), readThreadSyscall(pid, pid, 1)]).toEqual([undefined, undefined]);
-    expect(readerThreads()).toHaveLength(2); // the abandoned thread and its successor
+    expect(readers()).toHaveLength(2); // the abandoned reader and its successor
+  });
+
+  // A blocked last close outlasts its process. An ordinary directory stands in for that process's /proc/PID.
+  test('does not make a later holder of the PID count as stalled', () => {
+    const [read, directory, buffer] = [loadReadFunction(), join(scratch.path, '7'), Buffer.alloc(1 << 20)];
+    const isReadable = (): boolean => read(directory, '/proc/uptime', 0, buffer);
+    mkdirSync(directory);
+    expect([read(directory, `/proc/${pid}/auxv`, 0, buffer), isReadable()]).toEqual([false, false]);
+    renameSync(directory, `${directory}.exited`);
+    mkdirSync(directory);
+    expect([isReadable(), isStalled()]).toEqual([true, true]);
   });
 
   test('does not occupy the thread pool if the process is a task', () => {
@@ -176,15 +190,21 @@ describe('a process that waits inside execve', () => {
     }
   });
 
-  test('releases the abandoned thread when the stall ends', async () => {
+  test('reaps the abandoned reader when the stall ends', async () => {
     parent.kill();
     await once(parent, 'exit');
     await eventually(
-      () => Promise.resolve(readerThreads()),
-      (readers) => readers.length === 1,
+      () => Promise.resolve(readers()),
+      (pids) => pids.length === 1,
     );
     expect([readStat(pid), readProcLink(pid, 'exe')]).toEqual([undefined, undefined]);
   });
+});
+
+test.each(['SIGKILL', 'SIGSTOP'])('reads on after root has sent %s to krg-proc-reader', (signal) => {
+  loadProcReader(NATIVE_DIRECTORY, jest.fn());
+  for (const pid of readers()) process.kill(pid, signal);
+  expect(readProcLink(process.pid, 'exe')).toBe(process.execPath);
 });
 
 // A file that is mounted over the label stands in for AppArmor, which the kernel may lack.

@@ -6,7 +6,7 @@ import { ProcessTable, type NodeProcess } from '../../platform/linux/process-tab
 import { rememberLandlocked } from '../../platform/native/confinement-probe';
 import { RelayedFiles } from '../../platform/native/relayed-files';
 import { DescriptorIndex } from './descriptor-index';
-import { gatherFactsHere, type PreflightCalls, type PreflightJob } from './large-trees';
+import { gatherFactsHere, refuseIfStalled, type PreflightCalls, type PreflightJob } from './large-trees';
 import type { TreeFacts } from './tree-facts';
 
 const MAX_RESULT_MIB = 16;
@@ -22,7 +22,7 @@ serveJobs(async (job: PreflightJob, call: CallMain<PreflightCalls>) => {
   const table = ProcessTable.snapshotOf(entriesBySerial.values());
   files ??= new RelayedFiles((...query) => call('query', ...query));
   const remoteTrees = { appended: { has: (key: string) => call('isAppended', key) } };
-  const facts: Cloneable<TreeFacts> = await gatherFactsHere(
+  const facts = await gatherFactsHere(
     job.root,
     {
       ...job.options,
@@ -35,7 +35,7 @@ serveJobs(async (job: PreflightJob, call: CallMain<PreflightCalls>) => {
     },
     job.channelKeys,
   );
-  const result = serialize(facts);
+  const result = serialize(refuseIfStalled(job.root, facts) satisfies Cloneable<TreeFacts>);
   if (result.length <= MAX_RESULT_MIB << 20) return result;
   throw new RefusalError(refusal('tree-too-large', { limit: `${MAX_RESULT_MIB} MiB for its results` }));
 });

@@ -76,8 +76,14 @@ export async function gatherTreeFacts(
   channelKeys: ReadonlySet<string> | undefined,
   onLarge?: () => void,
 ): Promise<TreeFacts> {
-  const facts = await gatherFactsAnywhere(root, context, channelKeys, onLarge);
-  // A stall can begin during the preflight, and invalidates the other results.
+  return refuseIfStalled(root, await gatherFactsAnywhere(root, context, channelKeys, onLarge));
+}
+
+/**
+ * Adds a refusal to `facts` if the calling thread has met a stalled process of the root's user. A stall can begin
+ * during the preflight, and invalidates the other results.
+ */
+export function refuseIfStalled(root: NodeProcess, facts: TreeFacts): TreeFacts {
   const reason = stalledReason([root]);
   return reason === undefined ? facts : { ...facts, reason, isLocked: false };
 }

@@ -1,41 +1,35 @@
 // Reads the entries of /proc/PID that wait while the process is inside execve(2): stat, io, auxv, syscall,
-// personality and all links. A user or an untrusted node can keep a process there for any time, so the agent's main
-// thread must read these entries only through this module. See docs/design/threat-model.md.
+// personality and all links. A user or an untrusted node can keep a process there for any time, so the agent
+// must read these entries only through this module. See docs/design/threat-model.md.
 // The same holds for a listing of /proc/PID/fd, which can block in the last close of a user's file.
 //
 // The addon in native/proc-reader/addon.c reports a read that would block, and this module repeats the read for a
 // limited time. After that time, the process counts as *stalled*. A stalled process must not look like an exited
 // one, so its stat is the last one read, and its links have a target that equals no real target.
 //
-// Worker threads, rootless agents and commands do not load the addon, and simply wait.
-import { lstatSync, opendirSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+// Each thread tracks stalls separately. Rootless agents and commands do not load the addon, and simply wait.
+import { accessSync, lstatSync, opendirSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
+import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
 import { accountOf } from '../subordinate-ranges';
 import { attempt, readProcFile, readStatusFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
-/** In the order of `enum entry_kind` in native/proc-reader/addon.c. */
+/** In the order of `enum entry_kind` in native/proc-reader/protocol.h. */
 const ENTRY_KINDS = ['file', 'link', 'directory', 'mode'] as const;
 type EntryKind = (typeof ENTRY_KINDS)[number];
-const FORGET_KEY = ENTRY_KINDS.length;
 
 /** `read` in native/proc-reader/addon.c. */
-type AddonRead = (key: number, paths: string, kind: number, buffer: Buffer) => number;
+export type AddonRead = (directory: string, paths: string, kind: number, buffer: Buffer) => boolean;
 
-/** A process's directory in a /proc, and the number under which the addon and `StallTracker` know the process. */
-interface Target {
-  readonly key: number;
-  readonly directory: string;
-}
-
-const { EWOULDBLOCK, ENFILE } = constants.errno;
-// As in native/proc-reader/addon.c.
+const { ENFILE } = constants.errno;
+// As in native/proc-reader/protocol.h.
 const [MAX_ENTRIES, LENGTH_BYTES, MAX_ENTRY_BYTES] = [64, 4, 4096];
-/** The length at which `listFds` truncates a list, as in native/proc-reader/addon.c. */
+/** The length at which `listFds` truncates a list, as in native/proc-reader/main.c. */
 export const MAX_NAMES = 4096;
-const PID_LIMIT = 1 << 22; // the kernel's PID_MAX_LIMIT
+const DIRECTORY_KEY = 'krg-proc-reader'; // tells worker threads where the addon is
 const RETRY_INTERVAL_MS = 1;
 const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4)); // for a synchronous sleep with Atomics.wait
 
@@ -53,19 +47,21 @@ const lastStats = new Map<number, { text: string; directory: string | undefined 
 let stalledReads = 0;
 
 /**
- * Loads the addon for the calling thread, which must be the main thread. Reads still wait without a limit until
- * `limitWaitsForExec` is called.
+ * Loads the addon for the calling thread and its later workers. The calling thread's reads still wait without a
+ * limit until `limitWaitsForExec` is called.
  *
  * @param onStall is called for a stalled process, unless its user has another one
- * @throws if the addon cannot be loaded
+ * @throws if the addon or the program krg-proc-reader is missing
  */
 export function loadProcReader(nativeDirectory: string, onStall: (pid: number) => void): void {
   const module = { exports: {} };
+  accessSync(join(nativeDirectory, 'krg-proc-reader')); // without the program, every process would seem stalled
   process.dlopen(module, join(nativeDirectory, 'krg-proc-reader.node'));
   const buffer = Buffer.allocUnsafeSlow(MAX_ENTRIES * (LENGTH_BYTES + MAX_ENTRY_BYTES));
   const read = module.exports as AddonRead;
-  const isBlocked = (key: number): boolean => read(key, '', 0, buffer) === -EWOULDBLOCK;
+  const isBlocked = (directory: string): boolean => !read(directory, '', 0, buffer);
   addon = { read, buffer, stalls: new StallTracker(isBlocked), onStall };
+  setEnvironmentData(DIRECTORY_KEY, nativeDirectory);
 }
 
 /**
@@ -85,8 +81,8 @@ export function unlessStalled<T>(read: () => T): T | undefined {
 
 /** Returns the PID of a process of user `uid` that is stalled or has been stalled recently. */
 export function findStalledProcess(uid: number): number | undefined {
-  const key = addon?.stalls.findRecent(uid, performance.now());
-  return key === undefined ? undefined : key % PID_LIMIT;
+  const directory = addon?.stalls.findRecent(uid, performance.now());
+  return directory === undefined ? undefined : pidOf(directory);
 }
 
 /**
@@ -95,7 +91,7 @@ export function findStalledProcess(uid: number): number | undefined {
  * @param name relative to /proc/PID, such as `io` or `task/TID/syscall`
  */
 export function readLockedFile(pid: number, name: string): string | undefined {
-  return readEntry(targetOf(pid), name, 'file');
+  return readEntry(`/proc/${pid}`, name, 'file');
 }
 
 /**
@@ -103,12 +99,12 @@ export function readLockedFile(pid: number, name: string): string | undefined {
  * listing can make the last close of a user's file, which can block like a read during an execve.
  */
 export function listFds(pid: number): string[] {
-  return readEntry(targetOf(pid), 'fd', 'directory')?.match(/\d+/g) ?? [];
+  return readEntry(`/proc/${pid}`, 'fd', 'directory')?.match(/\d+/g) ?? [];
 }
 
 /** Returns the mode of a descriptor's link, or 0 if the descriptor is closed or the process is stalled. */
 export function readFdMode(pid: number, fd: number): number {
-  return Number(readEntry(targetOf(pid), `fd/${fd}`, 'mode') ?? 0);
+  return Number(readEntry(`/proc/${pid}`, `fd/${fd}`, 'mode') ?? 0);
 }
 
 /**
@@ -116,8 +112,7 @@ export function readFdMode(pid: number, fd: number): number {
  * stalled. `initPid` is the outer PID of that namespace's init.
  */
 export function readGuestStatText(initPid: number, pid: number): string | undefined {
-  const target = { key: PID_LIMIT + pid, directory: `/proc/${initPid}/root/proc/${pid}` };
-  return readEntry(target, 'stat', 'file');
+  return readEntry(`/proc/${initPid}/root/proc/${pid}`, 'stat', 'file');
 }
 
 /**
@@ -127,7 +122,7 @@ export function readGuestStatText(initPid: number, pid: number): string | undefi
 export function readProcLinks(pid: number, names: readonly string[]): (string | undefined)[] {
   const targets: (string | undefined)[] = [];
   for (let start = 0; start < names.length; start += MAX_ENTRIES) {
-    const batch = readEntries(targetOf(pid), names.slice(start, start + MAX_ENTRIES), 'link');
+    const batch = readEntries(`/proc/${pid}`, names.slice(start, start + MAX_ENTRIES), 'link');
     if (batch === 'stalled') return names.map(() => `stalled:[${pid}]`);
     targets.push(...batch);
   }
@@ -141,7 +136,7 @@ export function readProcLinks(pid: number, names: readonly string[]): (string | 
 export function readStatText(pid: number): string | undefined {
   if (addon === undefined) return attempt(() => readProcFile(`/proc/${pid}/stat`));
   const directory = identifyDirectory(`/proc/${pid}`); // first, so that a reused PID can only cause a mismatch
-  const texts = directory === undefined ? [] : readEntries(targetOf(pid), ['stat'], 'file');
+  const texts = directory === undefined ? [] : readEntries(`/proc/${pid}`, ['stat'], 'file');
   if (texts === 'stalled') return lastStatOf(pid);
   const [text] = texts;
   if (text === undefined) lastStats.delete(pid);
@@ -195,22 +190,22 @@ function listFirstNames(path: string): string[] {
   }
 }
 
-function targetOf(pid: number): Target {
-  return { key: pid, directory: `/proc/${pid}` };
+function pidOf(directory: string): number {
+  return Number(basename(directory));
 }
 
-function readEntry(target: Target, name: string, kind: EntryKind): string | undefined {
-  const texts = readEntries(target, [name], kind);
+function readEntry(directory: string, name: string, kind: EntryKind): string | undefined {
+  const texts = readEntries(directory, [name], kind);
   return texts === 'stalled' ? undefined : texts[0];
 }
 
 function readEntries(
-  target: Target,
+  directory: string,
   names: readonly string[],
   kind: EntryKind,
 ): (string | undefined)[] | 'stalled' {
-  const paths = names.map((name) => `${target.directory}/${name}`);
-  const result = readWithAddon(target, paths.join(' '), kind);
+  const paths = names.map((name) => `${directory}/${name}`);
+  const result = readWithAddon(directory, paths.join(' '), kind);
   if (result === 'stalled') return (stalledReads++, result);
   const decode = (bytes: Buffer | undefined): string | undefined =>
     bytes && (kind === 'link' ? textOf(bytes) : bytes.toString('latin1'));
@@ -225,25 +220,16 @@ function readEntries(
   });
 }
 
-// Returns the addon's buffer, or undefined if the addon is missing or fails, for example for lack of a thread.
-function readWithAddon(target: Target, paths: string, kind: EntryKind): Buffer | 'stalled' | undefined {
+// Returns the addon's buffer, or undefined if the addon is not loaded.
+function readWithAddon(directory: string, paths: string, kind: EntryKind): Buffer | 'stalled' | undefined {
   if (addon === undefined) return undefined;
   const { read, buffer } = addon;
-  let status = read(target.key, paths, ENTRY_KINDS.indexOf(kind), buffer);
-  if (status === -EWOULDBLOCK) {
-    const retry = (): boolean =>
-      (status = read(target.key, paths, ENTRY_KINDS.indexOf(kind), buffer)) !== -EWOULDBLOCK;
-    if (!awaitExec(addon, target, retry)) return 'stalled';
-  }
-  return status === 0 ? buffer : undefined;
+  const tryRead = (): boolean => read(directory, paths, ENTRY_KINDS.indexOf(kind), buffer);
+  return tryRead() || awaitExec(addon, directory, tryRead) ? buffer : 'stalled';
 }
 
 // Calls `retry` until it returns true. Returns false if the process is stalled.
-function awaitExec(
-  { read, buffer, stalls, onStall }: Addon,
-  { key, directory }: Target,
-  retry: () => boolean,
-): boolean {
+function awaitExec({ stalls, onStall }: Addon, directory: string, retry: () => boolean): boolean {
   const retryUntil = (deadlineMs: number): boolean => {
     while (performance.now() < deadlineMs) {
       Atomics.wait(SLEEP_CELL, 0, 0, RETRY_INTERVAL_MS);
@@ -251,20 +237,23 @@ function awaitExec(
     }
     return false;
   };
-  // A blocked last close outlasts its process, and must not make the PID's next holder count as stalled.
   const identity = identifyDirectory(directory);
-  if (stalls.forgetIfReplaced(key, identity) || identity === undefined) {
-    read(key, '', FORGET_KEY, buffer);
-    if (retry()) return true;
-  }
+  stalls.forgetIfReplaced(directory, identity);
   const [, realUid = 0] = /^Uid:\t(\d+)/m.exec(attempt(() => readStatusFile(directory)) ?? '') ?? [];
   const [uid, startMs] = [Number(realUid), performance.now()];
   const account = accountOf(uid);
-  const isDone = retryUntil(startMs + stalls.allowedWaitMs(key, account, startMs));
+  const isDone = retryUntil(startMs + stalls.allowedWaitMs(directory, account, startMs));
   const endMs = performance.now();
   stalls.charge(account, endMs - startMs, endMs);
   if (isDone) return true;
-  if (stalls.findRecent(uid, endMs) === undefined) onStall(key % PID_LIMIT);
-  stalls.markStalled(key, { uid, identity, atMs: endMs });
+  if (stalls.findRecent(uid, endMs) === undefined) onStall(pidOf(directory));
+  stalls.markStalled(directory, { uid, identity, atMs: endMs });
   return !areWaitsLimited && retryUntil(Infinity);
+}
+
+// Covers every worker thread that the agent starts. A blocked worker would keep the agent from exiting.
+const inheritedDirectory = isMainThread ? undefined : getEnvironmentData(DIRECTORY_KEY);
+if (typeof inheritedDirectory === 'string') {
+  loadProcReader(inheritedDirectory, () => undefined);
+  limitWaitsForExec();
 }

@@ -1,5 +1,6 @@
-// Decides how long the agent's main thread waits for a process that is inside execve(2), and remembers the
-// processes for which the wait has failed. See exec-locked-entries.ts. A `key` identifies a process. All times are monotonic milliseconds.
+// Decides how long a thread of the agent waits for a process that is inside execve(2), and remembers the
+// processes for which the wait has failed. See exec-locked-entries.ts. A `key` is a process's directory in a
+// /proc. All times are monotonic milliseconds.
 import type { Account } from '../subordinate-ranges';
 
 /** An ordinary execve takes about a millisecond, but much longer on an overloaded machine. */
@@ -20,16 +21,16 @@ interface Stall {
 }
 
 export class StallTracker {
-  private readonly stalls = new Map<number, Stall>();
+  private readonly stalls = new Map<string, Stall>();
   /** For each account, the time at which the bucket is full again. */
   private readonly fullAtMs = new Map<Account, number>();
   private prunedAtMs = 0;
 
   /** `isBlocked` returns whether an abandoned read of a process is still waiting. */
-  constructor(private readonly isBlocked: (key: number) => boolean) {}
+  constructor(private readonly isBlocked: (key: string) => boolean) {}
 
   /** Returns how long to wait for a process of `account`. There is only one wait for each stall. */
-  allowedWaitMs(key: number, account: Account, nowMs: number): number {
+  allowedWaitMs(key: string, account: Account, nowMs: number): number {
     this.prune(nowMs);
     if (this.stalls.has(key)) return 0;
     const spentMs = Math.max(0, (this.fullAtMs.get(account) ?? 0) - nowMs) * REFILL_SHARE;
@@ -42,17 +43,17 @@ export class StallTracker {
     this.fullAtMs.set(account, Math.max(this.fullAtMs.get(account) ?? 0, startMs) + waitedMs / REFILL_SHARE);
   }
 
-  markStalled(key: number, stall: Stall): void {
+  markStalled(key: string, stall: Stall): void {
     this.stalls.set(key, stall);
   }
 
-  /** Forgets the stall of a key's earlier holder. Returns whether there was such a stall. */
-  forgetIfReplaced(key: number, identity: string | undefined): boolean {
-    return this.stalls.get(key)?.identity !== identity && this.stalls.delete(key);
+  /** Forgets the stall of a key's earlier holder. */
+  forgetIfReplaced(key: string, identity: string | undefined): void {
+    if (this.stalls.get(key)?.identity !== identity) this.stalls.delete(key);
   }
 
   /** Returns the key of a process of user `uid` that is stalled or has been stalled recently. */
-  findRecent(uid: number, nowMs: number): number | undefined {
+  findRecent(uid: number, nowMs: number): string | undefined {
     this.prune(nowMs);
     for (const [key, stall] of this.stalls) if (stall.uid === uid) return key;
     return undefined;
