@@ -236,7 +236,9 @@ export function createAgentClient(
       unwrapRefusal(await call(migrateMs, (options, callback) => client.restart(request, options, callback))),
     capabilities: async (request) =>
       unwrapRefusal(
-        await call(otherMs, (options, callback) => client.capabilities(request, options, callback)),
+        await call((request.changes?.length ?? 0) > 0 ? changeMs : otherMs, (options, callback) =>
+          client.capabilities(request, options, callback),
+        ),
       ),
     nodes: () => call(otherMs, (options, callback) => client.nodes({}, options, callback)),
     inventories: () => call(controlMs, (options, callback) => client.inventories({}, options, callback)),

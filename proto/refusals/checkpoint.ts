@@ -107,6 +107,13 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The job has the credentials of root or of several users.',
     remedy: 'Restart the job as root with `restart`.',
   },
+  'job-settings-not-stored': {
+    kind: 'failed',
+    message: ({ pid, cause }: { pid: number; cause: string }) =>
+      `process ${pid} has the new settings, but a restart from its checkpoint would undo them, because its home node has not stored the change: ${cause}`,
+    summary: "A change of a job's capabilities, lock or node sets did not reach the disk of its home node.",
+    remedy: 'Repeat the command when the home node responds and has free disk space.',
+  },
   'job-lost': {
     kind: 'failed',
     message: ({

@@ -204,7 +204,7 @@ export class FakeCluster implements ViewAgent {
       process.locked = changes[0]?.spec === 'on';
       this.#changed.add(pid);
     }
-    return Promise.resolve(ok({ refusal: null, sets: null, note: '' }));
+    return Promise.resolve(ok({ refusal: null, sets: null, note: '', record: '' }));
   }
 
   control({ targets = [] }: Parameters<ViewAgent['control']>[0]): ReturnType<ViewAgent['control']> {

@@ -4,6 +4,7 @@
 import { refusal, type Refusal } from '../../../proto/errors';
 import {
   homeNode,
+  ok,
   parseAlias,
   refuse,
   type CapabilityReply,
@@ -12,6 +13,7 @@ import {
   type Process,
 } from '../../../proto';
 import { hasCapability, untrustedChoiceOf, type CapabilitySets } from '../../../proto/capabilities';
+import { decodeSets } from '../../../proto/capability-cgroup';
 import { isNestedRoot } from '../../migration/trees/nested-trees';
 import { treeProcessesAtHome } from '../../migration/trees/processes-at-home';
 import { changeRecordedCapabilities } from '../../migration/trees/taint';
@@ -31,6 +33,7 @@ type Dependencies = Pick<
 >;
 
 const RPC_TIMEOUT_MS = 2000;
+const STORE_TIMEOUT_MS = 30_000; // the home node syncs a job's new settings to its disk
 
 /**
  * Controls the monitor that intercepts execve on this node in order to start programs on other nodes. The
@@ -39,6 +42,10 @@ const RPC_TIMEOUT_MS = 2000;
 export interface ExecPlacementControl {
   refresh(): Promise<void>;
   ensureMonitoring(): Promise<void>;
+}
+
+function notStoredReply(pid: number, cause: string): CapabilityReply {
+  return { refusal: toRefusalMessage(refusal('job-settings-not-stored', { pid, cause })) };
 }
 
 export class ProcessRequests extends ClusterRequests {
@@ -66,9 +73,9 @@ export class ProcessRequests extends ClusterRequests {
    * a tainted tree, the home node's record is changed first, and the remote node's reply does not matter.
    */
   async changeCapabilities(
-    clientRequest: Omit<CapabilityRequest__Output, 'deputy' | 'tainted'>,
+    clientRequest: Omit<CapabilityRequest__Output, 'deputy' | 'tainted' | 'record'>,
   ): Promise<CapabilityReply> {
-    const request = { ...clientRequest, deputy: false, tainted: false };
+    const request = { ...clientRequest, deputy: false, tainted: false, record: '' };
     const homeReply = request.changes.length === 0 ? {} : await this.changeAtHomeIfTainted(request);
     if (homeReply.refusal) return homeReply;
     const reply = await this.changeWhereRunning(request);
@@ -166,10 +173,24 @@ export class ProcessRequests extends ClusterRequests {
   ): Promise<CapabilityReply> {
     const home = homeNode(request.pid);
     if (request.changes.length === 0 || reply.refusal || home === undefined) return reply;
-    const deputyRequest = { ...request, deputy: true };
-    if (home === this.agent.peers.self.id) await this.localCapabilities(deputyRequest);
-    else await this.agent.peers.call(home, 'Capabilities', deputyRequest, RPC_TIMEOUT_MS);
-    return reply;
+    const isJob = hasCapability(reply.sets?.effective ?? 0, 'SURVIVE');
+    const deputyRequest = { ...request, deputy: true, record: reply.record ?? '' };
+    return (await this.sendToHome(home, deputyRequest, isJob)) ?? reply;
+  }
+
+  // Returns a reply only if the home node may not have stored a job's new settings.
+  private async sendToHome(
+    home: number,
+    request: CapabilityRequest__Output,
+    isJob: boolean,
+  ): Promise<CapabilityReply | undefined> {
+    const { peers } = this.agent;
+    const answer =
+      home === peers.self.id
+        ? ok(await this.localCapabilities(request))
+        : await peers.call(home, 'Capabilities', request, isJob ? STORE_TIMEOUT_MS : RPC_TIMEOUT_MS);
+    if (!answer.ok) return isJob ? notStoredReply(request.pid, answer.error.message) : undefined;
+    return answer.value?.refusal?.code === 'job-settings-not-stored' ? answer.value : undefined;
   }
 
   /**
@@ -191,13 +212,34 @@ export class ProcessRequests extends ClusterRequests {
     if (process === undefined || (request.deputy && process.kind === 'local')) return undefined;
     const permissionRefusal = await this.whyNotChangeable(process, request);
     if (permissionRefusal !== undefined) return { refusal: toRefusalMessage(permissionRefusal) };
+    const reply = this.applyChanges(process, request);
+    return (await this.storeForRestart(process, request, reply)) ?? reply;
+  }
+
+  private applyChanges(process: NodeProcess, request: CapabilityRequest__Output): CapabilityReply {
     const result = this.capabilities.change(process, request.changes);
-    return result.ok
-      ? {
-          sets: result.value,
-          note: this.surviveWarning(process, request, result.value) ?? this.nodeSetNote(process, request),
-        }
-      : { refusal: toRefusalMessage(result.error) };
+    if (!result.ok) return { refusal: toRefusalMessage(result.error) };
+    return {
+      sets: result.value,
+      note: this.surviveWarning(process, request, result.value) ?? this.nodeSetNote(process, request),
+      record: request.changes.length === 0 ? '' : this.capabilities.recordNameOf(process),
+    };
+  }
+
+  // Stores a job's new settings, if this node is the job's home node. Returns a reply only for a failure.
+  private async storeForRestart(
+    { pid, kind }: NodeProcess,
+    request: CapabilityRequest__Output,
+    reply: CapabilityReply,
+  ): Promise<CapabilityReply | undefined> {
+    // A deputy's own record can differ from its guest's. For example, `krgrun --lock` locks only the guest.
+    const record = request.deputy ? request.record : kind === 'local' ? (reply.record ?? '') : '';
+    try {
+      if (decodeSets(record) !== undefined) await this.agent.remoteTrees.recordJobSettings(pid, record);
+      return undefined;
+    } catch (error) {
+      return notStoredReply(pid, error instanceof Error ? error.message : String(error));
+    }
   }
 
   private async whyNotChangeable(

@@ -109,6 +109,12 @@ export class JobStore {
     return [...new Set([pid, ...names.map((name) => Number(THREAD_IMAGE_PATTERN.exec(name)?.[1] ?? pid))])];
   }
 
+  /** Returns the version of a job's newest checkpoint, even if the checkpoint is still being written, or 0. */
+  latestVersion(record: JobRecord): number {
+    const versions = this.checkpointNames(record).map((name) => Number(VERSION_PATTERN.exec(name)?.[1] ?? 0));
+    return Math.max(0, ...versions);
+  }
+
   private checkpointNames(record: JobRecord): string[] {
     return attempt(() => readdirSync(join(this.directoryOf(record), String(record.pid)))) ?? [];
   }
@@ -123,10 +129,7 @@ export class JobStore {
     if (taint === undefined || owner?.kind !== 'user') return;
     for (const record of this.readAll()) {
       if (!this.containsAny(record, pids, owner.credentials.uid)) continue;
-      const versions = this.checkpointNames(record).map((name) =>
-        Number(VERSION_PATTERN.exec(name)?.[1] ?? 0),
-      );
-      const mark: TaintRecord = { node: taint.node, version: Math.max(0, ...versions) };
+      const mark: TaintRecord = { node: taint.node, version: this.latestVersion(record) };
       replaceFile(join(this.directoryOf(record), TAINT_FILE), JSON.stringify(mark), { sync: true });
       syncDirectory(this.directoryOf(record));
     }

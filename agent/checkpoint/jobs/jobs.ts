@@ -29,6 +29,7 @@ import type { Checkpoints } from '../checkpoints';
 import type { Restarts } from '../restarts';
 import { MANIFEST_FILE, type StoredCheckpoint } from '../store';
 import { awakeMs } from '../../platform/daemon/awake-clock';
+import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { every } from '../../platform/daemon/ticker';
 import { bootTimeMs, startedMs } from '../../platform/linux/proc/clocks';
 import { readBootId } from '../../platform/linux/proc/machine';
@@ -60,6 +61,7 @@ import { UptimeHistory } from './uptime-history';
 import { findPossibleLiveCopy } from './split-brain-check';
 import { listWrittenFilesOfJobs } from './file-rollback';
 import { ensureQuota } from './quota';
+import { recordForRestart, writeChangedSettings } from './changed-settings';
 import { checkpointJob } from './checkpoint-job';
 
 type Dependencies = Pick<
@@ -185,6 +187,8 @@ export class Jobs {
   private readonly lastServedMs = new Map<number, number>();
   /** Until this time, other jobs wait for the checkpoint or restart that is in progress. */
   private exclusiveUntilMs = 0;
+  /** By UID, so that a user occupies at most one thread of the pool. */
+  private readonly settingsWrites = new KeyedMutex();
 
   constructor(
     private readonly agent: Dependencies,
@@ -215,11 +219,41 @@ export class Jobs {
       void this.markAllLost(pids, agent.peers.self.id, reason, needsDecision);
     agent.remoteTrees.hasJobCheckpoint = (pid) =>
       this.unreadPids.has(pid) || (this.jobs.get(pid)?.lastCheckpointMs ?? 0) > 0;
+    agent.remoteTrees.recordJobSettings = (pid, record) => this.recordSettings(pid, record);
+    agent.remoteTrees.recordForRestart = (directory, stored) => {
+      const job = this.jobs.get(stored.pid);
+      return job === undefined || !this.isCurrentRoot(job)
+        ? stored.capabilities
+        : recordForRestart(this.store.directoryOf(job.record), directory, stored);
+    };
     // Load the jobs now, because a tree can be found lost as soon as the agent reconnects to the remote
     // nodes.
     const records = this.store.readAll();
     for (const record of records) this.adoptRecord(record);
     this.readCheckpointsOf(records);
+  }
+
+  private async recordSettings(pid: number, record: string): Promise<void> {
+    // The images with which a job has left home can precede the poll that discovers the job.
+    if (!this.jobs.has(pid) && this.agent.remoteTrees.findByProcess(pid)?.record.checkpoint !== undefined)
+      for (const process of findJobs(this.agent)) this.addDiscovered(process);
+    const job = this.jobs.get(pid);
+    if (job === undefined || !this.isCurrentRoot(job)) return;
+    const directory = this.store.directoryOf(job.record);
+    const settings = { record, version: this.store.latestVersion(job.record) };
+    await this.settingsWrites.runExclusive(job.record.uid, async () => {
+      if (this.jobs.get(pid) !== job) return; // the job has ended
+      if (!existsSync(directory)) await this.store.write(job.record);
+      await writeChangedSettings(directory, settings);
+    });
+  }
+
+  // Returns whether the holder of the job's PID is the job, and not another user's process that has taken the PID.
+  private isCurrentRoot(job: Job): boolean {
+    const { pid } = job.record;
+    if (job.state !== 'pending') return this.isProcessAlive(job);
+    const restoredTicks = readRestoreMark(this.agent.config.paths.run, job.record);
+    return restoredTicks !== undefined && restoredTicks === readStat(pid)?.startTicks;
   }
 
   private onTreeLost(tree: RemoteTree, reason: string): void {
@@ -706,7 +740,10 @@ export class Jobs {
         obstacle: 'the home node failed before it had listed the appended files',
       });
     const cgroup = this.restartCgroupOf(record);
-    return restartJob(this.agent, this.deps.restarts, checkpoint, { ...files, appended }, cgroup);
+    const { directory, manifest } = checkpoint;
+    const capabilities = recordForRestart(this.store.directoryOf(record), directory, manifest);
+    const current = { ...checkpoint, manifest: { ...manifest, capabilities } };
+    return restartJob(this.agent, this.deps.restarts, current, { ...files, appended }, cgroup);
   }
 
   private async markRunning(job: Job, startTicks: number, note = ''): Promise<void> {

@@ -35,6 +35,6 @@ export interface Migrator {
 /** Changes the Kerrighed capabilities, the lock or the node sets of a process. */
 export interface CapabilityChanger {
   changeCapabilities(
-    request: Omit<CapabilityRequest__Output, 'deputy' | 'tainted'>,
+    request: Omit<CapabilityRequest__Output, 'deputy' | 'tainted' | 'record'>,
   ): Promise<CapabilityReply>;
 }

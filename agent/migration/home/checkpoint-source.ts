@@ -88,7 +88,12 @@ export class CheckpointSource implements MigrationSource {
   private readDescription(): TreeDescription__Output {
     const { directory } = this.checkpoint;
     try {
-      return readStoredDescription(directory);
+      const stored = readStoredDescription(directory);
+      const processes = stored.processes.map((process) => ({
+        ...process,
+        capabilities: this.agent.remoteTrees.recordForRestart(directory, process),
+      }));
+      return { ...stored, processes };
     } catch (error) {
       throw new RefusalError(
         (error as NodeJS.ErrnoException).code === 'ENOENT'
@@ -114,7 +119,7 @@ export class CheckpointSource implements MigrationSource {
     await recreateOpenFiles(this.agent, directory, userOf(description));
     const images = await makeDecompressedCopy(directory, isBackupName);
     try {
-      await this.sendImages(images, target, data);
+      await this.sendImages(images, description, target, data);
     } finally {
       await removeCopy(images);
     }
@@ -122,7 +127,12 @@ export class CheckpointSource implements MigrationSource {
   }
 
   // Sends the pre-copy rounds first, because the final images depend on them.
-  private async sendImages(images: string, target: number, data: DataEndpoint): Promise<void> {
+  private async sendImages(
+    images: string,
+    description: TreeDescription__Output,
+    target: number,
+    data: DataEndpoint,
+  ): Promise<void> {
     const { after } = this.plan;
     for (const round of roundsIn(images)) {
       const from = roundDirectory(images, round);
@@ -132,7 +142,7 @@ export class CheckpointSource implements MigrationSource {
     const pages = await connectSender(this.agent, { id: pagesId(after), target, ...data });
     try {
       pages.sendImages(images, true);
-      const manifest = readStoredManifest(this.checkpoint.directory);
+      const manifest = { ...readStoredManifest(this.checkpoint.directory), description };
       const arrived = sendManifest(this.agent.peers, target, after, manifest, IMAGES_TIMEOUT_MS);
       const refusal = await Promise.race([arrived, rejectOnTransferFailure(pages)]);
       if (refusal !== undefined) throw new RefusalError(refusal);

@@ -95,7 +95,8 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     super();
   }
 
-  private recordNameOf(process: NodeProcess): string {
+  /** Returns a process's record in its encoded form, or an empty string if the process has no record. */
+  recordNameOf(process: NodeProcess): string {
     return this.cgroups.recordAt(this.cgroups.pathOf(process.outerPid));
   }
 

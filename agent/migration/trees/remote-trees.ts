@@ -98,6 +98,16 @@ export class RemoteTrees {
   private readonly groupKilledTrees = new WeakSet<RemoteTree>();
   /** Returns whether a process is a job with a checkpoint. Set by the checkpoint module. */
   hasJobCheckpoint: (pid: number) => boolean = () => false;
+  /**
+   * Durably notes the new capability record of a process, if the process is a job. Rejects on a disk error. Set by
+   * the checkpoint module.
+   */
+  recordJobSettings: (pid: number, record: string) => Promise<void> = () => Promise.resolve();
+  /** Returns the capability record with which a process restarts from a checkpoint. Set by the checkpoint module. */
+  recordForRestart: (checkpointDirectory: string, stored: { pid: number; capabilities: string }) => string = (
+    _directory,
+    { capabilities },
+  ) => capabilities;
   /** Returns the barriers for a tree's relay. Set by the root agent. */
   barriersOf: (record: HomeRecord) => RelayBarriers = () => ({});
   /** Sends a guest's signal to the tree's parent, and never rejects. Set by the agent (parent-links.ts). */

@@ -61,6 +61,27 @@ test('restarts a killed job three times, and then keeps its checkpoints', async 
   expect(await run('n1', `ls /run/krg/lib/jobs/*.${pid}/${pid}`)).not.toBe('');
 });
 
+test('does not undo the settings that the user has changed since the checkpoint', async () => {
+  const { job, pid } = await startJob('exec perl -e "$0"');
+  const revoke = `krgcapset -f -k ${pid} -p -ALLOW_UNTRUSTED -i -ALLOW_UNTRUSTED && krgadm deny ${pid} n1`;
+  const obstacle = `${await run('n1', `echo /run/krg/lib/jobs/*.${pid}`)}/settings.json.new`;
+  await run('n1', `mkdir ${obstacle}`);
+  expect(await lab.exec('n2', [...AS_ANNA, 'sh', '-c', revoke], { cwd: '/' })).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('[job-settings-not-stored]') as string,
+  });
+  await run('n1', `rmdir ${obstacle}`);
+  await lab.output('n2', [...AS_ANNA, 'sh', '-c', revoke], { cwd: '/' });
+  const readSettings = (): Promise<string> => run('n1', `krgcapset -k ${pid} -s`);
+  const changed = await readSettings();
+  await killPerlOnN2();
+  await echo(job, 'restarted');
+  expect(await readSettings()).toBe(changed);
+  expect(await run('n1', `krgps -o node= -p ${pid}`)).toBe('n2');
+  job.stdin.end();
+  expect((await job.result(TIMEOUT_MS)).code).toBe(7);
+});
+
 test('kills the daemon that a checkpoint has omitted from a killed job', async () => {
   const daemon = '(setsid sleep 1044 </dev/null >/dev/null 2>&1 &)';
   const { job, pid } = await startJob(`${daemon}; exec perl -e "$0"`);

@@ -79,6 +79,8 @@ beforeAll(async () => {
     `sed -i 's/^interval = "2s"/interval = "1h"/' /run/krg/krg.toml; kill -HUP $(pgrep -of '^krgd --config')`,
   );
   await waitForJob('ours', (job) => (job?.nextCheckpointMs ?? 0) > 600_000);
+  const groups = await waitForJob('groups', (job) => (job?.nextCheckpointMs ?? 0) > 600_000);
+  await runInNode(`su anna -c 'krgcapset -f -k ${groups?.pid ?? 0} -p -ALLOW_UNTRUSTED -i -ALLOW_UNTRUSTED'`);
   await runInNode('echo last >> /srv/jobs/shared');
   await lab.kill('n1');
   await lab.boot('n1');
@@ -128,6 +130,15 @@ test('does not restore a group from which the user has been removed', async () =
     (text) => /^\d/.test(text),
   );
   expect(groups).toBe(await runInNode('id -g anna'));
+}, 90_000);
+
+test('does not restore a capability that the user has dropped since the checkpoint', async () => {
+  const job = await waitForJob('groups', (found) => found?.state === 'running');
+  const { permitted } = JSON.parse(await runInNode(`krgcapset -k ${job?.pid ?? 0} -s --json`)) as {
+    permitted: string[];
+  };
+  expect(permitted).toContain('SURVIVE');
+  expect(permitted).not.toContain('ALLOW_UNTRUSTED');
 }, 90_000);
 
 test('makes a job wait if other processes also append to its file, until its user keeps the files', async () => {

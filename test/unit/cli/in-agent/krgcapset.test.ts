@@ -48,7 +48,7 @@ test.each([[['--show']], [[]]])(
       ].join('\n'),
     });
     expect(requests).toEqual([
-      { pid: process.ppid, changes: [], deputy: false, tainted: false, actor: null },
+      { pid: process.ppid, changes: [], deputy: false, tainted: false, record: '', actor: null },
     ]);
   },
 );
@@ -60,6 +60,7 @@ test('changes several sets in one request and prints nothing', async () => {
     pid: 65601,
     deputy: false,
     tainted: false,
+    record: '',
     actor: null,
     changes: [
       { set: 'inheritable_effective', spec: '+CAN_MIGRATE' },

@@ -1,0 +1,55 @@
+// Keeps the changes that `krgcapset`, `krgadm allow` and `krgadm deny` make to a job's root process after a
+// checkpoint. A checkpoint contains the capability record (capability-cgroup.ts) from the time of its dump, so a
+// restart would otherwise undo a lock, a node set or the revocation of an opt-in to untrusted nodes.
+import { existsSync, readFileSync } from 'node:fs';
+import { open, rename } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { decodeSets, withRecordChanges } from '../../../proto/capability-cgroup';
+
+const SETTINGS_FILE = 'settings.json';
+
+/** States that the job's root process got the capability `record` after the checkpoints up to `version`. */
+export interface ChangedSettings {
+  readonly record: string;
+  readonly version: number;
+}
+
+/**
+ * Durably replaces the changed settings in a job's directory. The caller must serialize the calls for one job.
+ * Asynchronous, because a user chooses how often the disk is synced. Rejects on a disk error.
+ */
+export async function writeChangedSettings(jobDirectory: string, settings: ChangedSettings): Promise<void> {
+  const path = join(jobDirectory, SETTINGS_FILE);
+  const file = await open(`${path}.new`, 'w', 0o600);
+  await file
+    .writeFile(JSON.stringify(settings))
+    .then(() => file.sync())
+    .finally(() => file.close());
+  await rename(`${path}.new`, path);
+  const directory = await open(jobDirectory, 'r');
+  await directory.sync().finally(() => directory.close());
+}
+
+/**
+ * Returns the capability record with which a job's root process restarts from a checkpoint.
+ *
+ * @param stored the process's PID, and its record in the checkpoint
+ * @throws if the changed settings are unreadable
+ */
+export function recordForRestart(
+  jobDirectory: string,
+  checkpointDirectory: string,
+  stored: { readonly pid: number; readonly capabilities: string },
+): string {
+  const path = join(jobDirectory, SETTINGS_FILE);
+  if (!existsSync(path)) return stored.capabilities;
+  const { record, version } = JSON.parse(readFileSync(path, 'utf8')) as ChangedSettings;
+  // A manual checkpoint and the images with which the job left home are elsewhere, and always count as older.
+  const isPeriodic = checkpointDirectory.startsWith(`${jobDirectory}/`);
+  if (isPeriodic && Number(basename(checkpointDirectory).slice('v'.length)) > version)
+    return stored.capabilities;
+  // The seccomp filter is part of the images, and not a setting.
+  return withRecordChanges(record, stored.pid, {
+    filtered: decodeSets(stored.capabilities)?.filtered ?? false,
+  });
+}
