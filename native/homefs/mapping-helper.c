@@ -159,6 +159,30 @@ static void limit_time_for_other_users(const struct mapping *file) {
     if ((file->file.stx_mode & (S_IWGRP | S_IWOTH)) == 0) limit_time(UNLIKELY_SCAN_TIMEOUT_MS);
 }
 
+static bool has_address_space(uint32_t thread) {
+    char path[32], pages[8];
+    snprintf(path, sizeof path, "/proc/%u/statm", thread);
+    return read_text(path, pages, sizeof pages) > 0 && pages[0] != '0';
+}
+
+/*
+ * Returns the ID under which /proc shows a process's mappings and descriptors. That ID is the PID, unless the
+ * main thread has exited while other threads still run.
+ */
+static uint32_t live_thread_of(uint32_t pid) {
+    char path[32];
+    uint32_t live = pid;
+    snprintf(path, sizeof path, "/proc/%u/task", pid);
+    DIR *threads = has_address_space(pid) ? NULL : opendir(path);
+    if (threads == NULL) return pid;
+    for (const struct dirent *entry; live == pid && (entry = readdir(threads)) != NULL;) {
+        uint32_t thread = (uint32_t)strtoul(entry->d_name, NULL, 10);
+        if (thread != 0 && thread != pid && has_address_space(thread)) live = thread;
+    }
+    closedir(threads);
+    return live;
+}
+
 /* Searches either the likely writers, or all other processes. */
 static bool find_other_holder(const struct mapping *file, uid_t uid, bool is_likely) {
     struct mapping found;
@@ -168,7 +192,7 @@ static bool find_other_holder(const struct mapping *file, uid_t uid, bool is_lik
     for (const struct dirent *entry; !is_held && (entry = readdir(processes)) != NULL;) {
         uint32_t pid = (uint32_t)strtoul(entry->d_name, NULL, 10);
         is_held = pid != 0 && pid != file->pid && is_likely_writer(pid, uid, file) == is_likely &&
-                  find_mapping(pid, holds_file, file, &found) == 1;
+                  find_mapping(live_thread_of(pid), holds_file, file, &found) == 1;
     }
     closedir(processes);
     return is_held;
@@ -218,8 +242,9 @@ static bool inspect_local_processes(const struct query *query, uid_t uid) {
     }
     if (!is_likely_writer(opener, uid, &file)) limit_time_for_other_users(&file);
     if (!is_user_program(opener)) return false;
-    return query->type == QUERY_WRITER || has_read_write_descriptor(opener, &file) ||
-           find_mapping(opener, holds_file, &file, &found) == 1;
+    if (query->type == QUERY_WRITER) return true;
+    uint32_t thread = live_thread_of(opener);
+    return has_read_write_descriptor(thread, &file) || find_mapping(thread, holds_file, &file, &found) == 1;
 }
 
 /* Uses a child with a time limit, so that a process that blocks one query does not block the next query. */

@@ -140,7 +140,7 @@ test.each([
   [8, true],
 ])('for job 7, a writer at home with PID %i makes the file shared: %s', async (pid, isShared) => {
   const context = await createContext(['log'], [], 1);
-  const writer = { pid, outerPid: process.pid, kind: 'guest' };
+  const writer = { pid, outerPid: process.pid, kind: 'guest', stat: {} };
   Object.assign(context.table, { all: () => [writer], treeOf: () => [writer] });
   const log = openSync(tempPath('log'), 'a');
   const found = await findAppendedFilesRemote(context, 7, images).finally(() => closeSync(log));

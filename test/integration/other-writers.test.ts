@@ -5,8 +5,11 @@ import { closeSync, constants, mkdtempSync, openSync, realpathSync, rmSync } fro
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { findAppendedFiles } from '../../agent/checkpoint/jobs/appended-files';
+import { findWrittenByOthers } from '../../agent/migration/home/appended-files';
+import { readStat } from '../../agent/platform/linux/proc/proc';
 import { ProcessTable } from '../../agent/platform/linux/process-table';
 import type { UserFiles } from '../../agent/platform/native/user-files';
+import { eventually } from '../helpers/eventually';
 
 // Forks a child after the first line of input. Both processes exit at the end of the input.
 const JOB = 'exec 3>>"$0"; echo; read line; (echo; read line); true';
@@ -33,6 +36,28 @@ test('a child that the job forks after its tree was listed is not another writer
   } finally {
     job.stdin.end();
     await once(job, 'exit');
+    rmSync(directory, { recursive: true });
+  }
+});
+
+const WITHOUT_MAIN_THREAD = `import ctypes, sys
+libc, log = ctypes.CDLL(None), open(sys.argv[1], 'a')
+libc.pthread_create(ctypes.byref(ctypes.c_ulong()), None, libc.pause, None); libc.syscall(60, 0) # SYS_exit`;
+
+test('a process whose main thread has exited is another writer', async () => {
+  const directory = realpathSync(mkdtempSync(join(tmpdir(), 'krg-appended-')));
+  const log = join(directory, 'log');
+  const writer = spawn('python3', ['-c', WITHOUT_MAIN_THREAD, log], { stdio: 'inherit' });
+  try {
+    await eventually(
+      () => Promise.resolve(readStat(writer.pid!)?.state),
+      (state) => state === 'Z',
+    );
+    const table = new ProcessTable('/krg', 1);
+    expect(await findWrittenByOthers({ table }, [], new Set([log]))).toEqual(new Set([log]));
+  } finally {
+    writer.kill();
+    await once(writer, 'exit');
     rmSync(directory, { recursive: true });
   }
 });

@@ -8,6 +8,7 @@ import { readFdAccess, readFdLinks } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { compareFiles } from '../preflight/file-identity';
+import { liveThreadOf } from '../preflight/process-limits';
 import type { AgentContext } from '../../context';
 import { readStoredDescription } from '../common/tree-manifest';
 import { createWriteCheck, formatUserArg } from './open-file-backups';
@@ -117,10 +118,11 @@ export async function findOpenForWriting(
 ): Promise<Set<string>> {
   const found = new Set<string>();
   const timeSlice = new TimeSlice();
-  for (const { outerPid } of processes) {
+  for (const process of processes) {
     await timeSlice.yieldIfExpired();
-    for (const { fd, link } of readFdLinks(outerPid))
-      if (wanted.has(link) && readFdAccess(outerPid, fd).writes) found.add(link);
+    const tid = liveThreadOf(process);
+    for (const { fd, link } of readFdLinks(tid))
+      if (wanted.has(link) && readFdAccess(tid, fd).writes) found.add(link);
   }
   return found;
 }

@@ -117,9 +117,9 @@ export function mainThreadReason(
 }
 
 /**
- * Returns the ID through which a scan can read a process's descriptors and mappings. /proc shows neither for a
- * main thread that has exited, so the result is then the ID of a live thread. Finding that thread reads /proc, so
- * a loop over all processes needs a `TimeSlice`.
+ * Returns the ID through which a scan can read a process's descriptors, mappings, namespaces and tracer. /proc
+ * shows none of these for a main thread that has exited, so the result is then the ID of a live thread. Finding
+ * that thread reads /proc, so a loop over all processes needs a `TimeSlice`.
  */
 export function liveThreadOf({ stat, outerPid }: NodeProcess): number {
   const tid = stat.state === 'Z' && stat.threads > 1 ? findOtherLiveThread(outerPid) : undefined;

@@ -173,7 +173,7 @@ const tracersOfWaitingJobs = new WeakMap<NodeProcess, number>();
 
 // Thousands of jobs may wait in the queue. A debugger that attaches wakes the job, which replaces its entry.
 function tracerOf(other: NodeProcess): number {
-  const tracer = tracersOfWaitingJobs.get(other) ?? readTracer(other.outerPid);
+  const tracer = tracersOfWaitingJobs.get(other) ?? readTracer(liveThreadOf(other));
   if (isWaitingJob(other)) tracersOfWaitingJobs.set(other, tracer);
   return tracer;
 }

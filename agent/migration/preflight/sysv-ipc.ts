@@ -3,11 +3,13 @@
 // namespace.
 import type { UserCredentials } from '../../../proto';
 import { refusal, type Refusal } from '../../../proto/errors';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import { readProcLink, readUptimeMs, TICK_MS, type ProcMap } from '../../platform/linux/proc/proc';
 import { readIpcUsers, readSemaphoreSets, type SemaphoreSet } from '../../platform/linux/proc/sysvipc';
 import type { UserFiles } from '../../platform/native/user-files';
 import { waitsForSemaphore } from './blocked-calls';
+import { liveThreadOf } from './process-limits';
 
 // Any user can create thousands of sets. The sets of the tree's own user come first.
 const MAX_SETS_CHECKED = 256;
@@ -112,16 +114,17 @@ async function likelyUserReason(
   return user && refusal('may-use-semaphore', { pid: user.pid, id: latest.id });
 }
 
-function sharedNamespaceReason(
+async function sharedNamespaceReason(
   { processes }: TreeIpc,
   namespace: string | undefined,
   table: ProcessTable,
-): Refusal | undefined {
+): Promise<Refusal | undefined> {
   const outerPids = new Set(processes.map((process) => process.outerPid));
-  const outsider = table
-    .all()
-    .find((other) => !outerPids.has(other.outerPid) && readProcLink(other.outerPid, 'ns/ipc') === namespace);
-  return outsider === undefined
-    ? undefined
-    : refusal('shared-ipc-namespace', { other: outsider.pid, comm: outsider.stat.comm });
+  const timeSlice = new TimeSlice();
+  for (const other of table.all()) {
+    if (!outerPids.has(other.outerPid) && readProcLink(liveThreadOf(other), 'ns/ipc') === namespace)
+      return refusal('shared-ipc-namespace', { other: other.pid, comm: other.stat.comm });
+    await timeSlice.yieldIfExpired();
+  }
+  return undefined;
 }

@@ -70,16 +70,23 @@ afterAll(async () => {
 });
 
 const PREAMBLE = `
-import ctypes, mmap, os, socket, struct, sys, time
+import ctypes, mmap, os, socket, struct, sys, threading, time
 libc = ctypes.CDLL(None, use_errno=True)
 D = '${scratch.path}'
 def ready(pid=os.getpid()):
     print('ready', pid, flush=True)
     time.sleep(600)
 def child():
+    ready(fork_paused())
+def fork_paused():
     pid = os.fork()
     if pid == 0: time.sleep(600)
-    ready(pid)
+    return pid
+def without_main_thread(action):
+    def run():
+        while 'zombie' not in open('/proc/self/status').read(): time.sleep(0.01)
+        action()
+    threading.Thread(target=run).start(); libc.syscall(60, 0) # SYS_exit
 `;
 
 const FILTER = `
@@ -153,6 +160,30 @@ const RESOURCES: readonly (readonly [string, string, RegExp])[] = [
         refusalText('shared-kernel-object', object, /descriptor \d+/),
       ] as const,
   ),
+  ...(
+    [
+      ['memory', 'm = mmap.mmap(-1, 4096)', 'shared-memory'],
+      ['a UDP socket', "s = socket.socket(type=2); s.bind(('127.0.0.1', 0))", 'shared-socket'],
+      ['an eventfd', 'os.eventfd(0)', 'shared-kernel-object'],
+      ['an IPC namespace', 'assert libc.unshare(0x08000000) == 0', 'shared-ipc-namespace'],
+    ] as const
+  ).map(
+    ([object, create, code]) =>
+      [
+        `${object} shared with a parent whose main thread has exited`,
+        `${create}; pid = fork_paused(); without_main_thread(lambda: ready(pid))`,
+        refusalText(code),
+      ] as const,
+  ),
+  [
+    'a tracee whose main thread has exited',
+    `reader, writer = os.pipe()
+if (pid := os.fork()) == 0:
+    assert libc.ptrace(0x4206, int(os.read(reader, 20)), 0, 0) == 0 # PTRACE_SEIZE
+    ready(os.getpid())
+without_main_thread(lambda: (os.write(writer, b'%d' % threading.get_native_id()), time.sleep(600)))`,
+    refusalText('traces-other-process'),
+  ],
   [
     'an epoll descriptor inherited from its parent',
     `import select

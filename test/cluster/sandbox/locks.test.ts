@@ -273,6 +273,15 @@ start f n3; put f 5 f; stop f; cat data`);
   ]);
 }, 120_000);
 
+test('respects the mapping of a local process whose main thread has exited', async () => {
+  const { stdout } = await runAsUser(`${MAPPER_SETUP}
+python3 -c 'import ctypes, mmap, os; libc = ctypes.CDLL(None); memory = mmap.mmap(os.open("data", os.O_RDWR), 8)
+libc.pthread_create(ctypes.byref(ctypes.c_ulong()), None, libc.pause, None); libc.syscall(60, 0)' & holder=$!
+until grep -q zombie /proc/$holder/status; do sleep 0.05; done
+start b 'n2 --lock'; put b 1 b; stop b; kill $holder`);
+  expect(stdout).toMatch(/^krg: cannot use the shared writable mapping of \.\/data.*\nb 135\n$/);
+});
+
 test('loses no bytes if a local process writes a file that a remote process has mapped', async () => {
   const { stdout } = await runAsUser(`${MAPPER_SETUP}
 start a 'n2 --lock'; put a 0 a; start b n1; put b 1 b >/dev/null; put a 2 a >/dev/null; put b 3 b >/dev/null
