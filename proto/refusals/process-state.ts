@@ -584,6 +584,14 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A session leader precedes the holder of its pty master.',
     remedy: 'Run the program on this node.',
   },
+  'pty-used-outside': {
+    kind: 'cannot-move',
+    message: ({ pid, index, other, comm }: { pid: number; index: number; other: number; comm: string }) =>
+      `process ${pid} has the master of /dev/pts/${index}, and process ${other} (${comm}) outside the tree uses that terminal`,
+    summary: 'A process outside the tree uses a pty whose master is in the tree, and would get a hangup.',
+    remedy:
+      'Migrate a common ancestor of both processes, or wait until the other process closes the terminal.',
+  },
   'pty-numbers-too-far-apart': {
     kind: 'cannot-move',
     message: ({

@@ -3,11 +3,18 @@
 // shares with outside processes.
 import type { ProcessFd } from '../../platform/native/channel';
 import { compareOpenFiles, type DescriptorRef } from '../../platform/native/open-files';
-import { readFdAccess, readFdLinks, readProcLink, type ProcFd } from '../../platform/linux/proc/proc';
+import {
+  readFdAccess,
+  readFdLinks,
+  readProcLink,
+  readStat,
+  type ProcFd,
+} from '../../platform/linux/proc/proc';
 import { MAX_NAMES } from '../../platform/linux/proc/exec-locked-entries';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
 import { isHidden, isHomefs, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
 import { readOtherSockets, type OtherSockets, type UnixSockets } from '../../platform/linux/sockets';
+import { terminalIndex } from '../../platform/linux/terminal';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { UserFiles } from '../../platform/native/user-files';
 import { LongDescriptorLists } from './long-descriptor-lists';
@@ -18,8 +25,10 @@ import { liveThreadOf } from './process-limits';
 import { describeUnnamedObject } from './unnamed-objects';
 
 // Matches the /proc/PID/fd links that identify a shareable object: pipes, sockets, and paths outside /proc and
-// /dev (but including /dev/shm). The index also tracks the links in unnamed-objects.ts.
+// /dev (but including /dev/shm). The index also tracks terminals, and the links in unnamed-objects.ts.
 const SHAREABLE_LINK_PATTERN = /^(pipe:\[|socket:\[|\/(?!dev\/(?!shm\/)|proc\/))/;
+const TERMINAL_LINK_PATTERN = /^\/dev\/(pts\/\d+|tty)$/;
+const LOOKUP_BATCH_SIZE = 256; // paths per request to krg-user-files
 
 interface NetworkSockets {
   unix?: Promise<UnixSockets>;
@@ -208,16 +217,51 @@ export class DescriptorIndex {
     return undefined;
   }
 
-  // Maps each descriptor to all descriptors of the same object, with O(n log n) calls of kcmp(2). Compares only
-  // the processes of the user and of root, so that other users cannot add to the downtime. Omits krg's helpers,
-  // which copy a tree's descriptors to inspect them.
-  private async groupByObject(holdersOfLink: readonly DescriptorRef[], uid: number): Promise<Holders> {
+  /**
+   * Finds a process outside the tree that would get a hangup if one of the tree's pty masters were closed. Such a
+   * process has the slave open, or leads the slave's session. Does no work for a tree without a master.
+   *
+   * @param processes a tree in the agent's mount namespace
+   */
+  async findSlaveUser(
+    processes: readonly NodeProcess[],
+    descriptors: readonly ProcessFd[],
+  ): Promise<{ master: ProcessFd; user: NodeProcess } | undefined> {
+    const masters = new Map(descriptors.map((descriptor) => [descriptor.fd.ttyIndex, descriptor]));
+    masters.delete(-1);
+    if (masters.size === 0) return undefined;
+    const holders = await this.allHolders(false);
+    const outsiders = await this.comparedProcesses(processes[0]?.uid ?? 0);
+    for (const { outerPid } of processes) outsiders.delete(outerPid);
+    const ttyHolders = new Set(holders.get('/dev/tty')?.map(({ outerPid }) => outerPid));
+    const inSessions = [...outsiders].filter(
+      ([tid, { stat, outerPid }]) => stat.ttyNr !== 0 && (stat.session === outerPid || ttyHolders.has(tid)),
+    );
+    for (const [index, master] of masters) {
+      const slave = `/dev/pts/${index}`;
+      const user =
+        inSessions.find(
+          ([tid, { stat }]) => terminalIndex(stat.ttyNr) === index && isControlledBy(tid, index),
+        )?.[1] ?? (await findHolderOf(this.agent.files, slave, holders.get(slave) ?? [], outsiders));
+      if (user !== undefined) return { master, user };
+    }
+    return undefined;
+  }
+
+  // Returns the processes of the user and of root, by their IDs in `Scan.holders`. Other users must not add to the
+  // downtime. Omits krg's helpers, which copy a tree's descriptors to inspect them.
+  private async comparedProcesses(uid: number): Promise<Map<number, NodeProcess>> {
     const liveThreads = (await this.scan)?.liveThreads;
-    const pids = new Set(
+    return new Map(
       this.processes
         .filter((process) => (process.uid === uid || process.uid === 0) && !isHidden(process))
-        .map((process) => liveThreads?.get(process) ?? process.outerPid),
+        .map((process) => [liveThreads?.get(process) ?? process.outerPid, process]),
     );
+  }
+
+  // Maps each descriptor to all descriptors of the same object, with O(n log n) calls of kcmp(2).
+  private async groupByObject(holdersOfLink: readonly DescriptorRef[], uid: number): Promise<Holders> {
+    const pids = await this.comparedProcesses(uid);
     const compared = holdersOfLink.filter(({ outerPid }) => pids.has(outerPid));
     if (compared.every(({ outerPid }) => outerPid === compared[0]?.outerPid)) return new Map();
     const [firstMatches = []] = await compareOpenFiles(this.agent.files, [compared]);
@@ -288,7 +332,7 @@ export function cacheLinks(process: NodeProcess, open: readonly Pick<ProcFd, 'fd
   return linkCache.set(
     process,
     open
-      .filter(({ link }) => SHAREABLE_LINK_PATTERN.test(link) || describeUnnamedObject(link) !== undefined)
+      .filter(({ link }) => SHAREABLE_LINK_PATTERN.test(link) || hasFixedLink(link))
       .map(({ fd, link }) => ({ fd, link })),
   );
 }
@@ -352,7 +396,42 @@ function addHolder({ holders }: Scan, link: string, holder: DescriptorRef): void
 }
 
 function isPath(link: string): boolean {
-  return link.startsWith('/') && describeUnnamedObject(link) === undefined;
+  return link.startsWith('/') && !hasFixedLink(link);
+}
+
+// Whether `link` is that of a terminal or of an unnamed object, which nobody can rename.
+function hasFixedLink(link: string): boolean {
+  return TERMINAL_LINK_PATTERN.test(link) || describeUnnamedObject(link) !== undefined;
+}
+
+// Reads the terminal again, because a hangup changes it without running the process. /proc reports only the
+// number, which in another mount namespace may be that of a container's own pty.
+function isControlledBy(tid: number, ptyIndex: number): boolean {
+  return (
+    terminalIndex(readStat(tid)?.ttyNr ?? 0) === ptyIndex &&
+    readProcLink(tid, 'ns/mnt') === readProcLink('self', 'ns/mnt')
+  );
+}
+
+// Returns the first of `processes` that has this node's pty `slave` open. A container's pty can have the same path.
+async function findHolderOf(
+  files: UserFiles,
+  slave: string,
+  holdersOfLink: readonly DescriptorRef[],
+  processes: ReadonlyMap<number, NodeProcess>,
+): Promise<NodeProcess | undefined> {
+  const candidates = holdersOfLink.filter(({ outerPid }) => processes.has(outerPid));
+  for (let start = 0; start < candidates.length; start += LOOKUP_BATCH_SIZE) {
+    const batch = candidates.slice(start, start + LOOKUP_BATCH_SIZE);
+    const found = await files.follow([
+      ...batch.map(({ outerPid, fd }) => `/proc/${outerPid}/fd/${fd}`),
+      slave,
+    ]);
+    const own = found.at(-1);
+    const holder = own && batch.find((_, at) => found[at]?.dev === own.dev && found[at].inode === own.inode);
+    if (holder !== undefined) return processes.get(holder.outerPid);
+  }
+  return undefined;
 }
 
 async function readPipeEnds(holdersOfLink: readonly DescriptorRef[]): Promise<PipeEnds> {

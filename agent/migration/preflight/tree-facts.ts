@@ -431,8 +431,8 @@ function descriptorsReason(
   );
 }
 
-// Refuses the memory, unlinked files and unnamed objects that the tree shares with outside processes. Unnamed
-// objects are allowed for a checkpoint, after which the tree keeps the originals. They are also allowed for a tree
+// Refuses the memory, unlinked files, unnamed objects and ptys that the tree shares with outside processes. The
+// last two are allowed for a checkpoint, after which the tree keeps the originals. They are also allowed for a tree
 // that has migrated before, so that a guest that shares one with its own orphan can still leave its node.
 async function sharingReason(
   tree: TreeResources,
@@ -442,12 +442,24 @@ async function sharingReason(
   const reason = await sharedResourceReason(tree, index.sharedResources);
   if (reason !== undefined || allowsObjects) return reason;
   const found = await index.findSharedObject(tree.processes, tree.descriptors);
-  if (found === undefined) return undefined;
+  if (found === undefined) return slaveUserReason(tree, index);
   const { pid, fd } = found;
   return refusal('shared-kernel-object', {
     pid,
     fd: fd.fd,
     object: describeUnnamedObject(fd.link) ?? fd.link,
+  });
+}
+
+async function slaveUserReason(tree: TreeResources, index: DescriptorIndex): Promise<Refusal | undefined> {
+  const found = await index.findSlaveUser(tree.processes, tree.descriptors);
+  if (found === undefined) return undefined;
+  const { master, user } = found;
+  return refusal('pty-used-outside', {
+    pid: master.pid,
+    index: master.fd.ttyIndex,
+    other: user.pid,
+    comm: user.stat.comm,
   });
 }
 

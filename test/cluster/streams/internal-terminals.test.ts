@@ -105,6 +105,42 @@ print(output, *(select.select([slave], [], [], 10)[0] and os.read(slave, 100) fo
   expect((await running.result()).stdout).toBe(`${pid}\n${withoutKrg}\n`);
 });
 
+// The outsider is an orphan of the tree. The outsider runs `use`, and exits together with the tree.
+function startWithOutsider(use: string): ReturnType<typeof start> {
+  const script = `import ctypes, fcntl, os, signal, termios
+(master, slave), (done, doing), (alive, _) = os.openpty(), os.pipe(), os.pipe()
+libc = ctypes.CDLL(None)
+def become_user(): os.setgroups([]); os.setgid(51000); os.setuid(51000); libc.prctl(4, 1) # PR_SET_DUMPABLE
+def acquire(): os.setsid(); fcntl.ioctl(slave, termios.TIOCSCTTY, 0)
+def open_container_pty():
+    assert libc.unshare(0x20000) == 0 and libc.mount(None, b'/', None, 0x44000, None) == 0 # MS_REC | MS_PRIVATE
+    assert libc.mount(b'devpts', b'/dev/pts', b'devpts', 0, None) == 0
+    libc.unlockpt(os.open('/dev/pts/ptmx', os.O_RDWR)); return os.open('/dev/pts/0', os.O_RDWR)
+if os.fork() == 0:
+    if os.fork() == 0:
+        for fd in (0, 1, 2, master, _): os.close(fd)
+        ${use}; os.write(doing, b'x'); os.read(alive, 1)
+    os._exit(0)
+os.wait(); os.close(doing); assert os.read(done, 1); os.close(done); os.close(alive)
+os.fchown(slave, 51000, -1); become_user(); print('ready', flush=True); signal.pause()`;
+  return start(['env', '-C', '/', '/usr/bin/python3', '-c', script], /ready\n/);
+}
+
+test.each([
+  ['has the slave open', 'become_user()'],
+  ['has the slave open as /dev/tty', "acquire(); os.open('/dev/tty', os.O_RDWR); os.close(slave)"],
+  ["leads the slave's session", 'acquire(); os.close(slave)'],
+])('refuses a tree with a master while an outside process %s', async (_, use) => {
+  const { pid } = await startWithOutsider(use);
+  const { stderr } = await lab.exec('n1', ['migrate', String(pid), 'n2']);
+  expect(stderr).toMatch(refusalText('pty-used-outside', '/dev/pts/0', /\d+ \(python3\)/));
+});
+
+test("ignores a container's pty with the same number", async () => {
+  const { pid } = await startWithOutsider('os.close(slave); slave = open_container_pty(); acquire()');
+  await migrateTo(lab, pid, 'n2');
+});
+
 test('leaves the tree unchanged and no terminal on the target after a failed migration', async () => {
   const { running, pid } = await start([compileFixture('terminals', scratch.path)], /ready\n/);
   const migrate = async (): Promise<string> => (await lab.exec('n1', ['migrate', String(pid), 'n2'])).stderr;
