@@ -17,7 +17,6 @@ import {
   backUpPaths,
   isOnDisk,
   formatUserArg,
-  listBackedUpPaths,
   listWritablePaths,
   splitIntoBatches,
 } from '../migration/home/open-file-backups';
@@ -141,7 +140,7 @@ export class JobFileSnapshotter {
     const isValid =
       written.length <= MAX_DESCRIPTORS && written.every((path) => isOnDisk(path) && mayWrite(path));
     const allowed = isValid ? written : [];
-    this.pendingSnapshot = this.backUp(user, allowed.slice(0, MAX_FILES))
+    this.pendingSnapshot = this.backUp(user, allowed)
       .then(async () => {
         this.written = await this.measure(user, allowed);
         if (user !== 'root' && paths.length > 0) this.snapshot = await this.copy(user, paths, mayWrite);
@@ -173,7 +172,7 @@ export class JobFileSnapshotter {
     await this.flush(); // can take minutes, so the search for other writers comes first
     const { complete } = this.checkpointPaths;
     // Backups are identified by their position in the images' list, which a remote node may have misreported.
-    if (this.backedUp.length === 0 || !isDeepStrictEqual(this.backedUp, listBackedUpPaths(complete)))
+    if (this.backedUp.length === 0 || !isDeepStrictEqual(this.backedUp, listWritablePaths(complete)))
       return false;
     const backups = backupsPath(this.checkpointPaths);
     for (const name of await readdir(backups)) await rename(join(backups, name), join(complete, name));
@@ -182,9 +181,9 @@ export class JobFileSnapshotter {
 
   // A restarted job does not repeat its output from before the checkpoint, so that output must be durable first.
   private async flush(): Promise<void> {
-    for (const paths of splitIntoBatches(this.written.map(({ path }) => path)))
+    for (const { batch } of splitIntoBatches(this.written.map(({ path }) => path)))
       await this.agent.files
-        .runAlone(['flush', formatUserArg(this.user), ...paths])
+        .runAlone(['flush', formatUserArg(this.user), ...batch])
         .catch(({ message }: Error) => {
           throw new RefusalError(refusal('open-file-backup-failed', { error: message }));
         });
@@ -202,7 +201,7 @@ export class JobFileSnapshotter {
 
   private async measure(user: FileUser | 'root', paths: readonly string[]): Promise<WrittenFile[]> {
     const found: (FoundFile | undefined)[] = [];
-    for (const batch of splitIntoBatches(paths))
+    for (const { batch } of splitIntoBatches(paths))
       found.push(...(await this.agent.files.find(user, '', batch)));
     return found.flatMap((file, index) =>
       file !== undefined && file.path === paths[index]

@@ -20,15 +20,16 @@
 enum { MAX_FILES = 64, MAX_BYTES = 16 << 20, BLOCK_BYTES = 1 << 16 };
 
 /*
- * Opens one backup file per entry of `files`. Call before dropping privileges, because root owns `directory`.
+ * Opens one backup file per entry of `files`, numbered from `first`. Call before dropping privileges, because
+ * root owns `directory`.
  */
-static void open_copies(const char *directory, int flags, int *copies, char *const *files) {
+static void open_copies(const char *directory, size_t first, int flags, int *copies, char *const *files) {
     char name[32];
     int directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", directory);
     for (size_t i = 0; files[i] != NULL; i++) {
         if (i == MAX_FILES) die(EXIT_USAGE, "more than %d files", MAX_FILES);
-        snprintf(name, sizeof name, "open-%zu", i);
+        snprintf(name, sizeof name, "open-%zu", first + i);
         copies[i] = openat(directory_fd, name, flags | O_NOFOLLOW | O_CLOEXEC, 0600);
     }
     close(directory_fd);
@@ -40,10 +41,10 @@ static bool copy_contents(int from, int to) {
     return count == 0;
 }
 
-void back_up_files(char *user, const char *directory, char *const *files) {
+void back_up_files(char *user, const char *directory, size_t first, char *const *files) {
     int copies[MAX_FILES];
     const char *missing_path = NULL;
-    open_copies(directory, O_WRONLY | O_CREAT | O_TRUNC, copies, files);
+    open_copies(directory, first, O_WRONLY | O_CREAT | O_TRUNC, copies, files);
     drop_to_user(user);
     for (size_t i = 0; files[i] != NULL; i++) {
         struct stat file_stat;
@@ -74,7 +75,7 @@ void snapshot_files(char *user, const char *directory, char *const *files) {
         struct stat file_stat;
     } sources[MAX_FILES];
     int copies[MAX_FILES];
-    open_copies(directory, O_WRONLY | O_CREAT | O_EXCL, copies, files);
+    open_copies(directory, 0, O_WRONLY | O_CREAT | O_EXCL, copies, files);
     drop_to_user(user);
     for (size_t i = 0; files[i] != NULL; i++) {
         char *at;
@@ -102,9 +103,9 @@ void snapshot_files(char *user, const char *directory, char *const *files) {
             die(EXIT_REFUSED, "another process is writing to %s", sources[i].path);
 }
 
-void recreate_files(char *user, const char *directory, char *const *files) {
+void recreate_files(char *user, const char *directory, size_t first, char *const *files) {
     int copies[MAX_FILES];
-    open_copies(directory, O_RDONLY, copies, files);
+    open_copies(directory, first, O_RDONLY, copies, files);
     drop_to_user(user);
     umask(0);
     for (size_t i = 0; files[i] != NULL; i++) {
@@ -151,10 +152,9 @@ static void verify_prefix(const char *path, int copy, off_t size) {
     close(file);
 }
 
-void verify_files(char *user, const char *directory, char *const *files) {
+void verify_files(char *user, const char *directory, size_t first, char *const *files) {
     int copies[MAX_FILES];
-    const bool has_copies = strcmp(directory, "-") != 0;
-    if (has_copies) open_copies(directory, O_RDONLY, copies, files);
+    open_copies(directory, first, O_RDONLY, copies, files);
     drop_to_user(user);
     for (size_t i = 0; files[i] != NULL; i++) {
         char *at;
@@ -166,8 +166,7 @@ void verify_files(char *user, const char *directory, char *const *files) {
         if (file_stat.st_size < size)
             die(EXIT_REFUSED, "%s is shorter than at the checkpoint (%lld bytes instead of %lld)", path,
                 (long long)file_stat.st_size, (long long)size);
-        if (has_copies && copies[i] >= 0 && fstat(copies[i], &backup_stat) == 0 &&
-            backup_stat.st_size >= size)
+        if (copies[i] >= 0 && fstat(copies[i], &backup_stat) == 0 && backup_stat.st_size >= size)
             verify_prefix(path, copies[i], size);
     }
 }

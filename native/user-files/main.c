@@ -17,11 +17,12 @@
  *   options SOCKET OPTIONS...                  set the socket options that CRIU does not restore
  *   disconnect SOCKET...                       disconnect syslog sockets
  *   truncate USER INODE:SIZE:FILE...           truncate files
- *   backup USER DIRECTORY FILE...              back up files for a checkpoint
+ *   backup USER DIRECTORY FIRST FILE...        back up files for a checkpoint, numbered from FIRST
  *   snapshot USER DIRECTORY SIZE:FILE...       snapshot the files of a frozen tree
- *   recreate USER DIRECTORY MODE:SIZE:FILE...  recreate missing files from their backups
+ *   recreate USER DIRECTORY FIRST MODE:SIZE:FILE...
+ *                                              recreate missing files from their backups
  *   flush USER FILE...                         write the data of files to disk
- *   verify USER DIRECTORY SIZE:FILE...         check that files still start with their backups
+ *   verify USER DIRECTORY FIRST SIZE:FILE...   check that files still start with their backups
  *   prefetch HOLDER UID GID                    prefetch file ranges into the page cache
  */
 #include "lib/append-mode.h"
@@ -65,6 +66,12 @@ static uint32_t parse_tree_pid(const char *text) {
     return (uint32_t)tree_pid;
 }
 
+static size_t parse_backup_number(const char *text) {
+    long number;
+    if (!parse_number(text, 0, INT32_MAX, &number)) die(EXIT_USAGE, "invalid backup number %s", text);
+    return (size_t)number;
+}
+
 static void run_command(int argc, char **argv) {
     if (argc == 2 && strcmp(argv[1], "serve") == 0) {
         serve_queries(run_command);
@@ -93,16 +100,16 @@ static void run_command(int argc, char **argv) {
         set_socket_options(argv + 2, (size_t)argc - 2);
     } else if (argc > 3 && strcmp(argv[1], "truncate") == 0) {
         truncate_files(argv[2], argv + 3);
-    } else if (argc > 4 && strcmp(argv[1], "backup") == 0) {
-        back_up_files(argv[2], argv[3], argv + 4);
+    } else if (argc > 5 && strcmp(argv[1], "backup") == 0) {
+        back_up_files(argv[2], argv[3], parse_backup_number(argv[4]), argv + 5);
     } else if (argc > 4 && strcmp(argv[1], "snapshot") == 0) {
         snapshot_files(argv[2], argv[3], argv + 4);
-    } else if (argc > 4 && strcmp(argv[1], "recreate") == 0) {
-        recreate_files(argv[2], argv[3], argv + 4);
+    } else if (argc > 5 && strcmp(argv[1], "recreate") == 0) {
+        recreate_files(argv[2], argv[3], parse_backup_number(argv[4]), argv + 5);
     } else if (argc > 3 && strcmp(argv[1], "flush") == 0) {
         flush_files(argv[2], argv + 3);
-    } else if (argc > 4 && strcmp(argv[1], "verify") == 0) {
-        verify_files(argv[2], argv[3], argv + 4);
+    } else if (argc > 5 && strcmp(argv[1], "verify") == 0) {
+        verify_files(argv[2], argv[3], parse_backup_number(argv[4]), argv + 5);
     } else if (argc == 5 && strcmp(argv[1], "prefetch") == 0) {
         run_prefetch(argv + 2);
     } else {

@@ -147,9 +147,10 @@ void drop_to_user(char *user);
 
 /*
  * Copies the user's files into `directory`, which root owns. Does not wait for the disk. Fails if a file no
- * longer exists. A file that is too large or unreadable gets an empty copy.
+ * longer exists. A file that is too large or unreadable gets an empty copy. Accepts up to 64 files, and
+ * numbers their copies from `first`.
  */
-void back_up_files(char *user, const char *directory, char *const *files);
+void back_up_files(char *user, const char *directory, size_t first, char *const *files);
 
 /*
  * Copies files, each given as "SIZE:FILE", into `directory` while their process is frozen. Does not wait for
@@ -161,7 +162,7 @@ void snapshot_files(char *user, const char *directory, char *const *files);
  * Recreates missing files from their copies in `directory`. Each file is "MODE:SIZE:FILE", in the same order
  * as for the backup. Copies shorter than SIZE are skipped.
  */
-void recreate_files(char *user, const char *directory, char *const *files);
+void recreate_files(char *user, const char *directory, size_t first, char *const *files);
 
 /* Waits until the files' data is on disk. Skips a file that cannot be opened, such as a renamed file. */
 void flush_files(char *user, char *const *files);
@@ -169,9 +170,9 @@ void flush_files(char *user, char *const *files);
 /*
  * Fails if a file is shorter than SIZE, or if its first SIZE bytes differ from its copy in `directory`. Each
  * file is "SIZE:FILE", in the same order as for the backup. Skips missing files, and copies shorter than
- * SIZE. The directory "-" means that the files have no copies.
+ * SIZE. A file without a copy is checked only for its size.
  */
-void verify_files(char *user, const char *directory, char *const *files);
+void verify_files(char *user, const char *directory, size_t first, char *const *files);
 
 /*
  * Reads the ranges "OFFSET LENGTH PATH" listed on standard input into the page cache. Uses the given

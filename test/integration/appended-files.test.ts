@@ -8,6 +8,8 @@ import {
   openSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
+  readFileSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -29,6 +31,7 @@ import {
 import { restartJob } from '../../agent/checkpoint/jobs/auto-restart';
 import { collectJobFileNames, JobFileSnapshotter } from '../../agent/checkpoint/read-write-files';
 import { CheckpointSource } from '../../agent/migration/home/checkpoint-source';
+import { isBackupName } from '../../agent/migration/home/open-file-backups';
 import { manifestOf } from '../helpers/tree-manifest';
 import { storeManifest } from '../../agent/migration/common/tree-manifest';
 import { UserFiles } from '../../agent/platform/native/user-files';
@@ -256,7 +259,7 @@ describe('a restart after the home node has failed', () => {
     },
   );
 
-  test('flushes, lists and verifies the files beyond the 64 that get a backup', async () => {
+  test('flushes, lists, verifies and recreates more files than fit into one request', async () => {
     const names = Array.from({ length: 70 }, (_, index) => `part${index}`);
     for (const name of names) writeFileSync(tempPath(name), name);
     const run = jest.spyOn(files, 'runAlone');
@@ -268,6 +271,27 @@ describe('a restart after the home node has failed', () => {
     expect(await restart([])).toBe('');
     writeFileSync(tempPath('part69'), '');
     expect(await restart([])).toEqual(waitFor(`${tempPath('part69')} is shorter`));
+    writeFileSync(tempPath('part69'), 'later output');
+    expect(await restart([])).toEqual(waitFor(`${tempPath('part69')} was rewritten`));
+    for (const name of names) rmSync(tempPath(name));
+    expect(await restart([])).toBe('');
+    expect(names.map((name) => readFileSync(tempPath(name), 'utf8'))).toEqual(names);
+  }, 60_000);
+
+  test('makes no further backups once they total 256 MiB, and verifies the other files by size', async () => {
+    const names = Array.from({ length: 65 }, (_, index) => `part${index}`);
+    for (const name of names) writeFileSync(tempPath(name), name);
+    // Sparse files stand in for the backups of large files.
+    const run = jest.spyOn(files, 'run').mockImplementationOnce(([, , directory]) => {
+      writeFileSync(`${directory}/open-63`, 'part63');
+      truncateSync(`${directory}/open-63`, 256 << 20);
+      return Promise.resolve('');
+    });
+    await checkpoint(names).finally(() => run.mockRestore());
+    expect(readdirSync(images).filter(isBackupName)).toEqual(['open-63']);
+    expect(await restart([])).toBe('');
+    writeFileSync(tempPath('part64'), '');
+    expect(await restart([])).toEqual(waitFor(`${tempPath('part64')} is shorter`));
   }, 60_000);
 
   test('recreates a missing file from its backup', async () => {

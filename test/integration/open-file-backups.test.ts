@@ -22,6 +22,7 @@ const runUserFiles = (...args: string[]): string => {
     args[0] ?? '',
     `${USER}:${USER}:`,
     checkpointDir,
+    '0',
     ...args.slice(1),
   ]);
   return stderr.toString();

@@ -71,10 +71,10 @@ test.each([
   ['locks', ['', PROXY, '1:1'], 'SYS_PTRACE', 'sendmsg('],
   ['prefetch', [`${holder.pid}${identity}`, '65534', '65534'], '0', file],
   ['truncate', ['0:0:', `0:4:${file}`], FILES, 'ftruncate('],
-  ['backup', ['0:0:', directory, file], FILES, 'sendfile('],
+  ['backup', ['0:0:', directory, '0', file], FILES, 'sendfile('],
   ['flush', ['0:0:', file], FILES, 'fdatasync('],
-  ['verify', ['0:0:', directory, `1:${file}`], FILES, file],
-  ['recreate', ['0:0:', directory, `384:0:${file}-again`], FILES, 'sendfile('],
+  ['verify', ['0:0:', directory, '0', `1:${file}`], FILES, file],
+  ['recreate', ['0:0:', directory, '0', `384:0:${file}-again`], FILES, 'sendfile('],
 ])('krg-user-files %s is confined before it does its work', (command, args, capabilities, work) => {
   expectConfined(confinedCalls('krg-user-files', [command, ...args]), capabilities, work);
 });

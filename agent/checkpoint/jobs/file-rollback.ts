@@ -12,8 +12,6 @@ import type { AgentContext } from '../../context';
 import { ANY_CHANGE_MS, type OtherJobsFiles } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
 
-const NO_BACKUPS = '-'; // makes `krg-user-files verify` compare only the sizes
-
 /**
  * Recreates the job's open files that have been deleted, because the restore would fail without them, and
  * plans the rollback of the other files.
@@ -35,7 +33,9 @@ export async function prepareFileRollback(
   const copies = join(directory, READ_WRITE_DIRECTORY);
   const recreateArgs = copied.map(({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`);
   // CRIU will report any file that is still missing
-  await agent.files.run(['recreate', formatUserArg(user), copies, ...recreateArgs]).catch(() => undefined);
+  await agent.files
+    .run(['recreate', formatUserArg(user), copies, '0', ...recreateArgs])
+    .catch(() => undefined);
   const paths = new Set(copied.map(({ path }) => path));
   const currentlyShared = await findWrittenByOthers(agent, manifest.members, paths);
   const sharedPaths = new Set([...shared, ...currentlyShared, ...(await listOtherJobsFiles(paths))]);
@@ -65,8 +65,8 @@ export async function findLostOutput(
     if (sizes.has(path) && !appended.has(path)) sizes.set(path, Math.min(sizes.get(path) ?? 0, offset));
   const expected = listWritablePaths(directory).map((path) => `${sizes.get(path) ?? 0}:${path}`);
   try {
-    for (const [index, batch] of splitIntoBatches(expected).entries())
-      await files.runAlone(['verify', formatUserArg(user), index === 0 ? directory : NO_BACKUPS, ...batch]);
+    for (const { first, batch } of splitIntoBatches(expected))
+      await files.runAlone(['verify', formatUserArg(user), directory, String(first), ...batch]);
     return undefined;
   } catch (error) {
     return (error as Error).message;

@@ -1,20 +1,23 @@
 // Backs up the files that a checkpointed process tree has open for writing. The program may later rename or
 // delete such a file, and CRIU cannot restore the tree without the file. The home node therefore stores
 // copies with the checkpoint, and recreates missing files before a restart.
+import { join } from 'node:path';
 import { writtenFiles } from '../../platform/criu/images';
+import { listFilesUpTo } from '../../platform/daemon/private-directory';
 import { idsOf, type FileUser } from '../../platform/linux/proc/credentials';
 import { MAX_DESCRIPTORS } from '../../platform/native/user-files';
 import type { AgentContext } from '../../context';
 
-const MAX_FILES = 64; // must match native/user-files/file-backups.c
+const BATCH_SIZE = 64; // must match native/user-files/file-backups.c
 const BACKUP_NAME = /^open-\d+$/; // likewise
+// No further batch starts at this total. The limit bounds the disk usage, and the time for which a job is frozen.
+const MAX_TOTAL_BYTES = 256 << 20;
 const NOT_ON_DISK = /^\/(dev|proc|sys|run)\//;
 // Finds an empty, "." or ".." component, with which a prefix no longer tells where a path leads.
 const NOT_CANONICAL = /\/\.{0,2}(\/|$)/;
 
 /**
- * Copies up to `MAX_FILES` of the tree's writable files into the image directory `directory`, with the
- * credentials of `user`.
+ * Copies the tree's writable files into the image directory `directory`, with the credentials of `user`.
  *
  * @returns undefined on success, or an error message. An error, such as an already deleted file, makes the
  *   checkpoint unusable.
@@ -24,40 +27,47 @@ export async function backUpOpenFiles(
   directory: string,
   user: FileUser | 'root',
 ): Promise<string | undefined> {
-  const paths = listBackedUpPaths(directory);
-  return paths.length === 0 ? undefined : backUpPaths(agent, directory, user, paths);
+  return backUpPaths(agent, directory, user, listWritablePaths(directory));
 }
 
-/** Lists the files of the images in `directory` that get a backup, in the order of the backups. */
-export function listBackedUpPaths(directory: string): string[] {
-  return listBackedUpFiles(directory).map(({ path }) => path);
-}
-
-/** Lists all disk files that the images in `directory` have open for writing. Those with a backup come first. */
+/** Lists the disk files that the images in `directory` have open for writing, in the order of the backups. */
 export function listWritablePaths(directory: string): string[] {
   return listWritableFiles(directory).map(({ path }) => path);
 }
 
 /**
- * Splits a list with one item per writable file into batches that fit into a request to krg-user-files. The first
- * batch has the files that get a backup.
+ * Splits a list with one item per writable file into batches that fit into a request to krg-user-files. `first` is
+ * the position of a batch in the list, and thus the number of the batch's first backup.
  */
-export function splitIntoBatches<Item>(items: readonly Item[]): Item[][] {
-  const count = Math.ceil(items.length / MAX_FILES);
-  return Array.from({ length: count }, (_, index) => items.slice(index * MAX_FILES, (index + 1) * MAX_FILES));
+export function splitIntoBatches<Item>(items: readonly Item[]): { first: number; batch: Item[] }[] {
+  return Array.from({ length: Math.ceil(items.length / BATCH_SIZE) }, (_, index) => {
+    const first = index * BATCH_SIZE;
+    return { first, batch: items.slice(first, first + BATCH_SIZE) };
+  });
 }
 
-/** Copies the files into `directory`. Resolves with undefined on success, or with an error message. */
-export function backUpPaths(
+/**
+ * Copies the files into `directory`, until the copies total `MAX_TOTAL_BYTES`. Resolves with undefined on success,
+ * or with an error message.
+ */
+export async function backUpPaths(
   { files }: Pick<AgentContext, 'files'>,
   directory: string,
   user: FileUser | 'root',
   paths: readonly string[],
 ): Promise<string | undefined> {
-  return files.run(['backup', formatUserArg(user), directory, ...paths.slice(0, MAX_FILES)]).then(
-    () => undefined,
-    (error: unknown) => (error instanceof Error ? error.message : String(error)),
-  );
+  let totalBytes = 0;
+  try {
+    for (const { first, batch } of splitIntoBatches(paths)) {
+      await files.run(['backup', formatUserArg(user), directory, String(first), ...batch]);
+      const backups = batch.flatMap((_, at) => listFilesUpTo(join(directory, `open-${first + at}`), 1) ?? []);
+      for (const { size } of backups) totalBytes += size;
+      if (totalBytes >= MAX_TOTAL_BYTES) break;
+    }
+    return undefined;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
 }
 
 /**
@@ -75,7 +85,7 @@ export async function backUpServedFiles(
 ): Promise<string | undefined> {
   if (fileServer === undefined) return undefined;
   const mayWrite = await createWriteCheck(agent, user, fileServer);
-  const forbiddenFile = listBackedUpFiles(directory).find(({ path }) => !mayWrite(path));
+  const forbiddenFile = listWritableFiles(directory).find(({ path }) => !mayWrite(path));
   return forbiddenFile === undefined
     ? backUpOpenFiles(agent, directory, user)
     : `${forbiddenFile.path} is listed as open for writing, but the remote node has no write access to it`;
@@ -110,11 +120,15 @@ export async function recreateOpenFiles(
   directory: string,
   user: FileUser | 'root',
 ): Promise<void> {
-  const wanted = listBackedUpFiles(directory).map(
+  const wanted = listWritableFiles(directory).map(
     ({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`,
   );
-  if (wanted.length > 0)
-    await files.run(['recreate', formatUserArg(user), directory, ...wanted]).catch(() => undefined);
+  try {
+    for (const { first, batch } of splitIntoBatches(wanted))
+      await files.run(['recreate', formatUserArg(user), directory, String(first), ...batch]);
+  } catch {
+    // After a timeout, the other batches would each wait for the same file system.
+  }
 }
 
 /**
@@ -129,10 +143,6 @@ function listWritableFiles(directory: string): ReturnType<typeof writtenFiles> {
   return writtenFiles(directory)
     .filter(({ path }) => isOnDisk(path))
     .slice(0, MAX_DESCRIPTORS); // only forged images can have more
-}
-
-function listBackedUpFiles(directory: string): ReturnType<typeof writtenFiles> {
-  return listWritableFiles(directory).slice(0, MAX_FILES);
 }
 
 /** Returns whether `path` is absolute and outside /dev, /proc, /sys and /run, which a reboot clears. */

@@ -367,6 +367,17 @@ test.each([
   await killFixture(lab, fixture);
 });
 
+test('names the child that has mapped a socket', async () => {
+  const fixture = await startAsUser(`import ctypes; s = socket.socket(); done, doing = os.pipe()
+if os.fork() == 0: ctypes.CDLL(None).mmap(None, 4096, 1, 1, s.fileno(), 0); os.write(doing, b'x'); signal.pause()
+os.read(done, 1)`);
+  const child = await lab.output('n1', ['pgrep', '-P', String(fixture.pid)]);
+  const message = await refusalOf(lab, fixture.pid);
+  await lab.output('n1', ['kill', child]);
+  await killFixture(lab, fixture);
+  expect(message).toMatch(refusalText('unsupported-kernel-object', `process ${child}`, /socket:\[\d+\]/));
+});
+
 test("migrates a guest's accepted Unix connection whose listener is deleted", async () => {
   const fixture = await startAsUser(
     `l, c = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)
