@@ -360,7 +360,7 @@ async function gatherFacts(
     (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
     descriptorsReason({ processes, user }, descriptors, sockets, context) ??
     unlinkedFileReason(migratingFds) ??
-    (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
+    (await mappingReason(context, processes, maps, channelKeys !== undefined)) ??
     (await ipcReason({ processes, maps, user }, context, reference)) ??
     (await sharingReason({ processes, descriptors: migratingFds, maps }, index, allowsObjects));
   const deleted = { descriptors: migratingFds, maps, workingDirectories };
@@ -585,11 +585,11 @@ export function verifiedLookup(
 
 async function mappingReason(
   { files, reference }: PreflightContext,
-  pid: number,
+  processes: readonly NodeProcess[],
   maps: readonly ProcMap[],
   isGuest: boolean,
 ): Promise<Refusal | undefined> {
-  return mapsReason(pid, maps) ?? (isGuest ? undefined : await overlayReason(files, reference, maps));
+  return mapsReason(processes, maps) ?? (isGuest ? undefined : await overlayReason(files, reference, maps));
 }
 
 function pairWithPids(processes: readonly NodeProcess[], open: readonly (readonly ProcFd[])[]): ProcessFd[] {
@@ -976,10 +976,12 @@ function foreignNamespaceReason(proc: NodeProcess, reference: number | 'self'): 
     : refusal('private-namespace', { pid: proc.pid, namespace: foreign });
 }
 
-function mapsReason(pid: number, maps: readonly ProcMap[]): Refusal | undefined {
-  for (const { path } of maps) {
+function mapsReason(processes: readonly NodeProcess[], maps: readonly ProcMap[]): Refusal | undefined {
+  const holderOf = (procPath: string): number =>
+    processes.find(({ outerPid }) => procPath.startsWith(`/proc/${outerPid}/`))?.pid ?? 0;
+  for (const { path, procPath } of maps) {
     // The kernel names an object without a path TYPE:NAME, as in anon_inode:[io_uring] or socket:[1234].
-    if (/^\w+:/.test(path)) return unsupportedObjectReason(path, { pid });
+    if (/^\w+:/.test(path)) return unsupportedObjectReason(path, { pid: holderOf(procPath) });
     if (/^\/(dev\/(?!zero|shm\/)|sys\/)/.test(path)) return refusal('device-mapped', { path });
   }
   return undefined;
