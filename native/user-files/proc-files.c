@@ -111,19 +111,27 @@ static const char *setting_in(const char *line, const struct mapping *mapping) {
     if (strstr(line, " sl ") != NULL && strncmp(mapping->name, "[v", 2) != 0) return "seal";
     if (strstr(line, " ht ") != NULL && strncmp(mapping->name, "/memfd:", 7) == 0) return "huge-memfd";
     /* mlock(2) of a buffer splits the stack, and only mlockall(2) locks the part that holds the arguments. */
-    return strstr(line, " lo ") != NULL && strcmp(mapping->name, "[stack]") == 0 ? "mlockall" : NULL;
+    if (strstr(line, " lo ") != NULL && strcmp(mapping->name, "[stack]") == 0) return "mlockall";
+    return strstr(line, " lf ") != NULL ? "mlock-onfault" : NULL;
 }
 
-/* Prints the first such setting in smaps. */
+/* A guest migrates despite these settings, so they must not hide another setting. */
+static bool is_lock(const char *setting) {
+    return strncmp(setting, "mlock", strlen("mlock")) == 0;
+}
+
+/* Prints the first such setting in smaps that is not a lock, or else the last lock. */
 static void print_memory_setting(struct output *output, int fd) {
     static char *line;
     static size_t size;
     struct mapping mapping = {.name = ""};
     const char *setting = NULL;
     FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
-    while (file != NULL && setting == NULL && getline(&line, &size, file) > 0) {
-        if (line[0] >= 'A' && line[0] <= 'Z') setting = setting_in(line, &mapping);
+    while (file != NULL && (setting == NULL || is_lock(setting)) && getline(&line, &size, file) > 0) {
+        const char *found = NULL;
+        if (line[0] >= 'A' && line[0] <= 'Z') found = setting_in(line, &mapping);
         else parse_mapping(line, &mapping);
+        if (found != NULL) setting = found;
     }
     if (setting != NULL) append_output(output, setting, strlen(setting));
     if (file != NULL) fclose(file);

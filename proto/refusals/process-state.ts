@@ -90,6 +90,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process has locked all its memory with mlockall.',
     remedy: 'Run the program on this node, or use `migrate --force` if new memory may be swapped out.',
   },
+  'uses-mlock-onfault': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} has locked memory with MLOCK_ONFAULT, and a migration would allocate all of that memory`,
+    summary: 'The process locks the pages of a range only as it touches them.',
+    remedy: 'Run the program on this node, or use `migrate --force` to lock the whole range.',
+  },
   'uses-numa-policy': {
     kind: 'cannot-move',
     message: ({ pid, policy }: { pid: number; policy: string }) =>

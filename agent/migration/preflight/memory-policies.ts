@@ -1,7 +1,7 @@
-// Detects the settings of a process's memory that CRIU does not restore: protection keys, seals, mlockall(2), the
-// huge pages of a memfd, and the NUMA policy. The kernel walks the process's memory to report them, so the check
-// runs only once per migration, before the freeze. `migrate --force` overrides the check, as for a safe point
-// (safe-points.ts).
+// Detects the settings of a process's memory that CRIU does not restore: protection keys, seals, mlockall(2),
+// MLOCK_ONFAULT, the huge pages of a memfd, and the NUMA policy. The kernel walks the process's memory to report
+// them, so the check runs only once per migration, before the freeze. `migrate --force` overrides the check, as
+// for a safe point (safe-points.ts).
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { MemoryFile } from '../../platform/native/proc-memory-reader';
@@ -44,6 +44,8 @@ function settingReason({ pid, kind }: NodeProcess, setting: string | undefined):
     case 'mlockall':
       // The existing locks migrate, and must not keep a guest from leaving again.
       return kind === 'local' ? refusal('uses-mlockall', { pid }) : undefined;
+    case 'mlock-onfault':
+      return kind === 'local' ? refusal('uses-mlock-onfault', { pid }) : undefined;
     default:
       return undefined;
   }

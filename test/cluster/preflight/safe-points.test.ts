@@ -184,6 +184,8 @@ s.connect(('127.0.0.1', 9)); s.send(b'x'); select.select([s], [], []); step('rea
   const MLOCKALL = `#include <stdio.h>
 #include <sys/mman.h>
 int main(void) { return mlockall(MCL_CURRENT | MCL_FUTURE) || puts("ready") < 0 || fflush(stdout) || getchar() < 0; }`;
+  const LOCK_ON_FAULT = `libc.mmap.restype = ctypes.c_long; page = ctypes.c_long(libc.mmap(None, 4096, 3, 0x22, -1, 0))
+assert libc.mlock2(page, 4096, 1) == 0; step('ready')`;
   const SEAL = `libc.mmap.restype = ctypes.c_long; page = ctypes.c_long(libc.mmap(None, 4096, 1, 0x22, -1, 0))
 assert libc.syscall(462, page, ctypes.c_long(4096), ctypes.c_long(0)) == 0; step('ready')`;
   // MFD_HUGETLB, and MAP_SHARED with MAP_NORESERVE, which needs no huge page to be free.
@@ -194,6 +196,7 @@ assert libc.mmap(None, 2 << 20, 1, 0x4001, fd, 0) != -1; os.close(fd); step('rea
     ['a deleted directory that it could leave through ".."', 'directory-open', python(DELETED_DIRECTORY)],
     ['an unread error of a UDP socket', 'socket-queue-not-empty', python(UDP_ERROR)],
     ['mlockall', 'uses-mlockall', ['sh', '-c', 'echo "$0" | gcc -xc -o p - && exec ./p', MLOCKALL]],
+    ['MLOCK_ONFAULT', 'uses-mlock-onfault', python(LOCK_ON_FAULT)],
     ['an exited main thread', 'main-thread-exited', python(EXITED_MAIN_THREAD)],
     [
       'a child that has lost its main thread',
