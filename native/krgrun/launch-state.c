@@ -6,6 +6,7 @@
 #include "krgrun/krgrun.h"
 
 #include "lib/control.h"
+#include "lib/prctl-options.h"
 #include "lib/text-files.h"
 
 #include <fcntl.h>
@@ -74,6 +75,23 @@ static bool describe_signals(ProgramState *program, uint64_t blocked_mask) {
     return prctl(PR_GET_PDEATHSIG, &program->parent_death_signal) == 0;
 }
 
+static void describe_prctl_settings(ProgramState *program) {
+    static uint32_t speculation[PR_SPEC_INDIRECT_BRANCH + 1];
+    const int slack_ns = prctl(PR_GET_TIMERSLACK, 0, 0, 0, 0);
+    program->has_denies_write_execute = program->denies_write_execute = prctl(PR_GET_MDWE, 0, 0, 0, 0) > 0;
+    program->has_merges_memory = program->merges_memory = prctl(PR_GET_MEMORY_MERGE, 0, 0, 0, 0) > 0;
+    program->has_timer_slack_ns = slack_ns > 0;
+    program->timer_slack_ns = (uint32_t)slack_ns;
+    program->speculation = speculation;
+    for (unsigned long feature = 0; feature <= PR_SPEC_INDIRECT_BRANCH; feature++) {
+        const int state = prctl(PR_GET_SPECULATION_CTRL, feature, 0, 0, 0);
+        /* Without PR_SPEC_PRCTL, the state is a setting of the whole machine. */
+        const bool is_own = state > 0 && ((unsigned)state & PR_SPEC_PRCTL) != 0;
+        speculation[program->n_speculation++] =
+            is_own ? (unsigned)state & (PR_SPEC_DISABLE | PR_SPEC_FORCE_DISABLE) : 0;
+    }
+}
+
 static void describe_session_role(LaunchClaims *claims) {
     pid_t pid = getpid();
     int terminal = open("/dev/tty", O_RDONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
@@ -105,6 +123,7 @@ char *serialize_launch_state(char *const *command, const struct launch_origin *o
     umask(program->umask);
     prctl(PR_GET_CHILD_SUBREAPER, &program->is_subreaper);
     describe_timers(program);
+    describe_prctl_settings(program);
     describe_session_role(claims);
     const bool is_complete = directory != NULL && directory[0] == '/' && describe_resources(&resources) &&
                              describe_signals(program, origin->mask);

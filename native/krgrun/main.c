@@ -10,6 +10,7 @@
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/exec-command.h"
+#include "lib/prctl-options.h"
 #include "lib/seccomp-filter.h"
 
 #include <sched.h>
@@ -369,11 +370,18 @@ static void register_later(char **argv, int argc, bool filtered) {
     register_in_background(&request, argv[1], (size_t)(strchr(argv[argc - 1], '\0') - argv[1]));
 }
 
+static void start_task(char **arguments) {
+    if (prctl(PR_GET_MDWE, 0, 0, 0, 0) > 0)
+        die(EXIT_REFUSED, "--task: a task needs writable and executable memory, which PR_SET_MDWE forbids. "
+                          "Start the task from a process without MemoryDenyWriteExecute=");
+    exec_package_script("dist/cli/standalone/task/krgrun-task-main.js", arguments);
+}
+
 int main(int argc, char **argv) {
     const DeputyConfig *deputy_config = NULL;
     program_name = "krgrun";
     start_ms = now_ms();
-    if (is_task(argv + 1)) exec_package_script("dist/cli/standalone/task/krgrun-task-main.js", argv + 1);
+    if (is_task(argv + 1)) start_task(argv + 1);
     parse_options(argv, &options);
     check_files_and_network(&options);
     if (options.time) continue_in_timed_child();

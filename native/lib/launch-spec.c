@@ -2,6 +2,7 @@
 #include "lib/launch-spec.h"
 
 #include "lib/errors.h"
+#include "lib/prctl-options.h"
 #include "lib/seccomp-filter.h"
 #include "lib/text-files.h"
 #include "lib/trusted-links.h"
@@ -102,11 +103,21 @@ void ignore_signals(uint64_t mask) {
     }
 }
 
-void apply_attributes(const ProgramState *program) {
+bool apply_attributes(const ProgramState *program) {
     ignore_signals(from_bits64(program->ignored_signals));
     prctl(PR_SET_PDEATHSIG, program->parent_death_signal);
     prctl(PR_SET_CHILD_SUBREAPER, program->is_subreaper);
     personality(program->personality);
+    /* A machine may have no KSM, and may control the mitigations of speculation only globally. */
+    if (program->merges_memory) prctl(PR_SET_MEMORY_MERGE, 1, 0, 0, 0);
+    if (program->has_timer_slack_ns)
+        prctl(PR_SET_TIMERSLACK, (unsigned long)program->timer_slack_ns, 0, 0, 0);
+    for (size_t feature = 0; feature < program->n_speculation && feature <= PR_SPEC_INDIRECT_BRANCH;
+         feature++)
+        if (program->speculation[feature] != 0)
+            prctl(PR_SET_SPECULATION_CTRL, feature, (unsigned long)program->speculation[feature], 0, 0);
+    return !program->denies_write_execute || prctl(PR_SET_MDWE, 1, 0, 0, 0) == 0 ||
+           fail("cannot set PR_SET_MDWE, which needs Linux 6.3: %s", strerror(errno));
 }
 
 static struct timeval to_timeval(uint64_t us) {

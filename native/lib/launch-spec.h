@@ -33,8 +33,8 @@ bool apply_limits(const ResourceSettings *resources);
 /* Ignores the signals in the mask, and resets all others to their default actions. */
 void ignore_signals(uint64_t mask);
 
-/* Sets the ignored signals, the parent-death signal, the subreaper flag and the personality. */
-void apply_attributes(const ProgramState *program);
+/* Sets the ignored signals, the personality and the settings of prctl(2). Returns false after fail(). */
+bool apply_attributes(const ProgramState *program);
 
 /*
  * Applies the environment, interval timers and signal mask. Call just before exec, because this state would

@@ -102,8 +102,7 @@ static const ProgramState *prepare_program(const struct plan *plan, const struct
     if (program == NULL || !apply_cwd_and_umask(program) || !place_descriptors(program, plan, ends, socket))
         return NULL;
     join_new_keyring();
-    apply_attributes(program);
-    return apply_limits(plan->privileged->resources) ? program : NULL;
+    return apply_attributes(program) && apply_limits(plan->privileged->resources) ? program : NULL;
 }
 
 _Noreturn static void run_launched_child(const struct plan *plan, const struct ends *ends, int socket) {

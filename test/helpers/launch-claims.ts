@@ -12,7 +12,7 @@ export function programState(changes: Partial<ProgramState__Output>): ProgramSta
   return {
     ...{ args: ['sh'], environment: [], directories: ['/'], umask: 0o22, timers: [], descriptors: [] },
     ...{ ignoredSignals: NO_BITS, blockedSignals: NO_BITS },
-    ...{ parentDeathSignal: 0, isSubreaper: false, personality: 0 },
+    ...{ parentDeathSignal: 0, isSubreaper: false, personality: 0, speculation: [] },
     ...changes,
   };
 }
