@@ -35,6 +35,7 @@ import { PrecopyHelperError, type PrecopyHelper } from '../platform/criu/precopy
 import { precopyMemory } from './precopy';
 import { linkBaseCheckpoint } from './incremental';
 import { createFinalDirectory } from '../platform/criu/pre-dump-rounds';
+import { outsiderOf } from '../migration/source/hidden-confinement';
 import { readPrivilegedScheduling } from '../platform/criu/thread-scheduling';
 import { toOwner } from '../platform/linux/proc/credentials';
 import { readHardLimits } from '../platform/linux/proc/hard-limits';
@@ -160,7 +161,11 @@ export class CheckpointWriter {
     private readonly agent: Dependencies,
     private readonly deps: CheckpointWriterDeps,
   ) {
-    this.warmWorkers = new WarmWorkers(agent, (root) => sandboxOf(agent, root));
+    this.warmWorkers = new WarmWorkers(
+      agent,
+      (root) => sandboxOf(agent, root),
+      (root) => outsiderOf(agent, root),
+    );
   }
 
   /**

@@ -6,33 +6,28 @@
  *
  * krg-confinement cgroup PATH AGENT_PATH: detects BPF programs that apply to a cgroup but not to the agent's.
  *
- * The kernel has no query for Landlock. However, a thread in a Landlock domain fails every ptrace access
- * check against a process outside the domain. This helper therefore creates such a process with the thread's
- * own user and group, and makes the thread call get_robust_list(2) on that process. The call passes null
- * pointers and so changes nothing: the result is EFAULT if access is granted, and EPERM otherwise.
+ * lib/outsider.h describes the check for Landlock.
  */
 #include "confinement/cgroup-programs.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/mappings.h"
+#include "lib/outsider.h"
 #include "lib/proc.h"
 #include "lib/seccomp-filter.h"
 #include "lib/short-transfers.h"
-#include "lib/syscall-filter.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/audit.h>
-#include <linux/capability.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/auxv.h>
-#include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/user.h>
 #include <sys/wait.h>
@@ -67,36 +62,16 @@ static const char *status_field(pid_t tid, const char *name) {
     return field + strlen(name);
 }
 
-/*
- * Creates the process outside the domain, and returns its PID in the PID namespace of `tid`. The process is a
- * zombie, so the user can neither attack it nor make another process take its PID. The user can trace the
- * process just before it exits, so the process first gives up nearly all system calls. Root's process
- * keeps the thread's capabilities, which shut out confined services with UID 0.
- */
-static pid_t create_outsider(pid_t tid, pid_t *outer_pid) {
-    static const struct syscall_rule RULES[] = {ALLOW(setresgid), ALLOW(setresuid), ALLOW(capset),
-                                                ALLOW_IF(prctl, 0, PR_SET_DUMPABLE)};
+/* Creates the outsider for a thread, and returns the outsider's PID in the thread's PID namespace. */
+static pid_t create_outsider_for(pid_t tid, pid_t *outer_pid) {
     const uid_t uid = (uid_t)strtoul(status_field(tid, "\nUid:"), NULL, 10);
     const gid_t gid = (gid_t)strtoul(status_field(tid, "\nGid:"), NULL, 10);
-    const uint64_t capabilities = uid == 0 ? strtoull(status_field(tid, "\nCapPrm:"), NULL, 16) : 0;
+    const uint64_t capabilities = strtoull(status_field(tid, "\nCapPrm:"), NULL, 16);
     char path[64], *next;
-    siginfo_t exit_info;
     snprintf(path, sizeof path, "/proc/%d/ns/pid", tid);
-    if (setns(open(path, O_RDONLY | O_CLOEXEC), CLONE_NEWPID) != 0 || (*outer_pid = fork()) < 0)
+    if (setns(open(path, O_RDONLY | O_CLOEXEC), CLONE_NEWPID) != 0)
         die(VERDICT_UNKNOWN, "cannot start a process in its PID namespace: %m");
-    if (*outer_pid == 0) {
-        struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-        struct __user_cap_data_struct own[2] = {{0}};
-        syscall(SYS_capget, &header, own);
-        struct __user_cap_data_struct kept[2] = {
-            {.permitted = own[0].permitted & (uint32_t)capabilities},
-            {.permitted = own[1].permitted & (uint32_t)(capabilities >> 32)}};
-        close_from(0);
-        _exit(!ALLOW_ONLY_SYSCALLS(RULES) || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0 ||
-              syscall(SYS_capset, &header, kept) != 0 || prctl(PR_SET_DUMPABLE, 1) != 0);
-    }
-    if (waitid(P_PID, (id_t)*outer_pid, &exit_info, WEXITED | WNOWAIT) != 0 || exit_info.si_status != 0)
-        die(VERDICT_UNKNOWN, "cannot start a process with its credentials");
+    if ((*outer_pid = create_outsider(uid, gid, capabilities)) < 0) die(VERDICT_UNKNOWN, "%s", failure());
     long pid = strtol(status_field(*outer_pid, "\nNSpid:"), &next, 10);
     while (*next == '\t') pid = strtol(next, &next, 10);
     return (pid_t)pid;
@@ -225,7 +200,7 @@ int main(int argc, char **argv) {
             "usage: krg-confinement landlock|all|guest TID... | cgroup PATH AGENT_PATH (internal to krgd)");
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
     alarm(THREAD_TIMEOUT_S);
-    pid_t outer_pid, outsider = create_outsider(parse_thread(argv[2]), &outer_pid);
+    pid_t outer_pid, outsider = create_outsider_for(parse_thread(argv[2]), &outer_pid);
     enum verdict verdict = VERDICT_FREE;
     for (int i = 2; i < argc && verdict == VERDICT_FREE; i++) {
         const pid_t tid = parse_thread(argv[i]);

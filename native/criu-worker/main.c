@@ -5,7 +5,10 @@
  * responses to standard output. Each message has a u32 length prefix.
  *
  *   krg-criu-worker --user root|CREDENTIALS [--env NAME=VALUE ...] [--clocks-of PID]
- *                   [--freezer CGROUP [--sandbox HOLDER]] -- CRIU [ARGS...]
+ *                   [--outsider UID:GID:CAPABILITIES] [--freezer CGROUP [--sandbox HOLDER]] -- CRIU [ARGS...]
+ *
+ * --outsider creates the process for the check for Landlock (lib/outsider.h), and passes its PID to CRIU as
+ * KRG_OUTSIDER. CAPABILITIES is a hexadecimal mask.
  *
  * With --freezer, which a user's CRIU requires, CRIU is confined: its working directory is a scratch
  * directory (scratch.h), and a message with the path of the image directory precedes the request. This
@@ -22,6 +25,7 @@
 #include "lib/errors.h"
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
+#include "lib/outsider.h"
 #include "lib/privileges.h"
 #include "lib/syscall-filter.h"
 #include "lib/text-files.h"
@@ -30,6 +34,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
+#include <inttypes.h>
 #include <linux/capability.h>
 #include <poll.h>
 #include <signal.h>
@@ -45,6 +50,7 @@ enum { WAIT_INPUT, WAIT_SOCKET, WAIT_EXIT, WAIT_COUNT };
 enum { FREEZER = 3000 }; /* must match SANDBOX_FREEZER_PATH in agent/platform/criu/worker.ts */
 /* Ends a confined CRIU if the agent, which has a shorter timeout, has died during the request. */
 enum { CONFINED_TIMEOUT_MS = 600000 };
+enum { OUTSIDER_TIMEOUT_S = 5 };
 
 struct worker {
     pid_t pid;
@@ -66,12 +72,35 @@ static void open_freezer_fd(const char *cgroup) {
     close(fd);
 }
 
+static void interrupt_wait(int signal_number) {
+    (void)signal_number;
+}
+
+static void provide_outsider(const char *credentials) {
+    static char variable[32];
+    unsigned uid, gid;
+    uint64_t capabilities;
+    if (sscanf(credentials, "%u:%u:%" SCNx64, &uid, &gid, &capabilities) != 3)
+        die(EXIT_USAGE, "invalid --outsider");
+    sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
+    alarm(OUTSIDER_TIMEOUT_S);
+    const pid_t pid = create_outsider(uid, gid, capabilities);
+    alarm(0);
+    if (pid < 0) die(EXIT_REFUSED, "cannot prepare the check for Landlock: %s", failure());
+    snprintf(variable, sizeof variable, "KRG_OUTSIDER=%d", pid);
+    putenv(variable);
+}
+
 /* Parses argv and returns the CRIU command line. Exits with status 2 on a usage error. */
 static char **read_options(int argc, char **argv, struct criu_context *criu, bool *is_confined) {
     static const struct option long_options[] = {
-        {"env", required_argument, NULL, 'e'},     {"clocks-of", required_argument, NULL, 'c'},
-        {"user", required_argument, NULL, 'u'},    {"sandbox", required_argument, NULL, 'r'},
-        {"freezer", required_argument, NULL, 'f'}, {0},
+        {"env", required_argument, NULL, 'e'},
+        {"clocks-of", required_argument, NULL, 'c'},
+        {"user", required_argument, NULL, 'u'},
+        {"sandbox", required_argument, NULL, 'r'},
+        {"freezer", required_argument, NULL, 'f'},
+        {"outsider", required_argument, NULL, 'o'},
+        {0},
     };
     for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
@@ -80,6 +109,7 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
                 die(EXIT_USAGE, "--env requires NAME=VALUE");
             break;
         case 'c': criu->clocks_of = optarg; break;
+        case 'o': provide_outsider(optarg); break;
         case 'u': set_criu_owner(criu, optarg); break;
         case 'r': criu->sandbox_holder = optarg; break;
         case 'f':
@@ -260,5 +290,6 @@ int main(int argc, char **argv) {
     }
     while (!is_confined && waitpid(worker.pid, &status, 0) < 0)
         if (errno != EINTR) die(EXIT_REFUSED, "cannot wait for CRIU: %m");
+    waitpid(-1, NULL, WNOHANG); /* the outsider */
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BY_SIGNAL + WTERMSIG(status);
 }

@@ -6,6 +6,7 @@
  */
 #include "preload/downtime.h"
 #include "preload/no-libc.h"
+#include "preload/prctl-settings.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -54,6 +55,7 @@ long ptrace(enum __ptrace_request request, ...) {
     long address = va_arg(arguments, long), data = va_arg(arguments, long), peeked = 0;
     va_end(arguments);
     bool is_peek = request == PTRACE_PEEKTEXT || request == PTRACE_PEEKDATA || request == PTRACE_PEEKUSER;
+    if (!restore_prctl_settings((int)request, pid)) return preload_set_errno(-EIO);
     if (request == PTRACE_DETACH) reenter_marked_call(pid);
     long result = preload_syscall(SYS_ptrace, (long)request, pid, address, is_peek ? (long)&peeked : data);
     if (request == PTRACE_DETACH && result == -ESRCH) result = 0;

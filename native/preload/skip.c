@@ -13,6 +13,7 @@
 #include "preload/skip.h"
 
 #include "lib/page-flags.h"
+#include "preload/hidden-state.h"
 #include "preload/no-libc.h"
 #include "preload/terminal-queues.h"
 
@@ -208,6 +209,7 @@ EXPORTED long ptrace(long request, ...);
 /* Constants from linux/ptrace.h, which conflicts with sys/types.h here. */
 enum {
     LAST_PEEK = 3, /* requests 1 to 3 (PTRACE_PEEK*) return the word that they read */
+    CONTINUE = 7,
     ATTACH = 16,
     DETACH = 17,
     SET_OPTIONS = 0x4200,
@@ -246,6 +248,7 @@ long ptrace(long request, ...) {
     for (int i = 0; i < 3; i++) a[i] = va_arg(arguments, long);
     va_end(arguments);
     if (is_out_of_reach(request, a[0])) return preload_set_errno(-ESRCH);
+    if (request == CONTINUE && !query_hidden_state(a[0])) return preload_set_errno(-EIO);
     if (request == SEIZE || request == SET_OPTIONS) a[2] |= TRACE_EXEC;
     bool peeks = request >= 1 && request <= LAST_PEEK;
     long result = preload_syscall(SYS_ptrace, request, a[0], a[1], peeks ? (long)&peeked : a[2]);

@@ -52,8 +52,8 @@ export const AUTHORIZATION_REFUSALS = {
   'landlock-unknown': {
     kind: 'cannot-move',
     message: ({ pid, error }: { pid: number; error: string }) =>
-      `cannot check whether process ${pid}, which has no_new_privs, is confined by Landlock: ${error}`,
-    summary: 'The agent could not check a process with `no_new_privs` for Landlock.',
+      `cannot check whether process ${pid} is confined by Landlock: ${error}`,
+    summary: 'The agent could not check a process for Landlock.',
     remedy: 'Try again, or start the program with `krgrun --no-io-uring`.',
   },
   'subordinate-gid': {

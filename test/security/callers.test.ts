@@ -190,6 +190,7 @@ if child == 0:
   test.each([
     ['its cgroup', `${CONFINE} cgroup ${AS_USER}`, 'process-confined'],
     ['Landlock with no_new_privs', `${AS_USER} ${CONFINE} landlock`, 'process-confined'],
+    ['Landlock without no_new_privs', `${CONFINE} privileged-landlock ${AS_USER}`, 'process-confined'],
     [
       "Landlock with krgrun's filter",
       `${AS_USER} ${CONFINE} landlock krgrun --no-io-uring`,
@@ -201,6 +202,33 @@ if child == 0:
       expect(await shell(command)).toMatchObject({ code: 1, stderr: expect.stringContaining(`[${code}]`) });
     await shell(`kill ${pid}`);
     await run.result();
+  });
+
+  test.each([
+    ['the same capabilities', ''],
+    ['fewer capabilities', 'setpriv --bounding-set -sys_ptrace'],
+  ])("keeps root's tree at home only if a child with %s is in a Landlock domain", async (_name, prefix) => {
+    const migrate = async (confine: string): Promise<CommandResult> => {
+      const line = `${prefix} ${confine} sh -c 'echo $PPID $$; exec sleep 600'; true`;
+      const run = lab.spawn('n1', ['bash', '-c', line], { cwd: '/', stdin: '' });
+      const [, parent, child] = await run.waitForOutput(/^(\d+) (\d+)\n/);
+      const result = await shell(`migrate ${parent} n2`);
+      await shell(`krgkill ${child}`);
+      await run.result();
+      return result;
+    };
+    expect((await migrate(`${CONFINE} privileged-landlock`)).stderr).toContain('[process-confined]');
+    expect(await migrate('')).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  test('starts no task without its PR_SET_MDWE', async () => {
+    const deny =
+      'import ctypes, os, sys; print(ctypes.CDLL(None).prctl(65, 1, 0, 0, 0), flush=True); os.execvp("krgrun", sys.argv)';
+    const { stdout, stderr } = await shell(
+      `NODE_OPTIONS=--jitless ${AS_USER} python3 -c '${deny}' --task ${TASK}`,
+    );
+    // Kernels before 6.3 reject the setting.
+    expect(stdout + stderr).toMatch(/^-1\n|^0\nkrgrun: .*PR_SET_MDWE forbids/);
   });
 
   test('reads no process data that its confinement hides', async () => {

@@ -1,5 +1,6 @@
 // Dumps a frozen process tree on the source node. Runs CRIU, and then edits the images to fix the state that
 // CRIU cannot carry over. See docs/design/criu-workarounds.md.
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { isSameOwner, type Owner, type Refusal } from '../../../proto';
 import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import {
@@ -14,6 +15,12 @@ import { changeFileLocks, type ImageLock } from '../../platform/criu/image-locks
 import { disconnectServices, clearAcceptedSocketNames } from '../../platform/criu/image-sockets';
 import { clearForeignSessions, clearFileSizes, nameExternalFiles } from '../../platform/criu/images';
 import { clearLazyFlags } from '../../platform/criu/image-pagemaps';
+import {
+  readThreadCalls,
+  takeAnswers,
+  writePrctlCalls,
+  type PrctlCall,
+} from '../../platform/criu/image-prctl';
 import { readProcessFlags, setProcessFlags } from '../../platform/criu/image-process-flags';
 import { coreOf, isStopped, pendingSignals } from '../../platform/criu/image-signals';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../platform/criu/image-timers';
@@ -21,6 +28,7 @@ import { setZombieStatus } from '../../platform/criu/image-zombies';
 import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worker';
 import { withFreezerLink } from './freezer-link';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
+import { dumpedLandlockReason } from './hidden-confinement';
 import { Cgroups } from '../../platform/linux/cgroups';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { parseDescriptorPosixLocks } from '../../platform/linux/proc/lock-table';
@@ -30,6 +38,7 @@ import { readZombies } from '../../platform/linux/proc/zombies';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { ProcMemoryReader } from '../../platform/native/proc-memory-reader';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { asDeputy, readAttributes } from '../trees/process-attributes';
 import { patchWaitsInImages, type ThreadWait } from './thread-waits';
@@ -116,9 +125,14 @@ export async function runDump(
       tree.precopyRounds > 0 && tree.precopyTracker === undefined ? String(tree.precopyRounds) : undefined,
   });
   tree.dumped = dumping.catch(() => undefined);
-  const status = await dumping;
+  const readingCalls = readAllThreadCalls(waits); // while CRIU runs, to keep the reads out of the downtime
+  const [status, threadCalls] = await Promise.all([dumping, readingCalls]);
   stepTimer.end('dump');
   if (status !== 0) return dumpRefusal(pid, root.stat.comm, explainFailure(tree.directory, 'dump', status));
+  const answers = takeAnswers(tree.directory);
+  const confined = dumpedLandlockReason(tree, root, criu.outsider, answers);
+  if (confined !== undefined) return confined;
+  writePrctlCalls(tree.directory, threadCalls, answers);
   if (isLazy) clearLazyFlags(tree.directory);
   clearForeignSessions(
     tree.directory,
@@ -145,9 +159,19 @@ export async function runDump(
   makeTimersRelative(tree.directory);
   recordZombieStatuses(tree, isGuest);
   recordProcessFlags(tree, isGuest);
-  for (const { outerPid } of processes)
-    rearmDueTimers(tree.directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
+  rearmAllDueTimers(tree, isGuest);
   return rejection ?? imagesReason(tree, imageUser, criu, readableGhosts);
+}
+
+async function readAllThreadCalls(threads: ReadonlyMap<number, ThreadWait>): Promise<PrctlCall[]> {
+  const calls: PrctlCall[] = [];
+  const timeSlice = new TimeSlice();
+  await yieldToEventLoop(); // lets the request reach CRIU first
+  for (const [imageTid, { tid }] of threads) {
+    await timeSlice.yieldIfExpired();
+    calls.push(...readThreadCalls(tid, imageTid));
+  }
+  return calls;
 }
 
 // Only kcmp(2) reveals a shared address space, and the case is too rare to check for each migration.
@@ -239,6 +263,11 @@ async function requestDump(
   } finally {
     if (runsAsUser) Cgroups.reclaimFreezer(freezeCgroup);
   }
+}
+
+function rearmAllDueTimers({ record, directory }: FrozenTree, isGuest: boolean): void {
+  for (const { outerPid } of record.processes)
+    rearmDueTimers(directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
 }
 
 // Rearms the timers that expired during the dump, after CRIU had read the pending signals. Such a signal is

@@ -1,17 +1,30 @@
 // Keeps a tree from being dumped if /proc does not show its confinement, and a restore would drop it: a Landlock
 // domain, or a BPF program or device rule of a cgroup.
 //
-// An unprivileged process needs no_new_privs to enter a domain, and krgrun's seccomp filter blocks Landlock.
-// Only a process with no_new_privs and without a filter therefore needs a probe. The preflight refuses all
+// The dump checks the main thread of every process for Landlock (native/preload/hidden-state.c). The dump's
+// check disturbs no program and has no race, but comes after the freeze. A probe before the freeze therefore
+// covers the likely cases and the other threads: an unprivileged thread needs no_new_privs to enter a domain.
+//
+// krgrun's seccomp filter blocks Landlock, so a process with a filter needs no check. The preflight refuses all
 // other filters, except the shim's filter for kill(2), which does not block Landlock and so does not count.
+import { constants } from 'node:os';
+import type { Refusal } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
+import { isDumpedAlive, type Answers } from '../../platform/criu/image-prctl';
 import { TimeSlice } from '../../platform/daemon/time-slice';
+import { isMappedId } from '../../platform/linux/mapped-users';
 import { listTasks, readStatusText } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { probeCgroup, probeConfinement } from '../../platform/native/confinement-probe';
+import {
+  LANDLOCK,
+  probeCgroup,
+  probeConfinement,
+  rememberLandlocked,
+} from '../../platform/native/confinement-probe';
 import { hasEnded } from '../preflight/tree-facts';
 import { countNotifyFilters } from '../trees/nested-trees';
+import type { FrozenTree } from './frozen-trees';
 import { recordRunningWait } from './thread-waits';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
@@ -34,30 +47,37 @@ export async function checkCgroups(agent: Dependencies, root: NodeProcess): Prom
 
 /**
  * Probes the running tree for Landlock, just before the freeze. Returns a function to call after the freeze, which fails if
- * a process has come to need a probe in the meantime.
+ * a process has come to need a probe in the meantime, and the dump's check does not cover the process.
  *
  * @throws {RefusalError} if a process is in a Landlock domain, or cannot be probed
  */
 export async function checkForLandlock(agent: Dependencies, root: NodeProcess): Promise<() => void> {
   const probed = new Set<string>();
   const timeSlice = new TimeSlice();
-  const notifyFilters = root.kind === 'guest' ? countNotifyFilters(agent, root.outerPid) : 0;
+  const notifyFilters = notifyFiltersOf(agent, root);
+  const outsider = outsiderOf(agent, root);
   for (const process of agent.table.treeOf(root)) {
     const tids: number[] = [];
     for (const tid of listTasks(process.outerPid)) {
       await timeSlice.yieldIfExpired();
-      if (needsProbe(tid, notifyFilters)) tids.push(tid);
+      if (needsProbe(tid, notifyFilters, outsider)) tids.push(tid);
     }
     if (tids.length === 0) continue;
     await probeThreads(agent, process, tids);
     probed.add(keyOf(process));
   }
   return () => {
+    const finalOutsider = outsiderOf(agent, root);
+    const isLeftToDump = ({ outerPid }: NodeProcess): boolean =>
+      listTasks(outerPid).length === 1 && credentialsIn(readStatusText(outerPid)) === finalOutsider;
     const missed = agent.table
       .treeOf(root)
       .find(
         (process) =>
-          !probed.has(keyOf(process)) && needsProbe(process.outerPid, notifyFilters) && !hasEnded(process),
+          !probed.has(keyOf(process)) &&
+          needsProbe(process.outerPid, notifyFilters, finalOutsider) &&
+          !isLeftToDump(process) &&
+          !hasEnded(process),
       );
     if (missed !== undefined)
       throw new RefusalError(
@@ -77,9 +97,72 @@ async function probeThreads(agent: Dependencies, process: NodeProcess, tids: num
     throw new RefusalError(refusal('process-confined', { pid, confinement: found.confinement }));
 }
 
-function needsProbe(tid: number, notifyFilters: number): boolean {
-  const pattern = /^NoNewPrivs:\t1\nSeccomp:\t[02]\nSeccomp_filters:\t(\d+)$/m;
-  return Number(pattern.exec(readStatusText(tid) ?? '')?.[1]) <= notifyFilters;
+/**
+ * Returns the credentials of the outsider (native/lib/outsider.h) for the dump of a tree, or undefined if the
+ * dump needs no check. A mapped user's user namespace would fail the check even without Landlock.
+ */
+export function outsiderOf(
+  agent: Pick<AgentContext, 'cgroups' | 'guests'>,
+  root: NodeProcess,
+): string | undefined {
+  const status = readStatusText(root.outerPid);
+  return allowsLandlock(status, notifyFiltersOf(agent, root)) && !isMappedId(root.uid)
+    ? credentialsIn(status)
+    : undefined;
+}
+
+/**
+ * Returns a refusal if the dump of a tree has found a Landlock domain, or has not checked a dumped process. The
+ * preflight of any later attempt then refuses a confined process before the freeze.
+ *
+ * @param outsider the result of `outsiderOf` with which CRIU was started
+ */
+export function dumpedLandlockReason(
+  { record, directory }: FrozenTree,
+  root: NodeProcess,
+  outsider: string | undefined,
+  answers: ReadonlyMap<number, Answers>,
+): Refusal | undefined {
+  const differs = (outerPid: number): boolean =>
+    (credentialsIn(readStatusText(outerPid)) ?? outsider) !== outsider;
+  for (const { pid, outerPid, startTicks } of record.processes) {
+    const imagePid = root.kind === 'guest' ? pid : outerPid;
+    const access = answers.get(imagePid)?.outsiderAccess;
+    if (access === undefined && isDumpedAlive(directory, imagePid))
+      return refusal('landlock-unknown', { pid, error: 'the dump skipped the check' });
+    if (access === undefined || outsider === undefined || access === -constants.errno.EFAULT) continue;
+    if (access !== -constants.errno.EPERM)
+      return refusal('landlock-unknown', { pid, error: `the check returned ${access}` });
+    if (differs(root.outerPid)) return refusal('credentials-changed', { pid: record.pid });
+    if (differs(outerPid)) continue; // probed before the freeze
+    rememberLandlocked({ outerPid, startTicks });
+    return refusal('process-confined', { pid, confinement: LANDLOCK });
+  }
+  return undefined;
+}
+
+// The dump has one outsider, which is of no use for a process of root's with another group or other capabilities.
+function needsProbe(tid: number, notifyFilters: number, outsider: string | undefined): boolean {
+  const status = readStatusText(tid) ?? '';
+  const [own, rootPrefix] = [credentialsIn(status), '0:'];
+  const isOtherRoot = own !== outsider && [own, outsider].every((text) => text?.startsWith(rootPrefix));
+  return allowsLandlock(status, notifyFilters) && (isOtherRoot || /^NoNewPrivs:\t1$/m.test(status));
+}
+
+function allowsLandlock(status: string | undefined, notifyFilters: number): boolean {
+  return Number(/^Seccomp:\t[02]\nSeccomp_filters:\t(\d+)$/m.exec(status ?? '')?.[1]) <= notifyFilters;
+}
+
+function notifyFiltersOf(agent: Pick<AgentContext, 'cgroups' | 'guests'>, root: NodeProcess): number {
+  return root.kind === 'guest' ? countNotifyFilters(agent, root.outerPid) : 0;
+}
+
+// Returns the real UID, the real GID and the permitted capabilities in the text of /proc/PID/status.
+function credentialsIn(status: string | undefined): string | undefined {
+  return /^Uid:\t(\d+).*^Gid:\t(\d+).*^CapPrm:\t(\w+)/ms
+    .exec(status ?? '')
+    ?.slice(1)
+    .join(':');
 }
 
 function keyOf({ outerPid, stat }: NodeProcess): string {

@@ -65,6 +65,7 @@ import { beginSending, finishSending, selectLazyProcesses } from './send-images'
 import { moveSocketFilesAside } from './socket-files';
 import { readSocketOptions } from '../common/socket-options';
 import { StepTimer } from '../../platform/daemon/step-timer';
+import { outsiderOf } from './hidden-confinement';
 import { readPrivilegedScheduling } from '../../platform/criu/thread-scheduling';
 import { clocksOf } from '../../platform/linux/proc/clocks';
 import { rootOf } from '../../platform/linux/proc/proc';
@@ -160,7 +161,11 @@ export class OutgoingMigrations {
     private readonly sourceOutcome: SourceOutcome,
     private readonly directSignals: DirectSignals,
   ) {
-    this.warmWorkers = new WarmWorkers(agent, (root) => sandboxOf(agent, root));
+    this.warmWorkers = new WarmWorkers(
+      agent,
+      (root) => sandboxOf(agent, root),
+      (root) => outsiderOf(agent, root),
+    );
   }
 
   /** Starts a CRIU worker for an upcoming migration, so that CRIU's startup does not count as downtime. */

@@ -8,6 +8,7 @@ import type { Failpoints } from '../daemon/failpoints';
 import type { GuestNamespace } from '../linux/guest-namespace';
 import { listPids, readArgs, readStatus } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
+import { ANSWERS_FILE } from './image-prctl';
 import { renderSkipFile, type LazyProcess } from './lazy-pages';
 
 // An unused worker is stopped after this time. The migration may have been refused elsewhere, or the
@@ -35,10 +36,12 @@ export class WarmWorkers {
   /**
    * `sandboxOf` returns the dump options for a guest (a process that migrated here) that sees its home node's
    * files through a sandbox. The callback returns undefined for a guest that uses this node's files.
+   * `outsiderOf` returns the worker's option `outsider`.
    */
   constructor(
     private readonly context: CriuContext,
     private readonly sandboxOf: (root: NodeProcess) => SandboxDumpOptions | undefined,
+    private readonly outsiderOf: (root: NodeProcess) => string | undefined,
   ) {}
 
   /**
@@ -61,7 +64,10 @@ export class WarmWorkers {
     const [pid, isGuest] = [root.pid, root.kind === 'guest'];
     const warm = this.warm.get(pid);
     const isReusable =
-      warm?.isGuest === isGuest && warm.worker.isUsable && !this.context.failpoints.isOverridden('criu-dump');
+      warm?.isGuest === isGuest &&
+      warm.worker.isUsable &&
+      warm.worker.outsider === this.outsiderOf(root) &&
+      !this.context.failpoints.isOverridden('criu-dump');
     if (warm === undefined || !isReusable) {
       this.drop(pid);
       return this.start(root);
@@ -122,7 +128,8 @@ export class WarmWorkers {
       nativeDirectory,
       commandPrefix: isGuest ? this.context.guestNamespace.commandPrefix : [],
       command: failpoints.command('criu-dump', config.criu.command),
-      environment: [skipVariable(file)],
+      environment: [skipVariable(file), `KRG_ANSWERS=${ANSWERS_FILE}`],
+      outsider: this.outsiderOf(root),
       timeNamespacePid: pid,
     });
   }

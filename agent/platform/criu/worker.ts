@@ -24,6 +24,8 @@ export interface WorkerOptions {
    * container.
    */
   readonly timeNamespacePid?: number | undefined;
+  /** The credentials of the process for the check for Landlock, as UID:GID:CAPABILITIES (native/lib/outsider.h). */
+  readonly outsider?: string | undefined;
   /** Undefined if CRIU can dump as root, with this node's own files. */
   readonly sandbox?: SandboxDumpOptions | undefined;
 }
@@ -56,6 +58,7 @@ export class CriuWorker {
   /** True if CRIU has exited without a reply to the request, and may thus have left its parasite code behind. */
   hasDiedDuringRequest = false;
   readonly sandbox: SandboxDumpOptions | undefined;
+  readonly outsider: string | undefined;
 
   constructor({
     nativeDirectory,
@@ -63,15 +66,18 @@ export class CriuWorker {
     command,
     environment = [],
     timeNamespacePid,
+    outsider,
     sandbox,
   }: WorkerOptions) {
     this.sandbox = sandbox;
+    this.outsider = outsider;
     const [program = '', ...args] = [
       ...commandPrefix,
       join(nativeDirectory, 'krg-criu-worker'),
       ...['--env', `LD_PRELOAD=${join(nativeDirectory, 'krg-skip.so')}`],
       ...environment.flatMap((variable) => ['--env', variable]),
       ...(timeNamespacePid === undefined ? [] : ['--clocks-of', String(timeNamespacePid)]),
+      ...(outsider === undefined ? [] : ['--outsider', outsider]),
       ...['--user', formatOwner(sandbox?.owner ?? { kind: 'root' })],
       ...(sandbox === undefined ? [] : sandboxArguments(sandbox)),
       '--',

@@ -10,6 +10,7 @@ import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 
 const FIXTURES_DIR = join(__dirname, '../../fixtures');
+const AS_USER = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-groups'];
 const scratch = scratchDirectory();
 let lab: Lab;
 
@@ -125,7 +126,7 @@ test("refuses to migrate a process that uses the node's System V IPC, and names 
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n` });
 });
 
-test('preserves process attributes, except for coredump filter, autogroup, timer slack and I/O priority', async () => {
+test('preserves process attributes, except for coredump filter, autogroup and I/O priority', async () => {
   const { running, pid } = await start([
     '/usr/bin/python3',
     join(FIXTURES_DIR, 'attributes.py'),
@@ -137,8 +138,31 @@ test('preserves process attributes, except for coredump filter, autogroup, timer
     .split('\n')
     .filter((line) => line.startsWith('- '))
     .map((line) => line.slice(2).split(':')[0]);
-  expect(changed).toEqual(['coredump_filter', 'autogroup', 'timerslack_ns', 'timerslack', 'ioprio']);
+  expect(changed).toEqual(['coredump_filter', 'autogroup', 'ioprio']);
   expect(code).toBe(0);
+});
+
+test("preserves each thread's timer slack and mitigations of speculation", async () => {
+  const script = `
+import ctypes, signal, threading
+prctl = ctypes.CDLL(None).prctl
+settings = lambda: [prctl(option, feature, 0, 0, 0) for option, feature in ((30, 0), (52, 0), (52, 1))]
+def work():
+    prctl(29, 7, 0, 0, 0); prctl(53, 1, 8, 0, 0); before = settings()
+    print('ready', flush=True); signal.sigwait([signal.SIGUSR1]); print(settings() == before)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1]); before = settings()
+thread = threading.Thread(target=work); thread.start(); thread.join(); print(settings() == before)`;
+  const { running, pid } = await start([...AS_USER, '/usr/bin/python3', '-c', script]);
+  await roundTrip(pid, 'USR1');
+  expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nTrue\nTrue\n` });
+});
+
+test('migrates a tree with no_new_privs whose children start after the probe for Landlock', async () => {
+  const script = `$| = 1; $SIG{USR1} = sub { $done = 1 }; print "ready\\n";
+    until ($done) { fork or select(undef, undef, undef, 0.002), exit; wait }`;
+  const { running, pid } = await start([...AS_USER, '--no-new-privs', 'perl', '-e', script]);
+  await roundTrip(pid, 'USR1');
+  expect(await running.result()).toMatchObject({ code: 0 });
 });
 
 test('preserves job control in a shell whose terminal is owned by a process in the same tree', async () => {
