@@ -140,7 +140,9 @@ export class ProcessRequests extends ClusterRequests {
     if (localReply !== undefined) return localReply;
     const replies = await Promise.all(
       (await this.findPossibleNodes(request.pid)).map(async (node): Promise<CapabilityReply> => {
-        const answer = await this.agent.peers.call(node, 'Capabilities', request, RPC_TIMEOUT_MS);
+        const mayStore = request.changes.length > 0 && node === homeNode(request.pid);
+        const timeoutMs = mayStore ? STORE_TIMEOUT_MS : RPC_TIMEOUT_MS;
+        const answer = await this.agent.peers.call(node, 'Capabilities', request, timeoutMs);
         return answer.ok ? answer.value : { refusal: toRefusalMessage(answer.error) };
       }),
     );
@@ -189,8 +191,12 @@ export class ProcessRequests extends ClusterRequests {
       home === peers.self.id
         ? ok(await this.localCapabilities(request))
         : await peers.call(home, 'Capabilities', request, isJob ? STORE_TIMEOUT_MS : RPC_TIMEOUT_MS);
-    if (!answer.ok) return isJob ? notStoredReply(request.pid, answer.error.message) : undefined;
-    return answer.value?.refusal?.code === 'job-settings-not-stored' ? answer.value : undefined;
+    const failure = answer.ok ? answer.value?.refusal : answer.error;
+    // A process without a deputy is no job's root, and has only inherited SURVIVE.
+    if (!isJob || !failure || failure.code === 'process-exited') return undefined;
+    return failure.code === 'job-settings-not-stored'
+      ? { refusal: failure }
+      : notStoredReply(request.pid, String(failure.message));
   }
 
   /**
@@ -213,7 +219,7 @@ export class ProcessRequests extends ClusterRequests {
     const permissionRefusal = await this.whyNotChangeable(process, request);
     if (permissionRefusal !== undefined) return { refusal: toRefusalMessage(permissionRefusal) };
     const reply = this.applyChanges(process, request);
-    return (await this.storeForRestart(process, request, reply)) ?? reply;
+    return this.storeForRestart(process, request, reply);
   }
 
   private applyChanges(process: NodeProcess, request: CapabilityRequest__Output): CapabilityReply {
@@ -226,17 +232,18 @@ export class ProcessRequests extends ClusterRequests {
     };
   }
 
-  // Stores a job's new settings, if this node is the job's home node. Returns a reply only for a failure.
+  // Stores a job's new settings, if this node is the job's home node. Returns the reply for the caller.
   private async storeForRestart(
     { pid, kind }: NodeProcess,
     request: CapabilityRequest__Output,
     reply: CapabilityReply,
-  ): Promise<CapabilityReply | undefined> {
+  ): Promise<CapabilityReply> {
     // A deputy's own record can differ from its guest's. For example, `krgrun --lock` locks only the guest.
     const record = request.deputy ? request.record : kind === 'local' ? (reply.record ?? '') : '';
+    if (decodeSets(record) === undefined) return reply;
     try {
-      if (decodeSets(record) !== undefined) await this.agent.remoteTrees.recordJobSettings(pid, record);
-      return undefined;
+      await this.agent.remoteTrees.recordJobSettings(pid, record);
+      return { ...reply, refusal: null }; // the guest has the new settings, even if its deputy has refused them
     } catch (error) {
       return notStoredReply(pid, error instanceof Error ? error.message : String(error));
     }

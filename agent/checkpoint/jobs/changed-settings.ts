@@ -7,11 +7,29 @@ import { basename, join } from 'node:path';
 import { decodeSets, withRecordChanges } from '../../../proto/capability-cgroup';
 
 const SETTINGS_FILE = 'settings.json';
+// More records than a node creates while one report is in transit. A larger lag means that the agent has restarted.
+const MAX_SERIAL_LAG = 100_000;
 
 /** States that the job's root process got the capability `record` after the checkpoints up to `version`. */
 export interface ChangedSettings {
   readonly record: string;
   readonly version: number;
+}
+
+/** A capability record, and the generation of the tree when the record reached the home node. */
+export interface ReportedRecord {
+  readonly record: string;
+  readonly generation: number | undefined;
+}
+
+/**
+ * Returns whether `report` is older than `stored`. The reports of concurrent commands can overtake each other. The
+ * node that runs a process numbers the records consecutively, but each agent starts at another serial.
+ */
+export function isOutdated(report: ReportedRecord, stored: ReportedRecord | undefined): boolean {
+  if (stored === undefined || stored.generation !== report.generation) return false;
+  const lag = (decodeSets(stored.record)?.serial ?? 0) - (decodeSets(report.record)?.serial ?? 0);
+  return lag > 0 && lag <= MAX_SERIAL_LAG;
 }
 
 /**

@@ -61,7 +61,7 @@ import { UptimeHistory } from './uptime-history';
 import { findPossibleLiveCopy } from './split-brain-check';
 import { listWrittenFilesOfJobs } from './file-rollback';
 import { ensureQuota } from './quota';
-import { recordForRestart, writeChangedSettings } from './changed-settings';
+import { isOutdated, recordForRestart, writeChangedSettings, type ReportedRecord } from './changed-settings';
 import { checkpointJob } from './checkpoint-job';
 
 type Dependencies = Pick<
@@ -114,6 +114,8 @@ interface Job {
   keepsFiles: boolean;
   /** Set if krg has lost the job. Such a job keeps its checkpoints, and restarts as after a reboot. */
   loss?: LossRecord | undefined;
+  /** The root process's capability record that this agent has stored last. */
+  storedSettings?: ReportedRecord;
   /** Resolves when the lost copy can no longer change files. Never rejects. */
   fencing?: Promise<unknown>;
   /** Whether the job is running, is being checkpointed, or is waiting to be restarted. */
@@ -241,10 +243,13 @@ export class Jobs {
     if (job === undefined || !this.isCurrentRoot(job)) return;
     const directory = this.store.directoryOf(job.record);
     const settings = { record, version: this.store.latestVersion(job.record) };
+    const report = { record, generation: this.agent.remoteTrees.findByProcess(pid)?.record.generation };
     await this.settingsWrites.runExclusive(job.record.uid, async () => {
-      if (this.jobs.get(pid) !== job) return; // the job has ended
+      const hasEnded = this.jobs.get(pid) !== job;
+      if (hasEnded || isOutdated(report, job.storedSettings)) return;
       if (!existsSync(directory)) await this.store.write(job.record);
       await writeChangedSettings(directory, settings);
+      job.storedSettings = report;
     });
   }
 
