@@ -7,7 +7,7 @@ import { Worker } from 'node:worker_threads';
 import { prepareImages, type ImageJob } from '../../agent/migration/target/prepare-images';
 import { scratchDirectory } from '../helpers/scratch';
 
-jest.mock('node:worker_threads', () => ({ Worker: jest.fn() }));
+jest.mock('node:worker_threads', () => ({ Worker: jest.fn(), isMainThread: true }));
 
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
