@@ -126,8 +126,9 @@ withFirewall('starts a program remotely, and sends its checkpoint home', async (
 withFirewall("reconnects a guest's files and network while the home agent is stopped", async () => {
   const [program] = await startProgram('/tmp/wall-stopped', 'krgrun', '--node', 'n2');
   await expectToWork(program, 'before', 'n2');
-  const connections = async (): Promise<string[]> =>
-    (await shell('n1', "ss -Htnp dst 10.77.0.2 | awk '/krg-(homefs|netproxy)/ { print $5 }'")).split('\n');
+  // Only the connections that n1 has accepted. An earlier test file may have left a sandbox on n1 for n2's files.
+  const list = "ss -Htnp dst 10.77.0.2 sport = :7700 | awk '/krg-(homefs|netproxy)/ { print $5 }'";
+  const connections = async (): Promise<string[]> => (await shell('n1', list)).split('\n');
   const before = await connections();
   const ports = before.map((peer) => peer.replace(/.*:/, '')).join(', ');
   await shell('n1', `kill -STOP ${AGENT}`);
