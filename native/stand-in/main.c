@@ -168,11 +168,15 @@ static bool has_members(void) {
  */
 static void retire(void) {
     if (!has_members()) finish();
+    /*
+     * A shim reads its link when this process's exit sends SIGCHLD. If the successor still held the link at
+     * that moment, the shim would wait forever for a report of its guest's exit.
+     */
+    for (struct client *client = clients; client < clients + client_count; client++)
+        if (client->shim != 0 || client->is_for_signals) close_client(client);
     const pid_t successor = fork();
     if (successor < 0) finish();
     if (successor > 0) _exit(0);
-    for (struct client *client = clients; client < clients + client_count; client++)
-        if (client->shim != 0 || client->is_for_signals) close_client(client);
 }
 
 /* The saved user ID lets the user send signals, but not trace the process or change its limits. */

@@ -2,6 +2,7 @@
 // the statuses of its unreaped children, the thread that receives a signal, and the remaining time of its waits.
 // Also tests the documented exceptions: CPU-time clocks and the start time.
 import { release } from 'node:os';
+import { eventually } from '../../helpers/eventually';
 import type { Lab } from '../../helpers/lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -301,6 +302,25 @@ print(read(child)); child.stdin.write("\\n"); child.wait()
 while (status := os.wait()[1]) in (0, 9): pass # the deputy's sentinel
 print(os.waitstatus_to_exitcode(status))`);
     expect(lines).toEqual(['up', '9']);
+  }, 120_000);
+
+// The stand-in of a session's leader forks before it exits. The priorities make the shim run before that fork's child.
+if (isKernelAtLeast(6, 15))
+  test("reports the exit of a guest after its parent, a session's leader, has exited", async () => {
+    // The guest has no streams, because their end would also wake the shim.
+    const guest = 'while kill -0 $PPID 2>&-; do sleep 0.1; done; sleep 0.5; : orphan-of-leader';
+    const leader = 'krgrun --node n2 sh -c "$0" >/dev/null 2>&1 & echo "pid $!"; read -r line';
+    const run = lab.spawn('n1', [...AS_USER, 'setsid', '--wait', 'sh', '-c', leader, guest], { cwd: '/' });
+    const [, pid = ''] = await run.waitForOutput(/^pid (\d+)$/m);
+    const prioritize = `until guest=$(pgrep -of '^sh -c while.*orphan-of-leader$'); do sleep 0.1; done
+      standIn=$(ps -o ppid= -p $guest); shim=$(pgrep -P $standIn -x krg-shim)
+      for pid in $standIn $shim $(pgrep -P $shim); do taskset -p 1 $pid; chrt -R -f -p 1 $pid; done`;
+    await lab.exec('n2', ['sh', '-c', prioritize]);
+    run.stdin.end('\n');
+    await eventually(
+      () => lab.exec('n1', ['ps', '-p', pid]),
+      ({ code }) => code === 1,
+    );
   }, 120_000);
 
 test('lets a program start on the node where its last child has just run', async () => {
