@@ -206,6 +206,9 @@ export function createAgentClient(
         else resolve(toRefusal(error, endpoint, timeoutMs));
       });
     });
+  // A request without an action is only a query, and must not wait as long as a change for a hung agent.
+  const deadlineOf = ({ action = '' }: { readonly action?: string }): number =>
+    action === '' ? controlMs : changeMs;
   return {
     listProcesses: (request) =>
       call(listMs, (options, callback) => client.listProcesses(request, options, callback)),
@@ -271,10 +274,12 @@ export function createAgentClient(
       unwrapRefusal(await call(changeMs, (options, callback) => client.remove({ node }, options, callback))),
     authority: async (request) =>
       unwrapRefusal(
-        await call(changeMs, (options, callback) => client.authority(request, options, callback)),
+        await call(deadlineOf(request), (options, callback) => client.authority(request, options, callback)),
       ),
     address: async (request) =>
-      unwrapRefusal(await call(changeMs, (options, callback) => client.address(request, options, callback))),
+      unwrapRefusal(
+        await call(deadlineOf(request), (options, callback) => client.address(request, options, callback)),
+      ),
     power: async (action, node = '', next) =>
       unwrapRefusal(
         await call(changeMs, (options, callback) =>

@@ -92,11 +92,26 @@ test.each<[keyof AgentStubs, (agent: ReturnType<typeof connect>) => Promise<unkn
   ['revokeToken', (agent) => agent.revokeToken('id')],
   ['joinRequests', (agent) => agent.pendingJoins({})],
   ['remove', (agent) => agent.remove(2)],
+  ['authority', (agent) => agent.authority({ action: 'move' })],
+  ['address', (agent) => agent.address({ action: 'set' })],
 ])('gives %s, which waits for the disk, more time than a query', async (method, call) => {
   const deadlines = { listMs: 1, migrateMs: 1, otherMs: 1, controlMs: 1, changeMs: 20_000 };
   const stubs = { [method]: async () => await delay(50, {}) };
   expect(await callFakeAgent(stubs, call, deadlines)).toMatchObject({ ok: true });
 });
+
+test.each(['authority', 'address'] as const)(
+  'gives the %s query of `krgadm doctor` less time than a change',
+  async (method) => {
+    const deadlines = { listMs: 200, migrateMs: 200, otherMs: 200, changeMs: 900 };
+    const reply = await callFakeAgent<unknown>(
+      { [method]: () => 'silence' },
+      (agent) => agent[method]({}),
+      deadlines,
+    );
+    expect(reply).toEqual({ ok: false, error: refusalLike('agent-timeout', '0.2 s') });
+  },
+);
 
 test('returns a refusal in a reply as an error, and maps an unknown kind to "failed"', async () => {
   const refusal = { kind: 'cannot-move', message: 'it has a socket to the X server' };

@@ -6,6 +6,10 @@ import path from 'node:path';
 import * as grpc from '@grpc/grpc-js';
 import {
   packageDefinition,
+  type AddressReply,
+  type AddressRequest__Output,
+  type AuthorityReply,
+  type AuthorityRequest__Output,
   type ControlReply,
   type ControlRequest__Output,
   type PendingJoinsReply,
@@ -83,6 +87,8 @@ export interface AgentStubs {
   revokeToken?: Stub<RevokeRequest__Output, TokenReply>;
   joinRequests?: Stub<PendingJoinsRequest__Output, PendingJoinsReply>;
   remove?: Stub<RemoveRequest__Output, BalanceReply>;
+  authority?: Stub<AuthorityRequest__Output, AuthorityReply>;
+  address?: Stub<AddressRequest__Output, AddressReply>;
   power?: Stub<PowerRequest__Output, BalanceReply>;
   netboot?: Stub<NetbootRequest__Output, NetbootReply>;
   awaitEnd?: Stub<AwaitExitRequest__Output, AwaitExitReply>;
@@ -138,8 +144,8 @@ export async function startFakeAgent(stubs: AgentStubs): Promise<FakeAgent> {
     RevokeToken: unaryHandler(stubs.revokeToken),
     PendingJoins: unaryHandler(stubs.joinRequests),
     Remove: unaryHandler(stubs.remove),
-    Authority: unaryHandler(() => ({ node: 1, name: 'n1' })),
-    Address: unaryHandler(undefined),
+    Authority: unaryHandler(stubs.authority ?? (() => ({ node: 1, name: 'n1' }))),
+    Address: unaryHandler(stubs.address),
     Power: unaryHandler(stubs.power),
     Netboot: unaryHandler(stubs.netboot),
     Control: unaryHandler(stubs.act),
