@@ -2,6 +2,7 @@
 // timeout, for specific output or for the child to exit.
 import { spawn, type ChildProcess } from 'node:child_process';
 import type { Writable } from 'node:stream';
+import { describeProcessTree } from './process-tree-report';
 
 export interface CommandResult {
   readonly code: number | null;
@@ -79,10 +80,12 @@ export class TestProcess {
 
   /**
    * Waits until the child has exited and its output is complete. After `timeoutMs`, kills the child and
-   * throws.
+   * throws an error that shows the state of the child's process tree.
    */
   async result(timeoutMs = 30_000): Promise<CommandResult> {
+    let report = '';
     const timer = setTimeout(() => {
+      if (!this.hasEnded && this.child.pid !== undefined) report = describeProcessTree(this.child.pid);
       this.#giveUp();
     }, timeoutMs);
     const start = performance.now();
@@ -91,8 +94,10 @@ export class TestProcess {
     } finally {
       clearTimeout(timer);
     }
-    if (performance.now() - start >= timeoutMs)
-      throw new Error(`${this.#title()} took longer than ${timeoutMs} ms: ${this.stderr}${this.stdout}`);
+    if (report !== '' || performance.now() - start >= timeoutMs)
+      throw new Error(
+        `${this.#title()} took longer than ${timeoutMs} ms: ${this.stderr}${this.stdout}\n${report}`,
+      );
     return {
       code: this.child.exitCode,
       signal: this.child.signalCode,
