@@ -57,6 +57,25 @@ test.each([
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 
+// CRIU sends all but one end of each pipe through a socket, which holds about 280 descriptors by default.
+test('preserves hundreds of ends of one pipe, and hundreds of pipes whose read ends come first', async () => {
+  const script = `
+import fcntl, os, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+def pipe():
+    reader, writer = os.pipe(); moved = fcntl.fcntl(writer, fcntl.F_DUPFD, 700); os.close(writer)
+    return reader, moved
+pipes = [pipe() for _ in range(300)]; reader, writer = pipes[0]
+pipes += [(os.open(f'/proc/self/fd/{reader}', os.O_RDONLY), writer) for _ in range(300)]
+before = os.listdir('/proc/self/fd')
+print('ready', flush=True); signal.sigwait([signal.SIGUSR1])
+assert os.listdir('/proc/self/fd') == before
+for reader, writer in pipes: os.write(writer, b'%d' % reader); assert int(os.read(reader, 9)) == reader`;
+  const { running, pid } = await start([...AS_USER, '/usr/bin/python3', '-c', script]);
+  await roundTrip(pid, 'USR1');
+  expect(await running.result()).toMatchObject({ code: 0, stderr: '' });
+});
+
 test('delivers inotify events after a migration', async () => {
   const directory = freshDirectory();
   const { running, pid } = await start([compileFixture('inotify', scratch.path), directory]);
