@@ -69,6 +69,7 @@ import { pathsBeingLocked } from '../preflight/blocked-calls';
 import { gatherTreeFacts } from '../preflight/large-trees';
 import { memoryPolicyReason } from '../preflight/memory-policies';
 import { revokedAccessReason } from '../preflight/revoked-access';
+import { tracedThreadReason } from '../preflight/traced-threads';
 import { watchedFileReason } from '../preflight/watched-files';
 import { directoryFingerprints, unsafePointReason, unsafePointWhileLocking } from '../preflight/safe-points';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
@@ -165,7 +166,10 @@ export class TreeInspector {
     const { facts, lock: lockObstacle } = await this.factsWithLocks(root, await this.facts(root));
     await this.agent.failpoints.trigger('source-scanned');
     const reason =
-      facts.reason ?? (await this.whyAccessRevoked(root, facts)) ?? (await this.whyWatchLost(root, facts));
+      facts.reason ??
+      (await this.whyAccessRevoked(root, facts)) ??
+      (await this.whyWatchLost(root, facts)) ??
+      (await tracedThreadReason(facts, this.agent.table.all()));
     if (reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, reason));
     const blocker = ptraceRefusalReason(false) ?? criuObstacle;
     if (blocker !== undefined)

@@ -441,6 +441,18 @@ test('refuses both a tracer and its tracee, and names the other process', async 
   await killFixture(lab, traced);
 });
 
+test('refuses a process that traces only a secondary thread of another process', async () => {
+  const script = `thread = threading.Thread(target=os.wait); reader, writer = os.pipe()
+if os.fork() == 0:
+    assert libc.ptrace(0x4206, int(os.read(reader, 20)), 0, 0) == 0 # PTRACE_SEIZE
+    ready(os.getpid())
+thread.start(); os.write(writer, b'%d' % thread.native_id)`;
+  const tracer = await startFixture(lab, ['python3', '-c', PREAMBLE + script]);
+  const { stderr } = await lab.exec('n1', ['migrate', String(tracer.pid), 'n2']);
+  expect(stderr).toMatch(refusalText('traces-other-process', '(python3)'));
+  await killFixture(lab, tracer);
+});
+
 test('refuses a process whose child has migrated, even back home, and names the child and its node', async () => {
   const parent = await startFixture(lab, [
     'bash',
