@@ -98,6 +98,7 @@ const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'socket-just-opened',
   'socket-queue-not-empty',
   'terminal-not-migratable',
+  'tmpfile-not-linked',
   'unread-inotify-events',
 ]);
 

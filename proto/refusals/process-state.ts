@@ -171,6 +171,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A connection was reset or refused, and the program has not noticed yet.',
     remedy: 'Retry later, or use `migrate --force` if the program no longer needs the connection.',
   },
+  'tmpfile-not-linked': {
+    kind: 'busy',
+    message: ({ pid, fd }: { pid: number; fd: number }) =>
+      `process ${pid} has a file from O_TMPFILE (descriptor ${fd}), and could not give the file a name after a migration`,
+    summary: 'The process has an unnamed file that it probably intends to link.',
+    remedy: 'Retry later, or use `migrate --force` if the file holds only temporary data.',
+  },
   'uses-dnotify': {
     kind: 'cannot-move',
     message: ({ pid, fd, path }: { pid: number; fd: number; path: string }) =>

@@ -19,6 +19,7 @@ import { openDirectories } from './safe-points';
 const EPOLL_LINK = 'anon_inode:[eventpoll]';
 const INOTIFY_LINK = /^anon_inode:\[?inotify\]?$/;
 const TMPFILE_FLAG = 0o20000000; // __O_TMPFILE in asm-generic/fcntl.h
+const GROUP_AND_OTHER_PERMISSIONS = 0o077;
 const CGROUP_TYPE = /^cgroup2?$/;
 // These file systems cannot open a file by its handle, or are not served to other nodes.
 const UNWATCHABLE_TYPE = /^(overlay|proc|sysfs|cgroup2?|devpts|devtmpfs)$/;
@@ -77,10 +78,25 @@ function describeUnsupportedFile(fd: ProcFd): string | undefined {
   if (fd.isAttributed === true) return 'a deleted file with extended attributes';
   // The copy of an unnamed file cannot be linked. The kernel does not show whether a program may link such a
   // file, but a write-only file has no other use.
-  if ((fd.flags & TMPFILE_FLAG) !== 0 && fd.linkCount === 0 && directionOf(fd) === 'out')
-    return 'a file from O_TMPFILE that has no name yet';
+  if (isUnnamedTmpfile(fd) && directionOf(fd) === 'out') return 'a file from O_TMPFILE that has no name yet';
   const isSocketFile = (fd.mode & constants.S_IFMT) === constants.S_IFSOCK && fd.link.startsWith('/');
   return isSocketFile ? `the socket file ${fd.link}` : undefined;
+}
+
+function isUnnamedTmpfile({ flags, linkCount }: ProcFd): boolean {
+  return (flags & TMPFILE_FLAG) !== 0 && linkCount === 0;
+}
+
+/**
+ * Returns a refusal if the tree probably intends to link a file from O_TMPFILE, which fails after a migration.
+ * The kernel does not show the O_EXCL flag that forbids the link. However, permissions for other users are useful
+ * only once the file has a name, and tmpfile(3) and Python's TemporaryFile grant none.
+ */
+export function pendingLinkReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  const found = descriptors.find(
+    ({ fd }) => isUnnamedTmpfile(fd) && (fd.mode & GROUP_AND_OTHER_PERMISSIONS) !== 0,
+  );
+  return found && refusal('tmpfile-not-linked', { pid: found.pid, fd: found.fd.fd });
 }
 
 function packetPipeReason(descriptors: readonly ProcessFd[]): Refusal | undefined {

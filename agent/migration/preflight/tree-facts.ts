@@ -28,7 +28,7 @@ import type { OwnedProcess } from '../../platform/native/proc-memory-reader';
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findGuestListeners, findPrivateListeners } from './private-listeners';
 import { limitDescriptors, limitProcesses, maxMapsBytes } from './inline-limits';
-import { isInotifyInstance, kernelFilesReason } from './kernel-files';
+import { isInotifyInstance, kernelFilesReason, pendingLinkReason } from './kernel-files';
 import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeReason } from './process-limits';
 import { findBrokenConnections, socketQueueReason } from './socket-queues';
 import { openDirectories, type DirectoryPair } from './safe-points';
@@ -123,6 +123,8 @@ export interface TreeFacts {
   readonly directoryPairs: readonly DirectoryPair[];
   /** The connections with an unread error, which is no safe point either. */
   readonly brokenConnections: readonly ProcessFd[];
+  /** Set if the tree has yet to link a file from O_TMPFILE, which is no safe point at home. */
+  readonly pendingLink?: Refusal | undefined;
   /** The highest open descriptor number in the tree. */
   readonly highestDescriptor: number;
   /** The credentials that all processes of the tree have. */
@@ -393,6 +395,7 @@ async function gatherFacts(
     directories: openDirectories(all),
     directoryPairs,
     brokenConnections: findBrokenConnections(descriptors, plan.channels),
+    pendingLink: pendingLinkReason(migratingFds),
     highestDescriptor: descriptors.reduce((highest, { fd }) => Math.max(highest, fd.fd), 0),
     user,
     reason,

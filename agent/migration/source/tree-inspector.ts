@@ -195,6 +195,12 @@ export class TreeInspector {
     const reason =
       nonDumpableReason(facts.processes, facts.user) ?? brokenConnectionReason(facts.brokenConnections);
     if (reason !== undefined) return reason;
+    // A program may keep such a file forever, which must not keep the program on a remote node.
+    if (
+      facts.pendingLink !== undefined &&
+      (root.kind === 'local' || this.returnedStartTimeMs(root) !== undefined)
+    )
+      return facts.pendingLink;
     const carried = this.agent.guests.get(root.pid)?.record.openDirectories;
     if (facts.directories.length === 0) return unsafePointReason(facts, carried);
     const isServed = sandboxOf(this.agent, root)?.hasFiles === true;

@@ -117,6 +117,22 @@ describe('safe points', () => {
     await finish(program);
   });
 
+  test('waits at home until an O_TMPFILE file is linked, but not for a TemporaryFile', async () => {
+    const program = await start(
+      python(`import tempfile; os.umask(0o022); own = tempfile.TemporaryFile(dir='.')
+create = lambda: os.open('.', os.O_TMPFILE | os.O_RDWR, 0o666)
+fd = create(); step('ready')
+assert libc.linkat(-100, b'/proc/self/fd/%d' % fd, -100, b'name', 0x400) == 0 # AT_SYMLINK_FOLLOW
+os.close(fd); step('linked'); create(); step('created')`),
+    );
+    expect(await refusalOf(program, 'n2')).toMatch(refusalText('tmpfile-not-linked'));
+    await advance(program, /linked/);
+    await migrateTo(lab, program.pid, 'n2');
+    await advance(program, /created/);
+    await migrateTo(lab, program.pid, 'n1');
+    await finish(program);
+  });
+
   test('provides for a socket that is opened just before the freeze', async () => {
     const program = await start(
       python(`import socket; step('ready'); server = socket.create_server(('127.0.0.1', 0)); step('open')
