@@ -423,6 +423,7 @@ export class CheckpointWriter {
     const dumpFacts = {
       owner: toOwner(facts.user),
       imageUser: withHomeIds(agent.config, facts.user),
+      usesInotify: facts.inotifyInstances.length > 0,
       readableGhosts: facts.readableGhosts,
       waits: threads,
       isLazy: false,

@@ -12,6 +12,7 @@
  * The library links no C library, because it is also loaded into the shell and the ld.so that start CRIU.
  */
 #include "lib/trusted-links.h"
+#include "preload/inotify-flags.h"
 #include "preload/no-libc.h"
 #include "preload/unprivileged.h"
 
@@ -217,6 +218,8 @@ int ioctl(int fd, unsigned long request, ...) {
     void *argument = va_arg(arguments, void *);
     va_end(arguments);
     if (request == TIOCSPTLCK) masters_taken = 0;
+    if (request == INOTIFY_IOC_SETNEXTWD)
+        return (int)preload_set_errno(set_next_watch(fd, (int)(long)argument));
     if ((unsigned)request == UFFDIO_API) return (int)preload_set_errno(init_userfaultfd(fd, argument));
     long result = preload_syscall(SYS_ioctl, fd, (long)request, (long)argument, 0);
     if (request == TIOCSPGRP && result == -ESRCH) result = set_dead_group(fd, argument);

@@ -10,6 +10,7 @@ import {
   type DumpOptions,
 } from '../../platform/criu/criu';
 import { unreadableGhostReason } from '../../platform/criu/image-ghosts';
+import { encodeWatchFlags } from '../../platform/criu/image-inotify';
 import { renamePipes } from '../../platform/criu/image-pipes';
 import { changeFileLocks, type ImageLock } from '../../platform/criu/image-locks';
 import { disconnectServices, clearAcceptedSocketNames } from '../../platform/criu/image-sockets';
@@ -68,6 +69,8 @@ export interface DumpInputs {
   readonly areSameFiles: boolean;
   /** The paths of files that were opened in another mount namespace, keyed by CRIU's name for each file. */
   readonly foreignMountFiles: ReadonlyMap<string, string>;
+  /** True if the tree has an inotify instance. */
+  readonly usesInotify: boolean;
   /**
    * The descriptors whose file locks migrate with the tree. `locks` lists further locks to write into the
    * images, such as those reported by the home node, and takes precedence over CRIU's own entries.
@@ -104,6 +107,7 @@ export async function runDump(
     isLazy,
     areSameFiles,
     foreignMountFiles,
+    usesInotify,
     transferredLocks,
     locks,
     procMemory,
@@ -156,11 +160,16 @@ export async function runDump(
   renamePipes(tree.directory, channels);
   const rejection = isOriginal ? recordDumpedState(frozen, tree, isGuest) : undefined;
   patchWaitsInImages(tree.directory, waits);
-  makeTimersRelative(tree.directory);
+  fixEventDescriptors(tree.directory, usesInotify);
   recordZombieStatuses(tree, isGuest);
   recordProcessFlags(tree, isGuest);
   rearmAllDueTimers(tree, isGuest);
   return rejection ?? imagesReason(tree, imageUser, criu, readableGhosts);
+}
+
+function fixEventDescriptors(directory: string, usesInotify: boolean): void {
+  makeTimersRelative(directory);
+  if (usesInotify) encodeWatchFlags(directory);
 }
 
 async function readAllThreadCalls(threads: ReadonlyMap<number, ThreadWait>): Promise<PrctlCall[]> {

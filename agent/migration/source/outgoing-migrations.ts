@@ -450,6 +450,7 @@ export class OutgoingMigrations {
     const dumpInputs = {
       owner: toOwner(facts.user),
       imageUser: withHomeIds(this.agent.config, facts.user),
+      usesInotify: facts.inotifyInstances.length > 0,
       readableGhosts: facts.readableGhosts,
       waits,
       isLazy: lazy.length > 0,

@@ -103,6 +103,24 @@ test('delivers inotify events after a migration', async () => {
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\noutside 2\nok\n` });
 });
 
+test('preserves the numbers of inotify watches, IN_ONESHOT and IN_EXCL_UNLINK', async () => {
+  const script = `
+import ctypes, re, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+libc = ctypes.CDLL(None); flagged, plain = libc.inotify_init(), libc.inotify_init()
+watch = lambda fd, path, flags: libc.inotify_add_watch(fd, path, 0x400 | flags) # IN_DELETE_SELF
+paths = [b'${freshDirectory()}', b'${freshDirectory()}', b'${freshDirectory()}']
+for path, flags in zip(paths, (0x80000000, 0x4000000, 0)): watch(flagged, path, flags); watch(plain, path, 0)
+masks = lambda fd: sorted(re.findall('wd:([0-9a-f]+).* mask:([0-9a-f]+)', open(f'/proc/self/fdinfo/{fd}').read()))
+before = masks(flagged), masks(plain)
+print('ready', flush=True); signal.sigwait([signal.SIGUSR1])
+assert (masks(flagged), masks(plain)) == before, masks(flagged)
+assert watch(flagged, b'/', 0) == 4`;
+  const { running, pid } = await start(['/usr/bin/python3', '-c', script]);
+  await roundTrip(pid, 'USR1');
+  expect(await running.result()).toMatchObject({ code: 0, stderr: '' });
+});
+
 test('refuses to migrate a process with unread inotify events, so that none are lost', async () => {
   const directory = freshDirectory();
   const { running, pid } = await start([compileFixture('inotify', scratch.path), directory, 'later']);
