@@ -169,7 +169,7 @@ export class TreeInspector {
       facts.reason ??
       (await this.whyAccessRevoked(root, facts)) ??
       (await this.whyWatchLost(root, facts)) ??
-      (await tracedThreadReason(facts, this.agent.table.all()));
+      (await tracedThreadReason(facts, this.agent.table));
     if (reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, reason));
     const blocker = ptraceRefusalReason(false) ?? criuObstacle;
     if (blocker !== undefined)

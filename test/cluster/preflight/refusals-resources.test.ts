@@ -441,7 +441,7 @@ test('refuses both a tracer and its tracee, and names the other process', async 
   await killFixture(lab, traced);
 });
 
-test('refuses a process that traces only a secondary thread of another process', async () => {
+test('refuses both a tracer and its tracee if only a secondary thread is traced', async () => {
   const script = `thread = threading.Thread(target=os.wait); reader, writer = os.pipe()
 if os.fork() == 0:
     assert libc.ptrace(0x4206, int(os.read(reader, 20)), 0, 0) == 0 # PTRACE_SEIZE
@@ -450,6 +450,8 @@ thread.start(); os.write(writer, b'%d' % thread.native_id)`;
   const tracer = await startFixture(lab, ['python3', '-c', PREAMBLE + script]);
   const { stderr } = await lab.exec('n1', ['migrate', String(tracer.pid), 'n2']);
   expect(stderr).toMatch(refusalText('traces-other-process', '(python3)'));
+  const tracee = await lab.exec('n1', ['sh', '-c', `migrate $(ps -o ppid= -p ${tracer.pid}) n2`]);
+  expect(tracee.stderr).toMatch(refusalText('being-traced', `${tracer.pid} (python3)`));
   await killFixture(lab, tracer);
 });
 
