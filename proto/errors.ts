@@ -164,3 +164,9 @@ export function failure(what: string, error: unknown): Refusal {
   const text = error instanceof Error ? error.message : String(error);
   return refusal('unexpected-error', { operation: what, error: text.trimEnd().replace(/\.$/, '') });
 }
+
+/** Converts a caught `RefusalError` into a result, and rethrows any other error. */
+export function catchRefusal(error: unknown): Refused {
+  if (error instanceof RefusalError) return refused(error.refusal);
+  throw error;
+}

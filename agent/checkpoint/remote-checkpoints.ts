@@ -7,7 +7,6 @@ import {
   homeNode,
   ok,
   refuse,
-  refused,
   withContext,
   type CheckpointReply,
   type CheckpointRequest__Output,
@@ -16,7 +15,7 @@ import {
   type TreeDescription__Output,
   type TreeDescription,
 } from '../../proto';
-import { RefusalError } from '../../proto/errors';
+import { catchRefusal, RefusalError } from '../../proto/errors';
 import { containsJob } from '../../proto/capability-cgroup';
 import { refusalOfResult } from '../cluster/rpc/peer-client';
 import type { CheckpointRecord, FileServerSavepoint, HomeRecord } from '../platform/daemon/record-store';
@@ -341,8 +340,7 @@ function checkDescription(
     // and could be truncated by a rollback.
     return ok(isTrusted ? description : { ...description, files: [] });
   } catch (error) {
-    if (error instanceof RefusalError) return refused(error.refusal);
-    throw error;
+    return catchRefusal(error);
   }
 }
 

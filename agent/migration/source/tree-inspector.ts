@@ -20,6 +20,7 @@ import {
 } from '../../../proto/capability-cgroup';
 import {
   cannotMigrate,
+  catchRefusal,
   failure,
   refusal,
   refuse,
@@ -147,7 +148,7 @@ export class TreeInspector {
    */
   describe(ref: TreeRef__Output): Promise<Result<TreeDescription>> {
     return repeatRacedScan(
-      () => this.scanAndDescribe(ref),
+      () => this.scanAndDescribe(ref).catch(catchRefusal),
       (result) => (result.ok ? undefined : result.error),
     );
   }

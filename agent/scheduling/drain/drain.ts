@@ -284,7 +284,7 @@ export class Drain {
     const message = formatRefusal(refusal);
     if (isAwaitingSafePoint(refusal))
       return postponeDrainMigration(state, migration, message, this.mayRetry(pid));
-    return (refusal.kind === 'busy' || refusal.kind === 'unreachable') && this.mayRetry(pid)
+    return isTemporary(refusal) && this.mayRetry(pid)
       ? deferDrainMigration(state, migration, message, nowMs)
       : finishDrainMigration(state, migration, message, nowMs, DEFAULT_POLICY);
   }
@@ -299,7 +299,8 @@ export class Drain {
       const process = agent.table.byPid(pid);
       if (task !== undefined) this.report({ pid, comm: task.start.file, reason: message, migratable: true });
       if (task !== undefined || process === undefined) continue;
-      const { reason } = await treeInspector.facts(process);
+      // A tree that cannot be inspected must not end the report, and keeps the reason of its last attempt.
+      const reason = (await treeInspector.facts(process).catch(() => undefined))?.reason;
       const obstacle = (reason && formatRefusal(reason)) ?? this.nodeSetObstacle(process);
       this.report({
         pid,
@@ -412,4 +413,17 @@ export class Drain {
       rssBytes: agent.table.treeOf(process).reduce((sum, treeProcess) => sum + treeProcess.stat.rssBytes, 0),
     };
   }
+}
+
+// These limits of the preflight depend on the node's load or on other processes, and a drain reduces both.
+const INSPECTION_LIMITS: ReadonlySet<Refusal['code']> = new Set([
+  'kernel-table-too-large',
+  'lock-table-too-long',
+  'other-process-unreadable',
+  'too-much-to-inspect',
+  'tree-too-large',
+] as const);
+
+function isTemporary({ kind, code }: Refusal): boolean {
+  return kind === 'busy' || kind === 'unreachable' || INSPECTION_LIMITS.has(code);
 }

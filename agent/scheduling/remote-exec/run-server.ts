@@ -35,7 +35,7 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { formatVisibleGpus } from '../../platform/linux/gpus';
 import { readFileCredentials, readProcLink, readStat, readStatus } from '../../platform/linux/proc/proc';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
-import { failure, formatRefusal, RefusalError } from '../../../proto/errors';
+import { catchRefusal, failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
 import { decodeControl, encodeControl } from '../../platform/native/control';
 import { encodeFrame, FRAME, type Frame } from '../../platform/native/frames';
@@ -635,10 +635,7 @@ export class RunServer {
     process: NodeProcess,
     { node, reason, limitRunnable }: Placement,
   ): Promise<LaunchFailure | undefined> {
-    const facts = await gatherLaunchFacts(this.agent, process, runRequest).catch((error: unknown) => {
-      if (error instanceof RefusalError) return refused(error.refusal);
-      throw error;
-    });
+    const facts = await gatherLaunchFacts(this.agent, process, runRequest).catch(catchRefusal);
     if (!facts.ok) return needsMigrationFailure(facts.error);
     if (!(await client.send(encodeFrame(FRAME.runDescribe))))
       return { needsMigration: false, refusal: refuse('launch-canceled', { pid: process.pid }).error };

@@ -54,6 +54,22 @@ test('reports the last reason if the target stays unavailable', async () => {
   expect(node.events).toEqual([{ pid: GUEST, comm: 'awk', reason: 'no answer', migratable: true }]);
 });
 
+test('retries a tree whose preflight has run out of time', async () => {
+  node.addGuest(GUEST);
+  const refusals = [{ kind: 'cannot-move', code: 'tree-too-large', message: 'too slow' } as const];
+  node.migrate = () => Promise.resolve(refusals.pop());
+  await drain();
+  expect(node.events).toEqual([MIGRATED]);
+});
+
+test('reports a remaining tree that cannot be inspected', async () => {
+  node.addGuest(GUEST);
+  node.migrate = () => Promise.resolve({ kind: 'cannot-move', message: 'too large' });
+  node.inspect = () => Promise.reject(new Error('too large'));
+  await drain();
+  expect(node.events).toEqual([{ pid: GUEST, comm: 'awk', reason: 'too large', migratable: true }]);
+});
+
 test('does not retry after a lasting refusal', async () => {
   node.addGuest(GUEST);
   node.migrate = jest.fn(() => Promise.resolve({ kind: 'cannot-move', message: 'locked' } as const));

@@ -30,6 +30,7 @@ export class FakeNode {
   isHomeAlive = true;
   /** Decides the result of each migration. */
   migrate: (pid: number) => Promise<Refusal | undefined> = () => Promise.resolve(undefined);
+  inspect: () => Promise<object> = () => Promise.resolve({});
 
   /** Decides the result of each checkpoint. */
   checkpoint: (pid: number) => Promise<CheckpointReply> = () => Promise.resolve({});
@@ -117,7 +118,7 @@ export class FakeNode {
           effective: this.guests.get(pid)?.isJob ? maskOf(['SURVIVE']) : 0,
         }),
       },
-      treeInspector: { facts: () => Promise.resolve({}) },
+      treeInspector: { facts: () => this.inspect() },
       incomingMigrations: withGetter(
         { hidesProcess: () => false, commOf: () => 'awk' },
         'incomingPids',
