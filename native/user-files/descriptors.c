@@ -443,7 +443,7 @@ static void print_descriptors_as_owner(const struct process_handle *process, con
         die(EXIT_REFUSED, "the listing of the open files of process %d was interrupted", process->ref.pid);
 }
 
-/* An exiting thread gives up its descriptors and working directory, which kcmp(2) reports as a difference. */
+/* An exiting thread gives up its descriptors, working directory and namespaces, and so seems to differ. */
 static bool is_exiting(const struct process_handle *process, long tid) {
     enum { PF_EXITING = 4 };
     char path[48], text[1024];
@@ -454,17 +454,50 @@ static bool is_exiting(const struct process_handle *process, long tid) {
     return (flags & PF_EXITING) != 0;
 }
 
-/* Whether a thread has a descriptor table or a working directory of its own, which CRIU would discard. */
+/*
+ * The namespaces that a single thread can leave. The kernel keeps all threads in one user, PID and time
+ * namespace, and a change of the mount namespace implies CLONE_FS.
+ */
+static const char *const THREAD_NAMESPACES[] = {"net", "ipc", "uts", "cgroup"};
+enum { THREAD_NAMESPACE_COUNT = sizeof THREAD_NAMESPACES / sizeof *THREAD_NAMESPACES };
+
+/* The links in /proc/TID/ns, padded with zeros. A link that cannot be read is empty. */
+struct namespace_links {
+    bool is_read;
+    char targets[THREAD_NAMESPACE_COUNT][32];
+};
+
+static struct namespace_links read_namespace_links(int task_directory, long tid) {
+    struct namespace_links links = {.is_read = true};
+    char path[48];
+    for (int i = 0; i < THREAD_NAMESPACE_COUNT; i++) {
+        snprintf(path, sizeof path, "%ld/ns/%s", tid, THREAD_NAMESPACES[i]);
+        if (readlinkat(task_directory, path, links.targets[i], sizeof links.targets[i]) < 0)
+            links.targets[i][0] = '\0';
+    }
+    return links;
+}
+
+/* Compares a thread's namespaces with those of the main thread, which `main_links` caches between calls. */
+static bool has_own_namespace(int task_directory, long pid, long tid, struct namespace_links *main_links) {
+    if (!main_links->is_read) *main_links = read_namespace_links(task_directory, pid);
+    const struct namespace_links links = read_namespace_links(task_directory, tid);
+    return memcmp(links.targets, main_links->targets, sizeof links.targets) != 0;
+}
+
+/* Whether a thread has its own descriptor table, working directory or namespace, which CRIU would discard. */
 static bool has_private_thread(const struct process_handle *process) {
     const long pid = process->ref.pid;
     int fd = openat(process->directory, "task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *threads = fd < 0 ? NULL : fdopendir(fd);
+    struct namespace_links main_links = {0};
     bool is_found = false;
     for (struct dirent *entry; !is_found && threads != NULL && (entry = readdir(threads)) != NULL;) {
         const long tid = strtol(entry->d_name, NULL, 10);
         is_found = tid > 0 && tid != pid &&
                    (syscall(SYS_kcmp, pid, tid, KCMP_FILES, 0, 0) > 0 ||
-                    syscall(SYS_kcmp, pid, tid, KCMP_FS, 0, 0) > 0) &&
+                    syscall(SYS_kcmp, pid, tid, KCMP_FS, 0, 0) > 0 ||
+                    has_own_namespace(fd, pid, tid, &main_links)) &&
                    !is_exiting(process, tid) && !is_exiting(process, pid);
     }
     if (threads != NULL) closedir(threads);
@@ -498,7 +531,7 @@ static void print_process(const ExpectedProcess *expected, const DescriptorsQuer
     if (thread >= 0) listed.directory = thread;
     if (is_open) print_descriptors_as_owner(&listed, query, unresponsive);
     if (thread >= 0) close(thread);
-    if (is_open && has_private_thread(&process))
+    if (is_open && !query->only_unlinked && has_private_thread(&process))
         print_result(CONTROL(descriptors_result, .has_has_private_thread = true, .has_private_thread = true));
     if (!is_open || !verify_process(&process))
         print_result(CONTROL(descriptors_result, .has_is_rejected = true, .is_rejected = true));

@@ -562,7 +562,7 @@ async function listDescriptors(
     return { reason: refusal('setuid-program', { pid: changed.pid, comm: changed.stat.comm }) };
   const split = processes.find((proc) => found.withPrivateThread.includes(proc.outerPid));
   if (split === undefined) return found;
-  const link = 'a thread with its own working directory or descriptors';
+  const link = 'a thread with its own working directory, descriptors or namespace';
   return { reason: refusal('unsupported-kernel-object', { pid: split.pid, link }) };
 }
 

@@ -65,7 +65,7 @@ export type OpenFiles =
       readonly open: readonly (readonly ProcFd[])[];
       /** The PIDs of the processes that have exited or gained privileges. Their lists are empty. */
       readonly rejected: readonly number[];
-      /** The PIDs of the processes in which a thread has its own descriptors or working directory. */
+      /** The PIDs of the processes in which a thread has its own descriptors, working directory or namespace. */
       readonly withPrivateThread: readonly number[];
       /** True if a search for unlinked files has ended at one of its bounds. */
       readonly isTruncated?: boolean;

@@ -250,11 +250,18 @@ ready(pid)`,
     'os.open(D, os.O_TMPFILE | os.O_WRONLY); ready()',
     refusalText('unsupported-kernel-object', 'has no name yet', /descriptor \d+/),
   ],
-  ...['CLONE_FS', 'CLONE_FILES'].map(
-    (flag, index) =>
+  ...Object.entries({
+    CLONE_FS: 0x200,
+    CLONE_FILES: 0x400,
+    CLONE_NEWCGROUP: 0x2000000,
+    CLONE_NEWUTS: 0x4000000,
+    CLONE_NEWIPC: 0x8000000,
+    CLONE_NEWNET: 0x40000000,
+  }).map(
+    ([flag, value]) =>
       [
         `a thread that has unshared ${flag}`,
-        `import threading; threading.Thread(target=lambda: (libc.unshare(0x200 << ${index}), ready())).start(); time.sleep(600)`,
+        `import threading; threading.Thread(target=lambda: (libc.unshare(${value}), ready())).start(); time.sleep(600)`,
         refusalText('unsupported-kernel-object', 'a thread with its own'),
       ] as const,
   ),
@@ -274,6 +281,11 @@ ready(pid)`,
     refusalText('unsupported-kernel-object', /socket file .*\/named/),
   ],
   ['a seccomp filter', FILTER, refusalText('seccomp-filter')],
+  [
+    'a thread that has its own seccomp filter',
+    `import threading; threading.Thread(target=exec, args=("""${FILTER}""", globals())).start(); time.sleep(600)`,
+    refusalText('seccomp-filter'),
+  ],
 ];
 
 test.each(RESOURCES)('refuses to migrate a process with %s', (name, _script, message) => {
