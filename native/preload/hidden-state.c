@@ -4,7 +4,8 @@
  *
  * CRIU makes the main thread of each process execute a few system calls, and this file adds its own calls
  * before the first one. Unlike a probe before the freeze, the calls interrupt nothing, and see the final
- * state of every dumped process.
+ * state of every dumped process. A Landlock domain belongs to a thread, so each other thread makes one call
+ * too, when CRIU runs its parasite code in that thread.
  *
  * The results go into the file that KRG_ANSWERS names in the image directory, for
  * agent/platform/criu/image-prctl.ts. KRG_OUTSIDER is the PID for the Landlock check (lib/outsider.h).
@@ -17,9 +18,9 @@
 #include <fcntl.h>
 #include <stdint.h>
 
-/* The results of the system calls, or -errno. */
+/* The results of a thread's system calls, or -errno. A call that the thread has not made has the result 0. */
 struct answers {
-    int32_t pid, mdwe, memory_merge, outsider_access;
+    int32_t tid, mdwe, memory_merge, outsider_access;
 };
 
 /* CRIU's code for one system call is `syscall` or `int 0x80`, followed by `int3`. */
@@ -55,16 +56,39 @@ static bool append(const char *name, const struct answers *answers) {
     return size == sizeof *answers;
 }
 
+/*
+ * Runs a thread other than the main thread up to the first system call of CRIU's parasite code, and makes the
+ * Landlock check in place of that call. The thread repeats the parasite's call when it continues.
+ */
+static bool query_other_thread(const char *name, long tid, struct user_regs_struct *start) {
+    const unsigned long outsider = outsider_pid();
+    struct user_regs_struct entry = {0};
+    long result = 0;
+    if (outsider == 0) return true;
+    if (!run_to_syscall_stop(tid, start) || !access_registers(PTRACE_GETREGS, tid, &entry) ||
+        !replace_call(tid, CALL_GET_ROBUST_LIST, (const unsigned long[3]){outsider, 0, 0}, &result))
+        return false;
+    rewind_call(&entry);
+    return access_registers(PTRACE_SETREGS, tid, &entry) &&
+           append(name, &(struct answers){.tid = (int32_t)tid, .outsider_access = (int32_t)result});
+}
+
+static bool is_thread_of(long pid, long tid) {
+    return pid > 0 && preload_syscall(SYS_tgkill, pid, tid, 0, 0) != -ESRCH;
+}
+
 bool query_hidden_state(long tid) {
-    static long last_tid; /* CRIU dumps one process at a time */
+    static long current_pid; /* CRIU dumps one process at a time */
     struct user_regs_struct start = {0};
     const char *name = preload_getenv("KRG_ANSWERS=");
-    if (name == NULL || criu_get_image_dir == NULL || tid == last_tid ||
-        !access_registers(PTRACE_GETREGS, tid, &start) || !is_criu_call(tid, &start))
+    if (name == NULL || criu_get_image_dir == NULL || tid == current_pid ||
+        !access_registers(PTRACE_GETREGS, tid, &start))
         return true;
-    last_tid = tid;
+    if (is_thread_of(current_pid, tid)) return query_other_thread(name, tid, &start);
+    if (!is_criu_call(tid, &start)) return true;
+    current_pid = tid;
     const unsigned long outsider = outsider_pid();
-    struct answers answers = {.pid = (int32_t)tid};
+    struct answers answers = {.tid = (int32_t)tid};
     return ask(tid, &start, CALL_PRCTL, PR_GET_MDWE, &answers.mdwe) &&
            ask(tid, &start, CALL_PRCTL, PR_GET_MEMORY_MERGE, &answers.memory_merge) &&
            (outsider == 0 || ask(tid, &start, CALL_GET_ROBUST_LIST, outsider, &answers.outsider_access)) &&

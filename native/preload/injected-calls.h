@@ -60,3 +60,10 @@ static inline bool replace_call(long tid, struct call_numbers numbers, const uns
     *result = (int)call.rax;
     return true;
 }
+
+/* Changes the registers from the entry of a system call so that the thread executes the same call again. */
+static inline void rewind_call(struct user_regs_struct *entry) {
+    enum { SYSCALL_INSTRUCTION_BYTES = 2 };
+    entry->rax = entry->orig_rax;
+    entry->rip -= SYSCALL_INSTRUCTION_BYTES;
+}

@@ -18,7 +18,7 @@
 /* CRIU's log function. The level 1 is an error. */
 __attribute__((weak, visibility("default"))) void print_on_level(unsigned level, const char *format, ...);
 
-enum { SYSCALL_INSTRUCTION_BYTES = 2, COMPAT_CODE_SEGMENT = 0x23, COMPAT_RT_SIGRETURN = 173 };
+enum { COMPAT_CODE_SEGMENT = 0x23, COMPAT_RT_SIGRETURN = 173 };
 enum { DEFAULT_TIMER_SLACK_NS = 50000 };
 
 static const struct setting {
@@ -79,8 +79,7 @@ static bool apply(const struct setting *setting, struct user_regs_struct *entry)
     const long tid = (long)setting->tid;
     struct user_regs_struct again = *entry;
     long result = 0;
-    again.rax = entry->orig_rax;
-    again.rip -= SYSCALL_INSTRUCTION_BYTES;
+    rewind_call(&again);
     if (!replace_call(tid, CALL_PRCTL, setting->arguments, &result)) return false;
     /* Linux 6.3 to 6.5 lack the flag PR_MDWE_NO_INHERIT. The stricter setting is the safe substitute. */
     if (result != 0 && setting->arguments[0] == PR_SET_MDWE &&

@@ -221,6 +221,30 @@ if child == 0:
     expect(await migrate('')).toMatchObject({ code: 0, stderr: '' });
   });
 
+  test.each([
+    ['migrate PID n2', ATTACKER],
+    ['checkpoint PID', 0],
+  ])('is refused `%s` if only a second thread of UID %d is in a Landlock domain', async (command, uid) => {
+    // The domain forbids reading files. Root needs no no_new_privs to enter the domain.
+    const program = `
+import ctypes, os, struct, sys, threading
+libc = ctypes.CDLL(None)
+def confined():
+    rules = libc.syscall(444, struct.pack("Q", 4), 8, 0) # landlock_create_ruleset
+    assert libc.syscall(446, rules, 0) == 0 # landlock_restrict_self
+    os.close(rules); os.setgroups([]); os.setgid(${uid}); os.setuid(${uid}); libc.prctl(4, 1) # PR_SET_DUMPABLE
+    print(os.getpid(), flush=True)
+    sys.stdin.read()
+    print("opened", libc.open(b"/etc/passwd", 0))
+thread = threading.Thread(target=confined); thread.start(); thread.join()`;
+    const run = lab.spawn('n1', ['/usr/bin/python3', '-c', program], { cwd: '/' });
+    const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/);
+    const { stderr } = await shell(command.replace('PID', pid));
+    run.stdin.end();
+    expect(await run.result()).toMatchObject({ code: 0, stdout: `${pid}\nopened -1\n` });
+    expect(stderr).toContain('[process-confined]');
+  });
+
   test('starts no task without its PR_SET_MDWE', async () => {
     const deny =
       'import ctypes, os, sys; print(ctypes.CDLL(None).prctl(65, 1, 0, 0, 0), flush=True); os.execvp("krgrun", sys.argv)';

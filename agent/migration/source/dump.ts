@@ -134,7 +134,7 @@ export async function runDump(
   stepTimer.end('dump');
   if (status !== 0) return dumpRefusal(pid, root.stat.comm, explainFailure(tree.directory, 'dump', status));
   const answers = takeAnswers(tree.directory);
-  const confined = dumpedLandlockReason(tree, root, criu.outsider, answers);
+  const confined = dumpedLandlockReason(tree, root, criu.outsider, answers, waits);
   if (confined !== undefined) return confined;
   writePrctlCalls(tree.directory, threadCalls, answers);
   if (isLazy) clearLazyFlags(tree.directory);

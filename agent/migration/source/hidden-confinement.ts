@@ -1,9 +1,9 @@
 // Keeps a tree from being dumped if /proc does not show its confinement, and a restore would drop it: a Landlock
 // domain, or a BPF program or device rule of a cgroup.
 //
-// The dump checks the main thread of every process for Landlock (native/preload/hidden-state.c). The dump's
-// check disturbs no program and has no race, but comes after the freeze. A probe before the freeze therefore
-// covers the likely cases and the other threads: an unprivileged thread needs no_new_privs to enter a domain.
+// The dump checks every thread for Landlock (native/preload/hidden-state.c). The dump's check disturbs no
+// program and has no race, but comes after the freeze. A probe before the freeze therefore covers the likely
+// cases: an unprivileged thread needs no_new_privs to enter a domain.
 //
 // krgrun's seccomp filter blocks Landlock, so a process with a filter needs no check. The preflight refuses all
 // other filters, except the shim's filter for kill(2), which does not block Landlock and so does not count.
@@ -25,7 +25,7 @@ import {
 import { hasEnded } from '../preflight/tree-facts';
 import { countNotifyFilters } from '../trees/nested-trees';
 import type { FrozenTree } from './frozen-trees';
-import { recordRunningWait } from './thread-waits';
+import { recordRunningWait, type ThreadWait } from './thread-waits';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
 
@@ -112,29 +112,43 @@ export function outsiderOf(
 }
 
 /**
- * Returns a refusal if the dump of a tree has found a Landlock domain, or has not checked a dumped process. The
+ * Returns a refusal if the dump of a tree has found a Landlock domain, or has not checked a dumped thread. The
  * preflight of any later attempt then refuses a confined process before the freeze.
  *
  * @param outsider the result of `outsiderOf` with which CRIU was started
+ * @param threads all threads of the tree, by their IDs in the images
  */
 export function dumpedLandlockReason(
   { record, directory }: FrozenTree,
   root: NodeProcess,
   outsider: string | undefined,
   answers: ReadonlyMap<number, Answers>,
+  threads: ReadonlyMap<number, Pick<ThreadWait, 'outerPid' | 'tid'>>,
 ): Refusal | undefined {
-  const differs = (outerPid: number): boolean =>
-    (credentialsIn(readStatusText(outerPid)) ?? outsider) !== outsider;
-  for (const { pid, outerPid, startTicks } of record.processes) {
-    const imagePid = root.kind === 'guest' ? pid : outerPid;
-    const access = answers.get(imagePid)?.outsiderAccess;
-    if (access === undefined && isDumpedAlive(directory, imagePid))
+  const differs = (tid: number): boolean => (credentialsIn(readStatusText(tid)) ?? outsider) !== outsider;
+  const mainThreads = new Map(
+    record.processes.map(({ pid, outerPid, startTicks }) => {
+      const imagePid = root.kind === 'guest' ? pid : outerPid;
+      return [outerPid, { pid, outerPid, startTicks, imagePid, tid: outerPid, imageTid: imagePid }];
+    }),
+  );
+  // Without an outsider, the dump asks only the main threads.
+  const otherThreads = [...threads].flatMap(([imageTid, { outerPid, tid }]) => {
+    const main = mainThreads.get(outerPid);
+    return main === undefined || outsider === undefined || tid === outerPid
+      ? []
+      : [{ ...main, tid, imageTid }];
+  });
+  const asked = [...mainThreads.values(), ...otherThreads];
+  for (const { pid, outerPid, startTicks, imagePid, tid, imageTid } of asked) {
+    const access = answers.get(imageTid)?.outsiderAccess;
+    if (access === undefined && isDumpedAlive(directory, imagePid, imageTid))
       return refusal('landlock-unknown', { pid, error: 'the dump skipped the check' });
     if (access === undefined || outsider === undefined || access === -constants.errno.EFAULT) continue;
     if (access !== -constants.errno.EPERM)
       return refusal('landlock-unknown', { pid, error: `the check returned ${access}` });
     if (differs(root.outerPid)) return refusal('credentials-changed', { pid: record.pid });
-    if (differs(outerPid)) continue; // probed before the freeze
+    if (differs(tid)) continue; // probed before the freeze
     rememberLandlocked({ outerPid, startTicks });
     return refusal('process-confined', { pid, confinement: LANDLOCK });
   }

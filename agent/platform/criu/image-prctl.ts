@@ -8,7 +8,7 @@ import { attempt, readStatusText } from '../linux/proc/proc';
 import { readProcFile } from '../linux/proc/read-text';
 import { readImage } from './image-format';
 
-/** The file in the image directory to which krg-skip.so appends a `struct answers` for each process. */
+/** The file in the image directory to which krg-skip.so appends a `struct answers` for each thread it asks. */
 export const ANSWERS_FILE = 'krg-answers.img';
 const ANSWER_BYTES = 16;
 const CALLS_FILE = 'krg-prctl.img';
@@ -23,7 +23,7 @@ const MITIGATIONS = [
 ] as const;
 const PR_SPEC = { disable: 4, forceDisable: 8 } as const;
 
-/** The results of the system calls that a process made during the dump. An error is a negative errno. */
+/** The results of the system calls that a thread made during the dump. An error is a negative errno. */
 export interface Answers {
   readonly mdwe: number;
   readonly memoryMerge: number;
@@ -34,7 +34,7 @@ export interface Answers {
 /** A call of prctl(2). `tid` is the thread's ID in the images. */
 export type PrctlCall = readonly [tid: number, option: number, first: number | bigint, second: number];
 
-/** Returns the answers of a finished dump by the PID in the images, and removes their file. */
+/** Returns the answers of a finished dump by the thread ID in the images, and removes their file. */
 export function takeAnswers(directory: string): Map<number, Answers> {
   const file = join(directory, ANSWERS_FILE);
   const bytes = existsSync(file) ? readImage(file) : Buffer.alloc(0);
@@ -49,9 +49,9 @@ export function takeAnswers(directory: string): Map<number, Answers> {
   return answers;
 }
 
-/** Returns whether the dump has a running process with this PID, which must then have answered. */
-export function isDumpedAlive(directory: string, pid: number): boolean {
-  return existsSync(join(directory, `mm-${pid}.img`));
+/** Returns whether the dump has this thread, and the thread's process is not a zombie. */
+export function isDumpedAlive(directory: string, pid: number, tid: number): boolean {
+  return existsSync(join(directory, `mm-${pid}.img`)) && existsSync(join(directory, `core-${tid}.img`));
 }
 
 /** Returns the calls that restore a frozen thread's settings. `tid` is the thread's ID in the images. */
