@@ -2,6 +2,7 @@
 #include "lib/launch-spec.h"
 
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 #include "lib/prctl-options.h"
 #include "lib/seccomp-filter.h"
 #include "lib/text-files.h"
@@ -187,6 +188,7 @@ static bool apply_capabilities(const CapabilityMasks *masks) {
 }
 
 bool apply_credentials(const LaunchCredentials *credentials) {
+    join_new_keyring();
     if (credentials->has_filter && !install_seccomp_filter())
         return fail("cannot install the seccomp filter that blocks io_uring: %s", strerror(errno));
     drop_bounding_set(from_bits64(credentials->capabilities->bounding));

@@ -17,8 +17,8 @@ enum { MAX_LAUNCH_DESCRIPTORS = 1024 };
 bool apply_privileged_resources(const ResourceSettings *resources);
 
 /*
- * Installs the seccomp filter if requested, and sets the final user, groups and capabilities. Must be the
- * last step that needs privileges.
+ * Leaves the agent's session keyring, installs the seccomp filter if requested, and sets the final user,
+ * groups and capabilities. Must be the last step that needs privileges.
  */
 bool apply_credentials(const LaunchCredentials *credentials);
 

@@ -46,6 +46,8 @@ static inline int close_from(unsigned first) {
 /*
  * Joins a new, anonymous session keyring. An inherited keyring would give a user's program access to the
  * agent's keys. Errors are ignored: if keyrings are unsupported or forbidden, no keys can leak.
+ *
+ * Call before the change of user. Afterwards the call fails if the user has used up their key quota.
  */
 static inline void join_new_keyring(void) {
     syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL);

@@ -6,6 +6,7 @@
 
 #include "lib/confine-guest.h"
 #include "lib/criu-guard.h"
+#include "lib/linux-calls.h"
 #include "lib/sandbox.h"
 #include "lib/seccomp-filter.h"
 #include "lib/text-files.h"
@@ -153,6 +154,7 @@ void apply_sched_attributes(const char *text) {
 }
 
 bool switch_to_user(const struct user_credentials *credentials) {
+    join_new_keyring();
     return setgroups(credentials->group_count, credentials->groups) == 0 &&
            setresgid(credentials->gid, credentials->gid, credentials->gid) == 0 &&
            setresuid(credentials->uid, credentials->uid, credentials->uid) == 0;

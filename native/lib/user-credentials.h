@@ -26,7 +26,7 @@ struct user_credentials {
  */
 bool parse_user_credentials(const char *text, struct user_credentials *credentials);
 
-/* Switches to the user, without keeping any capabilities. Returns false with errno. */
+/* Switches to the user, without any capabilities or the session keyring. Returns false with errno. */
 bool switch_to_user(const struct user_credentials *credentials);
 
 /*

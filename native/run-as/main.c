@@ -56,7 +56,6 @@ int main(int argc, char **argv) {
     ignore_signals(0);
     /* The guards count against the limits of the task's cgroup. */
     for (int fd = STDOUT_FILENO; fd < FIRST_UNUSED_FD; fd++) interpose_socket_guard(fd, argv);
-    join_new_keyring();
     if (!apply_privileged_resources(request->resources) || !apply_limits(request->resources) ||
         !apply_credentials(request->credentials))
         die(EXIT_REFUSED, "%s", failure());

@@ -101,7 +101,6 @@ static const ProgramState *prepare_program(const struct plan *plan, const struct
     const ProgramState *program = decode_program((const unsigned char *)plan->program, plan->program_size);
     if (program == NULL || !apply_cwd_and_umask(program) || !place_descriptors(program, plan, ends, socket))
         return NULL;
-    join_new_keyring();
     return apply_attributes(program) && apply_limits(plan->privileged->resources) ? program : NULL;
 }
 

@@ -104,6 +104,7 @@ bool become_owner(const struct stat *process) {
         {.permitted = 1U << CAP_SYS_PTRACE, .effective = 1U << CAP_SYS_PTRACE}};
     gid_t gid = process->st_gid;
     uid_t uid = process->st_uid;
+    join_new_keyring();
     return syscall(SYS_setgroups, 0, NULL) == 0 && syscall(SYS_setresgid, gid, gid, gid) == 0 &&
            prctl(PR_SET_KEEPCAPS, 1) == 0 && syscall(SYS_setresuid, -1, uid, -1) == 0 &&
            /*

@@ -4,6 +4,7 @@
  * and only to read their first bytes.
  */
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 #include "lib/root-opened-file.h"
 #include "user-files/user-files.h"
 
@@ -29,15 +30,16 @@ enum { HEAD_BYTES = 65536 };
 
 bool become_user(const User *user) {
     if (user->uid == (uid_t)-1 || user->gid == (gid_t)-1) return errno = EINVAL, false; /* -1: unchanged */
-    return geteuid() != 0 ||
-           (syscall(SYS_setgroups, user->n_groups, user->groups) == 0 &&
-            setresgid(user->gid, user->gid, user->gid) == 0 &&
-            setresuid((uid_t)-1, user->uid, (uid_t)-1) == 0 &&
-            /*
-             * A credential change clears the parent-death signal, so set it again. The user can stop this
-             * process only after the next call, which changes the real UID.
-             */
-            prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && setresuid(user->uid, user->uid, user->uid) == 0);
+    if (geteuid() != 0) return true;
+    join_new_keyring();
+    return syscall(SYS_setgroups, user->n_groups, user->groups) == 0 &&
+           setresgid(user->gid, user->gid, user->gid) == 0 &&
+           setresuid((uid_t)-1, user->uid, (uid_t)-1) == 0 &&
+           /*
+            * A credential change clears the parent-death signal, so set it again. The user can stop this
+            * process only after the next call, which changes the real UID.
+            */
+           prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && setresuid(user->uid, user->uid, user->uid) == 0;
 }
 
 /*

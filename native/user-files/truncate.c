@@ -3,6 +3,7 @@
  * the restarted process appends the same data again. Also defines drop_to_user(), which other commands share.
  */
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 #include "lib/truncate-file.h"
 #include "user-files/user-files.h"
 
@@ -27,6 +28,7 @@ void drop_to_user(char *text) {
     int death_signal = 0;
     pid_t parent = getppid();
     prctl(PR_GET_PDEATHSIG, &death_signal);
+    join_new_keyring();
     if (setgroups(count, groups) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
         die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
     /*

@@ -4,6 +4,8 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
+import { encodeControl } from '../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
 import { ATTACKER } from '../helpers/attacker';
 import { NATIVE_DIRECTORY } from '../helpers/lone-shim';
 import { holderOf } from '../helpers/netproxy';
@@ -24,14 +26,23 @@ test("a user's dumping CRIU does not possess the agent's session keyring", async
   expect(new Set(output.match(/^keyring \d+$/gm)).size).toBe(2);
 });
 
-test("a helper leaves the agent's session keyring before it becomes a user", () => {
-  const helper = [join(NATIVE_DIRECTORY, 'krg-user-files'), 'prefetch', holderOf(process)];
-  const { stderr } = spawnSync(
-    'strace',
-    ['-e', 'keyctl,setresuid', ...helper, `${ATTACKER}`, `${ATTACKER}`],
-    {
-      env: { ...process.env, ASAN_OPTIONS: 'detect_leaks=0' }, // the leak check uses ptrace itself
-    },
-  );
-  expect(stderr.toString()).toMatch(/keyctl\(KEYCTL_JOIN_SESSION_KEYRING, NULL\) += \d+\nsetresuid/);
+describe("krg-user-files leaves the agent's session keyring before it becomes a user", () => {
+  const user = { uid: ATTACKER, gid: ATTACKER, groups: [] };
+  const paths = encodeControl('PathsQuery', { user, root: '/', paths: ['/'] });
+
+  test.each([
+    ['to prefetch files', ['prefetch', holderOf(process), `${ATTACKER}`, `${ATTACKER}`], ''],
+    ['to truncate a file', ['truncate', `${ATTACKER}:${ATTACKER}:`, '1:0:/nonexistent'], ''],
+    ['to look up a path', ['serve'], encodeFrame(FRAME.queryPaths, paths)],
+  ])('%s', (_name, args, input) => {
+    const { stderr } = spawnSync(
+      'strace',
+      ['-fq', '-e', 'keyctl,setresuid', join(NATIVE_DIRECTORY, 'krg-user-files'), ...args],
+      {
+        input,
+        env: { ...process.env, ASAN_OPTIONS: 'detect_leaks=0' }, // the leak check uses ptrace itself
+      },
+    );
+    expect(stderr.toString()).toMatch(/keyctl\(KEYCTL_JOIN_SESSION_KEYRING, NULL\) += \d+\n.*setresuid/);
+  });
 });

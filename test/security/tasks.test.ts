@@ -87,6 +87,13 @@ while True: print(ctypes.CDLL(None).syscall(250, 0, -3, 0), flush=True); time.sl
   launched.run.kill();
 });
 
+// A user who has used up their key quota could make a later attempt fail, and so keep the agent's keyring.
+test('replaces the session keyring of a remote exec before the change of user', async () => {
+  const describeKeyring = `perl -e '$text = " " x 99; syscall(250, 6, -3, $text, 99); print $text'`; // KEYCTL_DESCRIBE
+  const { stdout } = await startAsUser(lab, 'n1', `krgrun --node n2 ${describeKeyring}`).result();
+  expect(stdout).toMatch(/^keyring;0;0;\w+;_ses/);
+});
+
 test('keeps the agent running despite invalid launch requests and hostile tasks', async () => {
   const pid = await agentPid();
   const start = { node: 'n1' };
