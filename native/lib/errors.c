@@ -11,18 +11,24 @@
 
 const char *program_name = "krg";
 int error_fd = 2;
+void (*error_writer)(const char *message, bool is_fatal);
 
-static void print_message(const char *format, va_list arguments) {
-    char message[1024];
-    vsnprintf(message, sizeof message, format, arguments);
+void write_error_line(const char *message) {
     /* Print the line with one call, to limit interleaving with the output of other processes. */
     dprintf(error_fd, "%s: %s\n", program_name, message);
+}
+
+static void print_message(bool is_fatal, const char *format, va_list arguments) {
+    char message[1024];
+    vsnprintf(message, sizeof message, format, arguments);
+    if (error_writer != NULL) error_writer(message, is_fatal);
+    else write_error_line(message);
 }
 
 void die(int code, const char *format, ...) {
     va_list arguments;
     va_start(arguments, format);
-    print_message(format, arguments);
+    print_message(true, format, arguments);
     va_end(arguments);
     exit(code);
 }
@@ -31,7 +37,7 @@ void warn(const char *format, ...) {
     int saved_errno = errno;
     va_list arguments;
     va_start(arguments, format);
-    print_message(format, arguments);
+    print_message(false, format, arguments);
     va_end(arguments);
     errno = saved_errno;
 }

@@ -20,6 +20,12 @@ extern const char *program_name;
  */
 extern int error_fd;
 
+/* Writes "program_name: message" to `error_fd`. */
+void write_error_line(const char *message);
+
+/* If set, die() and warn() call this function instead of write_error_line(). `is_fatal` is true for die(). */
+extern void (*error_writer)(const char *message, bool is_fatal);
+
 /* Prints "program_name: message" and exits with `code`. `%m` expands to the description of errno. */
 _Noreturn void die(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 

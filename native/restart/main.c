@@ -367,6 +367,31 @@ static void switch_to_program_user(const struct plan *plan) {
     static struct user_credentials credentials;
     if (!parse_user_credentials(plan->user.user, &credentials) || !switch_to_user(&credentials))
         die(EXIT_REFUSED, "cannot switch to the user's credentials: %m");
+    error_writer = NULL; /* no longer needed, and the allowlists forbid the writer's system calls */
+}
+
+static struct user_credentials stream_owner;
+
+/*
+ * Writes a message with the credentials of the user who has supplied standard error. Root's write would
+ * ignore disk quotas, keep a file's setuid bit, and identify root to the peer of a socket. After a warning,
+ * this process still needs root, so a child writes the warning.
+ */
+static void write_as_stream_owner(const char *message, bool is_fatal) {
+    if (geteuid() != 0) return write_error_line(message);
+    const pid_t child = is_fatal ? 0 : fork();
+    if (child == 0 && switch_to_user(&stream_owner)) write_error_line(message);
+    if (child == 0 && !is_fatal) _exit(0);
+    while (child > 0 && waitpid(child, NULL, 0) < 0 && errno == EINTR) continue;
+}
+
+/* Replaces the standard streams with those of the requesting user. Returns false if the restart must end. */
+static bool use_caller_streams(const struct plan *plan) {
+    if (plan->user.user == NULL || plan->caller_cgroup == NULL ||
+        !parse_user_credentials(plan->user.user, &stream_owner))
+        return false;
+    error_writer = write_as_stream_owner;
+    return adopt_caller_streams((int)plan->caller);
 }
 
 /* Rolls back the program's files to the checkpoint, in a child process that runs as the program's user. */
@@ -554,8 +579,7 @@ int main(int argc, char **argv) {
      * removed.
      */
     int agent = plan.caller > 0 ? fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STANDARD_STREAMS) : -1;
-    if (plan.caller > 0 &&
-        (plan.user.user == NULL || plan.caller_cgroup == NULL || !adopt_caller_streams((int)plan.caller))) {
+    if (plan.caller > 0 && !use_caller_streams(&plan)) {
         remove_images(plan.images);
         return EXIT_REFUSED;
     }

@@ -121,3 +121,22 @@ test("a checkpoint neither shares memory with nor replaces that of root's earlie
       refusalStderr('restart', 'checkpoint-owner-ambiguous'),
     );
 }, 120_000);
+
+test("writes an error message to the user's stream with the user's credentials", async () => {
+  const failpoint = join('/proc', String(lab.initPid('n1')), 'root/run/krg/failpoints/criu-restore');
+  const run = startAsUser(lab, 'n1', 'echo $$; exec sleep 1000');
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
+  await asUser(lab, 'n1', `checkpoint --kill ${pid}`);
+  await run.result();
+  const printSender = `
+import socket, struct, subprocess
+reader, writer = socket.socketpair()
+reader.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+subprocess.run(["restart", "${pid}"], stderr=writer)
+text, control, *_ = reader.recvmsg(4096, 64, socket.MSG_DONTWAIT)
+print(*struct.unpack("3i", control[0][2])[1:], text.decode())`;
+  writeFileSync(failpoint, 'KRG_CRIU_COMMAND=/bin/false');
+  const { stdout } = await asUser(lab, 'n1', `python3 -c '${printSender}'`);
+  rmSync(failpoint);
+  expect(stdout).toContain(`${ATTACKER} ${ATTACKER} restart: cannot restart process ${pid}`);
+});
