@@ -116,6 +116,9 @@ static int check_reader(const struct fuse_in_header *request, struct node node) 
     if (!is_shared_mount || node.pid == 0 || describe_node(node, &attributes) != 0) return 0;
     const bool is_private =
         S_ISLNK(attributes.mode) ? request->opcode == FUSE_READLINK : (attributes.mode & S_IROTH) == 0;
+    /* The kernel checks the mode only at open(2), but a lookup already reveals the size of the contents. */
+    if (is_private && S_ISREG(attributes.mode) && request->uid != 0 && request->uid != attributes.uid)
+        return EACCES;
     return may_reader_access(request->pid, request->uid, is_private ? machine_of(node) : 0) ? 0 : EACCES;
 }
 

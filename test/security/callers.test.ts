@@ -278,6 +278,15 @@ print("listed" if b"sleep" in view else "", "canary" if b"SECRET=" + b"canary" i
   });
 });
 
+test('/run/krg/proc shows the size of a private file only to its owner and to root', async () => {
+  const stat = `stat -c %s /run/krg/proc/${bystander.pid}/environ`;
+  const { stdout, stderr } = await shell(
+    `${stat}; ${AS_USER} ${stat}; ${setprivFor(ATTACKER + 1).join(' ')} ${stat}`,
+  );
+  expect(stdout).toMatch(/^([1-9]\d*\n)\1$/);
+  expect(stderr).toContain('Permission denied');
+});
+
 test("an open file in /run/krg/proc shows nothing of another user's later process with that PID", async () => {
   // Root's own read of the later process also fills the page cache.
   const attack = `
