@@ -106,12 +106,19 @@ export interface JsonOption {
 }
 
 /**
- * Prints the output of a `--json` option. JSON.stringify leaves C1 control characters unescaped, and these
+ * Formats the output of a `--json` option. JSON.stringify leaves C1 control characters unescaped, and these
  * could let another user's program name control the terminal, so they are escaped here.
+ *
+ * @param indent the number of spaces per level; 0 gives a single line
  */
-export function printJson(value: unknown, terminal: Terminal): void {
+export function formatJson(value: unknown, indent = 0): string {
   const escape = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  terminal.print(`${JSON.stringify(value, undefined, 2).replace(/[\u007f-\u009f]/g, escape)}\n`);
+  return JSON.stringify(value, undefined, indent).replace(/[\u007f-\u009f]/g, escape);
+}
+
+/** Prints the output of a `--json` option, indented. */
+export function printJson(value: unknown, terminal: Terminal): void {
+  terminal.print(`${formatJson(value, 2)}\n`);
 }
 
 /**

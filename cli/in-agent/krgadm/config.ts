@@ -1,7 +1,7 @@
 // `krgadm config show`: prints the effective configuration of the local agent and the source of each value.
 import type { ConfigReply__Output as ConfigReply } from '../../../proto';
 import { configLines } from '../../format/config-table';
-import { reportRefusal, type Terminal } from '../command';
+import { printJson, reportRefusal, type Terminal } from '../command';
 
 export interface ConfigOptions {
   readonly json?: boolean;
@@ -15,11 +15,8 @@ export interface ConfigOptions {
 export async function showConfig({ json }: ConfigOptions, terminal: Terminal): Promise<number> {
   const reply = await terminal.withAgent((agent) => agent.config());
   if (!reply.ok) return reportRefusal(reply.error, terminal);
-  terminal.print(
-    json === true
-      ? `${JSON.stringify(toJson(reply.value), null, 2)}\n`
-      : `${configLines(reply.value).join('\n')}\n`,
-  );
+  if (json === true) printJson(toJson(reply.value), terminal);
+  else terminal.print(`${configLines(reply.value).join('\n')}\n`);
   return 0;
 }
 

@@ -4,7 +4,7 @@ import type { LogEntries__Output as LogEntries, LogEntry__Output as LogEntry } f
 import type { LocalAgent } from '../agent-client';
 import { formatEntry, isAbout, LogFollower, mergeEntries } from '../../format/log-lines';
 import { createNameResolver, type NameResolver } from '../../format/name-resolver';
-import { reportRefusal, type Terminal } from '../command';
+import { formatJson, reportRefusal, type Terminal } from '../command';
 
 export interface LogOptions {
   readonly lines?: string;
@@ -106,6 +106,6 @@ async function follow(
 function print(entries: readonly LogEntry[], isJson: boolean, names: NameResolver, terminal: Terminal): void {
   if (entries.length === 0) return;
   terminal.print(
-    `${entries.map((entry) => (isJson ? JSON.stringify(entry) : formatEntry(entry, names))).join('\n')}\n`,
+    `${entries.map((entry) => (isJson ? formatJson(entry) : formatEntry(entry, names))).join('\n')}\n`,
   );
 }

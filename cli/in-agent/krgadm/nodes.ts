@@ -5,7 +5,7 @@ import { ok } from '../../../proto/errors';
 import type { LocalAgent } from '../agent-client';
 import { userMismatchWarnings, inventoryLines } from '../../format/inventory-table';
 import { longStatus, shortStatus } from '../../format/node-table';
-import { reportRefusal, type Terminal } from '../command';
+import { printJson, reportRefusal, type Terminal } from '../command';
 
 export interface NodesOptions {
   readonly nodes?: string;
@@ -32,7 +32,7 @@ async function printNodes(agent: LocalAgent, options: NodesOptions, terminal: Te
   if (criuProblem !== '')
     terminal.printError(`this node neither sends nor accepts migrations: ${criuProblem}`);
   if (options.json === true) {
-    terminal.print(`${JSON.stringify(selected.value, null, 2)}\n`);
+    printJson(selected.value, terminal);
     return 0;
   }
   const lines = (options.long === true ? longStatus : shortStatus)(selected.value, {

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import type { DoctorRequest, Finding } from '../../../proto/doctor-report';
 import { ok, refuse, type Result } from '../../../proto/errors';
 import { countFindings, findingLines, summarizeFindings } from '../../format/doctor-lines';
-import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { printJson, reportRefusal, type Terminal } from '../../in-agent/command';
 import { isRootlessAgent, rootlessSocket, socketPath, withAgentAt } from '../connection';
 import { findErrorLine } from './bootstrap';
 
@@ -30,11 +30,8 @@ export async function doctor({ json, user }: DoctorOptions, terminal: Terminal):
   if (!result.ok) return reportRefusal(result.error, terminal);
   const checks = result.value;
   const [failures, warnings] = [countFindings(checks, 'failure'), countFindings(checks, 'warning')];
-  terminal.print(
-    json === true
-      ? `${JSON.stringify({ ok: failures === 0, failures, warnings, checks }, null, 2)}\n`
-      : `${findingLines(checks).join('\n')}\n\n${summarizeFindings(checks)}\n`,
-  );
+  if (json === true) printJson({ ok: failures === 0, failures, warnings, checks }, terminal);
+  else terminal.print(`${findingLines(checks).join('\n')}\n\n${summarizeFindings(checks)}\n`);
   return failures === 0 ? 0 : 1;
 }
 

@@ -20,6 +20,8 @@ let balanceRequests: boolean[] = [];
 let unreachable: string[] = [];
 /** The nodes that do not answer, for successive log requests. */
 let logOutages: string[][] = [];
+/** Further entries for the next log request. */
+const extraLogTexts: string[] = [];
 
 beforeAll(async () => {
   agent = await startFakeAgent({
@@ -64,6 +66,7 @@ beforeAll(async () => {
         ...(omitRoutine
           ? []
           : [sampleEntry({ node: 1, timeMs: 2000, kind: 'decision', text: '65601 (awk) goes to beta' })]),
+        ...extraLogTexts.splice(0).map((text) => sampleEntry({ text })),
       ],
     }),
   });
@@ -266,4 +269,12 @@ test('prints the help and exits 0 when run without arguments', async () => {
   const { status, out } = await runTool(krgadm, []);
   expect(status).toBe(0);
   expect(out).toMatch(/^Usage: krgadm/);
+});
+
+test('escapes C1 control characters in JSON output', async () => {
+  const text = '\u009b2J';
+  nodes = { nodes: [sampleNode({ name: text })] };
+  extraLogTexts.push(text);
+  for (const command of [['nodes', 'status'], ['log']])
+    expect((await runTool(krgadm, [...command, '--json'])).out).toContain('"\\u009b2J"');
 });
