@@ -473,7 +473,7 @@ export class CheckpointWriter {
   private buildManifest(tree: FrozenTree, root: NodeProcess, facts: TreeFacts, version: number): Manifest {
     const { processes, channels, user, terminals } = facts;
     const { peers } = this.agent;
-    const uid = readStatus(root.outerPid)?.uid ?? 0;
+    const uid = user === 'root' ? 0 : user.uid;
     return {
       format: MANIFEST_FORMAT,
       pid: tree.record.pid,
