@@ -1,32 +1,29 @@
 /*
- * Part of krg-ctty.so, which is preloaded into `criu restore`. Keeps a restoring process from deadlocking on
- * the descriptors that the process sends to itself.
+ * Part of krg-ctty.so, which is preloaded into `criu restore`. Keeps the restoring processes from deadlocking
+ * on the descriptors that they send to each other or to themselves.
  *
  * The process that recreates a pipe, pty or pidfd sends the object's other open files to their holders
- * through a datagram socket, even if the holder is the same process. A process receives only when it reaches
- * the number of such a descriptor, so sendmsg blocks forever once about 280 messages have filled the send
- * buffer. net.core.wmem_max may forbid a large enough buffer. The wrappers here keep the messages in a
- * backlog instead.
+ * through a datagram socket, even if the holder is the same process. By default, sendmsg blocks when the
+ * receiver has 10 unread messages, or when about 280 messages have filled the send buffer. A blocked process
+ * receives nothing. The wrappers here therefore let a waiting sender receive its own messages into a backlog.
  */
 #include "preload/no-libc.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
-#include <sys/time.h>
-#include <sys/un.h>
 
 #define EXPORTED __attribute__((visibility("default")))
 
 enum {
-    /* These messages take less than a quarter of the buffer, below which the kernel wakes a blocked sender.
-     */
-    MAX_SOCKET_MESSAGES = 32,
     MAX_BACKLOG = 8192, /* the preflight's limit on the descriptors of a tree */
     /* CRIU's own descriptors lie above the program's, and end within this distance of the socket. */
     CRIU_DESCRIPTOR_SPAN = 256,
-    SEND_TIMEOUT_S = 10,
+    RETRY_INTERVAL_MS = 1,
+    /* If the backlog cannot grow for this long, the restore fails instead of hanging. */
+    FULL_BACKLOG_TIMEOUT_MS = 10000,
 };
 
 /* CRIU's tag identifies the descriptor, so the order of the messages is irrelevant. */
@@ -36,52 +33,58 @@ static struct {
 } backlog[MAX_BACKLOG];
 static int backlog_length, backlog_socket;
 
-static bool have_same_bytes(const char *first, const char *second, size_t length) {
-    for (size_t i = 0; i < length; i++)
-        if (first[i] != second[i]) return false;
-    return true;
-}
-
 /* Whether the message consists of one pointer and one descriptor. */
 static bool has_transport_format(const struct msghdr *message) {
     return message->msg_iovlen == 1 && message->msg_iov->iov_len == sizeof(void *) &&
            message->msg_controllen == CMSG_LEN(sizeof(int));
 }
 
-static bool is_addressed_to_self(int fd, const struct msghdr *message) {
-    char name[sizeof(struct sockaddr_un)] = {0};
-    socklen_t length = sizeof name;
-    return message->msg_name != NULL &&
-           preload_syscall(SYS_getsockname, fd, (long)name, (long)&length, 0) == 0 &&
-           length == message->msg_namelen && length <= sizeof name &&
-           have_same_bytes(name, message->msg_name, length);
-}
-
 static int *passed_descriptor(const struct msghdr *message) {
     return (void *)CMSG_DATA((struct cmsghdr *)message->msg_control);
 }
 
-static bool add_to_backlog(int fd, const struct msghdr *message) {
-    if (backlog_length == MAX_BACKLOG) return false;
-    long copy =
-        preload_syscall(SYS_fcntl, *passed_descriptor(message), F_DUPFD, fd + CRIU_DESCRIPTOR_SPAN, 0);
-    if (copy < 0) return false;
+/*
+ * Moves one message from the socket to the backlog. Returns 0, -EAGAIN if the socket is empty, -EMFILE if the
+ * backlog cannot grow, or another negative errno.
+ */
+static long receive_into_backlog(int fd) {
+    if (backlog_length == MAX_BACKLOG) return -EMFILE;
+    /* Reserves a high descriptor number first, because a received message cannot be put back. */
+    const long slot = preload_syscall(SYS_fcntl, fd, F_DUPFD, fd + CRIU_DESCRIPTOR_SPAN, 0);
+    if (slot < 0) return -EMFILE;
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = {0};
+    struct iovec tag = {&backlog[backlog_length].tag, sizeof(void *)};
+    struct msghdr message = {
+        .msg_iov = &tag, .msg_iovlen = 1, .msg_control = control, .msg_controllen = CMSG_LEN(sizeof(int))};
+    const long length = preload_syscall(SYS_recvmsg, fd, (long)&message, MSG_DONTWAIT, 0);
+    if (length != sizeof(void *) || !has_transport_format(&message)) {
+        preload_syscall(SYS_close, slot, 0, 0, 0);
+        return length < 0 ? length : -EPROTO;
+    }
+    const long result = preload_syscall(SYS_dup2, *passed_descriptor(&message), slot, 0, 0);
+    preload_syscall(SYS_close, *passed_descriptor(&message), 0, 0, 0);
     backlog_socket = fd;
-    backlog[backlog_length].tag = *(void **)message->msg_iov->iov_base;
-    backlog[backlog_length++].fd = (int)copy;
-    return true;
+    backlog[backlog_length++].fd = (int)slot;
+    return result < 0 ? result : 0;
+}
+
+/* Each process sends and receives through the same socket. Returns the length or a negative errno. */
+static long send_while_receiving(int fd, const struct msghdr *message, int flags) {
+    for (int full_ms = 0; full_ms < FULL_BACKLOG_TIMEOUT_MS;) {
+        const long sent = preload_syscall(SYS_sendmsg, fd, (long)message, flags | MSG_DONTWAIT, 0);
+        if (sent != -EAGAIN) return sent;
+        const long error = receive_into_backlog(fd);
+        if (error == 0) continue;
+        if (error == -EMFILE) full_ms += RETRY_INTERVAL_MS;
+        else if (error != -EAGAIN) return error;
+        preload_syscall(SYS_poll, 0, 0, RETRY_INTERVAL_MS, 0);
+    }
+    return -EMFILE;
 }
 
 EXPORTED ssize_t sendmsg(int fd, const struct msghdr *message, int flags) {
-    static int sent_to_self;
-    if (has_transport_format(message) && is_addressed_to_self(fd, message) &&
-        ++sent_to_self > MAX_SOCKET_MESSAGES) {
-        if (add_to_backlog(fd, message)) return sizeof(void *);
-        /* No high descriptor number is free. If the socket fills up too, the restore fails instead of
-         * hanging. */
-        const struct timeval timeout = {.tv_sec = SEND_TIMEOUT_S};
-        preload_syscall5(SYS_setsockopt, fd, SOL_SOCKET, SO_SNDTIMEO, (long)&timeout, sizeof timeout);
-    }
+    if (message->msg_name != NULL && has_transport_format(message))
+        return preload_set_errno(send_while_receiving(fd, message, flags));
     return preload_set_errno(preload_syscall(SYS_sendmsg, fd, (long)message, flags, 0));
 }
 
