@@ -8,6 +8,8 @@ const INSTANCE = { flags: 2, watch: 5 } as const; // inotify_file_entry of image
 const WATCH = { mask: 3, number: 6 } as const; // inotify_wd_entry
 const IN_ONESHOT = 0x8000_0000;
 const IN_EXCL_UNLINK = 0x0400_0000;
+// IN_ACCESS, IN_CLOSE and IN_OPEN. A migration causes these events itself, and would use up a one-shot watch.
+const MIGRATION_EVENTS = 0x39;
 const ENCODED_MARKER = 1 << 30; // not a flag of open(2)
 const FLAG_BITS = 2;
 const MAX_WATCH_NUMBER = 0x7fff_ffff >> FLAG_BITS;
@@ -36,5 +38,6 @@ function numberOf(watch: Buffer): number {
 
 function flagBitsOf(watch: Buffer): number {
   const mask = numberIn(watch, WATCH.mask) ?? 0;
-  return ((mask & IN_ONESHOT) === 0 ? 0 : 1) | ((mask & IN_EXCL_UNLINK) === 0 ? 0 : 2);
+  const keepsOneShot = (mask & IN_ONESHOT) !== 0 && (mask & MIGRATION_EVENTS) === 0;
+  return (keepsOneShot ? 1 : 0) | ((mask & IN_EXCL_UNLINK) === 0 ? 0 : 2);
 }

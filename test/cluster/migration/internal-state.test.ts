@@ -76,6 +76,25 @@ for reader, writer in pipes: os.write(writer, b'%d' % reader); assert int(os.rea
   expect(await running.result()).toMatchObject({ code: 0, stderr: '' });
 });
 
+// The parent restores the pipes and the child restores the pty. A socket queues 10 messages from other sockets.
+test('restores two processes that send each other many descriptors', async () => {
+  const script = `
+import os, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+master, slave = os.openpty(); pipes = [os.pipe() for _ in range(20)]
+if os.fork() == 0:
+    os.close(slave); os._exit(any(os.read(reader, 1) != b'x' for reader, _ in pipes))
+os.close(master)
+slaves = [os.open(os.ttyname(slave), os.O_RDWR | os.O_NOCTTY) for _ in range(20)]; os.close(slave)
+print('ready', flush=True); signal.sigwait([signal.SIGUSR1])
+assert all(map(os.isatty, slaves))
+for _, writer in pipes: os.write(writer, b'x')
+assert os.wait()[1] == 0`;
+  const { running, pid } = await start([...AS_USER, '/usr/bin/python3', '-c', script]);
+  await roundTrip(pid, 'USR1');
+  expect(await running.result()).toMatchObject({ code: 0, stderr: '' });
+});
+
 test('delivers inotify events after a migration', async () => {
   const directory = freshDirectory();
   const { running, pid } = await start([compileFixture('inotify', scratch.path), directory]);
@@ -118,6 +137,20 @@ assert (masks(flagged), masks(plain)) == before, masks(flagged)
 assert watch(flagged, b'/', 0) == 4`;
   const { running, pid } = await start(['/usr/bin/python3', '-c', script]);
   await roundTrip(pid, 'USR1');
+  expect(await running.result()).toMatchObject({ code: 0, stderr: '' });
+});
+
+test('keeps a one-shot watch that the reopening of its file would trigger', async () => {
+  const script = `
+import ctypes, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+libc = ctypes.CDLL(None); fd = libc.inotify_init(); file = open(b'${freshDirectory()}/file', 'w')
+libc.inotify_add_watch(fd, file.name, 0x80000020) # IN_ONESHOT | IN_OPEN
+print('ready', flush=True); signal.sigwait([signal.SIGUSR1])
+assert 'wd:1' in open(f'/proc/self/fdinfo/{fd}').read()`;
+  const { running, pid } = await start(['/usr/bin/python3', '-c', script]);
+  await migrateTo(lab, pid, 'n2');
+  await lab.output('n1', ['kill', '-USR1', String(pid)]);
   expect(await running.result()).toMatchObject({ code: 0, stderr: '' });
 });
 
