@@ -70,6 +70,7 @@ import { StepTimer } from '../platform/daemon/step-timer';
 import type { FileComparison } from '../migration/preflight/file-identity';
 import { assertNoneKilled, type TreeFacts } from '../migration/preflight/tree-facts';
 import { isServiceConnection } from '../platform/linux/sockets';
+import { tracedThreadReason } from '../migration/preflight/traced-threads';
 import { readWaits } from '../migration/source/thread-waits';
 import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
 import { WarmWorkers } from '../platform/criu/warm-workers';
@@ -201,8 +202,11 @@ export class CheckpointWriter {
     };
     const facts = await repeatRacedScan(scan, ({ reason }) => reason);
     if (facts.reason === undefined) assertTreeOwner(actor, pid, facts.user);
-    const sandboxReason = this.whyBoundToSandbox(root, token !== '') ?? (await servedLockReason(agent, root));
-    if (sandboxReason !== undefined) return withContext(`${label} cannot be checkpointed`, sandboxReason);
+    const obstacle =
+      this.whyBoundToSandbox(root, token !== '') ??
+      (await servedLockReason(agent, root)) ??
+      (await tracedThreadReason(facts, agent.table));
+    if (obstacle !== undefined) return withContext(`${label} cannot be checkpointed`, obstacle);
     return (
       checkCanFreeze(agent, frozenTrees, { pid, generation, migrationId: 0 }, root) ??
       checkCheckpointable(pid, root, facts, await treeInspector.checkLocalFiles(root, facts))

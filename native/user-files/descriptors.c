@@ -455,35 +455,39 @@ static bool is_exiting(const struct process_handle *process, long tid) {
     return (flags & PF_EXITING) != 0;
 }
 
-/*
- * The namespaces that a single thread can leave. The kernel keeps all threads in one user, PID and time
- * namespace, and a change of the mount namespace implies CLONE_FS.
- */
-static const char *const THREAD_NAMESPACES[] = {"net", "ipc", "uts", "cgroup"};
-enum { THREAD_NAMESPACE_COUNT = sizeof THREAD_NAMESPACES / sizeof *THREAD_NAMESPACES };
-
-/* The links in /proc/TID/ns, padded with zeros. A link that cannot be read is empty. */
-struct namespace_links {
-    bool is_read;
-    char targets[THREAD_NAMESPACE_COUNT][32];
+/* A link in /proc/TID/ns, padded with zeros. A link that cannot be read is empty. */
+struct namespace_link {
+    char target[32];
 };
 
-static struct namespace_links read_namespace_links(int task_directory, long tid) {
-    struct namespace_links links = {.is_read = true};
+static struct namespace_link read_namespace_link(int task_directory, long tid, const char *name) {
+    struct namespace_link link = {0};
     char path[48];
-    for (int i = 0; i < THREAD_NAMESPACE_COUNT; i++) {
-        snprintf(path, sizeof path, "%ld/ns/%s", tid, THREAD_NAMESPACES[i]);
-        if (readlinkat(task_directory, path, links.targets[i], sizeof links.targets[i]) < 0)
-            links.targets[i][0] = '\0';
-    }
-    return links;
+    snprintf(path, sizeof path, "%ld/ns/%s", tid, name);
+    if (readlinkat(task_directory, path, link.target, sizeof link.target - 1) < 0) link.target[0] = '\0';
+    return link;
 }
 
-/* Compares a thread's namespaces with those of the main thread, which `main_links` caches between calls. */
-static bool has_own_namespace(int task_directory, long pid, long tid, struct namespace_links *main_links) {
-    if (!main_links->is_read) *main_links = read_namespace_links(task_directory, pid);
-    const struct namespace_links links = read_namespace_links(task_directory, tid);
-    return memcmp(links.targets, main_links->targets, sizeof links.targets) != 0;
+/*
+ * Whether a thread, or its future children, would be in another namespace than the main thread. All threads
+ * share the user namespace, and a change of the mount namespace implies CLONE_FS.
+ */
+static bool has_own_namespace(int task_directory, long pid, long tid) {
+    static const struct {
+        const char *own, *main;
+    } LINKS[] = {{"net", "net"},
+                 {"ipc", "ipc"},
+                 {"uts", "uts"},
+                 {"cgroup", "cgroup"},
+                 {"pid_for_children", "pid"},
+                 {"time_for_children", "time"}};
+    for (size_t i = 0; i < sizeof LINKS / sizeof *LINKS; i++) {
+        if (tid == pid && strcmp(LINKS[i].own, LINKS[i].main) == 0) continue;
+        const struct namespace_link own = read_namespace_link(task_directory, tid, LINKS[i].own);
+        const struct namespace_link expected = read_namespace_link(task_directory, pid, LINKS[i].main);
+        if (strcmp(own.target, expected.target) != 0) return true;
+    }
+    return false;
 }
 
 /* Whether a thread has its own descriptor table, working directory or namespace, which CRIU would discard. */
@@ -491,15 +495,14 @@ static bool has_private_thread(const struct process_handle *process) {
     const long pid = process->ref.pid;
     int fd = openat(process->directory, "task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *threads = fd < 0 ? NULL : fdopendir(fd);
-    struct namespace_links main_links = {0};
     bool is_found = false;
     for (struct dirent *entry; !is_found && threads != NULL && (entry = readdir(threads)) != NULL;) {
         const long tid = strtol(entry->d_name, NULL, 10);
-        is_found = tid > 0 && tid != pid &&
-                   (syscall(SYS_kcmp, pid, tid, KCMP_FILES, 0, 0) > 0 ||
-                    syscall(SYS_kcmp, pid, tid, KCMP_FS, 0, 0) > 0 ||
-                    has_own_namespace(fd, pid, tid, &main_links)) &&
-                   !is_exiting(process, tid) && !is_exiting(process, pid);
+        if (tid <= 0) continue;
+        const bool has_own_files = tid != pid && (syscall(SYS_kcmp, pid, tid, KCMP_FILES, 0, 0) > 0 ||
+                                                  syscall(SYS_kcmp, pid, tid, KCMP_FS, 0, 0) > 0);
+        is_found = (has_own_files || has_own_namespace(fd, pid, tid)) && !is_exiting(process, tid) &&
+                   !is_exiting(process, pid);
     }
     if (threads != NULL) closedir(threads);
     else if (fd >= 0) close(fd);

@@ -231,6 +231,11 @@ ready(pid)`,
     refusalText('private-namespace', /child \d+ \(python3\)/, ' pid '),
   ],
   [
+    'a PID namespace for its future children',
+    'libc.unshare(0x20000000); ready()',
+    refusalText('unsupported-kernel-object', 'a thread with its own'),
+  ],
+  [
     'a memfd with huge pages',
     "os.memfd_create('a/b', os.MFD_HUGETLB); ready()",
     refusalText('unsupported-kernel-object', 'a memfd with huge pages', /descriptor \d+/),
@@ -251,11 +256,13 @@ ready(pid)`,
     refusalText('unsupported-kernel-object', 'has no name yet', /descriptor \d+/),
   ],
   ...Object.entries({
+    CLONE_NEWTIME: 0x80,
     CLONE_FS: 0x200,
     CLONE_FILES: 0x400,
     CLONE_NEWCGROUP: 0x2000000,
     CLONE_NEWUTS: 0x4000000,
     CLONE_NEWIPC: 0x8000000,
+    CLONE_NEWPID: 0x20000000,
     CLONE_NEWNET: 0x40000000,
   }).map(
     ([flag, value]) =>
@@ -462,6 +469,8 @@ thread.start(); os.write(writer, b'%d' % thread.native_id)`;
   const tracer = await startFixture(lab, ['python3', '-c', PREAMBLE + script]);
   const { stderr } = await lab.exec('n1', ['migrate', String(tracer.pid), 'n2']);
   expect(stderr).toMatch(refusalText('traces-other-process', '(python3)'));
+  const checkpoint = await lab.exec('n1', ['checkpoint', String(tracer.pid)]);
+  expect(checkpoint.stderr).toMatch(refusalText('traces-other-process', '(python3)'));
   const tracee = await lab.exec('n1', ['sh', '-c', `migrate $(ps -o ppid= -p ${tracer.pid}) n2`]);
   expect(tracee.stderr).toMatch(refusalText('being-traced', `${tracer.pid} (python3)`));
   await killFixture(lab, tracer);
