@@ -61,8 +61,11 @@ async function expectNoSlowdown<Keys>(
     await work();
     return process.cpuUsage(before).user / 1000;
   };
-  const ordinaryMs = await measureMs(ordinary);
-  expect(await measureMs(colliding)).toBeLessThan(3 * ordinaryMs + 200);
+  // A collection of the Jest worker's heap can add a second to one sample. Collisions slow down every sample.
+  const fastestMs = async (keys: Keys): Promise<number> =>
+    Math.min(await measureMs(keys), await measureMs(keys), await measureMs(keys), await measureMs(keys));
+  const ordinaryMs = await fastestMs(ordinary);
+  expect(await fastestMs(colliding)).toBeLessThan(5 * ordinaryMs + 200);
 }
 
 function imageWith(messages: readonly Writer[]): Buffer {
