@@ -124,12 +124,17 @@ export class JobQueue {
     return isUseful;
   }
 
-  /** Lets the other jobs go ahead of a job that no node has accepted. The attempt began at `sinceMs`. */
-  backOff(pid: number, sinceMs: number, now: number): void {
+  /**
+   * Lets the other jobs go ahead of a job that no node has accepted. The attempt began at `sinceMs`.
+   *
+   * @param isRejected false if the nodes only lacked a free CPU. The job then still takes an offered CPU.
+   */
+  backOff(pid: number, isRejected: boolean, sinceMs: number, now: number): void {
     const waiting = this.waiting.get(pid);
     if (waiting === undefined) return;
     const delayMs = Math.min(MAX_BACKOFF_MS, Math.max(MIN_BACKOFF_MS, 2 * (waiting.backoff?.delayMs ?? 0)));
-    waiting.backoff = { delayMs, untilMs: now + Math.max(delayMs, SLOW_REFUSAL_FACTOR * (now - sinceMs)) };
+    const untilMs = now + Math.max(delayMs, SLOW_REFUSAL_FACTOR * (now - sinceMs));
+    waiting.backoff = { delayMs, untilMs, isRejected };
   }
 
   /** Records that another home has accepted the offer of a CPU on `node`. */
@@ -196,7 +201,8 @@ export class JobQueue {
     const gpus = new GpuCapacity(nodes, this.started.values(), now);
     this.chargeReservation(nodes, now);
     let own = this.checkReservation(capacity, now);
-    for (const head of this.orderedHeads(now).filter((waiting) => !isInBackoff(waiting, now))) {
+    const isOffer = belowMs < Infinity;
+    for (const head of this.orderedHeads(now).filter((waiting) => !isInBackoff(waiting, isOffer, now))) {
       const usageMs = this.usageOf(head.job.uid, now);
       if (usageMs >= belowMs) break;
       const others =
@@ -342,8 +348,8 @@ function chooseReservation(
   return node === undefined ? undefined : { job, node, sinceMs, fitsAtMs: now, chargedAtMs: now };
 }
 
-function isInBackoff({ backoff }: WaitingJob, now: number): boolean {
-  return backoff !== undefined && now < backoff.untilMs;
+function isInBackoff({ backoff }: WaitingJob, isOffer: boolean, now: number): boolean {
+  return backoff !== undefined && now < backoff.untilMs && (backoff.isRejected || !isOffer);
 }
 
 function isOverdue({ backfillEndMs = Infinity }: WaitingJob, now: number): boolean {

@@ -16,7 +16,7 @@ export interface WaitingJob {
   backfillEndMs?: number;
   obstacle?: Obstacle;
   /** Set once every admitted node has refused the job. */
-  backoff?: { readonly delayMs: number; readonly untilMs: number };
+  backoff?: { readonly delayMs: number; readonly untilMs: number; readonly isRejected: boolean };
 }
 
 interface UserJobs {

@@ -65,7 +65,9 @@ export function handlePlacementReply(
         `${state.loadTable.get(to)?.name ?? `node ${to}`} did not answer the reservation request: launching locally`,
         now,
       );
-    return tryNextNode(refused, placement, [...triedNodes, to], now, rng);
+    const isOverloaded = reply.runnable > resources.limitRunnable;
+    const retry = isOverloaded ? placement : ({ ...placement, isRejected: true } as const);
+    return tryNextNode(refused, retry, [...triedNodes, to], now, rng);
   }
   const next = withReportedLoad(rest, to, reply.runnable + resources.demand, now);
   return {
@@ -90,7 +92,7 @@ function tryNextNode(
   now: number,
   rng: Rng,
 ): Step {
-  const { id, spec } = placement;
+  const { id, spec, isRejected } = placement;
   const view = buildClusterView(state);
   const policy = placementPolicy(state, spec);
   if (view === undefined)
@@ -102,7 +104,10 @@ function tryNextNode(
     );
   const choice = chooseNode(state, view, spec, triedNodes, now, rng);
   if (choice === undefined)
-    return { state, decisions: [{ kind: 'placed', id, nodeId: NO_NODE, reason: 'no CPU is free' }] };
+    return {
+      state,
+      decisions: [{ kind: 'placed', id, nodeId: NO_NODE, isRejected, reason: 'no CPU is free' }],
+    };
   if (choice.kind === 'home') return placeAtHome(state, placement, choice.reason, now);
   const { target, limitRunnable, reason } = choice;
   const expectedRunnable = assumedRunnableOf(view, target) + 1;

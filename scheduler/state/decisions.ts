@@ -97,6 +97,8 @@ export interface PlacedDecision {
    * start.
    */
   readonly limitRunnable?: number | undefined;
+  /** Set if `nodeId` is `NO_NODE`, and a node has refused the program for another reason than the node's load. */
+  readonly isRejected?: true | undefined;
   readonly reason: string;
 }
 

@@ -15,8 +15,10 @@ export interface PendingRequest {
   readonly cause: 'load' | 'memory' | 'node-set' | 'files' | 'launch';
   /**
    * For a launch, the ID of the `place` event (events.ts) that asked for a node, and the program to start.
+   * `isRejected` is set once a node has refused the program for another reason than the node's load.
    */
-  readonly placement?: { readonly id: number; readonly spec: PlacementSpec } | undefined;
+  readonly placement?:
+    { readonly id: number; readonly spec: PlacementSpec; readonly isRejected?: true } | undefined;
   readonly sentAtMs: number;
   /** Nodes that were already tried for the same migration or launch. */
   readonly triedNodes: readonly number[];

@@ -330,7 +330,7 @@ export class QueueService {
     const placement = await this.balancer.place({ mode: 'queue', pid, rssBytes, allow, ignoresCpu });
     if (this.jobs.get(job.pid) !== tracked) return false;
     if (placement.nodeId === NO_NODE) {
-      this.queue.backOff(pid, askedAtMs, performance.now());
+      this.queue.backOff(pid, placement.isRejected === true, askedAtMs, performance.now());
       return true;
     }
     this.queue.start(job, placement.nodeId, performance.now());

@@ -112,12 +112,21 @@ describe('order', () => {
     ['slow', 900, 18_900],
   ])('later jobs go ahead of a job after a %s refusal of its placement', (_, refusedAtMs, retryAtMs) => {
     const [refused, other] = [submit(), submit({ uid: 2 })];
-    queue.backOff(refused, 0, refusedAtMs);
+    queue.backOff(refused, false, 0, refusedAtMs);
     expect([refusedAtMs, retryAtMs - 1, retryAtMs].map((now) => startNext(now))).toEqual([
       other,
       undefined,
       refused,
     ]);
+  });
+
+  test.each([
+    ['takes an offered CPU if the nodes were only overloaded', false, 1],
+    ['declines an offered CPU if a node has rejected the job', true, undefined],
+  ])('a job in backoff %s', (_, isRejected, started) => {
+    queue.backOff(submit(), isRejected, 0, 125);
+    expect(queue.accept({ node: NODE.id, belowMs: 1000 }, [NODE], 600)).toBe(!isRejected);
+    expect(startNext(600)).toBe(started);
   });
 
   test('a user who keeps an idle node for an oversized job is overtaken by other users', () => {

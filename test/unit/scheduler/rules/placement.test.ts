@@ -208,3 +208,14 @@ test('asks a node again after the node was too small for a queued job', () => {
   expect(driver.state.nodeBackoffs).toEqual(homeDriver(2, [2]).state.nodeBackoffs);
   expect(kindsOf(place(driver, { mode: 'queue', rssBytes: 0 }, 10))).toContain('reserve');
 });
+
+test.each([
+  ['an overloaded node', { refusalKind: 'busy', runnable: 4.7 }, undefined],
+  ['an idle node that is blocked', { refusalKind: 'busy', runnable: 0 }, true],
+  ['a node that does not answer', { refusalKind: 'unreachable', runnable: 0 }, true],
+] as const)('reports whether %s has rejected a queued job', (_, reply, isRejected) => {
+  const driver = homeDriver(2, [2]);
+  const request = findDecision(place(driver, { mode: 'queue', rssBytes: 0 }), 'reserve');
+  const decisions = respond(driver, request, { granted: false, ...reply });
+  expect(findDecision(decisions, 'placed').isRejected).toBe(isRejected);
+});
