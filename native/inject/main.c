@@ -44,7 +44,8 @@
  * krg-inject forever.
  */
 static const unsigned INJECT_TIMEOUT_S = 15;
-static const unsigned STARTUP_TIMEOUT_S = 1;
+/* For a deputy that must be stopped. On an overloaded node, each of its ptrace stops waits for a CPU. */
+static const unsigned STARTUP_TIMEOUT_S = 5;
 enum { EXIT_NO_HOLDER = 3, EXIT_PRIVILEGED = 4 };
 
 /* Returns the entry NAME=VALUE of this process's environment. Exits if the variable is not set. */

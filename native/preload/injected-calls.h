@@ -28,6 +28,21 @@ static inline bool access_registers(int request, long tid, struct user_regs_stru
     return preload_syscall(SYS_ptrace, request, tid, 0, (long)registers) == 0;
 }
 
+static inline bool is_sigstop_delivery(int status) {
+    return WIFSTOPPED(status) && status >> 8 == SIGSTOP;
+}
+
+/*
+ * Resumes a thread with `request` if SIGSTOP or SIGCONT has caused the stop that wait4(2) reported as
+ * `status`. A SIGSTOP is delivered. The kernel then stops the process when the tracer detaches, unless a
+ * SIGCONT follows.
+ */
+static inline bool resume_job_control_stop(long request, long tid, int status) {
+    const long signal_number = is_sigstop_delivery(status) ? SIGSTOP : 0;
+    return (signal_number != 0 || status >> 16 == PTRACE_EVENT_STOP) &&
+           preload_syscall(SYS_ptrace, request, tid, 0, signal_number) == 0;
+}
+
 /* Sets the registers, and runs the thread until it enters or leaves a system call. */
 static inline bool run_to_syscall_stop(long tid, struct user_regs_struct *registers) {
     int status = 0;
@@ -35,7 +50,8 @@ static inline bool run_to_syscall_stop(long tid, struct user_regs_struct *regist
     if (!access_registers(PTRACE_SETREGS, tid, registers) ||
         preload_syscall(SYS_ptrace, PTRACE_SYSCALL, tid, 0, 0) != 0)
         return false;
-    while ((result = preload_syscall(SYS_wait4, tid, (long)&status, __WALL, 0)) == -EINTR) continue;
+    do result = preload_syscall(SYS_wait4, tid, (long)&status, __WALL, 0);
+    while (result == -EINTR || (result == tid && resume_job_control_stop(PTRACE_SYSCALL, tid, status)));
     return result == tid && WIFSTOPPED(status) && WSTOPSIG(status) == (SIGTRAP | 0x80);
 }
 

@@ -14,6 +14,7 @@
 
 #include "lib/page-flags.h"
 #include "preload/hidden-state.h"
+#include "preload/job-control.h"
 #include "preload/no-libc.h"
 #include "preload/terminal-queues.h"
 
@@ -128,18 +129,6 @@ static int hex_digit(char c) {
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-static long syscall6(long number, const long *a) {
-    long result;
-    register long fourth __asm__("r10") = a[3];
-    register long fifth __asm__("r8") = a[4];
-    register long sixth __asm__("r9") = a[5];
-    __asm__ volatile("syscall"
-                     : "=a"(result)
-                     : "a"(number), "D"(a[0]), "S"(a[1]), "d"(a[2]), "r"(fourth), "r"(fifth), "r"(sixth)
-                     : "rcx", "r11", "memory");
-    return result;
-}
-
 /*
  * Opens a file in /proc/PID. `name` includes the leading slash, as in "/limits". Returns a descriptor or
  * -errno.
@@ -191,7 +180,7 @@ long syscall(long number, ...) {
     va_end(arguments);
     /* The kernel may know a stale name of a file on homefs, so ask the file server first, even as root. */
     long result = number == SYS_open_by_handle_at ? open_homefs_handle((int)a[0], (const void *)a[1]) : -1;
-    if (result < 0) result = syscall6(number, a);
+    if (result < 0) result = preload_syscall6(number, a);
     if (result == -EPERM && number == SYS_prlimit64 && a[2] == 0)
         result = read_proc_limits(a[0], a[1], (struct limits *)a[3]);
     return preload_set_errno(result);
@@ -249,6 +238,7 @@ long ptrace(long request, ...) {
     va_end(arguments);
     if (is_out_of_reach(request, a[0])) return preload_set_errno(-ESRCH);
     if (request == CONTINUE && !query_hidden_state(a[0])) return preload_set_errno(-EIO);
+    note_ptrace_request(request, a[0]);
     if (request == SEIZE || request == SET_OPTIONS) a[2] |= TRACE_EXEC;
     bool peeks = request >= 1 && request <= LAST_PEEK;
     long result = preload_syscall(SYS_ptrace, request, a[0], a[1], peeks ? (long)&peeked : a[2]);
@@ -350,16 +340,7 @@ static void parse_ranges(const char *at, const char *end, long pid) {
 }
 
 static long map_file(int fd, size_t size) {
-    long result;
-    register long flags __asm__("r10") = MAP_PRIVATE;
-    register long file __asm__("r8") = fd;
-    register long offset __asm__("r9") = 0;
-    __asm__ volatile("syscall"
-                     : "=a"(result)
-                     : "a"(SYS_mmap), "D"(0L), "S"(size), "d"((long)PROT_READ), "r"(flags), "r"(file),
-                       "r"(offset)
-                     : "rcx", "r11", "memory");
-    return result;
+    return preload_syscall6(SYS_mmap, (const long[6]){0, (long)size, PROT_READ, MAP_PRIVATE, fd, 0});
 }
 
 static void load_ranges(const char *path, long pid) {

@@ -218,8 +218,9 @@ function argumentsFor(
   const deputy = join(programDirectoryFor(agent, record), 'krg-deputy');
   const holderProcs = needsMemoryHolder ? join(freezeCgroup, 'cgroup.procs') : undefined;
   // --wake continues the deputy of a stopped descendant. A descendant's stop concerns only its parent,
-  // which has migrated too. Only the root's deputy must mirror a stop.
-  const wake = process.pid === record.pid ? [] : ['--wake'];
+  // which has migrated too. Only the root's deputy must mirror a stop. A stop that the images have missed
+  // stays, so that the stop reaches the guest.
+  const wake = process.pid !== record.pid && process.wasStopped === true ? ['--wake'] : [];
   return [...wake, ...injectArguments(process, { procs, finalProcs }, deputy, record.channels, holderProcs)];
 }
 

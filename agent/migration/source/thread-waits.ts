@@ -4,7 +4,13 @@
 import { join } from 'node:path';
 import { execFile } from '../../platform/linux/child-process';
 import { rewriteRegisters } from '../../platform/criu/image-registers';
-import { coreOf, interruptionOf, replaceCore, withSignalsAssigned } from '../../platform/criu/image-signals';
+import {
+  coreOf,
+  interruptionOf,
+  replaceCore,
+  withoutPendingStop,
+  withSignalsAssigned,
+} from '../../platform/criu/image-signals';
 import {
   hasSocketTimeout,
   registersToResumeSyscall,
@@ -183,7 +189,9 @@ export function patchWaitsInImages(directory: string, waits: ReadonlyMap<number,
 // `threads` starts with the main thread.
 function patchProcess(directory: string, threads: readonly (readonly [number, ThreadWait])[]): void {
   const dumped = threads.map(([tid, { blocked }]) => ({ core: coreOf(directory, tid), blocked }));
-  const images = withSignalsAssigned(dumped);
+  const images = withSignalsAssigned(
+    dumped.map(({ core, blocked }) => ({ core: withoutPendingStop(core), blocked })),
+  );
   for (const [index, [tid, thread]] of threads.entries()) {
     const [leader, image] = [images[0], images[index]];
     if (leader === undefined || image === undefined) continue;

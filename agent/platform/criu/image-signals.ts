@@ -31,7 +31,7 @@ const ACTION_FLAGS = 2;
 const SA_RESTART = 0x10000000;
 const TASK_STATE = 1; // core_entry.tc.task_state
 const STOPPED = 3; // COMPEL_TASK_STOPPED
-const { SIGCONT } = constants.signals;
+const { SIGCONT, SIGSTOP } = constants.signals;
 
 /**
  * The effect of pending signals on a blocked system call:
@@ -80,6 +80,18 @@ export function isStopped(core: Buffer): boolean {
 export function pendingSignals(core: Buffer): number[] {
   const all = [...signalNumbersAt(core, THREAD_SIGNALS), ...signalNumbersAt(core, SHARED_SIGNALS)];
   return isStopped(core) ? all.filter((signal) => signal !== SIGCONT) : all;
+}
+
+/**
+ * Removes a SIGSTOP that arrived during the dump, which would stop CRIU's restorer. The signal has also stopped the
+ * original process, whose deputy passes the stop on. Returns the original buffer if there is no such signal.
+ */
+export function withoutPendingStop(core: Buffer): Buffer {
+  return [SHARED_SIGNALS, THREAD_SIGNALS].reduce((result, queue) => {
+    const signals = messagesAt(result, queue);
+    const others = signals.filter((siginfo) => siginfo.readInt32LE(0) !== SIGSTOP);
+    return others.length < signals.length ? withQueue(result, queue, others) : result;
+  }, core);
 }
 
 // si_signo is the first field of a siginfo.

@@ -156,7 +156,7 @@ for moment in map(int, sys.argv[1:]):
     while "/freeze/" not in open("/proc/%d/cgroup" % program.pid).read() and moving.poll() is None: time.sleep(0.0005)
     time.sleep(moment / 1000)
     os.kill(program.pid, 18)
-    moving.wait() # for some delays CRIU fails, and the program resumes at home
+    moving.wait()
     program.terminate() # SIGTERM stays pending while the program is stopped
     try: program.wait(60)
     except subprocess.TimeoutExpired: print(moment, flush=True); program.kill()`;

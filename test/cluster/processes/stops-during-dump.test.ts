@@ -1,0 +1,53 @@
+// Tests SIGSTOP and SIGCONT at moments when CRIU traces the program. Both signals stop a traced thread even if the
+// thread blocks all signals. See native/preload/job-control.c.
+import type { Lab } from '../../helpers/lab';
+import { sharedLab } from '../../helpers/shared-lab';
+
+const AS_USER = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-groups'];
+const TIMEOUT_MS = 60_000;
+
+// CRIU seizes all processes first, and then dumps the parent before the child. The parent's threads prolong its dump.
+const PRELUDE = `
+import os, signal, subprocess, sys, time
+program = subprocess.Popen([sys.executable, "-uc", """
+import subprocess, sys, threading
+for _ in range(20): threading.Thread(target=threading.Event().wait, daemon=True).start()
+child = subprocess.Popen(["cat"]); print(child.pid); sys.exit(child.wait())
+"""], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+pids = [program.pid, int(program.stdout.readline())]
+def status(pid): return open(f"/proc/{pid}/status").read()
+def send(number):
+    for pid in pids: os.kill(pid, number)
+migration = subprocess.Popen(["migrate", "--mode", "copy", str(program.pid), "n2"])
+while "SigBlk:\\tffff" not in status(program.pid) and migration.poll() is None: time.sleep(0.0005)
+`;
+
+let lab: Lab;
+
+beforeAll(async () => {
+  lab = await sharedLab();
+});
+afterAll(() => lab.stop());
+
+test.each([
+  ['SIGCONT', 'while migration.poll() is None: send(signal.SIGCONT); time.sleep(0.002)'],
+  [
+    'SIGSTOP',
+    `send(signal.SIGSTOP); assert migration.wait() == 0
+assert os.WIFSTOPPED(os.waitpid(program.pid, os.WUNTRACED)[1])
+def states(): return subprocess.check_output(["krgps", "-o", "state=,node=", "-p", f"{pids[0]},{pids[1]}"]).split()
+while states() != [b"T", b"n2"] * 2: time.sleep(0.1)
+send(signal.SIGCONT)`,
+  ],
+  [
+    'SIGSTOP and SIGCONT in turn, as from cpulimit,',
+    `while migration.poll() is None:
+    for number in signal.SIGSTOP, signal.SIGCONT: send(number); time.sleep(0.005)`,
+  ],
+])('migrates a tree that receives %s during the dump', async (_, signals) => {
+  const script = `${PRELUDE}${signals}
+print(migration.returncode, program.communicate(b"running")[0].decode(), program.returncode)`;
+  const command = [...AS_USER, '/usr/bin/python3', '-c', script];
+  const { stdout, stderr } = await lab.exec('n1', command, { cwd: '/', timeoutMs: TIMEOUT_MS });
+  expect(stderr + stdout).toBe('0 running 0\n');
+});
