@@ -178,19 +178,23 @@ test("takes a returning tree's parent and the PID of its shim from the home node
 
 test("edits large images outside the agent's main thread", async () => {
   const agent = await lab.output('n1', ['pgrep', '-ox', 'krgd']);
-  const cpuTicks = async (): Promise<number[]> => {
-    const files = [`/proc/${agent}/task/${agent}/stat`, `/proc/${agent}/stat`];
-    return (await lab.output('n1', ['awk', '{ print $14 + $15 }', ...files])).split('\n').map(Number);
-  };
   // The image has 150,000 empty entries. CRIU ignores the image of a thread that does not exist.
   await lie(`(description, images) => {
     require('fs').writeFileSync(images + '/core-1.img', Buffer.alloc(600_000));
     return description;
   }`);
-  const before = await cpuTicks();
-  expect(await returnHome()).toBe('migrated');
-  const [main = 0, total = 0] = (await cpuTicks()).map((ticks, index) => ticks - (before[index] ?? 0));
-  expect(main / total).toBeLessThan(1 / 2);
+  // The edits read each image synchronously, so the thread that opens the image also parses the image.
+  const trace = `echo $$; exec strace -f --detach-on=execve --trace=openat -p ${agent} 2>&1`;
+  const tracer = lab.spawn('n1', ['sh', '-c', trace]);
+  const [, tracerPid = ''] = await tracer.waitForOutput(/^(\d+)\n.* attached/);
+  try {
+    expect(await returnHome()).toBe('migrated');
+  } finally {
+    await lab.output('n1', ['kill', tracerPid]);
+  }
+  const opens = (await tracer.result()).stdout.matchAll(/^\[pid +(\d+)\] openat\(.*\/core-1\.img"/gm);
+  const threads = Array.from(opens, ([, tid]) => (tid === agent ? 'main' : 'worker'));
+  expect(new Set(threads)).toEqual(new Set(['worker']));
 });
 
 test("refuses a checkpoint with a file that would pass for the home node's own", async () => {
