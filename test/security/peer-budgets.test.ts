@@ -34,6 +34,7 @@ const HEADER = Buffer.of(0, 0, 0xf4, 0x24, 0);
 const scratch = scratchDirectory();
 const servers: Server[] = [];
 
+afterEach(() => jest.restoreAllMocks());
 afterAll(() => {
   for (const server of servers) server.forceShutdown();
   scratch.remove();
@@ -92,10 +93,12 @@ test('limits the incomplete responses of all calls together, until the calls end
 }, 30_000);
 
 test("charges a handler's asynchronous steps, but neither other work nor what outlives the call", async () => {
-  const spin = (ms: number): void => {
-    const usedMs = ({ user, system } = process.cpuUsage()): number => (user + system) / 1000;
-    for (const endMs = usedMs() + ms; usedMs() < endMs;);
-  };
+  // The CPU clock is fake, because the real clock also counts the garbage collections of the Jest worker.
+  let usedUs = 0;
+  jest
+    .spyOn(process, 'cpuUsage')
+    .mockImplementation((since) => ({ user: usedUs - (since?.user ?? 0), system: 0 }));
+  const useCpu = (ms: number): void => void (usedUs += 1000 * ms);
   const sender = { id: 13, isUntrusted: true } as const;
   const charge = jest.spyOn(budgetOf(sender), 'charge');
   let [onWaiting, resume] = [(): void => undefined, (): void => undefined];
@@ -104,19 +107,20 @@ test("charges a handler's asynchronous steps, but neither other work nor what ou
   const url = await serve(sender, async () => {
     await new Promise<void>((resolve) => ((resume = resolve), onWaiting()));
     await delay(1);
-    spin(300);
-    leftover = reply.then(() => delay(1)).then(() => spin(300));
+    useCpu(100);
+    leftover = reply.then(() => delay(1)).then(() => useCpu(200));
     return {};
   });
   const session = connect(url).on('error', () => undefined);
   const reply: Promise<unknown> = callUnary(session, '/krg.Peer/Locate', Buffer.alloc(0));
   await waiting;
-  spin(300);
+  useCpu(400);
   resume();
   expect(await reply).toMatchObject({ status: 0 });
   await leftover;
   session.destroy();
-  expect(Math.floor(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0) / 300)).toBe(1);
+  // The fixed charges for a call add a fraction of a millisecond.
+  expect(Math.floor(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0))).toBe(100);
 }, 60_000);
 
 test('limits the handlers that still run for canceled calls, until the handlers respond', async () => {
