@@ -52,7 +52,10 @@ beforeAll(async () => {
 beforeEach(() => {
   reachedHandlers = [];
 });
-afterEach(() => session.destroy());
+afterEach(() => {
+  session.destroy();
+  jest.restoreAllMocks();
+});
 afterAll(() => {
   service.close();
   server.close();
@@ -115,6 +118,7 @@ test('lets root call every method', async () => {
 });
 
 test('rate-limits large requests to protect the memory of the agent', async () => {
+  jest.spyOn(performance, 'now').mockReturnValue(performance.now()); // the budget must not refill
   uid = 1001;
   session = connectHttp('http://krgd', { createConnection: () => connect(join(directory, 'krgd.sock')) });
   const large = methodsOf('Local')['Control']?.requestSerialize({ action: 'a'.repeat(131_000), targets: [] });

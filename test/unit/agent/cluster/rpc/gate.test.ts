@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { createServer, type Http2Server, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { credentials, status, type ServiceError } from '@grpc/grpc-js';
 import { createGatedClient, decodeMessage } from '../../../../../agent/cluster/rpc/gate';
@@ -124,6 +125,11 @@ test("replaces control characters only in a restricted sender's display texts", 
   expect(decodeFrom(TRUSTED)).toMatchObject({ message: { processes: [{ comm: 'é\x1b[2J' }] } });
 });
 
+afterEach(() => {
+  jest.restoreAllMocks();
+  jest.useRealTimers();
+});
+
 function frame(message: Buffer, flag = 0): Buffer {
   const header = Buffer.from([flag, 0, 0, 0, 0]);
   header.writeUInt32BE(message.length, 1);
@@ -138,13 +144,14 @@ test('reassembles messages from single bytes, and rejects a chunk full of empty 
   expect(() => new MessageSplitter(2).write(frame(Buffer.from('abc')))).toThrow('larger than max');
 });
 
-test('delays the messages of a peer without time left, in order, and drops them beyond the memory limit', async () => {
+test('delays the messages of a peer without time left, in order, and drops them beyond the memory limit', () => {
+  jest.useFakeTimers();
   const budget = new PeerBudget({ cpuShare: 1, burstMs: 10, maxWaitingBytes: 25_000, maxPartialBytes: 0 });
   const handled: number[] = [];
   budget.charge(500);
   const admitted = [1, 2, 3].map((id) => budget.admit(10_000, () => handled.push(id)));
   expect([admitted, handled]).toEqual([[true, true, false], []]);
-  await new Promise<void>((resolve) => void budget.admit(0, resolve));
+  jest.runAllTimers();
   expect(handled).toEqual([1, 2]);
 });
 
@@ -205,10 +212,21 @@ describe('a gated client', () => {
 
   test("holds a response while the peer has no time left, but not beyond the call's deadline", async () => {
     response = { body: frame(encode('Locate', { node: 1 })) };
-    budgetOf(sender).charge(1600);
-    expect(await callLocate({ deadline: Date.now() + 300 })).toHaveProperty('code');
-    expect(await callLocate()).toMatchObject({ node: 1 });
-    expect(budgetOf(sender).isIdle).toBe(false);
+    jest.useFakeTimers({ doNotFake: ['nextTick', 'queueMicrotask', 'setImmediate', 'performance'] });
+    jest.spyOn(budgetOf(sender), 'delayMs').mockReturnValue(1000);
+    const admit = jest.spyOn(budgetOf(sender), 'admit');
+    const expiring = callLocate({ deadline: Date.now() + 300 });
+    const patient = callLocate();
+    // Wait until the gate has both responses, and grpc-js has ended both calls and stopped its own deadline timers.
+    while (admit.mock.calls.length < 2) await nextTurn();
+    response = {};
+    await callLocate();
+    jest.advanceTimersByTime(300);
+    expect(await expiring).toMatchObject({ code: status.RESOURCE_EXHAUSTED });
+    const measure = jest.spyOn(budgetOf(sender), 'measure');
+    jest.advanceTimersByTime(2000);
+    expect(measure).toHaveBeenCalled();
+    expect(await patient).toMatchObject({ node: 1 });
   });
 });
 
