@@ -80,14 +80,18 @@ function createCluster(others: readonly object[] = [OTHER]): {
   return { watch, streams, startWatching };
 }
 
-const sleep = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
+// The agent polls once per second with a random phase, and the first poll can take half an interval longer.
+const FIRST_POLL_MS = 1500;
+
+beforeEach(() => jest.useFakeTimers({ doNotFake: ['nextTick', 'queueMicrotask', 'setImmediate'] }));
+afterEach(() => jest.useRealTimers());
 
 test('shares one stream per node among all watchers, and limits the watchers per user', async () => {
   const { streams, startWatching } = createCluster();
   const first = startWatching(0);
   streams[0]?.emit('data', { ...EMPTY_CHANGE, idle: [{ node: 9, processes: 5 }] });
   const users = Array.from({ length: 17 }, () => startWatching(1000));
-  await sleep(50);
+  await jest.advanceTimersByTimeAsync(50);
   expect(streams).toHaveLength(1);
   expect(first.received[0]).toMatchObject({ isSnapshot: true, viewer: { uid: 0, node: 1 } });
   expect(first.received[0]?.idle).toEqual([
@@ -98,11 +102,12 @@ test('shares one stream per node among all watchers, and limits the watchers per
     'user 1000 has reached the limit of 16 concurrent cluster watchers on this node',
   ]);
   users[0]?.emit('cancelled');
-  await sleep(10);
+  await jest.advanceTimersByTimeAsync(10);
   expect(startWatching(1000).error).toBeUndefined();
 });
 
 test('divides one limit of rows among all untrusted nodes', async () => {
+  jest.useRealTimers(); // the snapshot waits for the silent nodes with a timer that Jest cannot fake
   const others = Array.from({ length: 100 }, (_, index) => ({ ...OTHER, id: 2 + index, isUntrusted: true }));
   const { streams, startWatching } = createCluster(others);
   const watcher = startWatching(0);
@@ -126,13 +131,13 @@ test('keeps one update in flight per watcher and then sends only the latest stat
   const idle = (processes: number): void =>
     void streams[0]?.emit('data', { ...EMPTY_CHANGE, isSnapshot: false, idle: [{ node: 2, processes }] });
   idle(1);
-  await sleep(20);
+  await jest.advanceTimersByTimeAsync(20);
   for (let count = 2; count < 20; count++) idle(count);
-  await sleep(1200);
+  await jest.advanceTimersByTimeAsync(FIRST_POLL_MS);
   expect(streams[0]?.ackCount).toBe(19);
   expect(watcher.received).toHaveLength(1);
   watcher.push({});
-  await sleep(200);
+  await jest.advanceTimersByTimeAsync(200);
   stop();
   expect(watcher.received).toHaveLength(2);
   expect(watcher.received[1]?.idle).toEqual([{ node: 2, processes: 19 }]);
@@ -143,10 +148,7 @@ test('sends an empty update as a keepalive when nothing changes', async () => {
   const watcher = startWatching(0);
   const stop = watch.start();
   streams[0]?.emit('data', EMPTY_CHANGE);
-  await eventually(
-    () => Promise.resolve(watcher.received.length),
-    (count) => count > 1,
-  );
+  await jest.advanceTimersByTimeAsync(FIRST_POLL_MS);
   stop();
   expect(watcher.received[1]).toMatchObject({ isSnapshot: false, nodes: [], processes: [] });
 });
@@ -161,7 +163,7 @@ test.each([
   startWatching(0);
   for (const change of changes) streams[0]?.emit('code' in change ? 'error' : 'data', change);
   expect(streams[0]?.isCancelled).toBe(true);
-  await sleep(1200);
+  await jest.advanceTimersByTimeAsync(FIRST_POLL_MS);
   stop();
   expect(streams).toHaveLength(1);
 });
@@ -177,7 +179,7 @@ test('drops oversized process and log entries from a node', async () => {
     { timeMs: 2, node: 2, kind: 'note', text: long },
   ];
   streams[0]?.emit('data', { ...EMPTY_CHANGE, processes, entries });
-  await sleep(50);
+  await jest.advanceTimersByTimeAsync(50);
   expect(watcher.received[0]?.processes).toEqual([process]);
   expect(watcher.received[0]?.entries).toEqual([entries[0]]);
 });
