@@ -135,7 +135,7 @@ test('closes the data connection only when the post-copy transfer is complete', 
   ]);
   pages.completion = { bytes: 1, ms: 1 };
   pages.emit('changed');
-  await postcopyServer.waitUntilReleased(PID, 1000);
+  await postcopyServer.waitUntilReleased(PID, Infinity);
   expect([postcopyServer.isServing, end.mock.calls.length, cleared]).toEqual([false, 1, [`guests/${PID}.3`]]);
 });
 
