@@ -94,8 +94,13 @@ test("reports a loop's CPU demand, lists the loop throughout its migration, and 
 
 test('reports a full CPU of demand for each of four loops that share a CPU, keeps history, and serves ordinary users', async () => {
   for (let count = 0; count < 4; count++) startLoop();
-  const four = await waitForLoops((all) => all.length === 4 && all.every(({ demand }) => demand > 0.85));
-  expect(four.reduce((sum, { load }) => sum + load, 0)).toBeLessThan(1.3);
+  // The loads are moving averages, so a loop that has started early keeps more than its share for some seconds.
+  const four = await waitForLoops(
+    (all) =>
+      all.length === 4 &&
+      all.every(({ demand }) => demand > 0.85) &&
+      all.reduce((sum, { load }) => sum + load, 0) < 1.3,
+  );
   const history = await eventually(
     () => callAgent(lab, 'n3', (other) => other.history({ pid: four[0]?.pid })),
     (answer) => answer.ok && answer.value.nodes.some(({ spans }) => spans.length > 0),
