@@ -46,7 +46,8 @@ const scripts: readonly (readonly [string, string])[] = [
   ],
   [
     'wait -n and time',
-    'TIMEFORMAT=; for n in 7 1 4; do (sleep $n; exit $n) & done; for n in 1 2 3; do wait -n; echo $?; done; time sh -c "sleep 1; exit 9"; echo $?',
+    // Files fix the order of the exits, because migrations can delay any job by seconds.
+    'TIMEFORMAT=; for n in 7 1 4; do (sleep $n; until [ -e go$n ]; do sleep 0.1; done; exit $n) & done; for n in 1 4 7; do : > go$n; wait -n; echo $?; done; time sh -c "sleep 1; exit 9"; echo $?',
   ],
   [
     'find -exec and substitution',
