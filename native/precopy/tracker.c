@@ -97,7 +97,6 @@ struct seized_thread {
     uint64_t mask;
     int memory;
     unsigned long code;
-    bool stop_pending;
 };
 
 static void on_alarm(int number) {
@@ -122,7 +121,7 @@ static bool interrupt(const struct seized_thread *seized, bool is_stopped) {
         return fail("cannot stop thread %d: %m", seized->tid);
     while (wait_for_stop(seized, &status)) {
         if (status >> 16 == PTRACE_EVENT_STOP)
-            return WSTOPSIG(status) == SIGTRAP || fail("process %d is stopped", seized->pid);
+            return is_stopped || WSTOPSIG(status) == SIGTRAP || fail("process %d is stopped", seized->pid);
         if (control_thread(PTRACE_CONT, seized->tid, (void *)(long)WSTOPSIG(status)) != 0)
             return fail("cannot continue thread %d: %m", seized->tid);
     }
@@ -215,12 +214,14 @@ static bool find_stub_address(struct seized_thread *seized, size_t size) {
 /* Runs the thread until its next system call returns, and stores the call's result. */
 static bool run_syscall(struct seized_thread *seized, long *result) {
     struct user_regs_struct registers;
-    for (int stops = 0, status; stops < 2;) {
-        if (control_thread(PTRACE_SYSCALL, seized->tid, NULL) != 0)
+    for (int stops = 0, status = 0; stops < 2;) {
+        /* After the delivery of a SIGSTOP, the kernel stops the thread at the detach, unless a SIGCONT
+         * follows. */
+        const long delivered = status >> 8 == SIGSTOP ? SIGSTOP : 0;
+        if (control_thread(PTRACE_SYSCALL, seized->tid, (void *)delivered) != 0)
             return fail("cannot continue thread %d: %m", seized->tid);
         if (!wait_for_stop(seized, &status)) return false;
         if (WSTOPSIG(status) == (SIGTRAP | 0x80)) stops++;
-        else if (status >> 16 == 0 && WSTOPSIG(status) == SIGSTOP) seized->stop_pending = true;
     }
     if (ptrace(PTRACE_GETREGS, seized->tid, NULL, &registers) != 0)
         return fail("cannot read the registers of thread %d: %m", seized->tid);
@@ -314,7 +315,6 @@ int tracker_open(struct process_ref ref, pid_t tid, long asleep_ms, int *memory)
         tracker = run_stub(&seized, size);
     ptrace(PTRACE_DETACH, tid, NULL, NULL);
     alarm(0);
-    if (seized.stop_pending) syscall(SYS_pidfd_send_signal, process.pidfd, SIGSTOP, NULL, 0);
     close_process(&process);
     *memory = seized.memory;
     if (tracker >= 0 && enable_async_wp(tracker)) return tracker;

@@ -5,6 +5,7 @@
  * prepares each thread's blocked system call, so that a signal can still interrupt the call.
  */
 #include "preload/downtime.h"
+#include "preload/job-control.h"
 #include "preload/no-libc.h"
 #include "preload/prctl-settings.h"
 
@@ -56,6 +57,10 @@ long ptrace(enum __ptrace_request request, ...) {
     va_end(arguments);
     bool is_peek = request == PTRACE_PEEKTEXT || request == PTRACE_PEEKDATA || request == PTRACE_PEEKUSER;
     if (!restore_prctl_settings((int)request, pid)) return preload_set_errno(-EIO);
+    /* The root process is already traced when the restorer queues the pending signals, which may include
+     * SIGCONT. */
+    if (request == PTRACE_SEIZE || request == PTRACE_INTERRUPT) hides_job_control = request == PTRACE_SEIZE;
+    note_ptrace_request(request, pid);
     if (request == PTRACE_DETACH) reenter_marked_call(pid);
     long result = preload_syscall(SYS_ptrace, (long)request, pid, address, is_peek ? (long)&peeked : data);
     if (request == PTRACE_DETACH && result == -ESRCH) result = 0;

@@ -1,23 +1,17 @@
 /*
- * Part of krg-skip.so, which is preloaded into `criu dump`. CRIU blocks all signals of a thread that runs the
- * parasite code, but SIGSTOP and SIGCONT still cause ptrace stops. CRIU treats such a stop as fatal, and may
- * exit with the parasite still in the process. These wrappers resume the thread instead of reporting the
- * stop.
+ * Part of krg-skip.so and krg-ctty.so, which are preloaded into CRIU. CRIU blocks all signals of a thread
+ * that runs the parasite or the restorer, but SIGSTOP and SIGCONT still cause ptrace stops. CRIU treats such
+ * a stop as fatal, and may exit with the parasite still in the process. These wrappers resume the thread
+ * instead of reporting the stop.
  */
 #include "preload/job-control.h"
 
 #include "preload/injected-calls.h"
 
-/*
- * While CRIU seizes the tree, CRIU handles every stop itself. Afterward, CRIU expects PTRACE_EVENT_STOP only
- * in response to PTRACE_INTERRUPT. The variables are volatile, because CRIU also waits in a signal handler.
- */
-static volatile bool has_seized_tree;
+volatile bool hides_job_control;
 static volatile long last_request, last_tid;
 
 void note_ptrace_request(long request, long tid) {
-    if (request == PTRACE_SEIZE) has_seized_tree = false;
-    if (request == PTRACE_SETSIGMASK) has_seized_tree = true;
     if (request != PTRACE_CONT && request != PTRACE_SYSCALL && request != PTRACE_INTERRUPT) return;
     last_request = request;
     last_tid = tid;
@@ -25,7 +19,7 @@ void note_ptrace_request(long request, long tid) {
 
 static bool hide_stop(long tid, int status) {
     const long request = tid == last_tid ? last_request : PTRACE_CONT;
-    if (!has_seized_tree) return false;
+    if (!hides_job_control) return false;
     if (request != PTRACE_INTERRUPT) return resume_job_control_stop(request, tid, status);
     /* The delivery of a SIGSTOP may have used up the interruption, and a SIGCONT may cancel that SIGSTOP. */
     return is_sigstop_delivery(status) && preload_syscall(SYS_ptrace, PTRACE_INTERRUPT, tid, 0, 0) == 0 &&

@@ -205,6 +205,7 @@ enum {
     GET_SIGNAL_INFO = 0x4202,
     SEIZE = 0x4206,
     INTERRUPT = 0x4207,
+    SET_SIGNAL_MASK = 0x420b,
     GET_FILTER = 0x420c,
     GET_FILTER_FLAGS = 0x420d,
     TRACE_EXEC = 1 << 4,
@@ -238,6 +239,8 @@ long ptrace(long request, ...) {
     va_end(arguments);
     if (is_out_of_reach(request, a[0])) return preload_set_errno(-ESRCH);
     if (request == CONTINUE && !query_hidden_state(a[0])) return preload_set_errno(-EIO);
+    /* CRIU handles every stop while it seizes the tree. Then it blocks the signals, and runs the parasite. */
+    if (request == SEIZE || request == SET_SIGNAL_MASK) hides_job_control = request == SET_SIGNAL_MASK;
     note_ptrace_request(request, a[0]);
     if (request == SEIZE || request == SET_OPTIONS) a[2] |= TRACE_EXEC;
     bool peeks = request >= 1 && request <= LAST_PEEK;

@@ -8,7 +8,7 @@ import {
   coreOf,
   interruptionOf,
   replaceCore,
-  withoutPendingStop,
+  withJobControlRepaired,
   withSignalsAssigned,
 } from '../../platform/criu/image-signals';
 import {
@@ -190,7 +190,7 @@ export function patchWaitsInImages(directory: string, waits: ReadonlyMap<number,
 function patchProcess(directory: string, threads: readonly (readonly [number, ThreadWait])[]): void {
   const dumped = threads.map(([tid, { blocked }]) => ({ core: coreOf(directory, tid), blocked }));
   const images = withSignalsAssigned(
-    dumped.map(({ core, blocked }) => ({ core: withoutPendingStop(core), blocked })),
+    dumped.map(({ core, blocked }) => ({ core: withJobControlRepaired(core), blocked })),
   );
   for (const [index, [tid, thread]] of threads.entries()) {
     const [leader, image] = [images[0], images[index]];

@@ -15,6 +15,7 @@ import {
   messagesAt,
   numberIn,
   readImage,
+  withFields,
 } from './image-format';
 
 const PROCESS = 3; // core_entry.tc
@@ -30,8 +31,9 @@ const ACTION_HANDLER = 1;
 const ACTION_FLAGS = 2;
 const SA_RESTART = 0x10000000;
 const TASK_STATE = 1; // core_entry.tc.task_state
+const STOP_SIGNAL = 21; // core_entry.tc.stop_signo
 const STOPPED = 3; // COMPEL_TASK_STOPPED
-const { SIGCONT, SIGSTOP } = constants.signals;
+const { SIGCONT, SIGSTOP, SIGTRAP } = constants.signals;
 
 /**
  * The effect of pending signals on a blocked system call:
@@ -83,15 +85,25 @@ export function pendingSignals(core: Buffer): number[] {
 }
 
 /**
- * Removes a SIGSTOP that arrived during the dump, which would stop CRIU's restorer. The signal has also stopped the
- * original process, whose deputy passes the stop on. Returns the original buffer if there is no such signal.
+ * Repairs the traces that SIGSTOP and SIGCONT leave in a core entry if they arrive during the dump. Both signals
+ * also act on the original process, whose deputy passes them on.
+ * - A pending SIGSTOP would stop CRIU's restorer.
+ * - If a SIGCONT arrives while CRIU seizes a stopped process, CRIU records SIGTRAP as the stop signal. The restore
+ *   would send that signal, and so kill the process.
+ *
+ * @returns the original buffer if there is nothing to repair
  */
-export function withoutPendingStop(core: Buffer): Buffer {
+export function withJobControlRepaired(core: Buffer): Buffer {
+  const stoppable = changeField(core, PROCESS, (process) =>
+    numberIn(process, STOP_SIGNAL) === SIGTRAP
+      ? withFields(process, new Map([[STOP_SIGNAL, SIGSTOP]]))
+      : process,
+  );
   return [SHARED_SIGNALS, THREAD_SIGNALS].reduce((result, queue) => {
     const signals = messagesAt(result, queue);
     const others = signals.filter((siginfo) => siginfo.readInt32LE(0) !== SIGSTOP);
     return others.length < signals.length ? withQueue(result, queue, others) : result;
-  }, core);
+  }, stoppable);
 }
 
 // si_signo is the first field of a siginfo.

@@ -1,6 +1,7 @@
 // Tests SIGSTOP and SIGCONT at moments when CRIU traces the program. Both signals stop a traced thread even if the
 // thread blocks all signals. See native/preload/job-control.c.
 import type { Lab } from '../../helpers/lab';
+import { migrateTo } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const AS_USER = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-groups'];
@@ -50,4 +51,15 @@ print(migration.returncode, program.communicate(b"running")[0].decode(), program
   const command = [...AS_USER, '/usr/bin/python3', '-c', script];
   const { stdout, stderr } = await lab.exec('n1', command, { cwd: '/', timeoutMs: TIMEOUT_MS });
   expect(stderr + stdout).toBe('0 running 0\n');
+});
+
+test('preserves a blocked SIGCONT, which the restorer sends to the traced process', async () => {
+  const script = `import os, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGCONT]); os.kill(os.getpid(), signal.SIGCONT)
+print(os.getpid(), flush=True); input(); print(*(pending.name for pending in signal.sigpending()))`;
+  const program = lab.spawn('n1', [...AS_USER, '/usr/bin/python3', '-c', script], { cwd: '/' });
+  const [, pid] = await program.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
+  for (const node of ['n2', 'n1']) await migrateTo(lab, Number(pid), node);
+  program.stdin.end('\n');
+  expect((await program.result()).stdout).toBe(`${pid}\nSIGCONT\n`);
 });

@@ -6,6 +6,7 @@ import {
   interruptionOf,
   isStopped,
   pendingSignals,
+  withJobControlRepaired,
   withSignalsAssigned,
   type ThreadImage,
 } from '../../../../../agent/platform/criu/image-signals';
@@ -43,6 +44,17 @@ test("lists every pending signal, starting with the thread's signals, and ignore
   expect([isStopped(coreInState(1)), pendingSignals(coreInState(1))]).toEqual([false, [10, 18]]);
   // When CRIU restores the stopped state, the stop discards a pending SIGCONT.
   expect([isStopped(coreInState(3)), pendingSignals(coreInState(3))]).toEqual([true, [10]]);
+});
+
+test('removes a pending SIGSTOP, and never stops a restored process with SIGTRAP', () => {
+  const { SIGSTOP, SIGTRAP, SIGTSTP, SIGUSR1 } = constants.signals;
+  const stoppedBy = (signal: number, pending: number[]): Buffer =>
+    Buffer.from(field(3, varint(1, 3), queue(10, pending), varint(21, signal)));
+  expect(withJobControlRepaired(stoppedBy(SIGTRAP, [SIGSTOP, SIGUSR1]))).toEqual(
+    stoppedBy(SIGSTOP, [SIGUSR1]),
+  );
+  const sound = stoppedBy(SIGTSTP, [SIGUSR1]);
+  expect(withJobControlRepaired(sound)).toBe(sound);
 });
 
 interface SignalState {
