@@ -11,6 +11,7 @@
 #include "homefs/mapping-helper.h"
 #include "homefs/remote/remote.h"
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 
 #include <string.h>
 
@@ -20,6 +21,8 @@
  */
 int main(int argc, char **argv) {
     program_name = "krg-homefs";
+    join_new_keyring(); /* before any lookup for a user, because AFS, CIFS and fscrypt take keys from the
+                           keyring */
     init_mapping_helper(argv);
     if (argc == 3 && strcmp(argv[1], "home") == 0) run_home();
     if (argc == 3 && strcmp(argv[1], "remote") == 0) run_remote();

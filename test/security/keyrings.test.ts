@@ -46,3 +46,12 @@ describe("krg-user-files leaves the agent's session keyring before it becomes a 
     expect(stderr.toString()).toMatch(/keyctl\(KEYCTL_JOIN_SESSION_KEYRING, NULL\) += \d+\n.*setresuid/);
   });
 });
+
+test.each(['home ID', 'export'])(
+  "krg-homefs %s leaves the agent's session keyring before its first request",
+  (mode) => {
+    const command = [join(NATIVE_DIRECTORY, 'krg-homefs'), ...mode.split(' ')];
+    const { stderr } = spawnSync('strace', ['-q', '-e', 'keyctl', ...command], { input: '' });
+    expect(stderr.toString()).toMatch(/^keyctl\(KEYCTL_JOIN_SESSION_KEYRING, NULL\) += \d+\n/);
+  },
+);
