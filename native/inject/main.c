@@ -292,10 +292,11 @@ static void release_deputy(struct injection *injection) {
         run_until_ppoll(&injection->tracee, &injection->stop_pending);
         if (injection->stop_pending && !is_signal_pending(injection->options.pid, SIGCONT))
             kill(injection->options.pid, SIGSTOP);
-    } else if (injection->options.was_stopped) {
+    } else if (injection->options.was_stopped && !is_signal_pending(injection->options.pid, SIGTSTP)) {
         /*
          * The process was continued after the dump. The deputy forwards this SIGCONT to the migrated copy,
-         * which is still stopped.
+         * which is still stopped. CRIU also counts a process with a pending SIGTSTP as stopped. A SIGCONT
+         * would have discarded that signal.
          */
         kill(injection->options.pid, SIGCONT);
     }

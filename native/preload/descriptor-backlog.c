@@ -49,7 +49,7 @@ static int *passed_descriptor(const struct msghdr *message) {
  */
 static long receive_into_backlog(int fd) {
     if (backlog_length == MAX_BACKLOG) return -EMFILE;
-    /* Reserves a high descriptor number first, because a received message cannot be put back. */
+    /* Reserves a high descriptor number first, because a received message cannot be requeued. */
     const long slot = preload_syscall(SYS_fcntl, fd, F_DUPFD, fd + CRIU_DESCRIPTOR_SPAN, 0);
     if (slot < 0) return -EMFILE;
     _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = {0};

@@ -210,6 +210,7 @@ enum {
     GET_FILTER_FLAGS = 0x420d,
     TRACE_EXEC = 1 << 4,
     SUSPEND_SECCOMP = 1 << 21,
+    EVENT_STOP = 128,
     EXEC_STOP = SIGTRAP | 4 << 8
 };
 
@@ -231,6 +232,13 @@ static long fake_allow_filter(long index, struct sock_filter *found) {
     return 1;
 }
 
+/* CRIU rejects a process that its terminal has stopped, although that state equals the state after SIGSTOP.
+ */
+static void disguise_terminal_stop(siginfo_t *stop) {
+    if (stop->si_code >> 8 == EVENT_STOP && (stop->si_signo == SIGTTIN || stop->si_signo == SIGTTOU))
+        stop->si_signo = SIGSTOP;
+}
+
 long ptrace(long request, ...) {
     long a[3], peeked = 0;
     va_list arguments;
@@ -249,6 +257,7 @@ long ptrace(long request, ...) {
         errno = 0;
         return peeked;
     }
+    if (result == 0 && request == GET_SIGNAL_INFO) disguise_terminal_stop((siginfo_t *)a[2]);
     if (result == -EPERM && request == SET_OPTIONS && (a[2] & SUSPEND_SECCOMP) != 0)
         result = preload_syscall(SYS_ptrace, request, a[0], a[1], a[2] & ~SUSPEND_SECCOMP);
     if (result == -EACCES && request == GET_FILTER)

@@ -33,7 +33,7 @@ const SA_RESTART = 0x10000000;
 const TASK_STATE = 1; // core_entry.tc.task_state
 const STOP_SIGNAL = 21; // core_entry.tc.stop_signo
 const STOPPED = 3; // COMPEL_TASK_STOPPED
-const { SIGCONT, SIGSTOP, SIGTRAP } = constants.signals;
+const { SIGCONT, SIGSTOP, SIGTRAP, SIGTSTP } = constants.signals;
 
 /**
  * The effect of pending signals on a blocked system call:
@@ -77,11 +77,14 @@ export function isStopped(core: Buffer): boolean {
  * Returns the signals that are pending for a process or for its main thread, given the main thread's core
  * entry. A queued real-time signal appears once per instance. Signals that arrived after the dump are not
  * included. For a stopped process, a SIGCONT that arrived during the dump is omitted too, because the stop at
- * restore discards that signal.
+ * restore discards that signal. A SIGTSTP that causes that stop is included, because CRIU also leaves the signal
+ * pending in the original process.
  */
 export function pendingSignals(core: Buffer): number[] {
   const all = [...signalNumbersAt(core, THREAD_SIGNALS), ...signalNumbersAt(core, SHARED_SIGNALS)];
-  return isStopped(core) ? all.filter((signal) => signal !== SIGCONT) : all;
+  if (!isStopped(core)) return all;
+  const stopSignal = numberIn(bytesIn(core, PROCESS) ?? Buffer.alloc(0), STOP_SIGNAL);
+  return [...all.filter((signal) => signal !== SIGCONT), ...(stopSignal === SIGTSTP ? [SIGTSTP] : [])];
 }
 
 /**

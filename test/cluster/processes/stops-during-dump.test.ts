@@ -1,5 +1,5 @@
-// Tests SIGSTOP and SIGCONT at moments when CRIU traces the program. Both signals stop a traced thread even if the
-// thread blocks all signals. See native/preload/job-control.c.
+// Tests the signals of job control while the program is frozen, or traced by CRIU. SIGSTOP and SIGCONT stop a traced
+// thread even if the thread blocks all signals. See native/preload/job-control.c.
 import type { Lab } from '../../helpers/lab';
 import { migrateTo } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -62,4 +62,47 @@ print(os.getpid(), flush=True); input(); print(*(pending.name for pending in sig
   for (const node of ['n2', 'n1']) await migrateTo(lab, Number(pid), node);
   program.stdin.end('\n');
   expect((await program.result()).stdout).toBe(`${pid}\nSIGCONT\n`);
+});
+
+// Runs as root, for the failpoint. The program has a process group of its own, because an orphaned group ignores
+// the terminal's stop signals.
+const JOB = `
+import os, signal, subprocess, sys, time
+program = subprocess.Popen(sys.argv[1:], stdin=subprocess.PIPE, stdout=subprocess.PIPE, preexec_fn=os.setpgrp, text=True)
+program.stdout.readline()
+migrate = ["migrate", str(program.pid), "n2"]
+def await_stop(): print(signal.Signals(os.WSTOPSIG(os.waitpid(program.pid, os.WUNTRACED)[1])).name)
+def send_while_frozen(number):
+    failpoint = "/run/krg/failpoints/source-frozen"
+    with open(failpoint, "w") as file: file.write("pause")
+    migration = subprocess.Popen(migrate)
+    while not os.path.exists(failpoint + ".reached") and migration.poll() is None: time.sleep(0.01)
+    os.kill(program.pid, number)
+    subprocess.run(["rm", "-f", failpoint + ".reached", failpoint])
+    assert migration.wait() == 0
+`;
+
+test.each([
+  {
+    title: 'stops a program that receives Ctrl-Z between the freeze and the dump',
+    steps: 'send_while_frozen(signal.SIGTSTP); await_stop(); os.kill(program.pid, signal.SIGCONT)',
+    output: 'SIGTSTP\nhandled:',
+  },
+  {
+    title: 'runs the handler for such a Ctrl-Z once, and sends no SIGCONT',
+    handled: ['TSTP', 'CONT'],
+    steps: 'send_while_frozen(signal.SIGTSTP)',
+    output: 'handled: TSTP',
+  },
+  {
+    title: 'migrates a background job that its terminal has stopped',
+    steps: `os.kill(program.pid, signal.SIGTTIN); await_stop()
+subprocess.check_call(migrate); os.kill(program.pid, signal.SIGCONT)`,
+    output: 'SIGTTIN\nhandled:',
+  },
+])('$title', async ({ handled = [], steps, output }) => {
+  const program = `$| = 1; $SIG{$_} = sub { $seen .= " $_[0]" } for @ARGV; print "\\n"; <STDIN>; print "handled:$seen"`;
+  const script = `${JOB}${steps}\nprint(program.communicate("\\n")[0])`;
+  const command = ['/usr/bin/python3', '-c', script, ...AS_USER, 'perl', '-e', program, ...handled];
+  expect(await lab.output('n1', command, { cwd: '/', timeoutMs: TIMEOUT_MS })).toBe(output);
 });
