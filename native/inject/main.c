@@ -37,6 +37,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ptrace.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 /*
@@ -286,7 +287,9 @@ static void on_alarm(int signal_number) {
  */
 static void release_deputy(struct injection *injection) {
     if (injection->wake) {
-        kill(injection->options.pid, SIGCONT); /* stays pending until the deputy discards it */
+        /* The deputy discards this signal. In the thread's own queue, it does not merge with a user's
+         * SIGCONT. */
+        syscall(SYS_tgkill, injection->options.pid, injection->options.pid, SIGCONT);
     } else if (injection->stop_pending || injection->tracee.stopped) {
         alarm(STARTUP_TIMEOUT_S);
         run_until_ppoll(&injection->tracee, &injection->stop_pending);

@@ -17,6 +17,20 @@ void note_ptrace_request(long request, long tid) {
     last_tid = tid;
 }
 
+long run_to_stop_signal(long tid) {
+    /* A SIGCONT may have replaced the stop signal by now, and must then cause the stop that CRIU waits for.
+     */
+    const unsigned long others = ~(1UL << (SIGTSTP - 1) | 1UL << (SIGCONT - 1));
+    unsigned long mask = 0;
+    siginfo_t stop;
+    long error = preload_syscall(SYS_ptrace, PTRACE_GETSIGMASK, tid, sizeof mask, (long)&mask);
+    if (error != 0) return error;
+    error = preload_syscall(SYS_ptrace, PTRACE_SETSIGMASK, tid, sizeof others, (long)&others);
+    if (error == 0) error = preload_syscall(SYS_ptrace, PTRACE_CONT, tid, 0, 0);
+    if (error == 0) error = preload_syscall(SYS_waitid, P_PID, tid, (long)&stop, WEXITED | WNOWAIT | __WALL);
+    return preload_syscall(SYS_ptrace, PTRACE_SETSIGMASK, tid, sizeof mask, (long)&mask) ?: error;
+}
+
 static bool hide_stop(long tid, int status) {
     const long request = tid == last_tid ? last_request : PTRACE_CONT;
     if (!hides_job_control) return false;

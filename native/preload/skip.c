@@ -250,6 +250,8 @@ long ptrace(long request, ...) {
     /* CRIU handles every stop while it seizes the tree. Then it blocks the signals, and runs the parasite. */
     if (request == SEIZE || request == SET_SIGNAL_MASK) hides_job_control = request == SET_SIGNAL_MASK;
     note_ptrace_request(request, a[0]);
+    if (request == CONTINUE && !hides_job_control && a[2] == 0)
+        return preload_set_errno(run_to_stop_signal(a[0]));
     if (request == SEIZE || request == SET_OPTIONS) a[2] |= TRACE_EXEC;
     bool peeks = request >= 1 && request <= LAST_PEEK;
     long result = preload_syscall(SYS_ptrace, request, a[0], a[1], peeks ? (long)&peeked : a[2]);

@@ -33,7 +33,7 @@ const SA_RESTART = 0x10000000;
 const TASK_STATE = 1; // core_entry.tc.task_state
 const STOP_SIGNAL = 21; // core_entry.tc.stop_signo
 const STOPPED = 3; // COMPEL_TASK_STOPPED
-const { SIGCONT, SIGSTOP, SIGTRAP, SIGTSTP } = constants.signals;
+const { SIGCONT, SIGSTOP, SIGTSTP } = constants.signals;
 
 /**
  * The effect of pending signals on a blocked system call:
@@ -91,14 +91,14 @@ export function pendingSignals(core: Buffer): number[] {
  * Repairs the traces that SIGSTOP and SIGCONT leave in a core entry if they arrive during the dump. Both signals
  * also act on the original process, whose deputy passes them on.
  * - A pending SIGSTOP would stop CRIU's restorer.
- * - If a SIGCONT arrives while CRIU seizes a stopped process, CRIU records SIGTRAP as the stop signal. The restore
- *   would send that signal, and so kill the process.
+ * - If a SIGCONT arrives while CRIU seizes a stopped process, CRIU records SIGTRAP or SIGCONT as the stop signal.
+ *   The restore would send that signal, and SIGTRAP kills the process.
  *
  * @returns the original buffer if there is nothing to repair
  */
 export function withJobControlRepaired(core: Buffer): Buffer {
   const stoppable = changeField(core, PROCESS, (process) =>
-    numberIn(process, STOP_SIGNAL) === SIGTRAP
+    ![undefined, SIGSTOP, SIGTSTP].includes(numberIn(process, STOP_SIGNAL))
       ? withFields(process, new Map([[STOP_SIGNAL, SIGSTOP]]))
       : process,
   );

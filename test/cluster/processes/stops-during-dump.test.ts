@@ -95,13 +95,22 @@ test.each([
     output: 'handled: TSTP',
   },
   {
+    title: 'keeps a signal that is pending together with a second SIGSTOP',
+    handled: ['HUP', 'TERM'],
+    steps: `os.kill(program.pid, signal.SIGSTOP); await_stop()
+for number in signal.SIGSTOP, signal.SIGHUP, signal.SIGTERM: os.kill(program.pid, number)
+subprocess.check_call(["checkpoint", str(program.pid)], stdout=subprocess.DEVNULL)
+subprocess.check_call(migrate); os.kill(program.pid, signal.SIGCONT)`,
+    output: 'SIGSTOP\nhandled: HUP TERM',
+  },
+  {
     title: 'migrates a background job that its terminal has stopped',
     steps: `os.kill(program.pid, signal.SIGTTIN); await_stop()
 subprocess.check_call(migrate); os.kill(program.pid, signal.SIGCONT)`,
     output: 'SIGTTIN\nhandled:',
   },
 ])('$title', async ({ handled = [], steps, output }) => {
-  const program = `$| = 1; $SIG{$_} = sub { $seen .= " $_[0]" } for @ARGV; print "\\n"; <STDIN>; print "handled:$seen"`;
+  const program = `$| = 1; $SIG{$_} = sub { push @seen, " $_[0]" } for @ARGV; print "\\n"; <STDIN>; print "handled:", sort @seen`;
   const script = `${JOB}${steps}\nprint(program.communicate("\\n")[0])`;
   const command = ['/usr/bin/python3', '-c', script, ...AS_USER, 'perl', '-e', program, ...handled];
   expect(await lab.output('n1', command, { cwd: '/', timeoutMs: TIMEOUT_MS })).toBe(output);
