@@ -17,17 +17,33 @@ void note_ptrace_request(long request, long tid) {
     last_tid = tid;
 }
 
+/*
+ * CRIU stops the restored process with the last signal that it has consumed. A SIGTSTP that was pending in a
+ * stopped process would run a handler instead, so it is renamed. The next SIGCONT would have discarded that
+ * signal.
+ */
+static void rename_redundant_tstp(long tid) {
+    siginfo_t stop = {0};
+    preload_syscall(SYS_ptrace, PTRACE_GETSIGINFO, tid, 0, (long)&stop);
+    if (stop.si_signo != SIGTSTP || stop.si_code >> 8 == PTRACE_EVENT_STOP) return;
+    stop.si_signo = SIGSTOP;
+    preload_syscall(SYS_ptrace, PTRACE_SETSIGINFO, tid, 0, (long)&stop);
+}
+
 long run_to_stop_signal(long tid) {
     /* A SIGCONT may have replaced the stop signal by now, and must then cause the stop that CRIU waits for.
      */
     const unsigned long others = ~(1UL << (SIGTSTP - 1) | 1UL << (SIGCONT - 1));
     unsigned long mask = 0;
-    siginfo_t stop;
+    siginfo_t stop = {0};
+    preload_syscall(SYS_ptrace, PTRACE_GETSIGINFO, tid, 0, (long)&stop);
+    const bool is_stopped = stop.si_signo != SIGTRAP && stop.si_signo != SIGCONT;
     long error = preload_syscall(SYS_ptrace, PTRACE_GETSIGMASK, tid, sizeof mask, (long)&mask);
     if (error != 0) return error;
     error = preload_syscall(SYS_ptrace, PTRACE_SETSIGMASK, tid, sizeof others, (long)&others);
     if (error == 0) error = preload_syscall(SYS_ptrace, PTRACE_CONT, tid, 0, 0);
     if (error == 0) error = preload_syscall(SYS_waitid, P_PID, tid, (long)&stop, WEXITED | WNOWAIT | __WALL);
+    if (error == 0 && is_stopped) rename_redundant_tstp(tid);
     return preload_syscall(SYS_ptrace, PTRACE_SETSIGMASK, tid, sizeof mask, (long)&mask) ?: error;
 }
 

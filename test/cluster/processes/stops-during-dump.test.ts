@@ -104,6 +104,13 @@ subprocess.check_call(migrate); os.kill(program.pid, signal.SIGCONT)`,
     output: 'SIGSTOP\nhandled: HUP TERM',
   },
   {
+    title: 'runs no handler for a SIGTSTP that reaches a stopped program',
+    handled: ['TSTP'],
+    steps: `os.kill(program.pid, signal.SIGSTOP); await_stop(); os.kill(program.pid, signal.SIGTSTP)
+subprocess.check_call(migrate); os.kill(program.pid, signal.SIGCONT)`,
+    output: 'SIGSTOP\nhandled:',
+  },
+  {
     title: 'migrates a background job that its terminal has stopped',
     steps: `os.kill(program.pid, signal.SIGTTIN); await_stop()
 subprocess.check_call(migrate); os.kill(program.pid, signal.SIGCONT)`,
