@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { findAppendedFiles } from '../../agent/checkpoint/jobs/appended-files';
 import { findWrittenByOthers } from '../../agent/migration/home/appended-files';
 import { readStat } from '../../agent/platform/linux/proc/proc';
-import { ProcessTable } from '../../agent/platform/linux/process-table';
 import type { UserFiles } from '../../agent/platform/native/user-files';
 import { eventually } from '../helpers/eventually';
+import { createProcessTable } from '../helpers/process-table';
 
 // Forks a child after the first line of input. Both processes exit at the end of the input.
 const JOB = 'exec 3>>"$0"; echo; read line; (echo; read line); true';
@@ -20,7 +20,7 @@ test('a child that the job forks after its tree was listed is not another writer
   const job = spawn('sh', ['-c', JOB, link], { stdio: ['pipe', 'pipe', 'inherit'] });
   try {
     await once(job.stdout, 'data');
-    const table = new ProcessTable('/krg', 1);
+    const table = createProcessTable('/krg', 1);
     table.refresh();
     const tree = table.treeOf(table.byOuterPid(job.pid!)!);
     job.stdin.write('\n');
@@ -53,7 +53,7 @@ test('a process whose main thread has exited is another writer', async () => {
       () => Promise.resolve(readStat(writer.pid!)?.state),
       (state) => state === 'Z',
     );
-    const table = new ProcessTable('/krg', 1);
+    const table = createProcessTable('/krg', 1);
     expect(await findWrittenByOthers({ table }, [], new Set([log]))).toEqual(new Set([log]));
   } finally {
     writer.kill();

@@ -7,7 +7,8 @@ import { setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SchedstatReader } from '../../agent/platform/linux/proc/schedstat';
 import { readProcLink, readStat } from '../../agent/platform/linux/proc/proc';
-import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
+import type { NodeProcess, ProcessTable } from '../../agent/platform/linux/process-table';
+import { createProcessTable } from '../helpers/process-table';
 
 let children: ChildProcess[] = [];
 afterEach(() => {
@@ -37,7 +38,7 @@ function refreshAndFind(table: ProcessTable, pid: number): NodeProcess | undefin
 }
 
 test('keeps the same entry for a sleeping process, and rereads a process that has run', async () => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const { pid, stdin } = await spawnSleeper();
   const first = refreshAndFind(table, pid);
   expect(first?.stat.comm).toBe('sh');
@@ -51,7 +52,7 @@ test('keeps the same entry for a sleeping process, and rereads a process that ha
 });
 
 test('rereads even a sleeping process in a full refresh, and replaces the entry only after a change', async () => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const { pid } = await spawnSleeper();
   const reread = (): NodeProcess | undefined => {
     table.refresh();
@@ -65,14 +66,14 @@ test('rereads even a sleeping process in a full refresh, and replaces the entry 
 });
 
 test("does not reread the agent's own process in an incremental refresh, although the agent always runs", () => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const self = refreshAndFind(table, process.pid);
   expect(self?.stat.pid).toBe(process.pid);
   expect(refreshAndFind(table, process.pid)).toBe(self);
 });
 
 test('detects an exit without any new process, and detects a new process', async () => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const { pid } = await spawnSleeper();
   expect(refreshAndFind(table, pid)).toBeDefined();
   const [child] = children;
@@ -84,7 +85,7 @@ test('detects an exit without any new process, and detects a new process', async
 });
 
 test('rereads an invalidated process although no process has started', async () => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const { pid } = await spawnSleeper();
   refreshAndFind(table, pid);
   const before = refreshAndFind(table, pid);
@@ -97,7 +98,7 @@ test.each([
   ['the same refresh', () => undefined],
   ['an earlier, partial refresh', (table: ProcessTable, pid: number) => table.refreshAncestry(pid)],
 ])("updates the parent of a sleeping child if %s notices the parent's exit", async (_name, notice) => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const parent = await spawnSleeper('sleep 1000 & echo $!; read line');
   table.refreshChanged();
   const child = table.all().find((process) => process.parentOuterPid === parent.pid);
@@ -116,7 +117,7 @@ test.each([
 });
 
 test("does not classify a user's program as a krg helper, whatever its name or arguments", async () => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
   copyFileSync('/bin/sh', join(directory, 'krg-deputy'));
   const waitArgs = '-c "echo; read line"';
@@ -131,7 +132,7 @@ test("does not classify a user's program as a krg helper, whatever its name or a
 
 test('classifies every krg program as a helper, except deputies and the commands that users run', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
-  const table = new ProcessTable(directory, 1);
+  const table = createProcessTable(directory, 1);
   const names = readdirSync(join(__dirname, '../../native'), { withFileTypes: true })
     .filter((entry) => existsSync(join(entry.parentPath, entry.name, 'main.c')))
     .map(({ name }) => (name === 'krgrun' ? name : `krg-${name}`));
@@ -158,7 +159,7 @@ test('does not take krg-deputy for a deputy in a foreign PID namespace', async (
   const { pid } = await spawnSleeper(
     `exec unshare --pid --kill-child ${directory}/krg-deputy -c "echo; read line"`,
   );
-  const table = new ProcessTable(directory, 1);
+  const table = createProcessTable(directory, 1);
   table.refreshChanged();
   rmSync(directory, { recursive: true });
   expect(table.all().find(({ parentOuterPid }) => parentOuterPid === pid)?.kind).toBe('local');
@@ -175,7 +176,7 @@ test('classifies the descendants of a CRIU started by krg as helpers, up to a de
   const { pid, stdin } = await spawnSleeper(
     `exec ${directory}/krg-criu-worker -c '${directory}/criu ${directory}/helpers; :'`,
   );
-  const table = new ProcessTable(directory, 1);
+  const table = createProcessTable(directory, 1);
   table.refreshChanged();
   const kinds: string[] = [];
   for (let parentPid = pid, found: NodeProcess | undefined; ; parentPid = found.outerPid) {
@@ -210,7 +211,7 @@ test('closes the schedstat files of processes that are no longer tracked', async
 });
 
 test('prefers the process in the guest namespace if two processes have the same cluster PID', async () => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const asUser = process.getuid?.() === 0 ? '' : '--map-root-user';
   const outer = await spawnSleeper(
     `exec unshare ${asUser} --pid --fork --kill-child sh -c "echo; read line"`,
@@ -224,7 +225,7 @@ test('prefers the process in the guest namespace if two processes have the same 
 });
 
 test('frees the PID of a memory holder that exits before the next refresh', async () => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const holder = await spawnSleeper();
   table.setGuestNamespace(readProcLink(holder.pid, 'ns/pid') ?? '');
   const { pid = 0 } = refreshAndFind(table, holder.pid) ?? {};
@@ -237,7 +238,7 @@ test('frees the PID of a memory holder that exits before the next refresh', asyn
 });
 
 test('detects a UID change soon after a process starts, even without a name change', async () => {
-  const table = new ProcessTable('/krg', 1);
+  const table = createProcessTable('/krg', 1);
   const { pid, stdin, stdout } = await spawnSleeper(
     `exec python3 -c 'import os; print(flush=True); input(); os.getuid() or os.setuid(65534); print(os.getuid(), flush=True); input()'`,
   );

@@ -14,6 +14,7 @@ import type * as Probe from '../../agent/platform/native/confinement-probe';
 import type * as Files from '../../agent/platform/native/user-files';
 import { withLab } from '../helpers/lab';
 import { scratchDirectory } from '../helpers/scratch';
+import { createProcessTable } from '../helpers/process-table';
 
 jest.setTimeout(180_000);
 
@@ -68,7 +69,7 @@ for _ in range(600): threading.Thread(target=threading.Event().wait, daemon=True
     const child = spawn('python3', ['-c', program], { cwd: scratch.path });
     children.push(child);
     await once(child.stdout, 'data');
-    const all = new ProcessTable('/nonexistent', 1);
+    const all = createProcessTable('/nonexistent', 1);
     all.refreshAncestry(child.pid ?? 0);
     const root = { ...all.byOuterPid(child.pid ?? 0), pid: 65_536 + 1000 } as NodeProcess;
     return { root, table: ProcessTable.snapshotOf([root]) };

@@ -7,8 +7,9 @@ import { ViewSource } from '../../agent/api/procfs/node-view';
 import { decodeRow } from '../../agent/api/procfs/row-format';
 import { readTreeUser } from '../../agent/migration/preflight/confinement';
 import { readFileCredentials, readStat } from '../../agent/platform/linux/proc/proc';
-import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
+import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { scratchDirectory } from '../helpers/scratch';
+import { createProcessTable } from '../helpers/process-table';
 
 jest.setTimeout(60_000);
 
@@ -48,7 +49,7 @@ test("reads one long status of an account, and lets none of the account's proces
     .trim()
     .split(' ')
     .map(Number);
-  const table = new ProcessTable('', 1);
+  const table = createProcessTable('', 1);
   const before = readBytes();
   for (const pid of pids) table['readOne'](pid);
   expect(readBytes() - before).toBeLessThan(256 << 10);

@@ -1,7 +1,8 @@
 // Tests that a user cannot crash the agent through the shape of the process tree. The tests replace the reading
 // of /proc, because a real cycle needs a race with 16,000 forks, and a real chain thousands of processes.
 import * as proc from '../../agent/platform/linux/proc/proc';
-import { ProcessTable } from '../../agent/platform/linux/process-table';
+import type { ProcessTable } from '../../agent/platform/linux/process-table';
+import { createProcessTable } from '../helpers/process-table';
 
 jest.mock('../../agent/platform/linux/proc/proc'); // every read that is not set up below returns undefined
 jest.mock('../../agent/platform/linux/proc/exec-locked-entries', () => ({
@@ -17,7 +18,7 @@ function tableOf(parents: ReadonlyMap<number, number>): ProcessTable {
     (pid) => ({ startTicks: pid, state: 'S', ppid: parents.get(pid) }) as proc.ProcStat,
   );
   readStatus.mockReturnValue({ uid: 1000 } as proc.ProcStatus);
-  const table = new ProcessTable('/nonexistent', 1);
+  const table = createProcessTable('/nonexistent', 1);
   table.refresh();
   return table;
 }

@@ -26,7 +26,7 @@ import {
 import { wasStartedByUser } from '../../agent/platform/linux/proc/process-ref';
 import { readIoBytes, readThreadSyscall } from '../../agent/platform/linux/proc/threads';
 import { VIEW_FILES, VIEW_LINKS } from '../../agent/platform/linux/proc/view-files';
-import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
+import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { ProcMemoryReader } from '../../agent/platform/native/proc-memory-reader';
 import { SecurityLabels } from '../../agent/platform/native/security-labels';
@@ -35,6 +35,7 @@ import { refusal } from '../../proto/errors';
 import { eventually } from '../helpers/eventually';
 import { compileFixture, scratchDirectory } from '../helpers/migration';
 import { loadReadFunction } from '../helpers/proc-reader';
+import { createProcessTable } from '../helpers/process-table';
 
 jest.setTimeout(120_000);
 
@@ -63,7 +64,7 @@ describe('a process that waits inside execve', () => {
   let parent: ChildProcessByStdio<Writable, Readable, null>;
   let pid = 0;
   let before: NodeProcess;
-  const table = new ProcessTable(NATIVE_DIRECTORY, 1);
+  const table = createProcessTable(NATIVE_DIRECTORY, 1);
   const logged: number[] = [];
   const isStalled = (): boolean => readStatusText(pid)?.includes('State:\tD') === true;
 
