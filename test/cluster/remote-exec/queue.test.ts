@@ -81,12 +81,15 @@ test('a job waits for memory across an agent restart, and keeps its PID, streams
 });
 
 test('a job waits for a CPU, and can be killed meanwhile', async () => {
-  const busy = await submit('krgrun --queue --node n2', 'while :; do :; done');
+  const loops = `trap "kill \\$loops; exit 143" TERM
+    for i in 1 2 3; do while :; do :; done & loops="$loops $!"; done; wait`;
+  const busy = await submit('krgrun --queue --node n2', loops);
   await waitForStart(busy);
-  // A job that still waits for its files holds no CPU, so wait until n2 has measured the loop.
+  // A job that still waits for its files holds no CPU, so wait until n2 has measured the loops. The job's
+  // reservation alone counts as one runnable thread.
   await eventually(
     () => asAnna(`krgadm why ${busy.pid}; true`),
-    (text) => /n2 has [1-9]\.\d runnable/.test(text) && !text.includes('has used 0.0 ms'),
+    (text) => /n2 has [2-9]\.\d runnable/.test(text),
     TIMEOUT_MS,
   );
   const canceled = await submit('krgrun --queue --node n2');
