@@ -350,7 +350,8 @@ static void handle_plan(struct shim *shim, const struct frame *frame) {
                open_sandbox_port_barrier(&shim->ports, shim->plan.criu.sandbox_holder)) &&
               internal_ptys_create(&shim->own, &shim->plan) &&
               make_ends(&shim->ends, &shim->plan, &shim->relay.streams) &&
-              (shim->plan.is_launch || start_criu(&shim->restore, &shim->plan, &shim->ends, &shim->own));
+              (shim->plan.is_launch || start_criu(&shim->restore, &shim->plan, &shim->ends, &shim->own)) &&
+              prepare_split();
     if (ok && shim->plan.is_launch) start_port_refresh(&shim->ports);
     if (ok) queue_frame(&shim->relay.connection, FRAME_PLANNED, NULL, 0, NULL, 0);
     else fail_restore(shim, -1, failure());

@@ -262,25 +262,28 @@ static bool serve_request(struct shim *shim, int socket) {
     return is_sent;
 }
 
+/* clang-format off */
+static const struct syscall_rule MONITOR_RULES[] = {
+    ALLOW(recvfrom), ALLOW(sendmsg), ALLOW(wait4), ALLOW(capget), ALLOW(capset),
+    ALLOW_IF_BOTH(prctl, 0, PR_SET_DUMPABLE, 1, 0),
+    /* /proc and the guest's cgroups. */
+    ALLOW_IF_MASKED(openat, 2, O_CREAT | O_TRUNC, 0), ALLOW(newfstatat), ALLOW(getdents64), ALLOW(getpgid),
+    ALLOW(process_vm_readv), ALLOW(pidfd_open), ALLOW(pidfd_getfd),
+    /* Signals. Only clone3(2) can create a process with the PID of the original sender. */
+    ALLOW(kill), ALLOW(tgkill), ALLOW(setresuid), ALLOW(clone3),
+    /* The stand-in, and its children after its exit. */
+    ALLOW(sendto), ALLOW(pipe2), ALLOW(pidfd_send_signal), ALLOW_IF(ioctl, 1, GET_EXIT_INFO), ALLOW(setpgid),
+    ALLOW(setsid),
+    /* The end of the restore. */
+    ALLOW(fchdir), ALLOW(chdir), ALLOW_IF(unshare, 0, CLONE_FS), ALLOW(umask), ALLOW(setpriority),
+    ALLOW(sched_setscheduler), ALLOW(fchown), ALLOW(fchmod), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
+};
+/* clang-format on */
+static struct allowlist monitor_allowlist = ALLOWLIST(MONITOR_RULES);
+
 static bool confine_monitor(void) {
-    /* clang-format off */
-    static const struct syscall_rule RULES[] = {
-        ALLOW(recvfrom), ALLOW(sendmsg), ALLOW(wait4), ALLOW(capget), ALLOW(capset),
-        ALLOW_IF_BOTH(prctl, 0, PR_SET_DUMPABLE, 1, 0),
-        /* /proc and the guest's cgroups. */
-        ALLOW_IF_MASKED(openat, 2, O_CREAT | O_TRUNC, 0), ALLOW(newfstatat), ALLOW(getdents64), ALLOW(getpgid),
-        ALLOW(process_vm_readv), ALLOW(pidfd_open), ALLOW(pidfd_getfd),
-        /* Signals. Only clone3(2) can create a process with the PID of the original sender. */
-        ALLOW(kill), ALLOW(tgkill), ALLOW(setresuid), ALLOW(clone3),
-        /* The stand-in, and its children after its exit. */
-        ALLOW(sendto), ALLOW(pipe2), ALLOW(pidfd_send_signal), ALLOW_IF(ioctl, 1, GET_EXIT_INFO), ALLOW(setpgid),
-        ALLOW(setsid),
-        /* The end of the restore. */
-        ALLOW(fchdir), ALLOW(chdir), ALLOW_IF(unshare, 0, CLONE_FS), ALLOW(umask), ALLOW(setpriority),
-        ALLOW(sched_setscheduler), ALLOW(fchown), ALLOW(fchmod), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
-    };
-    /* clang-format on */
-    return keep_capabilities(LASTING_CAPABILITIES | RESTORE_CAPABILITIES) && ALLOW_ONLY_SYSCALLS(RULES);
+    return keep_capabilities(LASTING_CAPABILITIES | RESTORE_CAPABILITIES) &&
+           install_allowlist(&monitor_allowlist);
 }
 
 /* Serves the relay, and reports each SIGCHLD to the relay through the eventfd `child_events`. */
@@ -327,22 +330,27 @@ static void close_monitor_descriptors(const struct shim *shim, int socket) {
 }
 
 /* The relay can use its open descriptors, but cannot open, connect, execute or signal anything. */
+/* clang-format off */
+static const struct syscall_rule RELAY_RULES[] = {
+    ALLOW(accept4), ALLOW_IF_BOTH(getsockopt, 1, SOL_SOCKET, 2, SO_PEERCRED), ALLOW(shutdown),
+    ALLOW(recvfrom), ALLOW(recvmsg), ALLOW(sendto), ALLOW(sendmsg), ALLOW(pread64),
+    ALLOW_IF(ioctl, 1, FIONREAD), ALLOW_IF(ioctl, 1, TIOCOUTQ), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
+    ALLOW_IF(ioctl, 1, TCGETS), ALLOW_IF(ioctl, 1, TCSETS), ALLOW_IF(ioctl, 1, TIOCSWINSZ),
+    ALLOW_IF(ioctl, 1, TIOCGPGRP), ALLOW_IF(ioctl, 1, TIOCSPGRP),
+    ALLOW(getpgid), ALLOW(getpgrp), ALLOW(getsid), ALLOW(pidfd_open),
+    ALLOW(timerfd_create), ALLOW(timerfd_settime), ALLOW(setsid),
+};
+/* clang-format on */
+static struct allowlist relay_allowlist = ALLOWLIST(RELAY_RULES);
+
 static bool confine_relay(pid_t monitor_pid) {
-    /* clang-format off */
-    const struct syscall_rule rules[] = {
-        ALLOW(accept4), ALLOW_IF_BOTH(getsockopt, 1, SOL_SOCKET, 2, SO_PEERCRED), ALLOW(shutdown),
-        ALLOW(recvfrom), ALLOW(recvmsg), ALLOW(sendto), ALLOW(sendmsg), ALLOW(pread64),
-        ALLOW_IF(ioctl, 1, FIONREAD), ALLOW_IF(ioctl, 1, TIOCOUTQ), ALLOW_IF(ioctl, 1, TIOCGPTPEER),
-        ALLOW_IF(ioctl, 1, TCGETS), ALLOW_IF(ioctl, 1, TCSETS), ALLOW_IF(ioctl, 1, TIOCSWINSZ),
-        ALLOW_IF(ioctl, 1, TIOCGPGRP), ALLOW_IF(ioctl, 1, TIOCSPGRP),
-        ALLOW(getpgid), ALLOW(getpgrp), ALLOW(getsid), ALLOW(pidfd_open),
-        ALLOW(timerfd_create), ALLOW(timerfd_settime),
-        ALLOW_IF(kill, 0, getpid()), ALLOW(setsid),
-    };
-    /* clang-format on */
     if (!enter_empty_root(SHIM_UID)) return false;
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != monitor_pid) _exit(EXIT_REFUSED);
-    return ALLOW_ONLY_SYSCALLS(rules);
+    return install_allowlist(&relay_allowlist);
+}
+
+bool prepare_split(void) {
+    return compile_allowlist(&monitor_allowlist) && compile_allowlist(&relay_allowlist);
 }
 
 bool split_shim(struct shim *shim) {

@@ -12,6 +12,10 @@
 #include "shim/main.h"
 #include "shim/monitor-protocol.h"
 
+/* Compiles the allowlists of both processes, to keep that work out of the downtime. Returns false after
+ * fail(). */
+bool prepare_split(void);
+
 /*
  * Splits the shim, and returns only in the relay. Call when CRIU or the launched process has been started,
  * because children would inherit the monitor's restrictions. Returns false after fail(); the caller may then
