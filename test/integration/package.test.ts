@@ -124,7 +124,7 @@ test('krgadm install is idempotent, and krgadm uninstall removes exactly the ins
   expect(install()).toMatchObject({ status: 0, stderr: '' });
   expect(run(join(root, 'opt/krg/criu/criu'), '--version').stdout).toBe('Version: 4.2\n');
   const unit = readFileSync(join(root, 'usr/local/lib/systemd/system/krgd.service'), 'utf8');
-  expect(unit).toContain(`\nExecStart=${process.execPath} --max-semi-space-size=2 `);
+  expect(unit).toContain(`\nExecStart=${process.execPath} --max-semi-space-size=4 `);
   expect(unit).toContain(
     ` ${join(prefix, 'lib/node_modules/krg/dist/agent/main.js')} --config /etc/krg/krg.toml\n`,
   );

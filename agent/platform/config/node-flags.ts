@@ -3,7 +3,8 @@
 /**
  * The reasons for the flags:
  * - The agent's objects are either very short-lived or permanent. A small semi-space keeps the young
- *   generation from growing to tens of megabytes between collections.
+ *   generation from growing to tens of megabytes between collections. With only 1 MiB, the collections during a
+ *   migration add about 4% to its downtime.
  * - Collecting such a small heap needs no helper threads, each of which would have to be woken.
  * - The old-space limit is far above any observed need. An agent that reaches the limit has a leak, so the
  *   agent should crash and be restarted.
@@ -11,18 +12,18 @@
  * Node.js exits on an unknown flag, so every flag must exist in all supported versions.
  */
 export const NODE_FLAGS: readonly string[] = [
-  '--max-semi-space-size=2',
+  '--max-semi-space-size=4',
   '--max-old-space-size=512',
-  '--optimize-for-size',
   '--single-threaded-gc',
 ];
 
 /**
- * Returns the flags that only some versions of V8 know, and that the agent therefore sets at run time.
+ * Returns the flags that the agent sets at run time. On the command line, `--optimize-for-size` would override the
+ * size of the semi-space with 1 MiB, and a flag that this version of V8 does not know would be fatal.
  *
  * Almost no code in the agent is hot enough to repay the cost of optimizing compilation, which competes with
  * CRIU for the CPU. V8 11.3 (Node.js 20) therefore gets 15 times its default interrupt budget.
  */
-export function flagsForVersion(v8Version: string): string[] {
-  return v8Version.startsWith('11.3.') ? ['--interrupt-budget=1000000'] : [];
+export function runTimeFlags(v8Version: string): string[] {
+  return ['--optimize-for-size', ...(v8Version.startsWith('11.3.') ? ['--interrupt-budget=1000000'] : [])];
 }
