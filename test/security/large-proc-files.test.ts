@@ -90,7 +90,7 @@ test.each([
   const pid = await start(code);
   const descriptors = await descriptorsOf(pid);
   const processes = [{ pid, outerPid: pid }] as never;
-  expect(withoutLongReads(() => kernelFilesReason(processes, descriptors, 'self'))?.code).toBe(expected);
+  expect(withoutLongReads(() => kernelFilesReason(processes, descriptors, new Map()))?.code).toBe(expected);
 });
 
 test('the agent reads only the start of a huge table of sockets', async () => {

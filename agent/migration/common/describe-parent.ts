@@ -26,13 +26,13 @@ export function describeParent(
 > {
   const [, real, saved] = /^Uid:\t(\d+)\t\d+\t(\d+)/m.exec(readStatusText(parentOuterPid) ?? '') ?? [];
   const maySignalParent = [real, saved].includes(String(ownerUid(owner)));
-  const isKrgProgram = (pid: number, comm: string): boolean =>
-    table.byOuterPid(pid)?.kind === 'krg' && readStat(pid)?.comm === comm;
   // A stand-in takes the leader's PID on the target, so the leader itself must be unable to follow. An ancestor
   // cannot migrate while a descendant is remote.
   const ancestors = ancestorsOf(table, parentOuterPid);
-  const staysBehind = (leader: number): boolean =>
-    isKrgProgram(leader, STAND_IN_COMM) || (ancestors.has(leader) && !isKrgProgram(leader, SHIM_COMM));
+  const staysBehind = (leader: number): boolean => {
+    const helper = table.byOuterPid(leader)?.kind === 'krg' ? readStat(leader)?.comm : undefined;
+    return helper === STAND_IN_COMM || (ancestors.has(leader) && helper !== SHIM_COMM);
+  };
   const ownSession = describeLeader(outerPid, 'NSsid', staysBehind);
   const leaders = {
     // The root's siblings share the parent's stand-in, and may need the session even if the root does not.

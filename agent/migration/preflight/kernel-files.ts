@@ -3,14 +3,7 @@
 // boundaries in a pipe, the process of a pidfd, and kinds of files that CRIU would restore wrongly.
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
-import {
-  listTasks,
-  MAX_WATCHED,
-  readMounts,
-  readStat,
-  type Mount,
-  type ProcFd,
-} from '../../platform/linux/proc/proc';
+import { listTasks, MAX_WATCHED, readStat, type Mount, type ProcFd } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import { descriptorKey, directionOf, isPipe } from './plan-descriptors';
@@ -27,15 +20,14 @@ const UNWATCHABLE_TYPE = /^(overlay|proc|sysfs|cgroup2?|devpts|devtmpfs)$/;
 /**
  * Returns the first reason why one of the descriptors could not be restored.
  *
- * @param reference a process in the tree's mount namespace
+ * @param mounts the mounts of the tree's mount namespace
  */
 export function kernelFilesReason(
   processes: readonly NodeProcess[],
   descriptors: readonly ProcessFd[],
-  reference: number | 'self',
+  mounts: ReadonlyMap<number, Mount>,
 ): Refusal | undefined {
   const byPid = new Map(processes.map((process) => [process.pid, process]));
-  const mounts = readMounts(reference);
   return (
     epollReason(byPid, descriptors) ??
     watchReason(descriptors, mounts) ??

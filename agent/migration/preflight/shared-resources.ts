@@ -50,7 +50,8 @@ export interface TreeResources {
  * on first use and cached, so one instance can serve the checks of many trees.
  */
 export class SharedResources {
-  private tracees: Promise<ReadonlyMap<number, NodeProcess>> | undefined;
+  private readonly tracees = new Map<number, Promise<ReadonlyMap<number, NodeProcess>>>();
+  private readonly tracers = new Map<NodeProcess, number>();
   private shared: Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> | undefined;
   private readonly omittedUsers = new Set<number>();
   private readonly gaps: ScanGaps = new Map();
@@ -71,11 +72,21 @@ export class SharedResources {
     return found;
   }
 
-  /** Returns the traced processes, by the ID of the tracing thread. */
-  traceesByTracer(): Promise<ReadonlyMap<number, NodeProcess>> {
-    return (this.tracees ??= this.mapProcesses(tracerOf).then(
-      (all) => new Map(all.filter(([, tracer]) => tracer !== 0).map(([tracee, tracer]) => [tracer, tracee])),
-    ));
+  /** Returns the traced processes that the tree of `root` could trace, by the ID of the tracing thread. */
+  traceesByTracer(root: NodeProcess): Promise<ReadonlyMap<number, NodeProcess>> {
+    const tracees = this.tracees.get(root.uid) ?? this.readTracees(root);
+    this.tracees.set(root.uid, tracees);
+    return tracees;
+  }
+
+  private async readTracees(root: NodeProcess): Promise<ReadonlyMap<number, NodeProcess>> {
+    const all = await this.mapProcesses((other) => {
+      if (!couldTrace(root, other)) return 0;
+      const tracer = this.tracers.get(other) ?? tracerOf(other);
+      this.tracers.set(other, tracer);
+      return tracer;
+    });
+    return new Map(all.filter(([, tracer]) => tracer !== 0).map(([tracee, tracer]) => [tracer, tracee]));
   }
 
   /** Returns the shared mappings of each process. Rejects if the scan is incomplete for the tree (scan-cache.ts). */
@@ -169,6 +180,11 @@ function mayHoldUnlinkedFile(outerPid: number): boolean {
   );
 }
 
+// Shortens the scan, which is part of the downtime. An ordinary user cannot trace the helpers of other users.
+function couldTrace({ uid }: NodeProcess, other: NodeProcess): boolean {
+  return uid === 0 || other.kind !== 'krg' || other.uid === uid;
+}
+
 const tracersOfWaitingJobs = new WeakMap<NodeProcess, number>();
 
 // Thousands of jobs may wait in the queue. A debugger that attaches wakes the job, which replaces its entry.
@@ -194,17 +210,19 @@ export async function sharedResourceReason(
 ): Promise<Refusal | undefined> {
   const outerPids = new Set(tree.processes.map((process) => process.outerPid));
   return (
-    (await tracerReason(outerPids, sharedResources)) ??
+    (await tracerReason(tree, outerPids, sharedResources)) ??
     (await sharedMemoryReason(tree.maps.filter(isShared), outerPids, sharedResources)) ??
     (await sharedUnlinkedFileReason(tree, outerPids, sharedResources))
   );
 }
 
 async function tracerReason(
+  { processes: [root] }: TreeResources,
   treePids: ReadonlySet<number>,
   sharedResources: SharedResources,
 ): Promise<Refusal | undefined> {
-  const traceesByTracer = await sharedResources.traceesByTracer();
+  if (root === undefined) return undefined;
+  const traceesByTracer = await sharedResources.traceesByTracer(root);
   if (traceesByTracer.size === 0) return undefined;
   const threads = new Set([...treePids].flatMap(listTasks));
   const tracee = [...traceesByTracer].find(

@@ -5,7 +5,7 @@
 // and may run in a sandbox: namespaces that give the guest the home node's files and network. A deputy
 // replaces each migrated process on the home node, and relays the channels, which are the descriptors that
 // lead outside the tree.
-import { findStalledProcess } from '../../platform/linux/proc/exec-locked-entries';
+import { findStalledProcess, readProcLinks } from '../../platform/linux/proc/exec-locked-entries';
 import type { Owner, Terminals, UserCredentials__Output } from '../../../proto';
 import { isRecordOf, type CapabilityRecord } from '../../../proto/capability-cgroup';
 import { textOf } from '../../../proto/byte-text';
@@ -57,6 +57,7 @@ import {
   readStatus,
   readWorkingDirectory,
   rootOf,
+  type Mount,
   type NetworkSocket,
   type ProcFd,
   type ProcMap,
@@ -343,8 +344,9 @@ async function gatherFacts(
   const sharing = await sharingOf({ processes, descriptors, maps }, user, sockets);
   const services = findServiceSockets(descriptors, context, sockets, channelKeys);
   const homeSockets = findHomeSockets(processes, descriptors, context, services);
+  const mounts = readMounts(reference);
   const outside = {
-    ...(await gatherOutsideFacts(processes, descriptors, index, reference, homeSockets.inodes)),
+    ...(await gatherOutsideFacts(processes, descriptors, index, mounts, homeSockets.inodes)),
     ...sharing,
   };
   const plan = planDescriptors(descriptors, outside);
@@ -360,7 +362,7 @@ async function gatherFacts(
   const blocker =
     plan.reason ??
     (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
-    descriptorsReason({ processes, user }, descriptors, sockets, context) ??
+    descriptorsReason({ processes, user }, descriptors, sockets, mounts, context) ??
     unlinkedFileReason(migratingFds) ??
     (await mappingReason(context, processes, maps, channelKeys !== undefined)) ??
     (await ipcReason({ processes, maps, user }, context, reference)) ??
@@ -419,12 +421,13 @@ function descriptorsReason(
   { processes, user }: Pick<TreeFacts, 'processes' | 'user'>,
   descriptors: readonly ProcessFd[],
   sockets: UnixSockets,
+  mounts: ReadonlyMap<number, Mount>,
   context: PreflightContext,
 ): Refusal | undefined {
   return (
     namedPipeReason(descriptors, context) ??
     terminalsReason(descriptors, processes) ??
-    kernelFilesReason(processes, descriptors, context.reference) ??
+    kernelFilesReason(processes, descriptors, mounts) ??
     exhaustedLimitReason(processes, descriptors) ??
     socketQueueReason(descriptors, sockets) ??
     boundPortReason(descriptors, context) ??
@@ -769,7 +772,7 @@ export async function outsideFactsOfLocal(
   index: DescriptorIndex,
 ): Promise<OutsideFacts> {
   return {
-    ...(await gatherOutsideFacts([process], descriptors, index, 'self', new Set())),
+    ...(await gatherOutsideFacts([process], descriptors, index, readMounts(), new Set())),
     ...(await sharingOfLocal([process], descriptors, index)),
     privateListeners: new Map(),
     restrictedFiles: new Set(),
@@ -781,7 +784,7 @@ async function gatherOutsideFacts(
   processes: readonly NodeProcess[],
   descriptors: readonly ProcessFd[],
   index: DescriptorIndex,
-  reference: number | 'self',
+  mounts: ReadonlyMap<number, Mount>,
   homeSockets: ReadonlySet<number>,
 ): Promise<Omit<OutsideFacts, keyof Sharing>> {
   const [root] = processes;
@@ -821,7 +824,7 @@ async function gatherOutsideFacts(
         packetType === undefined ? [] : [[inode, `a Unix ${packetType} socket`]],
       ),
     ),
-    mounts: new Set(readMounts(reference).keys()),
+    mounts: new Set(mounts.keys()),
   };
 }
 
@@ -970,10 +973,12 @@ function namespaceReason(proc: NodeProcess, reference: number | 'self'): Refusal
 }
 
 function foreignNamespaceReason(proc: NodeProcess, reference: number | 'self'): Refusal | undefined {
-  if (readProcLink(proc.outerPid, 'root') !== '/') return refusal('uses-chroot', { pid: proc.pid });
-  const foreign = NAMESPACES.find(
-    (name) => readProcLink(proc.outerPid, `ns/${name}`) !== readProcLink(reference, `ns/${name}`),
-  );
+  const links = NAMESPACES.map((name) => `ns/${name}`);
+  const [root, ...namespaces] = readProcLinks(proc.outerPid, ['root', ...links]);
+  if (root !== '/') return refusal('uses-chroot', { pid: proc.pid });
+  const expected =
+    reference === 'self' ? links.map((link) => readProcLink('self', link)) : readProcLinks(reference, links);
+  const foreign = NAMESPACES.find((_, index) => namespaces[index] !== expected[index]);
   return foreign === undefined
     ? confinementReason(proc)
     : refusal('private-namespace', { pid: proc.pid, namespace: foreign });

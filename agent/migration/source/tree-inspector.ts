@@ -29,7 +29,6 @@ import {
   type Refusal,
 } from '../../../proto/errors';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
-import { sandboxOf } from '../trees/tree-sandbox';
 import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
@@ -44,6 +43,7 @@ import { countNotifyFilters, enclosingGuestOf, isNestedRoot } from '../trees/nes
 import {
   foreignSandboxOf,
   hasHomeFiles,
+  hasSandbox,
   namespaceReferenceOf,
   whyRootCannotUseHomefs,
 } from '../trees/tree-sandbox';
@@ -204,7 +204,7 @@ export class TreeInspector {
       return facts.pendingLink;
     const carried = this.agent.guests.get(root.pid)?.record.openDirectories;
     if (facts.directories.length === 0) return unsafePointReason(facts, carried);
-    const isServed = sandboxOf(this.agent, root)?.hasFiles === true;
+    const isServed = hasHomeFiles(this.agent, root);
     return unsafePointWhileLocking(facts, carried, pathsBeingLocked(facts.processes), isServed);
   }
 
@@ -388,7 +388,7 @@ export class TreeInspector {
   }
 
   private whyGuestStays(root: NodeProcess, { maps, processes, user }: TreeFacts): Refusal | undefined {
-    const isInSandbox = sandboxOf(this.agent, root) !== undefined;
+    const isInSandbox = hasSandbox(this.agent, root);
     // Root's images would keep the shim's seccomp filter, and the restored filter would have no listener.
     if (user === 'root' && countNotifyFilters(this.agent, root.outerPid) > 0)
       return refusal('elevated-program', { pid: root.pid });

@@ -50,7 +50,12 @@ export function hasHomeFiles(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   process: NodeProcess | undefined,
 ): boolean {
-  return sandboxOf(agent, process)?.hasFiles === true;
+  return process !== undefined && sandboxRefOf(agent, process) !== undefined;
+}
+
+/** Returns whether the process has a sandbox, for its files or only for its network. */
+export function hasSandbox(agent: Pick<AgentContext, 'guests' | 'cgroups'>, process: NodeProcess): boolean {
+  return process.kind === 'guest' && enclosingGuestOf(agent, process)?.record.sandbox !== undefined;
 }
 
 /**
