@@ -6,9 +6,11 @@
 #include "homefs/home/hidden-paths.h"
 
 #include "homefs/home/proc-path.h"
+#include "homefs/home/special-files.h"
 #include "lib/clock.h"
 #include "lib/supervisor.h"
 
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -117,6 +119,10 @@ bool is_session_socket(int directory, const char *name) {
     char path[PATH_MAX + NAME_MAX + 3], line[512];
     ssize_t length = readlink(proc_path(directory), path, PATH_MAX);
     if (length < (ssize_t)sizeof PREFIX || memcmp(path, PREFIX, sizeof PREFIX - 1) != 0) return false;
+    struct statx file;
+    if (statx(directory, name, AT_SYMLINK_NOFOLLOW, STATX_UID | STATX_MODE, &file) == 0 &&
+        is_opted_in_socket(file.stx_uid, file.stx_mode))
+        return false;
     snprintf(path + length, sizeof path - (size_t)length, "/%s\n", name);
     FILE *sockets = fopen("self/net/unix", "re");
     if (sockets == NULL) return true;

@@ -39,6 +39,6 @@ void resolve_all_hidden_paths(void);
 /*
  * Whether a process on this node has bound the socket `name` in a directory below /run/user. Such sockets
  * belong to ssh-agent, gpg-agent and the session bus. A guest could not connect, and many programs would then
- * remove the socket as stale.
+ * remove the socket as stale. False for a socket with the user's opt-in (special-files.h).
  */
 bool is_session_socket(int directory, const char *name);

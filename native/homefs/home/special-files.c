@@ -93,20 +93,25 @@ void handle_recall_refusal(const struct frame *frame) {
     free_control(refused);
 }
 
+bool is_opted_in_socket(uid_t owner, mode_t mode) {
+    return owner == user_id && (mode & S_ISUID) != 0 && !is_server_restricted();
+}
+
 /*
- * Whether a socket may give access to keys or privileges. ssh-agent, gpg-agent and ssh's connection sharing
- * close their sockets to everybody but the owner. A socket that is open to a group, such as Docker's, can
- * give root privileges. Some versions of sshd protect a forwarded agent only by its directory, hence the
- * name.
+ * Whether a socket may give access to keys or privileges, and lacks the user's opt-in. ssh-agent, gpg-agent
+ * and ssh's connection sharing close their sockets to everybody but the owner. A socket that is open to a
+ * group, such as Docker's, can give root privileges. Some versions of sshd protect a forwarded agent only by
+ * its directory, hence the name.
  */
-static bool holds_credentials(uint32_t node) {
+static bool is_withheld_socket(uint32_t node) {
     char name[NAME_MAX + 1] = "";
-    struct stat file;
+    struct stat file = {0};
     int fd = pin_node(node);
     if (fd < 0) return true;
     bool is_open = fstat(fd, &file) == 0 &&
                    (file.st_uid == user_id ? (file.st_mode & 077) != 0 : (file.st_mode & S_IWOTH) != 0);
     unpin_node(node);
+    if (is_opted_in_socket(file.st_uid, file.st_mode)) return false;
     name_of_node(node, name);
     return !is_open || strstr(name, "agent") != NULL;
 }
@@ -119,7 +124,7 @@ int admit_special_file_use(const struct request *request) {
     if (is_server_restricted()) return type == S_IFIFO && !is_private(node) ? -WRONG_NODE : 0;
     /* An outside client of a private socket gets an error, but the peer of a named pipe would hang. */
     if (type == 0 || (type != S_IFIFO && is_private(node))) return 0;
-    if (type == S_IFSOCK && holds_credentials((uint32_t)node)) return -EACCES;
+    if (type == S_IFSOCK && is_withheld_socket((uint32_t)node)) return -EACCES;
     if (recall_tree(request->in.pid)) return -RECALL_PENDING;
     return type == S_IFDIR || is_private(node) ? 0 : -WRONG_NODE;
 }

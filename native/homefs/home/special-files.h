@@ -20,6 +20,12 @@ void init_special_files(uid_t uid);
  */
 int admit_special_file_use(const struct request *request);
 
+/*
+ * Whether the user has opted in to the use of a socket that may hold credentials, by setting the socket's
+ * set-user-ID bit. The kernel gives that bit no meaning for sockets. Always false in a restricted server.
+ */
+bool is_opted_in_socket(uid_t owner, mode_t mode);
+
 /* Records that the sandbox has created the file `entry` in `directory`. */
 void note_created_file(uint32_t directory, const struct fuse_entry_out *entry);
 

@@ -86,6 +86,24 @@ wait`);
   expect(output).toBe('EACCES EACCES\n');
 }, 120_000);
 
+test.each([
+  ['/tmp', 'EACCES'],
+  ['/run/user/1000', 'ENOENT'],
+])(
+  'reaches a credential socket in %s only while the user has opted in',
+  async (directory, error) => {
+    await lab.output('n1', ['install', '-d', '-o', '1000', '/run/user/1000']);
+    const output = await runAsUser(`path=$(mktemp -d -p ${directory})/agent
+on n1 "keys = unix(); keys.bind('$path'); os.chmod('$path', 0o600); keys.listen(); open('up', 'w'); until('end')" &
+on n2 "until('end')" & # keeps the sandbox and its cache
+until_file up
+for mode in u-s u+s u-s; do chmod $mode $path; (on n2 "print(outcome(unix().connect, '$path'))"); done
+touch end; wait; rm -r \${path%/*}`);
+    expect(output).toMatch(new RegExp(`^${error}\nok\n(ENOENT|EACCES)\n$`));
+  },
+  120_000,
+);
+
 test('fails the call if the process cannot return home, unless the process has created a private file', async () => {
   const output =
     await runAsUser(`mkfifo pipe; python3 -c 'import socket; socket.socket(socket.AF_UNIX).bind("socket")'
