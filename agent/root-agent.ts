@@ -126,6 +126,7 @@ import { isUserListedNow } from './platform/linux/account-names';
 import { treeProcessesAtHome } from './migration/trees/processes-at-home';
 import { homeUidOf } from './platform/linux/mapped-users';
 import { SleepTimes } from './platform/linux/sleep-times';
+import { loadClockLag } from './platform/linux/task-clocks';
 import { TreeInspector } from './migration/source/tree-inspector';
 import { IncomingMigrations } from './migration/target/incoming-migrations';
 import { USAGE_REPORT_INTERVAL_MS, TaskHost } from './migration/tasks/task-host';
@@ -222,7 +223,7 @@ async function openNode(config: Config, nativeDirectory: string) {
     table,
     cgroups,
     idlePriority: new IdlePriority(cgroups.idleRoot),
-    sleepTimes: new SleepTimes(),
+    sleepTimes: new SleepTimes(loadClockLag(nativeDirectory)),
     files: new UserFiles(nativeDirectory, member.log),
   };
 }

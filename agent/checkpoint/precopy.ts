@@ -4,6 +4,7 @@ import { decideNextRound, type Round } from '../migration/policy/precopy-rounds'
 import type { PrecopyHelper, PrecopyOutput } from '../platform/criu/precopy-helper';
 import { trackMemory, type OwnedTree } from '../migration/source/track-memory';
 import type { AgentContext } from '../context';
+import { measureSleeps } from '../platform/linux/task-clocks';
 
 type Dependencies = Pick<AgentContext, 'failpoints' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
 
@@ -23,6 +24,7 @@ export async function precopyMemory(
   paths: PrecopyOutput,
   tracksWrites: boolean,
 ): Promise<PrecopyHelper> {
+  await measureSleeps(agent, agent.table.treeOf(tree.root));
   const memory = await trackMemory(agent, tree, paths, tracksWrites);
   try {
     if (memory.processes.some(({ thread }) => thread !== undefined)) await runRounds(agent, memory);

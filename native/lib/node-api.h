@@ -20,6 +20,7 @@ int napi_get_value_uint32(napi_env, napi_value, uint32_t *);
 int napi_get_value_string_utf8(napi_env, napi_value, char *text, size_t capacity, size_t *length);
 int napi_get_buffer_info(napi_env, napi_value, void **data, size_t *length);
 int napi_get_boolean(napi_env, bool, napi_value *);
+int napi_create_double(napi_env, double, napi_value *);
 int napi_create_string_utf8(napi_env, const char *text, size_t length, napi_value *);
 int napi_create_function(napi_env, const char *name, size_t length, napi_callback *, void *data,
                          napi_value *);

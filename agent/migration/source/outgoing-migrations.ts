@@ -47,7 +47,7 @@ import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/tai
 import { checkAffinity } from '../preflight/node-affinity';
 import type { DirectSignals } from './direct-signals';
 import { assertNoneKilled, type TreeFacts } from '../preflight/tree-facts';
-import { hasHomeFiles, namespaceReferenceOf, sandboxOf } from '../trees/tree-sandbox';
+import { hasHomeFiles, hasSandbox, namespaceReferenceOf, sandboxOf } from '../trees/tree-sandbox';
 import { movedFileReason, prepareHomefsCheck, type PreparedFileCheck } from '../preflight/replaced-files';
 import { anyFileDeniedToRoot } from '../preflight/restricted-files';
 import { stopPrecopy, prescanMappings, linkImagesToRounds, runPrecopy, skipCopiedPages } from './precopy';
@@ -71,6 +71,7 @@ import { clocksOf } from '../../platform/linux/proc/clocks';
 import { rootOf } from '../../platform/linux/proc/proc';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { WarmWorkers } from '../../platform/criu/warm-workers';
+import { measureSleeps } from '../../platform/linux/task-clocks';
 import { readWaits } from './thread-waits';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { suspensionDirectory } from '../common/suspended-images';
@@ -269,6 +270,7 @@ export class OutgoingMigrations {
       tree.needsSafePoint = !force;
       warmUpLockTable(this.agent, root);
       tree.pages = await connectSender(this.agent, tree.record.data);
+      await measureSleeps(this.agent, processes);
       stepTimer.end('connect');
       await this.agent.failpoints.trigger('source-connected');
       const choice = await this.prepareMemory(
@@ -443,7 +445,7 @@ export class OutgoingMigrations {
     tree.criu = criu;
     await beginSending(tree);
     tree.waits = { threads: waits, atMs: performance.now() };
-    const areSameFiles = files !== null || sandboxOf(this.agent, root) !== undefined;
+    const areSameFiles = files !== null || hasSandbox(this.agent, root);
     const { foreignMountFiles, transferredLocks } = facts;
     const serviceSocketInodes = new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode));
     const { toAcquire } = locks;

@@ -2,16 +2,20 @@
 // to resume a timed wait with the remaining timeout after a migration
 // (agent/platform/criu/syscall-restart.ts). Threads are sampled once a second, so the estimated start of a
 // sleep is at most one second late and never early. Extra samples after a restore keep that error from adding
-// up over several migrations.
+// up over several migrations. Before a freeze, task-clocks.ts removes most of the error where the kernel allows.
 import type { ThreadSyscall, ThreadTimes } from './proc/threads';
 
 const RESTART_SYSCALL = 219;
+// Two sampling periods. A larger correction contradicts the samples, so a task clock must have jumped.
+const MAX_CORRECTION_MS = 2000;
 
 interface Sleep {
   /** The number of times that the thread had been scheduled. */
   readonly runs: number;
   readonly cpuNs: number;
   readonly sinceMs: number;
+  /** The lag of CLOCK_MONOTONIC at the last round before the sleep was noticed. */
+  readonly lagMs: number;
   /** The thread's voluntary context switches, if the sleep was confirmed just before a freeze. */
   readonly switches?: number | undefined;
 }
@@ -30,20 +34,39 @@ export class SleepTimes {
   private threads = new Map<number, Sleep>();
   private seen = new Map<number, Sleep>();
   private readonly interrupted = new Map<number, InterruptedCall>();
+  private lagMs: number;
+
+  /** @param readLagMs see `loadClockLag` in task-clocks.ts */
+  constructor(private readonly readLagMs: () => number = () => 0) {
+    this.lagMs = readLagMs();
+  }
 
   /**
    * Records a sample of one process's threads. `nowMs` is from performance.now(), and the thread IDs are in
    * the agent's namespace.
    */
   record(threads: readonly ThreadTimes[], nowMs: number): void {
-    for (const thread of threads) this.seen.set(thread.tid, this.sleepOf(thread) ?? newSleep(thread, nowMs));
+    for (const thread of threads)
+      this.seen.set(thread.tid, this.sleepOf(thread) ?? newSleep(thread, nowMs, this.lagMs));
   }
 
   /** Records a sample between two rounds, and returns a lower bound of the time that the thread has slept. */
   observe(thread: ThreadTimes, nowMs: number): number {
-    const sleep = this.sleepOf(thread) ?? newSleep(thread, nowMs);
+    const sleep = this.sleepOf(thread) ?? newSleep(thread, nowMs, this.lagMs);
     this.threads.set(thread.tid, sleep);
     return Math.max(0, nowMs - sleep.sinceMs);
+  }
+
+  /**
+   * Records that a thread had slept for at least `sleptMs` at `nowMs`, unless the samples contradict that time.
+   *
+   * @param sleptMs measured by a task clock, which ignores NTP and may advance during a suspend
+   */
+  backdate(thread: ThreadTimes, sleptMs: number, nowMs: number): void {
+    const sleep = this.sleepOf(thread) ?? newSleep(thread, nowMs, this.lagMs);
+    const sinceMs = nowMs - sleptMs + Math.max(0, this.readLagMs() - sleep.lagMs);
+    if (sinceMs < sleep.sinceMs && sleep.sinceMs - sinceMs <= MAX_CORRECTION_MS)
+      this.threads.set(thread.tid, { ...sleep, sinceMs });
   }
 
   /**
@@ -67,6 +90,7 @@ export class SleepTimes {
     for (const tid of this.interrupted.keys()) if (!this.seen.has(tid)) this.interrupted.delete(tid);
     this.threads = this.seen;
     this.seen = new Map();
+    this.lagMs = this.readLagMs();
   }
 
   /**
@@ -100,6 +124,6 @@ export class SleepTimes {
   }
 }
 
-function newSleep({ runs, cpuNs }: ThreadTimes, sinceMs: number): Sleep {
-  return { runs, cpuNs, sinceMs };
+function newSleep({ runs, cpuNs }: ThreadTimes, sinceMs: number, lagMs: number): Sleep {
+  return { runs, cpuNs, sinceMs, lagMs };
 }

@@ -338,8 +338,8 @@ test('lets a session leader start on the node where its child has left a daemon'
 });
 
 // The kernel shows the timeout with which the call was repeated. The regular samples are paused, so only the
-// samples after a restore can shorten that timeout. On a busy node they may all precede the thread's return to its
-// wait, so the child migrates until three migrations have had an effect.
+// samples after a restore and the task clocks can shorten that timeout. Both can fail on a busy node, so the child
+// migrates until three migrations have had an effect.
 test('shortens the timeout of a poll at each of several quick migrations, and never by too much', async () => {
   const failpoint = '/run/krg/failpoints/sample-due';
   const onRemoteNodes = (script: string): Promise<string[]> =>
@@ -364,6 +364,36 @@ print(1000000 - timeouts[-1] <= 1000 * (time.monotonic() - began)); child.kill()
   );
   expect(lines).toEqual(['True True', 'True']);
 }, 120_000);
+
+// The regular samples are paused, so only the task clocks show how long the thread has waited. The agent gives up
+// on these clocks if the node is too busy, so the test tries several children.
+if (isKernelAtLeast(6, 15))
+  test('deducts the time that a poll has waited before any sample, and never too much', async () => {
+    const failpoint = '/run/krg/failpoints/sample-due';
+    const pause = `rm -f ${failpoint}.reached; echo pause > ${failpoint}; until [ -e ${failpoint}.reached ]; do sleep 0.02; done`;
+    await lab.output('n1', ['sh', '-c', pause]);
+    const lines = await drive(`
+import json
+for attempt in range(10):
+    began = time.monotonic()
+    child = start("""
+import select, threading
+thread = threading.Thread(target=select.poll().poll, args=(1000000,), daemon=True); thread.start()
+while True:
+    input()
+    while not (call := open(f"/proc/self/task/{thread.native_id}/syscall").read().split())[0] == "7": time.sleep(0.01)
+    print(int(call[3], 16))""")
+    ask(child); time.sleep(0.5)
+    downtime = json.loads(subprocess.check_output(["migrate", "--json", str(child.pid), "n2"]))["downtimeMs"] / 1000
+    deducted = (1000000 - int(ask(child))) / 1000; now = time.monotonic()
+    child.kill(); child.wait()
+    if deducted > downtime + 0.3: break
+print(deducted > downtime + 0.3, deducted <= now - began)`).finally(() =>
+      lab.output('n1', ['sh', '-c', `rm ${failpoint}*`]),
+    );
+    expect(lines).toEqual(['True True']);
+  }, 120_000);
+else process.stderr.write('Skipped the test of the task clocks, which needs Linux 6.15.\n');
 
 // A failpoint prolongs the downtime. The kernel shows the timeout with which each call was repeated. Each wait
 // names its call's timeout argument, and the units per millisecond if the timeout is a structure in memory.

@@ -65,3 +65,38 @@ test('remembers the call behind restart_syscall while the arguments match and th
   recordPoll(sleepTimes, 2000);
   expect(sleepTimes.interruptedCall(5, restartCall)).toBeUndefined();
 });
+
+test.each([
+  ['takes a measurement that exceeds the sampled time', 1700, 1700],
+  ['keeps the sampled time if the measurement is shorter', 400, 1000],
+  ['ignores a measurement that the samples contradict', 60_000, 1000],
+])('%s', (_, measuredMs, expectedMs) => {
+  const sleepTimes = new SleepTimes();
+  recordPoll(sleepTimes, 1000, { tid: 5, runs: 1 });
+  sleepTimes.backdate(times(5, 1), measuredMs, 2000);
+  recordPoll(sleepTimes, 2000, { tid: 5, runs: 1 });
+  sleepTimes.confirm(times(5, 1), 1);
+  expect(sleepTimes.asleepMs(5, 2, 2000)).toBe(expectedMs);
+});
+
+test('discards the measurement of a thread that has run since', () => {
+  const sleepTimes = new SleepTimes();
+  sleepTimes.backdate(times(5, 1), 700, 2000);
+  sleepTimes.confirm(times(5, 2), 2);
+  expect(sleepTimes.asleepMs(5, 3, 2000)).toBe(0);
+});
+
+test('does not count the time that the monotonic clock has lost during a measured sleep', () => {
+  let lagMs = 0;
+  const sleepTimes = new SleepTimes(() => lagMs);
+  for (const [nowMs, runs] of [
+    [0, 1],
+    [1000, 2],
+    [2000, 2],
+  ] as const) {
+    lagMs += 100;
+    recordPoll(sleepTimes, nowMs, { tid: 5, runs });
+  }
+  sleepTimes.backdate(times(5, 2), 1700, 2000);
+  expect(sleepTimes.observe(times(5, 2), 2000)).toBe(1500);
+});
