@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs in the virtual machine of memory.test.ts. An ordinary user starts two jobs that each need 60 % of the
+# Runs in the virtual machine of stock-kernel.test.ts. An ordinary user starts two jobs that each need 60 % of the
 # machine's free memory. Prints the jobs' results and the number of OOM kills, first with the memory guard, and
 # then without the guard.
 set -u

@@ -1,6 +1,6 @@
 // Tests that jobs which outgrow the memory migrate or are suspended to disk, as an ordinary user. Each node appears
 // to have 400 MiB (test/fixtures/small-node.c), and so keeps a reserve of 100 MiB and a floor of 50 MiB.
-// test/machines/memory.test.ts has the test with a real limit.
+// test/machines/stock-kernel.test.ts has the test with a real limit.
 import { chmodSync } from 'node:fs';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, PRINT_NODE } from '../../helpers/migration';
