@@ -56,7 +56,7 @@ async function prepareFiles(lab: UserLab): Promise<() => Promise<Round>> {
 }
 
 const SUITES: Readonly<Record<string, Suite>> = {
-  downtime: { rounds: 30, prepare: prepareDowntime },
+  downtime: { rounds: 60, prepare: prepareDowntime },
   files: { rounds: 20, prepare: prepareFiles },
 };
 
