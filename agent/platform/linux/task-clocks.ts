@@ -35,7 +35,14 @@ interface SleepingThread {
 export function loadClockLag(nativeDirectory: string): () => number {
   const addon = { exports: {} };
   process.dlopen(addon, join(nativeDirectory, 'krg-task-clocks.node'));
-  return addon.exports as () => number;
+  const readNetLagMs = addon.exports as () => number;
+  let [lastMs, totalMs] = [readNetLagMs(), 0];
+  return () => {
+    const netMs = readNetLagMs();
+    totalMs += Math.max(0, netMs - lastMs); // a gain before a sleep must not cancel a loss during the sleep
+    lastMs = netMs;
+    return totalMs;
+  };
 }
 
 /**
