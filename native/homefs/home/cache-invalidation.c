@@ -258,7 +258,9 @@ static struct handled_files invalidate_child(uint32_t directory, const char *nam
     /* The name goes before the inode; see invalidate_file(). */
     if (is_absent && (event_mask & (FAN_DELETE | FAN_ONDIR)) == FAN_DELETE) drop_entry(directory, name);
     else invalidate_entry(directory, name);
-    if (changes_name) invalidate_inode(directory, true); /* the cached listing */
+    /* The cached listing. A socket's mode can decide whether the socket is listed; see is_session_socket().
+     */
+    if (changes_name || (found && S_ISSOCK(file.st_mode))) invalidate_inode(directory, true);
     uint32_t id = found ? find_node(&file) : 0;
     struct handled_files handled = {0};
     for (size_t i = 0; i < named_count && (found || is_absent); i++)

@@ -87,19 +87,20 @@ wait`);
 }, 120_000);
 
 test.each([
-  ['/tmp', 'EACCES'],
-  ['/run/user/1000', 'ENOENT'],
+  ['/tmp', '1 EACCES'],
+  ['/run/user/1000', '0 ENOENT'],
 ])(
   'reaches a credential socket in %s only while the user has opted in',
-  async (directory, error) => {
+  async (directory, withheld) => {
     await lab.output('n1', ['install', '-d', '-o', '1000', '/run/user/1000']);
     const output = await runAsUser(`path=$(mktemp -d -p ${directory})/agent
 on n1 "keys = unix(); keys.bind('$path'); os.chmod('$path', 0o600); keys.listen(); open('up', 'w'); until('end')" &
 on n2 "until('end')" & # keeps the sandbox and its cache
 until_file up
-for mode in u-s u+s u-s; do chmod $mode $path; (on n2 "print(outcome(unix().connect, '$path'))"); done
+for mode in u-s u+s u-s; do chmod $mode $path
+  (on n2 "print(len(os.listdir(os.path.dirname('$path'))), outcome(unix().connect, '$path'))"); done
 touch end; wait; rm -r \${path%/*}`);
-    expect(output).toMatch(new RegExp(`^${error}\nok\n(ENOENT|EACCES)\n$`));
+    expect(output).toBe(`${withheld}\n1 ok\n${withheld}\n`);
   },
   120_000,
 );
