@@ -35,6 +35,8 @@ const MAX_LOCKED_FILES = 150;
 // The file server's placeholder for locks that cannot be listed at the moment; see
 // native/homefs/home/lock-owners.c.
 const PROMISED_LOCK_KIND = 'PROMISED';
+const SETTLE_TIMEOUT_MS = 8000; // longer than CLAIM_TIMEOUT_US in native/homefs/home/mapped-files.c
+const SETTLE_POLL_INTERVAL_MS = 50;
 // The delay between polls is random, so that the polls do not synchronize with a program that locks
 // periodically.
 const MAX_JITTER_MS = 4;
@@ -369,23 +371,30 @@ export class HomeLockQuery {
   }
 }
 
-// Call only for a tree that uses homefs. Such a tree lacks a sandbox only after its exit.
-async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise<LocksAtHome> {
+// Lists the locks of the tree's sandbox, and waits while a lock of the tree is still being transferred. Call only
+// for a tree that uses homefs. Such a tree lacks a sandbox only after its exit.
+async function listSettledLocks(agent: Dependencies, root: NodeProcess): Promise<FileLock__Output[]> {
   const sandbox = sandboxRefOf(agent, root);
   if (sandbox === undefined) throw new RefusalError(refusal('process-exited', { pid: root.pid }));
-  const reply = await agent.peers.call(sandbox.home, 'FileLocks', { id: sandbox.id }, RPC_TIMEOUT_MS);
-  if (!reply.ok) throw new RefusalError(reply.error);
-  const { locks } = reply.value;
+  for (const deadlineMs = performance.now() + SETTLE_TIMEOUT_MS; performance.now() < deadlineMs;) {
+    const reply = await agent.peers.call(sandbox.home, 'FileLocks', { id: sandbox.id }, RPC_TIMEOUT_MS);
+    if (!reply.ok) throw new RefusalError(reply.error);
+    const { locks } = reply.value;
+    const pending = locks.filter(({ kind }) => kind === PROMISED_LOCK_KIND);
+    if (pending.length === 0) return locks;
+    const pids = new Set(agent.table.treeOf(root).map(({ pid }) => pid));
+    if (!pending.some(({ pid }) => pids.has(pid))) return locks;
+    await pause(SETTLE_POLL_INTERVAL_MS);
+  }
+  throw new RefusalError(
+    withContext(`${root.pid} (${root.stat.comm}) cannot migrate`, refusal('lock-transfer-in-progress')),
+  );
+}
+
+async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise<LocksAtHome> {
+  const locks = await listSettledLocks(agent, root);
   if (locks.length === 0) return { treeLocks: [], sandboxLocks: [], sharer: undefined };
   const processes = agent.table.treeOf(root);
-  if (
-    locks.some(
-      ({ kind, pid }) => kind === PROMISED_LOCK_KIND && processes.some((process) => process.pid === pid),
-    )
-  )
-    throw new RefusalError(
-      withContext(`${root.pid} (${root.stat.comm}) cannot migrate`, refusal('lock-transfer-in-progress')),
-    );
   const found = await agent.files.descriptors(processes.map(anyUserRef));
   if ('reason' in found) throw new RefusalError(found.reason);
   const inodes = new Set(locks.map(({ inode }) => inode));

@@ -7,6 +7,7 @@
 
 #include "homefs/home/entries.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/mapped-files.h"
 #include "homefs/home/proc-path.h"
 #include "lib/control.h"
 #include "lib/supervisor.h"
@@ -22,8 +23,9 @@
 
 enum { MAX_OWNERS = 4096, MAX_LIMITED_RANGES = 4096, CALL_TIMEOUT_MS = 1000 };
 /*
- * Placeholder in fdinfo format, for the locks of an owner that still awaits their handover, or whose
- * krg-locks does not reply. agent/migration/source/file-locks.ts recognizes the kind PROMISED.
+ * Placeholder in fdinfo format, for the locks of an owner that still awaits their handover or their file's
+ * claim, or whose krg-locks does not reply. agent/migration/source/file-locks.ts recognizes the kind
+ * PROMISED.
  */
 static const char PENDING_LOCK_TEXT[] = "\nlock: 1: PROMISED ADVISORY WRITE 0 0 0 EOF";
 
@@ -200,7 +202,8 @@ static size_t describe_owner(const struct owner *owner, unsigned char *into, siz
     ssize_t size;
     if (stat_owner_file(owner, path, &size, &file) != 0) return 0;
     path[size] = '\0';
-    const char *locks = read_locks(owner);
+    bool may_move = owner->has_used_ranges && has_pending_claim(owner->node);
+    const char *locks = may_move ? PENDING_LOCK_TEXT : read_locks(owner);
     uint64_t inode = exported_inode_number(file.st_dev, file.st_ino, file.st_mode & S_IFMT);
     for (const char *at = locks; (at = strstr(at, "\nlock:")) != NULL; at++) {
         if (!parse_lock(at, kind, &range)) continue;

@@ -169,6 +169,11 @@ int claim_arrived_files(void) {
     return left;
 }
 
+bool has_pending_claim(uint64_t node) {
+    const struct mappable_file *file = find_file(node);
+    return file != NULL && file->wants_claim && !file->is_owned;
+}
+
 void surrender_mapped_file(uint64_t node) {
     struct mappable_file *file = find_file(node);
     uncover_file(node);

@@ -41,6 +41,12 @@ bool has_unclaimed_mapping(uint64_t node);
 int claim_arrived_files(void);
 
 /*
+ * Whether claim_arrived_files() may still claim the file. A claim moves the file's range locks to the shadow
+ * range, even while their holders are frozen, so a migration must not hand over these locks yet.
+ */
+bool has_pending_claim(uint64_t node);
+
+/*
  * Gives up a file whose only users are frozen and about to migrate home. If the migration fails, their next
  * access claims the file again.
  */

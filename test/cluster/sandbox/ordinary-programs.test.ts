@@ -214,6 +214,36 @@ test('allows an LMDB database to be open on only one node at a time, and makes t
   ]);
 });
 
+// A local mapping delays the claim, as the frozen original does during post-copy. The sleeps only give a claim the
+// time to change the locks after the source has listed them, which used to block the restore.
+test('migrates a program onward while the claim of its locked, mapped file is pending', async () => {
+  const path = '/var/tmp/pending.mdb';
+  const python = (code: string): TestProcess =>
+    lab.spawn('n1', [...AS_ALICE, 'python3', '-uc', code], { cwd: '/' });
+  const shell = (node: string, script: string): Promise<string> =>
+    lab.output(node, ['sh', '-c', `cd /run/krg/failpoints; ${script}`], { cwd: '/' });
+  const program = python(LMDB_OPENER.replace('/var/tmp/lock.mdb', path));
+  const pid = Number((await program.waitForOutput(/pid (\d+)\nopen/))[1]);
+  await shell('n1', 'rm -f home-restored.reached; echo pause >home-restored');
+  await shell('n2', 'echo pause >source-inspected');
+  const departure = migrateTo(lab, pid, 'n2');
+  await shell('n1', 'until [ -e home-restored.reached ]; do sleep 0.02; done');
+  const mapper = python(
+    `import mmap, os; memory = mmap.mmap(os.open('${path}', os.O_RDWR), 0); input('mapped')`,
+  );
+  await mapper.waitForOutput(/mapped/);
+  await shell('n1', 'rm home-restored*');
+  await departure;
+  const onward = migrateTo(lab, pid, 'n3');
+  await shell('n2', 'for i in $(seq 25); do [ -e source-inspected.reached ] || sleep 0.1; done');
+  mapper.stdin.end('\n');
+  await mapper.result();
+  await shell('n2', 'sleep 2; rm source-inspected*');
+  await onward;
+  program.stdin.end();
+  expect(await program.result()).toMatchObject({ code: 0, stderr: '' });
+});
+
 test("keeps the files that root opened for a user's program across migrations", async () => {
   const directory = `${HOME}/closed`; // root cannot enter this directory
   await runAsAlice('mkdir', directory);
