@@ -17,7 +17,7 @@ import { sharedResourceReason } from '../../agent/migration/preflight/shared-res
 import { readMaps } from '../../agent/migration/preflight/tree-facts';
 import { killUnreachablePages } from '../../agent/migration/recovery/leftovers';
 import { SchedulerRequests } from '../../agent/scheduling/balancing/scheduler-requests';
-import { readStat } from '../../agent/platform/linux/proc/proc';
+import { readMounts, readStat } from '../../agent/platform/linux/proc/proc';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
 import { readLazyProcesses } from '../../agent/platform/criu/lazy-pages';
@@ -90,7 +90,9 @@ test.each([
   const pid = await start(code);
   const descriptors = await descriptorsOf(pid);
   const processes = [{ pid, outerPid: pid }] as never;
-  expect(withoutLongReads(() => kernelFilesReason(processes, descriptors, new Map()))?.code).toBe(expected);
+  expect(withoutLongReads(() => kernelFilesReason(processes, descriptors, readMounts()))?.code).toBe(
+    expected,
+  );
 });
 
 test('the agent reads only the start of a huge table of sockets', async () => {
