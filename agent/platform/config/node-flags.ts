@@ -4,7 +4,7 @@
  * The reasons for the flags:
  * - The agent's objects are either very short-lived or permanent. A small semi-space keeps the young
  *   generation from growing to tens of megabytes between collections. With only 1 MiB, the collections during a
- *   migration add about 4% to its downtime.
+ *   migration prolong its downtime.
  * - Collecting such a small heap needs no helper threads, each of which would have to be woken.
  * - The old-space limit is far above any observed need. An agent that reaches the limit has a leak, so the
  *   agent should crash and be restarted.

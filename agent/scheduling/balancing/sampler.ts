@@ -60,7 +60,7 @@ export class Sampler {
       const counters = isMeasured(process) ? this.updateCounters(process, periodNs) : undefined;
       if (counters === undefined) continue;
       seen++;
-      this.sleepTimes.record(counters.threads, performance.now()); // the sleep may have begun after `nowMs`
+      this.sleepTimes.record(counters.threads, performance.now()); // a sleep can start after `nowMs`
       const used = this.usage.get(process.outerPid);
       if (used === undefined && process.stat.state === 'R') load.unmeasured++;
       if (used === undefined) continue;
