@@ -186,6 +186,8 @@ export const detachSocket = async (
 
 /**
  * Starts a new Program in `network` that takes over the connection `it` of `previous`, and kills `previous`.
+ * Resolves after `previous` has exited. Until then, the old socket occupies the connection's addresses, and a
+ * migration back to the old network would fail with EADDRNOTAVAIL.
  */
 export async function takeOverSocket(
   previous: Program,
@@ -201,5 +203,6 @@ export async function takeOverSocket(
   const socket = socketArg(next, `${await next.evaluate('it.fileno()')}${state}`);
   await runUserFiles('connect', holderOf(network.holder), socket, ...addresses);
   previous.end();
+  await once(previous.process, 'exit');
   return next;
 }
