@@ -107,8 +107,8 @@ export class RunningTreeSource implements MigrationSource {
     this.node = plan.source;
   }
 
-  // The source replies with a refusal of kind `busy` while the restore or post-copy of the previous migration
-  // is in progress. Poll until that migration has finished.
+  // The source replies with a refusal of kind `busy` while the restore, post-copy or lock transfer of the
+  // previous migration is in progress. Poll until that migration has finished.
   async describe(): Promise<TreeDescription__Output> {
     const { peers } = this.agent;
     const { before } = this.plan;

@@ -371,6 +371,30 @@ export class HomeLockQuery {
   }
 }
 
+/**
+ * Returns a refusal of kind `busy` while the file server has yet to claim a file that the tree has locked and
+ * mapped. The home node then repeats the preflight, so the tree keeps running during the wait. Only the home node
+ * knows the tree's locks, so the check costs a round trip if the tree has a shared writable mapping. A failed
+ * query is ignored, because the query after the freeze is the binding one.
+ */
+export async function pendingClaimReason(
+  agent: Dependencies,
+  root: NodeProcess,
+  { maps }: Pick<TreeFacts, 'maps'>,
+): Promise<Refusal | undefined> {
+  const sandbox = sharedWritableMaps(maps).length === 0 ? undefined : sandboxRefOf(agent, root);
+  if (sandbox === undefined) return undefined;
+  const reply = await agent.peers.call(sandbox.home, 'FileLocks', { id: sandbox.id }, RPC_TIMEOUT_MS);
+  return reply.ok && hasPendingLock(agent, root, reply.value.locks)
+    ? refusal('lock-transfer-in-progress')
+    : undefined;
+}
+
+function hasPendingLock(agent: Dependencies, root: NodeProcess, locks: readonly FileLock__Output[]): boolean {
+  const pids = new Set(locks.filter(({ kind }) => kind === PROMISED_LOCK_KIND).map(({ pid }) => pid));
+  return pids.size > 0 && agent.table.treeOf(root).some(({ pid }) => pids.has(pid));
+}
+
 // Lists the locks of the tree's sandbox, and waits while a lock of the tree is still being transferred. Call only
 // for a tree that uses homefs. Such a tree lacks a sandbox only after its exit.
 async function listSettledLocks(agent: Dependencies, root: NodeProcess): Promise<FileLock__Output[]> {
@@ -380,10 +404,7 @@ async function listSettledLocks(agent: Dependencies, root: NodeProcess): Promise
     const reply = await agent.peers.call(sandbox.home, 'FileLocks', { id: sandbox.id }, RPC_TIMEOUT_MS);
     if (!reply.ok) throw new RefusalError(reply.error);
     const { locks } = reply.value;
-    const pending = locks.filter(({ kind }) => kind === PROMISED_LOCK_KIND);
-    if (pending.length === 0) return locks;
-    const pids = new Set(agent.table.treeOf(root).map(({ pid }) => pid));
-    if (!pending.some(({ pid }) => pids.has(pid))) return locks;
+    if (!hasPendingLock(agent, root, locks)) return locks;
     await pause(SETTLE_POLL_INTERVAL_MS);
   }
   throw new RefusalError(

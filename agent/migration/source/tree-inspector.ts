@@ -36,7 +36,12 @@ import { compareFiles, identifyFiles, type FileComparison } from '../preflight/f
 import { repeatRacedScan } from '../preflight/scan-races';
 import { brokenConnectionReason } from '../preflight/socket-queues';
 import { describeParent } from '../common/describe-parent';
-import { transferableLockFilter, classifyPersistentLocks, canLeaveLocksAtHome } from './file-locks';
+import {
+  transferableLockFilter,
+  classifyPersistentLocks,
+  canLeaveLocksAtHome,
+  pendingClaimReason,
+} from './file-locks';
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
 import { countNotifyFilters, enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
@@ -166,11 +171,7 @@ export class TreeInspector {
     if (blockedReason !== undefined) return refused(blockedReason);
     const { facts, lock: lockObstacle } = await this.factsWithLocks(root, await this.facts(root));
     await this.agent.failpoints.trigger('source-scanned');
-    const reason =
-      facts.reason ??
-      (await this.whyAccessRevoked(root, facts)) ??
-      (await this.whyWatchLost(root, facts)) ??
-      (await tracedThreadReason(facts, this.agent.table));
+    const reason = await this.whyRefusedBeforeFreeze(root, facts);
     if (reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, reason));
     const blocker = ptraceRefusalReason(false) ?? criuObstacle;
     if (blocker !== undefined)
@@ -186,6 +187,16 @@ export class TreeInspector {
     } catch (error) {
       return { ok: false, error: failure(`${ref.pid} (${root.stat.comm}) cannot migrate`, error) };
     }
+  }
+
+  private async whyRefusedBeforeFreeze(root: NodeProcess, facts: TreeFacts): Promise<Refusal | undefined> {
+    return (
+      facts.reason ??
+      (await this.whyAccessRevoked(root, facts)) ??
+      (await this.whyWatchLost(root, facts)) ??
+      (await tracedThreadReason(facts, this.agent.table)) ??
+      (await pendingClaimReason(this.agent, root, facts))
+    );
   }
 
   /**

@@ -225,7 +225,7 @@ test('migrates a program onward while the claim of its locked, mapped file is pe
   const program = python(LMDB_OPENER.replace('/var/tmp/lock.mdb', path));
   const pid = Number((await program.waitForOutput(/pid (\d+)\nopen/))[1]);
   await shell('n1', 'rm -f home-restored.reached; echo pause >home-restored');
-  await shell('n2', 'echo pause >source-inspected');
+  await shell('n2', 'echo pause >source-detaching; echo pause >source-inspected');
   const departure = migrateTo(lab, pid, 'n2');
   await shell('n1', 'until [ -e home-restored.reached ]; do sleep 0.02; done');
   const mapper = python(
@@ -235,12 +235,14 @@ test('migrates a program onward while the claim of its locked, mapped file is pe
   await shell('n1', 'rm home-restored*');
   await departure;
   const onward = migrateTo(lab, pid, 'n3');
-  await shell('n2', 'for i in $(seq 25); do [ -e source-inspected.reached ] || sleep 0.1; done');
+  const failpointsWhilePending = await shell('n2', 'sleep 1; ls; rm source-detaching*');
+  await shell('n2', 'for i in $(seq 15); do [ -e source-inspected.reached ] || sleep 0.1; done');
   mapper.stdin.end('\n');
   await mapper.result();
   await shell('n2', 'sleep 2; rm source-inspected*');
   await onward;
   program.stdin.end();
+  expect(failpointsWhilePending).not.toContain('source-detaching.reached'); // the program was not frozen yet
   expect(await program.result()).toMatchObject({ code: 0, stderr: '' });
 });
 
