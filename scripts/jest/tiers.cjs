@@ -45,7 +45,7 @@ const UNPRIVILEGED =
  * block other readers of /proc.
  */
 const ALONE =
-  /^test\/(cluster\/.*\/(balancing|distant-fork|latency|agent-priority|directory-locks|soak)|security\/(fuzz-corpus|lingering-proc-reads|locked-last-close|stalled-exec))[.]test[.]ts$/;
+  /^test\/(cluster\/.*\/(balancing|distant-fork|latency|agent-priority|directory-locks|soak|tasks-balance)|security\/(fuzz-corpus|lingering-proc-reads|locked-last-close|stalled-exec))[.]test[.]ts$/;
 
 /**
  * The tests that the full tier runs a second time, with the sanitized build of the C programs: the integration
