@@ -232,17 +232,21 @@ test('migrates a program onward while the claim of its locked, mapped file is pe
     `import mmap, os; memory = mmap.mmap(os.open('${path}', os.O_RDWR), 0); input('mapped')`,
   );
   await mapper.waitForOutput(/mapped/);
+  const claimExpiresMs = performance.now() + 5_000; // CLAIM_TIMEOUT_US in native/homefs/home/mapped-files.c
   await shell('n1', 'rm home-restored*');
   await departure;
   const onward = migrateTo(lab, pid, 'n3');
-  const failpointsWhilePending = await shell('n2', 'sleep 1; ls; rm source-detaching*');
+  const failpoints = await shell('n2', 'sleep 1; ls; rm source-detaching*');
+  // On a stalled machine the claim can expire first, and the freeze is then correct.
+  const frozeDuringClaim =
+    failpoints.includes('source-detaching.reached') && performance.now() < claimExpiresMs;
   await shell('n2', 'for i in $(seq 15); do [ -e source-inspected.reached ] || sleep 0.1; done');
   mapper.stdin.end('\n');
   await mapper.result();
   await shell('n2', 'sleep 2; rm source-inspected*');
   await onward;
   program.stdin.end();
-  expect(failpointsWhilePending).not.toContain('source-detaching.reached'); // the program was not frozen yet
+  expect(frozeDuringClaim).toBe(false);
   expect(await program.result()).toMatchObject({ code: 0, stderr: '' });
 });
 
