@@ -84,8 +84,8 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
 }
 
 // Besides directory walks: a monitor such as ps reads /proc, an exiting process loses its main thread first, a
-// watcher is about to read its events, a queue empties, a connect(2) completes, and the next attempt provides for
-// a new socket or a replaced file.
+// watcher is about to read its events, a queue empties, a connect(2) completes, a signal is delivered, and the next
+// attempt provides for a new socket or a replaced file.
 const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'connect-in-progress',
   'connection-error-unread',
@@ -95,6 +95,7 @@ const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'file-just-replaced',
   'kernel-file-open',
   'main-thread-exited',
+  'sigtrap-pending',
   'socket-just-opened',
   'socket-queue-not-empty',
   'terminal-not-migratable',

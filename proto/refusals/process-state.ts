@@ -56,6 +56,20 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'The process has a pipe open with `O_DIRECT`.',
     remedy: 'Retry after the program closes the descriptor.',
   },
+  'too-many-pipes': {
+    kind: 'cannot-move',
+    message: ({ count, limit }: { count: number; limit: number }) =>
+      `the process tree has ${count} pipes open for reading, and the limit is ${limit}`,
+    summary: 'Too many pipes are open for reading.',
+    remedy: 'Retry when the program has fewer pipes open.',
+  },
+  'sigtrap-pending': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} has a pending SIGTRAP, and cannot be dumped until that signal is delivered`,
+    summary: 'A SIGTRAP is pending, usually because the process blocks the signal or is stopped.',
+    remedy: 'Retry after the program handles the signal.',
+  },
   'resource-limit-reached': {
     kind: 'cannot-move',
     message: ({ pid, limit }: { pid: number; limit: string }) =>

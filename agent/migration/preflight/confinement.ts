@@ -16,7 +16,7 @@ import { subordinateGroupReason, subordinateOwnerOf } from '../../platform/linux
 import { isKnownLandlocked, LANDLOCK } from '../../platform/native/confinement-probe';
 import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
-import { groupListReason } from './process-limits';
+import { groupListReason, pendingTrapReason } from './process-limits';
 
 /** Returns a refusal if the process must keep running where it is, and undefined otherwise. */
 export function confinementReason({ pid, outerPid, uid, kind, stat }: NodeProcess): Refusal | undefined {
@@ -61,7 +61,7 @@ export function readTreeUser(processes: readonly NodeProcess[]): TreeUser {
 /**
  * Like `readTreeUser`, and also refuses a tree with memory that the kernel hides from the user, who can read
  * the images. A program that has merely made itself non-dumpable has nothing that its user could not get.
- * Also refuses a list of groups that CRIU cannot dump.
+ * Also refuses the state in the same status files that CRIU cannot dump: too many groups, or a pending SIGTRAP.
  */
 export async function readTreeCredentials(
   files: Pick<UserFiles, 'followFor'>,
@@ -72,7 +72,7 @@ export async function readTreeCredentials(
   const { user } = found;
   if (found.reason !== undefined) return found;
   for (const { pid, statuses } of threads) {
-    const reason = groupListReason(pid, statuses);
+    const reason = groupListReason(pid, statuses) ?? pendingTrapReason(pid, statuses);
     if (reason !== undefined) return { user, reason };
   }
   if (user === 'root') return found;

@@ -1,6 +1,7 @@
 // Preflight checks for kinds of processes that CRIU or the deputy cannot handle, and that would otherwise fail
 // only after the freeze: 32-bit programs, exited main threads, enormous address spaces, exhausted resource
-// limits and long lists of groups.
+// limits, long lists of groups, too many pipes and a pending SIGTRAP.
+import { constants } from 'node:os';
 import { refusal, type Refusal } from '../../../proto/errors';
 import {
   attempt,
@@ -13,6 +14,7 @@ import {
 import { readProcFile } from '../../platform/linux/proc/read-text';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
+import { directionOf, isPipe } from './plan-descriptors';
 
 const ADDRESS_LIMIT_32_BIT = 2 ** 32;
 const TIB = 2 ** 40;
@@ -25,6 +27,10 @@ const DUMP_DESCRIPTORS = 3;
 // another page (PARASITE_MAX_GROUPS).
 const MAX_STATUS_LINE_BYTES = 4096;
 const MAX_GROUPS = 973;
+// CRIU 4.2 records every readable pipe, even an empty pipe, in a table of this size (NR_PIPES_WITH_DATA). Named
+// pipes have a second table.
+const MAX_PIPES = 1024;
+const SIGTRAP_MASK = 1n << BigInt(constants.signals.SIGTRAP - 1);
 
 /**
  * Refuses a process with more supplementary groups than CRIU can dump.
@@ -44,6 +50,31 @@ export function groupListReason(pid: number, statuses: readonly string[]): Refus
 /** Whether a program that this process launches on another node would have too many groups to leave that node. */
 export function hasTooManyGroups({ pid, outerPid }: NodeProcess): boolean {
   return groupListReason(pid, [readStatusText(outerPid) ?? '']) !== undefined;
+}
+
+/**
+ * Refuses a process with a SIGTRAP that is pending for the process or for any thread. CRIU unblocks SIGTRAP for
+ * the breakpoints in its parasite code, and so rejects such a process (compel_wait_task). The refusal is
+ * transient (`isAwaitingSafePoint`), because the process may be about to handle the signal.
+ *
+ * @param statuses the text of /proc/PID/status for each thread
+ */
+export function pendingTrapReason(pid: number, statuses: readonly string[]): Refusal | undefined {
+  const isPending = statuses.some((status) => {
+    const [, thread = '0', shared = '0'] = /\nSigPnd:\t(\w+)\nShdPnd:\t(\w+)/.exec(status) ?? [];
+    return ((BigInt(`0x${thread}`) | BigInt(`0x${shared}`)) & SIGTRAP_MASK) !== 0n;
+  });
+  return isPending ? refusal('sigtrap-pending', { pid }) : undefined;
+}
+
+/** Refuses a tree that has more pipes open for reading than CRIU can dump. Pipes that krg relays count too. */
+export function pipeCountReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  const named = new Set<number>();
+  const unnamed = new Set<number>();
+  for (const { fd } of descriptors)
+    if (isPipe(fd) && directionOf(fd) !== 'out') (fd.link.startsWith('/') ? named : unnamed).add(fd.inode);
+  const count = Math.max(named.size, unnamed.size);
+  return count > MAX_PIPES ? refusal('too-many-pipes', { count, limit: MAX_PIPES }) : undefined;
 }
 
 /**

@@ -29,7 +29,13 @@ import { cacheLinks, type DescriptorIndex } from './descriptor-index';
 import { findGuestListeners, findPrivateListeners } from './private-listeners';
 import { limitDescriptors, limitProcesses, maxMapsBytes } from './inline-limits';
 import { isInotifyInstance, kernelFilesReason, pendingLinkReason } from './kernel-files';
-import { addressSpaceReason, exhaustedLimitReason, mainThreadReason, wordSizeReason } from './process-limits';
+import {
+  addressSpaceReason,
+  exhaustedLimitReason,
+  mainThreadReason,
+  pipeCountReason,
+  wordSizeReason,
+} from './process-limits';
 import { findBrokenConnections, socketQueueReason } from './socket-queues';
 import { openDirectories, type DirectoryPair } from './safe-points';
 import { ipcReason } from './sysv-ipc';
@@ -429,6 +435,7 @@ function descriptorsReason(
     terminalsReason(descriptors, processes) ??
     kernelFilesReason(processes, descriptors, mounts) ??
     exhaustedLimitReason(processes, descriptors) ??
+    pipeCountReason(descriptors) ??
     socketQueueReason(descriptors, sockets) ??
     boundPortReason(descriptors, context) ??
     connectingReason(descriptors, context) ??

@@ -249,6 +249,40 @@ assert libc.mmap(None, 2 << 20, 1, 0x4001, fd, 0) != -1; os.close(fd); step('rea
     await finish(program);
   });
 
+  test('refuses a program while a SIGTRAP is pending for a secondary thread or for the process', async () => {
+    const program = await start(
+      python(`import signal, threading
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTRAP, signal.SIGILL, signal.SIGABRT])
+def hold(name): step(name); assert signal.sigtimedwait([signal.SIGTRAP], 0)
+def work(): signal.raise_signal(signal.SIGTRAP); hold('ready')
+thread = threading.Thread(target=work); thread.start(); thread.join()
+os.kill(os.getpid(), signal.SIGTRAP); hold('shared')
+os.kill(os.getpid(), signal.SIGILL); signal.raise_signal(signal.SIGABRT); step('other signals')`),
+    );
+    // krgps runs the same preflight as migrate, but does not wait 3 s for the delivery of the signal.
+    const obstacle = (): Promise<string> =>
+      lab.output('n1', ['krgps', '-o', 'cantmove', '-p', String(program.pid)]);
+    expect(await obstacle()).toMatch(refusalText('sigtrap-pending', program.pid));
+    await advance(program, /shared/);
+    expect(await obstacle()).toMatch(refusalText('sigtrap-pending', program.pid));
+    await advance(program, /other signals/);
+    await migrateTo(lab, program.pid, 'n2');
+    await finish(program);
+  });
+
+  // Standard input is a pipe too. Pipes of one page keep the user far below fs.pipe-user-pages-soft.
+  test('refuses a program with 1025 readable pipes, and migrates the program with 1024', async () => {
+    const program = await start(
+      python(`import fcntl, resource; resource.setrlimit(resource.RLIMIT_NOFILE, (4096, 4096))
+for _ in range(1024): reader, writer = os.pipe(); fcntl.fcntl(reader, fcntl.F_SETPIPE_SZ, 4096)
+os.dup(0); step('ready'); os.close(reader); os.close(writer); step('closed')`),
+    );
+    expect(await refusalOf(program, 'n2')).toMatch(refusalStderr('migrate', 'too-many-pipes', 1025, 1024));
+    await advance(program, /closed/);
+    await migrateTo(lab, program.pid, 'n2');
+    await finish(program);
+  });
+
   test('refuses a program that has yet to use its semaphore, but not the other programs of the user', async () => {
     const bystander = await start(python(`step('ready')`));
     const script = '$| = 1; $id = semget(0, 1, 0600); print "ready\\n"; <STDIN>; semctl($id, 0, 0, 0) or die';
