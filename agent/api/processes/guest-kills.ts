@@ -100,6 +100,8 @@ export class GuestKills {
     if (result === ESRCH) return this.reportMissing(target, guest, uid);
     if (result !== 0 || signal === 0) return result;
     if (!(await this.callers.mayRead(outerPid, uid, 'control'))) return EPERM;
+    // A signal to another remote node bypasses the home node, whose relay would wait for the target's cache.
+    await this.passBarrier(guest, route.node, uid);
     return send(signal).then((outcome) => (typeof outcome === 'number' ? outcome : EIO));
   }
 
@@ -124,9 +126,14 @@ export class GuestKills {
     // The target is migrating from or to this node, but has no deputy.
     if (table.byPid(target)?.kind === 'guest') return undefined;
     // A caller that learns of an exit must also see the file changes of the process that has exited.
-    if (guest.sandbox?.hasFiles === true)
-      await passForeignBarrier(peers, originOf(guest), { target: peers.self.id, uid });
+    await this.passBarrier(guest, peers.self.id, uid);
     return ESRCH;
+  }
+
+  // Waits until the cache on `node` reflects all earlier changes to the guest's files.
+  private async passBarrier(guest: GuestRecord, node: number, uid: number): Promise<void> {
+    if (guest.sandbox?.hasFiles === true)
+      await passForeignBarrier(this.agent.peers, originOf(guest), { target: node, uid });
   }
 
   private async findCaller(pid: number): Promise<NodeProcess | undefined> {
