@@ -111,7 +111,17 @@ test.each([
   ['a socket', 'python3 causality.py socket n2'],
   ['a signal', 'python3 causality.py signal n2'],
   ['a lock', 'python3 causality.py lock n2'],
+  ['a remote exec', 'python3 causality.py exec n2 here 1'],
+  ['a pipe to the home node', 'python3 causality.py pipe here n2 1'],
+  ['a socket to the home node', 'python3 causality.py socket here n2 1'],
+  ['a signal to the home node', 'python3 causality.py signal here n2 1'],
+  ['a lock to the home node', 'python3 causality.py lock here n2 1'],
+  ['a remote exec on the home node', 'python3 causality.py exec n1 n2 1'],
   ['a pipe between two remote nodes', 'python3 causality.py pipe n2 n3'],
+  ['a socket between two remote nodes', 'python3 causality.py socket n2 n3 4'],
+  ['a signal between two remote nodes', 'python3 causality.py signal n2 n3 4'],
+  ['a lock between two remote nodes', 'python3 causality.py lock n2 n3 4'],
+  ['a remote exec between two remote nodes', 'python3 causality.py exec n2 n3 1'],
   ["a pipe to a guest's child on another node", 'krgrun --node n2 python3 causality.py pipe n3'],
   ["a pipe from a guest's child on another node", 'krgrun --node n2 python3 causality.py pipe here n1'],
 ])('shows the file changes that preceded a message through %s', async (_, command) => {
@@ -135,6 +145,36 @@ print("waiting", flush=True); print(read_after(sys.argv[1]))`;
     servers=$(pgrep -u ${ALICE} -f 'krg-homef[s] home'); kill -STOP $servers
     printf new 1<>${HOME}/krgwait/data; kill ${writer}; sleep 1; kill -CONT $servers`);
   expect(await run.result()).toMatchObject({ code: 0, stdout: 'waiting\nnew\n' });
+});
+
+// The child has no deputy, so the signal bypasses the home node. The reader's homefs endpoint is stopped while
+// the writer changes the file and sends the signal, so no invalidation can be on time.
+test("shows the file changes that preceded a guest's signal to a child on another remote node", async () => {
+  const reader = `import mmap, os, signal
+if os.fork(): os.wait(); os._exit(0)
+data = mmap.mmap(os.open("data", 0), 0, prot=mmap.PROT_READ)
+def read_after_signal(): signal.sigwait([signal.SIGUSR1]); return data[:]
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+signal.raise_signal(signal.SIGUSR1); read_after_signal() # caches the data and all the code
+print(os.getpid(), flush=True); print(read_after_signal().decode())`;
+  const run = runAsAlice('child', `printf old >data; krgrun --node n2 python3 -c '${reader}'`);
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/);
+  const script = `echo ready; until [ -e go ]; do sleep 0.1; done; printf new 1<>data; echo written; kill -USR1 ${pid}`;
+  const writer = runAsAlice('child', `krgrun --node n3 sh -c '${script}'`);
+  await writer.waitForOutput(/ready/);
+  const pause = `endpoints=$(ps -C krg-homefs -o pid=); kill -STOP $endpoints; echo stopped
+    read _; sleep 0.5; kill -CONT $endpoints`;
+  const pauser = lab.spawn('n2', ['sh', '-c', pause], { cwd: '/' });
+  try {
+    await pauser.waitForOutput(/stopped/);
+    await runAsRoot(`touch ${HOME}/child/go`);
+    await writer.waitForOutput(/written/);
+  } finally {
+    pauser.stdin.end();
+    await pauser.result();
+  }
+  expect(await writer.result()).toEqual(success('ready\nwritten\n'));
+  expect(await run.result()).toEqual(success(`${pid}\nnew\n`));
 });
 
 test('keeps a guest in place until it has learned that its mapped pages did not fit on the disk', async () => {
