@@ -100,7 +100,8 @@ export class GuestKills {
     if (result === ESRCH) return this.reportMissing(target, guest, uid);
     if (result !== 0 || signal === 0) return result;
     if (!(await this.callers.mayRead(outerPid, uid, 'control'))) return EPERM;
-    // A signal to another remote node bypasses the home node, whose relay would wait for the target's cache.
+    // A signal to another remote node bypasses the home node's relay. The target's node waits only briefly for its
+    // cache, whereas a program can wait as long as the relay would.
     await this.passBarrier(guest, route.node, uid);
     return send(signal).then((outcome) => (typeof outcome === 'number' ? outcome : EIO));
   }

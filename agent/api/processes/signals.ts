@@ -16,15 +16,19 @@ import type {
 import { failure } from '../../../proto/errors';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { execFile } from '../../platform/linux/child-process';
+import { homeUidOf } from '../../platform/linux/mapped-users';
+import type { NodeProcess } from '../../platform/linux/process-table';
 import type { AgentContext } from '../../context';
 import type { DirectSignals } from '../../migration/source/direct-signals';
 import type { AttributeSync } from '../../migration/trees/attribute-sync';
+import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 import { createGroupResolver, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 
 type Dependencies = Pick<
   AgentContext,
-  | 'fileServers'
+  | 'cgroups'
+  | 'config'
   | 'gossip'
   | 'guestNamespace'
   | 'guests'
@@ -35,7 +39,7 @@ type Dependencies = Pick<
 >;
 
 const PROCESS_CONTROL_TIMEOUT_MS = 5_000;
-const TRANSIT_TIMEOUT_MS = 3_000; // how long a request waits for the outcome of its target's migration
+const TRANSIT_TIMEOUT_MS = 3_000; // how long a request waits for its targets' file barriers and migrations
 const TRANSIT_POLL_INTERVAL_MS = 50;
 const MAX_SEARCHES = 5; // a target can migrate between a search and the request that follows
 const { ESRCH } = constants.errno;
@@ -154,9 +158,6 @@ export class Signals {
   async request(node: number, request: ControlRequest__Output): Promise<Result<ControlReply>> {
     const { peers } = this.agent;
     if (node === peers.self.id) return { ok: true, value: await this.actLocally(request) };
-    // A process that a guest has forked has no deputy, so its signal bypasses the relay and the relay's barrier.
-    if (request.action === 'kill' && request.actor !== null)
-      await this.agent.fileServers.passBarriers(node, request.actor.uid);
     return peers.call(node, 'Control', request, PROCESS_CONTROL_TIMEOUT_MS);
   }
 
@@ -167,6 +168,7 @@ export class Signals {
       return { results: targets.map(() => ({ message: 'the request has no user credentials' })) };
     const results = new Map<ControlTarget__Output, ControlResult>();
     const deadlineMs = performance.now() + TRANSIT_TIMEOUT_MS;
+    await this.passFileBarriers(request, actor.uid);
     for (const kind of action === 'kill' ? KILL_TARGET_KINDS : RENICE_TARGET_KINDS) {
       let pending = targets.filter((target) => target.kind === kind);
       while (pending.length > 0) {
@@ -179,6 +181,19 @@ export class Signals {
     // Propagate the new priorities from the deputies to the migrated processes before reporting success.
     if (action === 'renice') await this.priorities.poll();
     return { results: targets.map((target) => resultOf(results, target)) };
+  }
+
+  // A process that a guest has forked has no deputy, so its signal bypasses the relay and the relay's barrier.
+  // No process reads a file in response to signal 0 or SIGKILL.
+  private async passFileBarriers(
+    { action, value, targets }: ControlRequest__Output,
+    actorUid: number,
+  ): Promise<void> {
+    if (action !== 'kill' || value === 0 || value === constants.signals.SIGKILL) return;
+    const processes = guestsOf(await this.findLocally(targets))
+      .flatMap((outerPid) => this.agent.table.byOuterPid(outerPid) ?? [])
+      .filter(({ uid }) => actorUid === 0 || actorUid === uid);
+    await passGuestBarriers(this.agent, processes, TRANSIT_TIMEOUT_MS);
   }
 
   // Performs a request for targets of a single kind, and adds to `results`. Skips migrating targets (see
@@ -194,11 +209,11 @@ export class Signals {
     // Only a permitted request may delay a dump, because the user can stop the helper.
     const isAffected = (outerPid: number): boolean =>
       !isProbe && (actor.uid === 0 || actor.uid === this.agent.table.byOuterPid(outerPid)?.uid);
-    // The sets keep repeated targets from multiplying the work.
-    const memberLists = [...new Set([...found.values()].map(({ guests }) => guests))];
-    const affected = [...new Set(memberLists.flat())].filter(isAffected);
+    const affected = guestsOf(found).filter(isAffected);
     const inTransit = new Set(affected.filter((outerPid) => this.directSignals.isInTransit(outerPid)));
-    const blockedLists = new Set(memberLists.filter((guests) => guests.some((pid) => inTransit.has(pid))));
+    const blockedLists = new Set(
+      guestListsOf(found).filter((guests) => guests.some((pid) => inTransit.has(pid))),
+    );
     const targets = [...found].filter(([, { guests }]) => blockedLists.has(guests)).map(([target]) => target);
     const skipped = { targets, outerPid: [...inTransit][0] };
     for (const target of targets) found.delete(target);
@@ -288,6 +303,39 @@ export class Signals {
       return kernelIds.map(() => ({ message }));
     }
   }
+}
+
+/**
+ * Waits until this node's caches show all earlier changes to the files of the given guest processes. Also resolves
+ * if a home node is unreachable or takes longer than `timeoutMs`, so that such guests still get their signals.
+ */
+async function passGuestBarriers(
+  agent: Pick<AgentContext, 'cgroups' | 'config' | 'guests' | 'peers'>,
+  processes: readonly NodeProcess[],
+  timeoutMs: number,
+): Promise<void> {
+  const { config, peers } = agent;
+  const timeSlice = new TimeSlice();
+  const calls = new Map<string, Promise<unknown>>();
+  for (const process of processes) {
+    await timeSlice.yieldIfExpired();
+    const guest = enclosingGuestOf(agent, process)?.record;
+    if (guest?.sandbox?.hasFiles !== true) continue;
+    const filesHome = guest.filesNode ?? guest.home;
+    const request = { target: peers.self.id, uid: homeUidOf(config, process.uid) };
+    const key = `${filesHome}:${request.uid}`;
+    if (!calls.has(key)) calls.set(key, peers.call(filesHome, 'FileBarrier', request, timeoutMs));
+  }
+  await Promise.all(calls.values());
+}
+
+// The sets here and in `guestsOf` keep repeated targets from multiplying the work.
+function guestListsOf(found: ReadonlyMap<ControlTarget__Output, LocalTarget>): (readonly number[])[] {
+  return [...new Set([...found.values()].map(({ guests }) => guests))];
+}
+
+function guestsOf(found: ReadonlyMap<ControlTarget__Output, LocalTarget>): number[] {
+  return [...new Set(guestListsOf(found).flat())];
 }
 
 function zipResults(

@@ -812,7 +812,7 @@ export class FileServers {
    * Waits for a barrier (file-barrier.ts) on the servers for the user `uid` on the node `target`. Also resolves
    * after the timeout.
    */
-  async passBarriers(target: number, uid: number, timeoutMs = BRIEF_BARRIER_MS): Promise<void> {
+  async passBarriers(target: number, uid: number, timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     const barriers = [...this.servers.values()].map(async (starting) => {
       if (!(await settlesWithin(starting, timeoutMs))) return;

@@ -147,9 +147,8 @@ print("waiting", flush=True); print(read_after(sys.argv[1]))`;
   expect(await run.result()).toMatchObject({ code: 0, stdout: 'waiting\nnew\n' });
 });
 
-// The child has no deputy, so the signal bypasses the home node. The reader's homefs endpoint is stopped while
-// the writer changes the file and sends the signal, so no invalidation can be on time.
-test("shows the file changes that preceded a guest's signal to a child on another remote node", async () => {
+// Starts a guest on n2 whose child prints the cached file child/data after SIGUSR1.
+async function startForkedReader(): Promise<{ run: TestProcess; pid: string }> {
   const reader = `import mmap, os, signal
 if os.fork(): os.wait(); os._exit(0)
 data = mmap.mmap(os.open("data", 0), 0, prot=mmap.PROT_READ)
@@ -159,6 +158,21 @@ signal.raise_signal(signal.SIGUSR1); read_after_signal() # caches the data and a
 print(os.getpid(), flush=True); print(read_after_signal().decode())`;
   const run = runAsAlice('child', `printf old >data; krgrun --node n2 python3 -c '${reader}'`);
   const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/);
+  return { run, pid };
+}
+
+// The file server is stopped, so no invalidation can be on time.
+test("shows the file changes that preceded root's krgkill to a child that a guest has forked", async () => {
+  const { run, pid } = await startForkedReader();
+  await runAsRoot(`servers=$(pgrep -u ${ALICE} -f 'krg-homef[s] home'); kill -STOP $servers
+    printf new 1<>${HOME}/child/data; krgkill -USR1 ${pid} & sleep 0.5; kill -CONT $servers; wait $!`);
+  expect(await run.result()).toEqual(success(`${pid}\nnew\n`));
+});
+
+// The child has no deputy, so the signal bypasses the home node. The reader's homefs endpoint is stopped while
+// the writer changes the file and sends the signal, so no invalidation can be on time.
+test("shows the file changes that preceded a guest's signal to a child on another remote node", async () => {
+  const { run, pid } = await startForkedReader();
   const script = `echo ready; until [ -e go ]; do sleep 0.1; done; printf new 1<>data; echo written; kill -USR1 ${pid}`;
   const writer = runAsAlice('child', `krgrun --node n3 sh -c '${script}'`);
   await writer.waitForOutput(/ready/);
