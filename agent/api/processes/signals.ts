@@ -184,12 +184,12 @@ export class Signals {
   }
 
   // A process that a guest has forked has no deputy, so its signal bypasses the relay and the relay's barrier.
-  // No process reads a file in response to signal 0 or SIGKILL.
+  // SIGKILL waits too, because the target's parent learns of the signal through wait(2).
   private async passFileBarriers(
     { action, value, targets }: ControlRequest__Output,
     actorUid: number,
   ): Promise<void> {
-    if (action !== 'kill' || value === 0 || value === constants.signals.SIGKILL) return;
+    if (action !== 'kill' || value === 0) return;
     const processes = guestsOf(await this.findLocally(targets))
       .flatMap((outerPid) => this.agent.table.byOuterPid(outerPid) ?? [])
       .filter(({ uid }) => actorUid === 0 || actorUid === uid);

@@ -162,10 +162,28 @@ print(os.getpid(), flush=True); print(read_after_signal().decode())`;
 }
 
 // The file server is stopped, so no invalidation can be on time.
+async function changeFileAndSignal(pid: string, signal: string): Promise<void> {
+  await runAsRoot(`servers=$(pgrep -u ${ALICE} -f 'krg-homef[s] home'); kill -STOP $servers
+    printf new 1<>${HOME}/child/data; krgkill -${signal} ${pid} & sleep 0.5; kill -CONT $servers; wait $!`);
+}
+
 test("shows the file changes that preceded root's krgkill to a child that a guest has forked", async () => {
   const { run, pid } = await startForkedReader();
-  await runAsRoot(`servers=$(pgrep -u ${ALICE} -f 'krg-homef[s] home'); kill -STOP $servers
-    printf new 1<>${HOME}/child/data; krgkill -USR1 ${pid} & sleep 0.5; kill -CONT $servers; wait $!`);
+  await changeFileAndSignal(pid, 'USR1');
+  expect(await run.result()).toEqual(success(`${pid}\nnew\n`));
+});
+
+test("shows the file changes that preceded a SIGKILL to the killed child's parent", async () => {
+  const reader = `import mmap, os, signal
+data = mmap.mmap(os.open("data", 0), 0, prot=mmap.PROT_READ)
+def read_after_exit(): os.wait(); return data[:]
+os.closerange(3, 64) # an exiting child must not wait for a flush
+os.fork() or os._exit(0); read_after_exit() # caches the data and all the code
+if os.fork() == 0: signal.sigtimedwait([], 0.1); print(os.getpid(), flush=True); signal.sigtimedwait([], 600)
+print(read_after_exit().decode())`;
+  const run = runAsAlice('child', `printf old >data; krgrun --node n2 python3 -c '${reader}'`);
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/);
+  await changeFileAndSignal(pid, 'KILL');
   expect(await run.result()).toEqual(success(`${pid}\nnew\n`));
 });
 
