@@ -16,6 +16,7 @@ import type { Journal, Logger } from '../../platform/daemon/log';
 import { FailureDetector } from './failure-detector';
 import type { Peers } from '../rpc/peers';
 import { filterMembershipMessage } from '../rpc/untrusted-filter';
+import { hasDowntime, MAX_POSTPONEMENT_MS } from '../../platform/daemon/downtime';
 
 // The time between load exchanges. Short, because reports older than about half a second lead to bad
 // scheduling decisions.
@@ -197,9 +198,14 @@ export class Gossip extends EventEmitter<GossipEvents> {
   }
 
   // Starts a load exchange when the interval has elapsed. The exchange starts slightly early if the reports
-  // can piggyback on a probe that is being sent.
+  // can piggyback on a probe that is being sent, and late during the downtime of a migration.
   private gossipIfDue(nowMs: number): void {
     const intervalMs = this.isClusterIdle() ? IDLE_INTERVAL_MS : GOSSIP_INTERVAL_MS;
+    const latestMs = this.lastGossipMs + intervalMs + MAX_POSTPONEMENT_MS;
+    if (hasDowntime() && nowMs < latestMs) {
+      this.gossipDueMs = Math.min(latestMs, Math.max(this.gossipDueMs, nowMs + GOSSIP_INTERVAL_MS / 2));
+      return;
+    }
     this.gossipDueMs = Math.min(this.gossipDueMs, this.lastGossipMs + intervalMs * (1 + GOSSIP_JITTER));
     if (
       nowMs < this.gossipDueMs &&

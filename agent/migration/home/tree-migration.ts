@@ -40,6 +40,7 @@ import type { MigrationSource } from './migration-source';
 import { buildCommitRecord } from './commit-record';
 import { TwoPhaseCommit, type Vote, type Participant, type Transaction } from './two-phase-commit';
 import { assertTreeOwner } from '../../platform/native/may-signal';
+import { endDowntime, expectDowntime } from '../../platform/daemon/downtime';
 
 type Dependencies = Pick<
   AgentContext,
@@ -117,7 +118,7 @@ export class TreeMigration {
    */
   async run(): Promise<MigrationResult> {
     const commit = new TwoPhaseCommit(this.agent, this.transaction(), this.stepTimer);
-    const { resumedAtMs, isResumeConfirmed } = await commit.run();
+    const { resumedAtMs, isResumeConfirmed } = await commit.run().finally(() => endDowntime(this.pid));
     const { mode, modeReason, steps } = this.dumped;
     return {
       node: this.target.id,
@@ -211,6 +212,7 @@ export class TreeMigration {
   private async dump(): Promise<void> {
     const { failpoints, remoteTrees } = this.agent;
     assertTargetServices(this.target, this.description, this.prepared);
+    expectDowntime(this.pid);
     this.frozenAtMs = performance.now();
     remoteTrees.get(this.pid)?.suspend();
     this.dumped = await this.source.dump(this.target.id, this.prepared, this.request.mode);

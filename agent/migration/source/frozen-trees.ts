@@ -16,6 +16,7 @@ import { RecordStore, type AttributesByPid } from '../../platform/daemon/record-
 import type { DumpedWaits } from './thread-waits';
 import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 import type { ReplacedFileCheck } from '../preflight/replaced-files';
+import { endDowntime } from '../../platform/daemon/downtime';
 
 const QUERY_HOME_AFTER_MS = 2000; // The home node normally sends its decision much sooner.
 
@@ -344,6 +345,7 @@ export class FrozenTrees {
   forget(tree: FrozenTree): void {
     if (this.trees.get(tree.record.pid) !== tree) return;
     this.trees.delete(tree.record.pid);
+    endDowntime(tree.record.pid);
     for (const release of tree.appendReleases) release();
     tree.criu?.stopIfUnused();
     tree.pages?.end();

@@ -67,6 +67,7 @@ import { restorePaused, startShimEarly, checkStillPaused } from './restore';
 import { rollBackArrival } from './roll-back-arrival';
 import { arrivalProgress } from './arrival-progress';
 import { withLocalIds } from './map-user';
+import { endDowntime, expectDowntime } from '../../platform/daemon/downtime';
 
 type Dependencies = Pick<
   AgentContext,
@@ -316,6 +317,7 @@ export class IncomingMigrations {
       pages,
       phase: { name: 'expected', plan, rootOpened, earlyShim, manifestReceiver },
     });
+    expectDowntime(pid);
     // If the tree has its own ptys, wait for the shim, which must reserve the pty numbers before the tree
     // is frozen.
     const planned = (description.terminals?.internal.length ?? 0) > 0 ? await earlyShim : undefined;
@@ -727,6 +729,7 @@ export class IncomingMigrations {
 
   // Releases the tree's reservations, whether the tree now runs here or the migration was aborted.
   private finishArrival(pid: number, isHere: boolean): void {
+    endDowntime(pid);
     this.releaseClaims(pid);
     this.scheduler().onArrivalFinished(pid, isHere);
   }

@@ -1,5 +1,6 @@
 // Runs the periodic tasks of the agent from a single timer, because a wakeup costs more than most of the
 // tasks do. Each agent picks a random phase within the second, so that the nodes do not fire simultaneously.
+import { afterDowntimes, hasDowntime, MAX_POSTPONEMENT_MS } from './downtime';
 import type { Logger } from './log';
 
 const IDLE_INTERVAL_MS = 1000;
@@ -31,6 +32,7 @@ export function msUntilNextTick(nowMs: number, intervalMs: number, phaseMs: numb
  * Runs `work` every `intervalMs`, skips a tick while the previous run is unfinished, and logs exceptions.
  * While `isActive` returns false, the task runs at most once a second, which is enough to notice renewed
  * activity. If the task itself notices the activity, the next tick already follows the short interval.
+ * A task whose interval is `MAX_POSTPONEMENT_MS` or more waits for the downtime of a migration (downtime.ts).
  *
  * @returns a function that stops the task
  */
@@ -45,7 +47,8 @@ export function every(
     if (busy) return;
     busy = true;
     try {
-      await work();
+      if (intervalMs >= MAX_POSTPONEMENT_MS && hasDowntime()) await afterDowntimes();
+      if (loops.has(loop)) await work();
     } catch (error) {
       log.error({ error: String(error) }, 'periodic task failed');
     } finally {
