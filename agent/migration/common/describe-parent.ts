@@ -24,7 +24,8 @@ export function describeParent(
   TreeDescription,
   'shimPid' | 'hasStandIn' | 'maySignalParent' | 'sessionLeader' | 'keepsSession' | 'groupLeader'
 > {
-  const [, real, saved] = /^Uid:\t(\d+)\t\d+\t(\d+)/m.exec(readStatusText(parentOuterPid) ?? '') ?? [];
+  const [status, parentStatus] = [readStatusText(outerPid) ?? '', readStatusText(parentOuterPid) ?? ''];
+  const [, real, saved] = /^Uid:\t(\d+)\t\d+\t(\d+)/m.exec(parentStatus) ?? [];
   const maySignalParent = [real, saved].includes(String(ownerUid(owner)));
   // A stand-in takes the leader's PID on the target, so the leader itself must be unable to follow. An ancestor
   // cannot migrate while a descendant is remote.
@@ -33,12 +34,12 @@ export function describeParent(
     const helper = table.byOuterPid(leader)?.kind === 'krg' ? readStat(leader)?.comm : undefined;
     return helper === STAND_IN_COMM || (ancestors.has(leader) && helper !== SHIM_COMM);
   };
-  const ownSession = describeLeader(outerPid, 'NSsid', staysBehind);
+  const ownSession = describeLeader(status, 'NSsid', staysBehind);
   const leaders = {
     // The root's siblings share the parent's stand-in, and may need the session even if the root does not.
-    sessionLeader: ownSession ?? describeLeader(parentOuterPid, 'NSsid', staysBehind),
+    sessionLeader: ownSession ?? describeLeader(parentStatus, 'NSsid', staysBehind),
     keepsSession: ownSession !== null,
-    groupLeader: describeLeader(outerPid, 'NSpgid', staysBehind),
+    groupLeader: describeLeader(status, 'NSpgid', staysBehind),
   };
   const shim = isGuest
     ? describeShim(outerPid, parentOuterPid, leaders.keepsSession)
@@ -75,12 +76,11 @@ function ancestorsOf(table: Pick<ProcessTable, 'byOuterPid'>, outerPid: number):
 // Returns the leader of a process's session or group, or null if the leader must not get a stand-in. The line in
 // /proc/PID/status has the ID in each PID namespace, and 0 where the leader is outside the namespace.
 function describeLeader(
-  outerPid: number,
+  status: string,
   line: 'NSsid' | 'NSpgid',
   staysBehind: (leaderOuterPid: number) => boolean,
 ): Leader | null {
-  const ids =
-    new RegExp(`^${line}:\t(.*)$`, 'm').exec(readStatusText(outerPid) ?? '')?.[1]?.split('\t') ?? [];
+  const ids = new RegExp(`^${line}:\t(.*)$`, 'm').exec(status)?.[1]?.split('\t') ?? [];
   const [leaderOuterPid, pid] = [Number(ids[0] ?? 0), Number(ids.at(-1) ?? 0)];
   if (pid <= 1) return null;
   if (staysBehind(leaderOuterPid)) return { pid, hasExited: false };

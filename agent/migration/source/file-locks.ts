@@ -16,7 +16,8 @@ import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import type { ImageLock } from '../../platform/criu/image-locks';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readPosixLocks, warmUpProcLocks } from '../../platform/linux/proc/lock-table';
-import type { ProcFd, ProcMap } from '../../platform/linux/proc/proc';
+import { MAX_NAMES } from '../../platform/linux/proc/exec-locked-entries';
+import { readFdLinks, type ProcFd, type ProcMap } from '../../platform/linux/proc/proc';
 import { sharedWritableMaps } from '../preflight/shared-resources';
 import type { IgnoredLocks, TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
@@ -40,6 +41,9 @@ const SETTLE_POLL_INTERVAL_MS = 50;
 // The delay between polls is random, so that the polls do not synchronize with a program that locks
 // periodically.
 const MAX_JITTER_MS = 4;
+// The descriptors that are certainly not on homefs.
+const UNSERVED_LINK = /^(pipe:|socket:|anon_inode:|\/dev\/(null|pts\/\d+)$)/;
+const MAX_SCANNED_PROCESSES = 4; // for a larger tree, reading the links costs more than the call FileLocks
 const { O_RDONLY, O_WRONLY } = constants;
 const O_ACCMODE = 3; // missing from Node's `constants`
 
@@ -257,7 +261,7 @@ export async function handOverLocks(
       await handOverLocalLocks(agent, root, facts, mapped);
     return { toAcquire: [], toInherit: [] };
   }
-  const held = await homeLockQuery.get();
+  const held = await homeLockQuery.getForHandover(facts.maps);
   assertTransferable(agent, root, held);
   // A tainted tree uses homefs even at home, so its locks pass from one file server to the next.
   const isReturningHome = target === homeNode(root.pid) && !isServed;
@@ -341,9 +345,21 @@ interface LocksAtHome {
   readonly sharer: FileLock__Output | undefined;
 }
 
+const NO_OPEN_FILES: LocksAtHome = { treeLocks: [], sandboxLocks: [], sharer: undefined };
+
+// Returns false only if all descriptors of a frozen tree are known. An empty list can mean a stalled process.
+function mayHaveServedFile(processes: readonly NodeProcess[]): boolean {
+  if (processes.length > MAX_SCANNED_PROCESSES) return true;
+  return processes.some(({ outerPid }) => {
+    const links = readFdLinks(outerPid);
+    return [0, MAX_NAMES].includes(links.length) || links.some(({ link }) => !UNSERVED_LINK.test(link));
+  });
+}
+
 /**
  * Queries the home node for the locks of a tree that uses homefs, and caches the reply. The locks of a frozen
- * tree cannot change, so one reply after the freeze is enough.
+ * tree cannot change, so one reply after the freeze is enough. Only the locks of open files migrate, so a tree
+ * without open files saves the round trip.
  */
 export class HomeLockQuery {
   private lastQuery: Promise<LocksAtHome> | undefined;
@@ -354,7 +370,9 @@ export class HomeLockQuery {
   ) {}
 
   refresh(): Promise<LocksAtHome> {
-    this.lastQuery = queryLocksAtHome(this.agent, this.root);
+    this.lastQuery = mayHaveServedFile(this.agent.table.treeOf(this.root))
+      ? queryLocksAtHome(this.agent, this.root)
+      : Promise.resolve(NO_OPEN_FILES);
     // Prevents an unhandled rejection. A later `await` still gets the error.
     this.lastQuery.catch(() => undefined);
     return this.lastQuery;
@@ -368,6 +386,13 @@ export class HomeLockQuery {
   /** Returns the result of the latest query, and starts a query if there has been none. */
   get(): Promise<LocksAtHome> {
     return this.lastQuery ?? this.refresh();
+  }
+
+  /** Like `get`, but also waits for the pending claim of a file that the tree has mapped and then closed. */
+  async getForHandover(maps: readonly ProcMap[]): Promise<LocksAtHome> {
+    const held = await this.get();
+    const needsQuery = held === NO_OPEN_FILES && sharedWritableMaps(maps).length > 0;
+    return needsQuery ? queryLocksAtHome(this.agent, this.root) : held;
   }
 }
 

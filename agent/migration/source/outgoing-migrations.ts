@@ -79,6 +79,7 @@ import { heldTree } from './memory-holds';
 import { assertSuspendable, saveForSuspension } from './suspension-dump';
 import type { OwnedTree } from './track-memory';
 import { withHomeIds } from '../../platform/linux/mapped-users';
+import { expectDowntime } from '../../platform/daemon/downtime';
 
 type Dependencies = Pick<
   AgentContext,
@@ -383,6 +384,7 @@ export class OutgoingMigrations {
     stepTimer: StepTimer,
   ): Promise<Result<Pick<DumpResult, 'description' | 'mode' | 'modeReason'>>> {
     const { root, target, hasRestrictedFiles } = candidate;
+    expectDowntime(ref.pid);
     const lockServer = lockServerOf(candidate, files);
     const homeLockQuery = new HomeLockQuery(this.agent, root);
     const findLock = await createBlockingLockFinder(this.agent, root, lockServer, homeLockQuery);
@@ -470,8 +472,14 @@ export class OutgoingMigrations {
     dumping.catch(() => undefined); // awaited below, unless building the description fails first
     const fileCheck = this.prepareFileCheck(root, facts);
     tree.checkFiles = fileCheck.check;
+    // The description is built concurrently with the dump.
     const description = {
-      ...(await this.treeInspector.description(ref, root, facts)), // runs concurrently with the dump
+      ...(await this.treeInspector.description(
+        ref,
+        root,
+        withoutUnusedFiles(facts, candidate, files),
+        tree.record.processes.map(({ args }) => args),
+      )),
       clocks,
       locks: [...locks.toInherit],
       socketOptions: await readSocketOptions(this.agent, facts),
@@ -606,4 +614,14 @@ function lockServerOf(
   files: OutgoingMigration['files'],
 ): OutgoingMigration['files'] {
   return isJobLeavingHome ? null : files;
+}
+
+// A target with homefs opens the original files, and compares no file identities. A stored description needs the
+// identities for a later restore on any node.
+function withoutUnusedFiles(
+  facts: TreeFacts,
+  { isJobLeavingHome, isSuspension }: OwnedCandidate,
+  files: OutgoingMigration['files'],
+): TreeFacts {
+  return files === null || isJobLeavingHome || isSuspension ? facts : { ...facts, files: [] };
 }

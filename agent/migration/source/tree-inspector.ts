@@ -554,31 +554,20 @@ export class TreeInspector {
   /**
    * Builds the tree's description from the gathered facts.
    *
+   * @param knownArgs the command lines of `facts.processes`, if the caller has read them since the freeze
    * @throws if a file system does not respond
    */
-  async description(ref: TreeRef__Output, root: NodeProcess, facts: TreeFacts): Promise<TreeDescription> {
+  async description(
+    ref: TreeRef__Output,
+    root: NodeProcess,
+    facts: TreeFacts,
+    knownArgs?: readonly (readonly string[])[],
+  ): Promise<TreeDescription> {
     const { config, table } = this.agent;
     const guest = this.agent.guests.get(root.pid)?.record;
-    const args = await this.agent.files.procMemory.arguments(facts.processes);
-    const migratesAutomatically = this.migratesAutomatically(root);
-    const capabilityNameOf = this.capabilityNamesFor(ref.pid, facts);
-    const effectiveCapabilityName = (process: NodeProcess): string => {
-      const name = capabilityNameOf(process);
-      // Add CAN_MIGRATE, because other nodes see only the capability cgroup's name and not this node's
-      // policy.
-      return migratesAutomatically ? withMigration(name, root.pid, homeUidOf(config, root.uid)) : name;
-    };
-    const processes = facts.processes.map((process, index) => ({
-      pid: process.pid,
-      ppid: table.byOuterPid(process.parentOuterPid)?.pid ?? 0,
-      comm: process.stat.comm,
-      args: args[index] ?? [],
-      capabilities: effectiveCapabilityName(process),
-      uid: homeUidOf(config, readUid(process, facts)),
-    }));
     return {
       tree: ref,
-      processes,
+      processes: await this.processMessages(root, facts, knownArgs),
       channels: await this.channelMessages(facts, guest?.channels ?? []),
       terminals: facts.terminals,
       highestDescriptor: facts.highestDescriptor,
@@ -602,6 +591,31 @@ export class TreeInspector {
       limits: this.limitsOf(ref.pid, root),
       ...describeParent(table, root, toOwner(facts.user), guest !== undefined),
     };
+  }
+
+  private async processMessages(
+    root: NodeProcess,
+    facts: TreeFacts,
+    knownArgs: readonly (readonly string[])[] | undefined,
+  ): Promise<TreeDescription['processes']> {
+    const { config, table } = this.agent;
+    const args = knownArgs ?? (await this.agent.files.procMemory.arguments(facts.processes));
+    const migratesAutomatically = this.migratesAutomatically(root);
+    const capabilityNameOf = this.capabilityNamesFor(root.pid, facts);
+    const effectiveCapabilityName = (process: NodeProcess): string => {
+      const name = capabilityNameOf(process);
+      // Add CAN_MIGRATE, because other nodes see only the capability cgroup's name and not this node's
+      // policy.
+      return migratesAutomatically ? withMigration(name, root.pid, homeUidOf(config, root.uid)) : name;
+    };
+    return facts.processes.map((process, index) => ({
+      pid: process.pid,
+      ppid: table.byOuterPid(process.parentOuterPid)?.pid ?? 0,
+      comm: process.stat.comm,
+      args: [...(args[index] ?? [])],
+      capabilities: effectiveCapabilityName(process),
+      uid: homeUidOf(config, readUid(process, facts)),
+    }));
   }
 
   /**

@@ -198,11 +198,12 @@ function hasHandler(actions: readonly Buffer[], signal: number): boolean {
  */
 export function interruptionOf(thread: ThreadImage, leader: ThreadImage): Interruption {
   const threadSignals = distinctSignalsAt(thread.core, THREAD_SIGNALS);
-  const { shared, delegated, actions } = processSignalsOf(leader);
+  const process = processSignalsOf(leader);
+  const pending = [...threadSignals, ...(thread === leader ? process.shared : process.delegated)];
+  if (pending.length === 0) return 'none';
+  const actions = (process.actions ??= messagesAt(leader.core, ACTIONS).slice(0, MAX_SIGNAL));
   // The first signal with a handler determines the result.
-  const first = [...threadSignals, ...(thread === leader ? shared : delegated)].find(
-    (signal) => hasHandler(actions, signal) && !isBlocked(thread, signal),
-  );
+  const first = pending.find((signal) => hasHandler(actions, signal) && !isBlocked(thread, signal));
   if (first === undefined) return 'none';
   return ((numberIn(actionOf(actions, first), ACTION_FLAGS) ?? 0) & SA_RESTART) === 0 ? 'ends' : 'restarts';
 }
@@ -211,7 +212,8 @@ interface ProcessSignals {
   readonly shared: readonly number[];
   /** The shared signals that the main thread blocks. */
   readonly delegated: readonly number[];
-  readonly actions: readonly Buffer[];
+  /** Parsed when first needed. Bounded, because the lists of all processes are kept at once. */
+  actions?: readonly Buffer[];
 }
 
 // A user chooses both the number of threads and the length of the shared queue, so the queue is parsed only once.
@@ -222,8 +224,7 @@ function processSignalsOf(leader: ThreadImage): ProcessSignals {
   if (known !== undefined) return known;
   const shared = distinctSignalsAt(leader.core, SHARED_SIGNALS);
   const delegated = shared.filter((signal) => isBlocked(leader, signal));
-  const actions = messagesAt(leader.core, ACTIONS).slice(0, MAX_SIGNAL); // kept for all processes at once
-  const signals = { shared, delegated, actions };
+  const signals = { shared, delegated };
   signalsByLeader.set(leader, signals);
   return signals;
 }
