@@ -61,7 +61,8 @@ const SEEDS = Array.from({ length: LONG ? 200 : 2 }, (_, seed) => seed);
 // Matches the output or the fatal signal of a shell whose homefs has ended. A call fails with ENOTCONN or
 // ECONNABORTED, which the dynamic loader prints as numbers. A page fault raises SIGBUS. The shell's own code is
 // mapped from homefs too, so SIGBUS can kill the shell before the shell prints a message.
-const HOMEFS_GONE = /connect|Error 10[37]|Bus error|SIGBUS/;
+// If a page fault fails inside execve(2), after the old program is gone, the kernel sends SIGSEGV.
+const HOMEFS_GONE = /connect|Error 10[37]|Bus error|SIGBUS|Segmentation fault/;
 
 const scratch = scratchDirectory();
 chmodSync(scratch.path, 0o711); // like /home on many systems: users can traverse it but not list it
