@@ -1,16 +1,20 @@
-// Authorization probe for security tests. Usage: node every-call.cjs ADDRESS PID
+// Authorization probe for security tests. Usage: node every-call.cjs ADDRESS PID [ALLOWED_RPC...]
 //
 // Calls every node-to-node RPC on the agent at ADDRESS, using the certificate of the node on which this
 // script runs. Prints the names of the RPCs that failed with PERMISSION_DENIED, as JSON. All requests are
 // built from one object; each message type takes the fields that it defines.
+//
+// An accepted call stays open, so only a timeout can tell that the call was not refused. The script waits for
+// the status of each RPC that is not listed as allowed, and starts that timeout only afterward.
 'use strict';
 
 const { readFileSync } = require('node:fs');
 const http2 = require('node:http2');
+const { setTimeout: delay } = require('node:timers/promises');
 const { packageDefinition } = require('../../dist/proto');
 
-const [, , address, pid] = process.argv;
-const [PERMISSION_DENIED, REPLY_TIMEOUT_MS] = [7, 2000];
+const [, , address, pid, ...allowed] = process.argv;
+const [PERMISSION_DENIED, REPLY_TIMEOUT_MS, REFUSAL_TIMEOUT_MS] = [7, 2000, 20_000];
 const read = (name) => readFileSync(`/etc/krg/tls/${name}.pem`);
 const tree = { pid: Number(pid), generation: 1 };
 const request = {
@@ -38,8 +42,6 @@ function isRefused(path, bytes) {
     const onHeaders = (headers) => {
       if (headers['grpc-status'] !== undefined) end(Number(headers['grpc-status']) === PERMISSION_DENIED);
     };
-    // a streaming call that stays open was not refused
-    setTimeout(() => end(false), REPLY_TIMEOUT_MS).unref();
     stream
       .on('response', onHeaders)
       .on('trailers', onHeaders)
@@ -53,12 +55,15 @@ function isRefused(path, bytes) {
 
 (async () => {
   const refused = [];
-  for (const service of ['Peer', 'TaskHost'])
-    await Promise.all(
-      Object.entries(packageDefinition[`krg.${service}`]).map(async ([name, { requestSerialize }]) => {
-        if (await isRefused(`/krg.${service}/${name}`, requestSerialize(request))) refused.push(name);
-      }),
-    );
+  for (const service of ['Peer', 'TaskHost']) {
+    const methods = Object.entries(packageDefinition[`krg.${service}`]);
+    const calls = methods.map(async ([name, { requestSerialize }]) => {
+      if (await isRefused(`/krg.${service}/${name}`, requestSerialize(request))) refused.push(name);
+    });
+    const forbidden = calls.filter((_, index) => !allowed.includes(methods[index][0]));
+    await Promise.race([Promise.all(forbidden), delay(REFUSAL_TIMEOUT_MS)]);
+    await Promise.race([Promise.all(calls), delay(REPLY_TIMEOUT_MS)]);
+  }
   process.stdout.write(JSON.stringify(refused.sort()));
   process.exit(0);
 })();

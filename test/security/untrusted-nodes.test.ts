@@ -180,7 +180,7 @@ test('revokes file access when a process exits, even if the untrusted node repor
 test('denies an untrusted node all RPCs except those in ALLOWED_CALLS', async () => {
   const { run, pid } = await start('n1', ATTACKER);
   const refused = JSON.parse(
-    await lab.output('n2', ['node', EVERY_CALL, '10.77.0.1', String(pid)], { cwd: '/' }),
+    await lab.output('n2', ['node', EVERY_CALL, '10.77.0.1', String(pid), ...ALLOWED_CALLS], { cwd: '/' }),
   ) as string[];
   expect(refused).toEqual([...CALLS, 'Host'].filter((name) => !ALLOWED_CALLS.includes(name)).sort());
   expect(await lab.exec('n2', ['krgkill', String(pid)])).toMatchObject({
