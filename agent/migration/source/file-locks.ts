@@ -43,7 +43,7 @@ const SETTLE_POLL_INTERVAL_MS = 50;
 const MAX_JITTER_MS = 4;
 // The descriptors that are certainly not on homefs.
 const UNSERVED_LINK = /^(pipe:|socket:|anon_inode:|\/dev\/(null|pts\/\d+)$)/;
-const MAX_SCANNED_PROCESSES = 4; // for a larger tree, reading the links costs more than the call FileLocks
+const MAX_SCANNED_PROCESSES = 4; // bounds the reads of /proc during the freeze
 const { O_RDONLY, O_WRONLY } = constants;
 const O_ACCMODE = 3; // missing from Node's `constants`
 
