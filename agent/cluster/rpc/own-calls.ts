@@ -14,6 +14,7 @@ const METHODS = [
   'ExpectDump',
   'Dump',
   'CheckFiles',
+  'RemoveSocketFiles',
   'Discard',
   'Prepare',
   'AwaitPaused',

@@ -50,6 +50,8 @@ export interface MigrationSource {
    * @returns whether the source has answered
    */
   checkFiles?(): Promise<boolean>;
+  /** Removes the Unix socket files that `dump` has renamed, after the commit. Stored images have no such files. */
+  removeSocketFiles?(): Promise<void>;
   /** Rolls back before the commit, and leaves the tree as if no migration had been attempted. */
   thaw(): Promise<void>;
   /** Removes the source's copy of the tree, after the commit. */
@@ -158,6 +160,12 @@ export class RunningTreeSource implements MigrationSource {
     return reply.ok;
   }
 
+  async removeSocketFiles(): Promise<void> {
+    unwrapReply(
+      await this.agent.peers.call(this.node, 'RemoveSocketFiles', this.plan.before, RPC_TIMEOUT_MS),
+    );
+  }
+
   async thaw(): Promise<void> {
     await this.agent.peers.call(this.node, 'Thaw', this.plan.before, RPC_TIMEOUT_MS);
   }
@@ -179,5 +187,6 @@ export function describeStoredDump(
   modeReason: string,
 ): DumpReply__Output {
   const transfer = { steps: [], mode: 'copy', modeReason };
-  return { refusal: null, processes, channels, ppid, limits, hasNewOrphans: false, ...transfer };
+  const leftovers = { hasNewOrphans: false, hasSocketFiles: false };
+  return { refusal: null, processes, channels, ppid, limits, ...leftovers, ...transfer };
 }

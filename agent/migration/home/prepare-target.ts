@@ -89,8 +89,7 @@ export async function prepareTarget(
 }
 
 /**
- * Waits until the target's cache reflects all earlier file changes. Call when the tree no longer runs
- * anywhere, and before the commit.
+ * Waits until the target's cache reflects all earlier file changes. Call while the tree runs nowhere.
  *
  * @param filesHome see `HomeRecord.filesHome`
  * @throws if the target does not confirm in time

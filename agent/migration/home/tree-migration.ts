@@ -267,16 +267,24 @@ export class TreeMigration {
   private files(): Participant {
     return {
       name: 'files',
-      duringRestore: () => {
-        const subject = { filesHome: this.filesHome(), uid: this.description.user?.uid ?? 0 };
-        return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
-      },
+      duringRestore: () => this.passTargetBarrier(),
       prepare: async (vote) => {
         await Promise.all([this.assertNoSharedMappedFile(), this.assertNoReplacedFile(vote)]);
         if (this.checkpoint?.survives === true) await this.setSavepoints();
       },
+      // The resumed program must not find the source's renamed socket files in its directories.
+      commit: async () => {
+        if (!this.dumped.hasSocketFiles) return;
+        await this.source.removeSocketFiles?.();
+        await this.passTargetBarrier();
+      },
       release: () => this.fileServer?.release(),
     };
+  }
+
+  private passTargetBarrier(): Promise<void> {
+    const subject = { filesHome: this.filesHome(), uid: this.description.user?.uid ?? 0 };
+    return awaitCurrentFiles(this.agent, this.target, this.fileServer, subject);
   }
 
   // The source's cache must first reflect every change that the target can have seen.

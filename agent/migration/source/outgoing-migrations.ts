@@ -120,6 +120,8 @@ export interface DumpResult {
   readonly modeReason: string;
   /** See `DumpReply.has_new_orphans`. */
   readonly hasNewOrphans: boolean;
+  /** See `DumpReply.has_socket_files`. */
+  readonly hasSocketFiles: boolean;
 }
 
 /** The destination and options of a migration, as requested by the home node. */
@@ -290,6 +292,7 @@ export class OutgoingMigrations {
             ...dumped.value,
             steps: stepTimer.steps,
             hasNewOrphans: this.agent.guests.newOrphansOf(ref, outerPids).length > 0,
+            hasSocketFiles: tree.record.sockets !== undefined,
           })
         : dumped;
     } catch (error) {

@@ -1,5 +1,5 @@
-// Tests that a listening port, whose real socket changes hands on the home node during a migration, closes as
-// soon as the migrated program closes the port.
+// Tests that a migrated program sees nothing of the listening sockets of its frozen copy on the source. A port
+// closes as soon as the program closes the port, and a Unix socket has only one file.
 import { ATTACKER, setprivFor } from '../../helpers/attacker';
 import { startLab, type Lab } from '../../helpers/lab';
 import { migrateTo } from '../../helpers/migration';
@@ -17,12 +17,25 @@ server.close()
 with socket.socket() as client: result = errno.errorcode.get(client.connect_ex(address), 'connected')
 open(f'/tmp/result-{os.getpid()}', 'w').close()
 print(result)`;
+/** Listens in a private directory, and lists that directory immediately after each of three migrations. */
+const LIST_AFTER_MIGRATIONS = `
+import os, socket, tempfile, time
+time.sleep(0.1)  # the directory must be provably newer than the process
+directory, server = tempfile.mkdtemp(), socket.socket(socket.AF_UNIX)
+server.bind(directory + '/socket'); server.listen()
+network = os.readlink('/proc/self/ns/net')
+print('listening', os.getpid(), flush=True)
+for hop in range(3):
+    while os.readlink('/proc/self/ns/net') == network: time.sleep(0.001)
+    network, names = os.readlink('/proc/self/ns/net'), os.listdir(directory)
+    open(f'/tmp/result-{os.getpid()}-{hop}', 'w').close()
+    print(*names)`;
 
 let lab: Lab;
 
 beforeAll(async () => {
   process.env.KRG_FAILPOINTS = '1';
-  lab = await startLab({ disks: 'own' });
+  lab = await startLab({ nodes: 3, disks: 'own' });
 });
 afterAll(() => lab.stop());
 
@@ -38,4 +51,21 @@ withTun('closes a port of which the frozen original process still has a copy', a
   await atHome(`until [ -e /tmp/result-${pid} ]; do sleep 0.05; done; rm ${failpoint}`);
   await migration;
   expect((await run.result()).stdout).toMatch(/\nECONNREFUSED\n$/);
+});
+
+withTun("removes the source's file of a Unix socket before the program resumes", async () => {
+  const command = [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', LIST_AFTER_MIGRATIONS];
+  const run = lab.spawn('n1', command, { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/listening (\d+)\n/))[1]);
+  const failpoint = `${FAILPOINTS}/source-injecting`;
+  let source = 'n1';
+  for (const [hop, target] of ['n2', 'n3', 'n1'].entries()) {
+    await lab.output(source, ['sh', '-c', `echo pause > ${failpoint}`], { cwd: '/' });
+    const migration = migrateTo(lab, pid, target);
+    await atHome(`until [ -e /tmp/result-${pid}-${hop} ]; do sleep 0.05; done`);
+    await lab.output(source, ['rm', failpoint], { cwd: '/' });
+    await migration;
+    source = target;
+  }
+  expect((await run.result()).stdout).toBe(`listening ${pid}\n${'socket\n'.repeat(3)}`);
 });

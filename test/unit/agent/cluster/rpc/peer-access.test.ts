@@ -59,6 +59,7 @@ const HOME_ONLY_METHODS = [
   'ExpectDump',
   'Dump',
   'CheckFiles',
+  'RemoveSocketFiles',
   'Thaw',
   'Discard',
   'Prepare',

@@ -28,6 +28,7 @@ const DUMP_REPLY: DumpReply__Output = {
   limits: null,
   modeReason: 'it is small',
   hasNewOrphans: false,
+  hasSocketFiles: false,
 };
 const REPLIES: Readonly<Record<string, object>> = {
   Describe: {
@@ -210,6 +211,12 @@ test("does not query the source if the target has opened the source's files", as
 
 test('commits if the source has become unreachable since the dump', async () => {
   expect((await runMigration(REMOTE_RECORD, { lostCall: 'CheckFiles' })).outcome).toBe('runs on 3');
+});
+
+test('resumes the tree even if the source does not confirm the removal of its socket files', async () => {
+  const replies = { Dump: { ...DUMP_REPLY, hasSocketFiles: true } };
+  const { actions } = await runMigration(REMOTE_RECORD, { replies, lostCall: 'RemoveSocketFiles' });
+  expect(actions.slice(-5)).toEqual(['commit', 'RemoveSocketFiles 2', 'Resume 3', 'Discard 2', 'join']);
 });
 
 test('confirms a stale vote with the target before the commit', async () => {
