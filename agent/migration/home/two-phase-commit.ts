@@ -3,7 +3,7 @@
 // test/sim run this class too, on a virtual clock. Runs on the tree's home node; see
 // docs/design/migration-protocol.md.
 import { setTimeout as delay } from 'node:timers/promises';
-import { homeNode, type Outcome } from '../../../proto';
+import type { Outcome } from '../../../proto';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
@@ -172,10 +172,10 @@ export class TwoPhaseCommit {
     await this.notify('commit', (participant) => participant.commit?.());
     const startMs = this.clock.now();
     const resuming = this.sendResume();
-    // The tree is frozen until the target has served Resume, so the other work must not compete for the CPU. A
-    // source on this node does not wait, because its deputies relay the tree's streams.
+    // The tree is frozen until the target has served Resume, so the other work must not compete for the CPU. The
+    // creation of the deputies does not wait, because the deputies relay the tree's streams.
     const endSource = async (): Promise<number> => {
-      if (sourceNode === homeNode(plan.after.pid)) await this.clock.yieldToSend();
+      if (sourceCleanupKind(plan) === 'deputies') await this.clock.yieldToSend();
       else await Promise.race([resuming, this.clock.sleep(MAX_DISCARD_DELAY_MS)]);
       await this.transaction.endSource().catch((error: unknown) => this.logError('end of the source', error));
       return this.clock.now() - startMs;

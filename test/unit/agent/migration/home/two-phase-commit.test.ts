@@ -10,11 +10,12 @@ afterEach(() => jest.restoreAllMocks());
 /**
  * Runs a transaction with the participants `a` and `b`, in which the call named `failing` throws.
  *
+ * @param generation 0 for a tree that leaves its home node for the first time
  * @param answerResume resolves when the target answers Resume
  */
 async function run(
   failing?: string,
-  sourceNode = 1,
+  generation = 0,
   answerResume?: (calls: string[]) => Promise<unknown>,
 ): Promise<{ calls: string[]; outcome: string; logged: string[] }> {
   const calls: string[] = [];
@@ -47,10 +48,11 @@ async function run(
     },
     log: { error: (_fields: object, message: string) => logged.push(message) },
   } as unknown as AgentContext;
+  const plan = planMigration(1, undefined, { pid: 65_602, target: 2, migrationId: 1 });
   const commit = new TwoPhaseCommit(agent, {
-    plan: planMigration(1, undefined, { pid: 65_602, target: 2, migrationId: 1 }),
+    plan: { ...plan, before: { ...plan.before, generation } },
     target: { id: 2, name: 'n2', address: '', port: 0 },
-    sourceNode,
+    sourceNode: 1,
     restoreTimeoutMs: 1000,
     participants: [participant('a'), participant('b')],
     describe: recordLater('describe'),
@@ -78,7 +80,7 @@ test('runs no other code between the last check and the commit', async () => {
   expect(await run()).toEqual({ calls: COMMITTED_CALLS, outcome: 'committed', logged: [] });
 });
 
-test('ends a remote source even while the target does not answer Resume', async () => {
+test('discards a guest even while the target does not answer Resume', async () => {
   const { outcome } = await run(undefined, 3, async (calls) => {
     while (!calls.includes('endSource')) await setImmediate();
   });
