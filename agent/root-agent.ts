@@ -778,11 +778,13 @@ function periodicWork(
     // Notices a repaired or replaced CRIU, so that the node's published state follows.
     { intervalMs: 5000, work: async () => void (await agent.criuHealth.check()) },
     { intervalMs: 10_000, work: () => balancer.persistMacAddresses() },
-    // An empty capability cgroup uses almost no resources, so the cleanup can be infrequent.
+    // An empty cgroup uses almost no resources, so the cleanup can be infrequent.
     {
       intervalMs: 10_000,
       work: () => {
-        capabilities.removeEmptyCgroups(new Set([...frozenTrees.origins(), ...accounting.cgroupsInUse()]));
+        const inUse = new Set([...frozenTrees.origins(), ...accounting.cgroupsInUse()]);
+        capabilities.removeEmptyCgroups(inUse);
+        agent.cgroups.removeEmptyTaskCgroups(inUse);
         return execPlacement.refresh();
       },
     },

@@ -118,7 +118,7 @@ export async function startRootlessAgent(
     journal,
     (spec) => balancer.place(spec),
     memory,
-    () => ok(Buffer.alloc(0)),
+    () => ok({ credentials: Buffer.alloc(0), limits: null }),
   );
   const membership = await startMembership(context, () => taskHost.count + tasks.count === 0, onRemoved);
   const balancer: Balancer = new Balancer(

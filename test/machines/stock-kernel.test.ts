@@ -1,5 +1,5 @@
 // Tests that need a whole kernel, in a virtual machine with Debian's stock kernel: the suspension of jobs against
-// the OOM killer (memory.sh), and automounts (automounts.sh).
+// the OOM killer (memory.sh), automounts (automounts.sh), and the controllers of cgroup v2 (cgroup-limits.sh).
 //
 // Run these tests manually and before each release, with `npm run test:machines`.
 import { existsSync } from 'node:fs';
@@ -47,6 +47,24 @@ second
 expired
 changed
 `);
+  },
+  TIMEOUT_MS + 60_000,
+);
+
+testInVm(
+  `programs and tasks keep the cgroup limits of their caller${skipNote}`,
+  async () => {
+    const limited = [
+      'remote exec',
+      'migration',
+      'task',
+      'krgrun in a task',
+      'task of a task',
+      'task of a guest',
+    ];
+    expect(await runInVm('cgroup-limits.sh', 3072)).toContain(
+      `${limited.map((name) => `${name}: limited\n`).join('')}task without limits: unlimited\nleftover cgroups: 0\n`,
+    );
   },
   TIMEOUT_MS + 60_000,
 );

@@ -155,7 +155,7 @@ export class HomeTasks {
     const userName =
       this.hostContext.peers.self.owner === undefined ? userNameOf(this.hostContext.config, uid) : '';
     if (!credentials.ok) return credentials;
-    const start = { ...requested, pid, uid, gid, userName, credentials: credentials.value, key };
+    const start = { ...requested, pid, uid, gid, userName, ...credentials.value, key };
     return ok({ ...start, groupNames: reportedGroupNames({ groups: groupsOf(start) }) });
   }
 

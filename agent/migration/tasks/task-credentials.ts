@@ -16,7 +16,7 @@ import { decodeSets } from '../../../proto/capability-cgroup';
 import { refusal } from '../../../proto/errors';
 import { UNKNOWN_USER_NAME, userMismatchReason } from '../../platform/linux/user-names';
 import { whyAccountRefused } from '../../platform/native/account-check';
-import { Cgroups } from '../../platform/linux/cgroups';
+import type { Cgroups } from '../../platform/linux/cgroups';
 import { mustRunIdle, whyNotIdle } from '../../platform/linux/idle-priority';
 import type { Config } from '../../platform/config/config';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
@@ -25,11 +25,10 @@ import { claimUid } from '../../platform/linux/visiting-users';
 import { decodeControl, encodeControl, toBits64, type RunAs } from '../../platform/native/control';
 import { kernelCredentials, kernelResources } from '../../platform/native/program-credentials';
 
-/**
- * Returns the credentials of a krgrun process as an encoded RunAs message, or a refusal if that process may
- * not launch tasks.
- */
-export type ReadCredentials = (krgrun: Caller) => Result<Buffer>;
+type TaskPrivileges = Pick<TaskStart__Output, 'credentials' | 'limits'>;
+
+/** Returns the credentials and limits of a krgrun process, or a refusal if that process may not launch tasks. */
+export type ReadCredentials = (krgrun: Caller) => Result<TaskPrivileges>;
 
 type TaskIdentity = Pick<TaskStart__Output, 'uid' | 'gid' | 'credentials'>;
 
@@ -40,11 +39,11 @@ export type RunAsCommand = (start: TaskStart__Output) => string[];
 export const RUN_AS_VARIABLE_PREFIX = 'KRG_ENV_';
 
 /** The root agent's implementation of ReadCredentials. */
-export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Buffer> {
+export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<TaskPrivileges> {
   // Read the cgroup first. If the process is then found to belong entirely to the caller's user, the same was
   // true when the cgroup was read.
   const callerCgroup = cgroups.pathOf(krgrun.pid);
-  const cgroup = preferredCgroupOf(cgroups, krgrun.pid, callerCgroup);
+  const limits = cgroups.limitsAt(callerCgroup) ?? null;
   // If the record promised a filter that the task lacks, a sandbox's filter would pass for that of krgrun.
   const hasFilter = decodeSets(cgroups.recordAt(callerCgroup))?.filtered === true;
   const procTexts = readProcessSnapshot(krgrun.pid);
@@ -55,35 +54,21 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Bu
       ...withContext('this process cannot start a task', credentials.error),
       kind: 'not-permitted',
     });
-  return ok(
-    encodeControl('RunAs', {
+  return ok({
+    limits,
+    credentials: encodeControl('RunAs', {
       credentials: { ...credentials.value, hasFilter },
       resources: kernelResources(procTexts),
-      cgroups: cgroup === undefined ? [] : [cgroup],
+      cgroups: callerCgroup === undefined ? [] : [callerCgroup],
       umask: Number.parseInt(/^Umask:\t([0-7]+)$/m.exec(procTexts.status)?.[1] ?? '77', 8),
     }),
-  );
-}
-
-// The task of a guest that has idle priority gets idle priority too.
-function preferredCgroupOf(
-  cgroups: Cgroups,
-  pid: number,
-  callerCgroup: string | undefined,
-): string | undefined {
-  if (cgroups.isIdle(pid)) return makeIdleTasksCgroup(cgroups);
-  return cgroups.nameOf(pid) === undefined ? callerCgroup : undefined;
-}
-
-function makeIdleTasksCgroup(cgroups: Cgroups): string {
-  Cgroups.ensure(cgroups.idlePath('tasks'));
-  return cgroups.idlePath('tasks');
+  });
 }
 
 /**
- * The root agent's implementation of RunAsCommand. On the home node, a task joins krgrun's cgroup, unless
- * that is one of krg's own cgroups, and shares its CPU weight and limits. Other tasks join the `tasks`
- * cgroup, a sibling of the cgroup of migrated processes, and get the same weight as those processes.
+ * The root agent's implementation of RunAsCommand. On the home node, a task joins the cgroup of krgrun, and shares
+ * that cgroup's CPU weight and limits. On other nodes, or if krgrun is in a cgroup of krg other than a task's, the task
+ * joins a cgroup below `tasks` that has the same limits. The task of a caller with idle priority gets that priority too.
  */
 export function buildRunAsCommand(
   nativeDirectory: string,
@@ -92,8 +77,13 @@ export function buildRunAsCommand(
   start: TaskStart__Output,
 ): string[] {
   const request = runAsRequestOf(start);
-  const preferred = homeOf(start.pid) === config.node.id ? (request.cgroups ?? []) : [];
-  const fallback = mustRunIdle(config, start.pid) ? makeIdleTasksCgroup(cgroups) : cgroups.make('tasks');
+  const home = homeOf(start.pid) ?? 0;
+  const callerCgroups = home === config.node.id ? (request.cgroups ?? []) : [];
+  const isIdle = mustRunIdle(config, start.pid) || callerCgroups.some((path) => cgroups.isIdlePath(path));
+  const preferred = callerCgroups.flatMap((path) =>
+    cgroups.isOwnPath(path) ? (cgroups.taskCgroupAround(path) ?? []) : path,
+  );
+  const fallback = cgroups.makeTaskCgroup(home, start.limits ?? {}, isIdle);
   const encoded = encodeControl('RunAs', { ...request, cgroups: [...preferred, fallback] });
   return [join(nativeDirectory, 'krg-run-as'), encoded.toString('hex')];
 }

@@ -43,7 +43,7 @@ const OWN_PREFIX_PATTERN = new RegExp(`^(/${IDLE_CGROUP})?/krg/`);
 const WARM_UP_TIMEOUT_MS = 50; // Node.js's thread pool may be busy with a slow disk
 // A thread in uninterruptible sleep can delay a freeze. A freeze or a kill fails after this timeout.
 const FREEZE_TIMEOUT_MS = 5000;
-const RECORD_RESERVATION_MS = 30_000; // how long a new, empty record cgroup waits for its program
+const RESERVATION_MS = 30_000; // how long a new, empty cgroup waits for its program
 const DELEGATED_FREEZER_GID = 65_534; // nogroup; the group has no write access to cgroup.freeze
 
 // The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
@@ -52,6 +52,8 @@ const SHARED_PREFIX = '@';
 // The name suffix of a cgroup with a guest's orphans that a checkpoint has omitted. homefs does not log their file
 // changes (native/homefs/remote/request-origin.c). The suffix is not part of the capability record.
 const OMITTED_SUFFIX = '.omitted';
+// Tasks run in `tasks/SHARED_LEVELS/processes`, because a cgroup that enables controllers cannot have processes.
+const TASK_LEAF = 'processes';
 const MAX_DEPTH = 16; // see `outerLevelsOf`
 const SHARED_LEVELS_PATTERN = /(?<=\/)@[^/]*\//g;
 
@@ -70,7 +72,7 @@ export class Cgroups {
    * or sees a process in it.
    */
   private readonly externalRecordPaths = new Set<string>();
-  /** For each record whose program may not have started yet, the end of the wait in monotonic time. */
+  /** For each cgroup whose program may not have started yet, the end of the wait in monotonic time. */
   private readonly reservedUntilMs = new Map<string, number>();
   /** For each `guests/PID.GENERATION`, the shared levels between `guests` and the guest's own cgroup. */
   private readonly sharedLevelsByGuest = new Map<string, string>();
@@ -129,12 +131,65 @@ export class Cgroups {
 
   /** Whether a process is below the idle cgroup. */
   isIdle(pid: number): boolean {
-    return this.pathOf(pid)?.startsWith(`${this.idleRoot}/`) === true;
+    return this.isIdlePath(this.pathOf(pid) ?? '');
+  }
+
+  isIdlePath(path: string): boolean {
+    return path.startsWith(`${this.idleRoot}/`);
+  }
+
+  /** Whether a cgroup is below MOUNT/krg, or below its counterpart in the idle cgroup. */
+  isOwnPath(path: string): boolean {
+    return OWN_PREFIX_PATTERN.test(path.slice(this.mount.length));
   }
 
   /** Whether a process is a task that runs in krg's cgroup for tasks, or descends from such a task. */
   isInTask(pid: number): boolean {
-    return /^tasks(\/|$)/.test(this.nameOf(pid) ?? '');
+    return this.taskCgroupAround(this.pathOf(pid)) !== undefined;
+  }
+
+  /** Returns the result of `makeTaskCgroup` that is or contains the cgroup `path`, if there is one. */
+  taskCgroupAround(path = ''): string | undefined {
+    if (!this.taskRoots.some((root) => path.startsWith(`${root}/`))) return undefined;
+    return basename(path) === TASK_LEAF ? path : dirname(path); // the parent of a capability record
+  }
+
+  /**
+   * Creates the cgroup for a task that is about to start, and returns its path. The tasks from one cgroup of the
+   * node `home` share that cgroup's limits, if the system provides the controllers.
+   */
+  makeTaskCgroup(home: number, limits: CgroupLimits, isIdle: boolean): string {
+    let path = isIdle ? this.idlePath('tasks') : this.path('tasks');
+    for (const level of limitLevels(limits)) {
+      path = join(path, `${SHARED_PREFIX}${home}.${level.cgroup}`);
+      mkdirSync(path, { recursive: true });
+      for (const controller of Object.keys(limitTexts(level, 0)))
+        this.enableController(dirname(path), controller);
+      writeLimits(path, level, memoryUsedIn(path));
+    }
+    const leaf = join(path, TASK_LEAF);
+    mkdirSync(leaf, { recursive: true });
+    this.reservedUntilMs.set(leaf, performance.now() + RESERVATION_MS);
+    return leaf;
+  }
+
+  /** Removes the unused cgroups of tasks, except for `reservedPaths`, to which frozen processes will return. */
+  removeEmptyTaskCgroups(reservedPaths: ReadonlySet<string>): void {
+    for (const root of this.taskRoots)
+      for (const leaf of listLeafCgroups(root)) {
+        let path = join(root, leaf);
+        if (reservedPaths.has(path) || this.awaitsProgram(path)) continue;
+        while (path !== root && Cgroups.remove(path)) path = dirname(path);
+      }
+  }
+
+  private get taskRoots(): string[] {
+    return [this.path('tasks'), this.idlePath('tasks')];
+  }
+
+  private awaitsProgram(path: string): boolean {
+    if ((this.reservedUntilMs.get(path) ?? 0) <= performance.now()) this.reservedUntilMs.delete(path);
+    return this.reservedUntilMs.has(path);
   }
 
   make(name: string): string {
@@ -195,9 +250,8 @@ export class Cgroups {
   assignRecord(name: string, process: StartedProcess): void {
     const pid = process.outerPid;
     const guest = /^guests\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
-    const parents = this.isInTask(pid)
-      ? [this.isIdle(pid) ? this.idlePath('tasks') : this.path('tasks')]
-      : this.foreignAncestorsOf(pid);
+    const task = this.taskCgroupAround(this.pathOf(pid));
+    const parents = task === undefined ? this.foreignAncestorsOf(pid) : [task];
     const entered = parents.find((parent) => createAndEnter(join(parent, name), process));
     if (entered !== undefined) return void this.externalRecordPaths.add(join(entered, name));
     const path = this.make(`${guest ?? 'cap'}/${name}${this.isOmitted(pid) ? OMITTED_SUFFIX : ''}`);
@@ -253,7 +307,7 @@ export class Cgroups {
     const path = parent === undefined ? this.make(`cap/${name}`) : join(parent, name);
     mkdirSync(cgroupFile(path), { recursive: true });
     if (parent !== undefined) this.externalRecordPaths.add(path);
-    this.reservedUntilMs.set(path, performance.now() + RECORD_RESERVATION_MS);
+    this.reservedUntilMs.set(path, performance.now() + RESERVATION_MS);
     return path;
   }
 
@@ -300,7 +354,7 @@ export class Cgroups {
   }
 
   /** Returns the combined limits of a cgroup directory and its ancestors, or undefined if nothing is limited. */
-  limitsAt(cgroup = ''): CgroupLimits | undefined {
+  limitsAt(cgroup = ''): Required<CgroupLimits> | undefined {
     const found: (LimitTexts & { path: string })[] = [];
     const read = (path: string, controller: Controller): string | undefined => {
       const file = cgroupFile(path, LIMIT_FILES[controller]);
@@ -352,11 +406,8 @@ export class Cgroups {
    */
   applyLimits(name: string, limits: CgroupLimits, bytes = 0): void {
     const levels = limitLevels(limits);
-    const set = (path: string, allowed: CgroupLimits = {}): void => {
-      const texts = limitTexts(allowed, memoryUsedIn(path) + bytes);
-      for (const [controller, file] of Object.entries(LIMIT_FILES))
-        writeLimit(path, file, texts[controller as Controller] ?? 'max');
-    };
+    const set = (path: string, allowed: CgroupLimits = {}): void =>
+      writeLimits(path, allowed, memoryUsedIn(path) + bytes);
     this.incomingBytes.delete(name);
     set(this.path(name), limits);
     for (const path of this.sharedAncestorsOf(name)) {
@@ -419,8 +470,7 @@ export class Cgroups {
 
   /** Removes a capability record cgroup if it contains no process, and awaits none. */
   removeRecordIfEmpty(path: string): void {
-    if ((this.reservedUntilMs.get(path) ?? 0) > performance.now()) return;
-    this.reservedUntilMs.delete(path);
+    if (this.awaitsProgram(path)) return;
     if (Cgroups.pidsIn(path).length === 0 && (Cgroups.remove(path) || !existsSync(cgroupFile(path))))
       this.externalRecordPaths.delete(path);
   }
@@ -639,6 +689,12 @@ function readLimit(path: string, file: string): string | undefined {
 // Ignores errors, because a controller that the system has not enabled has no files.
 function writeLimit(path: string, file: string, text: string): void {
   attempt(() => writeFileSync(cgroupFile(path, file), text));
+}
+
+function writeLimits(path: string, limits: CgroupLimits, usedBytes: number): void {
+  const texts = limitTexts(limits, usedBytes);
+  for (const [controller, file] of Object.entries(LIMIT_FILES))
+    writeLimit(path, file, texts[controller as Controller] ?? 'max');
 }
 
 function memoryUsedIn(path: string): number {

@@ -103,7 +103,7 @@ test("keeps a task's child at idle priority when the child runs krgrun", async (
     const run = async () => String(execSync('${join(__dirname, '../../../bin/krgrun')} --home grep ^0:: /proc/self/cgroup'));
     export default defineTask({ init: () => ({}), run });`;
   const script = `cat >/tmp/child.mjs <<'END'\n${task}\nEND\nkrgrun --node n2 --task /tmp/child.mjs`;
-  expect(await ws.output('n1', 'bert', script)).toMatch(/0::\/krg-idle\/krg\/tasks\/./);
+  expect(await ws.output('n1', 'bert', script)).toMatch(/0::\/krg-idle\/krg\/tasks\/.*processes\/./);
 });
 
 test('refuses a real-time program, which idle priority cannot restrain', async () => {
