@@ -89,7 +89,6 @@ const PEER: LimitsOf<PeerHandlers> = {
   ExpectDump: limits(SMALL),
   Dump: limits(LARGE, TREE),
   CheckFiles: limits(SMALL),
-  RemoveSocketFiles: limits(SMALL),
   Thaw: limits(SMALL),
   Discard: limits(SMALL),
   Prepare: limits(LARGE, MEDIUM),

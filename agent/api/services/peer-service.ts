@@ -239,7 +239,6 @@ function createPeerHandlers({
       toDumpReply,
     ),
     CheckFiles: outcomeHandler((ref) => outgoingMigrations.checkFiles(ref)),
-    RemoveSocketFiles: outcomeHandler((ref) => sourceOutcome.removeSocketFiles(ref)),
     Thaw: outcomeHandler((ref) => {
       outgoingMigrations.cancelExpectedDump(ref.pid);
       return sourceOutcome.thaw(ref);

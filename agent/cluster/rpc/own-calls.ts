@@ -14,7 +14,6 @@ const METHODS = [
   'ExpectDump',
   'Dump',
   'CheckFiles',
-  'RemoveSocketFiles',
   'Discard',
   'Prepare',
   'AwaitPaused',

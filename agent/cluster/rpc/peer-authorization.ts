@@ -64,7 +64,6 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   ExpectDump: 'home',
   Dump: 'home',
   CheckFiles: 'home',
-  RemoveSocketFiles: 'home',
   Thaw: 'home',
   Discard: 'home',
   Prepare: 'home',

@@ -58,9 +58,16 @@ function whyPostcopyUnsafe({ processes, wanted, force }: MigrationCandidate): st
     : undefined;
 }
 
-/** Replaces post-copy with stop-and-copy if the frozen tree has started a thread since the mode was chosen. */
-export function confirmMode(frozen: MigrationCandidate, choice: ModeChoice): ModeChoice {
-  const reason = choice.mode === 'postcopy' ? whyPostcopyUnsafe(frozen) : undefined;
+/**
+ * Replaces post-copy with stop-and-copy if the frozen tree has started a thread since the mode was chosen, or if
+ * the inspection of the frozen tree has given a `noPostcopyReason`.
+ */
+export function confirmMode(
+  frozen: MigrationCandidate,
+  choice: ModeChoice,
+  noPostcopyReason?: string,
+): ModeChoice {
+  const reason = choice.mode === 'postcopy' ? (whyPostcopyUnsafe(frozen) ?? noPostcopyReason) : undefined;
   return reason === undefined ? choice : { ...choice, mode: 'copy', reason };
 }
 

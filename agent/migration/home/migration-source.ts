@@ -50,8 +50,6 @@ export interface MigrationSource {
    * @returns whether the source has answered
    */
   checkFiles?(): Promise<boolean>;
-  /** Removes the Unix socket files that `dump` has renamed, after the commit. Stored images have no such files. */
-  removeSocketFiles?(): Promise<void>;
   /** Rolls back before the commit, and leaves the tree as if no migration had been attempted. */
   thaw(): Promise<void>;
   /** Removes the source's copy of the tree, after the commit. */
@@ -160,12 +158,6 @@ export class RunningTreeSource implements MigrationSource {
     return reply.ok;
   }
 
-  async removeSocketFiles(): Promise<void> {
-    unwrapReply(
-      await this.agent.peers.call(this.node, 'RemoveSocketFiles', this.plan.before, RPC_TIMEOUT_MS),
-    );
-  }
-
   async thaw(): Promise<void> {
     await this.agent.peers.call(this.node, 'Thaw', this.plan.before, RPC_TIMEOUT_MS);
   }
@@ -187,6 +179,14 @@ export function describeStoredDump(
   modeReason: string,
 ): DumpReply__Output {
   const transfer = { steps: [], mode: 'copy', modeReason };
-  const leftovers = { hasNewOrphans: false, hasSocketFiles: false };
-  return { refusal: null, processes, channels, ppid, limits, ...leftovers, ...transfer };
+  return {
+    refusal: null,
+    processes,
+    channels,
+    ppid,
+    limits,
+    hasNewOrphans: false,
+    mustEndFirst: false,
+    ...transfer,
+  };
 }

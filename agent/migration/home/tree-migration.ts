@@ -61,6 +61,7 @@ type Dependencies = Pick<
 const RESTORE_TIMEOUT_MS = 420_000;
 const SOURCE_BARRIER_TIMEOUT_MS = 2_000; // the source may have died since the dump
 const SLOW_SOURCE_BARRIER_TIMEOUT_MS = 12_000; // for a source that still answers
+const SOURCE_END_TIMEOUT_MS = 2_000; // a paused target then starts to poll, and resumes by itself
 
 /** Access to the frozen original processes of a tree that leaves its home node for the first time. */
 export interface FrozenOriginals {
@@ -91,6 +92,7 @@ export class TreeMigration {
   private fileServer: BorrowedServer | undefined;
   private savepoints: readonly FileServerSavepoint[] = [];
   private committedTree: RemoteTree | undefined;
+  private endingSource: Promise<unknown> | undefined;
 
   /** @param previousRecord the tree's home record, or undefined if the tree has not migrated before */
   constructor(
@@ -143,16 +145,14 @@ export class TreeMigration {
         this.failpoints(),
         this.files(),
         this.processes(),
+        this.sourceCopy(),
         this.streams(),
       ],
       describe: () => this.describe(),
       prepare: () => this.prepare(),
       dump: () => this.dump(),
       writeRecord: () => this.writeRecord(),
-      endSource: async () => {
-        if (this.previousRecord === undefined) await this.originals.becomeDeputies(this.pid);
-        else await this.source.discard();
-      },
+      endSource: () => this.endSource(),
       // Before the dump, Thaw cancels the source's preparations for the dump.
       thawSource: () => this.source.thaw(),
     };
@@ -272,12 +272,6 @@ export class TreeMigration {
         await Promise.all([this.assertNoSharedMappedFile(), this.assertNoReplacedFile(vote)]);
         if (this.checkpoint?.survives === true) await this.setSavepoints();
       },
-      // The resumed program must not find the source's renamed socket files in its directories.
-      commit: async () => {
-        if (!this.dumped.hasSocketFiles) return;
-        await this.source.removeSocketFiles?.();
-        await this.passTargetBarrier();
-      },
       release: () => this.fileServer?.release(),
     };
   }
@@ -329,6 +323,30 @@ export class TreeMigration {
         this.assertStillOptedIn(this.dumped, this.description);
       },
     };
+  }
+
+  // The frozen copy normally ends concurrently with the resume. See ../source/source-conflicts.ts.
+  private sourceCopy(): Participant {
+    const endCompletely = async (): Promise<void> => {
+      await this.endSource();
+      // A deputy listens only after closing the program's files.
+      if (this.previousRecord === undefined) await this.agent.remoteTrees.connectLateDeputies(this.pid);
+      await this.passTargetBarrier();
+    };
+    return {
+      name: 'source copy',
+      commit: async () => {
+        if (!this.dumped.mustEndFirst) return;
+        await settlesWithin(endCompletely(), SOURCE_END_TIMEOUT_MS);
+        this.stepTimer.end('release', this.source.node);
+      },
+    };
+  }
+
+  private async endSource(): Promise<void> {
+    this.endingSource ??=
+      this.previousRecord === undefined ? this.originals.becomeDeputies(this.pid) : this.source.discard();
+    await this.endingSource;
   }
 
   // The relay between the deputies and the tree, which `dump` has suspended.

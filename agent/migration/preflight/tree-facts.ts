@@ -80,7 +80,7 @@ import { checkGhosts } from './unlinked-files';
 import { describeUnnamedObject } from './unnamed-objects';
 import { coreDumpReason } from './zombie-children';
 import { unsupportedObjectReason } from './unsupported';
-import { unlinkedFileReason, listTreeFiles, type TreeFile } from './tree-files';
+import { isWrittenFile, unlinkedFileReason, listTreeFiles, type TreeFile } from './tree-files';
 
 const PF_KTHREAD = 0x00200000;
 const MAX_MAPS_BYTES = 16 << 20; // per process; the kernel allows about 65,000 mappings
@@ -100,6 +100,8 @@ export interface TreeFacts {
   readonly transferredLocks: readonly ProcessFd[];
   /** All descriptors of the files on which their process has a POSIX lock in `transferredLocks`. */
   readonly ownLocked: readonly ProcessFd[];
+  /** The descriptors that are open for writing to a regular file that has a name. */
+  readonly writtenFiles: readonly ProcessFd[];
   /** Paths of the listening Unix sockets that only the tree's own processes use. */
   readonly listening: readonly string[];
   /** The connections and bound ports that the home node keeps open for the tree. */
@@ -316,6 +318,7 @@ async function gatherFacts(
     locked: [],
     transferredLocks: [],
     ownLocked: [],
+    writtenFiles: [],
     listening: [],
     sockets: [],
     internetSockets: [],
@@ -389,6 +392,7 @@ async function gatherFacts(
     locked: descriptors.filter(({ fd }) => fd.locks.length > 0),
     transferredLocks,
     ownLocked: ownLocked(all, transferredLocks),
+    writtenFiles: migratingFds.filter(isWrittenFile),
     listening: [...sharing.privateListeners.values()],
     sockets: homeSockets.sockets,
     internetSockets: internetSockets(root, descriptors, index),

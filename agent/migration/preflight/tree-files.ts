@@ -70,6 +70,11 @@ const UNLINKED_PATTERN = / \(deleted\)$|^\/(SYSV|memfd:)/;
 // CRIU handles these paths specially, or the preflight has already refused them as devices.
 const KERNEL_PATH_PATTERN = /^\/(proc|sys|dev\/(?!shm\/))/;
 
+/** Whether a descriptor is open for writing to a regular file that has a name. */
+export function isWrittenFile({ fd }: ProcessFd): boolean {
+  return isRegular(fd) && (accessOf(fd.flags) & ACCESS.write) !== 0 && !UNLINKED_PATTERN.test(fd.link);
+}
+
 /** Lists each file once, with its strictest use. */
 export function listTreeFiles(
   descriptors: readonly ProcessFd[],

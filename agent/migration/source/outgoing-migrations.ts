@@ -63,6 +63,7 @@ import { handOverSockets, disconnectSyslog, socketsAfterRestart } from './socket
 import { frozenExternallyRefusal, type TreeInspector } from './tree-inspector';
 import { beginSending, finishSending, selectLazyProcesses } from './send-images';
 import { moveSocketFilesAside } from './socket-files';
+import { findSourceConflicts } from './source-conflicts';
 import { readSocketOptions } from '../common/socket-options';
 import { StepTimer } from '../../platform/daemon/step-timer';
 import { outsiderOf } from './hidden-confinement';
@@ -120,8 +121,8 @@ export interface DumpResult {
   readonly modeReason: string;
   /** See `DumpReply.has_new_orphans`. */
   readonly hasNewOrphans: boolean;
-  /** See `DumpReply.has_socket_files`. */
-  readonly hasSocketFiles: boolean;
+  /** See `DumpReply.must_end_first`. */
+  readonly mustEndFirst: boolean;
 }
 
 /** The destination and options of a migration, as requested by the home node. */
@@ -292,7 +293,6 @@ export class OutgoingMigrations {
             ...dumped.value,
             steps: stepTimer.steps,
             hasNewOrphans: this.agent.guests.newOrphansOf(ref, outerPids).length > 0,
-            hasSocketFiles: tree.record.sockets !== undefined,
           })
         : dumped;
     } catch (error) {
@@ -385,7 +385,7 @@ export class OutgoingMigrations {
     { files, homeNetwork }: Pick<OutgoingMigration, 'files' | 'homeNetwork'>,
     choice: ModeChoice,
     stepTimer: StepTimer,
-  ): Promise<Result<Pick<DumpResult, 'description' | 'mode' | 'modeReason'>>> {
+  ): Promise<Result<Pick<DumpResult, 'description' | 'mode' | 'modeReason' | 'mustEndFirst'>>> {
     const { root, target, hasRestrictedFiles } = candidate;
     expectDowntime(ref.pid);
     const lockServer = lockServerOf(candidate, files);
@@ -427,7 +427,17 @@ export class OutgoingMigrations {
       facts.processes.map((process) => process.outerPid),
       tree.sleepStartsMs,
     );
-    const { mode, reason: modeReason } = confirmMode({ ...candidate, processes: facts.processes }, choice);
+    const { mustEndFirst, noPostcopyReason } = findSourceConflicts(facts, {
+      isGuest: !tree.record.isOriginal,
+      hasLocks: facts.transferredLocks.length + locks.toAcquire.length > 0,
+      isSourceServed: hasHomeFiles(this.agent, root),
+      isTargetServed: files !== null,
+    });
+    const { mode, reason: modeReason } = confirmMode(
+      { ...candidate, processes: facts.processes },
+      choice,
+      noPostcopyReason,
+    );
     const lazy =
       whyNoPostcopy(candidate) === undefined ? await selectLazyProcesses(this.agent, facts, mode) : [];
     this.frozen.update(tree, {
@@ -512,7 +522,9 @@ export class OutgoingMigrations {
       candidate.isSuspension,
     );
     stepTimer.end('send');
-    return sendRefusal === undefined ? ok({ description, mode, modeReason }) : refused(sendRefusal);
+    return sendRefusal === undefined
+      ? ok({ description, mode, modeReason, mustEndFirst })
+      : refused(sendRefusal);
   }
 
   private async keepDepartureImages(

@@ -104,17 +104,6 @@ export class SourceOutcome {
   }
 
   /**
-   * Handles the home node's RemoveSocketFiles request, which follows the commit. If the request is lost,
-   * `becomeDeputies` or `discard` removes the files.
-   */
-  async removeSocketFiles({ pid, generation }: TreeRef__Output): Promise<void> {
-    const tree = this.frozen.get(pid);
-    if (tree?.phase !== 'in-doubt' || tree.record.generation !== generation) return;
-    await settleSocketFiles(this.agent, tree, 'unlink');
-    if (this.frozen.get(pid) === tree) this.frozen.update(tree, { sockets: [] });
-  }
-
-  /**
    * After the commit of a tree's first migration, replaces each frozen original process with a deputy.
    *
    * @returns false if some processes are not deputies yet. The in-doubt resolver retries later.

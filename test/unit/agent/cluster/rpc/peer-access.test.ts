@@ -59,7 +59,6 @@ const HOME_ONLY_METHODS = [
   'ExpectDump',
   'Dump',
   'CheckFiles',
-  'RemoveSocketFiles',
   'Thaw',
   'Discard',
   'Prepare',

@@ -28,7 +28,7 @@ const DUMP_REPLY: DumpReply__Output = {
   limits: null,
   modeReason: 'it is small',
   hasNewOrphans: false,
-  hasSocketFiles: false,
+  mustEndFirst: false,
 };
 const REPLIES: Readonly<Record<string, object>> = {
   Describe: {
@@ -213,10 +213,10 @@ test('commits if the source has become unreachable since the dump', async () => 
   expect((await runMigration(REMOTE_RECORD, { lostCall: 'CheckFiles' })).outcome).toBe('runs on 3');
 });
 
-test('resumes the tree even if the source does not confirm the removal of its socket files', async () => {
-  const replies = { Dump: { ...DUMP_REPLY, hasSocketFiles: true } };
-  const { actions } = await runMigration(REMOTE_RECORD, { replies, lostCall: 'RemoveSocketFiles' });
-  expect(actions.slice(-5)).toEqual(['commit', 'RemoveSocketFiles 2', 'Resume 3', 'Discard 2', 'join']);
+test('discards a conflicting source copy first, and resumes the tree even without a reply', async () => {
+  const replies = { Dump: { ...DUMP_REPLY, mustEndFirst: true } };
+  const { actions } = await runMigration(REMOTE_RECORD, { replies, lostCall: 'Discard' });
+  expect(actions.slice(-4)).toEqual(['commit', 'Discard 2', 'Resume 3', 'join']);
 });
 
 test('confirms a stale vote with the target before the commit', async () => {

@@ -1,0 +1,117 @@
+// Tests that a migrated program sees nothing of its frozen copy on the source, even if that copy is slow to end:
+// neither a listening port, nor a socket file, a lock or a file that is open for writing.
+import { ATTACKER, setprivFor } from '../../helpers/attacker';
+import { startLab, type Lab } from '../../helpers/lab';
+import { migrateTo } from '../../helpers/migration';
+import { withTun } from '../../helpers/tun';
+
+const FAILPOINTS = '/run/krg/failpoints';
+/** Listens, closes the port immediately after a migration, and prints the result of a connection attempt. */
+const CLOSE_AFTER_MIGRATION = `
+import errno, os, socket, time
+server, network = socket.create_server(('127.0.0.1', 0)), os.readlink('/proc/self/ns/net')
+address = server.getsockname()
+print('listening', os.getpid(), flush=True)
+while os.readlink('/proc/self/ns/net') == network: time.sleep(0.001)
+server.close()
+with socket.socket() as client: result = errno.errorcode.get(client.connect_ex(address), 'connected')
+open(f'/tmp/result-{os.getpid()}', 'w').close()
+print(result)`;
+/**
+ * Runs its first argument, waits for a migration, and immediately runs its second argument. Prints the outcome, and
+ * repeats with a new directory.
+ */
+const CHECK_AFTER_MIGRATIONS = `
+import fcntl, itertools, os, socket, subprocess, sys, tempfile, time
+ballast = os.urandom(16 << 20)
+time.sleep(0.1)  # a socket's directory must be provably newer than the process
+for hop in itertools.count():
+    directory, network = tempfile.mkdtemp(), os.readlink('/proc/self/ns/net')
+    path = directory + '/file'
+    exec(sys.argv[1])
+    print('ready', hop, os.getpid(), flush=True)
+    while os.readlink('/proc/self/ns/net') == network: time.sleep(0.001)
+    try: held.close(); exec(sys.argv[2]); print('outcome ok')
+    except OSError as error: print('outcome', error.strerror)
+    held.close()`;
+const TAKE_FLOCK = "held = open(path, 'w'); fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)";
+const takePosixLock = (type: string): string =>
+  `held = open(path, 'w+'); fcntl.lockf(held, fcntl.${type} | fcntl.LOCK_NB)`;
+const WRITE_PROGRAM = "held = open(path, 'wb'); held.write(open('/bin/true', 'rb').read())";
+
+let lab: Lab;
+
+beforeAll(async () => {
+  process.env.KRG_FAILPOINTS = '1';
+  lab = await startLab({ nodes: 3, disks: 'own' });
+});
+afterAll(() => lab.stop());
+
+const atHome = (line: string): Promise<string> => lab.output('n1', ['sh', '-c', line], { cwd: '/' });
+
+withTun('closes a port of which the frozen original process still has a copy', async () => {
+  const command = [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', CLOSE_AFTER_MIGRATION];
+  const run = lab.spawn('n1', command, { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/listening (\d+)\n/))[1]);
+  const failpoint = `${FAILPOINTS}/source-injecting`;
+  await atHome(`mkdir -p ${FAILPOINTS}; echo pause > ${failpoint}`);
+  const migration = migrateTo(lab, pid, 'n2');
+  await atHome(`until [ -e /tmp/result-${pid} ]; do sleep 0.05; done; rm ${failpoint}`);
+  await migration;
+  expect((await run.result()).stdout).toMatch(/\nECONNREFUSED\n$/);
+});
+
+const RESOURCES = [
+  [
+    'a socket file',
+    'postcopy',
+    'held = socket.socket(socket.AF_UNIX); held.bind(path); held.listen()',
+    'os.unlink(path); os.rmdir(directory)',
+  ],
+  ['a flock lock', 'postcopy', TAKE_FLOCK, TAKE_FLOCK],
+  ['a POSIX lock', 'postcopy', takePosixLock('LOCK_SH'), takePosixLock('LOCK_EX')],
+  [
+    'an executable that is open for writing',
+    'postcopy',
+    `${WRITE_PROGRAM}; os.chmod(path, 0o755)`,
+    'subprocess.run(path)',
+  ],
+  [
+    'a written file that becomes executable',
+    'copy',
+    WRITE_PROGRAM,
+    'os.chmod(path, 0o755); subprocess.run(path)',
+  ],
+] as const;
+
+/** Delays the end of the next source copy on a node. `delayed` resolves after the delay. */
+async function delaySource(node: string): Promise<{ delayed: Promise<unknown> }> {
+  const file = `${FAILPOINTS}/source-injecting`;
+  const script = `rm -f ${file}.reached; echo pause >${file}; echo armed
+    until [ -e ${file}.reached ]; do sleep 0.02; done; sleep 0.15; rm ${file}`;
+  const run = lab.spawn(node, ['sh', '-c', script], { cwd: '/' });
+  await run.waitForOutput(/armed/);
+  return { delayed: run.result() };
+}
+
+for (const [resource, mode, acquire, check] of RESOURCES)
+  withTun(`releases the source's copy of ${resource} before the program resumes`, async () => {
+    const command = [
+      ...setprivFor(ATTACKER),
+      '/usr/bin/python3',
+      '-c',
+      CHECK_AFTER_MIGRATIONS,
+      acquire,
+      check,
+    ];
+    const run = lab.spawn('n1', command, { cwd: '/' });
+    const pid = (await run.waitForOutput(/ready 0 (\d+)\n/))[1] ?? '';
+    const targets = ['n2', 'n3', 'n1', 'n2'];
+    for (const [hop, target] of targets.entries()) {
+      const { delayed } = await delaySource(targets[hop - 1] ?? 'n1');
+      await Promise.all([atHome(`migrate --mode ${mode} ${pid} ${target}`), delayed]);
+      await run.waitForOutput(new RegExp(`ready ${hop + 1}`));
+    }
+    await atHome(`kill ${pid}`);
+    expect((await run.result()).stdout.match(/(?<=outcome ).*/g)).toEqual(targets.map(() => 'ok'));
+  });
