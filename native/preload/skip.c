@@ -246,7 +246,8 @@ long ptrace(long request, ...) {
     for (int i = 0; i < 3; i++) a[i] = va_arg(arguments, long);
     va_end(arguments);
     if (is_out_of_reach(request, a[0])) return preload_set_errno(-ESRCH);
-    if (request == CONTINUE && !query_hidden_state(a[0])) return preload_set_errno(-EIO);
+    /* During the seize, the user chooses the thread's code, which could imitate a call of CRIU's. */
+    if (request == CONTINUE && hides_job_control && !query_hidden_state(a[0])) return preload_set_errno(-EIO);
     /* CRIU handles every stop while it seizes the tree. Then it blocks the signals, and runs the parasite. */
     if (request == SEIZE || request == SET_SIGNAL_MASK) hides_job_control = request == SET_SIGNAL_MASK;
     note_ptrace_request(request, a[0]);

@@ -13,6 +13,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { FrozenTree } from '../../agent/migration/source/frozen-trees';
 import { injectDeputies } from '../../agent/migration/source/inject-deputies';
@@ -108,6 +109,45 @@ test.each(Object.keys(TRACERS))(
   },
   60_000,
 );
+
+// The process stops itself in front of `syscall; int3`, the code with which CRIU makes its own calls.
+test("a stopped process executes no instruction while root's CRIU seizes it", async () => {
+  const script = `import ctypes, mmap, os
+code = mmap.mmap(-1, 4096, mmap.MAP_PRIVATE, 7); code.write(bytes.fromhex('b83e000000 0f05 0f05 cc'))
+kill = ctypes.CFUNCTYPE(None, ctypes.c_int, ctypes.c_int)(ctypes.addressof(ctypes.c_char.from_buffer(code)))
+kill(os.getpid(), 19)`;
+  victim.kill('SIGKILL');
+  victim = spawn('/usr/bin/python3', ['-c', script], {
+    uid: ATTACKER,
+    gid: ATTACKER,
+    cwd: '/',
+    detached: true,
+    stdio: 'ignore',
+  });
+  const pid = victim.pid ?? 0;
+  const stopAddress = async (): Promise<string | undefined> => {
+    await eventually(
+      () => Promise.resolve(readStat(pid)?.state),
+      (state) => state === 'T',
+    );
+    const call = await eventually(
+      () => readFile(`/proc/${pid}/syscall`, 'utf8'),
+      (text) => text !== 'running\n',
+    );
+    return call.split(' ').at(-1);
+  };
+  const before = await stopAddress();
+  const images = mkdtempSync(join(scratch.path, 'images-'));
+  spawnSync(
+    defaults.criu.command,
+    ['dump', '--tree', String(pid), '--leave-stopped', '--images-dir', images],
+    {
+      env: { ...process.env, LD_PRELOAD: join(native, 'krg-skip.so'), KRG_ANSWERS: 'answers' },
+    },
+  );
+  expect(existsSync(join(images, 'answers'))).toBe(true);
+  expect(await stopAddress()).toBe(before);
+});
 
 describe('a process that executes a setuid program instead of the deputy', () => {
   /** Runs the agent's injection, and returns the number of runs of krg-inject. */
