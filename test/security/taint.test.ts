@@ -647,3 +647,24 @@ test('gives a returning tree the capabilities that the home has recorded', async
   await migrateTo(lab, pid, 'n3');
   expect(await capabilities()).toBe(recorded);
 }, 120_000);
+
+// The file server is stopped, so no invalidation can be on time.
+test('shows the file changes that preceded a krgkill to a child on an untrusted node', async () => {
+  const reader = `import mmap, os, signal
+if os.fork(): os.wait(); os._exit(0)
+data = mmap.mmap(os.open("signaled", 0), 0, prot=mmap.PROT_READ)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+def read_after_signal(): signal.sigwait([signal.SIGUSR1]); return data[:]
+signal.raise_signal(signal.SIGUSR1); read_after_signal()
+print(os.getpid(), flush=True); print(read_after_signal().decode())`;
+  const run = startAsUser(
+    lab,
+    'n1',
+    `cd /srv/anna/job; printf old >signaled; krgrun --allow-untrusted --node n2 ${PYTHON} -c '${reader}'`,
+  );
+  started.push(run);
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/, COMMAND_TIMEOUT_MS);
+  await onHome(`servers=$(pgrep -u ${ANNA} -f 'krg-homef[s] home'); kill -STOP $servers
+    printf new 1<>/srv/anna/job/signaled; krgkill -USR1 ${pid} & sleep 0.5; kill -CONT $servers; wait $!`);
+  expect((await run.result()).stdout).toBe(`${pid}\nnew\n`);
+});

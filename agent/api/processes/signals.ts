@@ -29,6 +29,7 @@ type Dependencies = Pick<
   AgentContext,
   | 'cgroups'
   | 'config'
+  | 'fileServers'
   | 'gossip'
   | 'guestNamespace'
   | 'guests'
@@ -40,6 +41,7 @@ type Dependencies = Pick<
 
 const PROCESS_CONTROL_TIMEOUT_MS = 5_000;
 const TRANSIT_TIMEOUT_MS = 3_000; // how long a request waits for its targets' file barriers and migrations
+const UNTRUSTED_BARRIER_TIMEOUT_MS = 2_000;
 const TRANSIT_POLL_INTERVAL_MS = 50;
 const MAX_SEARCHES = 5; // a target can migrate between a search and the request that follows
 const { ESRCH } = constants.errno;
@@ -158,6 +160,14 @@ export class Signals {
   async request(node: number, request: ControlRequest__Output): Promise<Result<ControlReply>> {
     const { peers } = this.agent;
     if (node === peers.self.id) return { ok: true, value: await this.actLocally(request) };
+    const { action, value, actor } = request;
+    // An untrusted node may not request barriers (see `passFileBarriers`).
+    if (action === 'kill' && value !== 0 && actor !== null && !peers.isTrusted(node))
+      await this.agent.fileServers.passBarriers(
+        node,
+        actor.uid === 0 ? 'all' : actor.uid,
+        UNTRUSTED_BARRIER_TIMEOUT_MS,
+      );
     return peers.call(node, 'Control', request, PROCESS_CONTROL_TIMEOUT_MS);
   }
 

@@ -812,12 +812,12 @@ export class FileServers {
    * Waits for a barrier (file-barrier.ts) on the servers for the user `uid` on the node `target`. Also resolves
    * after the timeout.
    */
-  async passBarriers(target: number, uid: number, timeoutMs: number): Promise<void> {
+  async passBarriers(target: number, uid: number | 'all', timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     const barriers = [...this.servers.values()].map(async (starting) => {
       if (!(await settlesWithin(starting, timeoutMs))) return;
       const server = await starting.catch(() => undefined);
-      if (server?.target === target && Number.parseInt(server.user) === uid)
+      if (server?.target === target && (uid === 'all' || Number.parseInt(server.user) === uid))
         await settlesWithin(server.barrier.pass(), Math.max(1, Math.ceil(deadlineMs - performance.now())));
     });
     await Promise.all(barriers);
