@@ -103,6 +103,8 @@ static void handle_unix_socket(void *context, const struct nlmsghdr *response) {
     const struct unix_diag_rqlen *queue = find_attribute(response, sizeof *message, UNIX_DIAG_RQLEN, &length);
     if (found.is_listening && queue != NULL && length >= sizeof *queue)
         found.pending_connections = queue->udiag_rqueue;
+    const struct unix_diag_vfs *file = find_attribute(response, sizeof *message, UNIX_DIAG_VFS, &length);
+    if (file != NULL && length >= sizeof *file) found.file_inode = file->udiag_vfs_ino;
     found.name = find_attribute(response, sizeof *message, UNIX_DIAG_NAME, &found.name_size);
     if (found.name == NULL) found.name_size = 0;
     listing->handle(listing->context, &found);
@@ -111,7 +113,8 @@ static void handle_unix_socket(void *context, const struct nlmsghdr *response) {
 bool list_unix_sockets(unix_socket_handler *handle, void *context) {
     const struct unix_diag_req request = {.sdiag_family = AF_UNIX,
                                           .udiag_states = ~0U,
-                                          .udiag_show = UDIAG_SHOW_NAME | UDIAG_SHOW_PEER | UDIAG_SHOW_RQLEN};
+                                          .udiag_show = UDIAG_SHOW_NAME | UDIAG_SHOW_VFS | UDIAG_SHOW_PEER |
+                                                        UDIAG_SHOW_RQLEN};
     struct listing listing = {handle, context};
     int diag_fd = open_sock_diag();
     bool ok = diag_fd >= 0 && dump_sockets(diag_fd, &request, sizeof request, handle_unix_socket, &listing);

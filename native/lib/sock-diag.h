@@ -46,6 +46,7 @@ struct unix_socket {
     int type;
     bool is_listening, is_connected;
     uint32_t pending_connections; /* connections in the accept queue */
+    uint32_t file_inode;          /* the low bits of the bound file's inode number, or 0 */
     size_t name_size;
     const char *name; /* an abstract name starts with NUL; a path ends with NUL */
 };

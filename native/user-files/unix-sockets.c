@@ -113,6 +113,7 @@ static void print_socket(void *unused, const struct unix_socket *found) {
     print_result(CONTROL(unix_socket_info, .inode = found->inode, .peer = found->peer, .type = found->type,
                          .is_listening = found->is_listening, .is_connected = found->is_connected,
                          .pending_connections = found->pending_connections,
+                         .has_file_inode = found->file_inode != 0, .file_inode = found->file_inode,
                          .name = control_bytes(found->name, found->name_size)));
 }
 

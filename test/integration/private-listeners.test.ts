@@ -44,7 +44,9 @@ test('treats a listener as private only in a private directory that is newer tha
   expect(pathsInTestDir(findListeners(openFds(), sockets))).toEqual([path]);
   const found = async (sinceMs: number, startTimeMs?: number): Promise<string[]> => {
     const since = { privateSince: (): Promise<number[]> => Promise.resolve([sinceMs]) };
-    return pathsInTestDir(await findPrivateListeners(since, root, 'root', openFds(), sockets, startTimeMs));
+    return pathsInTestDir(
+      await findPrivateListeners(since, root, 'root', findListeners(openFds(), sockets), startTimeMs),
+    );
   };
   expect(await found(Date.now())).toEqual([path]);
   expect(await found(Date.now() - 1000 * process.uptime() - 60_000)).toEqual([]);

@@ -18,17 +18,16 @@ const START_TIME_ERROR_MS = TICK_MS + 1;
  * can access the socket's directory, and the tree created the directory, judging by the directory's birth
  * time. Rejects if a file system does not respond.
  *
+ * @param all the result of `findReachableListeners`
  * @param startTimeMs the time at which the tree started, if not the start of the process `root`
  */
 export async function findPrivateListeners(
   files: Pick<UserFiles, 'privateSince'>,
   root: NodeProcess,
   user: FileUser | 'root',
-  descriptors: readonly ProcessFd[],
-  sockets: UnixSockets,
+  all: ReadonlyMap<number, string>,
   startTimeMs?: number,
 ): Promise<ReadonlyMap<number, string>> {
-  const all = findListeners(descriptors, sockets);
   if (all.size === 0) return all;
   const { uid, gid } = idsOf(user);
   const process = { outerPid: root.outerPid, startTicks: root.stat.startTicks, uid };
@@ -39,13 +38,14 @@ export async function findPrivateListeners(
 }
 
 /**
- * Returns the paths of the private listeners of a tree on a remote node, by inode. No other process on that node
- * looks for them, so all listeners count, unless the socket's file is deleted and CRIU could not find that file.
+ * Returns the paths of the tree's listeners whose files are neither deleted nor replaced, by inode. A migration
+ * binds each path again, and so would take a replaced path from its new owner. On a remote node, all of these
+ * listeners are private, because no other process on that node looks for them.
  * Rejects if a file system does not respond.
  *
  * @param root the tree's root directory
  */
-export async function findGuestListeners(
+export async function findReachableListeners(
   files: Pick<UserFiles, 'find'>,
   root: string,
   user: FileUser | 'root',
@@ -54,7 +54,14 @@ export async function findGuestListeners(
 ): Promise<ReadonlyMap<number, string>> {
   const all = findListeners(descriptors, sockets);
   const found = all.size === 0 ? [] : await files.find(user, root, [...all.values()]);
-  return new Map([...all].filter((_, index) => found[index] !== undefined));
+  return new Map(
+    [...all].filter(([inode], index) => isSameInode(found[index]?.inode, sockets.get(inode)?.fileInode)),
+  );
+}
+
+// A number above 2^53 has lost its low bits, and cannot be compared.
+function isSameInode(inode: number | undefined, lowBits = 0): boolean {
+  return inode !== undefined && (!Number.isSafeInteger(inode) || inode % 2 ** 32 === lowBits);
 }
 
 /** Returns the paths of all listening Unix sockets of the tree, by inode, except for abstract sockets. */

@@ -26,7 +26,7 @@ import { type ChannelPlan, type ProcessFd } from '../../platform/native/channel'
 import type { FoundFile, OpenFiles, UserFiles } from '../../platform/native/user-files';
 import type { OwnedProcess } from '../../platform/native/proc-memory-reader';
 import { cacheLinks, type DescriptorIndex } from './descriptor-index';
-import { findGuestListeners, findPrivateListeners } from './private-listeners';
+import { findReachableListeners, findPrivateListeners } from './private-listeners';
 import { limitDescriptors, limitProcesses, maxMapsBytes } from './inline-limits';
 import { isInotifyInstance, kernelFilesReason, pendingLinkReason } from './kernel-files';
 import {
@@ -219,7 +219,12 @@ export function gatherLocalFacts(root: NodeProcess, context: PreflightContext): 
       context.isServed === true
         ? await findRestrictedFiles(context.files, user, descriptors)
         : findRenamedStreams(descriptors),
-    privateListeners: await findPrivateListeners(context.files, root, user, descriptors, sockets),
+    privateListeners: await findPrivateListeners(
+      context.files,
+      root,
+      user,
+      await findReachableListeners(context.files, rootOf(context.reference), user, descriptors, sockets),
+    ),
   }));
 }
 
@@ -238,15 +243,24 @@ export function gatherGuestFacts(
     { descriptors }: TreeResources,
     user: FileUser | 'root',
     sockets: UnixSockets,
-  ): Promise<Sharing> => ({
-    ...sharingOfGuest(descriptors, channelKeys),
-    privateListeners:
-      returnedStartTimeMs === undefined || isCheckpoint === true
-        ? await findGuestListeners(files, rootOf(context.reference), user, descriptors, sockets)
-        : await findPrivateListeners(files, root, user, descriptors, sockets, returnedStartTimeMs),
-    restrictedFiles: new Set(),
-    outputFiles: new Set(),
-  });
+  ): Promise<Sharing> => {
+    const listeners = await findReachableListeners(
+      files,
+      rootOf(context.reference),
+      user,
+      descriptors,
+      sockets,
+    );
+    return {
+      ...sharingOfGuest(descriptors, channelKeys),
+      privateListeners:
+        returnedStartTimeMs === undefined || isCheckpoint === true
+          ? listeners
+          : await findPrivateListeners(files, root, user, listeners, returnedStartTimeMs),
+      restrictedFiles: new Set(),
+      outputFiles: new Set(),
+    };
+  };
   return gatherFacts(root, context, sharingOf, channelKeys);
 }
 

@@ -109,6 +109,8 @@ export interface UnixSocket {
   readonly packetType: string | undefined;
   /** The bound address, or empty if the socket is unbound. An abstract address starts with "@". */
   readonly path: string;
+  /** The low 32 bits of the inode number of the file that the socket was bound to, if any. */
+  readonly fileInode?: number | undefined;
 }
 
 /** Unix sockets by inode. */
@@ -117,7 +119,7 @@ export type UnixSockets = ReadonlyMap<number, UnixSocket>;
 /** Indexes the Unix sockets that the helper krg-user-files has reported. */
 export function parseUnixSockets(sockets: readonly UnixSocketInfo[]): UnixSockets {
   return new Map(
-    sockets.map(({ inode, peer, type, isListening, isConnected, pendingConnections, name }) => {
+    sockets.map(({ inode, peer, type, isListening, isConnected, pendingConnections, name, fileInode }) => {
       const text = name.toString();
       const path = name[0] === 0 ? `@${text.slice(1)}` : text.replace(/\0$/, '');
       return [
@@ -130,6 +132,7 @@ export function parseUnixSockets(sockets: readonly UnixSocketInfo[]): UnixSocket
           pendingConnections,
           packetType: PACKET_TYPES.get(type),
           path,
+          fileInode,
         },
       ];
     }),

@@ -416,6 +416,19 @@ test("refuses a guest's listening Unix socket whose file is deleted", async () =
   await killFixture(lab, fixture);
 });
 
+test.each(['n1', 'n3'])(
+  'refuses a listening Unix socket on %s whose path names another socket',
+  async (node) => {
+    const fixture = await startAsUser(
+      `import tempfile, time; time.sleep(0.1); name = tempfile.mkdtemp() + '/s'
+l = socket.socket(socket.AF_UNIX); l.bind(name); l.listen(); os.unlink(name); os.mknod(name, 0o140755)`,
+      ...['krgrun', '--node', node],
+    );
+    expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('socket-not-migratable', fixture.pid));
+    await killFixture(lab, fixture);
+  },
+);
+
 test("refuses a process that adds a second seccomp filter to krgrun's filter", async () => {
   const fixture = await startFixture(lab, ['krgrun', 'python3', '-c', PREAMBLE + FILTER]);
   expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('seccomp-filter', fixture.pid));
