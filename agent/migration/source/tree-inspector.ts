@@ -42,6 +42,7 @@ import {
   canLeaveLocksAtHome,
   pendingClaimReason,
 } from './file-locks';
+import { mappingLockReason } from './mapping-locks';
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
 import { countNotifyFilters, enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
@@ -195,6 +196,7 @@ export class TreeInspector {
       (await this.whyAccessRevoked(root, facts)) ??
       (await this.whyWatchLost(root, facts)) ??
       (await tracedThreadReason(facts, this.agent.table)) ??
+      (await mappingLockReason(this.agent, root, facts)) ??
       (await pendingClaimReason(this.agent, root, facts))
     );
   }

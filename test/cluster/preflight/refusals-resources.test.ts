@@ -429,6 +429,18 @@ l = socket.socket(socket.AF_UNIX); l.bind(name); l.listen(); os.unlink(name); os
   },
 );
 
+test.each(['n1', 'n3'])('refuses a process on %s whose flock lock only a mapping keeps', async (node) => {
+  const file = `/dev/shm/locked-from-${node}`; // on overlayfs, a mapping does not keep the lock
+  const fixture = await startAsUser(
+    `import ctypes, fcntl; fd = os.open('${file}', os.O_RDWR | os.O_CREAT); os.write(fd, b'x'); fcntl.flock(fd, fcntl.LOCK_EX)
+ctypes.CDLL(None).mmap(None, 4096, 1, 1, fd, ctypes.c_long(0)); os.close(fd)`,
+    ...['krgrun', '--node', node],
+  );
+  const { stderr } = await lab.exec('n1', ['migrate', String(fixture.pid), 'n2']);
+  expect(stderr).toMatch(refusalText('lock-cannot-migrate', file));
+  await killFixture(lab, fixture);
+});
+
 test("refuses a process that adds a second seccomp filter to krgrun's filter", async () => {
   const fixture = await startFixture(lab, ['krgrun', 'python3', '-c', PREAMBLE + FILTER]);
   expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('seccomp-filter', fixture.pid));

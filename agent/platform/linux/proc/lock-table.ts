@@ -77,6 +77,15 @@ export async function readPosixLockedFiles(): Promise<{ pid: number; file: strin
 }
 
 /**
+ * Lists the process that has taken each flock(2) lock, and the file's inode number. Returns no locks if the table
+ * is too long, so that one user's locks cannot keep every program with a mapped file from migrating.
+ */
+export async function readFlocks(): Promise<{ outerPid: number; inode: number }[]> {
+  const locks = ((await readShared()) ?? '').matchAll(/^\d+: FLOCK +\S+ +\S+ +(\d+) \S+:(\d+) /gm);
+  return [...locks].map(([, pid, inode]) => ({ outerPid: Number(pid), inode: Number(inode) }));
+}
+
+/**
  * Lists the POSIX locks in the text of /proc/PID/fdinfo/FD, which the process has taken through that descriptor.
  * A length of 0 means up to the end of the file.
  */
