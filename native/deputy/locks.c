@@ -147,26 +147,28 @@ static void load_locked_files(void) {
     }
 }
 
-static void close_other_fds(void) {
-    int last = -1;
+static void close_other_fds(int kept) {
+    int last = kept;
     for (int i = 0; i < file_count; i++)
         if (files[i].fd > last) last = files[i].fd;
     for (int fd = 0; fd < last; fd++) {
         int at = 0;
         while (at < file_count && files[at].fd != fd) at++;
-        if (at == file_count) close(fd);
+        if (at == file_count && fd != kept) close(fd);
     }
     close_from((unsigned)last + 1);
 }
 
-_Noreturn static void run_lock_holder(int gate, char **arguments, const char *address, uint32_t pid) {
+_Noreturn static void run_lock_holder(const int gate[2], char **arguments, const char *address,
+                                      uint32_t pid) {
     char byte;
     set_process_title(arguments, "krg-locks");
     setsid();
     load_locked_files();
     /* Wait until the deputy has its own descriptor table. */
-    while (read(gate, &byte, 1) < 0 && errno == EINTR) continue;
-    close_other_fds();
+    while (read(gate[0], &byte, 1) < 0 && errno == EINTR) continue;
+    close_other_fds(gate[1]);
+    close(gate[1]);
     if (chdir("/") != 0) _exit(1);
     for (int i = 0; i < file_count; i++) {
         int first = 0;
@@ -186,16 +188,20 @@ static pid_t fork_sharing_fds(void) {
 }
 
 void start_lock_holder(char **arguments, uint32_t pid) {
+    enum { CLOSE_TIMEOUT_MS = 1000 };
     const char *address = getenv("KRG_LOCKS");
     int gate[2];
     if (address == NULL || *address == '\0') return;
     while (pipe(gate) != 0) nanosleep(&RETRY_DELAY, NULL);
     pid_t child = fork_sharing_fds(); /* Fork twice, so that krg-locks is reparented to init. */
-    if (child == 0 && fork_sharing_fds() == 0) run_lock_holder(gate[0], arguments, address, pid);
+    if (child == 0 && fork_sharing_fds() == 0) run_lock_holder(gate, arguments, address, pid);
     if (child == 0) _exit(0);
     while (waitpid(child, NULL, __WALL) < 0 && errno == EINTR) continue;
     while (unshare(CLONE_FILES) != 0) nanosleep(&RETRY_DELAY, NULL);
     while (write(gate[1], "", 1) < 0 && errno == EINTR) continue;
-    close(gate[0]);
     close(gate[1]);
+    /* The program may resume once the deputy listens, so krg-locks must have closed the other files by then.
+     */
+    poll(&(struct pollfd){.fd = gate[0]}, 1, CLOSE_TIMEOUT_MS);
+    close(gate[0]);
 }

@@ -486,6 +486,12 @@ export class IncomingMigrations {
     const refusal = tree.phase.name === 'restoring' ? await tree.phase.outcome : undefined;
     if (refusal !== undefined) return refusal;
     await this.agent.failpoints.trigger('target-paused');
+    return this.vote(tree);
+  }
+
+  // Each vote postpones the next poll, which could resume the tree while the home node still ends the source.
+  private vote(tree: IncomingTree): Promise<Refusal | undefined> {
+    if (!isDecided(tree)) this.scheduleInDoubtCheck(tree);
     return checkStillPaused(this.agent.peers.self.name, tree);
   }
 
@@ -496,7 +502,7 @@ export class IncomingMigrations {
   async stillPaused(ref: TreeRef__Output): Promise<Refusal | undefined> {
     const tree = this.find(ref);
     const { name } = this.agent.peers.self;
-    return tree === undefined ? notPausedRefusal(name, ref.pid) : checkStillPaused(name, tree);
+    return tree === undefined ? notPausedRefusal(name, ref.pid) : this.vote(tree);
   }
 
   // Rolls back a paused tree if its shim or CRIU dies, because the tree can then never run. The home node
