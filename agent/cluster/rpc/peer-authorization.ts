@@ -135,7 +135,7 @@ export function withOwnerIdentity<Message extends object>({ uid, gid }: Owner, m
   const overrides = {
     ...(start === undefined || start === null
       ? {}
-      : { start: { ...start, uid, gid, credentials: Buffer.alloc(0) } }),
+      : { start: { ...start, uid, gid, credentials: Buffer.alloc(0), limits: null } }),
     ...(actor === undefined ? {} : { actor: { uid, gid, pid: 0 } }),
   };
   return { ...message, ...overrides };

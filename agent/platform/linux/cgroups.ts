@@ -156,16 +156,25 @@ export class Cgroups {
 
   /**
    * Creates the cgroup for a task that is about to start, and returns its path. The tasks from one cgroup of the
-   * node `home` share that cgroup's limits, if the system provides the controllers.
+   * node `home` share that cgroup's limits, if the system provides the controllers. A level's name includes its
+   * limits, so that an older task cannot undo a change of the limits.
    */
   makeTaskCgroup(home: number, limits: CgroupLimits, isIdle: boolean): string {
     let path = isIdle ? this.idlePath('tasks') : this.path('tasks');
+    // A process of an earlier version of krg would make the cgroup threaded, and no task could join its children.
+    for (const member of Cgroups.membersOf(path)) {
+      Cgroups.ensure(join(path, TASK_LEAF));
+      Cgroups.tryAdd(join(path, TASK_LEAF), member);
+    }
     for (const level of limitLevels(limits)) {
-      path = join(path, `${SHARED_PREFIX}${home}.${level.cgroup}`);
+      path = join(
+        path,
+        [`${SHARED_PREFIX}${home}`, level.cgroup, level.cpus, level.memoryBytes, level.pids].join('.'),
+      );
       mkdirSync(path, { recursive: true });
       for (const controller of Object.keys(limitTexts(level, 0)))
         this.enableController(dirname(path), controller);
-      writeLimits(path, level, memoryUsedIn(path));
+      writeLimits(path, level, 0);
     }
     const leaf = join(path, TASK_LEAF);
     mkdirSync(leaf, { recursive: true });
@@ -175,12 +184,15 @@ export class Cgroups {
 
   /** Removes the unused cgroups of tasks, except for `reservedPaths`, to which frozen processes will return. */
   removeEmptyTaskCgroups(reservedPaths: ReadonlySet<string>): void {
-    for (const root of this.taskRoots)
-      for (const leaf of listLeafCgroups(root)) {
-        let path = join(root, leaf);
-        if (reservedPaths.has(path) || this.awaitsProgram(path)) continue;
-        while (path !== root && Cgroups.remove(path)) path = dirname(path);
+    const removeBelow = (parent: string): void => {
+      const entries = attempt(() => readdirSync(parent, { withFileTypes: true })) ?? [];
+      for (const { name } of entries.filter((entry) => entry.isDirectory())) {
+        const path = join(parent, name);
+        removeBelow(path);
+        if (!reservedPaths.has(path) && !this.awaitsProgram(path)) Cgroups.remove(path);
       }
+    };
+    for (const root of this.taskRoots) removeBelow(root);
   }
 
   private get taskRoots(): string[] {
@@ -296,7 +308,10 @@ export class Cgroups {
 
   /** Returns the nearest cgroup around a process that can hold a capability record cgroup, if there is one. */
   recordParentOf(pid: number): string | undefined {
-    return this.foreignAncestorsOf(pid).find((path) => isValidUtf8(path) && isDomain(path));
+    return (
+      this.taskCgroupAround(this.pathOf(pid)) ??
+      this.foreignAncestorsOf(pid).find((path) => isValidUtf8(path) && isDomain(path))
+    );
   }
 
   /**

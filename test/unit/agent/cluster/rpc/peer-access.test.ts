@@ -452,7 +452,7 @@ test('confines a rootless agent to sending and accepting the tasks of its owner'
   const start = { pid: alias(5, 100), uid: 0, gid: 0, file: 'x.ts' };
   expect(withOwnerIdentity(ALICE, { kind: 'prepare', start })).toEqual({
     kind: 'prepare',
-    start: { ...start, ...ALICE, credentials: Buffer.alloc(0) },
+    start: { ...start, ...ALICE, credentials: Buffer.alloc(0), limits: null },
   });
   expect(withOwnerIdentity(ALICE, { kind: 'due', start: null })).toEqual({ kind: 'due', start: null });
   expect(taskDenialReason({ start: { pid: alias(2, 100), uid: 1000 } }, 2, ALICE)).toBeUndefined();

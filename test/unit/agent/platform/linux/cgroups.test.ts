@@ -104,3 +104,14 @@ test('removes the shared limit when the limit is removed on the home node', () =
   cgroups.applyLimits(FIRST, {});
   expect(readMemoryMax(dirname(cgroups.path(FIRST)))).toBe('max');
 });
+
+test("lets the tasks of one service share a limit, and keeps an older task from undoing the limit's change", () => {
+  const cgroups = new Cgroups();
+  const [older = {}, newer = {}] = ['8000', '1000'].map((bytes) =>
+    cgroups.limitsAt(writeHomeLimit('job.service', 'memory.max', bytes)),
+  );
+  const paths = [newer, newer, older].map((limits) => cgroups.makeTaskCgroup(1, limits, false));
+  expect(paths[0]).toBe(paths[1]);
+  expect(paths.map((path) => readMemoryMax(dirname(path)))).toEqual(['1000', '1000', '8000']);
+  expect(cgroups.taskCgroupAround(join(paths[0] ?? '', 'record'))).toBe(paths[0]);
+});
