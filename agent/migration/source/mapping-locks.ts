@@ -15,6 +15,9 @@ const RPC_TIMEOUT_MS = 5000;
 /**
  * Returns a refusal if a process of the tree has locked a data file that the tree has mapped and closed. Listing the
  * locks is slow, so code and the distribution's files, which every program maps, are not checked.
+ *
+ * Neither is a shared writable mapping. Java locks its file of performance counters in that way, so a refusal would
+ * keep every Java program from migrating.
  */
 export async function mappingLockReason(
   agent: Dependencies,
@@ -24,7 +27,7 @@ export async function mappingLockReason(
   const code = new Set(maps.filter(({ perms }) => perms[2] === 'x').map(({ path }) => path));
   const pathsByInode = new Map(
     files
-      .filter(({ mapping, descriptors = [] }) => mapping !== undefined && descriptors.length === 0)
+      .filter(({ use, descriptors = [] }) => use === 'mapped' && descriptors.length === 0)
       .filter(({ path }) => !code.has(path) && !path.startsWith('/usr/'))
       .map(({ inode, path }) => [inode, path]),
   );

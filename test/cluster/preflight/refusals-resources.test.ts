@@ -441,6 +441,15 @@ ctypes.CDLL(None).mmap(None, 4096, 1, 1, fd, ctypes.c_long(0)); os.close(fd)`,
   await killFixture(lab, fixture);
 });
 
+test('migrates a process that has locked, mapped and closed a file of counters, as Java does', async () => {
+  const fixture = await startAsUser(
+    `import ctypes, fcntl; fd = os.open('/dev/shm/counters', os.O_RDWR | os.O_CREAT); os.write(fd, b'x')
+fcntl.flock(fd, fcntl.LOCK_EX); ctypes.CDLL(None).mmap(None, 4096, 3, 1, fd, ctypes.c_long(0)); os.close(fd)`,
+  );
+  expect(await lab.exec('n1', ['migrate', String(fixture.pid), 'n2'])).toMatchObject({ code: 0 });
+  await killFixture(lab, fixture);
+});
+
 test("refuses a process that adds a second seccomp filter to krgrun's filter", async () => {
   const fixture = await startFixture(lab, ['krgrun', 'python3', '-c', PREAMBLE + FILTER]);
   expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('seccomp-filter', fixture.pid));
