@@ -46,13 +46,17 @@ run_cases() {
 
 run_on_home() {
   local as_anna='setpriv --reuid=anna --regid=anna --init-groups' service=/sys/fs/cgroup/job.service
-  enable_controllers /sys/fs/cgroup
-  mkdir $service && echo 120 >$service/pids.max && echo 1G >$service/memory.max || return
+  mkdir $service || return
+  until [ -e $service/pids.max ]; do sleep 0.2; done
+  echo 120 >$service/pids.max && echo 1G >$service/memory.max || return
   (echo 0 >$service/cgroup.procs && $as_anna bash -c "$(declare -f run_cases); run_cases")
   echo "task without limits: $($as_anna krgrun --node n2 --task /usr/share/shell-task.mjs try-forks)"
 }
 
-for cgroup in /sys/fs/cgroup $lab $lab/n2; do enable_controllers "$cgroup"; done
-bin/krglab exec --name limits n1 -- timeout 600 bash -c "$(declare -f); run_on_home"
+# `krglab exec` joins the node's top-level cgroup, and so must precede the controllers.
+bin/krglab exec --name limits n1 -- timeout 600 bash -c "$(declare -f); run_on_home" &
+until [ -d $lab/n1/job.service ]; do kill -0 $! && sleep 0.2 || exit; done
+for cgroup in /sys/fs/cgroup $lab $lab/n2 $lab/n1; do enable_controllers "$cgroup"; done
+wait
 for _ in $(seq 60); do [ -z "$(find $lab -name '@*')" ] || sleep 1; done
 echo "leftover cgroups: $(find $lab -name '@*' | wc -l)"

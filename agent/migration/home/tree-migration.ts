@@ -61,7 +61,7 @@ type Dependencies = Pick<
 const RESTORE_TIMEOUT_MS = 420_000;
 const SOURCE_BARRIER_TIMEOUT_MS = 2_000; // the source may have died since the dump
 const SLOW_SOURCE_BARRIER_TIMEOUT_MS = 12_000; // for a source that still answers
-const SOURCE_END_TIMEOUT_MS = 2_000; // a paused target then starts to poll, and resumes by itself
+const SOURCE_END_TIMEOUT_MS = 2_000; // a paused target then polls the home node, and resumes the tree
 
 /** Access to the frozen original processes of a tree that leaves its home node for the first time. */
 export interface FrozenOriginals {
