@@ -21,6 +21,11 @@ export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
     reason: 'timers of 0.5 s and 1 s that both expire during one pause wake their processes in any order',
   },
   {
+    test: 'test_multiprocessing_forkserver.WithProcessesTestBarrier.test_default_timeout',
+    modes: ['migrated'],
+    reason: 'timers of 0.5 s and 1 s that both expire during one pause wake their processes in any order',
+  },
+  {
     test: 'test_multiprocessing_spawn.WithProcessesTestBarrier.test_timeout',
     modes: ['migrated'],
     reason: 'timers of 0.5 s and 1 s that both expire during one pause wake their processes in any order',
