@@ -66,9 +66,10 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Ta
 }
 
 /**
- * The root agent's implementation of RunAsCommand. On the home node, a task joins the cgroup of krgrun, and shares
- * that cgroup's CPU weight and limits. On other nodes, or if krgrun is in a cgroup of krg other than a task's, the task
- * joins a cgroup below `tasks` that has the same limits. The task of a caller with idle priority gets that priority too.
+ * The root agent's implementation of RunAsCommand. On the home node, a task normally joins krgrun's cgroup, and
+ * shares the CPU weight and limits. On other nodes, a task joins a cgroup below `tasks` with a copy of the limits.
+ * So does a task whose krgrun is in a cgroup of krg outside `tasks`, such as a guest's cgroup. A task inherits
+ * krgrun's idle priority on the home node.
  */
 export function buildRunAsCommand(
   nativeDirectory: string,

@@ -138,7 +138,7 @@ export class Cgroups {
     return path.startsWith(`${this.idleRoot}/`);
   }
 
-  /** Whether a cgroup is below MOUNT/krg, or below its counterpart in the idle cgroup. */
+  /** Whether a cgroup is below MOUNT/krg or MOUNT/krg-idle/krg. */
   isOwnPath(path: string): boolean {
     return OWN_PREFIX_PATTERN.test(path.slice(this.mount.length));
   }
@@ -148,20 +148,21 @@ export class Cgroups {
     return this.taskCgroupAround(this.pathOf(pid)) !== undefined;
   }
 
-  /** Returns the result of `makeTaskCgroup` that is or contains the cgroup `path`, if there is one. */
+  /** Returns the task cgroup (see `makeTaskCgroup`) at or above `path`, or undefined. */
   taskCgroupAround(path = ''): string | undefined {
     if (!this.taskRoots.some((root) => path.startsWith(`${root}/`))) return undefined;
     return basename(path) === TASK_LEAF ? path : dirname(path); // the parent of a capability record
   }
 
   /**
-   * Creates the cgroup for a task that is about to start, and returns its path. The tasks from one cgroup of the
-   * node `home` share that cgroup's limits, if the system provides the controllers. A level's name includes its
-   * limits, so that an older task cannot undo a change of the limits.
+   * Creates the cgroup for a starting task, and returns the path. Tasks from the same cgroup on the node `home`
+   * share the limits, if the system provides the controllers. The limit values are part of each shared level's
+   * name, so an older task cannot undo a change of the limits.
    */
   makeTaskCgroup(home: number, limits: CgroupLimits, isIdle: boolean): string {
     let path = isIdle ? this.idlePath('tasks') : this.path('tasks');
-    // A process of an earlier version of krg would make the cgroup threaded, and no task could join its children.
+    // Earlier versions of krg put processes directly into `tasks`. With such a process, enabling a controller
+    // would make `tasks` a threaded domain, and no task could join a child cgroup.
     for (const member of Cgroups.membersOf(path)) {
       Cgroups.ensure(join(path, TASK_LEAF));
       Cgroups.tryAdd(join(path, TASK_LEAF), member);

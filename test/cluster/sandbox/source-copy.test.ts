@@ -1,5 +1,5 @@
-// Tests that a migrated program sees nothing of its frozen copy on the source, even if that copy is slow to end:
-// neither a listening port, nor a socket file, a lock or a file that is open for writing.
+// Tests that a resumed program does not conflict with the frozen copy on the source, even if the copy ends late.
+// Covers listening ports, socket files, locks and written files.
 import { ATTACKER, setprivFor } from '../../helpers/attacker';
 import { startLab, type Lab } from '../../helpers/lab';
 import { migrateTo } from '../../helpers/migration';
@@ -18,8 +18,8 @@ with socket.socket() as client: result = errno.errorcode.get(client.connect_ex(a
 open(f'/tmp/result-{os.getpid()}', 'w').close()
 print(result)`;
 /**
- * Runs its first argument, waits for a migration, and immediately runs its second argument. Prints the outcome, and
- * repeats with a new directory.
+ * Executes argv[1], waits for a migration, and immediately executes argv[2]. Prints the outcome, and repeats with
+ * a new directory.
  */
 const CHECK_AFTER_MIGRATIONS = `
 import fcntl, itertools, os, socket, subprocess, sys, tempfile, time
