@@ -1,4 +1,4 @@
-// Entry point of `npm run bench:regression -- CHECKOUT [downtime|files]`. Compares this build with the build in
+// Entry point of `npm run bench:regression -- CHECKOUT [SUITE...]`. Compares this build with the build in
 // another checkout. Each build has a separate lab. The measurements alternate between the labs, so a change of
 // the machine's speed affects both builds. See docs/reference/performance.md.
 import { existsSync, readFileSync } from 'node:fs';
@@ -21,6 +21,8 @@ interface Suite {
 /** Rounds that only fill the caches and the JIT compiler of the agents. */
 const WARM_UP_ROUNDS = 2;
 const LISTED_FILES = 5000;
+/** The size of the file for which fixtures/files.py reports MB/s. */
+const LARGE_FILE_MB = (256 * 2 ** 20) / 1e6;
 /** The workloads of fixtures/files.py that report milliseconds. */
 const FILE_WORKLOADS = {
   load: "Python's `import ssl, json, asyncio`, warm cache",
@@ -40,8 +42,28 @@ async function prepareDowntime(lab: UserLab): Promise<() => Promise<Round>> {
   });
 }
 
-async function prepareFiles(lab: UserLab): Promise<() => Promise<Round>> {
+async function installFileWorkloads(lab: UserLab): Promise<void> {
   await lab.shell(`cat >files.py <<'END'\n${readFileSync(fixturePath('files.py'), 'utf8')}END`);
+}
+
+async function prepareThroughput(lab: UserLab): Promise<() => Promise<Round>> {
+  await installFileWorkloads(lab);
+  return async () => {
+    const output = await lab.shell('krgrun --node n2 python3 files.py write read; rm big');
+    const [writeMs = NaN, readMs = NaN] = output
+      .split('\n')
+      .map((line) => (1000 * LARGE_FILE_MB) / Number(line.split(' ')[1]));
+    const pipe = await lab.measure('head -c 128M /dev/zero | krgrun --node n2 cat | cat >/dev/null');
+    return {
+      'Writing 256 MiB': writeMs,
+      'Reading 256 MiB': readMs,
+      '128 MiB through a remote `cat`': pipe.wallMs,
+    };
+  };
+}
+
+async function prepareFiles(lab: UserLab): Promise<() => Promise<Round>> {
+  await installFileWorkloads(lab);
   await lab.shell(`mkdir many; cd many; seq ${LISTED_FILES} | xargs touch`);
   const workloads = Object.entries(FILE_WORKLOADS);
   return async () => {
@@ -57,6 +79,7 @@ async function prepareFiles(lab: UserLab): Promise<() => Promise<Round>> {
 
 const SUITES: Readonly<Record<string, Suite>> = {
   downtime: { rounds: 60, prepare: prepareDowntime },
+  throughput: { rounds: 20, prepare: prepareThroughput },
   files: { rounds: 20, prepare: prepareFiles },
 };
 
