@@ -41,3 +41,8 @@ bool switch_credentials(const struct user *user, uint64_t capabilities) {
            setresgid(user->gid, user->gid, user->gid) == 0 && prctl(PR_SET_KEEPCAPS, 1) == 0 &&
            setresuid(user->uid, user->uid, user->uid) == 0 && keep_capabilities(capabilities);
 }
+
+bool become_namespace_owner(void) {
+    static const uid_t NAMESPACE_OWNER_UID = 65526;
+    return seteuid(NAMESPACE_OWNER_UID) == 0 && keep_capabilities(UINT64_MAX);
+}

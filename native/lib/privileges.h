@@ -42,3 +42,11 @@ bool switch_credentials(const struct user *user, uint64_t capabilities);
  * Returns false with errno.
  */
 bool keep_capabilities(uint64_t capabilities);
+
+/*
+ * Call as root before creating a user namespace, and call seteuid(0) afterward. Changes the effective UID to
+ * an unassigned one, and keeps the capabilities. The creator's effective UID owns the namespace, and every
+ * process with that UID has all capabilities there. If root were the owner, a confined service with UID 0
+ * could enter the namespace and override the permissions of all mapped IDs. Returns false with errno.
+ */
+bool become_namespace_owner(void);

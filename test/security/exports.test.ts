@@ -1,6 +1,6 @@
 // Tests which of a user's files an untrusted node can access through a restricted homefs server. The tests play
 // the untrusted node by sending raw FUSE requests, and play a compromised server by injecting system calls.
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import * as fs from 'node:fs';
@@ -544,4 +544,10 @@ test('leaves a compromised server no path to other files', async () => {
   } finally {
     neighbor.kill();
   }
+});
+
+test("gives UID 0 no capabilities in the server's user namespace", () => {
+  const [pid = ''] = server.home.pids().filter((item) => !isBroker(item));
+  const service = `setpriv --bounding-set=-all nsenter --user=/dev/stdin true </proc/${pid}/ns/user`;
+  expect(spawnSync('sh', ['-c', service], { encoding: 'utf8' }).stderr).toMatch(/Operation not permitted/);
 });

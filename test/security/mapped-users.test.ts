@@ -143,6 +143,14 @@ test('the owner can neither control the guest nor read its data', async () => {
   await guest.finish();
 });
 
+test("UID 0 without capabilities gains none through the guest's user namespace", async () => {
+  const guest = await startGuest();
+  const namespace = `/proc/${await outerPidOf(guest.pid)}/ns/user`;
+  const service = `setpriv --bounding-set=-all nsenter --user=/dev/stdin true <${namespace}`;
+  expect(await ws.exec('n2', 'root', service)).toMatchObject(refusedWith('Operation not permitted'));
+  await guest.finish();
+});
+
 test("the user sees and controls the job from home, but not the owner's processes", async () => {
   const guest = await startGuest();
   const owner = await ws.startProgram('n2', 'bob', 'SECRET=bobs');

@@ -7,6 +7,7 @@
 #include "homefs/home/temp-directories.h"
 #include "homefs/mounts.h"
 #include "lib/errors.h"
+#include "lib/privileges.h"
 #include "lib/text-files.h"
 
 #include <fcntl.h>
@@ -73,10 +74,10 @@ static bool enter_user_namespace(void) {
         close(ready[1]);
         map_parent_ids(ready[0]);
     }
-    bool has_entered = child > 0 && unshare(CLONE_NEWUSER) == 0;
+    bool has_entered = child > 0 && become_namespace_owner() && unshare(CLONE_NEWUSER) == 0;
     close(ready[0]);
     close(ready[1]);
-    return child > 0 && waitpid(child, &status, 0) == child && has_entered && status == 0;
+    return child > 0 && waitpid(child, &status, 0) == child && has_entered && status == 0 && seteuid(0) == 0;
 }
 
 int enter_view(const struct user *user, const HomefsListen *config) {

@@ -280,12 +280,12 @@ static void pivot_to_home(int root) {
         die(EXIT_REFUSED, "cannot make the home node's file system the root directory: %m");
 }
 
-/* Also joins a mapped user's namespace, which root may do without capabilities because root owns it. */
+/* Also joins a mapped user's namespace, so that root's helpers can open the namespace through the holder. */
 static bool become_powerless_root(void) {
     static const struct user ROOT_USER = {0};
-    return switch_credentials(&ROOT_USER, 0) &&
-           (user_namespace_fd() < 0 ||
-            (setns(user_namespace_fd(), CLONE_NEWUSER) == 0 && keep_capabilities(0)));
+    return switch_credentials(&ROOT_USER, 1ULL << CAP_SYS_ADMIN) &&
+           (user_namespace_fd() < 0 || setns(user_namespace_fd(), CLONE_NEWUSER) == 0) &&
+           keep_capabilities(0);
 }
 
 /*

@@ -3,6 +3,7 @@
 
 #include "homefs/mounts.h"
 #include "lib/errors.h"
+#include "lib/privileges.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -37,9 +38,10 @@ bool create_user_namespace(const char *uid_map, const char *gid_map) {
     int lifeline[2];
     char byte;
     if (pipe2(lifeline, O_CLOEXEC) != 0) return fail("cannot create a pipe: %m");
-    pid_t child = (pid_t)syscall(SYS_clone, CLONE_NEWUSER | SIGCHLD, 0, 0, 0, 0);
+    pid_t child =
+        become_namespace_owner() ? (pid_t)syscall(SYS_clone, CLONE_NEWUSER | SIGCHLD, 0, 0, 0, 0) : -1;
     if (child == 0) _exit(close(lifeline[1]) != 0 || read(lifeline[0], &byte, 1) != 0);
-    bool ok = (child > 0 || fail("cannot create a user namespace: %m")) &&
+    bool ok = ((seteuid(0) == 0 && child > 0) || fail("cannot create a user namespace: %m")) &&
               write_map(child, "uid_map", uid_map) && write_map(child, "gid_map", gid_map) &&
               open_namespace(child);
     close(lifeline[0]);

@@ -2,8 +2,7 @@
  * The user namespace of a mapped user's sandbox. Inside the namespace, the user has the IDs of the home node.
  * Outside, the user has IDs that no account of this node has. See docs/design/mapped-users.md.
  *
- * Root owns the namespace and is mapped to itself, so a capability in the namespace is as dangerous as a
- * capability outside.
+ * Root is mapped to itself, so a capability in the namespace is as dangerous as a capability outside.
  */
 #pragma once
 #include <stdbool.h>
