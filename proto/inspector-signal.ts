@@ -2,9 +2,13 @@
 // authentication. Any local user could then run code with the credentials of the signaled process.
 
 /**
- * Gives SIGUSR1 its default action, which ends the process. Every entry point calls this function first. The
- * flag `--disable-sigusr1` would need Node.js 22.14.
+ * The Node.js flag for every program that may run as root. The signal can arrive before a program's first
+ * statement, so the flag gives the debugger a multicast address, which no TCP socket can bind. The flag
+ * `--disable-sigusr1` would need Node.js 22.14. The scripts in bin/ and native/lib/exec-command.h repeat the flag.
  */
+export const NO_INSPECTOR_FLAG = '--inspect-port=[ff00::]:0';
+
+/** Gives SIGUSR1 its default action, which ends the process. Every entry point calls this function first. */
 export function disableInspectorSignal(ownProcess: NodeJS.EventEmitter): void {
   // Adding a listener replaces Node.js's handler, and removing the last listener restores SIG_DFL.
   const listener = (): void => undefined;

@@ -15,6 +15,7 @@ import {
   type Message,
   type ToRunner,
 } from './messages';
+import { NO_INSPECTOR_FLAG } from '../proto/inspector-signal';
 
 export interface RunnerOptions extends Pick<SpawnOptions, 'env' | 'detached'> {
   /** The Node.js executable; defaults to the current one. */
@@ -62,7 +63,12 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     ...options
   }: RunnerOptions = {}) {
     super();
-    const [program = node, ...args] = [...commandPrefix, node, join(__dirname, 'runner-main.js')];
+    const [program = node, ...args] = [
+      ...commandPrefix,
+      node,
+      NO_INSPECTOR_FLAG,
+      join(__dirname, 'runner-main.js'),
+    ];
     this.process = spawn(program, args, {
       ...options,
       env: Object.fromEntries(

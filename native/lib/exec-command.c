@@ -41,12 +41,13 @@ void exec_package_script(const char *name, char **arguments) {
     char script[4200];
     size_t count = 0;
     while (arguments[count] != NULL) count++;
-    char **command = calloc(count + 3, sizeof *command);
+    char **command = calloc(count + 4, sizeof *command);
     if (command == NULL) die(EXIT_REFUSED, "cannot allocate a buffer: %m");
     package_file_path(script, sizeof script, name);
     package_file_path(bundled_node, sizeof bundled_node, "node");
     command[0] = access(bundled_node, X_OK) == 0 ? bundled_node : "node";
-    command[1] = script;
-    memcpy(command + 2, arguments, count * sizeof *command);
+    command[1] = NO_INSPECTOR_FLAG;
+    command[2] = script;
+    memcpy(command + 3, arguments, count * sizeof *command);
     exec_or_die(command);
 }

@@ -28,3 +28,6 @@ _Noreturn void exec_package_script(const char *name, char **arguments);
  * running executable is native/build/PROGRAM in the package.
  */
 void package_file_path(char *path, size_t size, const char *name);
+
+/* Keeps Node.js from opening its debugger. See proto/inspector-signal.ts. */
+#define NO_INSPECTOR_FLAG "--inspect-port=[ff00::]:0"

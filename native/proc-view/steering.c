@@ -8,6 +8,7 @@
 
 #include "lib/daemon.h"
 #include "lib/errors.h"
+#include "lib/exec-command.h"
 #include "lib/passed-descriptor.h"
 
 #include <poll.h>
@@ -19,7 +20,7 @@
 
 /* Each request carries the socket on which the new helper talks to the tool. Exits with the tool. */
 static _Noreturn void run_launcher(int tool, char *script) {
-    char *const command[] = {"node", script, NULL};
+    char *const command[] = {"node", NO_INSPECTOR_FLAG, script, NULL};
     char byte;
     int socket;
     daemonize(tool); /* neither top nor htop would reap a child, and Ctrl-C must not reach the helpers */

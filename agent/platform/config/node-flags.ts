@@ -1,4 +1,5 @@
-// The V8 flags with which Node.js runs the agent (krgd).
+// The flags with which Node.js runs the agent (krgd).
+import { NO_INSPECTOR_FLAG } from '../../../proto/inspector-signal';
 
 /**
  * The reasons for the flags:
@@ -15,6 +16,7 @@ export const NODE_FLAGS: readonly string[] = [
   '--max-semi-space-size=4',
   '--max-old-space-size=512',
   '--single-threaded-gc',
+  NO_INSPECTOR_FLAG,
 ];
 
 /**

@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { refuse, type Result } from '../../../proto/errors';
 import type { ClusterSize } from '../../../proto/pid';
+import { NO_INSPECTOR_FLAG } from '../../../proto/inspector-signal';
 
 const PROGRAM = join(__dirname, '../../../agent/cluster/membership/bootstrap-main.js');
 
@@ -48,7 +49,7 @@ export async function runBootstrap(
   request: BootstrapOptions,
   showApprovalCode: (number: string) => void = () => undefined,
 ): Promise<Result<CreatedNode>> {
-  const child = spawn(process.execPath, [PROGRAM], { stdio: ['pipe', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, [NO_INSPECTOR_FLAG, PROGRAM], { stdio: ['pipe', 'pipe', 'pipe'] });
   child.on('error', () => undefined); // A failed spawn is detected below, when stdout ends without a reply.
   child.stdin.on('error', () => undefined);
   child.stdin.write(`${JSON.stringify(request)}\n`);

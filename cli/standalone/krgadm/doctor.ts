@@ -10,6 +10,7 @@ import { countFindings, findingLines, summarizeFindings } from '../../format/doc
 import { printJson, reportRefusal, type Terminal } from '../../in-agent/command';
 import { isRootlessAgent, rootlessSocket, socketPath, withAgentAt } from '../connection';
 import { findErrorLine } from './bootstrap';
+import { NO_INSPECTOR_FLAG } from '../../../proto/inspector-signal';
 
 const PROGRAM = join(__dirname, '../../../agent/api/doctor/doctor-main.js');
 // Above the helper's own timeouts for 255 nodes that all hang. Reached only if a local file system hangs.
@@ -71,7 +72,10 @@ async function examine(user: boolean): Promise<Result<Finding[]>> {
       };
     },
   );
-  const child = spawn(process.execPath, [PROGRAM], { timeout: HELPER_TIMEOUT_MS, killSignal: 'SIGKILL' });
+  const child = spawn(process.execPath, [NO_INSPECTOR_FLAG, PROGRAM], {
+    timeout: HELPER_TIMEOUT_MS,
+    killSignal: 'SIGKILL',
+  });
   child.on('error', () => undefined); // A failed spawn is detected below, when stdout ends without a reply.
   child.stdin.on('error', () => undefined).end(JSON.stringify(request));
   const stderr = text(child.stderr);

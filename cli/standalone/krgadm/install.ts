@@ -17,6 +17,7 @@ import {
 } from './install-plan';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { refusal, type Refusal } from '../../../proto/errors';
+import { NO_INSPECTOR_FLAG } from '../../../proto/inspector-signal';
 
 export interface InstallOptions {
   readonly root?: string;
@@ -239,7 +240,7 @@ function choosePamFile(root: string, installedFiles: readonly string[]): string 
 function readInstallInputs(): Omit<InstallInputs, 'pam'> {
   const completions = Object.fromEntries(
     COMPLETION_PROGRAMS.map((program) =>
-      execFileSync(process.execPath, [join(PACKAGE, program)], { encoding: 'utf8' }),
+      execFileSync(process.execPath, [NO_INSPECTOR_FLAG, join(PACKAGE, program)], { encoding: 'utf8' }),
     ).flatMap((json) => Object.entries(JSON.parse(json) as Record<string, string>)),
   );
   const agent = agentCommandLine(

@@ -11,6 +11,7 @@ import { isRootlessNode } from '../../format/node-table';
 import { execCommand, krgCommand, quote, quoting } from '../shell-plan';
 import { isUsageError, reportRefusal, type Terminal } from '../../in-agent/command';
 import { answerHelp, newCommand } from '../../in-agent/command-line';
+import { NO_INSPECTOR_FLAG } from '../../../proto/inspector-signal';
 
 // Closes all descriptors above 2 and then executes the command, as ssh does at startup. Parallel job
 // launchers leak their listening sockets, and a process that holds such a socket cannot run on another node.
@@ -90,6 +91,7 @@ function planFor(
       ];
       return execCommand([
         process.execPath,
+        NO_INSPECTOR_FLAG,
         `${__dirname}/fan-out-main.js`,
         ...flags,
         request.files,
