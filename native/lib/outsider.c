@@ -10,7 +10,10 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
-/* The user can trace the process just before it exits, so the process first gives up nearly all system calls.
+/*
+ * Just before the process exits, a confined service with the same credentials can trace the process and
+ * follow its links in /proc. The process therefore first gives up the node's files and nearly all system
+ * calls.
  */
 _Noreturn static void exit_as_user(uid_t uid, gid_t gid, uint64_t capabilities) {
     static const struct syscall_rule RULES[] = {ALLOW(setresgid), ALLOW(setresuid), ALLOW(capset),
@@ -22,8 +25,9 @@ _Noreturn static void exit_as_user(uid_t uid, gid_t gid, uint64_t capabilities) 
         {.permitted = own[0].permitted & (uint32_t)capabilities},
         {.permitted = own[1].permitted & (uint32_t)(capabilities >> 32)}};
     close_from(0);
-    _exit(!ALLOW_ONLY_SYSCALLS(RULES) || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0 ||
-          syscall(SYS_capset, &header, kept) != 0 || prctl(PR_SET_DUMPABLE, 1) != 0);
+    _exit(!chroot_to_empty_file_system() || !ALLOW_ONLY_SYSCALLS(RULES) || setresgid(gid, gid, gid) != 0 ||
+          setresuid(uid, uid, uid) != 0 || syscall(SYS_capset, &header, kept) != 0 ||
+          prctl(PR_SET_DUMPABLE, 1) != 0);
 }
 
 pid_t create_outsider(uid_t uid, gid_t gid, uint64_t capabilities) {

@@ -156,7 +156,7 @@ bool install_allowlist(struct allowlist *list) {
 }
 
 /* The file system is mounted nowhere, so no other process can reach it, and it ends with its last user. */
-static bool chroot_to_empty_file_system(void) {
+bool chroot_to_empty_file_system(void) {
     int context = (int)syscall(SYS_fsopen, "tmpfs", FSOPEN_CLOEXEC);
     if (context < 0) return false;
     int root = syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0

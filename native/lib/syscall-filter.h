@@ -104,6 +104,9 @@ bool compile_allowlist(struct allowlist *list);
  */
 bool install_allowlist(struct allowlist *list);
 
+/* Makes an empty file system the root and working directory. Requires root. Returns false with errno. */
+bool chroot_to_empty_file_system(void);
+
 /*
  * Changes the root directory to an empty, read-only file system, and switches to `uid` as user and group,
  * without supplementary groups or capabilities. Requires root and a single thread. Clears the signal that

@@ -57,3 +57,20 @@ if libc.syscall(56, 0x4000 | 17, 0, 0, 0, 0) == 0: print(flush=True); libc.getch
     probed.stdin.end();
   }
 });
+
+test("the outsider of a service without capabilities does not lead to the node's root directory", () => {
+  // A tracer holds the outsider at its exit, so that the service need not win a race.
+  const program = `import ctypes, os, subprocess, sys
+libc = ctypes.CDLL(None)
+TRACEME, CONT, SETOPTIONS, TRACE_FORK_AND_EXIT, EVENT_EXIT = 0, 7, 0x4200, 0x42, 6
+service = subprocess.Popen(["setpriv", "--bounding-set=-all", "sh", "-c", "echo; read pid; ls -a /proc/$pid/root/ /proc/$pid/cwd/.."], stdin=-1, stdout=-1)
+service.stdout.readline()
+helper = subprocess.Popen([sys.argv[1], "landlock", str(service.pid)], preexec_fn=lambda: libc.ptrace(TRACEME, 0, 0, 0))
+while (stop := os.wait())[1] >> 16 != EVENT_EXIT:
+    libc.ptrace(SETOPTIONS, stop[0], 0, TRACE_FORK_AND_EXIT)
+    libc.ptrace(CONT, stop[0], 0, 0)
+print(*(name for name in service.communicate(b"%d\\n" % stop[0])[0].decode().split() if name[0] != "/"))
+helper.kill()`;
+  const args = ['-c', program, join(NATIVE, 'krg-confinement')];
+  expect(spawnSync('/usr/bin/python3', args, { encoding: 'utf8' }).stdout).toBe('. .. . ..\n');
+});
