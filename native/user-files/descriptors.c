@@ -351,9 +351,11 @@ static void print_descriptor(const struct process_handle *process, const char *n
                 .size = file_stat.st_size, .is_access_verified = access == ACCESS_VERIFIED);
     uint64_t watched[MAX_WATCHED];
     open->watched = watched;
+    /* If the process has replaced the descriptor meanwhile, `link` and `file_stat` describe different files.
+     */
     if (strcmp(link, INOTIFY_LINK) == 0) open->n_watched = list_watched_devices(process, file, watched);
-    if (strcmp(link, EPOLL_LINK) == 0) open->n_watched = list_closed_targets(process, file, watched);
-    if (S_ISDIR(file_stat.st_mode) && has_signal_owner(process, atoi(name)))
+    else if (strcmp(link, EPOLL_LINK) == 0) open->n_watched = list_closed_targets(process, file, watched);
+    else if (S_ISDIR(file_stat.st_mode) && has_signal_owner(process, atoi(name)))
         watched[open->n_watched++] = file_stat.st_ino;
     if (S_ISREG(file_stat.st_mode)) open->file_system = (uint32_t)internal_file_system(process, path, link);
     open->has_file_system = open->file_system != 0;
