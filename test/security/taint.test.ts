@@ -236,7 +236,8 @@ test("ends a tree's exports when the tree leaves or its migration fails, althoug
   await hostile.stopForging();
   await migrateTo(lab, leaving.pid, 'n2');
   expect(await exporters()).not.toBe('');
-  await onHome(`kill -9 ${leaving.pid}`);
+  // The node can keep a server from obeying the agent, for example by resetting the server's worker.
+  await onHome(`kill -STOP ${(await exporters()).match(/\d+/g)?.join(' ')}; kill -9 ${leaving.pid}`);
   await eventually(exporters, (output) => output === '', 60_000);
   expect(await staying.run('echo x >new; cat new')).toBe('x');
 }, 180_000);
@@ -558,9 +559,13 @@ describe('a tainted tree at home', () => {
   test('shares no directory with the node', async () => {
     const listDevices = 'cut -d" " -f3 /proc/self/mountinfo';
     const nodeDevices = (await lab.output('n1', ['sh', '-c', listDevices])).split('\n');
-    const listMounts = 'while read -r _ _ device _ path _; do [ -d $path ] && echo $device $path; done';
-    const mounts = (await (await startTainted()).run(`${listMounts} </proc/self/mountinfo`)).split('\n');
-    expect(mounts).toContainEqual(expect.stringMatching(/ \/sys$/));
+    const listMounts =
+      'while read -r _ _ device _ path rest; do [ -d $path ] && echo $device $path $rest; done';
+    const shell = await startTainted();
+    const mounts = (await shell.run(`${listMounts} </proc/self/mountinfo`)).split('\n');
+    expect(mounts).toContainEqual(expect.stringContaining(' /sys '));
+    expect(mounts.filter((line) => line.includes(' sysfs '))).toEqual([]); // all instances share one lock
+    expect(await shell.run('cat /sys/devices/system/cpu/online')).toMatch(/^0/);
     expect(mounts.filter((line) => nodeDevices.includes(line.split(' ')[0] ?? ''))).toEqual([]);
   }, 120_000);
 

@@ -24,7 +24,12 @@ import {
 } from '../../platform/daemon/record-store';
 import { globalAddresses, interfaceWith } from '../../platform/linux/local-addresses';
 import { attempt, readMounts } from '../../platform/linux/proc/proc';
-import { identifyProcesses, isDying, type StartedProcess } from '../../platform/linux/proc/process-ref';
+import {
+  identifyProcesses,
+  isDying,
+  killGroup,
+  type StartedProcess,
+} from '../../platform/linux/proc/process-ref';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { homeDirectory, userNames } from '../../platform/linux/user-names';
 import { userNameOf } from '../../platform/linux/visiting-users';
@@ -66,6 +71,7 @@ const RPC_TIMEOUT_MS = 2000;
 const SHARE_GRACE_MS = 5000;
 // Limits a barrier that precedes a call to the remote node, so that the call still reports a dead node promptly.
 const BRIEF_BARRIER_MS = 1000;
+const EXIT_GRACE_MS = 3000; // above SHUTDOWN_TIMEOUT_S of native/homefs/home/server.c
 const STARTUP_GRACE_MS = 1000; // time for a new sandbox's first process to start
 
 interface FileServerRecord {
@@ -631,7 +637,10 @@ export class FileServers {
     server.isFenced = true;
     abandon(server);
     server.fencing = server.link.expect([FRAME.fence], ROLLBACK_TIMEOUT_MS);
-    server.fencing.catch(() => (server.fencing = undefined));
+    server.fencing.catch(() => {
+      server.fencing = undefined;
+      if (!this.isClosing) enforceExit(server);
+    });
     server.link.send(FRAME.fence);
     const record = this.recordStore.readAll().find(({ number }) => number === server.number);
     if (record !== undefined) this.recordStore.write(server.number, { ...record, isFenced: true });
@@ -712,6 +721,7 @@ export class FileServers {
     if (server.exportedPaths === undefined) this.deadlockProbes.add(link, Number.parseInt(server.user));
     link.on('close', () => {
       running.barrier.close();
+      if (!this.isClosing) enforceExit(running);
       if (running.network !== undefined && !this.isClosing)
         stopEndpoint(running.network, running.isAbandoned);
     });
@@ -751,7 +761,7 @@ export class FileServers {
       this.isForMember(server)
     )
       return;
-    stopEndpoint(server.link);
+    stopServer(server);
     if (this.servers.get(name) === starting) this.servers.delete(name);
   }
 
@@ -760,7 +770,7 @@ export class FileServers {
   private revoke(name: string, server: RunningServer): void {
     if (this.isNeeded(server)) return void this.fenceServer(name, server);
     abandon(server);
-    stopEndpoint(server.link);
+    stopServer(server);
     this.servers.delete(name);
   }
 
@@ -895,6 +905,18 @@ async function sendSavepoint(
   await acknowledgment;
   server.lastSavepoint = Math.max(server.lastSavepoint, acknowledged);
   return acknowledged === savepoint ? savepoint : undefined;
+}
+
+function stopServer(server: RunningServer): void {
+  stopEndpoint(server.link);
+  enforceExit(server);
+}
+
+// An untrusted node can keep a restricted server from obeying the agent, by blocking or resetting the worker.
+// The server's seccomp filter lets no process leave the supervisor's process group.
+function enforceExit({ exportedPaths, supervisor }: FileServerRecord): void {
+  if (exportedPaths === undefined || supervisor === undefined) return;
+  void pause(EXIT_GRACE_MS, undefined, { ref: false }).then(() => killGroup(supervisor));
 }
 
 // Stops the network proxy at once, because open connections would keep the ports bound.

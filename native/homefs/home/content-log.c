@@ -260,6 +260,7 @@ static const struct change *log_file_state(uint32_t tree_pid, const struct stat 
 static void log_overwrite_locked(uint32_t tree_pid, int file, uint64_t from, uint64_t to) {
     struct stat now;
     if (fstat(file, &now) != 0) return mark_unrecoverable(tree_pid, latest_savepoint());
+    if (!S_ISREG(now.st_mode)) return; /* the request fails, and a rollback would block on opening a FIFO */
     const struct change *existing = log_file_state(tree_pid, &now);
     if (existing == NULL || existing->is_new) return;
     const struct change file_change = *existing; /* copied, because store_block() may reuse the slot */

@@ -72,18 +72,17 @@ static void add_bind_layer(const char *path, const char *source, unsigned attrib
 /*
  * Adds a bind mount of one of this node's files. The mount keeps the file's owner, mode and ACL, so the
  * user's permissions on this node apply. `parent` is the tmpfs that will be attached at the first component
- * of `path`, and at most one directory may lie between the two.
+ * of `path`.
  */
 static void add_file_layer(int parent, const char *path, const char *source, unsigned attributes) {
     char name[256];
-    snprintf(name, sizeof name, "%s", strchrnul(path + 1, '/'));
-    char *slash = strrchr(name, '/');
-    if (slash != NULL && slash != name) {
+    snprintf(name, sizeof name, ".%s", strchrnul(path + 1, '/'));
+    for (char *slash = strchr(name, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
-        mkdirat(parent, name + 1, 0755); /* may exist */
+        mkdirat(parent, name, 0755); /* may exist */
         *slash = '/';
     }
-    if (slash == NULL || mknodat(parent, name + 1, S_IFREG, 0) != 0)
+    if (mknodat(parent, name, S_IFREG, 0) != 0)
         die(EXIT_REFUSED, "cannot create %s in the sandbox: %m", path);
     add_bind_layer(path, source, attributes);
 }
@@ -148,7 +147,7 @@ static void add_run(const struct sandbox_config *sandbox) {
     /*
      * krg's own executables. If a process that was started in the sandbox migrates away, the deputy that
      * replaces the process here is executed from this directory. A tainted tree gets only that file, for the
-     * reason that add_sys() gives.
+     * reason that add_confined_sys() gives.
      */
     char programs[4096], deputy[4200];
     ssize_t length = readlink("/proc/self/exe", programs, sizeof programs - 1);
@@ -164,12 +163,30 @@ static void add_run(const struct sandbox_config *sandbox) {
 
 /*
  * A tainted tree must share no kernel directory with the node. A listing into a page of a stalled homefs
- * holds the directory's lock, and would block the agent, which creates cgroups. The tree therefore gets no
- * cgroup file system, and the sysfs of its own network namespace, which has separate inodes.
+ * holds the directory's lock, and would block the agent, which creates cgroups. All instances of sysfs share
+ * one such lock. The tree therefore gets only the single files from which run-time libraries learn the number
+ * of CPUs and the size of a huge page.
  */
-static void add_sys(const struct sandbox_config *sandbox) {
-    int mount = sandbox->is_confined ? make_mount("sysfs", NOSUID_NODEV, (const char *const[]){NULL})
-                                     : clone_mount(AT_FDCWD, "/sys", true);
+static void add_confined_sys(void) {
+    static const char *const FILES[] = {"/sys/devices/system/cpu/online", "/sys/devices/system/cpu/possible",
+                                        "/sys/devices/system/cpu/present",
+                                        "/sys/kernel/mm/transparent_hugepage/enabled",
+                                        "/sys/kernel/mm/transparent_hugepage/hpage_pmd_size"};
+    int mount = make_mount("tmpfs", NOSUID_NODEV, (const char *const[]){"mode", "0555", "size", "64k", NULL});
+    add_layer("/sys", mount);
+    for (size_t i = 0; i < sizeof FILES / sizeof *FILES; i++)
+        if (access(FILES[i], F_OK) == 0)
+            add_file_layer(mount, FILES[i], FILES[i], NOSUID_NODEV | MOUNT_ATTR_RDONLY);
+    /* Older versions of glibc count these directories. */
+    for (long cpu = sysconf(_SC_NPROCESSORS_CONF) - 1; cpu >= 0; cpu--) {
+        char name[64];
+        snprintf(name, sizeof name, "devices/system/cpu/cpu%ld", cpu);
+        mkdirat(mount, name, 0755);
+    }
+}
+
+static void add_sys(void) {
+    int mount = clone_mount(AT_FDCWD, "/sys", true);
     if (mount >= 0 && !restrict_mount(mount, MOUNT_ATTR_RDONLY | NOSUID_NODEV, true)) mount = -1;
     add_layer("/sys", mount);
 }
@@ -178,7 +195,8 @@ static void collect_layers(const struct sandbox_config *sandbox) {
     /* A tainted tree sees only the processes in its Landlock domain (lib/confine-guest.h). */
     const char *const proc_options[] = {"hidepid", sandbox->is_confined ? "ptraceable" : "off", NULL};
     add_layer("/proc", make_mount("proc", NOSUID_NODEV | MOUNT_ATTR_NOEXEC, proc_options));
-    add_sys(sandbox);
+    if (sandbox->is_confined) add_confined_sys();
+    else add_sys();
     add_devices(sandbox);
     add_run(sandbox);
     add_gpu_libraries(sandbox);

@@ -69,6 +69,12 @@ export function isDying({ outerPid, startTicks }: StartedProcess): boolean {
   return stat?.startTicks !== startTicks || (stat.flags & (PF_EXITING | PF_SIGNALED)) !== 0;
 }
 
+/** Kills the process group that `leader` has created, unless another process has taken the leader's PID. */
+export function killGroup(leader: StartedProcess): void {
+  const startTicks = readStat(leader.outerPid)?.startTicks ?? leader.startTicks; // a group can outlive its leader
+  if (startTicks === leader.startTicks) attempt(() => process.kill(-leader.outerPid, 'SIGKILL'));
+}
+
 /** Returns the suffix of a helper's argument that makes the helper verify the process. */
 export function refSuffix({ startTicks, uid }: ProcessRef): string {
   return `@${startTicks}/${uid}`;
