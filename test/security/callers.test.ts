@@ -51,6 +51,7 @@ const SANDBOXES = [
   ['a PID namespace', `unshare --pid --fork ${AS_USER}`, 'its own pid namespace'],
   ['a user namespace', `${AS_USER} unshare --map-current-user`, 'its own user namespace'],
   ['chroot', `chroot /run/jail ${AS_USER}`, 'a changed root directory'],
+  ['a detached chroot', `${CONFINE} detached-chroot ${AS_USER}`, 'a changed root directory'],
 ] as const;
 
 const DEVICES = '/sys/fs/cgroup/devices';

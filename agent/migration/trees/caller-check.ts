@@ -11,6 +11,7 @@ import {
   admitsOutsideCallers,
   describeConfinement,
   hasAgentCapabilities,
+  hasDetachedRoot,
   readSecurityContext,
   type Access,
   type SecurityContext,
@@ -138,12 +139,9 @@ export class CallerCheck {
       return refusal('subordinate-uid', { uid });
     if (access !== 'list' && isMappedId(uid))
       return refusal('mapped-guest', { node: this.agent.peers.self.name });
-    const confinement = describeConfinement(
-      access,
-      { ...context, uid },
-      this.referenceOf(pid, context),
-      this.own,
-    );
+    const confinement =
+      describeConfinement(access, { ...context, uid }, this.referenceOf(pid, context), this.own) ??
+      (hasDetachedRoot(pid) ? 'a changed root directory' : undefined);
     return confinement === undefined ? undefined : refusal('caller-confined', { confinement });
   }
 
