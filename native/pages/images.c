@@ -89,8 +89,10 @@ int images_fill(struct images *images, struct link *link) {
 /* ---- receiving: images are written into one directory, and names that escape it are rejected ---- */
 
 bool is_safe_image_name(const char *name, size_t length) {
-    return length > 0 && length < MAX_NAME_BYTES && name[0] != '.' && memchr(name, '/', length) == NULL &&
-           memchr(name, '\0', length) == NULL;
+    /* The agent decodes names as UTF-8, and could not remove a file whose name is invalid there. */
+    for (size_t i = 0; i < length; i++)
+        if (name[i] <= ' ' || name[i] > '~' || name[i] == '/') return false;
+    return length > 0 && length < MAX_NAME_BYTES && name[0] != '.';
 }
 
 static bool switch_file(struct store *store, const char *name, size_t length, bool from_start) {

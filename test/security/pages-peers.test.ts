@@ -184,7 +184,12 @@ describe('the receiver', () => {
   });
 
   const block = (name: string, text: string, offset = 0n): Buffer =>
-    message(MESSAGE.file, 0, Buffer.from(`${String.fromCharCode(name.length)}\0${name}${text}`), offset);
+    message(
+      MESSAGE.file,
+      0,
+      Buffer.from(`${String.fromCharCode(name.length)}\0${name}${text}`, 'latin1'),
+      offset,
+    );
   const sendAll = async (...messages: Buffer[]): Promise<void> =>
     void (await dial())
       .on('error', () => undefined)
@@ -197,6 +202,12 @@ describe('the receiver', () => {
     await sendAll(block('files.img', 'first'), ...messages);
     await expect(failure()).rejects.toThrow(`image data ${where}`);
     expect(readFileSync(join(directory, 'files.img'), 'utf8')).toBe('first');
+  });
+
+  test('creates no file whose name the agent could not decode and remove', async () => {
+    await sendAll(block('pages-\xff.img', 'data'), message(MESSAGE.endImages), block('files.img', 'late'));
+    await expect(failure()).rejects.toThrow();
+    expect(readdirSync(directory).filter((name) => name.startsWith('pages-'))).toEqual([]);
   });
 
   test('merges the acknowledgments of chunks while one is queued, and loses none', async () => {
