@@ -66,14 +66,23 @@ static long copy_descriptor(long fd, int flags) {
     return preload_syscall(SYS_fcntl, fd, (flags & O_CLOEXEC) != 0 ? F_DUPFD_CLOEXEC : F_DUPFD, 0, 0);
 }
 
+/* CRIU opens its image directory as ".", and the directory of the previous pre-copy round as "parent". */
+static bool is_image_directory(int directory, const char *path) {
+    const char *name = directory == AT_FDCWD ? "." : "parent";
+    while (*name != '\0' && *name == *path) name++, path++;
+    return *name == *path;
+}
+
 /*
  * CRIU reopens inherited descriptors through /proc/self/fd, which checks the file's permissions. That fails
  * for pipes, terminals and files that root gave to a program at its start, so such a descriptor is duplicated
- * instead.
+ * instead. The user may not list an image directory, and CRIU only opens files relative to that directory.
  */
 long open_after_eacces(int directory, const char *path, int flags) {
     long inherited_fd = parse_fd_suffix("/proc/self/fd/", path);
     if (inherited_fd >= 0) return copy_descriptor(inherited_fd, flags);
+    if (is_image_directory(directory, path))
+        return open_via_trusted_links(directory, path, O_PATH | O_DIRECTORY, 0);
     return reopen_own_file(open_via_trusted_links(directory, path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0),
                            flags);
 }

@@ -18,10 +18,7 @@ import { TaskHost } from '../../agent/migration/tasks/task-host';
 import { TaskMemoryQuota } from '../../agent/migration/tasks/task-memory';
 import { imageOf } from '../../agent/platform/criu/image-format';
 import { renameGhosts } from '../../agent/platform/criu/image-ghosts';
-import {
-  removePrivateDirectory,
-  removePrivateDirectoryFully,
-} from '../../agent/platform/daemon/private-directory';
+import { removePrivateDirectory } from '../../agent/platform/daemon/private-directory';
 import { layoutTable } from '../../cli/format/table';
 import { packageDefinition } from '../../proto';
 import { eventually, scratchDirectory } from '../helpers/migration';
@@ -199,14 +196,6 @@ test('removes a directory with many files in the background, and frees its name 
     () => Promise.resolve(readdirSync(scratch.path)),
     (names) => names.length === 0,
   );
-}, 60_000);
-
-test("can wait until a directory with many files is gone, as for a tainted tree's images", async () => {
-  const directory = join(scratch.path, '1.3.in');
-  mkdirSync(directory);
-  for (let file = 0; file < 600; file++) writeFileSync(join(directory, `${file}.img`), '');
-  await removePrivateDirectoryFully(directory);
-  expect(readdirSync(scratch.path)).toEqual([]);
 }, 60_000);
 
 test('pads no row of a table to the width of a huge cell, and keeps that cell whole', () => {

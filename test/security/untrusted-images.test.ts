@@ -42,7 +42,6 @@ let guest: TestProcess;
 let pid: number;
 
 beforeAll(async () => {
-  process.env.KRG_FAILPOINTS = '1'; // the lab's agents inherit the variable
   lab = await startLab({ nodes: 2, bare: true });
   await lab.output('n1', ['krgadm', 'init']);
   hostile = await HostileAgent.join(lab, 'n2');
@@ -50,10 +49,7 @@ beforeAll(async () => {
   await hostile.run(INSTALL_LIES);
   await lab.output('n1', ['install', '-d', '-o', String(ATTACKER), '/srv/work']);
 }, 120_000);
-afterAll(async () => {
-  await lab.stop();
-  delete process.env.KRG_FAILPOINTS;
-});
+afterAll(() => lab.stop());
 
 beforeEach(async () => {
   const script = 'cd /srv/work; echo $$ started; while read -r line; do eval "$line"; done 2>&1';
@@ -113,7 +109,7 @@ test('resumes a tree only when all of its memory has arrived, even if the node a
 });
 
 // A process that can list a directory can hold the directory's lock, and so block the agent's cleanup.
-test('removes the image directory before a tree from the node runs', async () => {
+test('lets neither CRIU nor the tree list the image directory', async () => {
   await lie(`(description, images) => {
     const { changeImage, changeEntries, changeField, bytesIn, withFields } = load('agent/platform/criu/image-format');
     const rename = (file) =>
@@ -121,21 +117,7 @@ test('removes the image directory before a tree from the node runs', async () =>
     changeImage(images, 'files.img', (image) => changeEntries(image, (entry) => changeField(entry, 3, rename)));
     return description;
   }`);
-  guest.stdin.write(
-    ': >found; echo looping; while [ . -ef /srv/work ]; do :; done; echo * >/srv/work/found\n',
-  );
-  await guest.waitForOutput(/^looping$/m);
-  // The failpoint delays the agent's ordinary cleanup until the guest has listed its working directory.
-  const failpoint = '/run/krg/failpoints/target-running';
-  await lab.output('n1', ['sh', '-c', `echo pause >${failpoint}`]);
-  const outcome = returnHome();
-  try {
-    await eventually(() => lab.output('n1', ['cat', '/srv/work/found']), Boolean);
-  } finally {
-    await lab.output('n1', ['rm', failpoint]);
-  }
-  expect(await outcome).toBe('migrated');
-  expect(await lab.output('n1', ['cat', '/srv/work/found'])).toBe('*');
+  expect(await returnHome()).toMatch(refusalText('criu-restore-failed', 'Permission denied'));
 });
 
 test('refuses a checkpoint or a migration that names a process outside the tree', async () => {

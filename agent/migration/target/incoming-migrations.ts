@@ -2,7 +2,7 @@
 // or is rolled back. CRIU restores the tree under a shim, the tree's parent on this node. The shim keeps the
 // tree paused until the tree's home node has committed. If no decision arrives, this module polls the home
 // node. See docs/design/migration-protocol.md.
-import { removePrivateDirectory, removePrivateDirectoryFully } from '../../platform/daemon/private-directory';
+import { removePrivateDirectory } from '../../platform/daemon/private-directory';
 import { join } from 'node:path';
 import {
   homeNode,
@@ -548,7 +548,6 @@ export class IncomingMigrations {
   async adoptRunning(record: GuestRecord, shim: NativeLink): Promise<void> {
     await this.postcopyClient.adopt(record);
     const directory = this.directoryOf(record.pid, record.generation);
-    await removeImagesIfTainted(record, directory);
     const removeImages = (): void => removePrivateDirectory(directory);
     shim.expect([FRAME.running], RESUME_TIMEOUT_MS).then(removeImages, removeImages);
     shim.send(FRAME.release);
@@ -649,7 +648,6 @@ export class IncomingMigrations {
     const endTransfer = this.postcopyClient.takeOver(record, tree.pages);
     try {
       await this.agent.failpoints.trigger('target-resuming');
-      await removeImagesIfTainted(record, tree.directory);
       const running = shim.expect([FRAME.running], RESUME_TIMEOUT_MS);
       shim.send(FRAME.release);
       await running;
@@ -754,11 +752,4 @@ function isResumeStuck(members: readonly StartedProcess[]): boolean {
   const isInRestorer = ({ outerPid }: StartedProcess): boolean =>
     /^SigBlk:\tf{8}/m.test(readStatusText(outerPid) ?? '');
   return members.some(isDying) && members.some(isInRestorer);
-}
-
-// Forged images can give a tainted tree a descriptor of its image directory. Once the tree runs, it could hold
-// the directory's kernel lock, and block the removal.
-async function removeImagesIfTainted(record: GuestRecord, directory: string): Promise<void> {
-  if (record.sandbox?.isConfined === true && record.postcopySource === undefined)
-    await removePrivateDirectoryFully(directory);
 }

@@ -4,6 +4,7 @@
 // docs/design/unprivileged-criu.md.
 import { chmodSync, chownSync, copyFileSync, existsSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { makeTraversable } from '../daemon/private-directory';
 import type { Owner, UserCredentials__Output } from '../../../proto';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import type { ClocksUs } from '../linux/proc/clocks';
@@ -69,6 +70,7 @@ export function ownerPlanLines(owner: Owner, state: InheritedState): string[] {
  * directory before dropping privileges. The user can still reach the directory through the CRIU process,
  * however. Every file and directory therefore remains root's, and none is writable. The user can
  * neither swap a path that root later removes, nor change a checkpoint through its hard-linked memory images.
+ * No directory is readable, because a listing into a stalled page would block the agent's removal of the images.
  */
 export function prepareImagesForUser(
   directory: string,
@@ -91,7 +93,7 @@ export function prepareImagesForUser(
 
 // Follows no symbolic links.
 function letGroupRead(directory: string, gid: number): void {
-  chmodSync(directory, 0o755);
+  makeTraversable(directory);
   for (const entry of readdirSync(directory, { withFileTypes: true })) {
     const path = `${directory}/${entry.name}`;
     if (entry.isDirectory()) letGroupRead(path, gid);

@@ -78,22 +78,12 @@ export function readNames(path: string, maxCount: number): string[] {
  * @param trashDirectory holds a directory with many files during the removal; must be on the same file system
  */
 export function removePrivateDirectory(path: string, trashDirectory = dirname(path)): void {
-  void startRemoval(path, trashDirectory);
-}
-
-/** Like `removePrivateDirectory`, but resolves only when the directory itself is gone. */
-export async function removePrivateDirectoryFully(path: string): Promise<void> {
-  await startRemoval(path, dirname(path));
-}
-
-// Returns a promise, which never rejects, if the removal continues in the background.
-function startRemoval(path: string, trashDirectory: string): Promise<void> | undefined {
   const files = listFilesUpTo(path, MAX_INLINE_REMOVALS);
   if (files === undefined) {
     const trash = join(trashDirectory, `.removed-${randomUUID()}`);
     renameSync(path, trash);
     // Fails only if somebody else removes the files, such as the cleanup of leftovers.
-    return removeGradually(trash).catch(() => undefined);
+    return void removeGradually(trash).catch(() => undefined);
   }
   // The kernel frees a file's pages at the last close(2), which runs in the thread pool.
   const held = files.filter(({ size }) => size > LARGE_FILE_BYTES).flatMap((file) => tryOpen(file.path));
@@ -102,7 +92,6 @@ function startRemoval(path: string, trashDirectory: string): Promise<void> | und
   } finally {
     for (const descriptor of held) close(descriptor, () => undefined);
   }
-  return undefined;
 }
 
 function tryOpen(path: string): number[] {
