@@ -24,6 +24,8 @@ export interface ToRunner {
   load: {
     /** The working directory. The runner uses / if the directory is not accessible. */
     readonly directory?: string;
+    /** The UID that owns the directory on the home node. */
+    readonly directoryOwner?: number;
     readonly code: Buffer;
     readonly hash: string;
     readonly name?: string;

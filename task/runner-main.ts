@@ -2,8 +2,9 @@
 // migrates by serializing its state. The task owns stdin, stdout and stderr, and descriptor 3 is the control
 // socket to the agent (messages.ts). The main thread signs checkpoints while the task computes in a worker
 // thread. The process exits when the control socket closes.
-import { fstatSync } from 'node:fs';
+import { fstatSync, lstatSync } from 'node:fs';
 import { Socket } from 'node:net';
+import { dirname } from 'node:path';
 import { disableInspectorSignal } from '../proto/inspector-signal';
 import { TaskExecution } from './execution';
 import { removeHugePageTunable } from './huge-pages';
@@ -19,9 +20,16 @@ import {
 const CHANNEL_FD = 3;
 
 // The runner changes the directory, and not the agent, because a hung file system must not block the agent.
-function enterDirectory(directory: string): void {
+// On another node, any user could have created the path of a temporary directory, or a symbolic link at that path.
+function enterDirectory(directory: string, homeOwner = 0): void {
+  const hasExpectedOwner = (path: string): boolean =>
+    [0, homeOwner, process.getuid?.()].includes(lstatSync(path).uid);
+  const isPathTrusted = (path: string): boolean =>
+    path === dirname(path) || (isPathTrusted(dirname(path)) && hasExpectedOwner(path));
   try {
+    const mayFollowLinks = isPathTrusted(directory);
     process.chdir(directory);
+    if (!hasExpectedOwner('.') || !(mayFollowLinks || process.cwd() === directory)) process.chdir('/');
   } catch {
     process.chdir('/'); // this node has no such directory
   }
@@ -42,7 +50,8 @@ function main(): void {
   });
   channel.on('data', (chunk) => {
     for (const message of reader.push(chunk)) {
-      if (message.type === 'load' && message.directory !== undefined) enterDirectory(message.directory);
+      if (message.type === 'load' && message.directory !== undefined)
+        enterDirectory(message.directory, message.directoryOwner);
       execution.handleMessage(message);
     }
   });

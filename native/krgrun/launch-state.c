@@ -112,6 +112,7 @@ static size_t count_strings(char *const *list) {
 char *serialize_launch_state(char *const *command, const struct launch_origin *origin, size_t *size) {
     char path[PATH_MAX], *directory = getcwd(path, sizeof path);
     ResourceSettings resources;
+    struct stat status = {0};
     ProgramState *program =
         CONTROL(program_state, .n_args = count_strings(command), .args = (char **)(uintptr_t)command,
                 .file = control_string(origin->file), .n_environment = count_strings(environ),
@@ -121,6 +122,8 @@ char *serialize_launch_state(char *const *command, const struct launch_origin *o
         CONTROL(launch_claims, .program = program, .resources = &resources, .has_filter = origin->filtered,
                 .securebits = (uint32_t)prctl(PR_GET_SECUREBITS));
     umask(program->umask);
+    program->has_directory_owner = stat(".", &status) == 0;
+    program->directory_owner = status.st_uid;
     prctl(PR_GET_CHILD_SUBREAPER, &program->is_subreaper);
     describe_timers(program);
     describe_prctl_settings(program);

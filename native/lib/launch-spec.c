@@ -45,21 +45,32 @@ const ProgramState *decode_program(const unsigned char *bytes, size_t size) {
     return is_valid ? program : NULL;
 }
 
-static bool change_directory(const char *path) {
+/* On another node's disk, any user could have created the path of a temporary directory first. */
+static bool has_expected_owner(int directory, const ProgramState *program) {
+    struct stat status;
+    if (!program->has_directory_owner) return true;
+    errno = EPERM;
+    return fstat(directory, &status) == 0 &&
+           (status.st_uid == 0 || status.st_uid == getuid() || status.st_uid == program->directory_owner);
+}
+
+static bool change_directory(const char *path, const ProgramState *program) {
     int directory = (int)open_via_trusted_links(AT_FDCWD, path, O_PATH | O_DIRECTORY | O_CLOEXEC, 0);
     if (directory < 0) {
         errno = -directory;
         return false;
     }
-    bool is_changed = fchdir(directory) == 0;
+    bool is_changed = has_expected_owner(directory, program) && fchdir(directory) == 0;
     close(directory);
     return is_changed;
 }
 
 bool apply_cwd_and_umask(const ProgramState *program) {
-    for (size_t i = 0; i < program->n_directories && !change_directory(program->directories[i]); i++)
+    for (size_t i = 0; i < program->n_directories && !change_directory(program->directories[i], program); i++)
         if (i + 1 == program->n_directories)
-            return fail("cannot change to %s: %s", program->directories[0], strerror(errno));
+            return fail("cannot change to %s: %s", program->directories[0],
+                        errno == EPERM ? "the directory belongs to another user on this node"
+                                       : strerror(errno));
     umask(program->umask);
     return true;
 }

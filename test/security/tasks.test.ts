@@ -43,6 +43,26 @@ async function launch(cases: readonly object[], shellPrefix = ''): Promise<TaskR
   return JSON.parse(stdout) as TaskResult[];
 }
 
+test("starts nothing in a directory that another user has created at the caller's path", async () => {
+  const [base, COLLEAGUE, STRANGER] = ['/run/krg-directories', 52_301, 52_302];
+  const create = `mkdir -m 1777 ${base}; cd ${base}; install -d -o ${COLLEAGUE} shared`;
+  const task =
+    "import { defineTask } from 'krg/task'; export default defineTask({ init: () => 0, run: () => process.cwd() });";
+  await lab.output('n1', ['sh', '-c', `${create}; install -d -o ${ATTACKER} taken linked; cat >task.js`], {
+    stdin: task,
+  });
+  await lab.output('n2', [
+    'sh',
+    '-c',
+    `${create}; install -d -o ${STRANGER} taken; ln -s /tmp linked; chown -h ${STRANGER} linked`,
+  ]);
+  const script = `for name in shared taken linked; do cd ${base}/$name
+    krgrun --node n2 --task ../task.js; krgrun --node n2 --files node pwd || echo refused; done`;
+  const { stdout, stderr } = await asUser(lab, 'n1', script);
+  expect(stdout).toBe(`${base}/shared\n`.repeat(2) + '/\nrefused\n'.repeat(2));
+  expect(stderr).toContain('belongs to another user');
+}, 60_000);
+
 test("runs a task with its user's limits, priority and directory permissions, also remotely", async () => {
   for (const node of ['n1', 'n2'])
     await lab.output(node, ['bash', '-c', `mkdir -m 700 ${ROOT_ONLY_DIR} && mkdir ${ROOT_ONLY_DIR}/open`]);

@@ -175,8 +175,11 @@ export class HostedTask {
     else this.sendRefusal(refuse('task-bundle-mismatch').error);
   }
 
-  private load({ hash, args, generation, key, file, directory }: TaskStart__Output, code: Buffer): void {
-    this.runner?.load({ code, hash, name: file, args, generation, key, directory });
+  private load(
+    { hash, args, generation, key, file, directory, directoryOwner }: TaskStart__Output,
+    code: Buffer,
+  ): void {
+    this.runner?.load({ code, hash, name: file, args, generation, key, directory, directoryOwner });
   }
 
   private markStarted(): void {

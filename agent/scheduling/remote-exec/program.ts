@@ -69,6 +69,7 @@ export function withDescriptors(
   const program = encodeControl('ProgramState', {
     ...state,
     directories: nodeFiles && cwd === home ? [cwd, '/'] : [cwd],
+    directoryOwner: nodeFiles ? (state.directoryOwner ?? 0) : undefined,
     environment: nodeFiles ? [...state.environment, SYSTEMCTL_VARIABLE] : state.environment,
     descriptors,
   });

@@ -211,6 +211,7 @@ test('extracts the program fields that the home node needs, and forwards the who
   expect(forwarded(withDescriptors(program, descriptors))).toEqual({ ...state, descriptors });
   expect(forwarded(withDescriptors(program, [], true))).toEqual({
     ...state,
+    directoryOwner: 0,
     directories: ['/work', '/'],
     environment: [...state.environment, 'SYSTEMCTL_FORCE_BUS=1'],
   });
