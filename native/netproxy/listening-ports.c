@@ -66,6 +66,30 @@ size_t list_listening_ports(struct port *ports, size_t max) {
     return count + list_ports(diag_fd, IPPROTO_UDP, record_socket, ports + count, max - count);
 }
 
+/* A port to abort, and the number of its sockets. */
+struct lost_port {
+    const struct port *port;
+    size_t count;
+    struct inet_diag_req_v2 request;
+};
+
+static void collect_lost_socket(void *context, const struct port *port, const struct inet_diag_msg *socket) {
+    struct lost_port *lost = context;
+    bool is_server = socket->idiag_state != TCP_ESTABLISHED && socket->id.idiag_if != LOOPBACK;
+    if (!is_server || !is_same_port(port, lost->port)) return;
+    lost->request = (struct inet_diag_req_v2){
+        .sdiag_family = socket->idiag_family, .sdiag_protocol = port->protocol, .id = socket->id};
+    lost->count++;
+}
+
+void abort_port(const struct port *port) {
+    struct lost_port lost = {.port = port};
+    visit_ports(diag_fd, port->protocol, port->address.port, collect_lost_socket, &lost);
+    /* The kernel chooses the member of an SO_REUSEPORT group, and would reject another member's cookie. */
+    lost.request.id.idiag_cookie[0] = lost.request.id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
+    for (size_t i = 0; i < lost.count; i++) destroy_socket(diag_fd, &lost.request, sizeof lost.request);
+}
+
 long listed_udp_sockets(void) {
     return listing.sockets.udp;
 }

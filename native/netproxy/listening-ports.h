@@ -19,6 +19,13 @@ bool have_ports_changed(void);
 /* Lists the sandbox's listening TCP ports and bound UDP ports, up to `max`. Returns the count. */
 size_t list_listening_ports(struct port *ports, size_t max);
 
+/*
+ * Aborts the sandbox's unconnected sockets on `port`. A TCP socket stops listening, so accept(2) fails with
+ * EINVAL. The next call on a UDP socket fails with ECONNABORTED. Needs CAP_NET_ADMIN, and does nothing on a
+ * kernel without CONFIG_INET_DIAG_DESTROY.
+ */
+void abort_port(const struct port *port);
+
 /* Returns the number of UDP sockets that the last listing found, including the port reservations. */
 long listed_udp_sockets(void);
 

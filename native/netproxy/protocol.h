@@ -76,6 +76,8 @@ enum message {
     MESSAGE_REFRESH_USED_PORTS,
     MESSAGE_KEEPALIVE, /* remote: the guest's socket uses keepalive; u64 idle time in seconds */
     MESSAGE_ROUTES,    /* home: an array of struct home_route, which replaces the previous array */
+    /* home: an array of struct unbound_port. Precedes the reply to MESSAGE_PORTS, and has its flow ID. */
+    MESSAGE_UNBOUND_PORTS,
 };
 
 enum { MESSAGE_HEADER_BYTES = 9, MAX_MESSAGE_BYTES = 1 << 17 };
@@ -85,6 +87,9 @@ enum { PORTS_PER_MESSAGE = 4096, MAX_USED_PORTS = 4 * PORTS_PER_MESSAGE };
 
 /* Limits for syslog forwarding: the size of one message, and the number of unacknowledged messages. */
 enum { MAX_LOG_BYTES = 1 << 16, MAX_LOG_MESSAGES = 64 };
+
+/* The start of EPHEMERAL_PORT_RANGE in remote/namespace.c. */
+enum { FIRST_EPHEMERAL_PORT = 61000 };
 
 enum { FAMILY_UNIX = 1 };
 
@@ -140,6 +145,12 @@ struct port {
     struct address address;
     uint8_t protocol;
     uint8_t ipv6_only; /* IPV6_V6ONLY; not a bool, because the peer may send any value */
+};
+
+/* A guest's port that the home endpoint could not bind. See home/port-conflicts.h. */
+struct unbound_port {
+    struct port port;
+    uint16_t is_lost; /* the conflict is not transient, so the guest's socket must be aborted */
 };
 
 /* Announces that the guest that owns a flow or port is migrating to another node. */

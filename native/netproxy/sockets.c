@@ -84,33 +84,55 @@ static struct port port_of(const struct nlmsghdr *response, uint8_t protocol) {
     return port;
 }
 
-struct listing {
+struct visit {
     uint8_t protocol;
+    port_visitor *visitor;
+    void *context;
+};
+
+static void visit_socket(void *context, const struct nlmsghdr *response) {
+    const struct visit *visit = context;
+    const struct port port = port_of(response, visit->protocol);
+    if (port.address.port != 0) visit->visitor(visit->context, &port, NLMSG_DATA(response));
+}
+
+void visit_ports(int diag_fd, uint8_t protocol, uint16_t number, port_visitor *visitor, void *context) {
+    static const uint8_t FAMILIES[] = {AF_INET, AF_INET6};
+    struct visit visit = {protocol, visitor, context};
+    for (size_t i = 0; i < sizeof FAMILIES; i++) {
+        const struct inet_diag_req_v2 request = {.sdiag_family = FAMILIES[i],
+                                                 .sdiag_protocol = protocol,
+                                                 .idiag_states =
+                                                     protocol == IPPROTO_TCP ? 1 << TCP_LISTEN : ~0U,
+                                                 .id.idiag_sport = number};
+        dump_sockets(diag_fd, &request, sizeof request, visit_socket, &visit);
+    }
+}
+
+struct listing {
     socket_filter *is_excluded;
     struct port *ports;
     size_t count, max;
 };
 
-static void collect_port(void *context, const struct nlmsghdr *response) {
+static void collect_port(void *context, const struct port *port, const struct inet_diag_msg *socket) {
     struct listing *listing = context;
-    const struct inet_diag_msg *message = NLMSG_DATA(response);
-    struct port port = port_of(response, listing->protocol);
-    if (port.address.port == 0 || listing->count == listing->max) return;
-    if (listing->is_excluded(message)) return;
-    listing->ports[listing->count++] = port;
+    if (listing->count < listing->max && !listing->is_excluded(socket))
+        listing->ports[listing->count++] = *port;
 }
 
 size_t list_ports(int diag_fd, uint8_t protocol, socket_filter *is_excluded, struct port *ports, size_t max) {
-    static const uint8_t FAMILIES[] = {AF_INET, AF_INET6};
-    struct listing listing = {protocol, is_excluded, ports, 0, max};
-    for (size_t i = 0; i < sizeof FAMILIES; i++) {
-        const struct inet_diag_req_v2 request = {.sdiag_family = FAMILIES[i],
-                                                 .sdiag_protocol = protocol,
-                                                 .idiag_states =
-                                                     protocol == IPPROTO_TCP ? 1 << TCP_LISTEN : ~0U};
-        dump_sockets(diag_fd, &request, sizeof request, collect_port, &listing);
-    }
+    struct listing listing = {is_excluded, ports, 0, max};
+    visit_ports(diag_fd, protocol, 0, collect_port, &listing);
     return listing.count;
+}
+
+bool receives_for(const struct port *port, uint8_t protocol, const struct address *address) {
+    static const uint8_t WILDCARD[16];
+    if (port->protocol != protocol || port->address.port != address->port) return false;
+    const struct address bound = unmap_address(&port->address), destination = unmap_address(address);
+    if (memcmp(bound.bytes, WILDCARD, sizeof WILDCARD) != 0) return is_same_address(&bound, &destination);
+    return bound.family == destination.family || (bound.family == 6 && !port->ipv6_only);
 }
 
 struct inet_diag_req_v2 connection_request(const struct endpoints *endpoints) {

@@ -49,6 +49,13 @@ static inline struct address from_sockaddr(const union socket_address *socket_ad
     return address;
 }
 
+/* Returns the address that the kernel will use, with an IPv4-mapped address as plain IPv4. */
+static inline struct address unmap_address(const struct address *address) {
+    union socket_address socket_address;
+    to_sockaddr(address, &socket_address);
+    return from_sockaddr(&socket_address);
+}
+
 static inline int family_of(const struct address *address) {
     return address->family == 4 ? AF_INET : AF_INET6;
 }
@@ -71,6 +78,17 @@ void enable_error_queue(int fd, bool is_ipv6);
  * empty.
  */
 ssize_t read_error_queue(int fd, void *bytes, size_t size, union socket_address *remote, int *error);
+
+/* Returns true if a socket that is bound to `port` receives the traffic for the local address `address`. */
+bool receives_for(const struct port *port, uint8_t protocol, const struct address *address);
+
+typedef void port_visitor(void *context, const struct port *port, const struct inet_diag_msg *socket);
+
+/*
+ * Calls `visitor` for each listening TCP socket or bound UDP socket with the port `number` (network byte
+ * order; 0: any port).
+ */
+void visit_ports(int diag_fd, uint8_t protocol, uint16_t number, port_visitor *visitor, void *context);
 
 typedef bool socket_filter(const struct inet_diag_msg *socket);
 

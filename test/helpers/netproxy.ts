@@ -156,7 +156,7 @@ export async function startConnected(address = '127.0.0.1'): Promise<ConnectedPr
 }
 
 /** Formats a descriptor of one of root's programs as an argument of krg-user-files. */
-export const socketArg = ({ pid }: Program, fd: string): string =>
+export const socketArg = ({ pid }: Pick<Program, 'pid'>, fd: string): string =>
   `${pid}:${fd}@${readStat(Number(pid))?.startTicks}/0`;
 
 /**

@@ -25,6 +25,7 @@ export const MESSAGE = {
   echo: 20,
   usedPorts: 21,
   echoError: 22,
+  unboundPorts: 30,
 } as const;
 
 /**

@@ -189,6 +189,33 @@ withTun('loses no client of a server that listens on several SO_REUSEPORT socket
   third.end();
 });
 
+withTun(
+  "still reaches a listener that root created, after the listener's migration is rolled back",
+  async () => {
+    const [node] = nodes;
+    const listen = `import socket; s = socket.create_server(('127.0.0.1', 0))
+print(f'{s.fileno()} {s.getsockname()[1]}', flush=True); input()`;
+    const original = spawn('/usr/bin/python3', ['-c', listen]);
+    const [fd = '', port] = String((await once(original.stdout, 'data'))[0])
+      .trim()
+      .split(' ');
+    await runUserFiles(
+      'hand-over-local',
+      node.homeSockets,
+      String(TREE_PID),
+      socketArg({ pid: String(original.pid) }, fd),
+    );
+    const copy = await Program.start(node);
+    await copy.evaluate(`s = socket.create_server(('127.0.0.1', ${port}), reuse_port=True)`);
+    node.settle(false);
+    await copy.evaluate("other = socket.create_server(('127.0.0.1', 0))"); // causes another port report
+    const result = await copy.evaluate(`socket.create_connection(('127.0.0.1', ${port})).close()`);
+    copy.end();
+    original.kill('SIGKILL');
+    expect(result).toBe('None');
+  },
+);
+
 withTun('lets a server rebind the port of a migrated connection', async () => {
   const [firstNode] = nodes;
   const first = await Program.start();

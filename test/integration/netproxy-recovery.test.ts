@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
+import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { encodeControl } from '../../agent/platform/native/control';
@@ -208,6 +208,64 @@ describe('the home endpoint', () => {
     expect(await peer.evaluate('it.recv(100)')).toBe("b'second'");
   });
 
+  describe('with a port that it cannot bind', () => {
+    const { ECONNREFUSED, ENETUNREACH } = constants.errno;
+    let port: number;
+    let lastFlow = 0;
+
+    beforeEach(async () => {
+      await peer.evaluate("s = socket.socket(); s.bind(('127.0.0.1', 0))");
+      port = Number(await peer.evaluate('s.getsockname()[1]'));
+    });
+
+    /** Reports a guest's listener on `port`, and returns the endpoint's verdict. */
+    async function report(): Promise<string> {
+      link.send(MESSAGE.ports, 1, loopbackEndpoints(port).subarray(20), Buffer.of(6, 0));
+      if ((await link.take(MESSAGE.ports)).body.length > 0) return 'bound';
+      return (await link.take(MESSAGE.unboundPorts)).body.readUInt16LE(22) === 0 ? 'pending' : 'lost';
+    }
+
+    async function connectError(address = [127, 0, 0, 1]): Promise<number> {
+      const endpoints = loopbackEndpoints(port);
+      endpoints.set(address, 24);
+      link.send(MESSAGE.connect, (lastFlow += 2), endpoints);
+      return (await link.take(MESSAGE.opened)).body.readInt32LE(0);
+    }
+
+    test('notices the conflict when a dual-stack listener replaces an IPv6-only listener', async () => {
+      const wildcard = Buffer.concat([Buffer.of(6, 0, port >> 8, port & 255)], 20);
+      link.send(MESSAGE.ports, 1, wildcard, Buffer.of(6, 1));
+      link.send(MESSAGE.ports, 2, wildcard, Buffer.of(6, 0));
+      expect((await link.take(MESSAGE.ports)).body).toHaveLength(22);
+      expect((await link.take(MESSAGE.ports)).body).toHaveLength(0);
+    });
+
+    test('waits for longer than TIME_WAIT lasts, but not forever', async () => {
+      expect(await report()).toBe('pending');
+      setClock(61);
+      expect(await report()).toBe('pending');
+      setClock(80);
+      expect(await report()).toBe('lost');
+      await peer.evaluate('s.close()');
+      expect([await report(), await connectError()]).toEqual(['bound', 0]);
+    });
+
+    test("connects to the same user's listener, but not to another user's successor", async () => {
+      await peer.evaluate('s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1); s.listen()');
+      expect(await report()).toBe('pending');
+      setClock(80);
+      expect([await report(), await connectError()]).toEqual(['pending', 0]);
+      await peer.evaluate('s.close()');
+      const rival = createServer((socket) => socket.destroy()).listen(port, '127.0.0.1');
+      cleanups.push(() => rival.close());
+      await once(rival, 'listening');
+      expect(await connectError()).toBe(ECONNREFUSED);
+      expect(await connectError([127, 255, 255, 255])).toBe(ENETUNREACH); // not local, so the kernel answers
+      link.send(MESSAGE.ports, 2); // the guest closes its socket before the port is lost
+      expect(await connectError()).toBe(0);
+    });
+  });
+
   test('repeats a cancellation that was lost with the link, but not after a newer departure', async () => {
     const depart = async (): Promise<void> => {
       link.send(MESSAGE.departure, FLOW, encodeUint64(0), Buffer.from(Uint32Array.of(TREE_PID, 0).buffer));
@@ -311,6 +369,18 @@ describe('the remote endpoint', () => {
     await link.settle();
     const offsets = link.messages.filter(({ type }) => type === MESSAGE.resync);
     expect(offsets.map((message) => message.flow)).toEqual([flow, opening]);
+  });
+
+  withTun('reports a port before a connection request that has waited for the link', async () => {
+    await start();
+    const disconnected = remote.receive(FRAME.disconnected);
+    link.socket.destroy();
+    await disconnected;
+    await guest.evaluate("s = socket.create_server(('127.0.0.1', 0)); other = socket.socket()");
+    await guest.evaluate('other.setblocking(False); other.connect_ex(s.getsockname())');
+    await acceptLink();
+    const types = link.messages.map(({ type }) => type);
+    expect(types.find((type) => type === MESSAGE.ports || type === MESSAGE.connect)).toBe(MESSAGE.ports);
   });
 
   withTun('lets a guest connect to a privileged port, but not bind one', async () => {

@@ -465,6 +465,53 @@ withTun('refuses to bind a port that is in use on the home node', async () => {
   );
 });
 
+// SO_REUSEPORT bypasses the port reservations, as a stale or truncated list of the home's ports does.
+const BIND_SHARED = `
+import errno
+socket.setdefaulttimeout(8); port = int(sys.argv[2])
+def bind(kind):
+    made = socket.socket(socket.AF_INET6 if ':' in sys.argv[1] else socket.AF_INET, kind)
+    made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1); made.bind((sys.argv[1], port)); return made
+def attempt(call, *args):
+    try: call(*args); return 'ok'
+    except OSError as error: return errno.errorcode.get(error.errno, 'timeout')`;
+
+withTun.each([
+  ['127.0.0.1', '::ffff:127.0.0.1'],
+  ['::ffff:127.0.0.1', '0.0.0.0'],
+  ['::', '127.0.0.1'],
+])('fails a listener at %s whose port another user holds at %s', async (address, rivalAddress) => {
+  const onConnection = jest.fn((socket: Socket) => socket.destroy());
+  const [rival, port] = await serve(rivalAddress, onConnection);
+  const script = `${BIND_SHARED}
+servers = [bind(socket.SOCK_STREAM) for _ in range(3)]
+for server in servers: server.listen()
+call = lambda: attempt(socket.create_connection, ('127.0.0.1', port))
+if call() == 'ok': print('reached the rival'); sys.exit()
+print({attempt(server.accept) for server in servers}, call())`;
+  const output = await runInSandbox(script, address, port);
+  rival.close();
+  expect(output).toBe("{'EINVAL'} ECONNREFUSED\n");
+  expect(onConnection).not.toHaveBeenCalled();
+});
+
+withTun.each(['0.0.0.0', '::ffff:127.0.0.1'])(
+  'fails a UDP socket at %s whose port another user holds',
+  async (address) => {
+    const rival = createSocket('udp4').bind(0, '127.0.0.1');
+    await once(rival, 'listening');
+    rival.on('message', (data, from) => rival.send(data, from.port, from.address));
+    const script = `${BIND_SHARED}
+with bind(socket.SOCK_DGRAM) as server: print(attempt(server.recv, 1))
+client = socket.socket(type=socket.SOCK_DGRAM); client.connect(('127.0.0.1', port)); client.send(b'secret')
+print(attempt(client.recv, 9))`;
+    const output = await runInSandbox(script, address, rival.address().port);
+    rival.close();
+    expect(output).toBe('ECONNABORTED\nECONNREFUSED\n');
+  },
+  20_000,
+);
+
 withTun(
   'closes new connections when the home endpoint is out of descriptors',
   async () => {

@@ -101,9 +101,9 @@ static const struct nlmsghdr *query(const struct nlmsghdr *request, uint16_t typ
     return is_complete && reply.header.nlmsg_type == type ? &reply.header : NULL;
 }
 
-/* Returns the index of the device of a unicast route, like `ip route get`, or 0 for any other route. */
-static int device_for(const struct address *address) {
-    size_t size = address->family == 4 ? 4 : 16, length;
+/* Looks up a route, like `ip route get`. Returns NULL on failure. */
+static const struct nlmsghdr *route_to(const struct address *address) {
+    size_t size = address->family == 4 ? 4 : 16;
     struct {
         struct nlmsghdr header;
         struct rtmsg route;
@@ -116,9 +116,21 @@ static int device_for(const struct address *address) {
                  {.rta_len = (uint16_t)RTA_LENGTH(size), .rta_type = RTA_DST},
                  {0}};
     memcpy(request.bytes, address->bytes, size);
-    const struct nlmsghdr *reply = query(&request.header, RTM_NEWROUTE, sizeof request.route);
+    return query(&request.header, RTM_NEWROUTE, sizeof request.route);
+}
+
+bool may_be_local_address(const struct address *address) {
+    const struct address unmapped = unmap_address(address);
+    const struct nlmsghdr *reply = route_to(&unmapped);
+    return reply == NULL || ((const struct rtmsg *)NLMSG_DATA(reply))->rtm_type == RTN_LOCAL;
+}
+
+/* Returns the index of the device of a unicast route, or 0 for any other route. */
+static int device_for(const struct address *address) {
+    size_t length;
+    const struct nlmsghdr *reply = route_to(address);
     if (reply == NULL || ((const struct rtmsg *)NLMSG_DATA(reply))->rtm_type != RTN_UNICAST) return 0;
-    const int *device = find_attribute(reply, sizeof request.route, RTA_OIF, &length);
+    const int *device = find_attribute(reply, sizeof(struct rtmsg), RTA_OIF, &length);
     return device == NULL ? 0 : *device;
 }
 
@@ -160,11 +172,8 @@ static bool is_routed_to_other_machine(const struct address *address) {
 }
 
 bool is_address_blocked(const struct address *remote) {
-    union socket_address socket_address;
     if (!is_restricted) return false;
-    /* Check the address that the kernel will get, with an IPv4-mapped address as plain IPv4. */
-    to_sockaddr(remote, &socket_address);
-    const struct address address = from_sockaddr(&socket_address);
+    const struct address address = unmap_address(remote);
     for (size_t i = 0; i < name_server_count; i++)
         if (is_same_address(&name_servers[i], &address)) return false;
     return is_special_address(&address) || !is_routed_to_other_machine(&address);

@@ -19,10 +19,13 @@
  */
 bool restrict_network(const char *cluster_device);
 
-/* Gives a forked process its own socket for is_address_blocked(). Returns false after fail(). */
+/* Opens the socket for route lookups, which processes must not share. Returns false after fail(). */
 bool open_route_socket(void);
 
 bool is_network_restricted(void);
 
 /* Whether the sandbox must not exchange packets with `remote`. Always false without restrict_network(). */
 bool is_address_blocked(const struct address *remote);
+
+/* Returns true if the address is the home node's, or if the route lookup fails. Needs open_route_socket(). */
+bool may_be_local_address(const struct address *address);

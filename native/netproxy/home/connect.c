@@ -8,6 +8,7 @@
 #include "netproxy/home/address-filter.h"
 #include "netproxy/home/broker.h"
 #include "netproxy/home/flow-pairs.h"
+#include "netproxy/home/port-conflicts.h"
 #include "netproxy/home/ports.h"
 #include "netproxy/sockets.h"
 
@@ -36,6 +37,8 @@ static void handle_connect_event(struct event_handler *self, uint32_t events) {
     socklen_t size = sizeof error;
     (void)events;
     if (flow->socket < 0 || getsockopt(flow->socket, SOL_SOCKET, SO_ERROR, &error, &size) != 0) return;
+    /* The port's owner may have changed while the SYN was being retransmitted. */
+    if (error == 0 && is_misdirected(IPPROTO_TCP, &flow->endpoints.remote)) error = ECONNREFUSED;
     finish_connect(flow, error);
 }
 
@@ -65,6 +68,7 @@ static void await_connection(struct flow *flow, int epoll_fd) {
 
 void connect_flow(struct flow *flow, int epoll_fd) {
     int error = EADDRNOTAVAIL;
+    if (is_misdirected(IPPROTO_TCP, &flow->endpoints.remote)) return finish_connect(flow, ECONNREFUSED);
     /* A restricted sandbox chooses neither its source address nor its source port. */
     for (int keeps_port = !is_network_restricted(); keeps_port >= 0 && error == EADDRNOTAVAIL; keeps_port--) {
         if (flow->socket >= 0) close(flow->socket);

@@ -19,6 +19,7 @@
 #include "netproxy/home/file-barrier.h"
 #include "netproxy/home/flow-pairs.h"
 #include "netproxy/home/ping.h"
+#include "netproxy/home/port-conflicts.h"
 #include "netproxy/home/ports.h"
 #include "netproxy/home/services.h"
 #include "netproxy/home/socket-migration.h"
@@ -251,6 +252,7 @@ static void init_home(void) {
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
     if (!init_addresses()) report_fatal(failure());
     if (config->filter_addresses && !restrict_network(config->cluster_device)) report_fatal(failure());
+    if (!config->filter_addresses && !init_port_conflicts()) report_fatal(failure());
     /* Keep CAP_NET_BIND_SERVICE for root, whose programs may listen on any port. */
     if (!switch_credentials(&user, user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0))
         report_fatal("cannot switch to the user's credentials");

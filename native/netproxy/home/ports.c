@@ -10,6 +10,7 @@
 #include "netproxy/event-loop.h"
 #include "netproxy/home/address-filter.h"
 #include "netproxy/home/broker.h"
+#include "netproxy/home/port-conflicts.h"
 #include "netproxy/listening-ports.h"
 #include "netproxy/sockets.h"
 
@@ -28,11 +29,13 @@ struct bound_port {
     struct port port;
     int fd;
     ino_t inode;
+    uid_t owner;
     uint32_t tree_pid; /* root PID of the migrating process tree, for which forwarding is paused; else 0 */
     bool is_wanted;
     bool is_arriving;    /* the tree still owns the socket, which may be a blocking one */
     bool is_handed_over; /* another endpoint has a copy, and may own the socket */
     bool is_source; /* opened to send a datagram; kept while a guest has a UDP port with the same number */
+    bool is_substitute;             /* a source whose real socket has another port number */
     struct endpoints last_datagram; /* addresses of the last datagram sent */
     /*
      * The sequence number of the unconfirmed MESSAGE_PORTS_ADOPTED for this port; else 0. Until the
@@ -190,6 +193,13 @@ static int open_port(const struct port *port) {
     return -1;
 }
 
+/* Returns true if the real socket keeps other users from every address of the guest's `port`. */
+static bool holds_port(const struct bound_port *bound, const struct port *port) {
+    /* sock_diag(7) does not report IPV6_V6ONLY for a connected UDP socket. */
+    bool lacks_ipv4 = port->protocol == IPPROTO_TCP && bound->port.ipv6_only && !port->ipv6_only;
+    return is_same_port(&bound->port, port) && !bound->is_substitute && !lacks_ipv4;
+}
+
 /*
  * Marks every socket bound to `port` as wanted; a guest can have several with SO_REUSEPORT. Returns false if
  * no such socket is held.
@@ -197,7 +207,7 @@ static int open_port(const struct port *port) {
 static bool mark_port_wanted(const struct port *port) {
     bool is_bound = false;
     for (int i = 0; i < count; i++) {
-        if (is_same_port(&ports[i]->port, port)) ports[i]->is_wanted = is_bound = true;
+        if (holds_port(ports[i], port)) ports[i]->is_wanted = is_bound = true;
         if (ports[i]->is_source && port->protocol == IPPROTO_UDP &&
             ports[i]->port.address.port == port->address.port)
             ports[i]->is_wanted = true;
@@ -220,7 +230,8 @@ static struct bound_port *add_bound_port(const struct port *port, int fd, uint32
     struct stat file_stat = {0};
     if (bound == NULL) kill_self();
     fstat(fd, &file_stat);
-    *bound = (struct bound_port){.port = *port, .fd = fd, .inode = file_stat.st_ino, .tree_pid = tree_pid};
+    *bound = (struct bound_port){
+        .port = *port, .fd = fd, .inode = file_stat.st_ino, .owner = file_stat.st_uid, .tree_pid = tree_pid};
     bound->handler.handle = port->protocol == IPPROTO_TCP ? accept_connections : forward_datagrams;
     if (tree_pid == 0) watch_port(bound, true);
     return ports[count++] = bound;
@@ -253,6 +264,31 @@ static void close_port(int at) {
     release_port(at);
 }
 
+/* Returns true for an ephemeral UDP port that sends, and gets its replies, through a substitute socket. */
+static bool is_substituted_client(const struct port *port) {
+    if (port->protocol != IPPROTO_UDP || ntohs(port->address.port) < FIRST_EPHEMERAL_PORT) return false;
+    for (int i = 0; i < count; i++)
+        if (ports[i]->is_substitute && ports[i]->port.address.port == port->address.port) return true;
+    return false;
+}
+
+/* Binds the listed ports that are not held yet, and reports the failures with MESSAGE_UNBOUND_PORTS. */
+static void bind_new_ports(uint32_t sequence, struct reader *reader) {
+    static struct unbound_port unbound[MAX_PORTS];
+    size_t failures = 0;
+    struct port port;
+    start_conflict_list();
+    while (bytes_left(reader) >= sizeof port && failures < MAX_PORTS) {
+        read_field(reader, &port, sizeof port);
+        if (mark_port_wanted(&port)) continue;
+        bool is_client = is_substituted_client(&port); /* its source port must not change */
+        if (is_client || bind_port(&port) == NULL)
+            unbound[failures++] = (struct unbound_port){port, record_conflict(&port, is_client)};
+    }
+    if (failures > 0)
+        link_send_unheld(&peer, MESSAGE_UNBOUND_PORTS, sequence, unbound, failures * sizeof *unbound);
+}
+
 void handle_port_list(uint32_t sequence, struct reader *reader) {
     static struct port reply_ports[MAX_PORTS];
     struct port port;
@@ -264,10 +300,7 @@ void handle_port_list(uint32_t sequence, struct reader *reader) {
     /* Release first, because a new port may have the number of a closed port with another address. */
     for (int i = count - 1; i >= 0; i--)
         if (!ports[i]->is_wanted && ports[i]->adoption == 0 && ports[i]->tree_pid == 0) close_port(i);
-    while (bytes_left(reader) >= sizeof port) {
-        read_field(reader, &port, sizeof port);
-        if (!mark_port_wanted(&port)) bind_port(&port);
-    }
+    if (!is_network_restricted()) bind_new_ports(sequence, reader);
     for (int i = 0; i < count; i++) reply_ports[i] = ports[i]->port;
     /*
      * The reply must not wait for the file barrier. A file change may be waiting for this reply, with a
@@ -364,6 +397,7 @@ void finish_port_migration(uint32_t tree_pid, bool is_on_remote) {
         struct bound_port *bound = ports[i];
         if (bound->tree_pid == 0 || (tree_pid != 0 && bound->tree_pid != tree_pid)) continue;
         if (!is_on_remote) {
+            record_departed_socket(&bound->port, bound->owner);
             release_port(i);
             continue;
         }
@@ -408,7 +442,9 @@ static struct bound_port *find_source_port(const struct address *local, const st
         struct port other = port;
         other.address.port = 0;
         int fd = open_port(&other);
-        if (fd >= 0) bound = add_bound_port(&port, fd, 0);
+        if (fd < 0) return NULL;
+        bound = add_bound_port(&port, fd, 0);
+        bound->is_substitute = true;
     }
     if (bound != NULL) bound->is_source = true;
     return bound;
@@ -428,7 +464,9 @@ void send_datagram(struct reader *reader) {
             (struct address){.family = 6, .port = destination.port, .bytes = {[10] = 0xff, [11] = 0xff}};
         memcpy(destination.bytes + 12, endpoints.remote.bytes, 4);
     }
-    int error = send_to_address(bound->fd, &destination, reader->pos, bytes_left(reader));
+    int error = is_misdirected(IPPROTO_UDP, &endpoints.remote)
+                    ? ECONNREFUSED
+                    : send_to_address(bound->fd, &destination, reader->pos, bytes_left(reader));
     to_sockaddr(&destination, &remote);
     if (error != 0 && error != EAGAIN) send_unreachable(bound, &remote, error);
 }

@@ -18,6 +18,7 @@ static const int BIND_RETRY_MS = 1000, SCAN_INTERVAL_MS = 200, MIN_SCAN_INTERVAL
 static struct port ports[MAX_PORTS];
 static size_t port_count, bound_count;
 static uint32_t last_report, confirmed_report; /* sequence numbers */
+static uint32_t failed_report; /* the last report with a port that the home endpoint could not bind */
 static long long scanned_ms, reported_ms;
 
 /* Returns true if the list has changed. */
@@ -63,7 +64,8 @@ void force_port_report(void) {
 
 void poll_guest_ports(void) {
     long long age_ms = now_ms() - scanned_ms;
-    if (bound_count != port_count && now_ms() - reported_ms >= BIND_RETRY_MS) return force_port_report();
+    bool is_incomplete = bound_count != port_count || failed_report == last_report;
+    if (is_incomplete && now_ms() - reported_ms >= BIND_RETRY_MS) return force_port_report();
     if (age_ms < MIN_SCAN_INTERVAL_MS || (!have_ports_changed() && age_ms < SCAN_INTERVAL_MS)) return;
     if (scan_ports()) send_report();
 }
@@ -72,6 +74,16 @@ void handle_bound_ports(uint32_t id, const struct reader *reader) {
     if (id == last_report) bound_count = bytes_left(reader) / sizeof(struct port);
     confirmed_report = id;
     answer_barrier_requests();
+}
+
+void handle_unbound_ports(uint32_t id, struct reader *reader) {
+    struct unbound_port unbound;
+    failed_report = id;
+    while (bytes_left(reader) >= sizeof unbound) {
+        read_field(reader, &unbound, sizeof unbound);
+        if (unbound.is_lost != 0 && has_port(unbound.port.protocol, &unbound.port.address))
+            abort_port(&unbound.port);
+    }
 }
 
 uint32_t latest_report(void) {
@@ -84,17 +96,6 @@ bool is_report_confirmed(uint32_t report) {
 
 bool has_no_ports(void) {
     return port_count == 0 && confirmed_report == last_report;
-}
-
-static bool receives_for(const struct port *port, uint8_t protocol, const struct address *address) {
-    static const uint8_t WILDCARD[16];
-    if (port->protocol != protocol || port->address.port != address->port) return false;
-    if (memcmp(port->address.bytes, WILDCARD, sizeof WILDCARD) == 0)
-        return port->address.family == address->family || (port->address.family == 6 && !port->ipv6_only);
-    union socket_address socket_address;
-    to_sockaddr(&port->address, &socket_address);
-    const struct address unmapped = from_sockaddr(&socket_address);
-    return is_same_address(&unmapped, address);
 }
 
 bool has_port(uint8_t protocol, const struct address *address) {

@@ -21,6 +21,9 @@ void poll_guest_ports(void);
 /* Handles the home endpoint's reply to the report with the sequence number `id`. */
 void handle_bound_ports(uint32_t id, const struct reader *reader);
 
+/* Handles MESSAGE_UNBOUND_PORTS: aborts the sockets of the lost ports, and schedules a retry. */
+void handle_unbound_ports(uint32_t id, struct reader *reader);
+
 /* Returns the sequence number of the last report. */
 uint32_t latest_report(void);
 

@@ -322,7 +322,6 @@ static void handle_hello(struct reader *reader) {
     resend_departures();
     resend_keepalive();
     acknowledge_log_messages(true);
-    force_port_report();
     is_link_unreported = true;
 }
 
@@ -333,6 +332,7 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     case MESSAGE_OPENED: handle_opened(id, reader); break;
     case MESSAGE_ACCEPTED: handle_accepted(id, reader); break;
     case MESSAGE_PORTS: handle_bound_ports(id, reader); break;
+    case MESSAGE_UNBOUND_PORTS: handle_unbound_ports(id, reader); break;
     case MESSAGE_PORTS_ADOPTED:
         link_send(&peer, MESSAGE_PORTS_ADOPTED, id, NULL, 0, NULL, 0);
         force_port_report();
@@ -368,6 +368,7 @@ static void send_hello(void) {
     write_u64(bytes, session);
     watch_link();
     link_send(&peer, MESSAGE_HELLO, 0, bytes, sizeof bytes, NULL, 0);
+    force_port_report(); /* must precede the connection requests that have waited for the link */
 }
 
 static void handle_dial_event(struct event_handler *self, uint32_t events) {

@@ -6,7 +6,7 @@
  * Replaces: tls_read tls_write tls_flush SSL_has_pending drain_agent_frames report_status
  * Covers: netproxy/link.c netproxy/flows.c netproxy/home/connect.c netproxy/home/ping.c
  * Covers: netproxy/home/ports.c netproxy/home/services.c netproxy/home/socket-migration.c
- * Covers: netproxy/home/flow-pairs.c netproxy/tcp-relay.c
+ * Covers: netproxy/home/flow-pairs.c netproxy/home/port-conflicts.c netproxy/tcp-relay.c
  */
 #include "netproxy/home/home.c"
 
@@ -17,7 +17,7 @@ static void start_endpoint(void) {
     enter_private_directory("/run"); /* the endpoint connects to the services and the syslog socket there */
     enter_private_directory("/dev");
     if (!init_listening_ports()) abort();
-    if (!init_addresses()) abort();
+    if (!init_addresses() || !init_port_conflicts()) abort();
     epoll_fd = epoll_create1(0);
     init_flows(epoll_fd, 1);
     init_ports(epoll_fd);
