@@ -16,8 +16,8 @@ test("keeps all files and directories root's, and lets the user write to none", 
       return [uid, gid, mode & 0o7777];
     };
     expect([ownerAndMode('.'), ownerAndMode('1')]).toEqual([
-      [0, 0, 0o755],
-      [0, 0, 0o755],
+      [0, 0, 0o711],
+      [0, 0, 0o711],
     ]);
     expect(ownerAndMode('1/pages-1.img')).toEqual([0, 4712, 0o640]);
     expect(readlinkSync(join(directory, 'restore.log'))).toBe('/proc/self/fd/2');

@@ -11,12 +11,12 @@ import {
   admitsOutsideCallers,
   describeConfinement,
   hasAgentCapabilities,
-  hasDetachedRoot,
   readSecurityContext,
   type Access,
   type SecurityContext,
 } from '../../platform/linux/proc/confinement';
 import { readStat } from '../../platform/linux/proc/proc';
+import { hasDetachedRoot } from '../../platform/linux/proc/read-text';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { probeCgroup, probeConfinement, type ProbeResult } from '../../platform/native/confinement-probe';
 import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';

@@ -2,7 +2,7 @@
 // module bundles the program into one file, submits the bundle to the agent, and then acts as the task's
 // local proxy. The task has this process's PID, signals such as SIGINT are forwarded to the task, and this
 // process exits with the task's status.
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { TaskChunk__Output } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
@@ -72,7 +72,7 @@ export async function krgrunTask(argv: readonly string[], terminal: Terminal): P
     checkpointMs,
     environment,
     directory: process.cwd(),
-    directoryOwner: statSync('/proc/self/cwd').uid,
+    directoryOwner: existsSync('.') ? statSync('.').uid : 0,
     key: checkpoints.value?.key ?? '',
   };
   const stream = launchTask(socketPath(), {

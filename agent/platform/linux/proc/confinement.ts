@@ -8,7 +8,6 @@
 import { existsSync } from 'node:fs';
 import { readProcLinks } from './exec-locked-entries';
 import { readStatusText } from './proc';
-import { attempt, readProcFile } from './read-text';
 
 /**
  * What a local caller requests from the agent:
@@ -56,14 +55,6 @@ export function readSecurityContext(pid: number): SecurityContext | undefined {
     hasNoNewPrivs: field('NoNewPrivs') === '1',
     seccompFilters: Number(field('Seccomp_filters')),
   };
-}
-
-/**
- * Returns whether the root directory is a detached mount, which the link in /proc shows as `/`. Check the mount
- * namespace first, because a user can make the table of another namespace slow to read.
- */
-export function hasDetachedRoot(pid: number): boolean {
-  return attempt(() => readProcFile(`/proc/${pid}/mountinfo`)) === '';
 }
 
 /**

@@ -177,3 +177,11 @@ function readCurrentMountTable(path: string): MountTable {
     tooLarge: refusal('kernel-table-too-large', { path, mib: MAX_MOUNT_TABLE_BYTES >> 20 }),
   };
 }
+
+/**
+ * Returns whether the root directory is a detached mount, which the link in /proc shows as `/`. Check the mount
+ * namespace first, because a user can make the table of another namespace slow to read.
+ */
+export function hasDetachedRoot(pid: number): boolean {
+  return attempt(() => readProcFile(`/proc/${pid}/mountinfo`)) === '';
+}
