@@ -153,7 +153,8 @@ interface MountTable {
 const largeMountTables = new Map<string, { readonly table: MountTable; readonly expiresAtMs: number }>();
 
 /**
- * Reads a process's mountinfo. All readers must use this function. A large table can be outdated by a few seconds.
+ * Reads a process's mountinfo. All readers of a whole table must use this function. A large table can be
+ * outdated by a few seconds.
  * Throws if the file cannot be opened or read.
  */
 export function readMountTable(pid: number | 'self' = 'self'): MountTable {
