@@ -12,6 +12,7 @@
  * The library links no C library, because it is also loaded into the shell and the ld.so that start CRIU.
  */
 #include "lib/trusted-links.h"
+#include "preload/ghost-directories.h"
 #include "preload/inotify-flags.h"
 #include "preload/no-libc.h"
 #include "preload/unprivileged.h"
@@ -160,6 +161,8 @@ static long open_at(int directory, const char *path, int flags, long mode) {
     long holder;
     long master = is_ptmx(path) && (flags & O_PATH) == 0 ? next_master(&holder) : -1;
     if (master >= 0) return copy_master(holder, master, flags);
+    long error = (flags & O_CREAT) != 0 ? prepare_ghost_directory(path) : 0;
+    if (error != 0) return error;
     long fd = open_via_trusted_links(directory, path, flags, mode);
     if ((flags & (O_CREAT | O_PATH)) != 0) return fd;
     return fd == -EACCES  ? open_after_eacces(directory, path, flags)

@@ -3,11 +3,13 @@
 // tree, and each checkpoint sets a savepoint in the server's undo log. The processes run in real sandboxes
 // (mount namespaces whose root is homefs). KRG_LONG=1 runs more random seeds.
 import { execFileSync, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {
   appendFileSync,
   chmodSync,
   chownSync,
+  existsSync,
   lchownSync,
   lstatSync,
   mkdirSync,
@@ -652,6 +654,25 @@ test('restores a file that was deleted under all its names', async () => {
   expect(await run(directory, `${lock}; echo new >old; ln old older; rm old; rm older`)).toBe('');
   expect(await rollBackTo(2)).toBe('ROLLED_BACK');
   expect(snapshotOf(directory)).toEqual({ old: 'o1 l1 d1 \n1 ' });
+});
+
+// A migration sets its savepoint before CRIU removes the names of the deleted files that it has recreated.
+test.each([
+  [1, 'live', rollBackTo],
+  [2, 'live', rollBackTo],
+  [1, 'dead', rollBackAfterDeath],
+])('gives no ghost file a name again: savepoint %i, %s server', async (savepoint, _state, rollBack) => {
+  const prefix = `krg-${randomBytes(8).toString('hex')}-`;
+  const directory = `/var/tmp/${prefix}ghosts`;
+  try {
+    await setSavepoint(1);
+    expect(await run('/', `mkdir ${directory}; echo secret >${directory}/${prefix}1`)).toBe('');
+    await setSavepoint(2);
+    expect(await run(directory, `exec 3<>${prefix}1; rm -r ${directory}; echo more >&3`)).toBe('');
+    expect([await rollBack(savepoint), existsSync(directory)]).toEqual(['ROLLED_BACK', false]);
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
 });
 
 test('restores the owner and mode of files that a root process deleted', async () => {

@@ -251,6 +251,13 @@ test('changes no file before the commit, except for the deleted files that CRIU 
     expect(await create('/tmp', ghost)).toBe(0);
     const [job, result] = [await nodeIdOf('anna/job'), await nodeIdOf('anna/job/result')];
     const [temp, ghostNode] = [await nodeIdOf('/tmp'), await nodeIdOf(`/tmp/${ghost}`)];
+    await fuse.request(
+      FUSE.mkdir,
+      temp,
+      Buffer.concat([encodeUint32s(0o700, 0), names(`${ghostPrefix}ghosts`)]),
+    );
+    expect(await create(`/tmp/${ghostPrefix}ghosts`, ghost)).toBe(0);
+    const ghostDirectory = await nodeIdOf(`/tmp/${ghostPrefix}ghosts`);
     const exportedNode = await nodeIdOf(`/tmp/${exported}`);
     const handle = (await fuse.request(FUSE.open, result, encodeUint32s(WRITE, 0))).body.subarray(0, 8);
     const changes: [number, number, ...Buffer[]][] = [
@@ -260,6 +267,7 @@ test('changes no file before the commit, except for the deleted files that CRIU 
       [FUSE.setattr, result, encodeUint32s(SET_MODE, 0), Buffer.alloc(80)],
       [FUSE.create, job, encodeUint32s(WRITE, 0o644, 0, 0), names(ghost)],
       [FUSE.create, temp, encodeUint32s(WRITE, 0o644, 0, 0), names(`${exported}.py`)],
+      [FUSE.create, ghostDirectory, encodeUint32s(WRITE, 0o644, 0, 0), names('module.py')],
       [FUSE.mknod, job, encodeUint32s(0o100644, 0, 0, 0), names('node')],
       [FUSE.symlink, job, names('link', ghost)],
       [FUSE.link, temp, encodeUint32s(exportedNode, 0), names(`${ghostPrefix}2`)],
@@ -273,8 +281,8 @@ test('changes no file before the commit, except for the deleted files that CRIU 
     server.home.link.send(FRAME.committed);
     expect(await create('anna/job', 'new')).toBe(0);
   } finally {
-    for (const name of [ghost, `${ghostPrefix}2`, exported, `${exported}.py`])
-      fs.rmSync(`/tmp/${name}`, { force: true });
+    for (const name of [ghost, `${ghostPrefix}2`, `${ghostPrefix}ghosts`, exported, `${exported}.py`])
+      fs.rmSync(`/tmp/${name}`, { recursive: true, force: true });
   }
 }, 60_000);
 

@@ -1,9 +1,11 @@
 // Security tests for deleted directories. An attacker deletes a directory that a process has open, replaces
 // the parent directory with a symlink to a root-owned directory, and has the process migrated or restarted.
-// The restore recreates deleted files and directories by name, and must not follow the symlink.
+// The restore recreates deleted files and directories by name, and must not follow the symlink. Nor may another
+// user reach the recreated files while they have a name.
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { ATTACKER, asUser } from '../helpers/attacker';
+import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
+import { HOLD_GHOSTS, watchForGhosts } from '../helpers/ghosts';
 import type { Lab } from '../helpers/lab';
 import { migrateTo, scratchDirectory, locateProcess, tryMigrate } from '../helpers/migration';
 import { refusalLike } from '../helpers/refusal-matchers';
@@ -104,4 +106,22 @@ test('keeps a process whose working directory is deleted where ".." is still its
   await migrateTo(lab, pid, 'n2');
   running.stdin.end('\n');
   await running.result();
+});
+
+test.each([
+  ['a user', ATTACKER],
+  ['root', 0],
+])('lets no other user reach the deleted files of %s in a migration or a restart', async (_title, uid) => {
+  const cwd = mkdtempSync(join(scratch.path, 'own-'));
+  chownSync(cwd, uid, uid);
+  const stopWatching = await watchForGhosts(lab, uid);
+  const running = lab.spawn('n1', [...setprivFor(uid), ...HOLD_GHOSTS], { cwd });
+  const [, pid = ''] = await running.waitForOutput(/^pid (\d+)\n/);
+  await lab.output('n1', ['checkpoint', pid]);
+  for (const node of ['n2', 'n3', 'n1']) await lab.output('n1', ['migrate', '--force', pid, node]);
+  running.stdin.end('\n');
+  const migrated = await running.result();
+  const restarted = await lab.exec('n1', ['restart', pid], { stdin: '\n' });
+  expect(await stopWatching()).toEqual({ reached: [], left: [] });
+  for (const { stdout } of [migrated, restarted]) expect(stdout).toContain('unchanged');
 });

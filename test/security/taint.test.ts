@@ -13,6 +13,7 @@ import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
 import { HOMEFS_FIXTURES, PYTHON } from '../helpers/sandbox';
 import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
+import { HOLD_GHOSTS, watchForGhosts } from '../helpers/ghosts';
 import { joinNode } from '../helpers/join-command';
 
 const SHELL_LOOP = 'echo pid $$; while read -r line; do eval "$line"; done 2>&1';
@@ -285,6 +286,19 @@ print('done', shared[:], *(os.pread(file.fileno(), 4, 0) for file in files), ope
   await migrateTo(lab, Number((await run.waitForOutput(/^pid (\d+)/m))[1]), 'n2');
   run.stdin.write('\n');
   await run.waitForOutput(/^done( b'kept'){4} 1$/m);
+}, 90_000);
+
+test("lets no other user reach a tainted tree's deleted files", async () => {
+  const stopWatching = await watchForGhosts(lab, ANNA);
+  const launch = ['env', '-C', '/srv/anna/job', 'krgrun', '--home', '--allow-untrusted'];
+  const run = lab.spawn('n1', [...setprivFor(ANNA), ...launch, ...HOLD_GHOSTS], { cwd: '/' });
+  started.push(run);
+  const [, pid = ''] = await run.waitForOutput(/^pid (\d+)\n/);
+  for (const node of ['n2', 'n1']) await onHome(`migrate --force ${pid} ${node}`);
+  run.stdin.write('\n');
+  const { stdout } = await run.result();
+  expect(await stopWatching()).toEqual({ reached: [], left: [] });
+  expect(stdout).toContain('unchanged');
 }, 90_000);
 
 test('recalls no tainted tree for a named pipe, and opens only the pipes that the tree has created', async () => {

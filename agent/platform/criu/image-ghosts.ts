@@ -1,6 +1,7 @@
 // Prepares ghost files in CRIU's images for a restore. "Ghost" is CRIU's term for an open file or directory
 // that has been deleted. CRIU recreates a ghost under its old path, where the directory's owner may have
-// placed a symbolic link since. This module therefore gives each ghost an unpredictable new path.
+// placed a symbolic link since. This module therefore gives each ghost an unpredictable new path, in a
+// private directory that native/preload/ghost-directories.c creates during the restore.
 import { randomBytes } from 'node:crypto';
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
 import { open, readdir, rename, stat, writeFile } from 'node:fs/promises';
@@ -38,7 +39,7 @@ const S_IFMT = 0o170000;
 const S_IFREG = 0o100000;
 
 // In a sticky directory, any user can create files but cannot replace the files of other users. A ghost from
-// one of these directories is recreated in the same directory, so a file from /dev/shm stays in memory.
+// one of these directories is recreated below the same directory, so a file from /dev/shm stays in memory.
 const STICKY_DIRECTORIES = ['/dev/shm/', '/tmp/', '/var/tmp/'];
 const FALLBACK_DIRECTORY = '/var/tmp/';
 
@@ -56,8 +57,7 @@ export async function renameGhosts(directory: string, user: FileUser | 'root'): 
   for (const [file, ghost] of ghosts)
     if (user !== 'root' && !(await chownGhost(user, join(directory, `ghost-file-${ghost.toString(16)}.img`))))
       return unreadableReason(nameOf(file, readImage(join(directory, FILES))));
-  const nonce = randomBytes(8).toString('hex');
-  changeImage(directory, FILES, (image) => withNewNames(image, ghosts, nonce));
+  changeImage(directory, FILES, (image) => withNewNames(image, ghosts));
   return undefined;
 }
 
@@ -100,20 +100,34 @@ export function ghostsIn(remaps: Buffer): NumberMap<number> {
 }
 
 /**
- * Returns files.img with each ghost renamed to `krg-NONCE-GHOST` in a sticky directory.
- * native/homefs/home/commit-gate.c recognizes these names.
+ * Returns files.img with each ghost renamed to `krg-NONCE-ghosts/krg-NONCE-GHOST` in a sticky directory.
+ * native/lib/ghost-name.h recognizes these names. Each sticky directory gets its own nonce, because every user can
+ * read a nonce as soon as its directory exists.
  */
-export function withNewNames(image: Buffer, ghosts: Pick<NumberMap<number>, 'get'>, nonce: string): Buffer {
+export function withNewNames(image: Buffer, ghosts: Pick<NumberMap<number>, 'get'>): Buffer {
+  const prefixes = new Map(
+    STICKY_DIRECTORIES.map((directory) => [directory, `krg-${randomBytes(8).toString('hex')}`]),
+  );
+  // All hard links of a ghost get one path. CRIU would create a missing directory for a second path itself.
+  const directoryBySuffix = new Map<string, string>();
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (file) => {
       const ghost = ghosts.get(numberIn(file, REG.id) ?? 0);
       if (ghost === undefined) return file;
-      const name = pathIn(file, REG.name);
-      const stickyDirectory =
-        STICKY_DIRECTORIES.find((candidate) => name.startsWith(candidate)) ?? FALLBACK_DIRECTORY;
-      return withFields(file, new Map([[REG.name, Buffer.from(`${stickyDirectory}krg-${nonce}-${ghost}`)]]));
+      const suffix = `-${ghost}`;
+      const directory = directoryBySuffix.get(suffix) ?? stickyDirectoryOf(pathIn(file, REG.name));
+      directoryBySuffix.set(suffix, directory);
+      const prefix = prefixes.get(directory);
+      return withFields(
+        file,
+        new Map([[REG.name, Buffer.from(`${directory}${prefix}-ghosts/${prefix}${suffix}`)]]),
+      );
     }),
   );
+}
+
+function stickyDirectoryOf(path: string): string {
+  return STICKY_DIRECTORIES.find((candidate) => path.startsWith(candidate)) ?? FALLBACK_DIRECTORY;
 }
 
 /** The refusal for a process that holds a deleted file which its user may not read. */

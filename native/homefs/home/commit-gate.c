@@ -7,6 +7,7 @@
 #include "homefs/home/temp-broker.h"
 #include "homefs/home/temp-directories.h"
 #include "lib/clock.h"
+#include "lib/ghost-name.h"
 #include "lib/supervisor.h"
 
 #include <fcntl.h>
@@ -14,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { COMMIT_TIMEOUT_MS = 5000, POLL_INTERVAL_MS = 1, NONCE_DIGITS = 16 };
+enum { COMMIT_TIMEOUT_MS = 5000, POLL_INTERVAL_MS = 1 };
 
 static _Atomic bool *is_closed; /* shared memory; outlives a killed worker process */
 
@@ -63,15 +64,7 @@ bool is_change_before_commit(const struct request *request) {
     }
 }
 
-/* Whether the name has the form krg-NONCE-*, and is a single path component. */
-static bool is_ghost_name(const char *name) {
-    static const char PREFIX[] = "krg-";
-    if (strncmp(name, PREFIX, sizeof PREFIX - 1) != 0) return false;
-    const char *nonce = name + sizeof PREFIX - 1;
-    return strspn(nonce, "0123456789abcdef") == NONCE_DIGITS && nonce[NONCE_DIGITS] == '-' &&
-           strchr(nonce, '/') == NULL;
-}
-
+/* Whether the file is a directory for ghosts, or lies in such a directory. */
 static bool is_ghost(int fd) {
     char path[PATH_MAX] = "";
     if (readlink(proc_path(fd), path, sizeof path - 1) < 0) return false;
@@ -100,7 +93,8 @@ static bool is_ghost_handle(uint64_t handle) {
 }
 
 static bool names_ghost(const struct request *request) {
-    return is_ghost_name(request->name) && check_node(request->in.nodeid, is_temp_directory);
+    return is_ghost_name(request->name) && strchr(request->name, '/') == NULL &&
+           (check_node(request->in.nodeid, is_temp_directory) || check_node(request->in.nodeid, is_ghost));
 }
 
 /* A request names a file both by node ID and by handle, and the two need not agree. */

@@ -4,7 +4,7 @@
  * with all of its user's access. The tree would then run any script or library that the node had planted.
  *
  * The restore needs two exceptions: CRIU recreates deleted files under reserved names in a temporary
- * directory (agent/platform/criu/image-ghosts.ts), and binds Unix sockets.
+ * directory (lib/ghost-name.h), and binds Unix sockets.
  */
 #pragma once
 #include "homefs/home/replies.h"

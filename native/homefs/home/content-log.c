@@ -14,10 +14,12 @@
 #include "homefs/home/proc-path.h"
 #include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
+#include "lib/ghost-name.h"
 
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -234,14 +236,24 @@ static struct change make_file_change(uint32_t id, uint32_t tree_pid, const stru
                            .is_new = id == 0};
 }
 
+/* A ghost needs no rollback, because a restart creates a new ghost from the checkpoint. */
+static bool is_unlinked_ghost(int fd, const struct stat *file) {
+    char path[PATH_MAX];
+    ssize_t length = file->st_nlink == 0 ? readlink(proc_path(fd), path, sizeof path - 1) : -1;
+    if (length < 0) return false;
+    path[length] = '\0';
+    const char *slash = strrchr(path, '/');
+    return slash != NULL && is_ghost_name(slash + 1);
+}
+
 /*
  * Returns the file's WHOLE_FILE record for the latest savepoint, and creates the record if this is the first
  * change. Returns NULL if the change need not or cannot be logged.
  */
-static const struct change *log_file_state(uint32_t tree_pid, const struct stat *file) {
+static const struct change *log_file_state(uint32_t tree_pid, int fd, const struct stat *file) {
     uint32_t id = find_node(file);
     const struct change *existing = begin_file_change(tree_pid, file);
-    if (!is_undo_logged(tree_pid)) return NULL;
+    if (!is_undo_logged(tree_pid) || is_unlinked_ghost(fd, file)) return NULL;
     /* After a foreign change, the inode number of a new file may belong to another process's file. */
     if (existing != NULL && existing->savepoint == latest_savepoint() &&
         !(existing->is_new && existing->foreign_change_ms != 0))
@@ -261,7 +273,7 @@ static void log_overwrite_locked(uint32_t tree_pid, int file, uint64_t from, uin
     struct stat now;
     if (fstat(file, &now) != 0) return mark_unrecoverable(tree_pid, latest_savepoint());
     if (!S_ISREG(now.st_mode)) return; /* the request fails, and a rollback would block on opening a FIFO */
-    const struct change *existing = log_file_state(tree_pid, &now);
+    const struct change *existing = log_file_state(tree_pid, file, &now);
     if (existing == NULL || existing->is_new) return;
     const struct change file_change = *existing; /* copied, because store_block() may reuse the slot */
     uint64_t end = to < file_change.size ? to : file_change.size;
@@ -302,7 +314,7 @@ void log_time_change(uint32_t tree_pid, int file) {
     if (latest_savepoint() == 0 || fstat(file, &now) != 0) return;
     bool is_restorable = is_mtime_restorable(file, &now);
     pthread_mutex_lock(&state_lock);
-    if (is_restorable) log_file_state(tree_pid, &now);
+    if (is_restorable) log_file_state(tree_pid, file, &now);
     else begin_file_change(tree_pid, &now);
     pthread_mutex_unlock(&state_lock);
 }

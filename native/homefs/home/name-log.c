@@ -3,6 +3,9 @@
  * tree, the agent sets a savepoint (see savepoints.h). This module records the names that the tree creates,
  * renames and removes afterward, and reverses those changes in a rollback. Removed files are kept open
  * ("pinned"), up to a limit, so that they can be recreated. A log on disk also gets a copy of each such file.
+ *
+ * The names of ghosts (lib/ghost-name.h) are not logged. CRIU removes them after a migration's savepoint, so
+ * a rollback would leave the tree's deleted files in a temporary directory.
  */
 #include "homefs/home/name-log.h"
 
@@ -17,6 +20,7 @@
 #include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
 #include "lib/file-btime.h"
+#include "lib/ghost-name.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -152,13 +156,14 @@ void log_creation(uint32_t tree_pid, uint32_t parent, int directory, const char 
     struct stat file;
     if (!is_undo_logged(tree_pid) || fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
     pthread_mutex_lock(&state_lock);
-    add_change((struct change){.kind = CHANGE_CREATED,
-                               .tree_pid = tree_pid,
-                               .ino = file.st_ino,
-                               .btime_ns = file_btime_ns(directory, name),
-                               .location = make_location(parent, name),
-                               .is_monitored = is_watched(parent),
-                               .is_link = file.st_nlink > 1});
+    if (!is_ghost_name(name))
+        add_change((struct change){.kind = CHANGE_CREATED,
+                                   .tree_pid = tree_pid,
+                                   .ino = file.st_ino,
+                                   .btime_ns = file_btime_ns(directory, name),
+                                   .location = make_location(parent, name),
+                                   .is_monitored = is_watched(parent),
+                                   .is_link = file.st_nlink > 1});
     pthread_mutex_unlock(&state_lock);
     if (S_ISREG(file.st_mode) && file.st_nlink == 1) log_new_file(tree_pid, &file);
 }
@@ -277,7 +282,7 @@ void log_removal(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t 
     int fd = pin_node(id);
     if (fd >= 0 && fstat(fd, &file) == 0) log_foreign_change(tree_pid, &file);
     pthread_mutex_lock(&state_lock);
-    bool is_retained = log_removal_locked(tree_pid, parent, name, id, &file);
+    bool is_retained = !is_ghost_name(name) && log_removal_locked(tree_pid, parent, name, id, &file);
     bool is_deleted = !is_retained && file.st_nlink == 0 && !is_pinned(id);
     pthread_mutex_unlock(&state_lock);
     if (fd >= 0 && file.st_nlink == 0 && !is_deleted) save_copy(id, fd, &file);

@@ -81,12 +81,20 @@ test('gives each ghost an unpredictable name in a directory where other users ca
   const first = readNames();
   expect(first).toEqual([
     '/home/a/kept',
-    expect.stringMatching(/^\/var\/tmp\/krg-[0-9a-f]{16}-16$/),
-    expect.stringMatching(/^\/dev\/shm\/krg-[0-9a-f]{16}-17$/),
-    expect.stringMatching(/^\/tmp\/krg-[0-9a-f]{16}-18$/),
+    expect.stringMatching(/^\/var\/tmp\/(krg-[0-9a-f]{16})-ghosts\/\1-16$/),
+    expect.stringMatching(/^\/dev\/shm\/(krg-[0-9a-f]{16})-ghosts\/\1-17$/),
+    expect.stringMatching(/^\/tmp\/(krg-[0-9a-f]{16})-ghosts\/\1-18$/),
   ]);
+  expect(new Set(first.join().match(/[0-9a-f]{16}/g)).size).toBe(3); // one directory reveals no other
   await renameGhosts(directory, 'root');
   expect(readNames()[1]).not.toBe(first[1]); // the same images can be restored again
+});
+
+test('gives all hard links of a ghost the same path', async () => {
+  writeImages(['/tmp/one', '/home/a/two'], [0, 0, 0o100644]);
+  writeFileSync(join(directory, 'remap-fpath.img'), image(message(1, 16, 1), message(2, 16, 1)));
+  await renameGhosts(directory, 'root');
+  expect(new Set(readNames()).size).toBe(1);
 });
 
 test('makes the user the owner of a ghost for an unprivileged restore, and keeps the contents', async () => {
