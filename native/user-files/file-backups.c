@@ -10,14 +10,60 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 enum { MAX_FILES = 64, MAX_BYTES = 16 << 20, BLOCK_BYTES = 1 << 16 };
+
+static const char ACCESS_ACL[] = "system.posix_acl_access";
+
+/* The users to whom a file's mode applies. CRIU's images contain only the mode. */
+struct file_access {
+    uint32_t is_known, gid, acl_bytes;
+    char acl[500]; /* 62 entries; a larger ACL counts as unknown */
+};
+
+/* Opens the array of `struct file_access` for the backups from `first` on. Call before dropping privileges.
+ */
+static int open_access_list(const char *directory, size_t first, int flags) {
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/open-%zu.access", directory, first);
+    return open(path, flags | O_NOFOLLOW | O_CLOEXEC, 0600);
+}
+
+static bool is_acl_absent(int error) {
+    return error == ENODATA || error == EOPNOTSUPP;
+}
+
+static struct file_access access_of(int file, gid_t gid) {
+    struct file_access access = {.gid = gid};
+    ssize_t size = fgetxattr(file, ACCESS_ACL, access.acl, sizeof access.acl);
+    access.is_known = size >= 0 || is_acl_absent(errno);
+    access.acl_bytes = size < 0 ? 0 : (uint32_t)size;
+    return access;
+}
+
+/*
+ * Gives a new, private file the group, ACL and mode of the original. The file stays private if that fails.
+ * With another group and no ACL, the group and all others get the permissions that the two classes had in
+ * common.
+ */
+static void restore_access(int file, const struct file_access *access, mode_t mode) {
+    if (!access->is_known || access->acl_bytes > sizeof access->acl) return;
+    const bool has_group = fchown(file, (uid_t)-1, access->gid) == 0;
+    const mode_t common = mode >> 3 & mode & S_IRWXO;
+    if (access->acl_bytes > 0
+            ? has_group && fsetxattr(file, ACCESS_ACL, access->acl, access->acl_bytes, 0) == 0
+            : fremovexattr(file, ACCESS_ACL) == 0 || is_acl_absent(errno))
+        fchmod(file, has_group ? mode : (mode & S_IRWXU) | common << 3 | common);
+}
 
 /*
  * Opens one backup file per entry of `files`, numbered from `first`. Call before dropping privileges, because
@@ -45,11 +91,16 @@ void back_up_files(char *user, const char *directory, size_t first, char *const 
     int copies[MAX_FILES];
     const char *missing_path = NULL;
     open_copies(directory, first, O_WRONLY | O_CREAT | O_TRUNC, copies, files);
+    int access_list = open_access_list(directory, first, O_WRONLY | O_CREAT | O_TRUNC);
     drop_to_user(user);
     for (size_t i = 0; files[i] != NULL; i++) {
         struct stat file_stat;
         int file = open_expected_file(files[i], O_RDONLY, 0, &file_stat);
         if (file < 0 && errno == ENOENT) missing_path = files[i];
+        const struct file_access access =
+            file < 0 ? (struct file_access){0} : access_of(file, file_stat.st_gid);
+        if (write(access_list, &access, sizeof access) != sizeof access)
+            die(EXIT_REFUSED, "cannot write to %s: %m", directory);
         /*
          * On failure, leave the backup empty. For a file that had contents, an empty backup counts as
          * missing.
@@ -106,17 +157,21 @@ void snapshot_files(char *user, const char *directory, char *const *files) {
 void recreate_files(char *user, const char *directory, size_t first, char *const *files) {
     int copies[MAX_FILES];
     open_copies(directory, first, O_RDONLY, copies, files);
+    int access_list = open_access_list(directory, first, O_RDONLY);
     drop_to_user(user);
     umask(0);
     for (size_t i = 0; files[i] != NULL; i++) {
         char *at;
         struct stat backup_stat, created_stat;
+        struct file_access access;
+        if (read(access_list, &access, sizeof access) != sizeof access) access.is_known = false;
         mode_t mode = (mode_t)strtoul(files[i], &at, 10) & 0777;
         off_t min_size = *at == ':' ? (off_t)strtoll(at + 1, &at, 10) : -1;
         if (*at != ':' || min_size < 0) die(EXIT_USAGE, "%s: expected MODE:SIZE:FILE", files[i]);
         if (copies[i] < 0 || fstat(copies[i], &backup_stat) != 0 || backup_stat.st_size < min_size) continue;
-        int file = open_expected_file(at + 1, O_WRONLY | O_CREAT | O_EXCL, mode,
+        int file = open_expected_file(at + 1, O_WRONLY | O_CREAT | O_EXCL, mode & S_IRWXU,
                                       &created_stat); /* never overwrites an existing file */
+        if (file >= 0) restore_access(file, &access, mode);
         if (file >= 0 && !copy_contents(copies[i], file)) warn("cannot recreate %s: %m", at + 1);
         if (file >= 0) close(file);
     }

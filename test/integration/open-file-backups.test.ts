@@ -1,12 +1,23 @@
 // Tests the `backup` and `recreate` commands of krg-user-files. A checkpoint copies the files that the
 // process has open for writing, so that a restart can recreate any such file that has since been renamed or
 // deleted.
-import { spawnSync } from 'node:child_process';
-import { chownSync, mkdirSync, readFileSync, renameSync, statSync, unlinkSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import {
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
+import { PYTHON } from '../helpers/sandbox';
 import { scratchDirectory } from '../helpers/scratch';
 
 const USER = 51_000;
+const TEAM = 51_001; // a supplementary group of the user
 const KRG_USER_FILES = join(__dirname, '../../native/build/krg-user-files');
 const scratch = scratchDirectory();
 const checkpointDir = join(scratch.path, 'saved');
@@ -20,7 +31,7 @@ const [renamed, removed, modified] = ['renamed', 'removed', 'kept'].map((name) =
 const runUserFiles = (...args: string[]): string => {
   const { stderr } = spawnSync(KRG_USER_FILES, [
     args[0] ?? '',
-    `${USER}:${USER}:`,
+    `${USER}:${USER}:${TEAM}`,
     checkpointDir,
     '0',
     ...args.slice(1),
@@ -54,6 +65,34 @@ test('recreates missing files with their contents, and leaves existing files unc
     expect(statSync(path)).toMatchObject({ uid: USER, mode: 0o100640 });
   }
   expect(readFileSync(modified, 'utf8')).toBe('changed');
+});
+
+test('opens a recreated file to nobody who could not read the original', () => {
+  const cwd = join(scratch.path, 'shared');
+  const [NAMED, INHERITED, FOREIGN_GROUP] = [4321, 4322, 777];
+  mkdirSync(cwd);
+  // The entries are those of linux/posix_acl.h: owner, named user, group, mask and others.
+  const setUp = `import os, struct
+def acl(user): return struct.pack('<I' + 'HHi' * 5, 2, 1, 6, -1, 2, 4, user, 4, 0, -1, 16, 4, -1, 32, 0, -1)
+for name, gid in ('acl', ${USER}), ('plain', ${USER}), ('team', ${TEAM}), ('foreign', ${FOREIGN_GROUP}), ('public', ${FOREIGN_GROUP}):
+    open(name, 'w').write(name + ' '); os.chown(name, ${USER}, gid); os.chmod(name, 0o644 if name == 'public' else 0o640)
+os.setxattr('acl', 'system.posix_acl_access', acl(${NAMED}))
+os.setxattr('.', 'system.posix_acl_default', acl(${INHERITED}))
+os.chown('.', ${USER}, ${USER}); os.chmod('.', 0o755)`;
+  execFileSync(PYTHON, ['-c', setUp], { cwd });
+  const paths = readdirSync(cwd).map((name) => join(cwd, name));
+  const wanted = paths.map((path) => `${statSync(path).mode}:1:${path}`);
+  expect(runUserFiles('backup', ...paths)).toBe('');
+  for (const path of paths) unlinkSync(path);
+  expect(runUserFiles('recreate', ...wanted)).toBe('');
+  const readAs = (uid: number, gid = uid): string =>
+    execFileSync('sh', ['-c', 'cat * 2>/dev/null; true'], { cwd, uid, gid, encoding: 'utf8' });
+  expect([readAs(NAMED), readAs(INHERITED), readAs(5555, USER), readAs(5555, TEAM)]).toEqual([
+    'acl public ',
+    'public ',
+    'plain public ',
+    'public team ',
+  ]);
 });
 
 test("fails if a file disappears before the copy, and never uses root's privileges", () => {

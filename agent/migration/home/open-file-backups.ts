@@ -9,7 +9,7 @@ import { MAX_DESCRIPTORS } from '../../platform/native/user-files';
 import type { AgentContext } from '../../context';
 
 const BATCH_SIZE = 64; // must match native/user-files/file-backups.c
-const BACKUP_NAME = /^open-\d+$/; // likewise
+const BACKUP_NAME = /^open-\d+(\.access)?$/; // likewise
 // No further batch starts at this total. The limit bounds the disk usage, and the time for which a job is frozen.
 const MAX_TOTAL_BYTES = 256 << 20;
 const NOT_ON_DISK = /^\/(dev|proc|sys|run)\//;
