@@ -37,6 +37,7 @@ const ENTRY_OFFSET = 12;
 const HEAD_BYTES = 8192; // covers the entry, which holds at most a path
 const S_IFMT = 0o170000;
 const S_IFREG = 0o100000;
+const SET_ID_BITS = 0o6000;
 
 // In a sticky directory, any user can create files but cannot replace the files of other users. A ghost from
 // one of these directories is recreated below the same directory, so a file from /dev/shm stays in memory.
@@ -178,6 +179,7 @@ async function chownGhost(user: FileUser, path: string): Promise<boolean> {
   const owner = [
     [GHOST.uid, user.uid],
     [GHOST.gid, user.gid],
+    [GHOST.mode, file.mode & ~SET_ID_BITS], // another user may have chosen the contents
   ] as const;
   const copy = `${path}.new`;
   await writeFile(

@@ -98,7 +98,7 @@ test('gives all hard links of a ghost the same path', async () => {
 });
 
 test('makes the user the owner of a ghost for an unprivileged restore, and keeps the contents', async () => {
-  writeImages(['/usr/bin/kept', '/usr/bin/replaced'], [0, 0, 0o100755]);
+  writeImages(['/usr/bin/kept', '/usr/bin/replaced'], [0, 0, 0o106755]);
   expect(await renameGhosts(directory, USER)).toBeUndefined();
   const head = readGhost('10').subarray(12, 12 + readGhost('10').readUInt32LE(8));
   expect([1, 2, 3].map((field) => numberIn(head, field))).toEqual([1000, 100, 0o100755]);
