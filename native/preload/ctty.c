@@ -15,6 +15,7 @@
 #include "preload/ghost-directories.h"
 #include "preload/inotify-flags.h"
 #include "preload/no-libc.h"
+#include "preload/planted-paths.h"
 #include "preload/unprivileged.h"
 
 #include <asm/ioctls.h>
@@ -165,6 +166,8 @@ static long open_at(int directory, const char *path, int flags, long mode) {
     if (error != 0) return error;
     long fd = open_via_trusted_links(directory, path, flags, mode);
     if ((flags & (O_CREAT | O_PATH)) != 0) return fd;
+    /* CRIU first opens each named pipe with exactly these flags. */
+    if (fd >= 0 && flags == O_RDWR) return reject_planted_pipe(fd, directory, path);
     return fd == -EACCES  ? open_after_eacces(directory, path, flags)
            : fd == -ENXIO ? open_after_enxio(path, flags)
                           : fd;

@@ -84,3 +84,26 @@ test("a link that belongs to the user does not redirect the user's restored proc
   expect(await asRoot(`cat ${base}/secret/file`)).toBe('secret');
   expect(restart.stderr).toMatch(/symbolic links/);
 });
+
+test.each([
+  ['socket', 'kept = socket.socket(socket.AF_UNIX); kept.bind(path); kept.listen()', ':'],
+  ['pipe', 'os.mkfifo(path); os.open(path, os.O_RDWR)', 'mkfifo -m 666 name'],
+])(
+  'a migration restores no %s in a directory that another user has created on the target',
+  async (kind, setup, attack) => {
+    const base = `/dev/shm/planted-${kind}`; // each node has its own /dev/shm
+    const script = `import os, socket; os.mkdir('${base}', 0o700); path = '${base}/name'; ${setup}; print(os.getpid(), flush=True); input()`;
+    const run = lab.spawn(
+      'n1',
+      ['krgrun', '--node', 'n2', '--files', 'node', '/usr/bin/python3', '-c', script],
+      { cwd: '/' },
+    );
+    const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
+    expect((await asUser(lab, 'n1', `mkdir ${base} && cd ${base} && ${attack}`)).stderr).toBe('');
+    expect((await lab.exec('n1', ['migrate', pid, 'n1'])).stderr).toMatch(/Permission denied/);
+    await asRoot(`chown -R root ${base}; migrate ${pid} n1`);
+    run.stdin.end('\n');
+    expect((await run.result()).code).toBe(0);
+  },
+  60_000,
+);
