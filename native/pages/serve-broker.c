@@ -1,7 +1,7 @@
 /*
  * The root process of `krg-pages serve`. It reads the agent's frames, opens what the agent names, and passes
- * the descriptors to the confined sender (serve.c). It reads neither from the sender nor from the network, so
- * the sender never waits for a reply, and cannot ask for any other file.
+ * the descriptors to the confined sender (serve.c). The sender can only ask for a new connection to the
+ * target, and chooses neither a file nor an address. This process never reads from the network.
  */
 #include "pages/serve.h"
 
@@ -31,6 +31,12 @@
  */
 enum { STARTUP_TIMEOUT_MS = 10000, IMAGE_POLL_INTERVAL_MS = 1 };
 
+/*
+ * With a large send buffer, the two sides stall each other less when they share their CPUs with other
+ * processes. The amount of page data in flight is limited separately, in serve-memory.c.
+ */
+static const int SEND_BUFFER_BYTES = 1 << 20;
+
 /* An image file as the sender knows it. */
 struct announced_image {
     char name[MAX_NAME_BYTES];
@@ -40,6 +46,7 @@ struct announced_image {
 
 struct broker {
     struct agent agent;
+    union node_address target;
     int sender;      /* the socket for orders; -1: the sender has not started */
     char *directory; /* of the images; NULL: no images yet */
     bool is_final;
@@ -75,6 +82,20 @@ static void pass_file(struct broker *broker, struct order order, int fd, const c
     }
     send_order(broker, order, fd);
     close(fd);
+}
+
+/* Answers the sender's request for a connection. Exits if the sender has exited. */
+static void pass_socket(const struct broker *broker) {
+    char request;
+    if (read(broker->sender, &request, sizeof request) != sizeof request) exit(0);
+    int fd = socket(broker->target.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd >= 0) {
+        tune_socket(fd);
+        set_buffer_size(fd, SO_SNDBUFFORCE, SO_SNDBUF, SEND_BUFFER_BYTES);
+    }
+    const int error = start_connect(fd, &broker->target);
+    send_order(broker, (struct order){.kind = ORDER_SOCKET, .number = (uint32_t)error}, error == 0 ? fd : -1);
+    if (fd >= 0) close(fd);
 }
 
 /* ---- images ---- */
@@ -188,12 +209,6 @@ static void handle_memory(struct broker *broker, const struct frame *frame) {
     free_control(request);
 }
 
-static void handle_redirect(const struct broker *broker, const struct frame *frame) {
-    struct order order = {.kind = ORDER_ADDRESS};
-    read_new_address(frame, &order.address);
-    if (order.address.any.sa_family != AF_UNSPEC) send_order(broker, order, -1);
-}
-
 static void start_sender(struct broker *broker, const struct frame *frame) {
     int ends[2];
     PagesConnect *request = UNPACK(pages_connect, frame);
@@ -207,7 +222,8 @@ static void start_sender(struct broker *broker, const struct frame *frame) {
     prctl(PR_SET_NAME, BROKER_NAME);
     close(ends[1]);
     broker->sender = ends[0];
-    shutdown(broker->sender, SHUT_RD);
+    const NodeAddress *target = request->transport->address; /* the sender reports an invalid address */
+    if (target != NULL) parse_node_address(target->host, target->port, &broker->target);
     free_control(request);
 }
 
@@ -218,7 +234,7 @@ static void handle_frame(void *context, const struct frame *frame) {
         if (frame->type == FRAME_CONNECT) start_sender(broker, frame);
         return;
     }
-    if (frame->type == FRAME_REDIRECT) handle_redirect(broker, frame);
+    if (frame->type == FRAME_REDIRECT) read_new_address(frame, &broker->target);
     if (frame->type == FRAME_IMAGES) handle_images(broker, frame);
     if (frame->type == FRAME_MEMORY) handle_memory(broker, frame);
 }
@@ -236,10 +252,10 @@ _Noreturn void serve_run(void) {
     static struct broker broker = {.sender = -1};
     agent_prepare(&broker.agent);
     for (long long deadline_ms = now_ms() + STARTUP_TIMEOUT_MS;;) {
-        struct pollfd pollfds[AGENT_POLLS + 1] = {[AGENT_POLLS] = {.fd = broker.sender}};
+        struct pollfd pollfds[AGENT_POLLS + 1] = {[AGENT_POLLS] = {.fd = broker.sender, .events = POLLIN}};
         agent_watch(&broker.agent, pollfds);
         poll(pollfds, AGENT_POLLS + 1, is_scanning(&broker) ? IMAGE_POLL_INTERVAL_MS : 500);
-        if (pollfds[AGENT_POLLS].revents != 0) exit(0); /* the sender has exited */
+        if (pollfds[AGENT_POLLS].revents != 0) pass_socket(&broker);
         if (pollfds[0].revents != 0) accept_agent(&broker);
         if (pollfds[0].revents != 0 || pollfds[1].revents != 0)
             receive_frames(&broker.agent.connection, handle_frame, &broker);

@@ -1,7 +1,7 @@
 /*
  * The sender of `krg-pages serve`, on the source node of a migration. It connects to `krg-pages fetch` on the
  * target node, sends CRIU's image files, and then sends the memory of the frozen process tree as the target
- * requests it. The sender is confined, and gets its files from the broker (serve-broker.c). See
+ * requests it. The sender is confined, and gets its files and sockets from the broker (serve-broker.c). See
  * docs/design/memory-transfer.md.
  */
 #include "pages/serve.h"
@@ -26,12 +26,6 @@
 static const long long LINGER_TIMEOUT_MS = 600000;
 
 /*
- * With a large send buffer, the two sides stall each other less when they share their CPUs with other
- * processes. The amount of page data in flight is limited separately, in serve-memory.c.
- */
-static const int SEND_BUFFER_BYTES = 1 << 20;
-
-/*
  * Limits the time spent on the target's messages before the broker's orders are read again. Otherwise a
  * target that never stops sending could block the broker, which then could not end this process.
  */
@@ -42,7 +36,7 @@ enum { POLL_ORDERS, POLL_AGENT, POLL_LINK, POLL_DIAL, POLLS };
 struct serve {
     struct agent agent; /* only written to */
     int orders;
-    int ipv4_socket, ipv6_socket; /* one of them is also the dialer's kept socket */
+    bool awaits_socket; /* has asked the broker for ORDER_SOCKET */
     const Transport *settings;
     struct dialer dialer;
     struct link link;
@@ -78,20 +72,16 @@ static void report_state(struct serve *serve) {
     if (serve->complete) report_complete(serve);
 }
 
-static void set_address(struct serve *serve, const union node_address *address) {
-    if (address->any.sa_family != serve->dialer.address.any.sa_family)
-        dup2(address->any.sa_family == AF_INET ? serve->ipv4_socket : serve->ipv6_socket,
-             serve->dialer.kept_socket);
-    serve->dialer.address = *address;
-}
-
 static void follow_order(struct serve *serve, const struct order *order, int fd) {
     switch (order->kind) {
     case ORDER_AGENT:
         connection_open(&serve->agent.connection, fd);
         report_state(serve);
         break;
-    case ORDER_ADDRESS: set_address(serve, &order->address); break;
+    case ORDER_SOCKET:
+        serve->awaits_socket = false;
+        dialer_adopt_socket(&serve->dialer, fd, (int)order->number);
+        break;
     case ORDER_BEGIN_IMAGES: images_begin(&serve->images); break;
     case ORDER_IMAGE: images_update(&serve->images, order->number, order->text, order->size, fd); break;
     case ORDER_END_IMAGES: serve->images.dump_finished = true; break;
@@ -180,23 +170,21 @@ static bool has_work(struct serve *serve) {
 }
 
 static bool is_dialing(const struct serve *serve) {
-    return !serve->complete && !is_linked(&serve->link);
+    return !serve->complete && !is_linked(&serve->link) && !serve->awaits_socket;
 }
 
 /* Advances the connection attempt. On a new connection, presents the token. */
 static void dial(struct serve *serve) {
     struct secure_socket connection;
-    if (!dialer_advance(&serve->dialer, &connection)) {
+    const bool has_socket = serve->dialer.wanted.fd >= 0;
+    if (!has_socket && dialer_timeout_ms(&serve->dialer) == 0)
+        serve->awaits_socket = write(serve->orders, "", 1) == 1;
+    if (!has_socket || !dialer_advance(&serve->dialer, &connection)) {
         const char *error = dialer_new_error(&serve->dialer);
         if (error != NULL) agent_queue_text(&serve->agent, FRAME_DISCONNECTED, error);
         return;
     }
-    int fd = dup(connection.fd); /* the link closes its descriptor, and the dialer keeps the socket */
-    if (fd < 0) {
-        fail("cannot use the connection: %m");
-        exit_with_error(serve);
-    }
-    link_open(&serve->link, connection.session, fd);
+    link_open(&serve->link, connection.session, connection.fd);
     link_queue_control(&serve->link, &(struct message){.type = MESSAGE_HELLO, .size = TOKEN_BYTES},
                        serve->settings->token.data);
     if (!link_send(&serve->link)) handle_link_lost(serve);
@@ -228,31 +216,13 @@ static void handle_events(struct serve *serve, const struct pollfd *pollfds) {
     agent_flush(&serve->agent);
 }
 
-/* Only root can enlarge the send buffer, so the sender reuses one socket for every connection. */
-static int create_socket(int family) {
-    int fd = socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0) return -1;
-    tune_socket(fd);
-    set_buffer_size(fd, SO_SNDBUFFORCE, SO_SNDBUF, SEND_BUFFER_BYTES);
-    return fd;
-}
-
-static bool confine(struct serve *serve) {
-    serve->ipv4_socket = create_socket(AF_INET);
-    serve->ipv6_socket = create_socket(AF_INET6);
-    serve->dialer.kept_socket =
-        dup(serve->dialer.address.any.sa_family == AF_INET ? serve->ipv4_socket : serve->ipv6_socket);
-    if (serve->dialer.kept_socket < 0) return fail("cannot create a socket: %m");
-    const struct syscall_rule rules[] = {ALLOW(connect),
-                                         ALLOW(sendto),
-                                         ALLOW(recvmsg),
-                                         ALLOW(pread64),
-                                         ALLOW(dup),
-                                         ALLOW(dup2),
-                                         ALLOW_IF(ioctl, 1, KRG_PAGEMAP_SCAN)};
+static bool confine(void) {
+    /* sendto(2) must have no address, because MSG_FASTOPEN would connect to that address. */
+    static const struct syscall_rule RULES[] = {ALLOW_IF(sendto, 5, 0), ALLOW(recvmsg), ALLOW(pread64),
+                                                ALLOW_IF(ioctl, 1, KRG_PAGEMAP_SCAN)};
     if (!enter_empty_root(PAGES_UID)) return false;
     prctl(PR_SET_PDEATHSIG, SIGKILL); /* if the broker has already exited, the orders end */
-    return ALLOW_ONLY_SYSCALLS(rules);
+    return ALLOW_ONLY_SYSCALLS(RULES);
 }
 
 _Noreturn void run_sender(const Transport *settings, int orders, int agent) {
@@ -262,7 +232,7 @@ _Noreturn void run_sender(const Transport *settings, int orders, int agent) {
     serve.orders = orders;
     serve.agent.connection.fd = agent;
     serve.link.fd = -1;
-    if (!dialer_init(&serve.dialer, settings, PAGES_SERVICE) || !confine(&serve)) exit_with_error(&serve);
+    if (!dialer_init(&serve.dialer, settings, PAGES_SERVICE) || !confine()) exit_with_error(&serve);
     source_prepare(&serve.source);
     if (getenv("KRG_NO_PAGEMAP_SCAN") != NULL) memory_disable_scan();
     for (;;) {

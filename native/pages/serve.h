@@ -2,15 +2,14 @@
  * `krg-pages serve`, which the agent (krgd) starts on the source node of a migration. It consists of two
  * processes. The broker (serve-broker.c) runs as root, reads the agent's frames, and opens the memory and the
  * image files. The sender (serve.c) is confined, talks to the target node, and reports to the agent. Orders
- * go from the broker to the sender only: the broker reads nothing from the sender.
+ * go from the broker to the sender. The sender's only request is one byte, which asks for ORDER_SOCKET.
  */
 #pragma once
-#include "transport/address.h"
 #include "transport/transport.h"
 
 enum order_kind {
-    ORDER_AGENT,        /* with a new connection to the agent */
-    ORDER_ADDRESS,      /* the target has a new `address` */
+    ORDER_AGENT,  /* with a new connection to the agent */
+    ORDER_SOCKET, /* with a socket that is connecting to the target, unless `number` is an errno value */
     ORDER_BEGIN_IMAGES, /* forget all images */
     /* Image `number` has the name `text` and `size` bytes. With the file, unless the sender has that file. */
     ORDER_IMAGE,
@@ -27,7 +26,6 @@ struct order {
     uint32_t number;
     uint64_t size;
     bool has_file; /* a descriptor is attached */
-    union node_address address;
     char text[256];
 };
 

@@ -62,17 +62,23 @@ static bool fail_attempt(struct dialer *dialer, const char *reason) {
     return false;
 }
 
+bool dialer_adopt_socket(struct dialer *dialer, int fd, int error) {
+    dialer->wanted = (struct pollfd){.fd = fd, .events = POLLOUT};
+    dialer->due_ms = now_ms() + CONNECT_TIMEOUT_MS;
+    return error == 0 || fail_attempt(dialer, strerror(error));
+}
+
+int start_connect(int fd, const union node_address *address) {
+    if (fd < 0) return errno;
+    return connect(fd, &address->any, node_address_size(address)) == 0 || errno == EINPROGRESS ? 0 : errno;
+}
+
 static bool start_attempt(struct dialer *dialer) {
     static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
     int fd = dialer->kept_socket;
     if (fd >= 0) connect(fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS); /* disconnects */
     else fd = create_socket(dialer);
-    dialer->wanted = (struct pollfd){.fd = fd, .events = POLLOUT};
-    dialer->due_ms = now_ms() + CONNECT_TIMEOUT_MS;
-    if (fd >= 0 &&
-        (connect(fd, &dialer->address.any, node_address_size(&dialer->address)) == 0 || errno == EINPROGRESS))
-        return true;
-    return fail_attempt(dialer, strerror(errno));
+    return dialer_adopt_socket(dialer, fd, start_connect(fd, &dialer->address));
 }
 
 /* Returns true if TCP is connected and the TLS handshake can start. */

@@ -33,6 +33,16 @@ bool dialer_init(struct dialer *dialer, const Transport *settings, const char *s
  */
 void dialer_keep_socket(struct dialer *dialer);
 
+/* Starts to connect a non-blocking socket. Returns 0 or an errno value, which is the current errno if `fd` is
+ * -1. */
+int start_connect(int fd, const union node_address *address);
+
+/*
+ * Starts an attempt with a socket for which start_connect() has returned `error`, possibly in another
+ * process. Returns whether the attempt is in progress.
+ */
+bool dialer_adopt_socket(struct dialer *dialer, int fd, int error);
+
 /*
  * Reads a REDIRECT frame, with which the agent reports the other node's new
  * address. Leaves `address` unchanged if the frame is invalid.

@@ -5,7 +5,15 @@ import { PYTHON } from './sandbox';
 
 const FIXTURE = join(__dirname, '../fixtures/inject-syscall.py');
 /** The numbers on x86-64. */
-const SYSCALLS = { socket: 41, listen: 50, uname: 63, openat: 257, symlinkat: 266 } as const;
+const SYSCALLS = {
+  socket: 41,
+  connect: 42,
+  sendto: 44,
+  listen: 50,
+  uname: 63,
+  openat: 257,
+  symlinkat: 266,
+} as const;
 
 /** Returns the errno name, or "allowed". The process's main thread must be waiting in a system call. */
 export function injectSyscall(

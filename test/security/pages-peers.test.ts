@@ -1,5 +1,6 @@
 // Tests krg-pages against a hostile peer on the loopback interface: a target that makes the sender store
 // requests without end, a source without the token, and requests that the receiver's root broker must deny.
+import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { linkSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -13,10 +14,13 @@ import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { PagesLink, type PagesRole } from '../../agent/platform/native/pages-link';
 import { attempt, findCgroup2Mount } from '../../agent/platform/linux/proc/proc';
 import { clusterPort, dialEndpoint, NATIVE_DIRECTORY, PREAMBLE_BYTES } from '../helpers/cluster-port';
+import { eventually } from '../helpers/eventually';
+import { injectSyscall } from '../helpers/inject-syscall';
 import { scratchDirectory } from '../helpers/migration';
 
 const MESSAGE = { hello: 1, welcome: 2, file: 3, endImages: 4, request: 5, urgent: 6, complete: 9 };
 const [CHUNK, ACK] = [7, 11];
+const [MSG_FASTOPEN, SOCKADDR_BYTES] = [0x2000_0000, 16];
 const PAGE = 4096n;
 const TIMEOUT_MS = 20_000;
 const scratch = scratchDirectory();
@@ -124,6 +128,26 @@ describe('the sender', () => {
     await pages.until(() => pages.isOpened, TIMEOUT_MS, 'the order was not followed');
     port.close();
     expect(pages.connectionError).toBeUndefined();
+  });
+
+  test('cannot choose where to connect, and dies with its broker, even if compromised', async () => {
+    const port = await connectSender((socket) => socket.write(message(MESSAGE.welcome)));
+    await pages.until(() => pages.isConnected, TIMEOUT_MS, 'not connected');
+    port.close();
+    const pattern = `krg-pages serve ${process.pid}.1.${transferCount}$`;
+    const findSender = (): string =>
+      spawnSync('pgrep', ['-u', '65531', '-f', pattern], { encoding: 'utf8' }).stdout.trim();
+    const sender = findSender();
+    expect([
+      injectSyscall(sender, 'connect', 0, '', SOCKADDR_BYTES),
+      injectSyscall(sender, 'sendto', 0, 0, 0, MSG_FASTOPEN, '', SOCKADDR_BYTES),
+    ]).toEqual(['ENOSYS', 'ENOSYS']);
+    process.kill(Number(sender), 'SIGSTOP');
+    pages.end();
+    await eventually(
+      () => Promise.resolve(findSender()),
+      (pid) => pid === '',
+    );
   });
 
   test.each(['welcome', 'complete'] as const)('does not pass a flood of %s on to the agent', async (type) => {
