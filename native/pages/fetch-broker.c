@@ -8,11 +8,14 @@
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/passed-descriptor.h"
+#include "lib/privileges.h"
+#include "lib/syscall-filter.h"
 #include "pages/images.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/capability.h>
 #include <linux/magic.h>
 #include <linux/openat2.h>
 #include <linux/userfaultfd.h>
@@ -67,7 +70,7 @@ static bool is_criu_image_name(const char *name) {
                : strcmp(name, "stats-dump") == 0 || strncmp(name, "hashes-", strlen("hashes-")) == 0;
 }
 
-/* The directory may belong to a user by now, so an existing file must be one that root has created. */
+/* An existing file must be one that root has created. */
 static int open_image(int directory, const char *name, bool truncate) {
     struct stat status;
     if (!is_safe_image_name(name, strlen(name)) || (is_checkpoint && !is_criu_image_name(name)))
@@ -135,10 +138,23 @@ static int perform(struct request *request, int attached, int directory, const c
     return *opened < 0 ? errno : 0;
 }
 
+/* CAP_SYS_PTRACE enables fork events, and CAP_NET_ADMIN enlarges the receive buffer. Root owns the files. */
+static bool confine_broker(void) {
+    /* clang-format off */
+    static const struct syscall_rule RULES[] = {
+        ALLOW(recvmsg), ALLOW(sendmsg), ALLOW(openat), ALLOW(openat2), ALLOW(ftruncate), ALLOW(fstatfs),
+        ALLOW_IF(ioctl, 1, UFFDIO_API), ALLOW_SET_OPTION(IPPROTO_TCP, TCP_WINDOW_CLAMP),
+        ALLOW_SET_OPTION(SOL_SOCKET, SO_RCVBUFFORCE), ALLOW_SET_OPTION(SOL_SOCKET, SO_RCVBUF),
+    };
+    /* clang-format on */
+    return keep_capabilities(1ULL << CAP_SYS_PTRACE | 1ULL << CAP_NET_ADMIN) && ALLOW_ONLY_SYSCALLS(RULES);
+}
+
 static _Noreturn void run_broker(int worker, int directory, const char *id) {
     struct request request;
     prctl(PR_SET_NAME, BROKER_NAME);
     close_all_except(STDERR_FILENO + 1, (int[]){worker, directory}, 2);
+    if (!confine_broker()) _exit(EXIT_REFUSED);
     for (int attached; poll(&(struct pollfd){.fd = worker, .events = POLLIN}, 1, -1) != 0 &&
                        await_message(worker, &request, sizeof request, &attached);) {
         int opened = -1, error = perform(&request, attached, directory, id, &opened);

@@ -277,10 +277,7 @@ static bool confine(struct fetch *fetch) {
         ALLOW(accept4), ALLOW(recvfrom), ALLOW(recvmsg), ALLOW(sendto), ALLOW(sendmsg),
         ALLOW_IF_BOTH(getsockopt, 1, SOL_SOCKET, 2, SO_PEERCRED), ALLOW_IF_BOTH(getsockopt, 1, SOL_SOCKET, 2, SO_PROTOCOL),
         /* The data connection. */
-        ALLOW(epoll_ctl), ALLOW(timerfd_settime),
-        ALLOW_IF_BOTH(setsockopt, 1, SOL_SOCKET, 2, SO_KEEPALIVE), ALLOW_IF_BOTH(setsockopt, 1, SOL_SOCKET, 2, SO_RCVLOWAT),
-        ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_TCP, 2, TCP_NODELAY), ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_TCP, 2, TCP_USER_TIMEOUT),
-        ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_TCP, 2, TCP_KEEPIDLE), ALLOW_IF_BOTH(setsockopt, 1, IPPROTO_TCP, 2, TCP_KEEPINTVL),
+        ALLOW(epoll_ctl), ALLOW(timerfd_settime), ALLOW_TUNE_SOCKET, ALLOW_SET_OPTION(SOL_SOCKET, SO_RCVLOWAT),
         /* The images and the guest's memory. */
         ALLOW(pwrite64), ALLOW(fstatfs), ALLOW_IF(sched_setaffinity, 0, 0),
         ALLOW_IF(ioctl, 1, UFFDIO_COPY), ALLOW_IF(ioctl, 1, UFFDIO_ZEROPAGE), ALLOW_IF(ioctl, 1, UFFDIO_WAKE),

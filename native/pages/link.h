@@ -53,6 +53,13 @@ struct link_handlers {
 /* The process name of the root broker on both nodes. */
 #define BROKER_NAME "krg-pages-root"
 
+/* Allowlist rules (lib/syscall-filter.h) for one socket option, and for the options of tune_socket(). */
+#define ALLOW_SET_OPTION(level, name) ALLOW_IF_BOTH(setsockopt, 1, level, 2, name)
+#define ALLOW_TUNE_SOCKET                                                                                    \
+    ALLOW_SET_OPTION(SOL_SOCKET, SO_KEEPALIVE), ALLOW_SET_OPTION(IPPROTO_TCP, TCP_NODELAY),                  \
+        ALLOW_SET_OPTION(IPPROTO_TCP, TCP_USER_TIMEOUT), ALLOW_SET_OPTION(IPPROTO_TCP, TCP_KEEPIDLE),        \
+        ALLOW_SET_OPTION(IPPROTO_TCP, TCP_KEEPINTVL)
+
 /* Closes `*slot` unless it is negative, and stores `fd` there. */
 void replace_descriptor(int *slot, int fd);
 

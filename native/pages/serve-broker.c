@@ -9,14 +9,18 @@
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/passed-descriptor.h"
+#include "lib/privileges.h"
 #include "lib/process-handle.h"
 #include "lib/root-socket.h"
+#include "lib/syscall-filter.h"
 #include "pages/link.h"
 #include "transport/dialer.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -209,6 +213,29 @@ static void handle_memory(struct broker *broker, const struct frame *frame) {
     free_control(request);
 }
 
+/*
+ * CAP_SYS_PTRACE and CAP_DAC_READ_SEARCH open a user's memory, and CAP_NET_ADMIN enlarges the send buffer.
+ * Without CAP_KILL, the kernel would not deliver the sender's parent-death signal.
+ */
+static bool confine_broker(void) {
+    /* clang-format off */
+    static const struct syscall_rule RULES[] = {
+        /* The sockets of the agent and the sender. */
+        ALLOW(accept4), ALLOW_IF_BOTH(getsockopt, 1, SOL_SOCKET, 2, SO_PEERCRED), ALLOW(recvfrom), ALLOW(sendmsg),
+        /* The images and the memory. */
+        ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY), ALLOW(newfstatat), ALLOW(getdents64),
+        ALLOW(pidfd_open),
+        /* The data connection. */
+        ALLOW_IF(socket, 0, AF_INET), ALLOW_IF(socket, 0, AF_INET6), ALLOW(connect), ALLOW_TUNE_SOCKET,
+        ALLOW_SET_OPTION(SOL_SOCKET, SO_SNDBUFFORCE), ALLOW_SET_OPTION(SOL_SOCKET, SO_SNDBUF),
+    };
+    /* clang-format on */
+    if (!keep_capabilities(1ULL << CAP_SYS_PTRACE | 1ULL << CAP_DAC_READ_SEARCH | 1ULL << CAP_NET_ADMIN |
+                           1ULL << CAP_KILL))
+        return fail("cannot drop the broker's capabilities: %m");
+    return ALLOW_ONLY_SYSCALLS(RULES);
+}
+
 static void start_sender(struct broker *broker, const struct frame *frame) {
     int ends[2];
     PagesConnect *request = UNPACK(pages_connect, frame);
@@ -222,6 +249,7 @@ static void start_sender(struct broker *broker, const struct frame *frame) {
     prctl(PR_SET_NAME, BROKER_NAME);
     close(ends[1]);
     broker->sender = ends[0];
+    if (!confine_broker()) exit_with_error(broker);
     const NodeAddress *target = request->transport->address; /* the sender reports an invalid address */
     if (target != NULL) parse_node_address(target->host, target->port, &broker->target);
     free_control(request);

@@ -146,9 +146,9 @@ test('runs krg-pages without privileges or a file system on both nodes during a 
   const migration = lab.exec('n1', ['migrate', '--mode', 'postcopy', pid, 'n2']);
   await eventually(() => Promise.resolve(existsSync(`${failpoint}.reached`)), Boolean);
   // The source has the sender, and the target has the worker and its guard.
-  for (const [node, count] of [
-    ['n1', 1],
-    ['n2', 2],
+  for (const [node, count, brokerCapabilities] of [
+    ['n1', 1, '81024'], // SYS_PTRACE, NET_ADMIN, KILL, DAC_READ_SEARCH
+    ['n2', 2, '81000'], // SYS_PTRACE, NET_ADMIN
   ] as const) {
     const confined = await pidsOf(node, '-x krg-pages');
     expect(confined).toHaveLength(count);
@@ -157,9 +157,13 @@ test('runs krg-pages without privileges or a file system on both nodes during a 
       // Neither the root directory nor an open directory leads to a file.
       expect(await shell(node, `ls -A /proc/${helper}/root/; find /proc/${helper}/fd/* -xtype d`)).toBe('');
     }
+    const brokers = await pidsOf(node, '-x krg-pages-root');
+    expect(brokers).toHaveLength(1);
+    expect(await shell(node, `grep -E '^(CapPrm|Seccomp):' /proc/${brokers[0]}/status`)).toMatch(
+      new RegExp(`^CapPrm:\t0+${brokerCapabilities}\nSeccomp:\t2`),
+    );
     // Only the confined processes have the connection to the other node.
     const connections = await shell(node, 'ss -Htnp');
-    expect(await pidsOf(node, '-x krg-pages-root')).toHaveLength(1);
     expect(connections).toContain('"krg-pages"');
     expect(connections).not.toContain('"krg-pages-root"');
   }
