@@ -17,6 +17,13 @@ export const SCHEDULING_REFUSALS = {
     summary: 'A suspended job would resume with another file than the one that it had open or mapped.',
     remedy: 'Move the original file back, or kill the job and start it again.',
   },
+  'suspended-needs-trusted-node': {
+    kind: 'not-permitted',
+    message: ({ pid, node }: { pid: number; node: string }) =>
+      `process ${pid} is suspended to disk, and cannot resume on the untrusted node ${node}`,
+    summary: 'A suspended job resumes only on a trusted node.',
+    remedy: 'Migrate the job to a trusted node first.',
+  },
   'unknown-scheduler-setting': {
     kind: 'bad-input',
     message: ({ name }: { name: string }) => `unknown scheduler setting ${JSON.stringify(name)}`,

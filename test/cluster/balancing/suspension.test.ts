@@ -132,6 +132,8 @@ test('a suspended job can be killed, and does not resume with a replaced file', 
   await asAnna('echo old >/home/anna/input');
   const [older, younger] = await overfillHome('/home/anna/input');
   await younger.untilSuspended();
+  // The images have the job's settings, so a change must not seem to succeed.
+  await expect(asAnna(`krgcapset --lock --pid ${younger.pid}`)).rejects.toThrow('[process-exited]');
   await asAnna('rm /home/anna/input; echo new >/home/anna/input');
   await older.finish();
   await younger.untilExplained(/\/home\/anna\/input was replaced or deleted/);
