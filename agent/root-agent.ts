@@ -24,6 +24,7 @@ import { Guests } from './migration/trees/guests';
 import { PostcopyClient } from './migration/target/postcopy-client';
 import { calibrate } from './scheduling/balancing/cpu-benchmark';
 import { CapabilityStore } from './migration/trees/capability-store';
+import { whyAccountRefused } from './platform/native/account-check';
 import { CallerCheck } from './migration/trees/caller-check';
 import { Cgroups } from './platform/linux/cgroups';
 import { setProgramStarter } from './platform/linux/child-process';
@@ -280,7 +281,12 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     criuHealth: createCriuHealth(node, (problem) => balancer.setCriuProblem(problem)),
     taskHost,
     tasks: new HomeTasks(
-      { config, peers, localHost: taskHost },
+      {
+        config,
+        peers,
+        localHost: taskHost,
+        checkAccount: ({ uid, gid }) => whyAccountRefused(node, { uid, gid, groups: [] }),
+      },
       journal,
       (spec) => balancer.place(spec),
       taskMemory,

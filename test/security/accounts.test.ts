@@ -76,6 +76,11 @@ test('refuses a process whose account has expired on the target', async () => {
   await expectRefusedOnN2('carl', 'Your account has expired');
 });
 
+test('keeps a process at home if its account has expired there, although the target has no such account', async () => {
+  await asRoot('n1', 'useradd -U -u 2190 --expiredate 1970-01-02 gone');
+  await expectRefusedOnN2('gone', 'PAM on n1 rejects the account gone');
+});
+
 test('asks the PAM service krg, also before a restart', async () => {
   const pid = await startSleeper('dora');
   expect(await asUser('dora', `checkpoint ${pid} && kill -9 ${pid}`)).toMatchObject({ code: 0 });

@@ -13,7 +13,10 @@ import type { AgentContext } from '../../context';
 import { assertTargetServices, considerTarget } from './prepare-target';
 import { readDescription, unsafePointOf } from './migration-source';
 
-type Dependencies = Pick<AgentContext, 'config' | 'fileServers' | 'files' | 'peers' | 'remoteTrees'>;
+type Dependencies = Pick<
+  AgentContext,
+  'config' | 'fileServers' | 'files' | 'nativeDirectory' | 'peers' | 'remoteTrees'
+>;
 
 const DESCRIBE_TIMEOUT_MS = 5_000;
 

@@ -19,6 +19,7 @@ import { reportedGroupNames } from '../../platform/linux/user-names';
 import { diskFullReason } from '../../platform/daemon/private-directory';
 import type { NodeLocalResources, Taint } from '../../platform/daemon/record-store';
 import { isUserListed } from '../../platform/linux/account-names';
+import { whyAccountRefused } from '../../platform/native/account-check';
 import { describeSocket } from '../../platform/linux/sockets';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
@@ -53,7 +54,7 @@ export interface MigrationSubject extends NodeLocalResources {
   readonly taint: Taint | undefined;
 }
 
-type HomeContext = Pick<AgentContext, 'config' | 'files' | 'fileServers' | 'peers'>;
+type HomeContext = Pick<AgentContext, 'config' | 'files' | 'fileServers' | 'nativeDirectory' | 'peers'>;
 
 /**
  * Calls Prepare on the target, and starts a homefs server if the target needs the home node's files.
@@ -75,6 +76,7 @@ export async function prepareTarget(
     );
   const sandbox = request.description?.sandbox ?? null;
   await assertTrustRules(agent, target, subject, request);
+  await assertHomeAccount(agent, target, subject, request);
   const { nodeFiles, nodeNetwork, taint } = subject;
   if (taint !== undefined || (!nodeFiles && sandbox === null))
     return prepareWithFileServer(agent, target, subject, request);
@@ -113,6 +115,19 @@ function withGroupNames(request: PrepareRequest): PrepareRequest {
     ...request,
     description: { ...request.description, groupNames: reportedGroupNames(request.description?.user) },
   };
+}
+
+// A target without the user's account cannot tell that the account has expired. A tree may always return home,
+// and the account of a guest's child belongs to the guest's home node.
+async function assertHomeAccount(
+  agent: HomeContext,
+  target: ClusterNode,
+  { user }: MigrationSubject,
+  { description }: PrepareRequest,
+): Promise<void> {
+  if (user === 'root' || target.id === agent.peers.self.id || description?.sandbox) return;
+  const denial = await whyAccountRefused(agent, user);
+  if (denial !== undefined) throw new RefusalError(denial);
 }
 
 // Rejects a placement that the rules for untrusted nodes and tainted trees forbid. Every migration, remote
@@ -241,6 +256,7 @@ export async function considerTarget(
   const { config, fileServers, peers } = agent;
   const { user, nodeFiles, nodeNetwork, taint } = subject;
   await assertTrustRules(agent, target, subject, request);
+  await assertHomeAccount(agent, target, subject, request);
   const files = nodeFiles
     ? null
     : {

@@ -52,6 +52,7 @@ type Dependencies = Pick<
   | 'homeLocks'
   | 'homeSockets'
   | 'log'
+  | 'nativeDirectory'
   | 'peers'
   | 'remoteTrees'
   | 'table'

@@ -20,6 +20,8 @@ const START_TIMEOUT_MS = 15_000;
 export interface TaskHostContext {
   readonly peers: Peers;
   readonly localHost: TaskHost;
+  /** Returns a refusal if the user's account here permits no task on other nodes. Absent for a rootless agent. */
+  readonly checkAccount?: (start: TaskStart__Output) => Promise<Refusal | undefined>;
 }
 
 /** Receives the events of a running generation. */
@@ -41,7 +43,7 @@ export class TaskGeneration {
   isClosed = false;
 
   constructor(
-    hostContext: TaskHostContext,
+    private readonly hostContext: TaskHostContext,
     readonly node: number,
     readonly start: TaskStart__Output,
     private readonly bundle: Buffer,
@@ -70,11 +72,15 @@ export class TaskGeneration {
    * Asks the node to load the program. Resolves with undefined when the node is ready to start the task, or
    * with a refusal.
    */
-  prepare(): Promise<Refusal | undefined> {
+  async prepare(): Promise<Refusal | undefined> {
     // Refuse before sending any of the task's data to the node.
-    if (this.obstacle !== undefined) return Promise.resolve({ ...this.obstacle, kind: 'not-permitted' });
-    this.link.send({ kind: 'prepare', start: this.start });
-    return this.waitForReply('ready', READY_TIMEOUT_MS);
+    if (this.obstacle !== undefined) return { ...this.obstacle, kind: 'not-permitted' };
+    const { checkAccount, peers } = this.hostContext;
+    const ready = this.waitForReply('ready', READY_TIMEOUT_MS); // also settles if the link closes meanwhile
+    const denial = this.node === peers.self.id ? undefined : checkAccount && (await checkAccount(this.start));
+    if (denial !== undefined) this.settleAll(denial);
+    else if (!this.isClosed) this.link.send({ kind: 'prepare', start: this.start });
+    return ready;
   }
 
   /** Sends a recent state ahead of the start. Resolves when the node has received the state. */

@@ -9,6 +9,10 @@ import type { AgentContext } from '../../../../../agent/context';
 import type { HomeRecord } from '../../../../../agent/platform/daemon/record-store';
 import { planMigration } from '../../../../../agent/migration/protocol/home-record';
 
+jest.mock('../../../../../agent/platform/native/account-check', () => ({
+  whyAccountRefused: () => Promise.resolve(undefined),
+}));
+
 const PID = 65_602;
 const SUCCESS: Outcome__Output = {
   refusal: null,
