@@ -193,6 +193,7 @@ describe('a killed helper', () => {
   test.each([
     ['krg-procfs', '-x krg-procfs', 'grep MemTotal /run/krg/proc/meminfo'],
     ['krg-listener', '-x krg-listener', 'krgps'],
+    ['krg-exit-watch', '-x krg-exit-watch', 'krgrun --node n1 true'],
     ['krg-spawn', '-x krg-spawn', MIGRATE],
     ['krg-user-files', '-x krg-user-files', MIGRATE],
     ['the router', `-u ${UID.router} -x krg-dispatch`, MIGRATE],
