@@ -28,6 +28,7 @@ enum { BUCKETS = 1 << 18 };
 struct node {
     uint64_t dev, ino, lookups, stamp;
     uint64_t btime_ns; /* birth time, recorded when `fd` is evicted */
+    uint32_t uid;      /* the owner, recorded with `btime_ns` */
     uint32_t parent, children, generation, type;
     uint32_t unmount_count; /* the table's count when `fd` was opened */
     uint32_t next;          /* next in the hash bucket or in the free list */
@@ -45,7 +46,8 @@ struct saved_node {
     uint64_t dev, ino, btime_ns;
     uint32_t parent; /* 0: the entry is free */
     uint32_t type;
-    uint64_t is_deleted; /* the server itself has removed the file's last name */
+    uint32_t is_deleted; /* the server itself has removed the file's last name */
+    uint32_t uid;
     char name[NAME_MAX + 1];
 };
 
@@ -97,21 +99,36 @@ static uint32_t find_locked(uint64_t dev, uint64_t ino) {
     return id;
 }
 
+static uint64_t btime_ns_of(const struct statx *file) {
+    return (uint64_t)file->stx_btime.tv_sec * 1000000000 + file->stx_btime.tv_nsec;
+}
+
 /* Returns the file's birth time, or 0 if the file system does not record birth times. */
 static uint64_t read_btime_ns(int fd) {
     struct statx file = {0};
     statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &file);
-    return (uint64_t)file.stx_btime.tv_sec * 1000000000 + file.stx_btime.tv_nsec;
+    return btime_ns_of(&file);
+}
+
+/* Records the attributes of an open node that is_same_file() needs once the descriptor is gone. */
+static void record_identity(struct node *node) {
+    struct statx file = {0};
+    statx(node->fd, "", AT_EMPTY_PATH, STATX_BTIME | STATX_UID, &file);
+    node->btime_ns = btime_ns_of(&file);
+    node->uid = file.stx_uid;
 }
 
 /*
  * Whether `fd` is the file that an evicted node referred to. A deleted file's inode number can be reused, so
  * the birth time is compared too. Only regular files get that check, because an overlayfs directory gets a
- * new birth time on copy-up.
+ * new birth time on copy-up. A file with another owner always needs the birth time as proof, because any user
+ * can get the name and the inode number of a directory that has vanished from /tmp.
  */
 static bool is_same_file(const struct node *node, int fd, const struct stat *file) {
+    bool has_same_owner = file->st_uid == node->uid;
+    if (!has_same_owner && node->btime_ns == 0) return false;
     return file->st_dev == node->dev && file->st_ino == node->ino && (file->st_mode & S_IFMT) == node->type &&
-           (node->type != S_IFREG || read_btime_ns(fd) == node->btime_ns);
+           ((node->type != S_IFREG && has_same_owner) || read_btime_ns(fd) == node->btime_ns);
 }
 
 void init_nodes(int home_root, int empty) {
@@ -157,9 +174,11 @@ static bool save_locked(uint32_t id) {
     struct node *node = &nodes->entries[id];
     struct stat file;
     if (id <= FUSE_ROOT_ID || node->is_saved) return true;
+    if (node->fd >= 0) record_identity(node);
     struct saved_node saved = {.dev = node->dev,
                                .ino = node->ino,
-                               .btime_ns = node->fd >= 0 ? read_btime_ns(node->fd) : node->btime_ns,
+                               .btime_ns = node->btime_ns,
+                               .uid = node->uid,
                                .parent = node->parent,
                                .type = node->type,
                                .is_deleted = node->name[0] == '\0' && fstat(node->fd, &file) == 0 &&
@@ -191,6 +210,7 @@ static void load_node(uint32_t id, const struct saved_node *saved) {
     *node = (struct node){.dev = saved->dev,
                           .ino = saved->ino,
                           .btime_ns = saved->btime_ns,
+                          .uid = saved->uid,
                           .parent = saved->parent,
                           .type = saved->type,
                           .lookups = 1,
@@ -326,7 +346,7 @@ static void evict_descriptors(void) {
         node->recent = false;
         if (keep_open || clock_hand == FUSE_ROOT_ID) continue;
         int fd = node->fd;
-        node->btime_ns = read_btime_ns(fd);
+        record_identity(node);
         node->fd = -1;
         open_count--;
         close(fd);
