@@ -171,6 +171,7 @@ const onRootsOwnFiles = [
   'migration/common/suspended-images',
   'migration/common/tree-manifest',
   'migration/home/suspended-files',
+  'migration/home/path-owners',
   'migration/home/tree-suspension',
   'migration/source/suspension-dump',
   'migration/source/precopy',

@@ -42,6 +42,8 @@ import { readHardLimits } from '../platform/linux/proc/hard-limits';
 import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { backUpOpenFiles } from '../migration/home/open-file-backups';
+import { findPathOwners, storePathOwners, type PathOwners } from '../migration/home/path-owners';
+import { reopenedPaths } from '../platform/criu/images';
 import { dumpOwnerReason, runDump } from '../migration/source/dump';
 import { assertWrittenBack } from '../migration/source/failed-writebacks';
 import { superviseDump } from '../migration/source/supervise-dump';
@@ -151,12 +153,6 @@ export class CheckpointWriter {
     number,
     { readonly paths: CheckpointPaths; readonly root: NodeProcess }
   >();
-  private readonly localDisk: CheckpointDestination = {
-    allowSeparateBase: true,
-    linkBaseCheckpoint: async (paths, owner) =>
-      (await linkBaseCheckpoint(paths, { node: this.agent.peers.self.name, owner })).round,
-    commit: commitCheckpoint,
-  };
 
   constructor(
     private readonly agent: Dependencies,
@@ -238,6 +234,22 @@ export class CheckpointWriter {
       .reduce((sum, { outerPid }) => sum + (readStatus(outerPid)?.anonymousBytes ?? 0), 0);
   }
 
+  private localDestination(paths: CheckpointPaths): Required<CheckpointDestination> {
+    let owners: PathOwners = [];
+    return {
+      allowSeparateBase: true,
+      linkBaseCheckpoint: async (_paths, owner) =>
+        (await linkBaseCheckpoint(paths, { node: this.agent.peers.self.name, owner })).round,
+      snapshotFiles: async (manifest) => {
+        owners = await findPathOwners(this.agent, userOf(manifest), reopenedPaths(paths.images));
+      },
+      commit: async () => {
+        await storePathOwners(paths.complete, owners);
+        await commitCheckpoint(paths);
+      },
+    };
+  }
+
   /**
    * Returns the local destination for a periodic checkpoint of a job, which also stores copies of the files
    * that the job has open for reading and writing.
@@ -249,9 +261,11 @@ export class CheckpointWriter {
       findWrittenByOthers(agent, [pid], paths),
     );
     let user: ReturnType<typeof userOf> | undefined;
+    const local = this.localDestination(paths);
     return {
-      ...this.localDisk,
-      snapshotFiles: (manifest) => {
+      ...local,
+      snapshotFiles: async (manifest, outerPids) => {
+        await local.snapshotFiles(manifest, outerPids);
         user = userOf(manifest);
         return copies.takeSnapshot(user, collectJobFileNames(paths.images));
       },
@@ -259,7 +273,7 @@ export class CheckpointWriter {
         const hasBackups = await copies.addToCheckpoint();
         const error = hasBackups ? undefined : user && (await backUpOpenFiles(agent, paths.complete, user));
         if (error !== undefined) throw new RefusalError(refusal('open-file-backup-failed', { error }));
-        await commitCheckpoint(paths);
+        await local.commit(paths, undefined);
       },
     };
   }
@@ -273,7 +287,7 @@ export class CheckpointWriter {
     request: CheckpointRequest__Output,
     root: NodeProcess,
     capacity: DiskCapacity,
-    destination: CheckpointDestination = this.localDisk,
+    destination: CheckpointDestination = this.localDestination(paths),
   ): Promise<Result<CheckpointReply>> {
     const { maxBytes: freeBytes } = await readDiskCapacity(dirname(paths.directory), undefined);
     const spaceFactor = destination.allowSeparateBase ? SPACE_FACTOR_SPLIT : SPACE_FACTOR_MERGED;

@@ -15,6 +15,7 @@ import {
   type Result,
 } from '../../proto';
 import type { AgentContext } from '../context';
+import { reopenedPaths } from '../platform/criu/images';
 import { readDiskCapacity, type DiskCapacity } from './disk-capacity';
 import { allocateCheckpointPaths, userCheckpointBytes, removeUnfinished } from './store';
 import { checkSignalPermission } from '../platform/native/may-signal';
@@ -288,7 +289,7 @@ export class Checkpoints {
             const { cgroups, guests } = this.agent;
             const names = isJobCheckpoint(request) ? collectJobFileNames(images) : undefined;
             const orphans = guests.newOrphansOf(request, outerPids);
-            await requestFileSavepoint(this.agent, request, orphans.length, names);
+            await requestFileSavepoint(this.agent, request, orphans.length, reopenedPaths(images), names);
             // A restart from this checkpoint does not repeat the orphans' work, so a rollback must keep that work.
             for (const orphan of orphans) cgroups.markOmitted(orphan);
           },

@@ -26,6 +26,7 @@ import { connectSender } from '../migration/common/data-link';
 import { listenForData } from '../migration/target/receive-images';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migration/home/open-file-backups';
+import { findPathOwners, storePathOwners, type PathOwners } from '../migration/home/path-owners';
 import { applyHomeRecord, type RecordedTree } from '../migration/common/sanitize-description';
 import { usesHomeFilesDirectly, withHomeSettings } from '../migration/trees/taint';
 import {
@@ -105,8 +106,15 @@ export async function fetchRemoteCheckpoint(
   const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
     findWrittenByOthers(agent, [pid], paths),
   );
-  const takeSavepoint = async (names: JobFileNames, orphanCount: number): Promise<void> => {
+  let owners: Promise<PathOwners> | undefined;
+  const takeSavepoint = async (
+    names: JobFileNames,
+    orphanCount: number,
+    reopened: readonly string[],
+  ): Promise<void> => {
     await agent.failpoints.trigger('home-savepoint');
+    // Only once, because the remote node can repeat the request.
+    await (owners ??= findPathOwners(agent, fileUserOf(homeFacts), reopened));
     // The copies serve a restart on this node, which a tainted tree never gets.
     if (isJobCheckpoint(request) && homeFacts?.taint === undefined)
       await copyReadWriteFiles(agent, copies, node, homeFacts, names);
@@ -140,7 +148,7 @@ export async function fetchRemoteCheckpoint(
         homeFacts,
         node,
         paths,
-        { ...baseCheckpoint, transferToken: token, received },
+        { ...baseCheckpoint, transferToken: token, received, owners: await owners },
         copies,
       );
       if (!accepted.ok) return accepted;
@@ -177,6 +185,10 @@ function describeOrphans(pid: number, count: number): string {
 /** The facts about a remote tree that the home node knows without trusting the remote node. */
 type HomeFacts = RecordedTree & Pick<HomeRecord, 'fileServer' | 'taint'>;
 
+function fileUserOf(homeFacts: HomeFacts | undefined): ReturnType<typeof userOf> {
+  return homeFacts?.owner?.kind === 'user' ? homeFacts.owner.credentials : 'root';
+}
+
 function originOf(node: string, homeFacts: HomeFacts | undefined): CheckpointOrigin {
   return { node, owner: homeFacts?.owner, taintedBy: homeFacts?.taint?.node };
 }
@@ -195,13 +207,18 @@ async function copyReadWriteFiles(
   homeFacts: HomeFacts | undefined,
   names: JobFileNames,
 ): Promise<void> {
-  const { owner, fileServer } = homeFacts ?? {};
-  const user = owner?.kind === 'user' ? owner.credentials : 'root';
+  const { fileServer } = homeFacts ?? {};
+  const user = fileUserOf(homeFacts);
   const hasNoNames = names.rewritten.length + names.written.length === 0;
   if (hasNoNames || usesHomeFilesDirectly(agent.peers, node, homeFacts))
     return copies.takeSnapshot(user, names);
   if (fileServer !== undefined)
     await copies.takeSnapshot(user, names, await createWriteCheck(agent, user, fileServer));
+}
+
+interface ReceivedCheckpoint extends BaseCheckpoint {
+  readonly received: TreeManifest;
+  readonly owners?: PathOwners;
 }
 
 /**
@@ -214,7 +231,7 @@ export async function acceptCheckpoint(
   homeFacts: HomeFacts | undefined,
   node: number,
   paths: CheckpointPaths,
-  { round, transferToken, received }: BaseCheckpoint & { readonly received: TreeManifest },
+  { round, transferToken, received, owners }: ReceivedCheckpoint,
   copies?: Pick<JobFileSnapshotter, 'addToCheckpoint'>,
 ): Promise<Result<{ readonly description: TreeDescription__Output; readonly manifest: Manifest }>> {
   if (homeFacts === undefined) return refuse('process-exited', { pid });
@@ -239,6 +256,7 @@ export async function acceptCheckpoint(
     precopyRounds,
     streams: received.streams,
   });
+  await storePathOwners(paths.complete, owners);
   const backUp = usesHomeFilesDirectly(agent.peers, node, homeFacts) ? backUpOpenFiles : backUpServedFiles;
   const missingFileReason = (await copies?.addToCheckpoint())
     ? undefined
@@ -274,6 +292,7 @@ export async function requestFileSavepoint(
   { peers }: Pick<AgentContext, 'peers'>,
   { pid, token }: CheckpointRequest__Output,
   orphanCount: number,
+  reopenedPaths: string[],
   names?: JobFileNames,
 ): Promise<void> {
   const [readWriteFiles, writtenFiles] = [[...(names?.rewritten ?? [])], [...(names?.written ?? [])]];
@@ -281,7 +300,7 @@ export async function requestFileSavepoint(
   const reply = await peers.call(
     homeNode(pid) ?? 0,
     'CreateSavepoint',
-    { token, readWriteFiles, writtenFiles, orphanCount },
+    { token, readWriteFiles, writtenFiles, orphanCount, reopenedPaths },
     timeoutMs,
   );
   const refusal = refusalOfResult(reply);

@@ -41,6 +41,7 @@ import {
   type StoredCheckpoint,
   type Manifest,
 } from './store';
+import { checkPathOwners } from '../migration/home/path-owners';
 import { checkCallerMayRestart } from './restart-permissions';
 import type { RunClient } from '../scheduling/remote-exec/run-client';
 import type { Caller } from '../platform/native/peer-credentials';
@@ -234,10 +235,12 @@ export class Restarts {
    *
    * @param recordParent the cgroup below which the program will run; undefined for root and for
    *   restarts after a reboot
+   * @param scope 'parents' if the caller will recreate missing files, and then call `checkPathOwners` itself
    */
   async prepare(
     { manifest, directory }: StoredCheckpoint,
     recordParent?: string,
+    scope: 'all' | 'parents' = 'all',
   ): Promise<Result<PreparedRestart>> {
     const { pid, comm, taintedBy } = manifest;
     if (taintedBy !== undefined) return refuse('restart-tainted', { pid, comm, node: taintedBy });
@@ -248,6 +251,8 @@ export class Restarts {
       return refuse('checkpoint-damaged', { damage: describeDamage(directory, damaged) });
     const rootOpened = await verifyRootOpenedFiles(this.agent.files, manifest.rootOpened ?? []);
     if (!rootOpened.ok) return rootOpened;
+    const takeover = await checkPathOwners(this.agent, directory, userOf(manifest), scope);
+    if (takeover !== undefined) return { ok: false, error: takeover };
     const mark = this.restoreMarkOf({ manifest, directory });
     const copy = await copyImages(directory, userOf(manifest));
     if (!copy.ok) return copy;

@@ -46,8 +46,8 @@ bool become_user(const User *user) {
  * Opens `path` with O_PATH. If `root` is a descriptor, links can neither escape that directory nor lead into
  * another process through /proc.
  */
-static int open_path(int root, const char *path) {
-    struct open_how how = {.flags = O_PATH | O_CLOEXEC,
+static int open_path(int root, const char *path, bool no_follow) {
+    struct open_how how = {.flags = O_PATH | O_CLOEXEC | (no_follow ? O_NOFOLLOW : 0),
                            .resolve = root < 0 ? 0 : RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
     return (int)syscall(SYS_openat2, root < 0 ? AT_FDCWD : root, path, &how, sizeof how);
 }
@@ -98,7 +98,7 @@ static void print_files(int root, const PathsQuery *query, const int *opened) {
         bool is_root_controlled = true;
         int path_fd = opened != NULL          ? opened[i]
                       : query->is_root_opened ? resolve_as_root(root, query->paths[i], &is_root_controlled)
-                                              : open_path(root, query->paths[i]);
+                                              : open_path(root, query->paths[i], query->no_follow);
         if (path_fd >= 0) print_file(path_fd, query->with_head, is_root_controlled);
         else print_result(CONTROL(path_result));
         if (path_fd >= 0) close(path_fd);
@@ -109,7 +109,7 @@ static int *open_paths(int root, const PathsQuery *query) {
     int *opened = calloc(query->n_paths + 1, sizeof *opened);
     if (opened == NULL) die(EXIT_REFUSED, "out of memory");
     for (size_t i = 0; i < query->n_paths; i++)
-        if ((opened[i] = open_path(root, query->paths[i])) < 0 && errno == EMFILE)
+        if ((opened[i] = open_path(root, query->paths[i], query->no_follow)) < 0 && errno == EMFILE)
             die(EXIT_REFUSED, "cannot look up %zu open files at once: %m", query->n_paths);
     return opened;
 }

@@ -204,6 +204,19 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'A checkpoint of a tainted tree restarts only by failover, which keeps the sandbox.',
     remedy: 'Restart an earlier version, or start the program again.',
   },
+  'path-taken-over': {
+    kind: 'failed',
+    message: ({ path, uid }: { path: string; uid: number }) =>
+      `${path} now belongs to user ${uid}, who is not its recorded owner`,
+    summary: 'A checkpointed or suspended program would resume with a file or directory of another user.',
+    remedy: 'Put the original back. If you trust the contents, replace the path with a copy of your own.',
+  },
+  'path-vanished': {
+    kind: 'failed',
+    message: ({ path }: { path: string }) => `${path} no longer exists, and another user could create it`,
+    summary: 'A checkpointed or suspended program needs a path that is missing from a shared directory.',
+    remedy: 'Put the original back. Keep the files of jobs out of directories that a reboot clears.',
+  },
   'restart-caller-confined': {
     kind: 'not-permitted',
     message: ({ pid, comm }: { pid: number; comm: string }) =>

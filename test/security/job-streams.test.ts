@@ -20,6 +20,7 @@ jest.mock('../../agent/checkpoint/jobs/accounts', () => ({
 jest.mock('../../agent/migration/home/open-file-backups', () => ({
   recreateOpenFiles: () => Promise.resolve(),
 }));
+jest.mock('../../agent/migration/home/path-owners', () => ({ checkPathOwners: () => Promise.resolve() }));
 
 let scratch: ReturnType<typeof scratchDirectory>;
 

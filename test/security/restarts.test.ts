@@ -140,3 +140,30 @@ print(*struct.unpack("3i", control[0][2])[1:], text.decode())`;
   rmSync(failpoint);
   expect(stdout).toContain(`${ATTACKER} ${ATTACKER} restart: cannot restart process ${pid}`);
 });
+
+test.each([0, 51_201])(
+  'does not restart a program of user %i with paths that another user took over',
+  async (uid) => {
+    const [directory, shared] = [`/tmp/private-${uid}`, `/tmp/shared-${uid}`];
+    // The attacker's ownership of one input file must not extend to other paths.
+    await asUser(lab, 'n1', `echo >${shared}`);
+    const program = `exec sh -c 'echo $$; while sleep 0.1; do [ -e end ] && exit 7; done' 3<${shared}`;
+    const run = startAsUser(lab, 'n1', `mkdir -p ${directory}/cwd; cd ${directory}/cwd; ${program}`, uid);
+    const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
+    await lab.output('n1', ['checkpoint', '--kill', pid]);
+    await run.result();
+    const restart = (): ReturnType<typeof asUser> => asUser(lab, 'n1', `restart ${pid}`, { uid });
+    await lab.output('n1', ['sh', '-c', `touch ${directory}/cwd/end; mv ${directory} ${directory}.old`]);
+    for (const [attack, code] of [
+      [`cp -r ${directory}.old ${directory}`, 'path-taken-over'],
+      // In the other cases, the attacker could supply a directory right after the check.
+      [`rm -r ${directory}; ln -s ${directory}.old ${directory}`, 'path-taken-over'],
+      [`rm ${directory}`, 'path-vanished'],
+    ] as const) {
+      await asUser(lab, 'n1', attack);
+      expect(await restart()).toMatchObject({ code: 1, stderr: expect.stringContaining(code) });
+    }
+    await lab.output('n1', ['mv', `${directory}.old`, directory]);
+    expect(await restart()).toMatchObject({ code: 7 });
+  },
+);

@@ -35,6 +35,7 @@ afterAll(async () => {
 
 test('restarts a job on another untrusted node, in the same directory, after a power loss', async () => {
   await runOnHome('useradd -m anna; mkdir -m 700 /srv/job; chown anna /srv/job');
+  await runOnHome('chown 4711 /srv'); // a third user may own an ancestor from the start
   // The job denies n1, so that the restart goes to n3 whatever the nodes' loads.
   const job =
     'cd /srv/job; krgrun --allow-untrusted --deny n1 --node n2 --survive sh -c "while sleep 0.1; do echo on >>log; done" >/srv/job/out 2>&1 & echo CANARY >/tmp/ticket';
@@ -45,7 +46,14 @@ test('restarts a job on another untrusted node, in the same directory, after a p
   const onNext = (script: string): Promise<string> => lab.output('n3', ['sh', '-c', script], { cwd: '/' });
   await onNext(`echo pause >${FAILPOINT}`);
   await lab.kill('n2');
-  // The restart has to wait until the lease of n2 has expired.
+  // The restart has to wait until the lease of n2 has expired, and while another user has taken a directory over.
+  await runOnHome('chown 4712 /srv');
+  await eventually(
+    () => runOnHome('krgadm log'),
+    (log) => log.includes('/srv now belongs to user 4712'),
+    60_000,
+  );
+  await runOnHome('chown 4711 /srv');
   await eventually(
     () => onNext(`ls ${FAILPOINT}*`),
     (names) => names.includes('reached'),

@@ -301,10 +301,11 @@ function createPeerHandlers({
     ),
     TransferSockets: outcomeHandler(({ pid }) => agent.homeSockets.passToTarget(pid)),
     CreateSavepoint: outcomeHandler(
-      ({ token, readWriteFiles, writtenFiles, orphanCount }) =>
+      ({ token, readWriteFiles, writtenFiles, orphanCount, reopenedPaths }) =>
         agent.remoteTrees.savepointCallbacks.get(token)?.(
           { rewritten: readWriteFiles, written: writtenFiles },
           orphanCount,
+          reopenedPaths,
         ) ?? refusal('savepoint-not-expected'),
     ),
     ExportFiles: resultHandler(

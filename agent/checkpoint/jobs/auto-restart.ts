@@ -6,9 +6,10 @@ import { text } from 'node:stream/consumers';
 import type { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ok, refuse, type Result } from '../../../proto';
+import { ok, refuse, refused, type Result } from '../../../proto';
 import { whyTooManyAppended } from '../../migration/home/appended-files';
 import { recreateOpenFiles } from '../../migration/home/open-file-backups';
+import { checkPathOwners } from '../../migration/home/path-owners';
 import { removeCopyOnError, removeCopy } from '../../platform/criu/compressed-memory';
 import { forceAppendMode } from '../../platform/criu/images';
 import type { Restarts } from '../restarts';
@@ -98,6 +99,7 @@ export async function restartJob(
   const prepared = await restarts.prepare(
     { manifest: { ...manifest, user: credentials.value }, directory },
     cgroup,
+    'parents',
   );
   if (!prepared.ok) return prepared;
   const { images, args } = prepared.value;
@@ -127,12 +129,14 @@ export async function restartJob(
         ];
     // Without the copies, an old file could come back next to newer files that belong with it.
     if (skipReason === '') await recreateOpenFiles(agent, directory, credentials.value);
+    const takeover = await checkPathOwners(agent, directory, credentials.value);
+    if (takeover !== undefined) return takeover;
     const obstacle = keepsFiles ? undefined : await findLostOutput(agent, directory, credentials.value);
     return obstacle === undefined ? spawnRestart(agent, manifest, [...rollback, ...args]) : { obstacle };
   });
   if (typeof report === 'object') {
     await removeCopy(images);
-    return refuse('job-files-not-rolled-back', { pid, ...report });
+    return 'obstacle' in report ? refuse('job-files-not-rolled-back', { pid, ...report }) : refused(report);
   }
   if (report === undefined) return refuse('job-restart-stalled');
   // `images` is a temporary copy. krg-restart normally removes the copy, but may not have run.

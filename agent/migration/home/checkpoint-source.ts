@@ -24,6 +24,7 @@ import { readStoredDescription, readStoredManifest, sendManifest } from '../comm
 import { truncateAppendedFiles, whyTooManyAppended } from './appended-files';
 import { describeStoredDump, type MigrationSource } from './migration-source';
 import { isBackupName, recreateOpenFiles } from './open-file-backups';
+import { assertPathOwners } from './path-owners';
 import { rollBackFiles } from './roll-back-files';
 import { userOf } from '../../../proto/owner';
 
@@ -113,10 +114,12 @@ export class CheckpointSource implements MigrationSource {
     const { directory } = this.checkpoint;
     const description = this.readDescription();
     const tree = this.agent.remoteTrees.get(before.pid);
+    await assertPathOwners(this.agent, directory, userOf(description), 'parents');
     const truncates = tree?.record.fileServer === undefined && tree?.keepsFiles !== true;
     for (const warning of truncates ? await truncateAppendedFiles(this.agent, directory) : [])
       this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
     await recreateOpenFiles(this.agent, directory, userOf(description));
+    await assertPathOwners(this.agent, directory, userOf(description));
     const images = await makeDecompressedCopy(directory, isBackupName);
     try {
       await this.sendImages(images, description, target, data);

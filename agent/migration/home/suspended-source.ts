@@ -21,6 +21,7 @@ import { readStoredManifest, sendManifest, type TreeManifest } from '../common/t
 import type { MigrationPlan } from '../protocol/home-record';
 import { rejectOnTransferFailure } from './checkpoint-source';
 import { describeStoredDump, readDescription, type MigrationSource } from './migration-source';
+import { assertPathOwners } from './path-owners';
 import { findReplacedFile } from './suspended-files';
 
 type Dependencies = Pick<
@@ -67,6 +68,7 @@ export class SuspendedSource implements MigrationSource {
     const description = readDescription(this.agent, before.pid, this.node, reply);
     const path = await findReplacedFile(this.agent, directory, userOf(description));
     if (path !== undefined) throw new RefusalError(refusal('file-replaced-while-suspended', { path }));
+    await assertPathOwners(this.agent, directory, userOf(description));
     this.manifest = { ...stored, description };
     return description;
   }

@@ -22,6 +22,8 @@ import type { MigrationResult } from '../trees/migration-metrics';
 import type { RemoteTree } from '../trees/remote-tree';
 import { buildCommitRecord } from './commit-record';
 import { RunningTreeSource } from './migration-source';
+import { reopenedPaths } from '../../platform/criu/images';
+import { findPathOwners, storePathOwners } from './path-owners';
 import { recordFileIdentities } from './suspended-files';
 import { MEMORY_DIRECTORY } from './suspended-source';
 import type { FrozenOriginals } from './tree-migration';
@@ -180,6 +182,8 @@ export class TreeSuspension {
       await rename(join(this.directory, name), join(this.directory, MEMORY_DIRECTORY, name));
     await storeManifest(this.directory, { ...manifest, description: { ...description, servedFiles: [] } });
     await recordFileIdentities(this.agent, this.directory, userOf(this.description), description.servedFiles);
+    const owners = await findPathOwners(this.agent, userOf(this.description), reopenedPaths(this.directory));
+    await storePathOwners(this.directory, owners);
     const { processes, rssBytes, startTimeMs, handledSignals } = description;
     this.suspension = {
       ...{ directory: this.directory, diskBytes, rssBytes, startTimeMs, sinceUptimeMs: readUptimeMs() },

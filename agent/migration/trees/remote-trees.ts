@@ -59,7 +59,11 @@ export class RemoteTrees {
    */
   readonly savepointCallbacks = new Map<
     string,
-    (files: Record<'rewritten' | 'written', readonly string[]>, orphanCount: number) => Promise<void>
+    (
+      files: Record<'rewritten' | 'written', readonly string[]>,
+      orphanCount: number,
+      reopenedPaths: readonly string[],
+    ) => Promise<void>
   >();
   /** For each checkpoint in progress, by transfer token: the receiver of the checkpoint's manifest. */
   readonly checkpointManifests = new Map<string, { add(request: TransferEnd__Output): void }>();

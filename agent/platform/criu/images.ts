@@ -2,7 +2,7 @@
 // for migrations and checkpoints, and removes or replaces values that are valid only on the node where the
 // dump was made.
 import { constants, existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { bytesOf } from '../../../proto/byte-text';
 import { type WindowSize } from '../native/control';
 import { NumberMap, NumberSet } from '../../../proto/number-set';
@@ -30,6 +30,8 @@ const REG_NAME = 6;
 const REG_SIZE = 8;
 const REG_EXTERNAL = 9;
 const REG_MODE = 10;
+const FILE_UNIX_SOCKET = 16;
+const SOCKET = { name: 11, directory: 14, isDeleted: 15 } as const; // unix_sk_entry of images/sk-unix.proto
 const REMAPS = 'remap-fpath.img'; // lists the deleted open files
 const REMAPPED = 1;
 const O_ACCMODE = 3;
@@ -163,13 +165,42 @@ export function readWriteFiles(directory: string): WrittenFile[] {
   return filesOpenFor(directory, (flags) => (flags & O_ACCMODE) === O_RDWR && !isAppendMode(flags));
 }
 
-function filesOpenFor(directory: string, matches: (flags: number) => boolean): WrittenFile[] {
+/**
+ * Lists the paths that a restore looks up: open and mapped files, working directories, and the directories of bound
+ * Unix sockets. Deleted files are excluded.
+ */
+export function reopenedPaths(directory: string): string[] {
+  const unlinkedIds = readUnlinkedIds(directory);
+  const paths = new Set<string>();
+  for (const { message } of eachEntry(readImage(join(directory, FILES)))) {
+    const file = bytesIn(message, FILE_REG);
+    if (file !== undefined && unlinkedIds.has(numberIn(file, REG_ID))) continue;
+    const path = file === undefined ? socketDirectoryOf(message) : pathIn(file, REG_NAME);
+    if (path.startsWith('/') && paths.add(path).size > MAX_LISTED_ITEMS)
+      throw new Error(`a CRIU image has more than ${MAX_LISTED_ITEMS} files`);
+  }
+  return [...paths];
+}
+
+// Returns '' unless the entry is a Unix socket with a name in the file system.
+function socketDirectoryOf(entry: Buffer): string {
+  const socket = bytesIn(entry, FILE_UNIX_SOCKET);
+  if (socket === undefined || numberIn(socket, SOCKET.isDeleted) === 1) return '';
+  const [name = ''] = pathIn(socket, SOCKET.name).split('\0');
+  return name === '' ? '' : dirname(join(pathIn(socket, SOCKET.directory), name));
+}
+
+function readUnlinkedIds(directory: string): NumberSet {
   const remaps = join(directory, REMAPS);
-  const unlinkedIds = new NumberSet(
+  return new NumberSet(
     existsSync(remaps)
       ? Array.from(eachEntry(readImage(remaps)), ({ message }) => numberIn(message, REMAPPED))
       : [],
   );
+}
+
+function filesOpenFor(directory: string, matches: (flags: number) => boolean): WrittenFile[] {
+  const unlinkedIds = readUnlinkedIds(directory);
   const found = new Map<string, WrittenFile>();
   for (const { message } of eachEntry(readImage(join(directory, FILES)))) {
     const file = bytesIn(message, FILE_REG);

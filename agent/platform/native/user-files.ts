@@ -197,6 +197,11 @@ export class UserFiles {
     return this.lookUp({ user: user === 'root' ? ROOT : user, root: root || '/', paths, withHead });
   }
 
+  /** Looks up paths in order, with the credentials of `user`. Reports a final symbolic link itself, like lstat(2). */
+  findEntries(user: FileUser | 'root', paths: readonly string[]): Promise<(FoundFile | undefined)[]> {
+    return this.lookUp({ user: user === 'root' ? ROOT : user, root: '/', paths, noFollow: true });
+  }
+
   /**
    * Looks up paths that the kernel has reported, for files that root is to reopen on a user's behalf. If a
    * user other than root could have replaced a directory in the path, the file is reported as neither

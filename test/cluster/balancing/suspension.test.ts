@@ -128,15 +128,18 @@ test('a guest that fits nowhere is suspended, and resumes on the node where memo
   await onRemote.finish();
 });
 
-test('a suspended job can be killed, and does not resume with a replaced file', async () => {
-  await asAnna('echo old >/home/anna/input');
-  const [older, younger] = await overfillHome('/home/anna/input');
+test('a suspended job can be killed, and does not resume with a replaced file or directory', async () => {
+  await asAnna('mkdir /home/anna/data; echo old >/home/anna/data/input');
+  await lab.output('n1', ['chown', '4711', '/home']); // a third user may own an ancestor from the start
+  const [older, younger] = await overfillHome('/home/anna/data/input');
   await younger.untilSuspended();
   // The images have the job's settings, so a change must not seem to succeed.
   await expect(asAnna(`krgcapset --lock --pid ${younger.pid}`)).rejects.toThrow('[process-exited]');
-  await asAnna('rm /home/anna/input; echo new >/home/anna/input');
+  await lab.output('n1', ['chown', '4711', '/home/anna/data']);
   await older.finish();
-  await younger.untilExplained(/\/home\/anna\/input was replaced or deleted/);
+  await younger.untilExplained(/\/home\/anna\/data now belongs to user 4711/);
+  await lab.output('n1', ['sh', '-c', 'chown 0 /home; cd /home/anna/data; rm input; echo new >input']);
+  await younger.untilExplained(/\/data\/input was replaced or deleted/);
   await asAnna(`kill ${younger.pid}`);
   await younger.shell.waitForOutput(/^status 143$/m, TIMEOUT_MS);
   await untilNoImages();

@@ -161,3 +161,27 @@ test('does not restart a job again that was restored and has finished while no a
   await waitForJob(CARL, (found) => found === undefined);
   expect(await runInNode('ls /srv/jobs | grep -c ^finished')).toBe('1');
 }, 120_000);
+
+test("writes a job's data neither into a directory nor into a file that another user has created since", async () => {
+  const jobs = [
+    { uid: 51_104, path: '/srv/jobs/private', file: 'private/data', attack: 'mkdir -m 777' },
+    { uid: 51_105, path: '/srv/jobs/data', file: 'data', attack: 'install -m 666 /dev/null' },
+  ];
+  for (const { uid, file } of jobs)
+    await runInNode(`cd /srv/jobs; umask 0; setpriv --reuid ${uid} --regid ${uid} --clear-groups sh -c \\
+      'mkdir -p $(dirname ${file}); exec krgrun --home --survive sleep 1000 3> ${file}' > /dev/null 2>&1 < /dev/null &`);
+  for (const { uid } of jobs) await waitForJob(uid, (job) => (job?.checkpointAgeMs ?? 0) > 0);
+  await runInNode(`kill -STOP $(${FIND_AGENT})`); // no further checkpoint
+  for (const { path, attack } of jobs)
+    await runInNode(`rm -r ${path}; ${attack} ${path}; chown ${BOB} ${path}`);
+  await lab.kill('n1');
+  await lab.boot('n1');
+  for (const { uid, path } of jobs) {
+    const job = await waitForJob(
+      uid,
+      (found) => found?.state === 'running' || found?.reason.includes(path) === true,
+    );
+    expect(job?.reason).toContain(`${path} now belongs to user ${BOB}`);
+  }
+  expect(await runInNode('ls -A /srv/jobs/private')).toBe('');
+}, 120_000);
