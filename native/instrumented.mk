@@ -8,7 +8,9 @@ SANITIZERS := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-f
 # CRIU must be able to dump these programs, or they only set up a lab. Neither works with the sanitizers' shadow
 # memory, and none of the programs reads data from another node.
 UNSANITIZED_PROGRAMS := command init kexec krgrun lab-enter lab-switch nsenter parent probe
-UNSANITIZED_FILES := $(foreach p,$(UNSANITIZED_PROGRAMS),$(call name,$(p))) $(addprefix $(BUILD)/krg-,skip.so ctty.so steer.so) $(ADDONS) $(BUILD)/bin
+# The preloaded libraries and the addons are loaded into programs that lack the sanitizers' runtime. Some of them do
+# read data from other nodes, and that code is sanitized only where a fuzz target includes it.
+UNSANITIZED_FILES := $(foreach p,$(UNSANITIZED_PROGRAMS),$(call name,$(p))) $(PRELOADS) $(ADDONS) $(BUILD)/bin
 
 sanitized: all
 	$(MAKE) BUILD=build/sanitized VARIANT=sanitized sanitized-programs fuzz-targets

@@ -1,6 +1,7 @@
 // Replays the corpus of every C fuzz target, and the inputs that have crashed the target, under
 // AddressSanitizer and UndefinedBehaviorSanitizer. See docs/development/fuzzing.md.
 import { execFileSync, spawnSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fuzzTargets, storedInputs } from '../fuzz/corpus';
@@ -10,6 +11,13 @@ const ROOT = join(__dirname, '../..');
 beforeAll(() => {
   execFileSync('make', ['-s', `-j${availableParallelism()}`, '-C', join(ROOT, 'native'), 'sanitized']);
 }, 900_000);
+
+test('the sanitized build has every library of the normal build', () => {
+  const [normal, sanitized] = ['native/build', 'native/build/sanitized'].map((folder) =>
+    readdirSync(join(ROOT, folder)).filter((name) => /\.(so|node)$/.test(name)),
+  );
+  expect(sanitized).toEqual(normal);
+});
 
 test.each(fuzzTargets('.c'))('the fuzz target %s survives its corpus', (target) => {
   const inputs = storedInputs(target);
