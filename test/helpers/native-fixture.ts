@@ -3,6 +3,15 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { NATIVE_DIRECTORY } from './cluster-port';
 
+// Under scripts/test-sanitized, the objects need the sanitizers' runtime and krg's options for that runtime.
+const SANITIZER_FLAGS = [
+  '-fsanitize=address,undefined',
+  '-static-libasan',
+  '-static-libubsan',
+  '-Wl,--wrap=setrlimit',
+  join(NATIVE_DIRECTORY, 'test/sanitizer-reports.o'),
+];
+
 /**
  * Compiles test/fixtures/`name`.c into `directory`, and returns the program's path.
  *
@@ -19,6 +28,7 @@ export function compileWithNative(
   const sources = [
     join(__dirname, `../fixtures/${name}.c`),
     ...objects.map((path) => join(NATIVE_DIRECTORY, 'objects', path)),
+    ...(process.env['KRG_SANITIZED'] === undefined ? [] : SANITIZER_FLAGS),
   ];
   const includes = ['-I', join(NATIVE_DIRECTORY, '..'), '-I', NATIVE_DIRECTORY];
   execFileSync('gcc', ['-D_GNU_SOURCE', ...includes, '-o', program, ...sources, '-lseccomp', ...flags]);
