@@ -9,6 +9,7 @@ const BUILD = join(__dirname, '../../native/build');
 const BUILT_FILES = readdirSync(BUILD)
   .filter((name) => name.startsWith('krg'))
   .map((name) => join(BUILD, name));
+const PROGRAMS = BUILT_FILES.filter((file) => !/\.(so|node)$/.test(file));
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
@@ -37,9 +38,30 @@ test('a package is refused for libraries and symbols that Ubuntu 22.04 lacks', (
 
 test('only the programs that run in place of or with user processes are static', () => {
   const isStatic = (file: string): boolean => !execFileSync('readelf', ['-l', file]).includes('INTERP');
-  const programs = BUILT_FILES.filter((file) => !/\.(so|node)$/.test(file) && isStatic(file));
+  const programs = PROGRAMS.filter(isStatic);
   const expected = process.env['KRG_SANITIZED'] === undefined ? ['krg-deputy'] : [];
   expect(programs.map((file) => basename(file))).toEqual([...expected, 'krg-parent', 'krgrun']);
+});
+
+/** Returns the names of the programs for which the output of readelf(1) matches. */
+function programsWith(option: string, pattern: RegExp): string[] {
+  return PROGRAMS.filter((file) =>
+    pattern.test(execFileSync('readelf', ['--wide', option, file], { encoding: 'utf8', maxBuffer: 1 << 24 })),
+  ).map((file) => basename(file));
+}
+
+test.each([
+  ['is position-independent', '--dynamic', /FLAGS_1.* PIE\b/],
+  ['is built with _FORTIFY_SOURCE', '--syms', / __\w+_chk\b/],
+  ['keeps its debug symbols', '--sections', / \.debug_info /],
+])('every program %s', (_title, option, pattern) => {
+  expect(programsWith(option, pattern)).toEqual(PROGRAMS.map((file) => basename(file)));
+});
+
+test('every program that uses OpenSSL links it dynamically', () => {
+  const users = programsWith('--syms', / SSL_\w+/);
+  expect(users).toContain('krg-homefs');
+  expect(programsWith('--dynamic', /NEEDED.*\[libssl\.so/)).toEqual(users);
 });
 
 describe.each(['krg-skip.so', 'krg-ctty.so'])('%s', (name) => {
