@@ -4,6 +4,8 @@
 //
 // Covers: agent/platform/criu/image-ghosts.ts agent/platform/criu/image-locks.ts
 // Covers: agent/platform/criu/image-root-opened.ts agent/platform/criu/images.ts
+// Covers: agent/platform/criu/image-inotify.ts agent/platform/criu/image-programs.ts
+// Covers: agent/platform/criu/image-prctl.ts agent/platform/criu/image-process-flags.ts
 // Explores: agent/platform/criu/image-format.ts agent/platform/criu/image-pipes.ts
 // Explores: agent/checkpoint/restart-images.ts
 import assert from 'node:assert/strict';
@@ -14,8 +16,12 @@ import { setImmediate } from 'node:timers/promises';
 import { renumberExternalLeaders } from '../../../agent/checkpoint/restart-images';
 import { changeImage, numberIn } from '../../../agent/platform/criu/image-format';
 import { ghostsIn, renameGhosts, unreadableGhostReason } from '../../../agent/platform/criu/image-ghosts';
+import { encodeWatchFlags } from '../../../agent/platform/criu/image-inotify';
 import { changeFileLocks, inheritLockedFiles } from '../../../agent/platform/criu/image-locks';
 import { renamePipes } from '../../../agent/platform/criu/image-pipes';
+import { takeAnswers, writePrctlCalls } from '../../../agent/platform/criu/image-prctl';
+import { setProcessFlags } from '../../../agent/platform/criu/image-process-flags';
+import { markPrograms } from '../../../agent/platform/criu/image-programs';
 import {
   accessOf,
   prepareInheritedFiles,
@@ -26,6 +32,7 @@ import {
   clearFileSizes,
   clearForeignSessions,
   clearTerminalOwners,
+  forceAppendMode,
   nameExternalFiles,
   readWriteFiles,
   terminalSizes,
@@ -36,7 +43,7 @@ import { FuzzInput, type FuzzTarget } from '../input';
 
 const NAMES = [
   ...['files', 'remap-fpath', 'ghost-file-1', 'ids-1', 'fdinfo-1'],
-  ...['pstree', 'tty-info', 'filelocks', 'fifo-data'],
+  ...['pstree', 'tty-info', 'filelocks', 'fifo-data', 'mm-1', 'fs-1', 'krg-answers'],
 ];
 const WORDS = ['/log', '/tmp/', '/dev/shm/', 'file[1]'];
 const USER = { uid: 1, gid: 1, groups: [2] };
@@ -74,6 +81,10 @@ const OPERATIONS: readonly ((directory: string) => unknown)[] = [
   (directory) => clearFileSizes(directory, false),
   (directory) => clearForeignSessions(directory, [1]),
   (directory) => changeImage(directory, 'pstree.img', renumberExternalLeaders),
+  ...[markPrograms, encodeWatchFlags],
+  (directory) => forceAppendMode(directory, new Set([LOG.path])),
+  (directory) => setProcessFlags(directory, 1, 1 << 28),
+  (directory) => writePrctlCalls(directory, [], takeAnswers(directory)),
 ];
 
 async function run(operate: (directory: string) => unknown, directory: string): Promise<void> {

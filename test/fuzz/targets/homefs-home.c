@@ -5,11 +5,12 @@
  *
  * Links: homefs
  * Replaces: allocate_shared init_fanotify_groups init_event_queue fanotify_indicator reply_to_agent
+ * Replaces: notify_agent
  * Covers: homefs/home/requests.c homefs/home/attribute-requests.c homefs/home/directory-requests.c
  * Covers: homefs/home/file-requests.c homefs/home/name-requests.c homefs/home/entries.c homefs/home/inodes.c
  * Covers: homefs/home/handles.c homefs/home/replies.c homefs/home/locks.c homefs/home/mapped-files.c
  * Covers: homefs/home/shadow-locks.c homefs/home/page-twins.c homefs/home/lock-conflicts.c
- * Covers: homefs/home/special-files.c
+ * Covers: homefs/home/special-files.c homefs/home/deadlock-probes.c
  * Covers: homefs/home/content-log.c homefs/home/name-log.c
  */
 #include "homefs/home/locks.c"
@@ -27,7 +28,14 @@
 
 #include <sys/resource.h>
 
-enum event { EVENT_SAVEPOINT = 60, EVENT_ROLLBACK, EVENT_RETRY_LOCKS, EVENT_INCOMING_PROCESS };
+enum event {
+    EVENT_SAVEPOINT = 60,
+    EVENT_ROLLBACK,
+    EVENT_RETRY_LOCKS,
+    EVENT_INCOMING_PROCESS,
+    EVENT_CHECK_DEADLOCKS,
+    EVENT_PROBE
+};
 enum { HOME_NODE = 2 };
 
 /* The files in the home's /, which get the node IDs from 3 on, and the handles from 1 on. */
@@ -51,6 +59,9 @@ int __wrap_fanotify_indicator(void) {
 }
 
 void __wrap_reply_to_agent(enum frame_type type, const void *message) {
+}
+
+void __wrap_notify_agent(enum frame_type type, const void *message) {
 }
 
 static void execute(struct fuse_in_header in, const void *argument, size_t size) {
@@ -118,6 +129,28 @@ static void roll_back(uint32_t pid, uint64_t savepoint) {
     run_rollback(&(Rollback){.tree = &(TreeSavepoint){.pid = pid, .savepoint = savepoint}});
 }
 
+static void check_deadlocks(void) {
+    for (int i = 0; i < MAX_WAITERS; i++) waiters[i].check_at_us = 0;
+    retry_waiters_locked();
+    send_probes();
+}
+
+/*
+ * Plays another file server's deadlock probe. No input can guess an inode number or a time, so `fields`
+ * follows a valid probe for the given file and waiting request. The last value of a protobuf field wins.
+ */
+static void receive_probe(uint64_t node, const struct lock_waiter *origin, struct reader *fields) {
+    DeadlockProbe *probe =
+        CONTROL(deadlock_probe, .request = origin->request.in.unique, .since_us = origin->since_us);
+    size_t size;
+    identify_node(node, &probe->dev, &probe->inode);
+    unsigned char *payload = pack_control(probe, &size);
+    struct frame frame = {.type = FRAME_DEADLOCK_PROBE, .size = size + bytes_left(fields)};
+    frame.payload = payload = realloc(payload, frame.size);
+    read_field(fields, payload + size, bytes_left(fields));
+    handle_deadlock_probe(&frame);
+}
+
 static void play(struct reader input) {
     start_server();
     for (struct reader message; next_message(&input, &message);) {
@@ -131,6 +164,8 @@ static void play(struct reader input) {
         case EVENT_ROLLBACK: roll_back(in.pid, in.nodeid); break;
         case EVENT_RETRY_LOCKS: retry_waiters_locked(); break;
         case EVENT_INCOMING_PROCESS: add_incoming_process(in.pid); break;
+        case EVENT_CHECK_DEADLOCKS: check_deadlocks(); break;
+        case EVENT_PROBE: receive_probe(in.nodeid, &waiters[in.pid % MAX_WAITERS], &message); break;
         default: execute(in, message.pos, bytes_left(&message));
         }
     }
