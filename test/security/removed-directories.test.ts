@@ -125,3 +125,14 @@ test.each([
   expect(await stopWatching()).toEqual({ reached: [], left: [] });
   for (const { stdout } of [migrated, restarted]) expect(stdout).toContain('unchanged');
 });
+
+test("does not make another user's deleted setuid file a setuid program of the tree's user", async () => {
+  const path = join(scratch.path, 'setuid');
+  await lab.output('n1', ['install', '-m', '6755', '-o', '51078', '/bin/true', path]);
+  const script = `exec 3<${path}; echo $$; read -r _; stat -Lc '%u %a' /dev/fd/3`;
+  const running = lab.spawn('n1', [...setprivFor(ATTACKER), 'sh', '-c', script], { cwd: '/' });
+  const [, pid = ''] = await running.waitForOutput(/^(\d+)\n/);
+  await lab.output('n1', ['sh', '-c', `rm ${path}; migrate ${pid} n2`]);
+  running.stdin.end('\n');
+  expect((await running.result()).stdout).toBe(`${pid}\n${ATTACKER} 755\n`);
+});

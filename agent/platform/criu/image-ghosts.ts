@@ -30,7 +30,7 @@ const REMAP = { file: 1, ghost: 2, type: 3 } as const;
 const IS_GHOST = 1;
 const FILES = 'files.img';
 const FILE_REG = 3; // file_entry of images/fdinfo.proto
-const REG = { id: 1, name: 6 } as const; // reg_file_entry of images/regfile.proto
+const REG = { id: 1, name: 6, mode: 10 } as const; // reg_file_entry of images/regfile.proto
 const GHOST = { uid: 1, gid: 2, mode: 3, dev: 4, inode: 5 } as const; // ghost_file_entry of images/ghost-file.proto
 const HEADER_BYTES = 8;
 const ENTRY_OFFSET = 12;
@@ -119,10 +119,11 @@ export function withNewNames(image: Buffer, ghosts: Pick<NumberMap<number>, 'get
       const directory = directoryBySuffix.get(suffix) ?? stickyDirectoryOf(pathIn(file, REG.name));
       directoryBySuffix.set(suffix, directory);
       const prefix = prefixes.get(directory);
-      return withFields(
-        file,
-        new Map([[REG.name, Buffer.from(`${directory}${prefix}-ghosts/${prefix}${suffix}`)]]),
-      );
+      const name = Buffer.from(`${directory}${prefix}-ghosts/${prefix}${suffix}`);
+      const changes = new Map<number, Buffer | undefined>([[REG.name, name]]);
+      // CRIU would compare this mode with the ghost's, from which `chownGhost` may have removed the bits.
+      if (((numberIn(file, REG.mode) ?? 0) & SET_ID_BITS) !== 0) changes.set(REG.mode, undefined);
+      return withFields(file, changes);
     }),
   );
 }
