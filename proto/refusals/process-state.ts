@@ -739,6 +739,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A process has extra Linux capabilities.',
     remedy: 'Start the program without the capabilities.',
   },
+  'root-lacks-capabilities': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} has UID 0 without root's file capabilities, but a restore would reopen its files with them`,
+    summary: "A process with UID 0 has dropped some of root's file capabilities.",
+    remedy: 'Run the program as an ordinary user.',
+  },
   'securebits-unverifiable': {
     kind: 'cannot-move',
     message: () => 'the process has securebits set, which the agent cannot verify',

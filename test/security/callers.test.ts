@@ -450,3 +450,10 @@ print(repr(open("/proc/self/uid_map").read()))`;
     new RegExp(`^ *${pid} `, 'm'),
   );
 });
+
+test("a process with UID 0 and no capabilities is not restored, because root's CRIU would reopen its files", async () => {
+  const { run, pid } = await startSleeper('setpriv --bounding-set -all --inh-caps -all');
+  const { stderr } = await shell(`checkpoint ${pid}; migrate ${pid} n2`);
+  run.kill();
+  expect(stderr.match(/root-lacks-capabilities/g)).toHaveLength(2);
+});

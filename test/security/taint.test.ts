@@ -369,7 +369,7 @@ test("copies no file outside the export list into a checkpoint, whatever the ima
   const decoy = '/srv/anna/job/'.padEnd(forged.length, 'y');
   await shell.run(`echo DECOY! >${decoy}; exec 7>>${decoy}`);
   const copies = (): Promise<string> =>
-    onHome(`find /var/lib/krg/checkpoints/${shell.pid} -name 'open-*' -exec cat {} +`);
+    onHome(`find /var/lib/krg/checkpoints/${shell.pid} -name 'open-*[0-9]' -exec cat {} +`);
   await onHome(`checkpoint ${shell.pid}`);
   expect(await copies()).toBe('DECOY!');
   await hostile.run(`patch('agent/checkpoint/remote-checkpoints', 'sendCheckpoint', (original) => (agent, request, images, manifest) => {

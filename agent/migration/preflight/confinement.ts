@@ -6,10 +6,11 @@ import { refusal, type Refusal } from '../../../proto/errors';
 import {
   isNonDumpable,
   readProcLink,
+  readStatusText,
   readThreadStatuses,
   type ProcMap,
 } from '../../platform/linux/proc/proc';
-import { treeUser, type TreeUser } from '../../platform/linux/proc/credentials';
+import { hasFileCapabilities, treeUser, type TreeUser } from '../../platform/linux/proc/credentials';
 import { isMappedId } from '../../platform/linux/mapped-users';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { subordinateGroupReason, subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
@@ -75,7 +76,7 @@ export async function readTreeCredentials(
     const reason = groupListReason(pid, statuses) ?? pendingTrapReason(pid, statuses);
     if (reason !== undefined) return { user, reason };
   }
-  if (user === 'root') return found;
+  if (user === 'root') return { user, reason: confinedRootReason(threads) };
   const groupReason = processes[0]?.kind === 'local' ? subordinateGroupReason(user) : undefined;
   if (groupReason !== undefined) return { user, reason: groupReason };
   const nonDumpable = processes.filter(({ outerPid }) => isNonDumpable(outerPid, user.uid));
@@ -112,4 +113,13 @@ export function nonDumpableReason(
 
 function isReadableBy(uid: number, file: FoundFile | undefined): boolean {
   return file !== undefined && (file.uid === uid || file.mayRead);
+}
+
+// CRIU reopens the files of root's trees with all capabilities, and follows the symbolic links of UID 0.
+function confinedRootReason(
+  threads: readonly { pid: number; statuses: readonly string[] }[],
+): Refusal | undefined {
+  const agentStatus = readStatusText(process.pid) ?? '';
+  const confined = threads.find(({ statuses }) => !hasFileCapabilities(statuses, agentStatus));
+  return confined && refusal('root-lacks-capabilities', { pid: confined.pid });
 }

@@ -68,11 +68,16 @@ export function rootHomefsRefusalReason(
   const isRoot = (status: string): boolean =>
     [...statusNumbers(status, 'Uid'), ...statusNumbers(status, 'Gid')].every((id) => id === 0);
   if (!statuses.every(isRoot)) return 'the process tree mixes root and non-root credentials';
-  const fileCapabilities = (status: string): bigint =>
-    BigInt(`0x${statusField(status, 'CapPrm')}`) & FILE_CAPABILITIES;
-  return statuses.every((status) => (fileCapabilities(agentStatus) & ~fileCapabilities(status)) === 0n)
+  return hasFileCapabilities(statuses, agentStatus)
     ? undefined
     : 'the process runs as root but has dropped some file capabilities';
+}
+
+/** Returns whether every thread may use all the capabilities with which the agent can access files. */
+export function hasFileCapabilities(statuses: readonly string[], agentStatus: string): boolean {
+  const permitted = (status: string): bigint => BigInt(`0x${statusField(status, 'CapPrm')}`);
+  const needed = permitted(agentStatus) & FILE_CAPABILITIES;
+  return statuses.every((status) => (needed & ~permitted(status)) === 0n);
 }
 
 // Returns undefined if the real, effective, saved and file system IDs are not all equal.
