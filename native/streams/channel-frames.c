@@ -20,11 +20,6 @@ enum { HELLO_VERSION = 1, HELLO_ENTRY_BYTES = 11, HELLO_EOF_SEEN = 1 };
 
 enum { DATA_MAX_BYTES = 65536 };
 static const size_t SEND_QUEUE_LIMIT_BYTES = 131072;
-/*
- * Both agents forward each ACK, at a cost similar to that of a DATA frame. After one ACK, the next ones are
- * therefore delayed for this long, unless half of a window is unacknowledged.
- */
-static const long long ACK_PAUSE_US = 10000;
 
 struct channel *find_channel(struct streams *streams, unsigned id) {
     for (int i = 0; i < streams->count; i++)
@@ -213,25 +208,10 @@ static void send_offset_frame(struct connection *connection, enum frame_type typ
     queue_frame(connection, type, payload, sizeof payload, NULL, 0);
 }
 
-static bool is_ack_urgent(const struct receiver *receiver) {
-    return receiver->ack_due || receiver->reader_closed || receiver->unacknowledged >= WINDOW_BYTES / 2;
-}
-
-long long delayed_ack_timeout_us(const struct streams *streams) {
-    if (!streams->linked || !streams->ready) return -1;
-    for (int i = 0; i < streams->count; i++) {
-        const struct receiver *receiver = &streams->channels[i].receiver;
-        if (!receiver->exists || !is_ack_due(receiver)) continue;
-        long long remaining_us = streams->ack_pause_end_us - now_us();
-        return remaining_us > 0 ? remaining_us : 0;
-    }
-    return -1;
-}
-
-static void send_ack_and_hup(struct channel *channel, struct connection *connection, bool is_ack_paused) {
+static void send_ack_and_hup(struct channel *channel, struct connection *connection) {
     struct receiver *receiver = &channel->receiver;
     if (!receiver->exists) return;
-    if (is_ack_due(receiver) && (!is_ack_paused || is_ack_urgent(receiver))) {
+    if (is_ack_due(receiver)) {
         send_offset_frame(connection, FRAME_ACK, channel->id, ack_offset(receiver));
         receiver->ack_due = false;
         receiver->unacknowledged = 0;
@@ -296,10 +276,7 @@ void send_streams(struct streams *streams, struct connection *connection) {
      */
     const bool may_send_data = may_send(streams);
     if (streams->hello_due) send_hello(streams, connection);
-    const bool is_ack_paused = delayed_ack_timeout_us(streams) != 0;
-    if (!is_ack_paused) streams->ack_pause_end_us = now_us() + ACK_PAUSE_US;
-    for (int i = 0; i < streams->count; i++)
-        send_ack_and_hup(&streams->channels[i], connection, is_ack_paused);
+    for (int i = 0; i < streams->count; i++) send_ack_and_hup(&streams->channels[i], connection);
     if (!may_send_data) return;
     /* Serve the channels round-robin, so that an endless stream cannot starve the other streams. */
     for (int idle_count = 0; idle_count < streams->count && can_queue_more(connection);

@@ -27,7 +27,6 @@ struct streams {
     bool hello_seen;    /* a HELLO has arrived on the current link */
     long long hello_ms; /* when the last HELLO arrived */
     bool hello_due;
-    long long ack_pause_end_us; /* until then, only urgent ACKs are sent */
     /* In the shim: the sequence number of the last signal received for each process. */
     struct signal_count signal_counts[MAX_SIGNAL_COUNTS];
     int signal_counts_length;
@@ -65,9 +64,6 @@ bool handle_stream_frame(struct streams *streams, const struct frame *frame, uin
  * the same call as a HELLO.
  */
 void send_streams(struct streams *streams, struct connection *connection);
-
-/* Returns the microseconds until send_streams() must send a delayed ACK, or -1 if no ACK is delayed. */
-long long delayed_ack_timeout_us(const struct streams *streams);
 
 /*
  * Returns whether the output queue accepts more stream data. The queue is kept short, so that urgent frames

@@ -177,7 +177,7 @@ static inline uint64_t ack_offset(const struct receiver *receiver) {
 }
 
 /*
- * Returns whether an ACK is owed. While more data is queued, ACKs are batched by ACK_BYTES, which is too
+ * Returns whether to send an ACK. While more data is queued, ACKs are batched by ACK_BYTES, which is too
  * little to fill the window.
  */
 static inline bool is_ack_due(const struct receiver *receiver) {

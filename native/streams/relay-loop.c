@@ -61,7 +61,7 @@ static void handle_frame(void *context, const struct frame *frame) {
     if (result.received) relay->role->hello(relay, result.last_signal_seq);
 }
 
-static void send_due_frames(struct relay *relay) {
+void relay_send(struct relay *relay) {
     /* Repeat until the socket is full or nothing is due. The flow control windows bound the loop. */
     while (is_connected(&relay->connection)) {
         relay->role->send_before(relay);
@@ -73,11 +73,6 @@ static void send_due_frames(struct relay *relay) {
         flush_frames(&relay->connection);
         if (relay->connection.output.length > 0) return;
     }
-}
-
-void relay_send(struct relay *relay) {
-    relay->streams.ack_pause_end_us = 0;
-    send_due_frames(relay);
 }
 
 /* The poll set: the listener, the connection, one slot for each channel, and then the role's descriptors. */
@@ -124,11 +119,6 @@ static bool check_idle_buffers(struct relay *relay, bool shrink) {
     return can_shrink;
 }
 
-/* A negative value stands for no timeout. */
-static long long shorter_timeout(long long first, long long second) {
-    return first < 0 || (second >= 0 && second < first) ? second : first;
-}
-
 static int poll_with_timeout(struct pollfd *pollfds, nfds_t count, long long timeout_us) {
     struct timespec timeout = {.tv_sec = timeout_us / 1000000, .tv_nsec = timeout_us % 1000000 * 1000};
     return ppoll(pollfds, count, timeout_us < 0 ? NULL : &timeout, NULL);
@@ -138,13 +128,12 @@ void relay_run(struct relay *relay) {
     static struct slots slots;
     long long idle_us = 0;
     for (;;) {
-        send_due_frames(relay);
+        relay_send(relay);
         fill_slots(relay, &slots);
         int count = SLOT_CHANNELS + slots.channels + slots.extra;
         bool can_shrink = check_idle_buffers(relay, false);
-        long long timeout =
-            shorter_timeout(relay->role->timeout_us(relay), delayed_ack_timeout_us(&relay->streams));
-        if (can_shrink) timeout = shorter_timeout(timeout, SHRINK_AFTER_US);
+        long long timeout = relay->role->timeout_us(relay);
+        if (can_shrink && (timeout < 0 || timeout > SHRINK_AFTER_US)) timeout = SHRINK_AFTER_US;
         int ready = poll_with_timeout(slots.pollfds, (nfds_t)count, timeout);
         idle_us = ready == 0 ? idle_us + timeout : 0;
         if (can_shrink && idle_us >= SHRINK_AFTER_US) check_idle_buffers(relay, true);

@@ -52,7 +52,7 @@ void relay_prepare(struct relay *relay, const struct relay_role *role, int liste
 _Noreturn void relay_run(struct relay *relay);
 
 /*
- * Queues the frames that are due, including the delayed ACKs, and writes as much as the socket accepts. A
- * role calls this function before exiting.
+ * Queues the frames that are due and writes as much as the socket accepts. The loop calls this function in
+ * each iteration, and a role may call it before exiting.
  */
 void relay_send(struct relay *relay);

@@ -48,7 +48,7 @@ export class BarrierQueue {
     this.held.push({ bytes, deliver, barrierCount: needsBarrier ? this.startedCount + 1 : 0 });
     if (this.isWaiting) return;
     this.isWaiting = true;
-    setImmediate(() => void this.deliverAll()); // the frames of one turn of the event loop share a barrier
+    queueMicrotask(() => void this.deliverAll()); // the frames of one chunk share a barrier
   }
 
   private async deliverAll(): Promise<void> {
