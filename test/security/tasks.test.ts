@@ -44,7 +44,7 @@ async function launch(cases: readonly object[], shellPrefix = ''): Promise<TaskR
 }
 
 test("starts nothing in a directory that another user has created at the caller's path", async () => {
-  const [base, COLLEAGUE, STRANGER] = ['/run/krg-directories', 52_301, 52_302];
+  const [base, COLLEAGUE, INTRUDER] = ['/run/krg-directories', 52_301, 52_302];
   const create = `mkdir -m 1777 ${base}; cd ${base}; install -d -o ${COLLEAGUE} shared`;
   const task =
     "import { defineTask } from 'krg/task'; export default defineTask({ init: () => 0, run: () => process.cwd() });";
@@ -54,7 +54,7 @@ test("starts nothing in a directory that another user has created at the caller'
   await lab.output('n2', [
     'sh',
     '-c',
-    `${create}; install -d -o ${STRANGER} taken; ln -s /tmp linked; chown -h ${STRANGER} linked`,
+    `${create}; install -d -o ${INTRUDER} taken; ln -s /tmp linked; chown -h ${INTRUDER} linked`,
   ]);
   const script = `for name in shared taken linked; do cd ${base}/$name
     krgrun --node n2 --task ../task.js; krgrun --node n2 --files node pwd || echo refused; done`;

@@ -30,7 +30,7 @@ bool record_conflict(const struct port *port, bool is_client);
 void record_departed_socket(const struct port *port, uid_t owner);
 
 /*
- * Returns true if a guest believes that it owns the port of `destination` on the home node, but the traffic
+ * Returns true if a guest has bound the port of `destination` on the home node, but the traffic
  * would not reach a socket of the guest's user.
  */
 bool is_misdirected(uint8_t protocol, const struct address *destination);
