@@ -24,7 +24,7 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 3, disks: 'own', roots: [`n2=${smallRoot}`, `n3=${smallRoot}`] });
   const createHome = ['install', '-d', '-m', '700', '-o', ALICE, '-g', ALICE, HOME, `${HOME}/.ssh`];
   await lab.output('n1', createHome, { cwd: '/' });
-  const addUser = `echo alice:x:${ALICE}:${ALICE}::${HOME}:/bin/sh >>/etc/passwd`;
+  const addUser = `echo 'alice:*:${ALICE}:${ALICE}::${HOME}:/bin/sh' >>/etc/passwd`;
   await lab.output('n1', ['sh', '-c', addUser], { cwd: '/' });
   await mountNestedOverlay();
 });
